@@ -146,21 +146,18 @@ func firstURL(all []string) string {
 	return ""
 }
 
-// ReadList reads a revocation list (DER or PEM) and checks that it is complete, of
-// the authority, and good now.
-func ReadList(list []byte, authority *x509.Certificate, now time.Time) (*x509.RevocationList, error) {
-	if b, _ := pem.Decode(list); b != nil {
+// ReadList reads a revocation list (DER or PEM) and checks that it is signed by the
+// authority, valid now, and complete for the certificates that name point.
+func ReadList(list []byte, authority *x509.Certificate, point DistributionPoint, now time.Time) (*x509.RevocationList, error) {
+	if b, _ := pem.Decode(bytes.TrimPrefix(list, []byte("\ufeff"))); b != nil {
 		list = b.Bytes
 	}
 	l, err := x509.ParseRevocationList(list)
 	if err != nil {
 		return nil, errs.Wrap(errs.Invalid, err, "the revocation list cannot be read")
 	}
-	for _, x := range l.Extensions {
-		if x.Critical {
-			// A delta, or a list of some certificates only: the others may be revoked, too.
-			return nil, errs.E(errs.Invalid, "the revocation list is not a complete one")
-		}
+	if err := point.checkScope(l); err != nil {
+		return nil, err
 	}
 	switch {
 	case !bytes.Equal(l.RawIssuer, authority.RawSubject) || l.CheckSignatureFrom(authority) != nil:

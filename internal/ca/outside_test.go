@@ -37,16 +37,18 @@ func FuzzOutside(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	if _, err := ReadList(list, own, now); err != nil {
+	if _, err := ReadList(list, own, PointOf(own), now); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(der)
 	f.Add(list)
+	f.Add([]byte("\x30\x1a\xa0\x18\xa0\x16\x86\x14http://a.example/crl"))
 	f.Add(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	f.Fuzz(func(t *testing.T, file []byte) {
-		if l, err := ReadList(file, own, now); err == nil && l.CheckSignatureFrom(own) != nil {
+		if l, err := ReadList(file, own, PointOf(own), now); err == nil && l.CheckSignatureFrom(own) != nil {
 			t.Error("a list that nobody signed is good")
 		}
+		_ = PointOf(own).checkIssuingPoint(file)
 		c, err := ParseOutside(file)
 		if err != nil {
 			return
@@ -56,7 +58,7 @@ func FuzzOutside(f *testing.F) {
 				t.Errorf("a list or responder at %q", url)
 			}
 		}
-		_ = CheckOutside(c, now)
+		_, _ = PointOf(c), CheckOutside(c, now)
 		p, err := OutsidePrincipal(c, "abc123")
 		if err != nil {
 			return

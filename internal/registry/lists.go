@@ -18,13 +18,15 @@ import (
 const (
 	maxList   = 8 << 20  // bytes of a revocation list
 	maxOfOrg  = 16 << 20 // of all those of an organisation
-	maxLists  = 4        // that certificates of one authority may name
+	maxLists  = 1024     // that certificates of one authority may name
 	listsFor  = time.Hour
 	listRetry = time.Minute
 	listWait  = 5 * time.Second // how long a client waits for a list that is new
 	listsTick = 10 * time.Second
 
-	listsAtOnce = 64 // are fetched
+	listsAtOnce   = 64 // concurrent refreshes
+	listsOfOrg    = 4  // concurrent refreshes for one organisation
+	newListsOfOrg = 16 // concurrent first fetches for one organisation
 
 	// unreadable stands for where a certificate says its status is, and we cannot ask;
 	// byResponder for a responder, which is asked about this one certificate.
@@ -43,6 +45,8 @@ type listKey struct {
 // A revocationList is what an authority of an organisation says of its certificates.
 type revocationList struct {
 	url     string
+	point   ca.DistributionPoint
+	loading bool // ready is still open
 	by      *ClientAuthority
 	serials map[string]struct{}
 	size    int64
@@ -54,16 +58,18 @@ type revocationList struct {
 
 // lists are the revocation lists of the authorities that organisations have brought.
 type lists struct {
-	mu  sync.Mutex // guards the field below, and what is in it
-	all map[listKey]*revocationList
+	mu    sync.Mutex // guards the fields below, and what is in them
+	all   map[listKey]*revocationList
+	busy  map[auth.OrgID]bool // organisations whose lists are being refreshed
+	turns chan struct{}       // one entry for each running refresh; set with the first list
 }
 
 // know makes a list known that was not: as it was fetched last, or else from url.
 // That it cannot be had is no error; then nothing is known of it. Nobody waits for
 // the list of others.
-func (l *lists) know(ctx context.Context, r *Registry, by *ClientAuthority, id, url string) error {
+func (l *lists) know(ctx context.Context, r *Registry, by *ClientAuthority, id, url string, point ca.DistributionPoint) error {
 	key := listKey{by.Org, by.ID, id}
-	x, first, err := l.enter(key, &revocationList{url: url, by: by, next: r.clock().Add(listsFor), ready: make(chan struct{})})
+	x, first, err := l.enter(key, &revocationList{url: url, point: point, loading: true, by: by, next: r.clock().Add(listsFor), ready: make(chan struct{})})
 	if err != nil {
 		return err
 	}
@@ -75,7 +81,12 @@ func (l *lists) know(ctx context.Context, r *Registry, by *ClientAuthority, id, 
 			return ctx.Err()
 		}
 	}
-	defer close(x.ready)
+	defer func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		x.loading = false
+		close(x.ready)
+	}()
 	// Whoever came first may be gone before the list is there; the others are not.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listWait)
 	defer cancel()
@@ -87,7 +98,7 @@ func (l *lists) know(ctx context.Context, r *Registry, by *ClientAuthority, id, 
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		r.log.ErrorContext(ctx, "a revocation list cannot be read; it is fetched", "org", string(by.Org), "err", err)
 	}
-	if list, err := ca.ReadList(stored, by.Certificate, r.clock()); err == nil {
+	if list, err := ca.ReadList(stored, by.Certificate, point, r.clock()); err == nil && l.reserve(key, x, len(list.Raw)) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		x.take(list)
@@ -110,8 +121,11 @@ func (l *lists) enter(key listKey, x *revocationList) (_ *revocationList, first 
 	if have := l.all[key]; have != nil {
 		return have, false, nil
 	}
-	of := 0
-	for k := range l.all {
+	of, loading := 0, 0
+	for k, other := range l.all {
+		if k.org == key.org && other.loading {
+			loading++
+		}
 		if k.org == key.org && k.authority == key.authority {
 			of++
 		}
@@ -119,7 +133,11 @@ func (l *lists) enter(key listKey, x *revocationList) (_ *revocationList, first 
 	if of >= maxLists {
 		return nil, false, errs.E(errs.Denied, "the certificates of this authority name more than %d revocation lists", maxLists)
 	}
+	if loading >= newListsOfOrg {
+		return nil, false, errs.E(errs.Unavailable, "%d revocation lists are being fetched; try again", loading)
+	}
 	if l.all == nil {
+		l.busy, l.turns = map[auth.OrgID]bool{}, make(chan struct{}, listsAtOnce)
 		l.all = map[listKey]*revocationList{}
 	}
 	l.all[key] = x
@@ -147,6 +165,22 @@ func (x *revocationList) take(list *x509.RevocationList) (more bool) {
 func (l *lists) room(key listKey) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.roomLocked(key)
+}
+
+// reserve claims room for a new version of x. Lists fetched at the same time were all
+// offered the same room, so it may be gone.
+func (l *lists) reserve(key listKey, x *revocationList, size int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if int64(size) > l.roomLocked(key) {
+		return false
+	}
+	x.size = max(x.size, int64(size))
+	return true
+}
+
+func (l *lists) roomLocked(key listKey) int64 {
 	left := int64(maxOfOrg)
 	for k, x := range l.all {
 		if k.org == key.org && k != key {
@@ -185,9 +219,12 @@ func (r *Registry) fetchList(ctx context.Context, key listKey, x *revocationList
 		return false, err
 	}
 	now := r.clock()
-	list, err := ca.ReadList(file, x.by.Certificate, now)
+	list, err := ca.ReadList(file, x.by.Certificate, x.point, now)
 	if err != nil {
 		return false, err
+	}
+	if !r.lists.reserve(key, x, len(list.Raw)) {
+		return false, errs.E(errs.Exhausted, "the revocation lists of an organisation may have %d MiB together", maxOfOrg>>20)
 	}
 	err = r.db.Update(forOrg(ctx, key.org), func(tx *store.Tx) error {
 		if _, err := readAuthority(ctx, tx, key.org, key.authority); err != nil {
@@ -212,37 +249,60 @@ func (r *Registry) fetchList(ctx context.Context, key listKey, x *revocationList
 func (r *Registry) KeepLists(ctx context.Context) {
 	tick := time.NewTicker(listsTick)
 	defer tick.Stop()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			r.RefreshLists(ctx)
+			r.refreshLists(ctx, &wg)
 		}
 	}
 }
 
-// RefreshLists fetches the lists whose time has come, a few at a time.
-func (r *Registry) RefreshLists(ctx context.Context) {
-	now := r.clock()
-	due := map[listKey]*revocationList{}
-	r.lists.mu.Lock()
-	for k, x := range r.lists.all {
-		if !now.Before(x.next) {
-			due[k] = x
-		}
-	}
-	r.lists.mu.Unlock()
-	var wg sync.WaitGroup
-	turn := make(chan struct{}, listsAtOnce)
-	for k, x := range due {
-		turn <- struct{}{}
+// refreshLists starts to fetch the lists that are due. Each organisation gets only a
+// few turns at a time, so its slow partitions do not delay the lists of others.
+func (r *Registry) refreshLists(ctx context.Context, wg *sync.WaitGroup) {
+	l := &r.lists
+	for org, due := range l.due(r.clock()) {
 		wg.Go(func() {
-			defer func() { <-turn }()
-			r.refreshList(ctx, k, x)
+			var fetches sync.WaitGroup
+			own := make(chan struct{}, listsOfOrg)
+			for k, x := range due {
+				own <- struct{}{}
+				l.turns <- struct{}{}
+				fetches.Go(func() {
+					defer func() { <-l.turns; <-own }()
+					r.refreshList(ctx, k, x)
+				})
+			}
+			fetches.Wait()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			delete(l.busy, org)
 		})
 	}
-	wg.Wait()
+}
+
+// due returns the lists to refresh, and marks their organisations as busy.
+func (l *lists) due(now time.Time) map[auth.OrgID]map[listKey]*revocationList {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	due := map[auth.OrgID]map[listKey]*revocationList{}
+	for k, x := range l.all {
+		if now.Before(x.next) || l.busy[k.org] {
+			continue
+		}
+		if due[k.org] == nil {
+			due[k.org] = map[listKey]*revocationList{}
+		}
+		due[k.org][k] = x
+	}
+	for org := range due {
+		l.busy[org] = true
+	}
+	return due
 }
 
 func (r *Registry) refreshList(ctx context.Context, k listKey, x *revocationList) {

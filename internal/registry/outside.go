@@ -76,7 +76,7 @@ func (r *Registry) present(ctx context.Context, cl claim) (presented, error) {
 	}
 	if url := ca.ListOf(cl.cert); url != "" {
 		p.list = textHash([]byte(url))[:16]
-		err = r.lists.know(ctx, r, &all[i], p.list, url)
+		err = r.lists.know(ctx, r, &all[i], p.list, url, ca.PointOf(cl.cert))
 	} else if url := ca.ResponderOf(cl.cert); url != "" {
 		p.list = byResponder
 		err = r.statuses.know(ctx, r, &all[i], cl.principal, cl.cert, url)

@@ -232,7 +232,7 @@ func TestOutsideLists(t *testing.T) {
 	}
 	f.down = false
 	w.clock.move(listRetry)
-	w.RefreshLists(ctx)
+	w.awaitLists(ctx)
 	ga, err := w.Verify(ctx, certLogin(org, "t:d", a))
 	check(t, err)
 	gb, err := w.Verify(ctx, certLogin(org, "t:d", b))
@@ -241,7 +241,7 @@ func TestOutsideLists(t *testing.T) {
 	f.revoke(a)
 	rd := w.changes.subscribe()
 	w.clock.move(listsFor)
-	w.RefreshLists(ctx)
+	w.awaitLists(ctx)
 	if p := <-rd.ch; p.Principal != (auth.Principal{Org: org}) {
 		t.Errorf("told %v", p)
 	}
@@ -255,14 +255,14 @@ func TestOutsideLists(t *testing.T) {
 	// It goes down, and the last list ends.
 	f.down = true
 	w.clock.move(2 * listsFor)
-	w.RefreshLists(ctx)
+	w.awaitLists(ctx)
 	if len(missing) != 1 || missing[0].Org != org || missing[0].Authority != "Factory" {
 		t.Errorf("told of %+v", missing)
 	}
 	_, err = w.Renew(ctx, gb.Ref())
 	check(t, err)
 	w.clock.move(24 * time.Hour)
-	w.RefreshLists(ctx)
+	w.awaitLists(ctx)
 	_, err = w.Renew(ctx, gb.Ref())
 	wantCode(t, err, errs.Unavailable)
 	yes := true
@@ -276,7 +276,7 @@ func TestOutsideLists(t *testing.T) {
 	// After a restart the stored list is as good as before.
 	f.down = false
 	w.clock.move(listRetry)
-	w.RefreshLists(ctx)
+	w.awaitLists(ctx)
 	f.down = true
 	again := New(Config{DB: w.db, Ring: w.ring, Issuer: w.ca, Now: w.clock.now, Log: w.Registry.log, Fetch: f.fetch})
 	_, err = again.Verify(ctx, certLogin(org, "t:d", b))

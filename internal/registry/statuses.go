@@ -213,7 +213,7 @@ func (r *Registry) askResponder(ctx context.Context, key statusKey, x *certStatu
 	if !ok {
 		return ocsp.Word{}, errCertificateBad
 	}
-	nonce := make([]byte, 16)
+	nonce := make([]byte, 32) // RFC 9654, 2.1
 	rand.Read(nonce)
 	question, err := ocsp.Ask(x.by.Certificate, serial, nonce)
 	if err != nil {
