@@ -665,7 +665,7 @@ type IssuerSettings struct {
 	Audience   *string  `json:"audience,omitzero"`   // What its tokens must have in aud.
 	Claim      *string  `json:"claim,omitzero"`      // The claim that names the client; sub unless given.
 	Issuer     *string  `json:"issuer,omitzero"`     // What its tokens have in iss.
-	JWKS       any      `json:"jwks,omitzero"`       // Its public keys (RFC 7517), each with a kid; nothing is fetched.
+	JWKS       any      `json:"jwks,omitzero"`       // Its public keys (RFC 7517). Unknown and weak keys are skipped; nothing is fetched.
 }
 
 // Join is as the API has it.
@@ -1223,7 +1223,7 @@ type NewIssuer struct {
 	Audience   string   `json:"audience,omitzero"`   // What its tokens must have in aud.
 	Claim      string   `json:"claim,omitzero"`      // The claim that names the client; sub unless given.
 	Issuer     string   `json:"issuer,omitzero"`     // What its tokens have in iss.
-	JWKS       any      `json:"jwks,omitzero"`       // Its public keys (RFC 7517), each with a kid; nothing is fetched.
+	JWKS       any      `json:"jwks,omitzero"`       // Its public keys (RFC 7517). Unknown and weak keys are skipped; nothing is fetched.
 	Name       string   `json:"name"`
 }
 

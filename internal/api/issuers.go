@@ -53,7 +53,7 @@ type IssuerSettings struct {
 	Audience   string   `json:"audience,omitempty" maxLength:"500" doc:"What its tokens must have in aud."`
 	Claim      string   `json:"claim,omitempty" maxLength:"100" doc:"The claim that names the client; sub unless given."`
 	Algorithms []string `json:"algorithms,omitempty" maxItems:"10" enum:"ES256,ES384,ES512,EdDSA,RS256,RS384,RS512,PS256,PS384,PS512" doc:"With which its tokens may be signed."`
-	JWKS       any      `json:"jwks,omitempty" doc:"Its public keys (RFC 7517), each with a kid; nothing is fetched."`
+	JWKS       any      `json:"jwks,omitempty" doc:"Its public keys (RFC 7517). Unknown and weak keys are skipped; nothing is fetched."`
 }
 
 // NewIssuer is what an issuer is created from.

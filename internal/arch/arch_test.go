@@ -73,7 +73,7 @@ var allowed = map[string]string{
 	"internal/span":          "secret",
 	"internal/trace":         "std audit auth errs mqtt permission profile registry store topic",
 	"internal/bridge":        "std auth client errs mqtt registry secret topic",
-	"internal/oidc":          "errs secret",
+	"internal/oidc":          "auth/jwt errs secret",
 	"internal/passkey":       "errs",
 	"internal/oidc/oidctest": "",
 	"internal/servercert":    "audit auth errs secret store",

@@ -166,7 +166,7 @@ func (c *Client) redeem(ctx context.Context, p Provider, a Attempt, there *oidc.
 	if raw == "" {
 		return Identity{}, errs.E(errs.Denied, "the provider gave no ID token")
 	}
-	id, err := there.VerifierContext(ctx, &oidc.Config{ClientID: p.ClientID, SupportedSigningAlgs: algorithms}).Verify(ctx, raw)
+	id, err := there.VerifierContext(c.forKeys(ctx), &oidc.Config{ClientID: p.ClientID, SupportedSigningAlgs: algorithms}).Verify(ctx, raw)
 	if err != nil {
 		return Identity{}, errs.Wrap(errs.Denied, err, "the provider's ID token is not good")
 	}

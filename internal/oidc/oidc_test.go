@@ -8,8 +8,10 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
+	"io"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strings"
@@ -187,5 +189,25 @@ func TestRefused(t *testing.T) {
 	}
 	if _, _, err := c.Begin(t.Context(), provider(p)); errs.CodeOf(err) != errs.Exhausted {
 		t.Errorf("one too many: %v", err)
+	}
+}
+
+// A byte order mark and a key on an unknown curve do not stop a sign-in.
+func TestUntidyKeySet(t *testing.T) {
+	p := oidctest.New(t)
+	keys := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		clean := httptest.NewRecorder()
+		p.Config.Handler.ServeHTTP(clean, r)
+		io.WriteString(w, "\ufeff"+strings.Replace(clean.Body.String(), "[", `[{"kty":"EC","crv":"secp256k1","x":"AA","y":"AA"},`, 1))
+	}))
+	defer keys.Close()
+	p.Set(nil, nil, map[string]any{"jwks_uri": keys.URL + "/keys"}, nil, nil)
+	c := New(p.Client())
+	to, a, err := c.Begin(t.Context(), provider(p))
+	if err == nil {
+		_, err = c.Finish(t.Context(), provider(p), a, browse(t, p, to))
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }

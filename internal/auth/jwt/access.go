@@ -55,7 +55,7 @@ type Signing struct {
 
 // NewSigning returns the Signing whose keys are made of seeds. The first signs.
 func NewSigning(seeds [][32]byte) (*Signing, error) {
-	s := &Signing{keys: Keys{byID: map[string]jose.JSONWebKey{}}}
+	s := &Signing{}
 	for i, seed := range seeds {
 		key, err := signingKey(seed)
 		if err != nil {
@@ -67,7 +67,7 @@ func NewSigning(seeds [][32]byte) (*Signing, error) {
 			return nil, fmt.Errorf("name signing key: %w", err)
 		}
 		public.KeyID = base64.RawURLEncoding.EncodeToString(sum)
-		s.keys.byID[public.KeyID] = public
+		s.keys.add(public)
 		if i > 0 {
 			continue
 		}
@@ -123,7 +123,7 @@ func (s *Signing) Ours(token string) bool {
 	if err != nil || json.Unmarshal(b, &h) != nil {
 		return false
 	}
-	_, known := s.keys.byID[h.Key]
+	known := len(s.keys.named(h.Key)) > 0
 	return known
 }
 

@@ -88,12 +88,16 @@ func (r Rules) verify(token string) (payload []byte, typ string, err error) {
 	}
 	h := jws.Signatures[0].Protected
 	algorithm := jose.SignatureAlgorithm(h.Algorithm)
-	key, known := r.Keys.byID[h.KeyID]
-	fits := known && slices.Contains(fitting(key.Key), algorithm) && (key.Algorithm == "" || key.Algorithm == h.Algorithm)
+	keys := r.Keys.candidates(h.KeyID, algorithm)
+	fits := len(keys) > 0
 	if !fits {
-		key = decoys()[algorithm] // a refusal costs the same
+		keys = append(keys, decoys()[algorithm]) // a refusal costs the same
 	}
-	payload, err = jws.Verify(key.Key)
+	for _, key := range keys {
+		if payload, err = jws.Verify(key.Key); err == nil {
+			break
+		}
+	}
 	typ, _ = h.ExtraHeaders[jose.HeaderType].(string)
 	_, critical := h.ExtraHeaders["crit"]
 	switch {

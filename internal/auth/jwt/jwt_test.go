@@ -304,7 +304,7 @@ func TestParseKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := ParseKeys(b)
+	again, err := ParseKeys(append([]byte("\ufeff"), b...))
 	if err != nil || fmt.Sprint(again.IDs()) != fmt.Sprint(k.IDs()) {
 		t.Errorf("read again: %v, %v", again.IDs(), err)
 	}
@@ -314,12 +314,21 @@ func TestParseKeys(t *testing.T) {
 	}
 	public := i.keys["p256"].Public()
 	for why, key := range map[string]any{
-		"a private key":         jose.JSONWebKey{Key: i.keys["p256"], KeyID: "x"},
-		"a shared secret":       jose.JSONWebKey{Key: []byte("0123456789abcdef0123456789abcdef"), KeyID: "x"},
+		"a private key":       jose.JSONWebKey{Key: i.keys["p256"], KeyID: "x"},
+		"a shared secret":     jose.JSONWebKey{Key: []byte("0123456789abcdef0123456789abcdef"), KeyID: "x"},
+		"a kid that is taken": jose.JSONWebKey{Key: public, KeyID: "p256"},
+	} {
+		if _, err := ParseKeys(i.document(t, key)); errs.CodeOf(err) != errs.Invalid {
+			t.Errorf("%s: %v", why, err)
+		}
+	}
+	for why, key := range map[string]any{ // these are skipped
 		"a small RSA key":       jose.JSONWebKey{Key: small.Public(), KeyID: "x"},
-		"no kid":                jose.JSONWebKey{Key: public},
+		"secp256k1":             map[string]any{"kty": "EC", "crv": "secp256k1", "x": "AA", "y": "AA"},
+		"X25519":                map[string]any{"kty": "OKP", "crv": "X25519", "x": "AA"},
+		"ML-DSA":                map[string]any{"kty": "AKP", "alg": "ML-DSA-44", "pub": "AA"},
+		"other operations":      map[string]any{"kty": "OKP", "crv": "Ed25519", "key_ops": []string{"encrypt"}, "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"},
 		"a long kid":            jose.JSONWebKey{Key: public, KeyID: strings.Repeat("x", maxKeyID+1)},
-		"a kid that is taken":   jose.JSONWebKey{Key: public, KeyID: "rsa"},
 		"alg of another":        jose.JSONWebKey{Key: public, KeyID: "x", Algorithm: "RS256"},
 		"alg HS256":             jose.JSONWebKey{Key: public, KeyID: "x", Algorithm: "HS256"},
 		"alg none":              jose.JSONWebKey{Key: public, KeyID: "x", Algorithm: "none"},
@@ -329,7 +338,10 @@ func TestParseKeys(t *testing.T) {
 		"a text":                "x",
 		"nothing":               nil,
 	} {
-		if k, err := ParseKeys(i.document(t, key)); err == nil || errs.CodeOf(err) != errs.Invalid || len(k.IDs()) != 0 {
+		if _, err := ParseKeys(new(issuer).document(t, key)); !strings.Contains(errs.Message(err), "key 1: ") {
+			t.Errorf("%s, alone: %v", why, err)
+		}
+		if k, err := ParseKeys(i.document(t, key)); err != nil || len(k.IDs()) != len(i.set) {
 			t.Errorf("%s: %v, %v", why, k.IDs(), err)
 		}
 	}
@@ -337,6 +349,46 @@ func TestParseKeys(t *testing.T) {
 		`{"keys":[` + strings.Repeat("{},", MaxKeys) + `{}]}`, strings.Repeat(" ", MaxDocument+1)} {
 		if _, err := ParseKeys([]byte(document)); err == nil || errs.CodeOf(err) != errs.Invalid {
 			t.Errorf("%.40q: %v", document, err)
+		}
+	}
+}
+
+func TestKeySelection(t *testing.T) {
+	i := theIssuer()
+	other, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	right, wrong := i.keys["p256"].Public(), other.Public()
+	type set = []jose.JSONWebKey
+	for name, c := range map[string]struct {
+		keys set
+		kid  string // of the token
+		want error
+	}{
+		"neither has a kid":     {set{{Key: wrong}, {Key: right}}, "", nil},
+		"only the token":        {set{{Key: right}}, "a", nil},
+		"only the single key":   {set{{Key: right, KeyID: "a"}}, "", nil},
+		"two types share a kid": {set{{Key: i.keys["rsa"].Public(), KeyID: "a"}, {Key: right, KeyID: "a"}}, "a", nil},
+		"a stranger signed":     {set{{Key: wrong}}, "", ErrSignature},
+		"it names another key":  {set{{Key: wrong, KeyID: "a"}, {Key: right}}, "a", ErrSignature},
+		"it names none of two":  {set{{Key: wrong, KeyID: "a"}, {Key: right, KeyID: "b"}}, "", ErrKey},
+	} {
+		x := &issuer{keys: map[string]crypto.Signer{c.kid: i.keys["p256"]}, set: c.keys}
+		if _, err := x.rules(t).Check(x.sign(t, jose.ES256, c.kid, good()), now); err != c.want {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+	var named, unnamed issuer
+	for n := range MaxKeys + 1 {
+		named.set = append(named.set, jose.JSONWebKey{Key: right, KeyID: fmt.Sprint(n)})
+	}
+	for range maxUnnamed + 1 {
+		unnamed.set = append(unnamed.set, jose.JSONWebKey{Key: right})
+	}
+	for _, x := range []issuer{named, unnamed} {
+		if _, err := ParseKeys(x.document(t)); !strings.Contains(errs.Message(err), "at most") {
+			t.Errorf("%d keys: %v", len(x.set), err)
 		}
 	}
 }
