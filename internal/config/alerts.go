@@ -26,8 +26,9 @@ type Mail struct {
 	TLS          string `yaml:"tls"`    // starttls, or implicit: from the first byte
 	Username     string `yaml:"username"`
 	PasswordFile string `yaml:"password_file"`
-	From         string `yaml:"from"`
-	CA           string `yaml:"ca"` // PEM file with its authorities, instead of the system's
+	TokenFile    string `yaml:"token_file"` // an OAuth access token, read for every e-mail
+	From         string `yaml:"from"`       // an address, or Name <address>
+	CA           string `yaml:"ca"`         // PEM file with its authorities, instead of the system's
 }
 
 // validate reports every mistake in a to fail.
@@ -57,5 +58,10 @@ func (a Alerts) validate(fail func(format string, args ...any)) {
 	if host, port, err := net.SplitHostPort(a.Mail.Server); err != nil || host == "" || port == "" {
 		fail("alerts.mail.server: %q is not host:port", a.Mail.Server)
 	}
-	email("alerts.mail.from", a.Mail.From)
+	if _, err := mail.ParseAddress(a.Mail.From); err != nil {
+		fail("alerts.mail.from: %q is not an e-mail address; write name@example.com or Name <name@example.com>", a.Mail.From)
+	}
+	if a.Mail.TokenFile != "" && (a.Mail.Username == "" || a.Mail.PasswordFile != "") {
+		fail("alerts.mail.token_file: needs alerts.mail.username, and no password_file")
+	}
 }

@@ -187,6 +187,7 @@ func TestAlerts(t *testing.T) {
 		"https: {url: 'http://mq.example.com'}":                                 "https.url",
 		"https: {url: 'https://mq.example.com/console'}":                        "https.url",
 		"https: {url: 'https://:8443'}":                                         "https.url",
+		"alerts: {mail: {server: 'm:587', from: a@b.com, token_file: t}}":       "alerts.mail.token_file",
 		"alerts: {mail: {tls: none}}":                                           "alerts.mail.tls",
 		"alerts: {mail: {server: mail.example.com, from: a@example.com}}":       "host:port",
 		"alerts: {mail: {server: 'mail.example.com:587', from: 'a\\nb@c.com'}}": "alerts.mail.from",
@@ -199,7 +200,7 @@ func TestAlerts(t *testing.T) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
 	}
-	c, err := load(t, "alerts: {recipients: [ops@example.com], webhook_allow: [10.1.0.0/16], mail: {server: 'mail.example.com:465', tls: implicit, from: keepmq@example.com}}")
+	c, err := load(t, "alerts: {recipients: [ops@example.com], webhook_allow: [10.1.0.0/16], mail: {server: 'mail.example.com:465', tls: implicit, from: KeepMQ <keepmq@example.com>}}")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/letter"
 	"github.com/keepmq/keepmq/internal/oidc"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/secret"
 )
 
 // openAlerts builds what tells people of what is unusual.
@@ -50,6 +51,12 @@ func (n *Node) openPost() (err error) {
 	}
 	if m.PasswordFile != "" {
 		if x.Password, err = readSecret("alerts.mail.password_file", m.PasswordFile); err != nil {
+			return err
+		}
+	}
+	if m.TokenFile != "" {
+		x.Token = func() (secret.String, error) { return readSecret("alerts.mail.token_file", m.TokenFile) }
+		if _, err := x.Token(); err != nil {
 			return err
 		}
 	}

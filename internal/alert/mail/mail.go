@@ -35,8 +35,10 @@ type Config struct {
 	Implicit bool   // TLS from the first byte; else STARTTLS, without which nothing is sent
 	Username string // empty: the server asks for none
 	Password secret.String
-	From     string
-	Roots    *x509.CertPool // nil: the system's
+	// Token, if set, replaces Password. It returns the current OAuth access token.
+	Token func() (secret.String, error)
+	From  string         // an address, or Name <address>
+	Roots *x509.CertPool // nil: the system's
 }
 
 // A Sender sends. It may be used from any goroutine.
@@ -56,7 +58,11 @@ func New(c Config) (*Sender, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mail server: port %q is no number", p)
 	}
-	if err := CheckAddress(c.From); err != nil {
+	from, err := mail.ParseAddress(c.From)
+	if err == nil {
+		err = CheckAddress(from.Address)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("mail sender: %w", err)
 	}
 	return &Sender{config: c, host: host, port: port}, nil
@@ -163,7 +169,7 @@ func (s *Sender) Deliver(ctx context.Context, to string, e Email) error {
 		opts = append(opts, gomail.WithSSL())
 	}
 	if s.config.Username != "" {
-		opts = append(opts, gomail.WithSMTPAuth(gomail.SMTPAuthPlain), gomail.WithUsername(s.config.Username), gomail.WithPassword(s.config.Password.Reveal()))
+		opts = append(opts, gomail.WithSMTPAuthCustom(&login{config: s.config}))
 	}
 	client, err := gomail.NewClient(s.host, opts...)
 	if err != nil {
@@ -171,7 +177,8 @@ func (s *Sender) Deliver(ctx context.Context, to string, e Email) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	if err := client.DialAndSendWithContext(ctx, msg); err != nil {
+	// After a 250 to DATA the server has the e-mail, whatever fails later (RFC 5321, 6.1).
+	if err := client.DialAndSendWithContext(ctx, msg); err != nil && !msg.IsDelivered() {
 		if refused := new(gomail.SendError); errors.As(err, &refused) && refused.Reason == gomail.ErrSMTPRcptTo && refused.ErrorCode() >= 500 {
 			return errs.Wrap(errs.Invalid, err, "the mail server refuses the address")
 		}
