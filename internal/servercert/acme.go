@@ -44,6 +44,7 @@ type authority struct {
 	config  ACME
 	manager *autocert.Manager
 	cache   *cache
+	proofs  *proofWatcher
 	log     Config
 
 	have     map[string]*tls.Certificate
@@ -57,14 +58,15 @@ type retry struct {
 }
 
 func newAuthority(a ACME, c Config) (*authority, error) {
-	client := &acme.Client{DirectoryURL: a.Directory, UserAgent: "keepmq"}
+	proofs := &proofWatcher{next: http.DefaultTransport, names: a.Names, failures: map[string]error{}}
+	client := &acme.Client{DirectoryURL: a.Directory, UserAgent: "keepmq", HTTPClient: &http.Client{Transport: proofs, Timeout: time.Minute}}
 	if a.Roots != nil {
 		t := http.DefaultTransport.(*http.Transport).Clone()
 		t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: a.Roots}
-		client.HTTPClient = &http.Client{Transport: t, Timeout: time.Minute}
+		proofs.next = t
 	}
 	kept := &cache{db: c.DB, ring: c.Ring}
-	m := &autocert.Manager{Client: client, Prompt: autocert.AcceptTOS, Cache: kept, Email: a.Email, HostPolicy: autocert.HostWhitelist(a.Names...)}
+	m := &autocert.Manager{Client: client, Prompt: autocert.AcceptTOS, Cache: kept.of(a.Directory), Email: a.Email, HostPolicy: autocert.HostWhitelist(a.Names...)}
 	if a.KeyID != "" {
 		key, err := macKey(a.Key)
 		if err != nil {
@@ -72,7 +74,7 @@ func newAuthority(a ACME, c Config) (*authority, error) {
 		}
 		m.ExternalAccountBinding = &acme.ExternalAccountBinding{KID: a.KeyID, Key: key}
 	}
-	return &authority{config: a, manager: m, cache: kept, log: c,
+	return &authority{config: a, manager: m, cache: kept, proofs: proofs, log: c,
 		have: map[string]*tls.Certificate{}, problems: map[string]string{}, retry: map[string]retry{}}, nil
 }
 
@@ -94,7 +96,10 @@ func hello(name string) *tls.ClientHelloInfo {
 // there, or is damaged, is asked for later.
 func (a *authority) load(ctx context.Context) {
 	for _, name := range a.config.Names {
-		b, err := a.cache.Get(ctx, name)
+		b, err := a.manager.Cache.Get(ctx, name)
+		if errors.Is(err, autocert.ErrCacheMiss) {
+			b, err = a.cache.Get(ctx, name) // stored without a directory
+		}
 		if err != nil {
 			continue
 		}
@@ -129,6 +134,10 @@ func (a *authority) get(ctx context.Context, mu *sync.Mutex, name string) bool {
 	if err == nil {
 		err = checkLeaf(cert.Leaf, time.Now())
 	}
+	failedProof := a.proofs.take(name)
+	if err != nil && failedProof != nil {
+		err = failedProof
+	}
 	mu.Lock()
 	before := a.have[name]
 	if err != nil {
@@ -143,10 +152,18 @@ func (a *authority) get(ctx context.Context, mu *sync.Mutex, name string) bool {
 		return false
 	}
 	a.have[name] = cert
+	same := before != nil && before.Leaf.Equal(cert.Leaf)
+	if _, failedBefore := a.retry[name]; failedBefore || !same {
+		delete(a.problems, name)
+	} else if failedProof != nil {
+		a.problems[name] = failedProof.Error() // until a renewal succeeds
+	}
 	delete(a.retry, name)
-	delete(a.problems, name)
 	mu.Unlock()
-	if before != nil && before.Leaf.Equal(cert.Leaf) {
+	if same {
+		if failedProof != nil {
+			a.log.Log.Error("the ACME authority did not renew a certificate", "name", name, "ends", cert.Leaf.NotAfter, "err", failedProof)
+		}
 		return false
 	}
 	a.log.Log.Info("a certificate of the ACME authority is in use", "name", name, "ends", cert.Leaf.NotAfter)

@@ -180,6 +180,49 @@ func TestACME(t *testing.T) {
 	}
 }
 
+// A new directory takes effect at the next start, and a failed proof shows the
+// authority's reason.
+func TestACMEDirectoryChanges(t *testing.T) {
+	const name = "mqtt.example.org"
+	dir, https, eab := t.TempDir(), freeAddress(t), strings.Repeat("YWJj", 12)
+	must(t, os.WriteFile(dir+"/eab", []byte(eab), 0o600))
+	configure := func(provedAt string) []string {
+		directory, ca, _ := anACMEAuthority(t, provedAt, eab, 90*24*time.Hour)
+		conf := filepath.Join(t.TempDir(), "keepmq.yaml")
+		must(t, os.WriteFile(conf, fmt.Appendf(nil, "tls: {acme: {directory: %q, accept_terms: true, names: [%s], ca: %s, eab_key_id: kid-1, eab_key_file: %s/eab}}", directory, name, ca, dir), 0o600))
+		return []string{"--config", conf, "--https", https}
+	}
+	s := server.Start(t, dir+"/data", configure(freeAddress(t))...)
+	api := s.SignIn()
+	var list struct{ Items []struct{ Problem string } }
+	eventually(t, "the proof fails", func() bool {
+		api.Call(http.MethodGet, "/server/certificates", nil, &list)
+		return list.Items[1].Problem != ""
+	})
+	if got := list.Items[1].Problem; !strings.Contains(got, "Failed to connect to 127.0.0.1") {
+		t.Errorf("the reason is %q", got)
+	}
+	s.Stop()
+
+	staging, production := configure(https), configure(https)
+	issued := func(args []string) (c *x509.Certificate) {
+		s := server.Start(t, dir+"/data", args...)
+		defer s.Stop()
+		eventually(t, "the certificate is there", func() bool {
+			c = shown(t, s.MQTTPort, name)
+			return strings.Contains(c.Issuer.CommonName, "Pebble")
+		})
+		return c
+	}
+	first := issued(staging)
+	if issued(production).Issuer.CommonName == first.Issuer.CommonName {
+		t.Error("the former authority's certificate is still in use")
+	}
+	if !issued(staging).Equal(first) {
+		t.Error("the first directory has lost its certificate")
+	}
+}
+
 // The operator's own certificate is shown for its names, changed without a
 // restart, and refused at the start if it is of no use.
 func TestCertificateFile(t *testing.T) {
