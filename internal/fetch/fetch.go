@@ -23,7 +23,7 @@ const (
 	Timeout = 10 * time.Second
 
 	maxRedirects = 3
-	maxAnswer    = 16 << 10 // of which nothing is used
+	maxAnswer    = 256 << 10 // bytes that Send reads
 )
 
 // A Client gets files. It may be used from any goroutine.
@@ -119,14 +119,20 @@ type Request struct {
 	Body   []byte
 }
 
-// Send makes a request once, and returns the status of the answer, of which nothing else
-// is used. It follows no redirect: credentials are for nobody else.
-func (c *Client) Send(ctx context.Context, r Request) (status int, err error) {
+// An Answer is the response to a Request.
+type Answer struct {
+	Status int
+	Header http.Header
+	Body   []byte // may be cut short
+}
+
+// Send makes a request once. It follows no redirect: credentials are for nobody else.
+func (c *Client) Send(ctx context.Context, r Request) (Answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, r.Method, r.URL, bytes.NewReader(r.Body))
 	if err != nil || req.URL.Scheme != "https" {
-		return 0, errs.Wrap(errs.Invalid, err, "the address or the method cannot be used")
+		return Answer{}, errs.Wrap(errs.Invalid, err, "the address or the method cannot be used")
 	}
 	for name, values := range r.Header {
 		req.Header[name] = values
@@ -138,9 +144,9 @@ func (c *Client) Send(ctx context.Context, r Request) (status int, err error) {
 		if errs.CodeOf(err) == errs.Denied {
 			why = errs.Message(err)
 		}
-		return 0, errs.Wrap(errs.Unavailable, err, why)
+		return Answer{}, errs.Wrap(errs.Unavailable, err, why)
 	}
 	defer res.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(res.Body, maxAnswer)) // so that the other side is not cut off
-	return res.StatusCode, nil
+	body, _ := io.ReadAll(io.LimitReader(res.Body, maxAnswer)) // the status counts even if the body breaks off
+	return Answer{res.StatusCode, res.Header, body}, nil
 }

@@ -273,18 +273,22 @@ func (c *Connector) plan(all []message) (requests []request, failed []error) {
 			requests = append(requests, more...)
 			continue
 		}
-		body, err := json.Marshal(map[string]any{"destination": to.Name, "messages": some})
-		if err != nil {
-			failed = append(failed, err)
-			continue
+		var parts []part
+		for _, d := range some {
+			if body, err := json.Marshal(d); err != nil {
+				failed = append(failed, err)
+			} else {
+				parts = append(parts, part{d.ID, body})
+			}
 		}
-		r := fetch.Request{Method: http.MethodPost, URL: to.at(c.remote.Credentials.URL), Header: http.Header{"Content-Type": {"application/json"}}, Body: body}
+		name, _ := json.Marshal(to.Name) // a string always encodes
+		r := fetch.Request{Method: http.MethodPost, URL: to.at(c.remote.Credentials.URL), Header: http.Header{"Content-Type": {"application/json"}}}
 		if x := c.remote.Credentials; x.Token != "" {
 			r.Header.Set("Authorization", "Bearer "+x.Token)
 		} else if x.Username != "" || x.Password != "" {
 			r.Header.Set("Authorization", basic(x.Username, x.Password))
 		}
-		requests = append(requests, request{Request: r})
+		requests = append(requests, request{Request: r, head: `{"destination":` + string(name) + `,"messages":`}.with(parts...))
 	}
 	return requests, failed
 }

@@ -5,14 +5,12 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net/http"
 	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/fetch"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/topic"
 )
@@ -41,18 +39,13 @@ type job interface {
 	plan([]message) ([]request, []error)
 }
 
-// A request is one that is to be made.
-type request struct {
-	fetch.Request
-	done int // a status that says that somebody has done it before; 0: none
-}
-
 // A State says how an outlet is doing since this server has begun it, or it was changed.
 type State struct {
 	Sent   uint64    // requests that the other side has taken
 	Lost   uint64    // those that it never would take, and those that could not be made
 	Error  string    // why the latest did not arrive, as far as the organisation may know; "": it did
 	Failed time.Time // when that was
+	Loss   string    // why the latest message was given up; a later success does not clear it
 }
 
 // A worker works off what one outlet receives.
@@ -287,17 +280,7 @@ func (w *worker) bring(all []message) bool {
 		w.note(errs.Wrap(errs.Invalid, err, err.Error()), true)
 	}
 	for _, r := range requests {
-		for wait := firstTry; ; wait = min(2*wait, lastTry) {
-			err, again := w.send(r)
-			if w.own.Err() != nil {
-				return false
-			}
-			w.note(err, !again)
-			if !again {
-				break
-			}
-			w.pause(wait)
-		}
+		w.deliver(r)
 	}
 	return w.own.Err() == nil
 }
@@ -307,23 +290,6 @@ func (w *worker) pause(d time.Duration) {
 	case <-w.own.Done():
 	case <-time.After(d):
 	}
-}
-
-// send makes a request once. again: another try may go better.
-func (w *worker) send(r request) (err error, again bool) {
-	status, err := w.s.Web.Send(w.own, r.Request)
-	switch {
-	case err != nil:
-		return err, errs.CodeOf(err) != errs.Invalid
-	case status >= 200 && status <= 299, status == r.done:
-		return nil, false
-	}
-	err = errs.E(errs.Unavailable, "the receiver answered with status %d", status)
-	switch status { // it has understood, and does not want this one
-	case http.StatusBadRequest, http.StatusConflict, http.StatusGone, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity:
-		return err, false
-	}
-	return err, true
 }
 
 // note remembers how a request went. over: it is not tried again.
@@ -337,6 +303,7 @@ func (w *worker) note(err error, over bool) {
 	}
 	w.state.Error, w.state.Failed = errs.Message(err), w.s.now()
 	if over {
+		w.state.Loss = w.state.Error
 		w.state.Lost++
 	}
 }

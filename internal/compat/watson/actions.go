@@ -65,11 +65,12 @@ type deliveries struct {
 	Lost   uint64     `json:"lost"`
 	Error  string     `json:"lastError,omitempty"`
 	Failed *time.Time `json:"lastErrorTime,omitempty"`
+	Loss   string     `json:"lastLoss,omitempty"`
 }
 
 func (s *server) deliveries(c *compat.Call, id string) deliveries {
 	x := s.Outlet.State(c.Org, id)
-	out := deliveries{Sent: x.Sent, Lost: x.Lost, Error: x.Error}
+	out := deliveries{Sent: x.Sent, Lost: x.Lost, Error: x.Error, Loss: x.Loss}
 	if !x.Failed.IsZero() {
 		at := utc(x.Failed)
 		out.Failed = &at
