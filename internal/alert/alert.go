@@ -139,34 +139,40 @@ func clip(s string) string {
 // Raise stores an alert and what is to be sent for it, or counts it if the same
 // is there already. Of a only Org, Rule, Subject and Summary are used.
 func (s *Service) Raise(ctx context.Context, a Alert) error {
-	a.Subject, a.Summary = clip(a.Subject), clip(a.Summary)
-	now := s.Now().UTC()
-	err := s.DB.Update(store.ForOrg(ctx, string(a.Org)), func(tx *store.Tx) error {
-		same, err := count(ctx, tx, a, now)
-		if err != nil || same {
-			return err
-		}
-		if a.ID, err = newID(); err != nil {
-			return err
-		}
-		a.State, a.Count, a.First, a.Last = Open, 1, now, now
-		if err := prune(ctx, tx, "alert", a.Org, maxAlerts); err != nil {
-			return err
-		}
-		const q = `INSERT INTO alert (org, id, rule, subject, summary, state, count, first_at, last_at) VALUES ($1, $2, $3, $4, $5, $6, 1, $7, $7)`
-		if _, err := tx.ExecContext(ctx, q, a.Org, a.ID, a.Rule, a.Subject, a.Summary, a.State, now.UnixMicro()); err != nil {
-			return fmt.Errorf("insert alert: %w", err)
-		}
-		if err := s.enqueue(ctx, tx, a, now); err != nil {
-			return err
-		}
-		return audit.Append(ctx, tx, audit.Event{Org: a.Org, Actor: auth.Principal{Kind: auth.System, ID: "alert"}, Action: "alert.raise", Target: a.ID,
-			Detail: map[string]any{"rule": a.Rule, "subject": a.Subject}})
-	})
+	err := s.DB.Update(store.ForOrg(ctx, string(a.Org)), func(tx *store.Tx) error { return s.raiseIn(ctx, tx, a) })
 	if err == nil {
 		s.kick()
 	}
 	return err
+}
+
+// raiseIn is Raise within a transaction.
+func (s *Service) raiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
+	a.Subject, a.Summary = clip(a.Subject), clip(a.Summary)
+	now := s.Now().UTC()
+	same, err := count(ctx, tx, a, now)
+	if err != nil || same {
+		return err
+	}
+	if a.ID, err = newID(); err != nil {
+		return err
+	}
+	a.State, a.Count, a.First, a.Last = Open, 1, now, now
+	if err := prune(ctx, tx, "alert", a.Org, maxAlerts); err != nil {
+		return err
+	}
+	const q = `INSERT INTO alert (org, id, rule, subject, summary, state, count, first_at, last_at) VALUES ($1, $2, $3, $4, $5, $6, 1, $7, $7)`
+	if _, err := tx.ExecContext(ctx, q, a.Org, a.ID, a.Rule, a.Subject, a.Summary, a.State, now.UnixMicro()); err != nil {
+		return fmt.Errorf("insert alert: %w", err)
+	}
+	if err := s.enqueue(ctx, tx, a, now); err != nil {
+		return err
+	}
+	if err := s.enqueueOwners(ctx, tx, a, now); err != nil {
+		return err
+	}
+	return audit.Append(ctx, tx, audit.Event{Org: a.Org, Actor: auth.Principal{Kind: auth.System, ID: "alert"}, Action: "alert.raise", Target: a.ID,
+		Detail: map[string]any{"rule": a.Rule, "subject": a.Subject}})
 }
 
 // count counts a for the same alert of before, if there is one.
@@ -226,7 +232,7 @@ func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, now time.T
 		return err
 	}
 	for _, h := range hooks {
-		if !a.Severity().atLeast(h.Severity) {
+		if !a.Severity().atLeast(h.Severity) || aboutWebhook(a.Rule) && a.Subject == "webhook:"+h.ID {
 			continue
 		}
 		if _, err := insertDelivery(ctx, tx, Delivery{Org: a.Org, Kind: kindWebhook, Target: h.ID, Alert: a.ID, body: string(body), Created: now}); err != nil {

@@ -122,11 +122,12 @@ type receiver struct {
 	*httptest.Server
 	roots *x509.CertPool
 
-	mu      sync.Mutex // guards the fields below
-	status  int
-	got     []received
-	secrets []secret.String // of these each message must have a signature
-	unsaid  int             // messages without
+	mu         sync.Mutex // guards the fields below
+	status     int
+	retryAfter string
+	got        []received
+	secrets    []secret.String // of these each message must have a signature
+	unsaid     int             // messages without
 }
 
 type received struct{ id, body string }
@@ -155,6 +156,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		}
 	}
 	r.got = append(r.got, received{id, string(body)})
+	w.Header().Set("Retry-After", r.retryAfter)
 	w.WriteHeader(r.status)
 }
 

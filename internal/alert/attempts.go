@@ -101,6 +101,9 @@ func (s *Service) Resend(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		if d, err = readDelivery(ctx, tx, org, hook, id); err != nil {
 			return err
 		}
+		if err := resumeWebhook(ctx, tx, org, hook); err != nil {
+			return err
+		}
 		d.State, d.Attempts, d.Next, d.Error, d.Ended = Waiting, 0, s.Now().UTC(), "", time.Time{}
 		const q = `UPDATE alert_delivery SET state = $3, attempts = 0, next_at = $4, last_error = '', ended_at = 0 WHERE org = $1 AND id = $2`
 		_, err = tx.ExecContext(ctx, q, org, id, d.State, d.Next.UnixMicro())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"sync"
 	"time"
 
@@ -22,6 +23,7 @@ const (
 	kindMail    = "mail"   // to an address of the organisation's or the operator's
 	kindPerson  = "person" // to somebody who chose so
 	kindDigest  = "digest" // … the alerts of a day
+	kindOwner   = "owner"  // to an owner, about a broken webhook
 
 	Waiting   = "waiting"
 	Delivered = "delivered"
@@ -160,7 +162,8 @@ func (s *Service) tidy(ctx context.Context, now time.Time) error {
 func (s *Service) deliverDue(ctx context.Context) (int, error) {
 	const q = `SELECT ` + deliveryColumns + ` FROM (
 			SELECT ` + deliveryColumns + `, ROW_NUMBER() OVER (PARTITION BY org ORDER BY next_at, id) AS place
-			FROM alert_delivery WHERE state = 'waiting' AND next_at <= $1) AS due
+			FROM alert_delivery WHERE state = 'waiting' AND next_at <= $1 AND NOT EXISTS (
+				SELECT 1 FROM webhook h WHERE h.org = alert_delivery.org AND h.id = alert_delivery.target AND h.paused_until > $1)) AS due
 		WHERE place <= $2 ORDER BY next_at LIMIT $3`
 	due, err := view[Delivery](store.ForAll(ctx), s.DB, q, s.Now().UnixMicro(), perOrg, together)
 	if err != nil {
@@ -194,7 +197,7 @@ func (s *Service) attempt(ctx context.Context, d Delivery) error {
 		return fmt.Errorf("begin delivery: %w", err)
 	}
 	begun, clock := s.Now(), time.Now()
-	status, err := s.send(ctx, d)
+	answer, err := s.send(ctx, d)
 	took := time.Since(clock)
 	if ctx.Err() != nil {
 		return ctx.Err() // we stop: that is no failure of the receiver's
@@ -207,26 +210,34 @@ func (s *Service) attempt(ctx context.Context, d Delivery) error {
 			d.Error = "it could not be sent; the server's log says why"
 		}
 		s.Log.Info("alert was not sent", "org", d.Org, "delivery", d.ID, "attempt", d.Attempts+1, "err", err)
-		if final := errs.CodeOf(err) == errs.NotFound; !last && !final {
+		if final := errs.CodeOf(err) == errs.NotFound || answer.Status == http.StatusGone; !last && !final {
 			d.State, ended = Waiting, 0
+			if resume := s.Now().Add(answer.Pause); resume.After(next) {
+				next = resume
+			}
 		}
 	}
 	return s.DB.Update(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) error {
-		const q = `UPDATE alert_delivery SET state = $3, last_error = $4, ended_at = $5 WHERE org = $1 AND id = $2`
-		if _, err := tx.ExecContext(ctx, q, d.Org, d.ID, d.State, d.Error, ended); err != nil || d.Kind != kindWebhook {
+		const q = `UPDATE alert_delivery SET state = $3, last_error = $4, ended_at = $5, next_at = $6 WHERE org = $1 AND id = $2`
+		if _, err := tx.ExecContext(ctx, q, d.Org, d.ID, d.State, d.Error, ended, next.UnixMicro()); err != nil || d.Kind != kindWebhook {
 			return err
 		}
-		return noteAttempt(ctx, tx, d, Attempt{Made: begun, Took: took, Status: status, Error: d.Error})
+		if err := noteAttempt(ctx, tx, d, Attempt{Made: begun, Took: took, Status: answer.Status, Error: d.Error}); err != nil || d.State == Delivered {
+			return err
+		}
+		return s.webhookFailed(ctx, tx, d, answer)
 	})
 }
 
-// send makes one attempt, and returns the status of the answer if there is one.
-func (s *Service) send(ctx context.Context, d Delivery) (status int, err error) {
+// send makes one attempt, and returns the answer if it went to a webhook.
+func (s *Service) send(ctx context.Context, d Delivery) (_ webhook.Answer, err error) {
 	switch d.Kind {
 	case kindMail:
-		return 0, s.sendMail(ctx, d)
+		return webhook.Answer{}, s.sendMail(ctx, d)
+	case kindOwner:
+		return webhook.Answer{}, s.sendOwner(ctx, d)
 	case kindPerson, kindDigest:
-		return 0, s.sendPerson(ctx, d)
+		return webhook.Answer{}, s.sendPerson(ctx, d)
 	}
 	var h Webhook
 	err = s.DB.View(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) (err error) {
@@ -234,15 +245,15 @@ func (s *Service) send(ctx context.Context, d Delivery) (status int, err error) 
 		return err
 	})
 	if err != nil {
-		return 0, err
+		return webhook.Answer{}, err
 	}
 	if h.Disabled {
-		return 0, errs.E(errs.NotFound, "the webhook is disabled")
+		return webhook.Answer{}, errs.E(errs.NotFound, "the webhook is disabled")
 	}
 	now := s.Now()
 	secrets, err := s.secrets(ctx, h, now)
 	if err != nil {
-		return 0, err
+		return webhook.Answer{}, err
 	}
 	return s.Webhooks.Send(ctx, h.URL, webhook.Message{ID: d.ID, Body: []byte(d.body), Secrets: secrets}, now)
 }

@@ -198,7 +198,7 @@ func (s *Service) UpdateWebhook(ctx context.Context, a registry.Actor, org auth.
 			return err
 		}
 		detail["name"], detail["url"], detail["severity"], detail["disabled"] = h.Name, h.URL, string(h.Severity), h.Disabled
-		_, err = tx.ExecContext(ctx, `UPDATE webhook SET name = $3, url = $4, disabled = $5, severity = $6 WHERE org = $1 AND id = $2`, org, id, h.Name, h.URL, h.Disabled, string(h.Severity))
+		_, err = tx.ExecContext(ctx, `UPDATE webhook SET name = $3, url = $4, disabled = $5, severity = $6, paused_until = 0 WHERE org = $1 AND id = $2`, org, id, h.Name, h.URL, h.Disabled, string(h.Severity))
 		return err
 	})
 	return h, err
@@ -260,6 +260,9 @@ func (s *Service) Test(ctx context.Context, a registry.Actor, org auth.OrgID, id
 	var d Delivery
 	err = s.change(ctx, a, org, "webhook.test", id, nil, func(tx *store.Tx) error {
 		if _, err := readWebhook(ctx, tx, org, id); err != nil {
+			return err
+		}
+		if err := resumeWebhook(ctx, tx, org, id); err != nil {
 			return err
 		}
 		d, err = insertDelivery(ctx, tx, Delivery{Org: org, Kind: kindWebhook, Target: id, body: string(body), Created: now})

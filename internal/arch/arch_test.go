@@ -58,7 +58,7 @@ var allowed = map[string]string{
 	"internal/home":          "std auth engine errs profile topic",
 	"internal/monitor":       "std auth engine errs mqtt profile quota topic",
 	"internal/quickstart":    "std auth errs quota topic",
-	"internal/alert/webhook": "std errs secret",
+	"internal/alert/webhook": "std errs fetch secret",
 	"internal/alert/mail":    "errs secret",
 	"internal/letter":        "alert/mail errs store",
 	"internal/alert":         "alert/mail alert/webhook audit auth errs keyring letter permission registry secret store",

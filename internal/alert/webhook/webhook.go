@@ -3,7 +3,7 @@
 //
 // It promises that a request goes over TLS, to no address that its Guard
 // refuses, follows no redirect, ends within Timeout, and tells nothing of what
-// the receiver answered but its status. It keeps nothing and retries nothing.
+// the receiver answered but its status and Retry-After. It keeps nothing and retries nothing.
 package webhook
 
 import (
@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/fetch"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -98,23 +99,41 @@ type Message struct {
 	Secrets []secret.String // each signs; two while one replaces the other
 }
 
-// Send makes one attempt. It returns the status of the answer, or 0 if there was none. An
-// error says what the receiver's owner may know.
-func (c *Client) Send(ctx context.Context, url string, m Message, now time.Time) (status int, err error) {
+// An Answer is how a receiver responded. It is zero if there was no response.
+type Answer struct {
+	URL    string
+	Status int
+	Pause  time.Duration // how long to send the receiver nothing
+}
+
+// pauseAfter returns how long a receiver that refused a message is left alone.
+func pauseAfter(res *http.Response, now time.Time) time.Duration {
+	if d := fetch.RetryAfter(res.Header, now); d > 0 {
+		return d
+	}
+	switch res.StatusCode {
+	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout:
+		return time.Minute
+	}
+	return 0
+}
+
+// Send makes one attempt. An error says what the receiver's owner may know.
+func (c *Client) Send(ctx context.Context, url string, m Message, now time.Time) (Answer, error) {
 	if err := c.guard.CheckURL(url); err != nil {
-		return 0, err
+		return Answer{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(m.Body))
 	if err != nil {
-		return 0, errs.Wrap(errs.Invalid, err, "url cannot be used")
+		return Answer{}, errs.Wrap(errs.Invalid, err, "url cannot be used")
 	}
 	var signatures []string
 	for _, s := range m.Secrets {
 		one, err := Sign(s, m.ID, now, m.Body)
 		if err != nil {
-			return 0, err
+			return Answer{}, err
 		}
 		signatures = append(signatures, one)
 	}
@@ -125,14 +144,14 @@ func (c *Client) Send(ctx context.Context, url string, m Message, now time.Time)
 	req.Header.Set("Webhook-Signature", strings.Join(signatures, " "))
 	res, err := c.http.Do(req)
 	if err != nil {
-		return 0, errs.Wrap(errs.Unavailable, err, reason(err))
+		return Answer{}, errs.Wrap(errs.Unavailable, err, reason(err))
 	}
 	defer res.Body.Close()
 	_, _ = io.Copy(io.Discard, io.LimitReader(res.Body, maxAnswer)) // the status is the answer
 	if res.StatusCode < 200 || res.StatusCode > 299 {
-		return res.StatusCode, errs.E(errs.Unavailable, "the receiver answered with status %d", res.StatusCode)
+		return Answer{url, res.StatusCode, pauseAfter(res, now)}, errs.E(errs.Unavailable, "the receiver answered with status %d", res.StatusCode)
 	}
-	return res.StatusCode, nil
+	return Answer{URL: url, Status: res.StatusCode}, nil
 }
 
 // reason says why there was no answer, without saying what there is at an
