@@ -61,6 +61,10 @@ lint: ## staticcheck, golangci-lint and govulncheck
 fuzz: ## run every fuzz target for TIME each (default 30s)
 	@scripts/fuzz $(TIME)
 
+.PHONY: damage
+damage: ## damage every stored file in 200 places; SEED chooses them
+	$(GO) test ./internal/engine/embedded ./internal/store/sqlite -run 'Damage|Repair' -timeout 60m -damage.places 200 -damage.seed $(or $(SEED),1)
+
 .PHONY: soak
 soak: ## load the server with 10,000 clients while others attack it
 	$(GO) test ./test/soak -v -timeout 60m -soak.clients 10000 -soak.rate 1000 -soak.phase $(SOAK)

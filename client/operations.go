@@ -37,6 +37,12 @@ func (c *Client) ClearDeviceDiagnostics(ctx context.Context, org string, typ str
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/diagnostics", nil, nil)
 }
 
+// ClearQueue: drop the messages that wait in a queue.
+func (c *Client) ClearQueue(ctx context.Context, org string, id string) (out ClearedQueue, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/queues/"+url.PathEscape(id)+"/clear", nil, &out)
+	return out, err
+}
+
 // CompleteOrgServerCertificate: take the certificate made of a request into use.
 func (c *Client) CompleteOrgServerCertificate(ctx context.Context, org string, id string, in CompleteOrgServerCertificateRequest) (out OrgServerCertificate, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/server-certificates/"+url.PathEscape(id), in, &out)
@@ -274,6 +280,11 @@ func (c *Client) DeleteOrgServerCertificate(ctx context.Context, org string, id 
 // DeleteOtherSessions: sign the caller out everywhere else.
 func (c *Client) DeleteOtherSessions(ctx context.Context) error {
 	return c.Do(ctx, "DELETE", "/me/sessions", nil, nil)
+}
+
+// DeleteQueue: end a persistent session, with its subscriptions and messages.
+func (c *Client) DeleteQueue(ctx context.Context, org string, id string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/queues/"+url.PathEscape(id), nil, nil)
 }
 
 // DeleteRequest: forget a request.
@@ -1169,6 +1180,21 @@ func (c *Client) ListOrgs(ctx context.Context, q ListOrgsQuery) (out ListOrg, er
 // ListOwnAuthorities: the roots and issuing authorities of the installation, and who depends on them.
 func (c *Client) ListOwnAuthorities(ctx context.Context) (out ListOwnAuthority, err error) {
 	err = c.Do(ctx, "GET", "/server/authorities", nil, &out)
+	return out, err
+}
+
+// ListQueuesQuery chooses what ListQueues does; what is empty is left out.
+type ListQueuesQuery struct {
+	Limit int64 // How many at most.
+}
+
+// ListQueues: list the queues of persistent sessions, fullest first.
+func (c *Client) ListQueues(ctx context.Context, org string, q ListQueuesQuery) (out ListQueue, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/queues"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 

@@ -238,6 +238,11 @@ type CertificateStanding struct {
 	Type             string `json:"type"`
 }
 
+// ClearedQueue is as the API has it.
+type ClearedQueue struct {
+	Dropped int64 `json:"dropped"` // Messages that were dropped.
+}
+
 // Code is as the API has it.
 type Code struct {
 	Code string `json:"code"`
@@ -914,6 +919,12 @@ type ListProgress struct {
 	Next  string     `json:"next,omitzero"` // For after, to get the next page; absent on the last.
 }
 
+// ListQueue is as the API has it.
+type ListQueue struct {
+	Items []Queue `json:"items"`         // In the order of their names, or of time.
+	Next  string  `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
 // ListReader is as the API has it.
 type ListReader struct {
 	Items []Reader `json:"items"`         // In the order of their names, or of time.
@@ -1393,6 +1404,20 @@ type Progress struct {
 // ProveAuthorityRequest is as the API has it.
 type ProveAuthorityRequest struct {
 	Certificate string `json:"certificate"` // Signed by the authority, with the code as its common name: PEM, or DER in base64.
+}
+
+// Queue is as the API has it.
+type Queue struct {
+	Bytes        int64     `json:"bytes"`
+	Client       string    `json:"client"` // The client identifier.
+	Connected    bool      `json:"connected"`
+	Disconnected time.Time `json:"disconnected,omitzero"` // Since when the client is away.
+	Dropped      int64     `json:"dropped"`               // Messages dropped because it was full.
+	ID           string    `json:"id"`
+	Messages     int64     `json:"messages"`
+	Percent      int64     `json:"percent"`   // How full it is, by the nearer of client.queue and client.queue_bytes.
+	Policy       string    `json:"policy"`    // What happens when it is full.
+	Principal    string    `json:"principal"` // Who owns the session, as kind:org:id.
 }
 
 // Reader is as the API has it.

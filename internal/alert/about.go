@@ -10,12 +10,20 @@ type About struct {
 
 // rules is every rule, those that matter most first.
 var rules = []About{
+	{"storage.damaged", "A damaged file lost stored data", High,
+		"Send again what matters from that period. The server's operator sees the details with keepmq doctor."},
+	{"queue.full", "A queue is almost full", High,
+		"Connect its client or empty the queue. To keep it from blocking publishers: keepmq limit set client.queue_full=drop_oldest"},
 	{"client.takeover", "Two clients use one name", High,
 		"Give each its own client identifier. If you know of one only, somebody has its credential: replace that."},
 	{"certificate.cloned", "A device's key was copied", High,
 		"Both are locked out. Find out which is yours, enrol it anew, and then delete its lock."},
 	{"policy.violation", "Refused by a lock, a network rule or a policy", High,
 		"It proved who it is, and came from where or in a way that it must not. If that was right, change the rule; if not, replace its credential."},
+	{"queue.dropped", "A full queue drops messages", Medium,
+		"Connect its client, or delete the session if nobody needs it. keepmq queue list shows the current count."},
+	{"queue.half", "A queue is half full", Medium,
+		"Connect its client. If nobody needs the session, remove it with keepmq queue delete."},
 	{"connect.refused", "Wrong credentials, many times", Medium,
 		"Somebody may be guessing, or a device has an old token. If the address is none of yours, lock it out."},
 	{"permission.refused", "Tries what it may not do", Medium,

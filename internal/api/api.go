@@ -32,6 +32,7 @@ import (
 	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/presence"
+	"github.com/keepmq/keepmq/internal/queue"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/servercert"
@@ -81,6 +82,8 @@ type Config struct {
 	Certificates func() []servercert.Source
 	// LimitEvents returns who reached which limit, latest first. nil func: nobody.
 	LimitEvents func(auth.OrgID) []quota.Event
+	// Queues lists and empties the queues of sessions.
+	Queues *queue.Service
 	// Restart ends the connections of an organisation and, with reset, deletes what is
 	// kept for its clients. nil func: none are connected.
 	Restart func(ctx context.Context, org auth.OrgID, reset bool) error
@@ -117,6 +120,7 @@ type server struct {
 	usage       func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error)
 	clientUsage func(context.Context, auth.Principal) (map[quota.Limit]int64, error)
 	limitEvents func(auth.OrgID) []quota.Event
+	queues      *queue.Service
 	restart     func(context.Context, auth.OrgID, bool) error
 	numbers     http.Handler // of the installation; nil: there are none
 }
@@ -124,7 +128,7 @@ type server struct {
 // New returns the handler for /api/, /metrics, /healthz and /readyz.
 func New(c Config) http.Handler {
 	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, history: c.History, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
-		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, numbers: c.Metrics}
+		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, numbers: c.Metrics}
 	if s.ready == nil {
 		s.ready = func(context.Context) error { return nil }
 	}

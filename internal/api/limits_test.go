@@ -108,7 +108,7 @@ func TestLimitRefusals(t *testing.T) {
 		{f.admin, "/limits", map[string]any{"client.queue": 1.5}, 422, "client.queue: 1.5 is not a whole number"},
 		{f.admin, "/limits", map[string]any{"client.queue": []int{1}}, 422, "client.queue"},
 		{f.admin, "/limits", map[string]any{"client.hats": 5}, 422, "client.hats: there is no such limit"},
-		{f.admin, "/limits", map[string]any{"client.queue_full": "explode"}, 422, "refuse or end_session"},
+		{f.admin, "/limits", map[string]any{"client.queue_full": "explode"}, 422, "refuse, drop_oldest or end_session"},
 		{own, "/types/sensor/limits", map[string]any{"org.retained": 5}, 422, "org.retained"},
 		{own, "/types/nope/limits", map[string]any{"client.queue": 5}, 404, "nope"},
 		{f.admin, "/limits", "7", 422, ""},

@@ -110,6 +110,9 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 
 // accessRoutes are the routes of who may do what in an organisation.
 func (s *server) accessRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/queues", "list-queues", "List the queues of persistent sessions, fullest first", s.listQueues)
+	act(s, a, "/orgs/{org}/queues/{id}/clear", "clear-queue", "Drop the messages that wait in a queue", s.clearQueue)
+	remove(s, a, "/orgs/{org}/queues/{id}", "delete-queue", "End a persistent session, with its subscriptions and messages", s.deleteQueue)
 	get(s, a, "/orgs/{org}/roles", "list-roles", "List the roles that can be given", s.listRoles)
 	replace(s, a, "/orgs/{org}/roles/{role}", "put-role", "Make or change a role of the organisation's own", s.putRole)
 	remove(s, a, "/orgs/{org}/roles/{role}", "delete-role", "Delete a role that nobody has", s.deleteRole)

@@ -21,11 +21,13 @@ import (
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/ca"
+	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/presence"
+	"github.com/keepmq/keepmq/internal/queue"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
@@ -37,6 +39,7 @@ import (
 // A fixture is a real server: the API over TLS, on a registry, an authority and
 // an audit record in a SQLite file.
 type fixture struct {
+	engine   *embedded.Engine
 	fleet    *fleet.Service
 	url      string
 	handler  http.Handler
@@ -78,8 +81,12 @@ func start(t testing.TB) *fixture {
 	}})
 	present, managed := presence.New(presence.Config{DB: db, Registry: f.registry, Log: logger}), manage.New(manage.Config{DB: db, Registry: f.registry, Log: logger})
 	f.fleet = fleet.New(fleet.Config{DB: db, Registry: f.registry, Presence: present, Manage: managed, Log: logger})
+	f.engine, err = embedded.Open(ctx, embedded.Options{Dir: dir + "/messages", Log: logger,
+		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
+	must(t, err)
+	t.Cleanup(func() { must(t, f.engine.Close()) })
 	s := httptest.NewUnstartedServer(api.Published(authority, logger, api.New(api.Config{
-		Registry: f.registry, Audit: log, Trace: traces,
+		Registry: f.registry, Audit: log, Trace: traces, Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }
 		}, Twin: twin.New(twin.Config{DB: db, Registry: f.registry, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, History: history.New(history.Config{DB: db, Registry: f.registry, Log: logger}), Manage: managed,

@@ -23,6 +23,9 @@ var allowed = map[string]string{
 	"internal/poll":     "",
 	"internal/country":  "",
 	"internal/password": "errs secret",
+	"internal/damage":   "std",
+	"internal/reserve":  "",
+	"internal/salvage":  "damage",
 	// vocabulary
 	"internal/topic":         "std errs",
 	"internal/mqtt":          "std",
@@ -38,7 +41,7 @@ var allowed = map[string]string{
 	// seams and their drivers
 	"internal/store":                 "std errs",
 	"internal/store/migrations":      "std",
-	"internal/store/sqlite":          "errs store store/migrations",
+	"internal/store/sqlite":          "damage errs reserve store store/migrations",
 	"internal/store/postgres":        "errs secret store store/migrations",
 	"internal/store/postgres/pgtest": "secret store/postgres",
 	"internal/store/dbtest":          "store store/postgres store/postgres/pgtest store/sqlite",
@@ -47,7 +50,7 @@ var allowed = map[string]string{
 	"internal/ca/token":              "errs secret",
 	"internal/ca/token/tokentest":    "std",
 	"internal/engine":                "std auth mqtt quota topic",
-	"internal/engine/embedded":       "auth engine errs mqtt quota topic",
+	"internal/engine/embedded":       "auth damage engine errs mqtt quota salvage topic",
 	"internal/engine/enginetest":     "std auth engine errs mqtt quota topic",
 	// domain
 	"internal/audit":         "auth errs keyring secret store",
@@ -61,7 +64,8 @@ var allowed = map[string]string{
 	"internal/alert/webhook": "std errs fetch secret",
 	"internal/alert/mail":    "errs secret",
 	"internal/letter":        "alert/mail errs store",
-	"internal/alert":         "alert/mail alert/webhook audit auth errs keyring letter permission registry secret store",
+	"internal/alert":         "alert/mail alert/webhook audit auth damage errs keyring letter permission registry secret store",
+	"internal/queue":         "std alert audit auth engine errs permission quota registry store",
 	"internal/latest":        "std audit auth engine errs keyring permission registry store topic",
 	"internal/twin":          "audit auth engine errs jsonata keyring permission registry store topic",
 	"internal/outlet":        "std audit auth engine errs fetch jsonata keyring permission registry store topic",
@@ -80,7 +84,7 @@ var allowed = map[string]string{
 	"internal/registry":      "audit auth auth/jwt auth/sasl ca ca/ocsp errs keyring letter password permission profile quota refusal secret servercert store topic",
 	// faces: they never import each other
 	"internal/broker":           "auth door engine errs mqtt poll quota refusal secret topic",
-	"internal/api":              "alert audit auth auth/jwt bridge ca ca/ocsp errs fleet history letter manage permission presence quota refusal registry secret servercert store trace twin",
+	"internal/api":              "alert audit auth auth/jwt bridge ca ca/ocsp errs fleet history letter manage permission presence queue quota refusal registry secret servercert store trace twin",
 	"internal/console":          "alert audit auth bridge ca engine errs fleet history latest manage oidc passkey permission presence quota refusal registry secret topic trace",
 	"internal/compat":           "auth errs permission registry",
 	"internal/compat/cloudmqtt": "std auth compat errs permission registry secret",
@@ -89,8 +93,8 @@ var allowed = map[string]string{
 	"internal/edge":             "std client edge/sources errs mqtt secret",
 	"internal/edge/sources":     "",
 	// the whole
-	"internal/node":   "alert alert/mail alert/webhook api audit auth bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country door engine engine/embedded errs fetch fleet history home keyring latest letter manage monitor oidc outlet presence quickstart quota refusal registry rpc secret servercert span store store/postgres store/sqlite trace twin",
-	"internal/doctor": "config errs node",
+	"internal/node":   "alert alert/mail alert/webhook api audit auth bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door engine engine/embedded errs fetch fleet history home keyring latest letter manage monitor oidc outlet presence queue quickstart quota refusal registry reserve rpc secret servercert span store store/postgres store/sqlite trace twin",
+	"internal/doctor": "config damage errs node",
 	"internal/cli":    "audit ca client config doctor edge errs mosquitto mqtt node rpc secret topic",
 	"cmd/keepmq":      "std cli",
 	"client":          "std",

@@ -49,6 +49,7 @@ func Append(ctx context.Context, tx *store.Tx, e Event) error {
 	if e.Action == pruned {
 		return errs.E(errs.Invalid, "only Prune says that texts were removed")
 	}
+	tx.Raise(priority(e.Action))
 	if err := appendEvent(ctx, tx, e, time.Now(), rand.Text()); err != nil {
 		return fmt.Errorf("append audit event: %w", err)
 	}

@@ -161,6 +161,7 @@ func (b *Broker) claimAwait(ctx context.Context, grant *auth.Grant, limits *quot
 		UID: grant.Ref().UID, Expiry: betweenAwaits, Sink: s,
 		Queue: int(limits.Get(quota.ClientQueue)), QueueBytes: limits.Get(quota.ClientQueueBytes),
 		EndWhenFull: limits.Get(quota.ClientQueueFull) == quota.EndSession,
+		DropOldest:  limits.Get(quota.ClientQueueFull) == quota.DropOldest,
 	}
 	claimed, err := b.cfg.Engine.Claim(ctx, k)
 	if err != nil {

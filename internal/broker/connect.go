@@ -249,6 +249,7 @@ func (c *conn) begin(p *mqtt.Connect, assigned bool) error {
 		ID: c.id, UID: c.grant.Load().Ref().UID, Clean: p.CleanStart, Expiry: c.expiry, Will: c.will, Sink: c, MayWait: c.block,
 		Queue: int(limits.Get(quota.ClientQueue)), QueueBytes: limits.Get(quota.ClientQueueBytes),
 		EndWhenFull: limits.Get(quota.ClientQueueFull) == quota.EndSession,
+		DropOldest:  limits.Get(quota.ClientQueueFull) == quota.DropOldest,
 	})
 	if err != nil {
 		return err

@@ -60,7 +60,7 @@ func TestLoadRefuses(t *testing.T) {
 		{"mqtt:\n  plaintext: true\nspeed: 3\n", "line 3: unknown key speed"},
 		{"limits: {client.packet: many}\n", "many"},
 		{"limits: {client.packets: 5}\n", "client.packets: there is no such limit"},
-		{"limits: {client.queue_full: 1}\n", "refuse or end_session"},
+		{"limits: {client.queue_full: 1}\n", "refuse, drop_oldest or end_session"},
 		{"mqtt: [1\n", "line 1"},
 		{"data: a\n---\ndata: b\n", "more than one"},
 		{"log: {level: loud}\n", "loud"},

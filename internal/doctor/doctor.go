@@ -45,6 +45,7 @@ func Examine(ctx context.Context, c config.Config) []Finding {
 	}
 	all := []Finding{good("configuration", "has no mistakes")}
 	all = append(all, folder(c.Data)...)
+	all = append(all, storedData(c.Data)...)
 	all = append(all, store(ctx, c)...)
 	all = append(all, machine(c)...)
 	return append(all, ports(ctx, c)...)

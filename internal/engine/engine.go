@@ -173,8 +173,10 @@ type Claim struct {
 	// hears of it when the end is durable too. The will is kept, and due at once.
 	// Otherwise the message is refused to its publisher.
 	EndWhenFull bool
-	Will        *Will // nil: none
-	Sink        Sink
+	// DropOldest has a full queue drop its oldest messages to make room. They are counted.
+	DropOldest bool
+	Will       *Will // nil: none
+	Sink       Sink
 	// MayWait, unless it is nil, is called by Publish, on the goroutine of its caller,
 	// before it waits: for room to commit the message, a key, or the store. When it is
 	// not called, Publish has not waited.

@@ -86,6 +86,10 @@ func OpenAuthority(ctx context.Context, c config.Config, log *slog.Logger) (_ *A
 	if err := n.openCA(ctx); err != nil {
 		return nil, err
 	}
+	n.folder.reserve.Fill()
+	if err := n.announceDamage(ctx); err != nil {
+		return nil, err
+	}
 	if err := n.ca.KeepChanges(ctx); err != nil {
 		return nil, err
 	}

@@ -9,20 +9,25 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmq/keepmq/internal/damage"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/reserve"
 )
 
 // formatVersion is the version of the data folder's layout. Never change what a
-// version means: add the next.
-const formatVersion = 1
+// version means: add the next. docs/storage.md lists them.
+const formatVersion = 2
 
 // A folder is the data folder, held by this process alone.
 type folder struct {
-	path string
-	lock *os.File
+	path    string
+	lock    *os.File
+	reserve *reserve.Reserve
+	found   damage.Record // by this start
 }
 
 // openFolder makes the data folder if it is not there, and holds it. Nobody
@@ -46,7 +51,7 @@ func openFolder(path string) (*folder, error) {
 	if err != nil {
 		return nil, folderError(path, err)
 	}
-	f := &folder{path: path, lock: lock}
+	f := &folder{path: path, lock: lock, found: damage.NewRecord(time.Now())}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		lock.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
@@ -54,22 +59,26 @@ func openFolder(path string) (*folder, error) {
 		}
 		return nil, folderError(path, err)
 	}
-	if err := f.checkFormat(); err != nil {
+	if f.reserve, err = reserve.Open(f.join("reserve")); err != nil {
 		lock.Close()
+		return nil, folderError(path, err)
+	}
+	if err := f.checkFormat(); err != nil {
+		_ = f.close()
 		return nil, err
 	}
 	return f, nil
 }
 
-func (f *folder) close() error { return f.lock.Close() }
+func (f *folder) close() error { return errors.Join(f.reserve.Close(), f.lock.Close()) }
 
 func (f *folder) join(name string) string { return filepath.Join(f.path, name) }
 
-// checkFormat refuses a folder of a newer program, and marks a new one.
+// checkFormat refuses a folder of a newer program, and marks a new or older one.
 func (f *folder) checkFormat() error {
 	b, err := os.ReadFile(f.join("format"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return f.write("format", []byte(strconv.Itoa(formatVersion)+"\n"), 0o600)
+		return f.writeFormat()
 	}
 	if err != nil {
 		return folderError(f.path, err)
@@ -80,8 +89,14 @@ func (f *folder) checkFormat() error {
 		return errs.E(errs.Invalid, "data folder %s: the file format is damaged; restore a backup", f.path)
 	case n > formatVersion:
 		return errs.E(errs.Invalid, "data folder %s: it was written by a newer KeepMQ (format %d, this program knows %d); start the newer program, or restore a backup of before", f.path, n, formatVersion)
+	case n < formatVersion: // each store upgrades its own files when it opens
+		return f.writeFormat()
 	}
 	return nil
+}
+
+func (f *folder) writeFormat() error {
+	return f.write("format", []byte(strconv.Itoa(formatVersion)+"\n"), 0o600)
 }
 
 // write replaces a file of the folder, wholly or not at all.

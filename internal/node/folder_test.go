@@ -35,7 +35,7 @@ func TestFolderRefuses(t *testing.T) {
 		make       func(t *testing.T, dir string) string
 	}{
 		{"newer version", "newer KeepMQ", func(t *testing.T, dir string) string {
-			return dir + write(t, dir, "format", "2\n")
+			return dir + write(t, dir, "format", "99\n")
 		}},
 		{"damaged format", "damaged", func(t *testing.T, dir string) string {
 			return dir + write(t, dir, "format", "one\n")

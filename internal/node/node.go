@@ -48,6 +48,7 @@ import (
 	"github.com/keepmq/keepmq/internal/monitor"
 	"github.com/keepmq/keepmq/internal/outlet"
 	"github.com/keepmq/keepmq/internal/presence"
+	"github.com/keepmq/keepmq/internal/queue"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/rpc"
@@ -91,10 +92,12 @@ type Node struct {
 	spans    *span.Teller // nil: nobody wants to know
 	outlet   *outlet.Service
 	alerts   *alert.Service
+	queues   *queue.Service
 	post     *letter.Post // nil: this server sends no e-mail
 	limitLog *quota.Log
 	https    *http.Server
 
+	auditTail string            // the checkpoint that was saved last
 	countries *country.Database // nil: there is none
 
 	renewing     sync.Mutex // one renewal of the server's certificate at a time; guards rootsWritten
@@ -206,6 +209,9 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	if n.audit, err = audit.Open(ctx, n.db, n.ring); err != nil {
 		return err
 	}
+	if err := n.checkState(ctx); err != nil {
+		return err
+	}
 	if err := n.openAuthority(ctx); err != nil {
 		return err
 	}
@@ -232,18 +238,12 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	if err := n.openAlerts(); err != nil {
 		return err
 	}
-	n.engine, err = embedded.Open(ctx, embedded.Options{
-		Dir:      n.folder.join("messages"),
-		Log:      n.log,
-		LimitLog: n.limitLog,
-		Sealer:   n.sealer,
-		Ended:    func(id engine.SessionID) { n.broker.SessionEnded(id) },
-	})
-	return err
-}
-
-func (n *Node) sealer(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) {
-	return n.ring.Sealer(ctx, org)
+	if err := n.openEngine(ctx); err != nil {
+		return err
+	}
+	n.folder.reserve.Fill()
+	_ = n.saveAuditTail(ctx) // tendFolder tries again, and logs why not
+	return n.announceDamage(ctx)
 }
 
 // openFaces builds what clients and people talk to.
@@ -305,7 +305,7 @@ func (n *Node) openFaces(version string) (err error) {
 	}
 	mux := http.NewServeMux()
 	metrics, count := n.metrics(version)
-	rest := api.New(api.Config{Registry: n.registry, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, History: n.history, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
+	rest := api.New(api.Config{Registry: n.registry, Queues: n.queues, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, History: n.history, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Restart: n.broker.Restart, Certificates: n.certificates.Sources, Metrics: metrics})
 	mux.Handle("/api/", count(rest))
 	mux.Handle("/metrics", rest)
@@ -431,6 +431,9 @@ func (n *Node) Run(ctx context.Context) error {
 		part("letters", func() error { n.post.Run(ctx); return nil })
 		part("lost passwords", func() error { n.registry.AnswerForgotten(ctx); return nil })
 	}
+	part("data folder", func() error { n.tendFolder(ctx); return nil })
+	part("queue warnings", func() error { n.queues.Warn(ctx); return nil })
+	part("queue policy", func() error { n.queues.FollowPolicy(ctx); return nil })
 	part("audit", func() error { n.keepAudit(ctx); return nil })
 	part("memory", func() error { giveBack(ctx); return nil })
 	if n.link != nil {

@@ -41,11 +41,16 @@ func (n *Node) openStore(ctx context.Context) error {
 		begun = true
 	}
 	if c.Driver != config.Postgres {
-		db, err := sqlite.Open(ctx, file)
-		if err == nil { // a nil *sqlite.DB would not be a nil store.DB
-			n.db = db
+		if !begun && n.folder.established() {
+			return errs.E(errs.Unavailable, "data folder %s: the database %s is missing; restore a backup", n.folder.path, sqliteFile)
 		}
-		return err
+		db, err := sqlite.Open(ctx, file)
+		if err != nil {
+			return err
+		}
+		n.db = db
+		db.UseReserve(n.folder.reserve)
+		return n.folder.reportDatabase(db.Verdict())
 	}
 	where, err := database(c)
 	if err != nil {

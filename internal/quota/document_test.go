@@ -44,7 +44,7 @@ func markdown() string {
 		least, most := l.Range()
 		between := fmt.Sprintf("%d to %d", least, most)
 		if l == quota.ClientQueueFull {
-			between = "refuse, end_session"
+			between = "refuse, drop_oldest, end_session"
 		}
 		fmt.Fprintf(&s, "| `%s` | %s | %s | %s | %s |\n", l, def, between, l.About(), l.AtLimit())
 	}

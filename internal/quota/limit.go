@@ -59,6 +59,7 @@ const (
 const (
 	Refuse     int64 = 1 // it is refused to its publisher, for everybody
 	EndSession int64 = 2 // the session with the full queue ends, and its owner is told
+	DropOldest int64 = 3 // the queue drops its oldest messages, which are counted
 )
 
 const (
@@ -103,9 +104,9 @@ var table = [count]struct {
 	ClientQueueBytes: {"client.queue_bytes", 64 * mib, 64 * kib, 100 * gib,
 		"bytes of messages waiting in one persistent session",
 		"as client.queue_full says"},
-	ClientQueueFull: {"client.queue_full", Refuse, Refuse, EndSession,
-		"what a full queue does: refuse, or end_session",
-		"refuse: the publisher gets 0x97 Quota exceeded; end_session: the session ends with all it holds, 0x97, and its owner sees it"},
+	ClientQueueFull: {"client.queue_full", Refuse, Refuse, DropOldest,
+		"what a full queue does: refuse, drop_oldest or end_session",
+		"refuse: the publisher gets 0x97 Quota exceeded; drop_oldest: the oldest messages are dropped and counted; end_session: the session ends with all it holds, 0x97, and its owner sees it"},
 	ClientOutbound: {"client.outbound", mib, 16 * kib, 256 * mib,
 		"bytes waiting for a client that reads slowly",
 		"QoS 0 is dropped and its owner sees it; QoS 1 and 2 wait in the queue, or end a session without one: 0x97 Quota exceeded"},

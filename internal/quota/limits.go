@@ -54,7 +54,7 @@ func (s Limits) Under(base Limits) Limits {
 }
 
 // The words for the values of ClientQueueFull.
-var queueFull = map[string]int64{"refuse": Refuse, "end_session": EndSession}
+var queueFull = map[string]int64{"refuse": Refuse, "end_session": EndSession, "drop_oldest": DropOldest}
 
 // Map returns the values that are set, by name.
 func (s Limits) Map() map[string]any {
@@ -146,7 +146,7 @@ func value(l Limit, v any) (int64, error) {
 		if n, ok := queueFull[word]; ok {
 			return n, nil
 		}
-		return 0, fmt.Errorf("%s: must be refuse or end_session", l)
+		return 0, fmt.Errorf("%s: must be refuse, drop_oldest or end_session", l)
 	}
 	switch v := v.(type) {
 	case int:

@@ -93,7 +93,7 @@ func TestMistakes(t *testing.T) {
 		`{"client.queue": "many"}`:            "client.queue: many is not",
 		`{"client.queue": null}`:              "client.queue: <nil> is not",
 		`{"client.packet": 1000}`:             "client.packet: 1000 is not within 1024",
-		`{"client.queue_full": "forget"}`:     "client.queue_full: must be refuse or end_session",
+		`{"client.queue_full": "forget"}`:     "client.queue_full: must be refuse, drop_oldest or end_session",
 		`{"client.queue_full": 1}`:            "client.queue_full: must be",
 		`{"queue": 1, "client.inflight": 0}`:  "queue: there is no such limit",
 		`{"queue": 1, "client.inflight": "0}`: "unexpected end",

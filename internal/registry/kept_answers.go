@@ -70,6 +70,7 @@ func (r *Registry) BeginRepeatable(ctx context.Context, a Actor, q Repeatable) (
 	id, asked := r.answerID(a, q), r.ring.MAC(answerPurpose+" asked", q.Asked)
 	var sealed []byte
 	err = r.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		tx.Raise(store.Urgent) // the request may be a lock or a revocation
 		sealed = nil
 		now := r.now()
 		if _, err := tx.ExecContext(ctx, `DELETE FROM kept_answer WHERE begun_at < $1`, micros(now.Add(-keepAnswers))); err != nil {
@@ -153,6 +154,7 @@ func (r *Registry) EndRepeatable(ctx context.Context, a Actor, q Repeatable, ans
 	}
 	id := r.answerID(a, q)
 	return fault(r.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		tx.Raise(store.Urgent)
 		keep := !refused
 		if refused {
 			if keep, err = audit.Done(ctx, tx, a.RequestID); err != nil {

@@ -102,9 +102,14 @@ func (r *Registry) LimitEvents(ctx context.Context, a Actor, org auth.OrgID, who
 }
 
 // SetOrgLimits changes what is set for an organisation: each limit that change
-// names, to a value or, with nil, back to what holds for everybody.
+// names, to a value or, with nil, back to what holds for everybody. That is for
+// the operator, except that an organisation chooses what its full queues do.
 func (r *Registry) SetOrgLimits(ctx context.Context, a Actor, org auth.OrgID, change map[string]any) (Limits, error) {
-	if err := a.mayAdminister(); err != nil {
+	err := a.mayAdminister()
+	if _, policy := change[quota.ClientQueueFull.String()]; err != nil && policy && len(change) == 1 {
+		err = r.MayAlert(ctx, a, org, permission.LimitWrite)
+	}
+	if err != nil {
 		return Limits{}, err
 	}
 	return r.setLimits(ctx, a, limitKey{org: org}, change)

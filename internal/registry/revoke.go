@@ -112,6 +112,7 @@ func (r *Registry) Fallen(ctx context.Context, orgs []ca.OrgFall) error {
 	const q = `DELETE FROM device_certificate WHERE org = $1 AND serial IN (SELECT serial FROM ca_certificate WHERE org = $1 AND revoked_at IS NOT NULL)`
 	for _, p := range all {
 		err := r.db.Update(forOrg(ctx, p.Org), func(tx *store.Tx) error {
+			tx.Raise(store.Urgent)
 			_, err := tx.ExecContext(ctx, q, p.Org)
 			return err
 		})

@@ -41,6 +41,7 @@ type Tx struct {
 	tx        *sql.Tx
 	committed []func()
 	undone    []func()
+	priority  Priority
 }
 
 // ExecContext runs a statement that returns no rows.

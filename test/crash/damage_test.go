@@ -18,11 +18,7 @@ type trial struct {
 	name   string
 	file   string // below the folder; "*" and the like match, the newest is taken
 	damage func(b []byte) []byte
-	whole  bool // nothing that was synced is damaged: nothing may be lost
-	// torn: the store takes the damage for the end of what was written before a
-	// crash. It does so with its manifest, too: see "What it does not do" in the
-	// engine's package comment.
-	torn bool
+	whole  bool // the damage is harmless or can be undone: nothing may be lost
 }
 
 // A data folder with a damaged file is served without loss, or refused, or
@@ -32,8 +28,7 @@ func TestDamage(t *testing.T) {
 	w := newWorld(t, filepath.Join(t.TempDir(), "data"), seed(t))
 	w.castSmall(0)
 	w.gather()
-	// What one life writes to the log the next moves to tables. A log has to be
-	// longer than what cannot be told from a torn end.
+	// What one life writes to the log the next moves to tables.
 	w.live(ending{after: 5 * time.Second, acks: 150})
 	w.live(ending{after: 5 * time.Second, acks: 50, term: true, grace: time.Minute})
 	w.live(ending{after: 10 * time.Second, acks: 500})
@@ -56,15 +51,9 @@ func TestDamage(t *testing.T) {
 
 // trials returns what is to be tried.
 func (w *world) trials() []trial {
-	// flip changes a bit of all but the last bytes.
-	flip := func(last int) func([]byte) []byte {
-		return func(b []byte) []byte {
-			if len(b) <= last {
-				w.t.Fatalf("the file has %d bytes only", len(b))
-			}
-			b[w.rng.IntN(len(b)-last)] ^= 1 << w.rng.IntN(8)
-			return b
-		}
+	flip := func(b []byte) []byte {
+		b[w.rng.IntN(len(b))] ^= 1 << w.rng.IntN(8)
+		return b
 	}
 	noise := func(n int) []byte {
 		b := make([]byte, n)
@@ -75,27 +64,30 @@ func (w *world) trials() []trial {
 	}
 	const log, table = "messages/*.log", "messages/*.sst"
 	all := []trial{
-		{"log with noise after it", log, func(b []byte) []byte { return append(b, noise(1+w.rng.IntN(5000))...) }, true, true},
-		{"log with zeros after it", log, func(b []byte) []byte { return append(b, make([]byte, 1+w.rng.IntN(70000))...) }, true, true},
-		{"log with old records after it", log, func(b []byte) []byte { return append(b, b[:len(b)/2]...) }, true, true},
-		{"log cut off", log, func(b []byte) []byte { return b[:len(b)-1-w.rng.IntN(min(3000, len(b)/2))] }, false, true},
-		{"log with a byte of its end changed", log, func(b []byte) []byte { b[len(b)-1-w.rng.IntN(1000)] ^= 4; return b }, false, true},
-		{"log empty", log, func([]byte) []byte { return nil }, false, true},
-		{"table cut off", table, func(b []byte) []byte { return b[:len(b)/2] }, false, false},
-		{"table empty", table, func([]byte) []byte { return nil }, false, false},
-		{"manifest with a byte changed", "messages/MANIFEST-*", flip(0), false, true},
-		{"manifest cut off", "messages/MANIFEST-*", func(b []byte) []byte { return b[:len(b)*2/3] }, false, true},
-		{"marker with a byte changed", "messages/marker.manifest*", nil, false, false},
-		{"master key with a byte changed", "master.key", flip(0), false, false},
-		{"database with a byte of its head changed", "keepmq.db", func(b []byte) []byte { b[w.rng.IntN(24)] ^= 64; return b }, false, false},
-		{"database cut off", "keepmq.db", func(b []byte) []byte { return b[:len(b)/2] }, false, false},
-		{"format", "format", func([]byte) []byte { return []byte("x\n") }, false, false},
+		{"log with noise after it", log, func(b []byte) []byte { return append(b, noise(1+w.rng.IntN(5000))...) }, true},
+		{"log with zeros after it", log, func(b []byte) []byte { return append(b, make([]byte, 1+w.rng.IntN(70000))...) }, true},
+		{"log with old records after it", log, func(b []byte) []byte { return append(b, b[:len(b)/2]...) }, true},
+		{"log cut off", log, func(b []byte) []byte { return b[:len(b)-1-w.rng.IntN(min(3000, len(b)/2))] }, false},
+		{"log with a byte of its end changed", log, func(b []byte) []byte { b[len(b)-1-w.rng.IntN(1000)] ^= 4; return b }, true},
+		{"log empty", log, func([]byte) []byte { return nil }, false},
+		{"table cut off", table, func(b []byte) []byte { return b[:len(b)/2] }, false},
+		{"table empty", table, func([]byte) []byte { return nil }, false},
+		{"manifest with a byte changed", "messages/MANIFEST-*", flip, true},
+		{"manifest cut off", "messages/MANIFEST-*", func(b []byte) []byte { return b[:len(b)*2/3] }, true},
+		{"marker with a byte changed", "messages/marker.manifest*", nil, false},
+		{"master key with a byte changed", "master.key", flip, false},
+		{"database with a byte of its head changed", "keepmq.db", func(b []byte) []byte { b[w.rng.IntN(24)] ^= 64; return b }, false},
+		{"database cut off", "keepmq.db", func(b []byte) []byte { return b[:len(b)/2] }, false},
+		{"log of the database with a bit changed", "keepmq.db-wal", func(b []byte) []byte { return flip(append(b, 0)) }, false},
+		{"checksums with a bit changed", "keepmq.db-sums", flip, true},
+		{"audit checkpoint with a bit changed", "audit.checkpoint", flip, true},
+		{"format", "format", func([]byte) []byte { return []byte("x\n") }, false},
 	}
-	for i := range 8 {
-		all = append(all, trial{fmt.Sprintf("table with a byte changed %d", i), table, flip(0), false, false})
+	for i := range 3 {
+		all = append(all, trial{fmt.Sprintf("table with a byte changed %d", i), table, flip, true})
 	}
-	for i := range 5 {
-		all = append(all, trial{fmt.Sprintf("log with a byte changed %d", i), log, flip(64 << 10), false, false})
+	for i := range 3 {
+		all = append(all, trial{fmt.Sprintf("log with a byte changed %d", i), log, flip, true})
 	}
 	return all
 }
@@ -149,10 +141,10 @@ func (w *world) try(x trial) {
 	case strings.Contains(log, "goroutine "), strings.Contains(log, "stack trace"):
 		w.t.Error("it panicked, or shows a stack")
 	case x.whole && (refusal != nil || lost > 0):
-		w.t.Errorf("a crash may leave such a file: %d messages lost, %v", lost, refusal)
+		w.t.Errorf("%d messages lost, %v", lost, refusal)
 	case refusal != nil && !(strings.Contains(log, w.dir) && (strings.Contains(log, "backup") || strings.Contains(log, "your copy"))):
 		w.t.Error("the message does not say where and what to do")
-	case lost > 0 && !x.torn && complaint == "" && refusal == nil && !strings.Contains(log, "level=ERROR"):
+	case lost > 0 && refusal == nil && !strings.Contains(log, "Missing from the data stored"):
 		w.t.Errorf("%d messages disappeared in silence", lost)
 	}
 }

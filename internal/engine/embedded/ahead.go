@@ -57,7 +57,7 @@ func (s *session) readAhead(from engine.Offset, dst []engine.Entry) ([]engine.En
 		case r.over(now, s.sent):
 			s.o.e.loop.follow(&removal{s: s, offset: r.offset, meta: r.meta})
 		default:
-			dst = append(dst, s.read(r))
+			dst = s.read(dst, r)
 		}
 	}
 	if len(a.entries) == 0 {

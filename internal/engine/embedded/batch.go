@@ -120,6 +120,10 @@ func (l *loop) seal(b *batch) {
 		l.key = numberKey(l.key[:0], keyCursor, s.o.id, s.number)
 		l.value = s.cursor.append(l.value[:0])
 		b.set(l.key, l.value)
+		l.watchLevel(s)
+		if s.dropOldest.Load() && s.excess() != fullNot {
+			b.finishers = append(b.finishers, trimming{s})
+		}
 	}
 	for _, o := range b.orgs {
 		o.dirty = false

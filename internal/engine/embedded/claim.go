@@ -90,7 +90,7 @@ func (c *claim) run(l *loop) {
 		l.add(s)
 	}
 	s.expiry, s.closed, s.uid = c.Expiry, time.Time{}, c.UID
-	s.limit(int64(c.Queue), c.QueueBytes, c.EndWhenFull)
+	s.limit(int64(c.Queue), c.QueueBytes, c.EndWhenFull, c.DropOldest)
 	l.deadlines.remove(s)
 	h := &handle{s: s, sink: c.Sink, mayWait: c.MayWait}
 	c.found.Session = h
@@ -166,6 +166,7 @@ func (l *loop) store(s *session) {
 	r := sessionRecord{
 		id: s.id, uid: s.uid, expiry: s.expiry, queue: s.most.Load(), queueBytes: s.mostBytes.Load(),
 		endWhenFull: s.endWhenFull.Load(), held: s.holder.Load() != nil, closed: s.closed, sent: sent,
+		dropOldest: s.dropOldest.Load(), dropped: s.dropped,
 	}
 	l.key = numberKey(l.key[:0], keySession, s.o.id, s.number)
 	l.value = r.append(l.value[:0])

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/damage"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/engine/enginetest"
@@ -86,7 +87,12 @@ func (m *memory) Open(t *testing.T) engine.Engine {
 	t.Helper()
 	m.Close(t)
 	m.check(t)
-	e, err := embedded.Open(context.Background(), options(m.fs))
+	o := options(m.fs)
+	o.Damaged = func(r damage.Report) error {
+		t.Errorf("a crash is reported as damage: %v", r)
+		return nil
+	}
+	e, err := embedded.Open(context.Background(), o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,8 @@ func (e *Engine) Drop(ctx context.Context, owner auth.Principal) error {
 	if err != nil {
 		return err
 	}
+	e.deleting.Add(1)
+	defer e.deleting.Add(-1)
 	op := &drop{waiter: newWaiter(), o: o, owner: owner}
 	return e.loop.do(ctx, op, op.waiter)
 }

@@ -18,10 +18,11 @@
 // Lock order: org.retained or session.mu, then loop.mu. Nothing waits for the
 // disk under any of them.
 //
+// Open checks every file first (package salvage), repairs damage, and reports
+// what it cost.
+//
 // What it does not do: share its folder with another process, or ask who may do
-// what. Nor does it notice every damage done to its files from outside: Pebble
-// takes a damaged record of its manifest, or at the end of its log, for the end
-// of what was written before a crash, and what came after it is then missing.
+// what.
 package embedded
 
 import (
@@ -37,9 +38,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/damage"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/salvage"
 )
 
 // Options say where an Engine keeps its data and with what.
@@ -59,6 +62,21 @@ type Options struct {
 	// Ended is told of a session that nobody holds and that has ended before its
 	// time, with a will that is due now. nil: nobody is. It must return at once.
 	Ended func(engine.SessionID)
+
+	// Warn is told of a queue that fills up or drops messages. It may be nil, and
+	// must return at once.
+	Warn func(engine.Queue, engine.Warning)
+
+	// Damaged is told of each damaged file during Open. If it fails, so does Open,
+	// and the next one reports the file again. nil: the report is only logged.
+	Damaged func(damage.Report) error
+	// Aside is the folder that damaged files are moved to; empty: one inside Dir.
+	Aside string
+
+	// MakeRoom is called when a write finds the disk full, and reports whether it
+	// freed some space. The write is urgent if it deletes what an owner asked to
+	// delete. It may be nil.
+	MakeRoom func(urgent bool) bool
 
 	Limits Limits
 }
@@ -101,18 +119,22 @@ type Engine struct {
 	limitLog *quota.Log
 	now      func() time.Time
 	ended    func(engine.SessionID)
+	warn     func(engine.Queue, engine.Warning)
 	limits   Limits
 	defaults quota.Limits // of an organisation that Limit was not called for
 
 	db      *pebble.DB
+	lock    *pebble.Lock
+	witness *salvage.Witness
 	loop    *loop
 	sweeper *sweeper
 	health  *health
 
-	orgs    sync.Map // auth.OrgID → *org
-	numbers atomic.Uint64
-	recent  atomic.Int64 // bytes in all tails
-	synced  engine.Durations
+	orgs     sync.Map // auth.OrgID → *org
+	numbers  atomic.Uint64
+	recent   atomic.Int64 // bytes in all tails
+	deleting atomic.Int64 // calls that wait for a deletion to be durable
+	synced   engine.Durations
 
 	readers readers
 
@@ -136,9 +158,15 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	if e.now == nil {
 		e.now = time.Now
 	}
+	if e.warn = o.Warn; e.warn == nil {
+		e.warn = func(engine.Queue, engine.Warning) {}
+	}
+	if o.Aside == "" {
+		o.Aside = e.fs.PathJoin(o.Dir, damage.Folder)
+	}
 	e.health = newHealth(e.log)
 	e.sweeper = newSweeper(e)
-	if err := e.openStore(); err != nil {
+	if err := e.openStore(ctx, o); err != nil {
 		return nil, fmt.Errorf("open message store in %s: %w", o.Dir, err)
 	}
 	e.loop = newLoop(e)

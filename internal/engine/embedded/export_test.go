@@ -190,7 +190,7 @@ func SessionRecord1(record []byte) []byte {
 	s.queueBytes, s.endWhenFull = 0, false
 	b := s.append(nil)
 	b[0] = 1
-	return b[:len(b)-1]
+	return b[:len(b)-2]
 }
 
 // Waiting tells what waits to be committed, or "" if nothing does and nothing is
@@ -213,3 +213,6 @@ func (e *Engine) Waiting() (found string) {
 
 // Recent returns how many bytes of queued messages are in memory.
 func (e *Engine) Recent() int64 { return e.recent.Load() }
+
+// Flush moves what is in the logs into tables.
+func (e *Engine) Flush() error { return e.db.Flush() }

@@ -64,6 +64,11 @@ func (l *loop) removePacked(s *session, o engine.Offset, m meta) {
 	if g.all() {
 		s.mu.Lock()
 		delete(s.gaps, g.first)
+		if s.cuts.has(o) { // a reader may still find the pack on disk, and must skip all of it
+			for i := range engine.Offset(g.n) {
+				s.cuts = s.cuts.with(g.first + i)
+			}
+		}
 		s.mu.Unlock()
 	}
 }
@@ -133,7 +138,7 @@ func (l *loop) unpack(g *gaps) error {
 		}
 	}
 	l.forgetGaps(g)
-	g.apart = true
+	g.apart, s.unpacked = true, l.building.sequence
 	return nil
 }
 

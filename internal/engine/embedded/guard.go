@@ -18,9 +18,10 @@ import (
 //
 // Errors of other files do reach Pebble, which knows how to try again.
 type guard struct {
-	fs    vfs.FS
-	h     *health
-	armed atomic.Bool // false while the store is being opened: then errors are returned
+	fs       vfs.FS
+	h        *health
+	makeRoom func() bool // frees space on a full disk, and reports whether it did
+	armed    atomic.Bool // false while the store is being opened: then errors are returned
 }
 
 var _ vfs.FS = (*guard)(nil)
@@ -28,7 +29,7 @@ var _ vfs.FS = (*guard)(nil)
 // critical reports whether Pebble does not survive an error of a file.
 func (g *guard) critical(name string) bool {
 	base := g.fs.PathBase(name)
-	return strings.HasSuffix(base, ".log") || strings.HasPrefix(base, "MANIFEST-") || strings.HasPrefix(base, "marker.")
+	return strings.HasSuffix(base, ".log") || strings.Contains(base, "MANIFEST-") || strings.HasPrefix(base, "marker.")
 }
 
 // check returns err, or never returns if Pebble must not see it.
@@ -106,6 +107,11 @@ func (f *guardedFile) check(what string, err error) error {
 
 func (f *guardedFile) Write(p []byte) (int, error) {
 	n, err := f.f.Write(p)
+	for noSpace(err) && f.g.makeRoom() {
+		var more int
+		more, err = f.f.Write(p[n:])
+		n += more
+	}
 	return n, f.check("write", err)
 }
 

@@ -102,6 +102,7 @@ func prefixEnd(prefix []byte) []byte {
 
 // A parsedKey is a key taken apart.
 type parsedKey struct {
+	whole  []byte
 	kind   byte
 	org    auth.OrgID
 	number uint64 // of keys of a session or message
@@ -114,7 +115,7 @@ func parseKey(key []byte) (parsedKey, error) {
 	if v := r.byte(); v != keyVersion {
 		r.fail("unknown key version")
 	}
-	k := parsedKey{kind: r.byte()}
+	k := parsedKey{whole: key, kind: r.byte()}
 	k.org = auth.OrgID(r.take(int(r.byte())))
 	switch k.kind {
 	case keyRetained, keyTotals, keyClosed, keyWill:
@@ -123,6 +124,14 @@ func parseKey(key []byte) (parsedKey, error) {
 	}
 	k.rest = r.b
 	return k, r.err
+}
+
+// orgOfKey returns the organisation in a key, or nil if it has none.
+func orgOfKey(key []byte) []byte {
+	if len(key) < 3 || key[1] == keyMeta || key[1] == keyExpiry || len(key) < 3+int(key[2]) {
+		return nil
+	}
+	return key[3 : 3+int(key[2])]
 }
 
 // parseExpiryKey returns the time and the key it is about.

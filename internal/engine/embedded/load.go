@@ -101,7 +101,8 @@ func (l *loop) loadSession(k parsedKey, v []byte) error {
 	if r.queueBytes == 0 {
 		r.queueBytes = l.e.limits.QueueBytes // written before it was the session's
 	}
-	s.limit(r.queue, r.queueBytes, r.endWhenFull)
+	s.limit(r.queue, r.queueBytes, r.endWhenFull, r.dropOldest)
+	s.dropped = r.dropped
 	if r.held {
 		// It was cut by the crash. Whatever is in its queue may have been sent.
 		s.closed, s.sent = l.e.now(), ^engine.Offset(0)

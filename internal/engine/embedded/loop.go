@@ -43,6 +43,7 @@ type loop struct {
 	finishing *batch // whose finishers are being told; nil: none
 	reuse     *batch
 	sequence  uint64
+	completed uint64 // the sequence of the last batch that was written
 	refs      refs
 	deadlines deadlines
 	timer     *time.Timer
@@ -246,7 +247,7 @@ func (l *loop) complete(err error) (told int) {
 		return 0
 	}
 	told = len(b.finishers)
-	l.committed, l.finishing = nil, b
+	l.committed, l.finishing, l.completed = nil, b, b.sequence
 	if err == nil {
 		for _, s := range b.ended {
 			s.buried(l)

@@ -181,7 +181,7 @@ func (p *publication) address(to *match, m *engine.Message) error {
 	for i := 0; i < len(p.kept); i++ {
 		s := p.kept[i].s
 		why := s.reserve(p.size)
-		if why == fullNot {
+		if why == fullNot || s.overbook(p.size) {
 			continue
 		}
 		if s.endWhenFull.Load() {
@@ -197,7 +197,7 @@ func (p *publication) address(to *match, m *engine.Message) error {
 	for _, g := range to.groups {
 		t, how, why := g.choose(m, from, p.size)
 		switch {
-		case how == toQueue:
+		case how == toQueue, why != fullNot && t.s.overbook(p.size):
 			p.kept = append(p.kept[:len(p.kept):len(p.kept)], t)
 		case how == toHolder:
 			p.more = append(p.more[:len(p.more):len(p.more)], t)

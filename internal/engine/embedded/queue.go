@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -48,10 +49,11 @@ func (h *handle) Read(ctx context.Context, after engine.Offset, dst []engine.Ent
 		found = s.there(found)
 		n := min(len(found), cap(dst)-len(dst))
 		for _, r := range found[:n] {
-			dst = append(dst, s.read(r))
+			dst = s.read(dst, r)
 		}
 		if n < len(found) {
 			s.keepAhead(found[n:], found[n-1].offset+1, next)
+			next = found[n-1].offset + 1 // dst has room left if entries were dropped
 		}
 		from = next
 	}
@@ -64,8 +66,12 @@ type stored struct {
 	released bool
 }
 
-// read notes that an entry is going out. The caller holds mu.
-func (s *session) read(r stored) engine.Entry {
+// read appends an entry and notes that it is going out, unless it was dropped
+// since it was found. The caller holds mu.
+func (s *session) read(dst []engine.Entry, r stored) []engine.Entry {
+	if r.offset < s.low || s.cuts.has(r.offset) {
+		return dst
+	}
 	if s.inflight == nil {
 		s.inflight = map[engine.Offset]meta{}
 	}
@@ -75,7 +81,7 @@ func (s *session) read(r stored) engine.Entry {
 		Sent: r.offset <= s.sent, Released: r.released,
 	}
 	s.sent = max(s.sent, r.offset)
-	return e
+	return append(dst, e)
 }
 
 // readTail reads from memory. The caller holds mu.
@@ -89,7 +95,7 @@ func (s *session) readTail(from engine.Offset, dst []engine.Entry) ([]engine.Ent
 			s.o.e.loop.follow(&removal{s: s, offset: r.offset, meta: r.meta})
 			continue
 		}
-		dst = append(dst, s.read(stored{recent: *r}))
+		dst = s.read(dst, stored{recent: *r})
 	}
 	var size int64
 	for k := range i {
@@ -278,9 +284,23 @@ func (s *session) isSent(o engine.Offset) bool {
 
 // remove takes an entry out of its queue, unless that was done before.
 func (l *loop) remove(s *session, o engine.Offset, m meta) {
-	if _, done := s.removed[o]; done || s.gone || o < s.cursor.low || o >= s.cursor.next {
+	if s.isRemoved(o) || s.gone || o >= s.cursor.next {
 		return
 	}
+	if s.removed == nil {
+		s.removed = map[engine.Offset]struct{}{}
+	}
+	s.removed[o] = struct{}{}
+	l.erase(s, o, m)
+}
+
+func (s *session) isRemoved(o engine.Offset) bool {
+	_, removed := s.removed[o]
+	return removed || o < s.cursor.low || s.cuts.has(o)
+}
+
+// erase deletes an entry that was just marked as removed.
+func (l *loop) erase(s *session, o engine.Offset, m meta) {
 	if m.pack.n > 1 {
 		l.removePacked(s, o, m)
 	} else {
@@ -290,10 +310,6 @@ func (l *loop) remove(s *session, o engine.Offset, m meta) {
 	s.cursor.count--
 	s.count.Add(-1)
 	s.o.queued.Add(-1)
-	if s.removed == nil {
-		s.removed = map[engine.Offset]struct{}{}
-	}
-	s.removed[o] = struct{}{}
 	s.advance(l)
 	l.touch(s)
 }
@@ -330,7 +346,7 @@ func (r *release) run(l *loop) {
 		l.after(&told{r.done, engine.ErrLost})
 		return
 	}
-	if _, gone := s.removed[r.offset]; !gone && r.offset >= s.cursor.low {
+	if !s.isRemoved(r.offset) {
 		l.unkeep(s, r.offset, r.meta)
 		e := entryRecord{released: true, qos: 2}
 		l.key = queueKey(l.key[:0], s.o.id, s.number, r.offset)
@@ -351,6 +367,10 @@ func (s *session) advance(l *loop) {
 		c.low, s.removed, s.nextSeek = c.next, nil, 0
 	}
 	for {
+		if s.cuts.has(c.low) {
+			c.low = s.cuts[s.cuts.find(c.low)].next
+			continue
+		}
 		if _, ok := s.removed[c.low]; !ok {
 			break
 		}
@@ -369,6 +389,9 @@ func (s *session) advance(l *loop) {
 	}
 	s.mu.Lock()
 	s.low = c.low
+	if len(s.cuts) > 0 {
+		s.cuts = slices.Delete(s.cuts, 0, s.cuts.find(c.low))
+	}
 	s.mu.Unlock()
 }
 
@@ -384,7 +407,7 @@ func (l *loop) seek(s *session) engine.Offset {
 	}
 	found := s.durable + 1
 	for w.next() {
-		if _, gone := s.removed[w.offset]; !gone {
+		if !s.isRemoved(w.offset) {
 			found = w.offset
 			break
 		}

@@ -15,8 +15,9 @@ import (
 // version beside the old one.
 const recordVersion = 1
 
-// sessionVersion is the version of a sessionRecord. Version 1 has no queueBytes.
-const sessionVersion = 2
+// sessionVersion is the version of a sessionRecord. Version 1 has no queueBytes,
+// and version 2 neither dropOldest nor dropped.
+const sessionVersion = 3
 
 var errRecord = errors.New("stored record is damaged")
 
@@ -154,11 +155,14 @@ type sessionRecord struct {
 
 	queue, queueBytes int64 // what its queue may hold; queueBytes 0: it was not recorded
 	endWhenFull       bool
+	dropOldest        bool
+	dropped           int64
 }
 
 const (
 	sessionHeld        = 1
 	sessionEndWhenFull = 2
+	sessionDropOldest  = 4
 )
 
 func (s *sessionRecord) append(dst []byte) []byte {
@@ -168,10 +172,11 @@ func (s *sessionRecord) append(dst []byte) []byte {
 	dst = appendText(dst, s.uid)
 	dst = binary.AppendUvarint(dst, uint64(s.expiry))
 	dst = binary.AppendUvarint(dst, uint64(s.queue))
-	dst = append(dst, flag(s.held, sessionHeld)|flag(s.endWhenFull, sessionEndWhenFull))
+	dst = append(dst, flag(s.held, sessionHeld)|flag(s.endWhenFull, sessionEndWhenFull)|flag(s.dropOldest, sessionDropOldest))
 	dst = binary.AppendUvarint(dst, uint64(millis(s.closed)))
 	dst = binary.AppendUvarint(dst, uint64(s.sent))
-	return binary.AppendUvarint(dst, uint64(s.queueBytes))
+	dst = binary.AppendUvarint(dst, uint64(s.queueBytes))
+	return binary.AppendUvarint(dst, uint64(s.dropped))
 }
 
 func parseSession(b []byte) (s sessionRecord, err error) {
@@ -189,6 +194,9 @@ func parseSession(b []byte) (s sessionRecord, err error) {
 	if version >= 2 {
 		s.endWhenFull = f&sessionEndWhenFull != 0
 		s.queueBytes = r.int64()
+	}
+	if version >= 3 {
+		s.dropOldest, s.dropped = f&sessionDropOldest != 0, r.int64()
 	}
 	return s, r.end()
 }

@@ -23,25 +23,31 @@ type session struct {
 	count, bytes    atomic.Int64
 	most, mostBytes atomic.Int64
 	endWhenFull     atomic.Bool // no message is refused for want of room: the session ends
+	dropOldest      atomic.Bool // nor with this: the oldest messages make room
 	refused         refusals
 
 	// Of the loop.
-	uid        string // of the owner that claimed it
-	expiry     time.Duration
-	closed     time.Time
-	subs       subSet
-	received   map[uint16]struct{}
-	cursor     cursor
-	removed    map[engine.Offset]struct{} // of those from cursor.low on
-	scans      []*scan                    // for retained messages, under way
-	nextSeek   int                        // size of removed at which low is looked up
-	packing    *packing                   // of the batch being built; nil: none
-	wasted     int64                      // bytes of removed entries in packs that are there still
-	gone       bool
-	waking     bool // it is among those to be woken
-	dirty      bool // the cursor is to be written with the batch
-	next, prev *session
-	deadline   int // place in the heap of deadlines; -1: none
+	uid         string // of the owner that claimed it
+	expiry      time.Duration
+	closed      time.Time
+	subs        subSet
+	received    map[uint16]struct{}
+	cursor      cursor
+	removed     map[engine.Offset]struct{} // of those from cursor.low on
+	scans       []*scan                    // for retained messages, under way
+	nextSeek    int                        // size of removed at which low is looked up
+	packing     *packing                   // of the batch being built; nil: none
+	wasted      int64                      // bytes of removed entries in packs that are there still
+	unpacked    uint64                     // the last batch that took one of its packs apart
+	trimmed     engine.Offset              // nothing up to here is left to drop
+	dropped     int64                      // messages, because the queue was full
+	toldDropped uint32                     // the minute of the last warning about that
+	warned      engine.Warning             // the level that its owner knows of
+	gone        bool
+	waking      bool // it is among those to be woken
+	dirty       bool // the cursor is to be written with the batch
+	next, prev  *session
+	deadline    int // place in the heap of deadlines; -1: none
 
 	mu       sync.Mutex // guards what follows
 	durable  engine.Offset
@@ -51,6 +57,7 @@ type session struct {
 	ahead    *ahead                  // nil: nothing was read ahead
 	inflight map[engine.Offset]meta  // read by the holder and not acknowledged
 	low      engine.Offset           // a copy of cursor.low
+	cuts     cuts                    // written by the loop
 	gaps     map[engine.Offset]*gaps // of packs that are removed in part, by where they begin; written by the loop
 }
 
@@ -73,7 +80,8 @@ func newSession(o *org, id engine.SessionID, number uint64, persistent bool) *se
 }
 
 // limit sets what the queue may hold.
-func (s *session) limit(messages, bytes int64, endWhenFull bool) {
+func (s *session) limit(messages, bytes int64, endWhenFull, dropOldest bool) {
+	s.dropOldest.Store(dropOldest)
 	s.most.Store(messages)
 	s.mostBytes.Store(bytes)
 	s.endWhenFull.Store(endWhenFull)
@@ -136,7 +144,7 @@ func (s *session) release() {
 	defer s.mu.Unlock()
 	s.dropTail()
 	s.dropAhead()
-	s.inflight = nil
+	s.inflight, s.trimmed = nil, 0
 	maps.DeleteFunc(s.gaps, func(_ engine.Offset, g *gaps) bool { return g.apart }) // who reads on finds single entries
 }
 

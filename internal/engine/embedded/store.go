@@ -12,14 +12,15 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/salvage"
 )
 
 // storeFormat is the version of all that is in a folder. It is raised when a
 // version of keys or records is added, so that an older KeepMQ refuses the
 // folder rather than overlook what it does not know. Format 2 has what the
 // queue of a session may hold in bytes, and how much each organisation retains.
-// Format 3 has packs.
-const storeFormat = 3
+// Format 3 has packs. Format 4 has sessions that drop their oldest messages.
+const storeFormat = 4
 
 // pebbleFormat is the version of Pebble's own files. It is raised on purpose,
 // not by an upgrade of the library.
@@ -32,11 +33,57 @@ const epochBits = 40
 
 const advice = "start the version of KeepMQ that wrote it, or restore a backup made by this version"
 
-// openStore opens the Pebble store.
-func (e *Engine) openStore() error {
-	g := &guard{fs: e.fs, h: e.health}
+// openStore checks and repairs the files of the Pebble store, and opens it.
+func (e *Engine) openStore(ctx context.Context, o Options) (err error) {
+	g := &guard{fs: e.fs, h: e.health, makeRoom: func() bool {
+		e.health.setFull(true, 0)
+		e.sweeper.collect() // it notices when there is room again
+		return o.MakeRoom != nil && o.MakeRoom(e.deleting.Load() > 0)
+	}}
+	e.witness = salvage.NewWitness(g, e.dir, orgOfKey)
+	if err := e.makeFolder(); err != nil {
+		return err
+	}
+	if e.lock, err = pebble.LockDirectory(e.dir, e.fs); err != nil {
+		return err
+	}
+	plan, err := salvage.Inspect(e.fs, e.dir)
+	if err == nil {
+		err = plan.Repair(o.Aside)
+	}
+	if err == nil {
+		e.db, err = pebble.Open(e.dir, e.storeOptions())
+	}
+	if err != nil {
+		return errors.Join(openError(err), e.lock.Close())
+	}
+	if err = errors.Join(e.health.failure(), e.beginEpoch()); err == nil {
+		err = e.finishRepair(ctx, plan, o.Damaged)
+	}
+	g.armed.Store(true)
+	if err != nil {
+		return errors.Join(err, e.closeStore())
+	}
+	e.checkSpace()
+	return nil
+}
+
+// makeFolder creates the store's folder durably.
+func (e *Engine) makeFolder() error {
+	if err := e.fs.MkdirAll(e.dir, 0o755); err != nil {
+		return err
+	}
+	parent, err := e.fs.OpenDir(e.fs.PathDir(e.dir))
+	if err != nil {
+		return err
+	}
+	return errors.Join(parent.Sync(), parent.Close())
+}
+
+func (e *Engine) storeOptions() *pebble.Options {
 	o := &pebble.Options{
-		FS:                          g,
+		FS:                          e.witness,
+		Lock:                        e.lock,
 		CacheSize:                   e.limits.Cache,
 		MemTableSize:                32 << 20,
 		MemTableStopWritesThreshold: 4,
@@ -49,7 +96,7 @@ func (e *Engine) openStore() error {
 			},
 			DataCorruption: func(i pebble.DataCorruptionInfo) {
 				// Not i itself, which prints pages of stack, and keys.
-				e.health.fail(fmt.Errorf("the file %s is damaged; put back a backup of the data folder: %w", i.Path, i.Details))
+				e.health.fail(fmt.Errorf("the file %s is damaged; restart KeepMQ to repair it: %w", i.Path, i.Details))
 			},
 			WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
 				e.log.Warn("the message store cannot keep up; publishers wait", "why", i.Reason)
@@ -60,18 +107,7 @@ func (e *Engine) openStore() error {
 	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
 	o.Experimental.SpanPolicyFunc = keptApart
 	o.TargetFileSizes[0] = 8 << 20 // each table is synced by itself, and who publishes waits meanwhile
-	db, err := pebble.Open(e.dir, o)
-	if err != nil {
-		return openError(err)
-	}
-	e.db = db
-	err = errors.Join(e.health.failure(), e.beginEpoch())
-	g.armed.Store(true)
-	if err != nil {
-		return errors.Join(err, e.closeStore())
-	}
-	e.checkSpace()
-	return nil
+	return o
 }
 
 // openError says what can be done about a store that cannot be opened.
@@ -83,7 +119,7 @@ func openError(err error) error {
 	case errors.As(err, &system) && system != syscall.ENOENT: // the disk or the lock, not what is in the files
 		return err
 	}
-	return fmt.Errorf("the store is damaged; put back a backup of the data folder: %w", err)
+	return fmt.Errorf("the store is damaged; restore a backup of the data folder, or move this folder away to start without its sessions and messages: %w", err)
 }
 
 // beginEpoch checks the format of the folder and begins a new epoch of numbers.
@@ -115,7 +151,7 @@ func (e *Engine) beginEpoch() error {
 			return err
 		}
 	}
-	if err := b.Commit(pebble.Sync); err != nil {
+	if err := e.witness.Commit(e.db, b, pebble.Sync); err != nil {
 		return err
 	}
 	if err := e.health.failure(); err != nil {
@@ -167,7 +203,7 @@ func (e *Engine) closeStore() error {
 	if err := e.health.failure(); err != nil {
 		return err
 	}
-	go func() { closed <- e.db.Close() }()
+	go func() { closed <- errors.Join(e.db.Close(), e.witness.Close(), e.lock.Close()) }()
 	select {
 	case err := <-closed:
 		return errors.Join(err, e.health.failure())

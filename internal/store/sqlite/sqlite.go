@@ -3,7 +3,8 @@
 // It keeps the promises of store.DB with a write-ahead log that is synced at
 // every commit. There is one writer; readers never wait for it. The file and
 // its neighbours are for their owner only. What is in the file is not
-// encrypted: columns that need it are sealed by those who write them.
+// encrypted: columns that need it are sealed by those who write them. Open
+// verifies every page against a checksum (sums.go).
 package sqlite
 
 import (
@@ -17,11 +18,13 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync"
 	"time"
 
 	"modernc.org/sqlite"
 
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/reserve"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/store/migrations"
 )
@@ -39,10 +42,17 @@ type DB struct {
 	write  *sql.DB
 	read   *sql.DB
 	waitAt time.Duration
+
+	verdict  Verdict
+	reserve  *reserve.Reserve // nil: there is none
+	sums     *os.File
+	followed position // guarded by turn
+	closing  sync.Once
 }
 
 // Open opens the database in the file path, creates it if it is not there, and
-// brings its schema up to date. It refuses a file of a newer KeepMQ.
+// brings its schema up to date. It refuses a file of a newer KeepMQ, and one with
+// damage that it cannot repair.
 func Open(ctx context.Context, path string) (*DB, error) {
 	return open(ctx, path, migrations.Files())
 }
@@ -60,11 +70,57 @@ func open(ctx context.Context, path string, steps fs.FS) (*DB, error) {
 		_ = db.write.Close()
 		return nil, fmt.Errorf("open database %s: %w", path, err)
 	}
-	if err := migrate(ctx, db.write, steps); err != nil {
-		return nil, errors.Join(fmt.Errorf("open database %s: %w", path, explain(path, err)), db.Close())
+	if err := db.start(ctx, steps); err != nil {
+		return nil, fmt.Errorf("open database %s: %w", path, err)
 	}
 	return db, nil
 }
+
+// start verifies the files before SQLite reads them, then migrates. It closes db if it fails.
+func (db *DB) start(ctx context.Context, steps fs.FS) (err error) {
+	defer func() {
+		if err != nil {
+			_ = db.closeFiles()
+		}
+	}()
+	if db.sums, err = os.OpenFile(db.path+SumsSuffix, os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+		return unopened(db.path, err)
+	}
+	if err := db.lock(ctx); err != nil {
+		return err
+	}
+	if db.verdict, err = Verify(db.path); err == nil {
+		err = db.verdict.repair(db.path)
+	}
+	if err == nil && db.verdict.Unchecked {
+		err = db.adopt(ctx, db.verdict.pages)
+	}
+	if err != nil {
+		return err
+	}
+	db.verdict.pages, db.verdict.fixes = nil, nil
+	err = explain(db.path, migrate(ctx, db.write, steps))
+	if err = errors.Join(err, db.settle()); err == nil {
+		db.unlock()
+	}
+	return err
+}
+
+// settle makes the checksums durable, as they must be before the last connection
+// closes and SQLite empties its log. Checksums that cannot be kept up are discarded.
+func (db *DB) settle() error {
+	_, err := db.follow()
+	for noSpace(err) && db.reserve != nil && db.reserve.Release(true) {
+		_, err = db.follow()
+	}
+	if noSpace(err) {
+		return errors.Join(err, db.sums.Truncate(0))
+	}
+	return errors.Join(err, db.sums.Sync())
+}
+
+// Verdict returns what Open found in the files.
+func (db *DB) Verdict() Verdict { return db.verdict }
 
 // prepareFile makes sure that the file is there and for its owner only, before
 // SQLite would create it with the mode that the process has by default. The
@@ -119,7 +175,9 @@ func pool(path string, size int, key, value string) (*sql.DB, error) {
 		"_pragma": {
 			fmt.Sprintf("busy_timeout(%d)", busyWait.Milliseconds()),
 			"journal_mode(WAL)", "synchronous(FULL)", "foreign_keys(1)", "trusted_schema(0)",
-			"secure_delete(1)", // a shredded key must not stay in a free page
+			"secure_delete(1)",      // a shredded key must not stay in a free page
+			"wal_autocheckpoint(0)", // the checksums must be synced first
+			"cache_spill(8192)",     // a full disk shows at the commit, when the priority is known
 		},
 	}
 	q.Add(key, value)
@@ -139,12 +197,24 @@ func (db *DB) View(ctx context.Context, fn func(*store.Tx) error) error {
 	return explain(db.path, store.Transact(ctx, db.read, &sql.TxOptions{ReadOnly: true}, fn))
 }
 
-// Update implements store.DB. SQLite has one writer, so nothing is retried.
+// Update implements store.DB. SQLite has one writer, so only a full disk causes a retry.
 func (db *DB) Update(ctx context.Context, fn func(*store.Tx) error) error {
 	if err := db.begin(ctx); err != nil {
 		return err
 	}
 	defer func() { <-db.turn }()
+	if err := db.lock(ctx); err != nil {
+		return err
+	}
+	defer db.unlock()
+	if err := db.updateWithReserve(ctx, fn); err != nil {
+		return err
+	}
+	_ = db.checkpoint(checkpointFrames) // the commit stands, and the next one catches up
+	return nil
+}
+
+func (db *DB) update(ctx context.Context, fn func(*store.Tx) error) error {
 	conn, err := db.write.Conn(ctx)
 	if err != nil {
 		return explain(db.path, fmt.Errorf("take the writing connection: %w", err))
@@ -194,6 +264,18 @@ func (db *DB) begin(ctx context.Context) error {
 
 // Close implements store.DB. The last one to close a file also empties its
 // write-ahead log.
-func (db *DB) Close() error {
-	return errors.Join(db.read.Close(), db.write.Close())
+func (db *DB) Close() (err error) {
+	db.closing.Do(func() {
+		db.turn <- struct{}{}
+		defer func() { <-db.turn }()
+		if err = db.lock(context.Background()); err == nil {
+			err = db.settle()
+		}
+		err = errors.Join(err, db.closeFiles())
+	})
+	return err
+}
+
+func (db *DB) closeFiles() error {
+	return errors.Join(db.read.Close(), db.write.Close(), db.sums.Close())
 }

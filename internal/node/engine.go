@@ -1,0 +1,32 @@
+package node
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/engine/embedded"
+	"github.com/keepmq/keepmq/internal/queue"
+)
+
+// openEngine opens the message store, and builds the service for its queues.
+func (n *Node) openEngine(ctx context.Context) (err error) {
+	warnings, reserve := queue.NewWarnings(), n.folder.reserve
+	n.engine, err = embedded.Open(ctx, embedded.Options{
+		Dir:      n.folder.join(messagesFolder),
+		Log:      n.log,
+		LimitLog: n.limitLog,
+		Sealer:   n.sealer,
+		Ended:    func(id engine.SessionID) { n.broker.SessionEnded(id) },
+		Warn:     warnings.Add,
+		Damaged:  n.folder.report,
+		Aside:    n.folder.join(n.folder.found.Dir),
+		MakeRoom: reserve.Release,
+	})
+	n.queues = &queue.Service{DB: n.db, Registry: n.registry, Engine: n.engine, Alerts: n.alerts, Warnings: warnings, Limits: n.config.Limits, Log: n.log}
+	return err
+}
+
+func (n *Node) sealer(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) {
+	return n.ring.Sealer(ctx, org)
+}
