@@ -104,6 +104,7 @@ func TestLimitRefusals(t *testing.T) {
 		says   string
 	}{
 		{own, "/limits", map[string]any{"client.queue": 5}, 403, "administrator"},
+		{own, "/limits", map[string]any{"client.queue": 5, "client.queue_full": "drop_oldest"}, 403, "administrator"},
 		{f.admin, "/limits", map[string]any{"client.queue": 0}, 422, "client.queue: 0 is not within 1 and 10000000"},
 		{f.admin, "/limits", map[string]any{"client.queue": 1.5}, 422, "client.queue: 1.5 is not a whole number"},
 		{f.admin, "/limits", map[string]any{"client.queue": []int{1}}, 422, "client.queue"},
@@ -195,4 +196,13 @@ func TestClientLimits(t *testing.T) {
 		f.ask(t, own, "GET", org+path, nil).is(t, 404)
 	}
 	f.ask(t, own, "GET", "/api/v1/orgs/plain1/users/ann/limits", nil).is(t, 404)
+}
+
+func TestOrganisationChoosesQueuePolicy(t *testing.T) {
+	f := start(t)
+	own, choice := f.manager(t), map[string]any{"client.queue_full": "drop_oldest"}
+	if l := f.limits(t, own, "/api/v1/orgs/"+string(f.first.Org.ID)+"/limits", choice); l["client.queue_full"].Effective != "drop_oldest" {
+		t.Errorf("%+v", l["client.queue_full"])
+	}
+	f.ask(t, own, "PATCH", "/api/v1/orgs/other1/limits", choice).is(t, 404)
 }

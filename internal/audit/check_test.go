@@ -28,3 +28,22 @@ func TestCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckTail(t *testing.T) {
+	for _, damage := range []string{
+		`DELETE FROM audit_event WHERE seq = 19`,
+		`UPDATE audit_event SET record = record || ' ' WHERE seq = 17`,
+		`DELETE FROM audit_hash WHERE idx > 30`,
+		`UPDATE audit_head SET size = 18`,
+	} {
+		l := newLog(t, 20)
+		saved, err := l.Checkpoint(t.Context())
+		if err = errors.Join(err, l.CheckTail(t.Context(), saved)); err != nil {
+			t.Fatal(err)
+		}
+		run(t, l, damage)
+		if err := l.CheckTail(t.Context(), saved); !errors.Is(err, ErrTampered) {
+			t.Errorf("%s: %v", damage, err)
+		}
+	}
+}

@@ -25,6 +25,9 @@ func FuzzFormat(f *testing.F) {
 		if known := bad == nil && n >= 1 && n <= formatVersion; (err == nil) != known {
 			t.Fatalf("%q: %v", b, err)
 		}
+		if err == nil && n < formatVersion {
+			return // upgraded
+		}
 		if after, err := os.ReadFile(name); err != nil || string(after) != string(b) {
 			t.Fatalf("%q became %q, %v", b, after, err)
 		}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/store/sqlite"
 	"github.com/keepmq/keepmq/test/server"
 )
 
@@ -190,6 +192,27 @@ func TestLostChanges(t *testing.T) {
 	d.logs(`the audit record had \d+ entries and has only`)
 	if a := d.alert("plain1", "storage.damaged"); !strings.Contains(a, "revocations") {
 		t.Errorf("alert: %q", a)
+	}
+}
+
+func TestDamagedDataKey(t *testing.T) {
+	d := newDesk(t, filepath.Join(t.TempDir(), "data"))
+	other := d.s.Org
+	d.s.Stop()
+	db, err := sqlite.Open(t.Context(), filepath.Join(d.dir, "keepmq.db"))
+	if err == nil {
+		err = errors.Join(db.Update(t.Context(), func(tx *store.Tx) error {
+			_, err := tx.ExecContext(t.Context(), `UPDATE data_key SET wrapped = substr(wrapped, 2) WHERE name = 'org:plain1'`)
+			return err
+		}), db.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.start()
+	d.logs("the data key of organisation plain1 is damaged")
+	if d.alert("plain1", "storage.damaged") == "" || d.alert(other, "storage.damaged") != "" {
+		t.Error("the alert is missing, or went to another organisation")
 	}
 }
 

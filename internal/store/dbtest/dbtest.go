@@ -3,6 +3,8 @@
 package dbtest
 
 import (
+	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -133,13 +135,51 @@ func execute(t testing.TB, db store.DB, query string) {
 	}
 }
 
+// migrated returns the files of an empty database by their suffix. Copying them is
+// much faster than running every migration for every test.
+var migrated = sync.OnceValues(func() (map[string][]byte, error) {
+	dir, err := os.MkdirTemp("", "keepmq-schema-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, "keepmq.db")
+	db, err := sqlite.Open(context.Background(), path)
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{}
+	if err = db.Close(); err == nil {
+		files[""], err = os.ReadFile(path)
+	}
+	if err == nil {
+		files[sqlite.SumsSuffix], err = os.ReadFile(path + sqlite.SumsSuffix)
+	}
+	return files, err
+})
+
 func openSQLite(t testing.TB, dir string) store.DB {
 	t.Helper()
-	db, err := sqlite.Open(t.Context(), filepath.Join(dir, "keepmq.db"))
+	path := filepath.Join(dir, "keepmq.db")
+	if _, err := os.Stat(path); err != nil {
+		files, err := migrated()
+		for suffix, b := range files {
+			err = errors.Join(err, os.WriteFile(path+suffix, b, 0o600))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	db, err := sqlite.Open(t.Context(), path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = db.Close() }) // again, perhaps
+	t.Cleanup(func() {
+		_ = db.Close() // again, perhaps
+		if v, err := sqlite.Verify(path); err != nil || v.Unchecked || v.Corrected > 0 {
+			t.Errorf("the page checksums did not keep up with this test: %v", err)
+		}
+	})
 	return db
 }
 
