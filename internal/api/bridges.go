@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // bridgeRoutes are the routes of bridges to other brokers.
@@ -101,6 +102,9 @@ func (s *server) createBridge(ctx context.Context, actor registry.Actor, in *str
 	Body NewBridge
 }) (*created[Bridge], error) {
 	x := in.Body
+	for _, text := range []*string{&x.Authority, &x.Certificate, &x.PrivateKey} {
+		*text = string(userfile.PEM([]byte(*text)))
+	}
 	b := registry.Bridge{Org: in.org(), Name: x.Name, Password: secret.New(x.Password), PrivateKey: secret.New(x.PrivateKey),
 		BridgeSettings: registry.BridgeSettings{Address: x.Address, Client: x.Client, Username: x.Username, Authority: x.Authority, Certificate: x.Certificate, KeepAlive: x.KeepAlive}}
 	for _, r := range x.Routes {

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // NewEnrolment says how long an enrolment token is good.
@@ -95,7 +96,7 @@ func peerOf(r *http.Request) (*x509.Certificate, error) {
 
 // parseCSR returns the DER of exactly one certificate request.
 func parseCSR(s string) ([]byte, error) {
-	b, rest := pem.Decode([]byte(s))
+	b, rest := pem.Decode(userfile.PEM([]byte(s)))
 	if b == nil || b.Type != "CERTIFICATE REQUEST" {
 		return nil, errs.E(errs.Invalid, "csr must be a PEM block CERTIFICATE REQUEST")
 	}

@@ -39,7 +39,14 @@ type Credentials struct {
 	Certificate *x509.Certificate // the client's, verified by TLS against our authorities; nil: none
 	ServerName  string            // TLS server name indication, or ""
 	Remote      netip.AddrPort
+
+	// UnknownCertificate says that the client showed a certificate that was ignored. It
+	// serves only to explain a refusal.
+	UnknownCertificate bool
 }
+
+// ErrUnknownAuthority says that no authority trusted here has signed a client certificate.
+var ErrUnknownAuthority = errs.E(errs.Unauthenticated, "the certificate is of an authority that is not known here")
 
 // An Exchange is a client that is proving who it is, in as many steps as its
 // method takes: few, and each bounded. It is not for use by two at a time, holds

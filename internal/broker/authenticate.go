@@ -40,7 +40,7 @@ func (c *conn) authenticate(p *mqtt.Connect, client, who string) (*auth.Grant, e
 	cr := auth.Credentials{
 		ClientID: client, HasUsername: hasUsername, Username: username,
 		HasPassword: p.Password != nil, Password: secret.New(string(p.Password)),
-		Certificate: c.peer.cert, ServerName: c.peer.name, Remote: c.peer.remote,
+		Certificate: c.peer.cert, UnknownCertificate: c.peer.unknown, ServerName: c.peer.name, Remote: c.peer.remote,
 	}
 	method, ok := p.Properties.AuthMethod.Get()
 	if !ok {

@@ -38,7 +38,8 @@ type Config struct {
 	Verifier auth.Verifier // required
 	Engine   engine.Engine // required
 	// TLS returns the server's certificates and, as VerifyConnection, what refuses
-	// client certificates that are not good; nil: all are refused. Required. The
+	// client certificates that are not good; nil: all are refused. With
+	// auth.ErrUnknownAuthority the client goes on as if it had shown none. Required. The
 	// broker sets the rest itself.
 	TLS func() *tls.Config
 	// Guard looks at messages on topics that a grant says are guarded. nil: such
@@ -90,6 +91,7 @@ type Broker struct {
 	cfg     Config
 	log     *slog.Logger
 	tls     *tls.Config
+	verify  func(tls.ConnectionState) error // checks client certificates
 	metrics metrics
 	http    *http.Server
 	web     *handoff            // connections for http
@@ -130,7 +132,7 @@ func New(cfg Config) (*Broker, error) {
 	}
 	cfg.setDefaults()
 	b := &Broker{
-		cfg: cfg, log: cfg.Log, tls: harden(base),
+		cfg: cfg, log: cfg.Log, tls: harden(base), verify: verifierOf(base),
 		web: newHandoff(),
 		door: door.New(door.Config{
 			MaxConnections: cfg.MaxConnections, MaxHandshakes: cfg.MaxHandshakes,

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -41,6 +42,25 @@ func (w *world) dial(conf *tls.Config) net.Conn {
 	} else {
 		nc, err = tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", w.addr, conf)
 	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(func() { nc.Close() })
+	return nc
+}
+
+// dialSmall opens a TLS connection whose receive buffer is small from the start. If it
+// shrinks later, to less than a loopback segment, Linux may send only every 200 ms.
+func (w *world) dialSmall() net.Conn {
+	w.t.Helper()
+	d := &net.Dialer{Timeout: patience, Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) {
+			if err := syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 4<<10); err != nil {
+				w.t.Error(err)
+			}
+		})
+	}}
+	nc, err := tls.DialWithDialer(d, "tcp", w.addr, w.tlsConfig())
 	if err != nil {
 		w.t.Fatal(err)
 	}

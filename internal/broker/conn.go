@@ -38,6 +38,7 @@ type conn struct {
 
 	// Set by connect and constant from then on.
 	version     mqtt.Version
+	bridge      bool // CONNECT had the bridge bit
 	id          engine.SessionID
 	sess        engine.Session
 	persistent  bool
@@ -168,7 +169,7 @@ func (c *conn) log() *slog.Logger {
 // next returns the next packet. Its body is valid until the call after.
 func (c *conn) next(max uint32) (mqtt.Header, []byte, error) {
 	for {
-		h, body, n, err := mqtt.Frame(c.in.bytes(), max)
+		h, body, n, err := mqtt.FrameAs(c.in.bytes(), max, c.version)
 		if err != nil {
 			return h, nil, err
 		}

@@ -42,7 +42,10 @@ func (c *conn) connect() error {
 		}
 		return c.reject(nil, err)
 	}
-	c.version = p.Version
+	if err := h.Check(p.Version); err != nil {
+		return err
+	}
+	c.version, c.bridge = p.Version, p.Bridge
 	c.clientMax = p.Properties.MaximumPacketSize.Or(mqtt.MaxPacketSize) // holds for a refusal too [MQTT-3.2.2-19]
 	began := time.Now()
 	if err := c.admitClient(p); err != nil {
@@ -185,7 +188,18 @@ func (c *conn) take(grant *auth.Grant, p *mqtt.Connect, seen uint64) error {
 	c.maxPacket = uint32(limits.Get(quota.ClientPacket))
 	c.aliasMax = min(int(p.Properties.TopicAliasMaximum.Or(0)), c.b.cfg.TopicAliases)
 	c.problemInfo = p.Properties.RequestProblemInfo.Or(true)
-	return c.takeWill(grant, limits, p)
+	err := c.takeWill(grant, limits, p)
+	if isForbidden(err) && (c.version < mqtt.V5 || isBridgeState(p.Will.Topic)) {
+		// The client cannot be told what is wrong, and would reconnect for ever.
+		c.will = nil
+		c.dropped(p.Will.Topic, "the will is dropped: ", err)
+		c.logRefusal("will is dropped", publishCode(err), err)
+		return nil
+	}
+	if err != nil {
+		return c.refused(auth.Publish, p.Will.Topic, err)
+	}
+	return nil
 }
 
 // takeWill checks the will, which must be allowed now and again when it is due.
@@ -196,13 +210,13 @@ func (c *conn) takeWill(grant *auth.Grant, limits *quota.Limits, p *mqtt.Connect
 	}
 	name, err := publishName(grant, limits, w.Topic)
 	if err != nil {
-		if errs.CodeOf(err) == errs.Invalid {
+		if errs.CodeOf(err) == errs.Invalid && c.version >= mqtt.V5 && !isBridgeState(w.Topic) {
 			return protocolError(mqtt.TopicNameInvalid, "will topic: not a topic name of this client")
 		}
-		return c.refused(auth.Publish, w.Topic, err)
+		return err
 	}
 	if grant.Asks(name) != (topic.Name{}) {
-		return c.refused(auth.Publish, w.Topic, errs.E(errs.Denied, "a will asks nothing"))
+		return errs.E(errs.Denied, "a will asks nothing")
 	}
 	if w.Retain && !grant.Retain() {
 		if p.Version >= mqtt.V5 {

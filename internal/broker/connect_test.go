@@ -98,7 +98,7 @@ func TestMalformedConnect(t *testing.T) {
 		{"5 reserved flag", mqtt.V5, edit(good(mqtt.V5), 9, 3), 0x81},
 		{"level 6", mqtt.V5, edit(good(mqtt.V5), 8, 6), 0x84},
 		{"level 2", mqtt.V311, edit(good(mqtt.V311), 8, 2), 1},
-		{"bridge bit", mqtt.V311, edit(good(mqtt.V311), 8, 0x84), 1},
+		{"bridge bit in MQTT 5", mqtt.V311, edit(good(mqtt.V311), 8, 0x85), 1},
 		{"other name", mqtt.V311, edit(good(mqtt.V311), 4, 'X'), -1},
 		{"old name, new level", mqtt.V311, []byte("\x10\x0e\x00\x06MQIsdp\x04\x02\x00\x3c\x00\x00"), 1},
 		{"5 double property", mqtt.V5, []byte("\x10\x19\x00\x04MQTT\x05\x02\x00\x3c\x0a\x11\x00\x00\x00\x01\x11\x00\x00\x00\x02\x00\x00"), 0x82},

@@ -228,7 +228,7 @@ func FuzzInbuf(f *testing.F) {
 		c := newConn(b, newPeer(b, s), s)
 		defer c.cancel()
 		for rest := data; ; {
-			h, body, n, end := mqtt.Frame(rest, limit)
+			h, body, n, end := mqtt.FrameAs(rest, limit, c.version)
 			got, view, err := c.next(limit)
 			if size := len(c.in.buf); size > max(chunk, 4*len(data)) {
 				t.Fatalf("a buffer of %d bytes for %d", size, len(data))

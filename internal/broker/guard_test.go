@@ -88,7 +88,7 @@ func TestGuard(t *testing.T) {
 			}
 			for qos := range byte(3) {
 				c.send(pub("g/x", "bad", qos, uint16(qos)))
-				if v < mqtt.V5 {
+				if v < mqtt.V5 && qos > 0 {
 					c.closed()
 					c = connect()
 					continue

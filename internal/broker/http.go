@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -73,7 +74,7 @@ func (b *Broker) newHTTP() *http.Server {
 	mux.HandleFunc("POST "+at+"application/types/{type}/devices/{device}/events/{name}", b.post("evt", true))
 	mux.HandleFunc("POST "+at+"application/types/{type}/devices/{device}/commands/{name}", b.post("cmd", true))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		if strings.EqualFold(r.Header.Get("Upgrade"), "websocket") && (r.URL.Path == "/" || r.URL.Path == "/mqtt") {
+		if strings.EqualFold(r.Header.Get("Upgrade"), "websocket") && slices.Contains(webSocketPaths, r.URL.Path) {
 			b.upgrade(w, r)
 			return
 		}
@@ -311,7 +312,7 @@ func postCredentials(r *http.Request, typ, device string, application bool) (c a
 	}
 	c = auth.Credentials{
 		HasUsername: ok, Username: user, HasPassword: ok, Password: secret.New(password),
-		Certificate: p.cert, ServerName: p.name, Remote: p.remote,
+		Certificate: p.cert, UnknownCertificate: p.unknown, ServerName: p.name, Remote: p.remote,
 	}
 	org, _, hosted := strings.Cut(r.Host, ".messaging.")
 	if application {

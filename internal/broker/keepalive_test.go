@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -176,7 +177,7 @@ func TestKeepAliveOfSlowReader(t *testing.T) {
 			for read < len(payload) {
 				time.Sleep(5 * time.Second)
 				c.raw([]byte{0xc0, 0})
-				n, err := c.nc.Read(make([]byte, 16<<10))
+				n, err := io.ReadFull(c.nc, make([]byte, min(16<<10, len(payload)-read)))
 				if err != nil {
 					t.Fatalf("cut after %d bytes: %v", read, err)
 				}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/door"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -26,10 +27,15 @@ func harden(base *tls.Config) *tls.Config {
 	c := base.Clone()
 	c.MinVersion = max(c.MinVersion, tls.VersionTLS12)
 	c.ClientAuth, c.ClientCAs = tls.RequestClientCert, nil
-	if c.VerifyConnection == nil {
-		c.VerifyConnection = noCertificates
+	verify := verifierOf(base)
+	c.VerifyConnection = func(s tls.ConnectionState) error {
+		if err := verify(s); !errors.Is(err, auth.ErrUnknownAuthority) {
+			return err
+		}
+		return nil // handshake discards the certificate
 	}
-	c.NextProtos = []string{"mqtt", "http/1.1"} // no h2: its first bytes are not told apart
+	c.DynamicRecordSizingDisabled = true                          // see maxRecord
+	c.NextProtos = []string{"mqtt", "x-amzn-mqtt-ca", "http/1.1"} // no h2: its first bytes are not told apart
 	if get := base.GetConfigForClient; get != nil {
 		c.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 			other, err := get(h)
@@ -42,6 +48,14 @@ func harden(base *tls.Config) *tls.Config {
 		}
 	}
 	return c
+}
+
+// verifierOf returns the check for client certificates.
+func verifierOf(base *tls.Config) func(tls.ConnectionState) error {
+	if base.VerifyConnection == nil {
+		return noCertificates
+	}
+	return base.VerifyConnection
 }
 
 func noCertificates(s tls.ConnectionState) error {
@@ -57,6 +71,7 @@ type peer struct {
 	b        *Broker
 	raw      net.Conn   // below TLS
 	wire     *poll.Conn // raw, if it can be polled
+	batch    *batcher   // between TLS and raw; nil if another server did the handshake
 	front    []byte     // read while sniffing, and to be read again
 	cert     *x509.Certificate
 	name     string // server name the client asked for
@@ -64,6 +79,7 @@ type peer struct {
 	guest    *door.Guest
 	deadline time.Time // for CONNECT
 	closed   sync.Once
+	unknown  bool // it showed a certificate of an unknown authority, which is ignored
 	claimed  bool // it belongs to a conn or to an HTTP request; guarded by b.mu
 
 	messages, bytes quota.Bucket // what came over HTTP; a conn has its own
@@ -239,7 +255,8 @@ func deepen() {
 func occupy(*[9 << 10]byte) {}
 
 func (b *Broker) handshake(g *door.Guest) (*peer, error) {
-	tc := tls.Server(g, b.tls)
+	batch := &batcher{Conn: g}
+	tc := tls.Server(batch, b.tls)
 	if err := tc.Handshake(); err != nil {
 		return nil, err
 	}
@@ -248,10 +265,18 @@ func (b *Broker) handshake(g *door.Guest) (*peer, error) {
 	if st.Version < tls.VersionTLS12 {
 		return nil, errors.New("TLS version is below 1.2")
 	}
-	p := &peer{Conn: tc, b: b, raw: g.Conn, guest: g, name: st.ServerName, deadline: time.Now().Add(g.Left())}
+	p := &peer{Conn: tc, b: b, raw: g.Conn, batch: batch, guest: g, name: st.ServerName, deadline: time.Now().Add(g.Left())}
 	p.wire, _ = g.Conn.(*poll.Conn)
-	if len(st.PeerCertificates) > 0 { // VerifyConnection has let them pass
-		p.cert = st.PeerCertificates[0]
+	if len(st.PeerCertificates) > 0 {
+		// TLS lets good and unknown certificates pass, and cannot tell us which it was.
+		switch err := b.verify(st); {
+		case err == nil:
+			p.cert = st.PeerCertificates[0]
+		case errors.Is(err, auth.ErrUnknownAuthority):
+			p.unknown = true
+		default:
+			return nil, err
+		}
 	}
 	p.remote = addressOf(g)
 	b.mu.Lock()

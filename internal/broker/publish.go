@@ -79,7 +79,7 @@ func (c *conn) publish(h mqtt.Header, body []byte) error {
 	handed, err := c.message(grant, p, h.Size())
 	c.showPublish(p.Topic, err)
 	if err != nil {
-		if isNoticed(err) {
+		if isNoticed(err) || c.dropsBridgeState(p, err) {
 			c.messageLost(err)
 			err = nil
 		}
@@ -98,13 +98,29 @@ func (c *conn) publish(h mqtt.Header, body []byte) error {
 	return nil
 }
 
-// publishAtMostOnce passes on a message that nobody is to acknowledge. MQTT 5 has
-// no word for its refusal. Before, silence would be a lie: the connection ends.
+// dropsBridgeState reports whether a refused message is a bridge's "0" or "1" about its
+// own connection. Before MQTT 5 that is acknowledged and dropped: it carries no data,
+// and closing the connection would keep the bridge out for good.
+func (c *conn) dropsBridgeState(p *mqtt.Publish, err error) bool {
+	if c.version >= mqtt.V5 || !isForbidden(err) || len(p.Payload) != 1 || !isBridgeState(string(p.Topic)) {
+		return false
+	}
+	c.dropped(string(p.Topic), "", err)
+	return true
+}
+
+// publishAtMostOnce passes on a QoS 0 message. A forbidden one is dropped and recorded.
+// Before MQTT 5 other refusals end the connection, as does that of a request whose
+// answer the client waits for.
 func (c *conn) publishAtMostOnce(grant *auth.Grant, p *mqtt.Publish, size int) error {
 	handed, err := c.message(grant, p, size)
 	c.showPublish(p.Topic, err)
 	if err != nil {
 		c.messageLost(err)
+		if isForbidden(err) && c.resolve(grant, c.limits.Load(), p.Topic).answer == (topic.Name{}) {
+			c.dropped(string(p.Topic), "", err)
+			return nil
+		}
 		if c.version < mqtt.V5 && !isNoticed(err) {
 			return err
 		}

@@ -64,7 +64,7 @@ func TestDeniedPublish(t *testing.T) {
 		c := connect()
 		for qos := range byte(3) {
 			c.send(pub("theirs/x", "no", qos, uint16(qos)))
-			if v < mqtt.V5 {
+			if v < mqtt.V5 && qos > 0 {
 				c.closed()
 				c = connect()
 				continue

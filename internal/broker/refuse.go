@@ -1,6 +1,9 @@
 package broker
 
 import (
+	"errors"
+	"strings"
+
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -14,10 +17,39 @@ func (c *conn) refused(a auth.Action, topic string, err error) error {
 	if err == nil || c.b.cfg.Refusals == nil || errs.CodeOf(err) != errs.Denied {
 		return err
 	}
-	id := c.b.cfg.Refusals.Note(refusal.Refusal{
-		Org: string(c.id.Owner.Org), Principal: c.id.Owner.String(), Client: c.name, Action: a.String(), Topic: topic, Reason: errs.Message(err),
+	id := c.record(a, topic, errs.Message(err))
+	return errs.Wrap(errs.Denied, recorded{err}, errs.Message(err)+" (refusal "+id+")")
+}
+
+// recorded marks an error that is already in the log of refusals.
+type recorded struct{ error }
+
+func (r recorded) Unwrap() error { return r.error }
+
+func (c *conn) record(a auth.Action, topic, reason string) (id string) {
+	return c.b.cfg.Refusals.Note(refusal.Refusal{
+		Org: string(c.id.Owner.Org), Principal: c.id.Owner.String(), Client: c.name, Action: a.String(), Topic: topic, Reason: reason,
 	})
-	return errs.Wrap(errs.Denied, err, errs.Message(err)+" (refusal "+id+")")
+}
+
+// dropped tells the owner why a message was dropped without a word to the client.
+func (c *conn) dropped(topic, prefix string, err error) {
+	if c.b.cfg.Refusals != nil && !errors.As(err, new(recorded)) {
+		c.record(auth.Publish, topic, prefix+errs.Message(err))
+	}
+}
+
+// isForbidden reports whether rules or the profile refuse a message, so that sending
+// it again would not help.
+func isForbidden(err error) bool {
+	return err != nil && (errs.CodeOf(err) == errs.Denied || errs.CodeOf(err) == errs.Invalid)
+}
+
+// isBridgeState reports whether topic is where a Mosquitto bridge announces that it is
+// up or down. It does so with QoS 1 on every connect, and in its will.
+func isBridgeState(topic string) bool {
+	name, ok := strings.CutPrefix(topic, "$SYS/broker/connection/")
+	return ok && strings.HasSuffix(name, "/state")
 }
 
 // A Refused is a CONNECT that the broker itself refused.

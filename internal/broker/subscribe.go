@@ -154,6 +154,9 @@ func (c *conn) subscribeAll(p *mqtt.Subscribe, ack *mqtt.Suback) ([]retainedJob,
 	fresh, bytes := map[subKey]bool{}, c.subs.bytes
 	mostBytes := max(most*bytesOfName, leastNames)
 	for i := range p.Subscriptions {
+		if c.bridge { // it counts on both: an echo would go round for ever
+			p.Subscriptions[i].NoLocal, p.Subscriptions[i].RetainAsPublished = true, true
+		}
 		s, err := subscription(grant, limits, &p.Subscriptions[i], p.SubscriptionID)
 		k := keyOf(&s)
 		if _, known := c.subs.of[k]; err == nil && !known && !fresh[k] {

@@ -10,6 +10,9 @@ import (
 	"github.com/coder/websocket"
 )
 
+// webSocketPaths are the paths that clients use by default.
+var webSocketPaths = []string{"/", "/mqtt", "/mqtt/", "/ws", "/ws/"}
+
 // upgrade serves a WebSocket with the subprotocol of MQTT. It returns when the
 // connection has ended.
 func (b *Broker) upgrade(w http.ResponseWriter, r *http.Request) {

@@ -131,7 +131,7 @@ func TestWillIsAuthorised(t *testing.T) {
 		})))
 		want := mqtt.NotAuthorized
 		if v < mqtt.V5 {
-			want = mqtt.ReasonCode(mqtt.ReturnNotAuthorized)
+			want = mqtt.Success // and the will is dropped
 		}
 		if ack.Code != want {
 			t.Errorf("will elsewhere: %v", ack.Code)

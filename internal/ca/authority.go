@@ -25,8 +25,11 @@ const (
 	issuingLife   = 5 * year
 	issuingMargin = year // the next issuing authority is made so long before the end; more than MaxTTL
 
-	// Clients whose clock is a little behind accept a new certificate too.
-	backdate = 5*time.Minute - time.Second
+	// Clients whose clock is behind accept a new certificate too. It holds for
+	// authorities and the server as well, because a device checks the whole chain.
+	backdate = time.Hour
+	// listSkew is the same allowance for revocation lists.
+	listSkew = 5*time.Minute - time.Second
 
 	rootMargin = 3 * year // the next root; so long do clients have to learn of it
 

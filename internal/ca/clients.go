@@ -153,9 +153,8 @@ func pairOf(authority, client *x509.Certificate) (p pair) {
 // anchorOf finds the authority that has signed a certificate by the key
 // identifier that the certificate names.
 func (c *CA) anchorOf(ctx context.Context, keyID []byte) (anchor, error) {
-	unknown := errs.E(errs.Unauthenticated, "the certificate is of an authority that is not known here")
 	if len(keyID) == 0 || len(keyID) > 64 {
-		return anchor{}, unknown
+		return anchor{}, auth.ErrUnknownAuthority
 	}
 	now, id := c.clock(), hex.EncodeToString(keyID)
 	if a, ok := c.known.get(id, now); ok {
@@ -166,7 +165,7 @@ func (c *CA) anchorOf(ctx context.Context, keyID []byte) (anchor, error) {
 		return anchor{}, err
 	}
 	if a.cert == nil {
-		return anchor{}, unknown // and not remembered: it may be made in a moment
+		return anchor{}, auth.ErrUnknownAuthority // and not remembered: it may be made in a moment
 	}
 	c.known.put(id, a, now)
 	return a, nil

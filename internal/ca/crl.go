@@ -185,7 +185,7 @@ func listOf(s storedCRL, list *x509.RevocationList, seen uint64) crls {
 func (c *CA) signCRL(a authority, last storedCRL, entries []x509.RevocationListEntry, now time.Time) (storedCRL, *x509.RevocationList, error) {
 	next := storedCRL{number: last.number + 1, base: last.base}
 	t := &x509.RevocationList{
-		Number: big.NewInt(next.number), ThisUpdate: notBefore(now), NextUpdate: now.Add(crlLife).Truncate(time.Second),
+		Number: big.NewInt(next.number), ThisUpdate: now.Add(-listSkew).Truncate(time.Second), NextUpdate: now.Add(crlLife).Truncate(time.Second),
 		RevokedCertificateEntries: entries,
 	}
 	if at := c.addresses(a.cert); at != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // roleRequested is an issuing authority that waits for the signature of a root
@@ -195,7 +196,7 @@ func SignIssuing(exported, request []byte, now time.Time) ([]byte, error) {
 	switch {
 	case !want.IsCA || !want.BasicConstraintsValid || want.MaxPathLen != 1 || want.KeyUsage != x509.KeyUsageCertSign|x509.KeyUsageCRLSign:
 		return nil, errs.E(errs.Invalid, "the request is not for an issuing authority")
-	case want.NotAfter.After(root.cert.NotAfter) || want.NotAfter.Sub(want.NotBefore) > issuingLife+time.Hour:
+	case want.NotAfter.After(root.cert.NotAfter) || want.NotAfter.Sub(want.NotBefore) > issuingLife+backdate+time.Hour:
 		return nil, errs.E(errs.Invalid, "the request is for too long a time")
 	case now.After(want.NotAfter) || now.After(root.cert.NotAfter):
 		return nil, errs.E(errs.Invalid, "its time is over; is the clock of this machine right?")
@@ -242,7 +243,7 @@ func (c *CA) InstallIssuing(ctx context.Context, by audit.Event, text []byte) er
 	if c.from != nil {
 		return errAway
 	}
-	block, _ := pem.Decode(text)
+	block, _ := pem.Decode(userfile.PEM(text))
 	if block == nil || block.Type != certBlock {
 		return errs.E(errs.Invalid, "this is not a certificate in PEM, as keepmq ca sign writes it")
 	}

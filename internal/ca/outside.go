@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // Here are the rules for authorities that organisations bring, and for what those
@@ -27,7 +28,7 @@ func ParseOutside(file []byte) (*x509.Certificate, error) {
 		return nil, errs.E(errs.Invalid, "a certificate must have at most %d bytes", maxOutside)
 	}
 	der := file
-	if b, rest := pem.Decode(file); b != nil {
+	if b, rest := pem.Decode(userfile.PEM(file)); b != nil {
 		if b.Type != "CERTIFICATE" || len(bytes.TrimSpace(rest)) > 0 {
 			return nil, errs.E(errs.Invalid, "the file must have one certificate in it, and nothing else")
 		}
@@ -46,7 +47,7 @@ func CheckOutside(authority *x509.Certificate, now time.Time) error {
 	switch {
 	case !authority.BasicConstraintsValid || !authority.IsCA:
 		return errs.E(errs.Invalid, "this is not the certificate of an authority (CA:TRUE)")
-	case authority.KeyUsage&x509.KeyUsageCertSign == 0:
+	case authority.KeyUsage != 0 && authority.KeyUsage&x509.KeyUsageCertSign == 0: // "openssl req -x509" sets none, which allows all
 		return errs.E(errs.Invalid, "this authority may not sign certificates (keyCertSign)")
 	case !now.Before(authority.NotAfter):
 		return errs.E(errs.Invalid, "this authority has ended")
@@ -164,7 +165,7 @@ func ReadList(list []byte, authority *x509.Certificate, point DistributionPoint,
 		return nil, errs.E(errs.Invalid, "the revocation list is not signed by the authority")
 	case l.NextUpdate.IsZero() || !now.Before(l.NextUpdate):
 		return nil, errs.E(errs.Invalid, "the revocation list has ended, or says no end")
-	case now.Before(l.ThisUpdate.Add(-backdate)):
+	case now.Before(l.ThisUpdate.Add(-listSkew)):
 		return nil, errs.E(errs.Invalid, "the revocation list begins in the future")
 	}
 	return l, nil

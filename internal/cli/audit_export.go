@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/audit"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 func auditExport(e *env) *cobra.Command {
@@ -37,7 +38,11 @@ func auditExport(e *env) *cobra.Command {
 				return err
 			}
 			p := page{query: url.Values{}}
-			p.add("org", first(e.org, e.getenv("KEEPMQ_ORG")))
+			org, err := r.findOrg(c.Context(), first(e.org, e.getenv("KEEPMQ_ORG")))
+			if err != nil {
+				return err
+			}
+			p.add("org", org)
 			p.add("format", format)
 			if err := f.add(&p, time.Now()); err != nil {
 				return usage(c, "%v", err)
@@ -66,12 +71,12 @@ func auditExport(e *env) *cobra.Command {
 // checkpointSize returns how many records a checkpoint in a file is of: its
 // second line.
 func checkpointSize(name string) (string, error) {
-	b, err := os.ReadFile(name)
+	b, err := userfile.ReadText(name)
 	if err != nil {
 		return "", err
 	}
 	if lines := strings.SplitN(string(b), "\n", 3); len(lines) == 3 {
-		if n, err := strconv.ParseInt(lines[1], 10, 64); err == nil && n >= 0 {
+		if n, err := strconv.ParseInt(strings.TrimSpace(lines[1]), 10, 64); err == nil && n >= 0 {
 			return strconv.FormatInt(n, 10), nil
 		}
 	}
@@ -80,6 +85,10 @@ func checkpointSize(name string) (string, error) {
 
 // replaceFile writes a file that is whole or, if write fails, not there.
 func replaceFile(name string, write func(io.Writer) error) error {
+	name, err := userfile.Path(name)
+	if err != nil {
+		return err
+	}
 	f, err := os.CreateTemp(filepath.Dir(name), ".export-*")
 	if err != nil {
 		return err

@@ -35,7 +35,10 @@ func auditList(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			org := first(e.org, e.getenv("KEEPMQ_ORG"))
+			org, err := r.findOrg(c.Context(), first(e.org, e.getenv("KEEPMQ_ORG")))
+			if err != nil {
+				return err
+			}
 			p.add("org", org)
 			if err := f.add(&p, time.Now()); err != nil {
 				return usage(c, "%v", err)

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 func auditVerify(e *env) *cobra.Command {
@@ -38,22 +39,22 @@ func auditVerify(e *env) *cobra.Command {
 			}
 			var kept []string
 			for _, name := range earlier {
-				b, err := os.ReadFile(name)
+				b, err := userfile.ReadText(name)
 				if err != nil {
 					return err
 				}
-				kept = append(kept, string(b))
+				kept = append(kept, strings.ReplaceAll(string(b), "\r\n", "\n"))
 			}
 			in := e.in
 			if a[0] != "-" {
-				f, err := os.Open(a[0])
+				f, err := userfile.Open(a[0])
 				if err != nil {
 					return err
 				}
 				defer f.Close()
 				in = f
 			}
-			return e.verify(in, key, kept, part)
+			return e.verify(userfile.Reader(in), key, kept, part)
 		},
 	}
 	c.Flags().StringVar(&key, "verifier-key", "", "the key that signs checkpoints, from audit checkpoint")

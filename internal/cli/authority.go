@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 func authorityCommand(e *env) *cobra.Command {
@@ -61,12 +62,12 @@ const maxCertificate = 24_000
 
 // certificateText reads a certificate file, PEM or DER, for a request.
 func certificateText(name string) (string, error) {
-	file, err := os.Open(name)
+	file, err := userfile.Open(name)
 	if err != nil {
 		return "", fmt.Errorf("read the certificate: %w", err)
 	}
 	defer file.Close()
-	b, err := io.ReadAll(io.LimitReader(file, maxCertificate+1))
+	b, err := io.ReadAll(io.LimitReader(userfile.Reader(file), maxCertificate+1))
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("read the certificate: %w", err)

@@ -3,12 +3,13 @@ package cli
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 func bridgeCommand(e *env) *cobra.Command {
@@ -136,7 +137,7 @@ func bridgeAdd(e *env) *cobra.Command {
 				if file == "" {
 					continue
 				}
-				b, err := os.ReadFile(file)
+				b, err := userfile.ReadPEM(file)
 				if err != nil {
 					return fmt.Errorf("read certificate or key: %w", err)
 				}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // passphraseVariable is where the passphrase of a root's file may stand.
@@ -204,7 +205,7 @@ func unseal(text []byte, with seal.Identity) ([]byte, error) {
 }
 
 func readSmall(name string) ([]byte, error) {
-	f, err := os.Open(name)
+	f, err := userfile.Open(name)
 	if err != nil {
 		return nil, err
 	}
@@ -213,5 +214,5 @@ func readSmall(name string) ([]byte, error) {
 	if err == nil && len(text) > maxRootFile {
 		err = fmt.Errorf("%s is larger than %d bytes", name, maxRootFile)
 	}
-	return text, err
+	return userfile.PEM(text), err
 }

@@ -8,12 +8,13 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 func certCommand(e *env) *cobra.Command {
@@ -93,7 +94,7 @@ func certInspect(e *env) *cobra.Command {
 		Long: "Show what is in a certificate file, for which no server is needed, or the certificates\n" +
 			"that a device has. Its key is what a lock can be of.",
 		RunE: func(c *cobra.Command, a []string) error {
-			text, err := os.ReadFile(a[0])
+			text, err := userfile.ReadPEM(a[0])
 			if err == nil {
 				return inspectFile(e, text)
 			}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/edge"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // edgeCommand runs the agent on a device.
@@ -91,7 +91,7 @@ func edgeCA(e *env) ([]byte, error) {
 	if name == "" {
 		return nil, nil
 	}
-	b, err := os.ReadFile(name)
+	b, err := userfile.ReadPEM(name)
 	if err != nil {
 		return nil, hint("give the server's CA file with --ca", "read the CA file: %w", err)
 	}
@@ -104,7 +104,7 @@ func edgeToken(e *env, file string) (secret.String, error) {
 	switch {
 	case e.tokenStdin:
 	case file != "":
-		f, err := os.Open(file)
+		f, err := userfile.Open(file)
 		if err != nil {
 			return secret.String{}, hint("give the file that holds the token with --token-file", "read the enrolment token: %w", err)
 		}
@@ -116,7 +116,7 @@ func edgeToken(e *env, file string) (secret.String, error) {
 		s, _, err := e.ask("enrolment token")
 		return s, err
 	}
-	line, err := bufio.NewReader(io.LimitReader(in, 4096)).ReadString('\n')
+	line, err := bufio.NewReader(io.LimitReader(userfile.Reader(in), 4096)).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return secret.String{}, fmt.Errorf("read the enrolment token: %w", err)
 	}

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 func issuerCommand(e *env) *cobra.Command {
@@ -64,7 +65,7 @@ func (f *issuerFlags) body() (map[string]any, error) {
 	if f.jwks == "" {
 		return in, nil
 	}
-	file, err := os.Open(f.jwks)
+	file, err := userfile.Open(f.jwks)
 	if err != nil {
 		return nil, fmt.Errorf("read the keys: %w", err)
 	}

@@ -26,6 +26,7 @@ func orgCreate(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			e.keepDefaultOrg(c.Context(), r)
 			return one(c.Context(), e, r, http.MethodPost, "/orgs", in, func(o organisation) error {
 				if err := e.printOrg(o); err != nil || o.Profile != "iot-2" {
 					return err

@@ -21,6 +21,12 @@ func orgDelete(e *env) *cobra.Command {
 			if err := r.call(c.Context(), http.MethodDelete, join("/orgs", a[0]), nil, nil); err != nil {
 				return err
 			}
+			if s, err := e.load(); err == nil && s.Server == r.server && s.Org == a[0] {
+				s.Org = ""
+				if err := e.save(s); err != nil {
+					e.note("It is still saved as the default: %v", err)
+				}
+			}
 			return e.done("Deleted organisation %s.", a[0])
 		},
 	}

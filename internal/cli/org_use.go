@@ -14,18 +14,22 @@ func orgUse(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := r.call(c.Context(), http.MethodGet, join("/orgs", a[0]), nil, nil); err != nil {
+			id, err := r.findOrg(c.Context(), a[0])
+			if err != nil {
+				return err
+			}
+			if err := r.call(c.Context(), http.MethodGet, join("/orgs", id), nil, nil); err != nil {
 				return err
 			}
 			s, err := e.load()
 			if err != nil {
 				return hint(signInAgain, "a default needs a sign-in to belong to")
 			}
-			s.Org = a[0]
+			s.Org = id
 			if err := e.save(s); err != nil {
 				return err
 			}
-			return e.done("Organisation %s is the default now.", a[0])
+			return e.done("Organisation %s is the default now.", id)
 		},
 	}
 }

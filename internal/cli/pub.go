@@ -3,11 +3,11 @@ package cli
 import (
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/client"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 const maxMessage = 16 << 20 // bytes read from a file
@@ -59,7 +59,7 @@ func pubCommand(e *env) *cobra.Command {
 func (e *env) read(name string) ([]byte, error) {
 	in := e.in
 	if name != "-" {
-		f, err := os.Open(name)
+		f, err := userfile.Open(name)
 		if err != nil {
 			return nil, err
 		}

@@ -12,12 +12,12 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 const answerIn = 60 * time.Second
@@ -52,7 +52,7 @@ func (e *env) remote() (*remote, error) {
 		}
 	}
 	if name := first(e.ca, e.getenv("KEEPMQ_CA")); name != "" {
-		if ca, err = os.ReadFile(name); err != nil {
+		if ca, err = userfile.ReadPEM(name); err != nil {
 			return nil, hint("give the server's CA file with --ca", "read the CA file: %w", err)
 		}
 	}

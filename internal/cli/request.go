@@ -4,12 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 func requestCommand(e *env) *cobra.Command {
@@ -153,7 +154,7 @@ func bundleSet(e *env) *cobra.Command {
 			`  {"actions": {"blink": [{"name": "times", "pattern": "[0-9]+", "required": true}]}}` +
 			"\n\nDevices do them that say that they support the bundle.",
 		RunE: func(c *cobra.Command, a []string) error {
-			text, err := os.ReadFile(a[1])
+			text, err := userfile.ReadText(a[1])
 			if err != nil {
 				return err
 			}

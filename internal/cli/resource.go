@@ -138,8 +138,11 @@ func (e *env) inOrg(ctx context.Context) (r *remote, path string, err error) {
 // orgID returns the organisation that is meant: the one that was named, the
 // default, or the only one.
 func (e *env) orgID(ctx context.Context, r *remote) (string, error) {
-	if org := first(e.org, e.getenv("KEEPMQ_ORG"), r.org); org != "" {
-		return org, nil
+	if org := first(e.org, e.getenv("KEEPMQ_ORG")); org != "" {
+		return r.findOrg(ctx, org)
+	}
+	if r.org != "" {
+		return r.org, nil
 	}
 	var l list[struct{ ID, Name string }]
 	if err := r.call(ctx, http.MethodGet, "/orgs?limit=5", nil, &l); err != nil {

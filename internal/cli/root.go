@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // root is every command.
@@ -19,15 +21,33 @@ func root(e *env) *cobra.Command {
 	)
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usage(c, "%v", err) })
+	cmd.PersistentPreRunE = expandFolders
 	f := cmd.PersistentFlags()
 	f.BoolVar(&e.json, "json", false, "print JSON, one stable form for programs")
-	f.StringVar(&e.org, "org", "", "organisation (else $KEEPMQ_ORG, else the default one)")
+	f.StringVar(&e.org, "org", "", "organisation, by id or name (else $KEEPMQ_ORG, else the default one)")
 	f.StringVar(&e.server, "server", "", "address of the server, as https://host:port (else $KEEPMQ_SERVER, else where you are signed in)")
 	f.StringVar(&e.ca, "ca", "", "PEM file with the authorities that signed the server's certificate (else $KEEPMQ_CA)")
 	f.StringVar(&e.key, "key", "", "act as the application with this API key, instead of the person who is signed in")
 	f.BoolVar(&e.tokenStdin, "token-stdin", false, "read the token of --key from standard input (else $KEEPMQ_TOKEN)")
 	e.complete(cmd)
 	return cmd
+}
+
+// expandFolders replaces "~" in the flags that name a folder. Files are expanded where
+// they are opened.
+func expandFolders(c *cobra.Command, _ []string) error {
+	for _, name := range []string{"data", "dir"} {
+		if f := c.Flags().Lookup(name); f != nil && f.Changed {
+			path, err := userfile.Path(f.Value.String())
+			if err != nil {
+				return err
+			}
+			if err := f.Value.Set(path); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // group is a command that only has commands below it.

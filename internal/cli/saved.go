@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // A saved is what login keeps for the commands after it.
@@ -54,7 +56,7 @@ func (e *env) load() (saved, error) {
 		return saved{}, err
 	}
 	var s saved
-	if err := json.Unmarshal(b, &s); err != nil || s.Version != savedVersion {
+	if err := json.Unmarshal(userfile.Text(b), &s); err != nil || s.Version != savedVersion {
 		return saved{}, hint("delete it, then "+signInAgain, "%s is damaged or from another version", name)
 	}
 	return s, nil

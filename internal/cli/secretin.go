@@ -10,6 +10,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // secret gets a secret without an argument that a list of processes or the
@@ -25,7 +26,7 @@ func (e *env) secret(fromStdin bool, variable, what string) (secret.String, erro
 		}
 		return secret.String{}, hint("pipe it in, or set "+variable, "the %s is needed", what)
 	}
-	line, err := bufio.NewReader(io.LimitReader(e.in, 4096)).ReadString('\n')
+	line, err := bufio.NewReader(io.LimitReader(userfile.Reader(e.in), 4096)).ReadString('\n')
 	if err != nil && err != io.EOF {
 		return secret.String{}, fmt.Errorf("read the %s: %w", what, err)
 	}
@@ -67,7 +68,7 @@ func (e *env) threeSecrets(first, second string) (a, b, third secret.String, err
 		b, _, err = e.ask(second)
 		return a, b, third, err
 	}
-	in := bufio.NewReader(io.LimitReader(e.in, 4096))
+	in := bufio.NewReader(io.LimitReader(userfile.Reader(e.in), 4096))
 	var lines [3]string
 	for i := range lines {
 		line, err := in.ReadString('\n')

@@ -86,7 +86,14 @@ func checkConfig(ctx context.Context, e *env, c config.Config) error {
 	if err := node.CheckKeys(ctx, c); err != nil {
 		return fmt.Errorf("the configuration has no mistakes, but the token of the certificate authority cannot be used: %w", err)
 	}
+	warnings, err := node.CheckCertificate(c)
+	if err != nil {
+		return err
+	}
 	fmt.Fprintln(e.out, "The configuration is good.")
+	for _, w := range warnings {
+		fmt.Fprintf(e.out, "Warning: tls.certificate %s: %s\n", c.TLS.Certificate, w)
+	}
 	if c.Store.Driver == config.Postgres {
 		fmt.Fprintln(e.out, "The database can be reached and used.")
 	}

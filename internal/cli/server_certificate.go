@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 func serverCertificateCommand(e *env) *cobra.Command {
@@ -141,7 +142,7 @@ func serverCertificateDelete(e *env) *cobra.Command {
 const maxPEM = 256 << 10
 
 func readPEM(name string) (string, error) {
-	f, err := os.Open(name)
+	f, err := userfile.Open(name)
 	if err != nil {
 		return "", fmt.Errorf("read %s: %w", name, err)
 	}
@@ -152,8 +153,9 @@ func readPEM(name string) (string, error) {
 		return "", fmt.Errorf("read %s: %w", name, err)
 	case len(b) > maxPEM:
 		return "", fmt.Errorf("%s has more than %d bytes", name, maxPEM)
-	case !strings.Contains(string(b), "-----BEGIN "):
-		return "", hint("openssl x509 -inform der -in FILE turns a certificate into one", "%s is not a PEM file", name)
+	}
+	if b = userfile.PEM(b); !strings.Contains(string(b), "-----BEGIN ") {
+		return "", hint("unpack a .p12 or .pfx file with: openssl pkcs12 -nodes -in FILE", "%s is not a PEM file, nor a certificate or key in DER", name)
 	}
 	return string(b), nil
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -26,7 +27,8 @@ type welcome struct {
 	Device      *welcomeDevice      `json:"device,omitempty"`
 	Application *welcomeApplication `json:"application,omitempty"`
 
-	edge bool
+	edge   bool
+	public bool // the system's authorities vouch for the server
 }
 
 type welcomeDevice struct {
@@ -42,10 +44,12 @@ type welcomeApplication struct {
 
 func newWelcome(n *node.Node) welcome {
 	first := n.First()
+	trust := n.TrustFile(n.Host())
 	w := welcome{
 		MQTTPort:   n.MQTTPort(),
 		HTTPSPort:  n.HTTPSPort(),
-		CAFile:     n.CAFile(),
+		CAFile:     cmp.Or(trust, n.CAFile()),
+		public:     trust == "",
 		ConsoleURL: "https://" + net.JoinHostPort(n.Host(), strconv.Itoa(n.HTTPSPort())) + "/",
 		Org:        string(first.Org.ID),
 		edge:       n.HasEdge(),
@@ -77,14 +81,18 @@ func (w welcome) text() string {
 	line := func(format string, a ...any) { fmt.Fprintf(&b, format+"\n", a...) }
 	host := strings.TrimPrefix(w.ConsoleURL, "https://")
 	host, _, _ = net.SplitHostPort(strings.TrimSuffix(host, "/"))
-	ca, program := shell(relative(w.CAFile)), shell(self())
+	file, program := relative(w.CAFile), shell(self())
+	loginCA, ca, advice := " --ca "+shell(file), "--cafile "+shell(file), " (trust the CA file first, or accept the browser's warning)"
+	if w.public {
+		file, loginCA, ca, advice = "none needed: clients use their system's authorities", "", "--tls-use-os-certs", ""
+	}
 
 	line("")
 	line("KeepMQ is running. Stop it with Ctrl-C.")
 	line("")
 	line("  Console    %s", w.ConsoleURL)
 	line("  MQTT       %s:%d  (TLS; WebSocket and HTTPS on the same port)", host, w.MQTTPort)
-	line("  CA file    %s", relative(w.CAFile))
+	line("  CA file    %s", file)
 	if w.LoginCode == "" && w.Device == nil {
 		line("")
 		line("A new sign-in link for the console, where you are signed in:  %s console link", program)
@@ -95,7 +103,7 @@ func (w welcome) text() string {
 	line("What follows is shown this once. Keep it to yourself.")
 	if w.SignInURL != "" {
 		line("")
-		line("Sign in to the console, within 24 hours (trust the CA file first, or accept the browser's warning):")
+		line("Sign in to the console, within 24 hours%s:", advice)
 		line("  %s", w.SignInURL)
 	}
 	if w.LoginCode != "" {
@@ -105,19 +113,19 @@ func (w welcome) text() string {
 		if w.MQTTPort != 8883 {
 			broker = fmt.Sprintf(" --broker %s:%d", host, w.MQTTPort)
 		}
-		line("  %s login --server %s%s --ca %s --code %s", program, strings.TrimSuffix(w.ConsoleURL, "/"), broker, ca, w.LoginCode)
+		line("  %s login --server %s%s%s --code %s", program, strings.TrimSuffix(w.ConsoleURL, "/"), broker, loginCA, w.LoginCode)
 		line("  %s sub 'iot-2/type/+/id/+/evt/+/fmt/+'", program)
 	}
 	if w.Application != nil {
 		line("")
 		line("The same as an application with an API key:")
-		line("  mosquitto_sub --cafile %s -h %s -p %d -i a:%s:my-app -u %s -P %s -v -t 'iot-2/type/+/id/+/evt/+/fmt/+'",
+		line("  mosquitto_sub %s -h %s -p %d -i a:%s:my-app -u %s -P %s -v -t 'iot-2/type/+/id/+/evt/+/fmt/+'",
 			ca, host, w.MQTTPort, w.Org, w.Application.Key, shell(w.Application.Token))
 	}
 	if w.Device != nil {
 		line("")
 		line("Send something as a device:")
-		line("  mosquitto_pub --cafile %s -h %s -p %d -i d:%s:%s:%s -u use-token-auth -P %s -q 1 -t iot-2/evt/status/fmt/json -m '{\"celsius\": 21.5}'",
+		line("  mosquitto_pub %s -h %s -p %d -i d:%s:%s:%s -u use-token-auth -P %s -q 1 -t iot-2/evt/status/fmt/json -m '{\"celsius\": 21.5}'",
 			ca, host, w.MQTTPort, w.Org, w.Device.Type, w.Device.ID, shell(w.Device.Token))
 	}
 	if w.edge {

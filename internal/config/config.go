@@ -14,7 +14,6 @@ import (
 	"log/slog"
 	"net"
 	"net/url"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,6 +22,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // maxFile bounds a configuration file.
@@ -178,7 +178,7 @@ func Load(file string) (Config, error) {
 	if file == "" {
 		return c, nil
 	}
-	f, err := os.Open(file)
+	f, err := userfile.Open(file)
 	if err != nil {
 		return c, fmt.Errorf("configuration: %w", err)
 	}
@@ -193,11 +193,19 @@ func Load(file string) (Config, error) {
 	if err := c.parse(b); err != nil {
 		return c, fmt.Errorf("configuration %s: %w", file, err)
 	}
-	return c, nil
+	err = c.expandPaths()
+	return c, err
 }
 
 // parse overlays c with a YAML document.
 func (c *Config) parse(b []byte) error {
+	b = userfile.Text(b)
+	var doc yaml.Node
+	if yaml.Unmarshal(b, &doc) == nil { // a syntax error is reported below
+		if err := checkNumbers("", &doc); err != nil {
+			return err
+		}
+	}
 	d := yaml.NewDecoder(bytes.NewReader(b))
 	d.KnownFields(true)
 	err := d.Decode(c)

@@ -45,8 +45,10 @@ func authorities(data string) *x509.CertPool {
 	if err != nil {
 		pool = x509.NewCertPool()
 	}
-	if pem, err := os.ReadFile(filepath.Join(data, "ca.pem")); err == nil {
-		pool.AppendCertsFromPEM(pem)
+	for _, name := range []string{"ca.pem", "server-ca.pem"} {
+		if pem, err := os.ReadFile(filepath.Join(data, name)); err == nil {
+			pool.AppendCertsFromPEM(pem)
+		}
 	}
 	return pool
 }

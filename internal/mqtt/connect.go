@@ -5,6 +5,7 @@ import "encoding/binary"
 // Connect is a CONNECT packet, copied out of the body.
 type Connect struct {
 	Version    Version
+	Bridge     bool // the level has the bridge bit; never in MQTT 5
 	CleanStart bool // Clean Session before MQTT 5
 	KeepAlive  uint16
 	// ClientID may be empty; whether the server then assigns one is its business.
@@ -31,40 +32,44 @@ const (
 
 // ConnectVersion returns the version that the body of a CONNECT announces. Use
 // it to word the answer to a CONNECT that does not decode. An unknown name or
-// level is UnsupportedProtocolVersion [MQTT-3.1.2-1] [MQTT-3.1.2-2]; levels
-// with the bridge bit of some brokers are unknown.
+// level is UnsupportedProtocolVersion [MQTT-3.1.2-1] [MQTT-3.1.2-2].
 func ConnectVersion(body []byte) (Version, error) {
 	c := cursor{b: body}
-	return c.version()
+	v, _, err := c.version()
+	return v, err
 }
 
-func (c *cursor) version() (Version, error) {
+// bridgeBit is set in the protocol level by the bridges of Mosquitto and other brokers.
+const bridgeBit = 0x80
+
+func (c *cursor) version() (v Version, bridge bool, err error) {
 	name := c.binary("protocol name")
 	if c.err != nil {
-		return 0, c.err
+		return 0, false, c.err
 	}
 	old := string(name) == "MQIsdp"
 	if !old && string(name) != "MQTT" {
-		return 0, &Error{UnsupportedProtocolVersion, "protocol name: must be MQTT [MQTT-3.1.2-1]"}
+		return 0, false, &Error{UnsupportedProtocolVersion, "protocol name: must be MQTT [MQTT-3.1.2-1]"}
 	}
-	v := Version(c.uint8("protocol version"))
+	level := c.uint8("protocol version")
+	v, bridge = Version(level&^bridgeBit), level&bridgeBit != 0
 	switch {
 	case c.err != nil:
-		return 0, c.err
-	case old && v == V31, !old && (v == V311 || v == V5):
-		return v, nil
+		return 0, false, c.err
+	case old && v == V31, !old && (v == V311 || v == V5 && !bridge):
+		return v, bridge, nil
 	}
-	return 0, &Error{UnsupportedProtocolVersion, "protocol version: not one this server speaks [MQTT-3.1.2-2]"}
+	return 0, false, &Error{UnsupportedProtocolVersion, "protocol version: not one this server speaks [MQTT-3.1.2-2]"}
 }
 
 // DecodeConnect reads the body of a CONNECT, whose version it finds there.
 func DecodeConnect(body []byte) (*Connect, error) {
 	c := cursor{b: body}
-	v, err := c.version()
+	v, bridge, err := c.version()
 	if err != nil {
 		return nil, err
 	}
-	p := &Connect{Version: v}
+	p := &Connect{Version: v, Bridge: bridge}
 	flags := c.uint8("connect flags")
 	p.KeepAlive = c.uint16("keep alive")
 	if c.err != nil {
@@ -147,7 +152,7 @@ func (p *Connect) Append(dst []byte, v Version) []byte {
 		name = "MQIsdp"
 	}
 	dst = appendText(dst, name)
-	dst = append(dst, byte(v), p.flags())
+	dst = append(dst, byte(v)|flag(p.Bridge, bridgeBit), p.flags())
 	dst = binary.BigEndian.AppendUint16(dst, p.KeepAlive)
 	if v >= V5 {
 		dst = p.Properties.appendSection(dst, inConnect)

@@ -281,6 +281,8 @@ func (x *exhibit) speaks() Version {
 	switch {
 	case x.name == "MQIsdp" && x.level == 3, x.name == "MQTT" && (x.level == 4 || x.level == 5):
 		return Version(x.level)
+	case x.name == "MQIsdp" && x.level == 0x83, x.name == "MQTT" && x.level == 0x84:
+		return Version(x.level - 0x80)
 	}
 	return 0
 }

@@ -2,13 +2,22 @@ package mqtt
 
 // Header is the fixed header of a packet.
 type Header struct {
-	Type   Type
-	Flags  byte   // the low four bits of the first byte
-	Length uint32 // Remaining Length: the size of the body
+	Type    Type
+	Flags   byte   // the low four bits of the first byte
+	padding byte   // bytes by which the Remaining Length exceeds its shortest form
+	Length  uint32 // Remaining Length: the size of the body
 }
 
 // Size returns the size of the whole packet, fixed header included.
-func (h Header) Size() int { return 1 + varintSize(h.Length) + int(h.Length) }
+func (h Header) Size() int { return 1 + varintSize(h.Length) + int(h.padding) + int(h.Length) }
+
+// Check returns an error if version v forbids the form in which the length was written.
+func (h Header) Check(v Version) error {
+	if h.padding > 0 && v >= V5 {
+		return malformed(notShortest)
+	}
+	return nil
+}
 
 // Frame looks for one packet at the front of buf. It returns the header, the
 // body as a view into buf, and the packet's size n, which is where the next
@@ -20,15 +29,30 @@ func (h Header) Size() int { return 1 + varintSize(h.Length) + int(h.Length) }
 // [ErrTooLarge] before its body arrives. The flags are checked here, so the
 // decoders other than Publish.Decode do not ask for them.
 func Frame(buf []byte, max uint32) (h Header, body []byte, n int, err error) {
+	return FrameAs(buf, max, V5)
+}
+
+// FrameAs is Frame with what older versions allow: before MQTT 5 the Remaining
+// Length need not have its shortest form, and 3.1 sets DUP on a repeated PUBREL,
+// SUBSCRIBE or UNSUBSCRIBE. Pass version 0 for CONNECT, and call [Header.Check] once
+// the version is known.
+func FrameAs(buf []byte, max uint32, v Version) (h Header, body []byte, n int, err error) {
 	if len(buf) == 0 {
 		return h, nil, 0, nil
 	}
 	t, flags := Type(buf[0]>>4), buf[0]&15
+	if v == V31 && (t == PUBREL || t == SUBSCRIBE || t == UNSUBSCRIBE) {
+		flags &^= 8
+	}
 	if err := checkFlags(t, flags); err != nil {
 		return h, nil, 0, err
 	}
-	length, used, err := varint(buf[1:])
+	length, used, err := paddedVarint(buf[1:])
 	if used == 0 || err != nil {
+		return h, nil, 0, err
+	}
+	read := Header{Type: t, Flags: flags, Length: length, padding: byte(used - varintSize(length))}
+	if err := read.Check(v); err != nil {
 		return h, nil, 0, err
 	}
 	size := uint64(1+used) + uint64(length)
@@ -38,7 +62,7 @@ func Frame(buf []byte, max uint32) (h Header, body []byte, n int, err error) {
 	if length != 0 && (t == PINGREQ || t == PINGRESP) {
 		return h, nil, 0, malformed("ping: body must be empty (3.12, 3.13)")
 	}
-	h = Header{t, flags, length}
+	h = read
 	if uint64(len(buf)) < size {
 		return h, nil, 0, nil
 	}

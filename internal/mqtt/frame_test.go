@@ -9,7 +9,7 @@ import (
 func TestFrame(t *testing.T) {
 	two := append((&Publish{Topic: []byte("t"), Payload: make([]byte, 300)}).Append(nil, V311), 0xC0, 0)
 	h, body, n, err := Frame(two, MaxPacketSize)
-	if err != nil || n != len(two)-2 || h != (Header{PUBLISH, 0, 303}) || len(body) != 303 || cap(body) != 303 {
+	if err != nil || n != len(two)-2 || h != (Header{Type: PUBLISH, Flags: 0, Length: 303}) || len(body) != 303 || cap(body) != 303 {
 		t.Fatalf("got %+v, %d bytes, n %d, %v", h, len(body), n, err)
 	}
 	if h, body, n, err = Frame(two[n:], MaxPacketSize); err != nil || n != 2 || h.Type != PINGREQ || len(body) != 0 {

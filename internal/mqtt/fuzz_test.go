@@ -64,7 +64,7 @@ func fuzzDecode(f *testing.F, v Version) {
 		}
 	})
 	f.Fuzz(func(t *testing.T, first byte, body []byte) {
-		h := Header{Type(first >> 4), first & 15, uint32(len(body))}
+		h := Header{Type: Type(first >> 4), Flags: first & 15, Length: uint32(len(body))}
 		before := bytes.Clone(body)
 		p, err := Decode(h, body, v)
 		if !bytes.Equal(before, body) {
@@ -108,4 +108,19 @@ func checkPublish(t *testing.T, p *Publish, v Version, size int) {
 	if !all.Equal(&back) {
 		t.Fatalf("properties %+v\nbecame     %+v", all, back)
 	}
+}
+
+// Older versions accept all that MQTT 5 does, and a header always knows the packet's size.
+func FuzzFrameAs(f *testing.F) {
+	f.Add([]byte("\x6a\x82\x80\x00\x00\x07"))
+	f.Add([]byte("\xc0\x00"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		_, _, strict, _ := Frame(b, 1<<10)
+		for _, v := range []Version{0, V31, V311} {
+			h, body, n, err := FrameAs(b, 1<<10, v)
+			if strict > 0 && n != strict || n > 0 && (n != h.Size() || len(body) != int(h.Length) || n > 1<<10) {
+				t.Errorf("%v: %+v, %d bytes, %v", v, h, n, err)
+			}
+		}
+	})
 }

@@ -172,6 +172,9 @@ type strictness struct {
 }
 
 var strictnesses = []strictness{
+	{"paho3", "the bridge bit is not in the standard, but Mosquitto's bridges set it by default",
+		raw(0x10, str("MQTT"), "\x84\x02\x00\x00", str("c")),
+		func(p Packet) bool { c, ok := p.(*Connect); return ok && c.Bridge }},
 	{"paho5", "DISCONNECT without a reason code is a normal disconnection (3.14.2.1)", "\xe0\x00",
 		func(p Packet) bool { d, ok := p.(*Disconnect); return ok && d.Code == Success }},
 	{"paho3", "an empty client identifier without clean session is refused with a return code, so by the server and not by the codec (3.1.1) [MQTT-3.1.3-8]",

@@ -65,7 +65,7 @@ var badConnects = []badPacket{
 	{"level 6", V5, connectBody(6, 2, "\x00", str("")), UnsupportedProtocolVersion},
 	{"level 3 as MQTT", V5, raw(0x10, str("MQTT"), "\x03\x02\x00\x00", str("a")), UnsupportedProtocolVersion},
 	{"level 4 as MQIsdp", V5, raw(0x10, str("MQIsdp"), "\x04\x02\x00\x00", str("a")), UnsupportedProtocolVersion},
-	{"bridge bit", V311, connectBody(0x84, 2, str("")), UnsupportedProtocolVersion},
+	{"bridge bit in MQTT 5", V311, connectBody(0x85, 2, str("")), UnsupportedProtocolVersion},
 	{"no flags", V5, raw(0x10, str("MQTT"), "\x05"), mal},
 	{"no keep alive", V5, raw(0x10, str("MQTT"), "\x05\x02\x00"), mal},
 	{"reserved flag", V5, connectBody(V5, 3, "\x00", str("")), mal},

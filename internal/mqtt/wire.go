@@ -9,12 +9,19 @@ import (
 // varint reads a variable byte integer from the front of b. n == 0 without an
 // error means that more bytes are needed.
 func varint(b []byte) (v uint32, n int, err error) {
+	if v, n, err = paddedVarint(b); n > 1 && b[n-1] == 0 {
+		return 0, 0, malformed(notShortest)
+	}
+	return v, n, err
+}
+
+const notShortest = "variable byte integer: not the shortest form [MQTT-1.5.5-1]"
+
+// paddedVarint is varint, but also accepts a longer form than needed.
+func paddedVarint(b []byte) (v uint32, n int, err error) {
 	for i, c := range b {
 		v |= uint32(c&0x7F) << (7 * i)
 		if c < 0x80 {
-			if c == 0 && i > 0 {
-				return 0, 0, malformed("variable byte integer: not the shortest form [MQTT-1.5.5-1]")
-			}
 			return v, i + 1, nil
 		}
 		if i == 3 {

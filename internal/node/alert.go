@@ -4,7 +4,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/netip"
-	"os"
 
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/alert/mail"
@@ -14,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/oidc"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // openAlerts builds what tells people of what is unusual.
@@ -99,7 +99,7 @@ func authorities(key, file string) (*x509.CertPool, error) {
 	if file == "" {
 		return nil, nil
 	}
-	b, err := os.ReadFile(file)
+	b, err := userfile.ReadPEM(file)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}

@@ -67,7 +67,7 @@ func (n *Node) renewCertificate(ctx context.Context) error {
 		n.rootsWritten = roots
 	}
 	n.certificates.SetOwn(&cert)
-	return nil
+	return n.writeTrust()
 }
 
 // statusURL returns where others learn which of our certificates are revoked, or ""
@@ -190,11 +190,8 @@ func (n *Node) tlsConfig(t *tickets, names *x509.CertPool, protocols ...string) 
 // operator has another sign for the server's name.
 func (n *Node) reached() console.Server {
 	at := console.Server{Host: n.Host(), MQTTPort: n.MQTTPort(), URL: n.URL(), Authority: n.ca.RootPEM()}
-	_, parent, _ := strings.Cut(at.Host, ".")
-	for _, x := range n.certificates.Sources() {
-		if x.Org == "" && x.Serial != "" && (slices.Contains(x.Names, at.Host) || slices.Contains(x.Names, "*."+parent)) {
-			at.Authority = nil
-		}
+	if anchor, own := n.certificates.Trust(at.Host); !own {
+		at.Authority = anchor
 	}
 	return at
 }

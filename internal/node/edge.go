@@ -66,7 +66,7 @@ func (n *Node) runEdge(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, program, "edge",
 		"--server", "https://"+n.loopback(n.HTTPSPort()),
 		"--broker", n.loopback(n.MQTTPort()),
-		"--ca", n.CAFile(),
+		"--ca", n.TrustFile("localhost"),
 		"--dir", n.folder.join("edge"),
 		"--interval", n.config.Edge.Interval.String(),
 		"--token-stdin", "--until-eof")
@@ -85,7 +85,13 @@ func (n *Node) runEdge(ctx context.Context) error {
 	return errors.Join(err, cmd.Wait())
 }
 
-func (n *Node) loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+func (n *Node) loopback(port int) string {
+	host := "127.0.0.1"
+	if t := n.config.TLS; t.Certificate != "" || t.ACME.Directory != "" {
+		host = "localhost" // an address gets the operator's certificate, which rarely names it
+	}
+	return net.JoinHostPort(host, strconv.Itoa(port))
+}
 
 // edgeToken makes sure that this machine is a registered device, and returns an
 // enrolment token for it.

@@ -3,9 +3,11 @@ package node
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/alert/webhook"
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/ca/ocsp"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/fetch"
@@ -37,5 +39,8 @@ func (n *Node) verifyClient(s tls.ConnectionState) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	return n.registry.VerifyOutside(ctx, s.PeerCertificates[0])
+	if err := n.registry.VerifyOutside(ctx, s.PeerCertificates[0]); !errors.Is(err, auth.ErrUnknownAuthority) {
+		return err
+	}
+	return err // unknown to our authorities too, or theirs and not good
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/servercert"
 )
 
 // helloTime is how long a client may take to say for whom it has come.
@@ -93,12 +95,12 @@ func (p *sharedPort) place(ctx context.Context, nc net.Conn) {
 }
 
 // forMQTT reports whether a client has come for MQTT: it says so, or names the host for
-// messages, or nothing at all, as many devices do. Browsers always name both.
+// messages, or no host at all, as many devices do. Browsers always name both.
 func forMQTT(h *tls.ClientHelloInfo) bool {
 	switch {
-	case slices.Contains(h.SupportedProtos, "mqtt"):
+	case slices.Contains(h.SupportedProtos, "mqtt"), slices.Contains(h.SupportedProtos, "x-amzn-mqtt-ca"):
 		return true
-	case h.ServerName == "":
+	case h.ServerName == "", net.ParseIP(servercert.Host(h.ServerName)) != nil:
 		return len(h.SupportedProtos) == 0
 	}
 	return strings.Contains(h.ServerName, ".messaging.") && !slices.Contains(h.SupportedProtos, "acme-tls/1")

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store/postgres"
 	"github.com/keepmq/keepmq/internal/store/sqlite"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 const (
@@ -123,5 +124,5 @@ func readSecret(key, file string) (secret.String, error) {
 	if len(b) == 0 || len(b) > maxSecretFile {
 		return secret.String{}, errs.E(errs.Invalid, "%s: %s must have 1 to %d bytes", key, file, maxSecretFile)
 	}
-	return secret.New(strings.TrimSpace(string(b))), nil
+	return secret.New(strings.TrimSpace(string(userfile.Text(b)))), nil
 }

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/errs"
 )
@@ -153,6 +155,10 @@ func value(l Limit, v any) (int64, error) {
 		return int64(v), nil
 	case int64:
 		return v, nil
+	case string:
+		if err := Ambiguous(v); err != nil {
+			return 0, fmt.Errorf("%s: %w", l, err)
+		}
 	case json.Number:
 		if n, err := v.Int64(); err == nil {
 			return n, nil
@@ -163,6 +169,19 @@ func value(l Limit, v any) (int64, error) {
 		}
 	}
 	return 0, fmt.Errorf("%s: %v is not a whole number", l, v)
+}
+
+var grouped = regexp.MustCompile(`^([1-9][0-9]{0,2})[.,]([0-9]{3})$`)
+
+// Ambiguous returns an error with both readings if s is a number such as 5.000 or
+// 5,000, whose separator marks thousands in some countries and decimals in others.
+func Ambiguous(s string) error {
+	m := grouped.FindStringSubmatch(s)
+	if m == nil {
+		return nil
+	}
+	decimal := strings.TrimSuffix(m[1]+"."+strings.TrimRight(m[2], "0"), ".")
+	return fmt.Errorf("%s is ambiguous: it can mean %s or %s; write a whole number without separators", s, m[1]+m[2], decimal)
 }
 
 // MarshalJSON writes the values that are set, by name.

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/profile"
 	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // A shown is a certificate that a client has presented, as it stands in the
@@ -92,7 +93,7 @@ func (r *Registry) enrolling(ctx context.Context, k voucherKey, ref auth.Ref) (*
 // DER from the client. Who renews goes on with the new certificate, and so until its
 // end.
 func (r *Registry) Answer(ctx context.Context, ref auth.Ref, question []byte) ([]byte, *auth.Grant, error) {
-	if b, _ := pem.Decode(question); b != nil {
+	if b, _ := pem.Decode(userfile.PEM(question)); b != nil {
 		question = b.Bytes
 	}
 	csr, err := ca.ParseRequest(question)

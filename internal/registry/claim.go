@@ -34,6 +34,7 @@ type claim struct {
 var (
 	errClientID    = errors.New("the client id and the user name do not go together")
 	errNoProof     = errors.New("neither a password nor a certificate was presented")
+	errUnknownCert = errors.New("the certificate is from an unknown authority, and there is no password")
 	errServerName  = errors.New("the server name is that of another organisation")
 	errOtherName   = errors.New("the certificate is another's")
 	errPassword    = errors.New("a password is required")
@@ -45,6 +46,9 @@ var (
 func parseClaim(c auth.Credentials) (claim, error) {
 	cl, err := claimOf(c)
 	cl.address = c.Remote.Addr().Unmap()
+	if c.UnknownCertificate && errors.Is(err, errNoProof) {
+		err = errUnknownCert
+	}
 	if err != nil {
 		return cl, err
 	}

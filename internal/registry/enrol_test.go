@@ -86,7 +86,7 @@ func TestCertificateHours(t *testing.T) {
 		if hours == 0 {
 			want = ca.DefaultTTL
 		}
-		if life := cert.NotAfter.Sub(cert.NotBefore); life < want || life > want+5*time.Minute {
+		if life := cert.NotAfter.Sub(cert.NotBefore); life < want || life > want+time.Hour {
 			t.Errorf("%d hours: good for %v", hours, life)
 		}
 	}

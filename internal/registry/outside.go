@@ -1,9 +1,9 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -130,21 +130,28 @@ func (r *Registry) hasOutside(ctx context.Context) (bool, error) {
 // authority of some organisation has signed. Of which, and whose it is, is decided
 // when the client has said who it is.
 func (r *Registry) VerifyOutside(ctx context.Context, cert *x509.Certificate) error {
-	unknown := errs.E(errs.Unauthenticated, "the certificate is of an authority that is not known here")
 	if others, err := r.hasOutside(ctx); err != nil || !others {
-		return errors.Join(err, unknown)
+		return cmp.Or(err, auth.ErrUnknownAuthority)
 	}
 	const q = `SELECT ` + authorityColumns + ` FROM client_authority WHERE subject = $1 AND active AND proved_at <> 0 ORDER BY id LIMIT 100`
 	all, err := list[ClientAuthority](store.ForAll(ctx), r, q, textHash(cert.RawIssuer))
 	if err != nil {
 		return err
 	}
+	refused := auth.ErrUnknownAuthority
 	for _, x := range all {
-		if x.good(r.clock()) && ca.VerifyOutside(x.Certificate, cert, r.clock()) == nil {
+		if !x.good(r.clock()) {
+			continue
+		}
+		err := ca.VerifyOutside(x.Certificate, cert, r.clock())
+		if err == nil {
 			return nil
 		}
+		if cert.CheckSignatureFrom(x.Certificate) == nil {
+			refused = errs.Wrap(errs.Unauthenticated, err, "the certificate is not good for a client")
+		}
 	}
-	return unknown
+	return refused
 }
 
 // authoritiesOf returns the authorities of an organisation, as remembered or else

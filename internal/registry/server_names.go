@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/servercert"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -100,7 +101,7 @@ func (r *Registry) orgNamed(ctx context.Context, name string) (auth.OrgID, bool,
 		all = &m
 		r.given.put("", all, generation)
 	}
-	org, ok := (*all)[strings.ToLower(strings.TrimSuffix(name, "."))]
+	org, ok := (*all)[servercert.Host(name)]
 	return org, ok, nil
 }
 

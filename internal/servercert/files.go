@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // maxFile bounds a certificate or key file.
@@ -104,16 +105,16 @@ func (s *Server) watchFiles() {
 	s.config.Log.Info("the server certificate was read again", "file", s.config.CertificateFile)
 }
 
-// Pair reads a certificate chain, the server's own first, and its key, both PEM,
+// Pair reads a certificate chain, the server's own first, and its key, in PEM or DER,
 // and checks that a client can use them at now.
 func Pair(cert, key []byte, now time.Time) (tls.Certificate, error) {
-	pair, err := tls.X509KeyPair(cert, key)
+	pair, err := tls.X509KeyPair(userfile.PEM(cert), userfile.PEM(key))
 	if err == nil {
 		err = leaf(&pair)
 	}
 	if err != nil {
 		// What is wrong with a key is not repeated: it could quote it.
-		return tls.Certificate{}, errs.Wrap(errs.Invalid, err, "not a certificate chain in PEM and the key that belongs to its first certificate")
+		return tls.Certificate{}, errs.Wrap(errs.Invalid, err, "not a certificate chain in PEM or DER and the key that belongs to its first certificate")
 	}
 	return pair, checkLeaf(pair.Leaf, now)
 }
@@ -138,9 +139,9 @@ func checkLeaf(c *x509.Certificate, now time.Time) error {
 		return errs.E(errs.Invalid, "it is signed with %s, which clients refuse", c.SignatureAlgorithm)
 	}
 	switch {
-	case c.IsCA:
+	case c.IsCA && !selfSigned(c): // "openssl req -x509" sets CA:TRUE
 		return errs.E(errs.Invalid, "it is of an authority and not of a server; the server's own must be the first")
-	case len(c.DNSNames) == 0:
+	case len(namesOf(c)) == 0:
 		return errs.E(errs.Invalid, "it names no host: a subject alternative name must")
 	case len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) > 0 && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny):
 		return errs.E(errs.Invalid, "it is not for servers: its extended key usage lacks serverAuth")

@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -115,6 +116,9 @@ func Open(ctx context.Context, c Config) (*Server, error) {
 		if err := s.readFiles(); err != nil {
 			return nil, err
 		}
+		for _, w := range warnings(s.file) {
+			c.Log.Warn("some clients will refuse the server certificate", "file", c.CertificateFile, "reason", w)
+		}
 	}
 	if c.ACME != nil {
 		a, err := newAuthority(*c.ACME, c)
@@ -170,10 +174,10 @@ func (s *Server) Get(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	}
 	now := s.chosen.Load()
 	c := now.fallback
-	if h.ServerName != "" {
-		c = now.of(h.ServerName)
+	if host := Host(h.ServerName); host != "" && net.ParseIP(host) == nil {
+		c = now.of(host)
 	}
-	if c == nil || c != now.own && h.SupportsCertificate(c) != nil {
+	if c == nil || c != now.own && !supports(*h, c) {
 		c = now.own
 	}
 	if c == nil {
@@ -182,12 +186,17 @@ func (s *Server) Get(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return c, nil
 }
 
+// supports reports whether a client has the algorithms for a certificate.
+func supports(h tls.ClientHelloInfo, c *tls.Certificate) bool {
+	h.ServerName = "" // already matched, and more leniently than crypto/tls would
+	return h.SupportsCertificate(c) == nil
+}
+
 // of returns what is shown for a name, or nil.
 func (c *choice) of(name string) *tls.Certificate {
 	if len(c.named) == 0 {
 		return nil
 	}
-	name = strings.ToLower(strings.TrimSuffix(name, "."))
 	if found := c.named[name]; found != nil {
 		return found
 	}
@@ -222,7 +231,7 @@ func (s *Server) choose() {
 		}
 	}
 	if s.file != nil {
-		add(s.file.Leaf.DNSNames, s.file)
+		add(namesOf(s.file.Leaf), s.file)
 	}
 	if s.acme != nil {
 		for _, name := range s.acme.config.Names {
@@ -304,7 +313,7 @@ func (s *Server) Sources() []Source {
 	}
 	add(Source{From: SourceOwn}, s.own)
 	if s.config.CertificateFile != "" {
-		add(Source{From: SourceFile, Names: slices.Clone(s.file.Leaf.DNSNames), Problem: s.problem}, s.file)
+		add(Source{From: SourceFile, Names: namesOf(s.file.Leaf), Problem: s.problem}, s.file)
 	}
 	if s.acme != nil {
 		for _, name := range s.acme.config.Names {

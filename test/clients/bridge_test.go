@@ -199,3 +199,24 @@ func TestBridgeOptions(t *testing.T) {
 		}
 	}
 }
+
+// A Mosquitto bridge with its default settings gets in, and nothing it sends comes back.
+func TestBridgeFromMosquitto(t *testing.T) {
+	t.Parallel()
+	first := server.Start(t, filepath.Join(t.TempDir(), "data"))
+	s := &site{first, first.SignIn()}
+	alice, b := s.org(t, "plain").user(t, "alice"), newOther(t, "bob")
+	here := s.sub(t, alice, "-V", "mqttv5", "-q", "1", "-t", "shared/up")
+	s.mustPub(t, alice, "-V", "mqttv5", "-q", "1", "-r", "-t", "shared/ready", "-m", "x")
+	b.kill()
+	b.add(fmt.Sprintf("connection up\naddress %s\nbridge_cafile %s\nremote_username %s\nremote_password %s\ntopic shared/# both 1\n",
+		s.mqttAddress(), first.CAFile, alice.User, alice.Password))
+	b.start()
+	there := b.sub("bob", "-q", "1", "-t", "shared/#")
+	there.line("= shared/ready") // the bridge has connected and subscribed
+	b.pub("bob", "-q", "1", "-t", "shared/up", "-m", "1")
+	same(t, "here", here.line("= "), "shared/up|1|0|1")
+	same(t, "there", there.line("= "), "shared/up|1|0|1")
+	s.mustPub(t, alice, "-V", "mqttv5", "-q", "1", "-t", "shared/down", "-m", "2")
+	same(t, "there", there.line("= "), "shared/down|1|0|2")
+}

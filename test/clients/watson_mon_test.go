@@ -70,7 +70,7 @@ func TestWatsonCloseCodes(t *testing.T) {
 		"it is silent":        {1, func(*tls.Conn) {}, "Disconnect 160"},
 		"it speaks not MQTT":  {60, send(0xf0, 0xff, 0xff, 0xff, 0xff), "Disconnect 105"},
 		"it sends too much":   {60, send(0x30, 0xff, 0xff, 0xff, 0x7f, 0, 1, 'a'), "Disconnect 287"},
-		"an event of another": {60, send(append([]byte{0x30, 37, 0, 35}, "iot-2/type/sensor/id/x/evt/e/fmt/js"...)...), "Disconnect 180"},
+		"an event of another": {60, send(append([]byte{0x32, 39, 0, 35}, "iot-2/type/sensor/id/x/evt/e/fmt/js\x00\x01"...)...), "Disconnect 180"},
 		"it is disabled": {60, func(*tls.Conn) {
 			o.call(t, http.MethodPatch, device, map[string]any{"disabled": true}, nil)
 		}, "Disconnect 180"},

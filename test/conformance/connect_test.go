@@ -117,7 +117,7 @@ func TestProtocolName(t *testing.T) {
 // and closed [MQTT-3.1.2-2].
 func TestProtocolVersion(t *testing.T) {
 	both(t, func(t *trial) {
-		for _, level := range []int{0, 1, 2, 3, 6, 7, 0x7F, 0x80, 0x84, 0x85, 0xFF} {
+		for _, level := range []int{0, 1, 2, 3, 6, 7, 0x7F, 0x80, 0x83, 0x85, 0xFF} {
 			c := t.dial()
 			c.raw(packet(0x10, text("MQTT"), level, cleanFlag, u16(60), text(t.freshID())))
 			// Whatever the trial speaks, the answer is in the nearest version to the level.

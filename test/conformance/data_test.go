@@ -213,7 +213,7 @@ func TestInadvisableCharacters(t *testing.T) {
 // one of more than four bytes.
 func TestLongNumbers(t *testing.T) {
 	both(t, func(t *trial) {
-		for _, b := range []string{
+		for i, b := range []string{
 			"\xc0\x80\x00",
 			"\x30\x80\x80\x00",
 			"\x30\x86\x80\x80\x00\x00\x01a\x00bc",
@@ -221,13 +221,16 @@ func TestLongNumbers(t *testing.T) {
 			"\x30\xff\xff\xff\xff\x01",
 			"\x30\x80\x80\x80\x80\x00",
 		} {
+			if i < 3 && !t.is5() {
+				continue // only MQTT 5 demands the shortest form
+			}
 			c := t.connect()
 			c.raw([]byte(b))
 			c.ended(mqtt.MalformedPacket)
 		}
 		c := t.dial()
-		c.raw([]byte("\x10\x8c\x00\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"))
-		c.closed() // nothing tells its version
+		c.raw([]byte("\x10\x8d\x00\x00\x04MQTT\x05\x02\x00\x3c\x00\x00\x00"))
+		c.closed()
 		if !t.is5() {
 			return
 		}

@@ -322,10 +322,10 @@ func TestRefusedPublish(t *testing.T) {
 			c := t.connect()
 			c.send(message("$SYS/x", "x", qos)) // (3.1.1: [MQTT-3.3.5-2])
 			switch {
-			case !t.is5():
-				c.closed()
 			case qos == 0:
 				c.nothing()
+			case !t.is5():
+				c.closed()
 			default:
 				want := []mqtt.Type{mqtt.PUBACK, mqtt.PUBREC}[qos-1]
 				if p := expect[*mqtt.Ack](c); p.Type != want || p.Code != mqtt.NotAuthorized { // [MQTT-3.4.2-1] [MQTT-3.5.2-1]

@@ -196,7 +196,11 @@ func TestWillTopic(t *testing.T) {
 		}
 		c := t.dial()
 		c.raw(t.willed("", "$SYS/broker"))
-		c.refused(mqtt.NotAuthorized, mqtt.ReturnNotAuthorized)
+		if t.is5() {
+			c.refused(mqtt.NotAuthorized, mqtt.ReturnNotAuthorized)
+		} else if ack := expect[*mqtt.Connack](c); ack.Code != mqtt.Success { // the will is dropped
+			t.Errorf("forbidden will: %#x", byte(ack.Code))
+		}
 	})
 }
 

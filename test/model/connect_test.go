@@ -55,7 +55,7 @@ func (w *world) hello(d *device, p *mqtt.Connect) {
 	case u.gone || u.refused:
 		w.refused(d, p, mqtt.BadUserNameOrPassword)
 		return
-	case p.Will != nil && !u.allows(p.Will.Topic):
+	case p.Will != nil && !u.allows(p.Will.Topic) && p.Version >= mqtt.V5:
 		w.refused(d, p, mqtt.NotAuthorized)
 		return
 	case p.Will != nil && p.Will.Retain && !u.retain && p.Version >= mqtt.V5:
@@ -82,7 +82,7 @@ func (w *world) hello(d *device, p *mqtt.Connect) {
 	s.persistent = s.persistent || c.expiry > 0
 	s.uid, s.expiry, s.conn, s.will = u.uid, c.expiry, c, nil
 	c.s = s
-	if p.Will != nil {
+	if p.Will != nil && u.allows(p.Will.Topic) {
 		c.will = w.willOf(d, u, p)
 	}
 	for k := range s.subs {

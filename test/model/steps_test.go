@@ -82,7 +82,7 @@ func (w *world) sendPublish(c *conn, u *user, p *mqtt.Publish, m *message) {
 	if allowed {
 		w.route(m, c.s, p.QoS == 0 && !w.racing)
 	}
-	if !allowed && c.version < mqtt.V5 {
+	if !allowed && c.version < mqtt.V5 && p.QoS > 0 {
 		w.end(c, dropped) // there is no other way to refuse
 		return
 	}

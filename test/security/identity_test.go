@@ -8,10 +8,12 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"fmt"
 	"math/big"
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -212,4 +214,32 @@ func TestEndedCertificates(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A certificate from an unknown authority counts as none, also on a resumed connection.
+func TestUnknownCertificateWithPassword(t *testing.T) {
+	s := start(t)
+	cert, conf := forged(t, s.ours, nil), s.TLS()
+	conf.ClientSessionCache = tls.NewLRUClientSessionCache(1)
+	conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
+	check := func(what string, p *mqtt.Connect, want bool) {
+		t.Helper()
+		c := s.dial(t, conf)
+		c.send(p)
+		if ack, ok := c.next().(*mqtt.Connack); !ok || (ack.Code == mqtt.Success) != want {
+			t.Errorf("%s: %+v", what, ack)
+		}
+	}
+	device, wrong := s.ours.asDevice(), s.ours.asDevice().packet()
+	wrong.Password = []byte("not-the-token")
+	check("device", device.packet(), true)
+	check("application", s.ours.asApp().packet(), true)
+	check("wrong password", wrong, false)
+	check("no password", &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: device.client}, false)
+	var refusals any
+	if s.api.Call(http.MethodGet, "/orgs/"+s.ours.id+"/refusals", nil, &refusals); !strings.Contains(fmt.Sprint(refusals), "unknown authority") {
+		t.Errorf("the owner sees %v", refusals)
+	}
+	s.api.Call(http.MethodPatch, "/orgs/"+s.ours.id+"/policies", map[string]string{"default": "certificate"}, nil)
+	check("the policy demands a certificate", device.packet(), false)
 }

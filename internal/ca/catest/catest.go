@@ -232,7 +232,7 @@ func testLife(t *testing.T, a Authority) {
 		if life := cert.NotAfter.Sub(before); life < ttl-time.Second || life > ttl+time.Minute {
 			t.Errorf("good for %v, want %v", life, ttl)
 		}
-		if back := before.Sub(cert.NotBefore); back > 5*time.Minute || back < 0 {
+		if back := before.Sub(cert.NotBefore); back > time.Hour+time.Second || back < 59*time.Minute {
 			t.Errorf("begins %v ago", back)
 		}
 		if err := verify(a, chain, cert.NotAfter.Add(time.Second), x509.ExtKeyUsageClientAuth); err == nil {
