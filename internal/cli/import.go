@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -31,6 +33,8 @@ type imported struct {
 	Became   string `json:"became"`
 	Username string `json:"username,omitempty"` // at MQTT
 	Password string `json:"password,omitempty"` // a new one, shown this once
+
+	Rights []mosquitto.Rule `json:"rights,omitempty"` // of a user that a dry run would create
 }
 
 // A mover takes things over into an organisation. What is there already stays as it is,
@@ -42,6 +46,7 @@ type mover struct {
 	dry  bool
 	done []imported
 	left []string
+	open int // new users without an ACL
 }
 
 func (e *env) mover(ctx context.Context, dry bool) (*mover, error) {
@@ -70,7 +75,7 @@ func (m *mover) take(ctx context.Context, i mosquitto.Import) error {
 		return err
 	}
 	for _, u := range i.Users {
-		if err := m.user(ctx, u); err != nil {
+		if err := m.user(ctx, u, i.Rights(u)); err != nil {
 			return err
 		}
 	}
@@ -106,7 +111,7 @@ func (m *mover) rules(ctx context.Context, rules []mosquitto.Rule) error {
 	return nil
 }
 
-func (m *mover) user(ctx context.Context, u mosquitto.User) error {
+func (m *mover) user(ctx context.Context, u mosquitto.User, rights []mosquitto.Rule) error {
 	in := map[string]any{"name": u.Name}
 	if len(u.Rules) > 0 {
 		in["rules"] = u.Rules
@@ -119,7 +124,13 @@ func (m *mover) user(ctx context.Context, u mosquitto.User) error {
 	if err != nil || became == "" {
 		return err
 	}
-	m.done = append(m.done, imported{Kind: "user", Name: u.Name, Became: became, Username: made.Username, Password: made.Password})
+	if u.Unrestricted && became != importThere {
+		m.open++
+	}
+	if became != importWould {
+		rights = nil
+	}
+	m.done = append(m.done, imported{Kind: "user", Name: u.Name, Became: became, Username: made.Username, Password: made.Password, Rights: rights})
 	return nil
 }
 
@@ -152,6 +163,9 @@ func (m *mover) make(ctx context.Context, path, name string, in, out any) (becam
 // report prints what became of everything, also when something failed: passwords are
 // shown this once.
 func (m *mover) report(failed error) error {
+	if m.open > 0 {
+		m.e.note("warning: no ACL applies to %d of the users, so they may use every topic; if the broker has one, name it with --acl-file", m.open)
+	}
 	if m.e.json {
 		if m.done == nil {
 			m.done = []imported{}
@@ -168,7 +182,7 @@ func (m *mover) report(failed error) error {
 	}
 	var err error
 	if len(rows) > 0 {
-		err = m.e.table([]string{"WHAT", "NAME", "", "USER NAME", "NEW PASSWORD"}, rows)
+		err = errors.Join(m.e.table([]string{"WHAT", "NAME", "", "USER NAME", "NEW PASSWORD"}, rows), m.printRights())
 	}
 	for _, s := range m.left {
 		m.e.note("left out: %s", s)
@@ -177,4 +191,23 @@ func (m *mover) report(failed error) error {
 		m.e.note("there is nothing to take over")
 	}
 	return errors.Join(failed, err)
+}
+
+// printRights lists what the users of a dry run would be allowed.
+func (m *mover) printRights() error {
+	var rows [][]string
+	for _, x := range m.done {
+		for _, r := range x.Rights {
+			effect := "allow"
+			if r.Deny {
+				effect = "deny"
+			}
+			rows = append(rows, []string{x.Name, effect, r.Action, strings.ReplaceAll(r.Filter, "%u", x.Name)})
+		}
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(m.e.out, "\nRights: the last matching rule decides, and no match means no. Reading needs both subscribe and receive.")
+	return m.e.table([]string{"USER", "RULE", "ACTION", "TOPIC"}, rows)
 }

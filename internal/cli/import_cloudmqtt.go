@@ -9,13 +9,13 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/mosquitto"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 const (
@@ -72,7 +72,7 @@ func newCloud(base, authority string, key secret.String) (*cloud, error) {
 	}
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
 	if authority != "" {
-		b, err := os.ReadFile(authority)
+		b, err := userfile.ReadPEM(authority)
 		if err != nil {
 			return nil, fmt.Errorf("read the authority: %w", err)
 		}
@@ -135,3 +135,6 @@ func (c *cloud) read(ctx context.Context) (names []string, rules []mosquitto.Clo
 	err = c.get(ctx, "/acl", &acl)
 	return names, acl.Items, err
 }
+
+// maxImport bounds an answer of the instance's API.
+const maxImport = 64 << 20

@@ -18,18 +18,19 @@ var verbs = map[string]access{
 	"deny": {actions: []string{"publish", "receive"}, deny: true},
 }
 
-// parseAccess reads what follows "topic" or "pattern". A topic may have spaces.
-func parseAccess(s string) access {
-	s = strings.TrimSpace(s)
-	if verb, rest, ok := strings.Cut(s, " "); ok {
-		if a, ok := verbs[verb]; ok {
-			a.filter = strings.TrimSpace(rest)
-			return a
-		}
+// parseAccess reads what follows "topic" or "pattern", or says why it cannot be imported.
+// After a verb, the topic may have spaces.
+func parseAccess(s string, templates bool) (a access, why string) {
+	verb, filter := cutWord(s)
+	if filter == "" {
+		verb, filter = "readwrite", verb
 	}
-	a := verbs["readwrite"]
-	a.filter = s
-	return a
+	a, ok := verbs[strings.ToLower(verb)]
+	if !ok { // it may be meant to deny
+		return access{deny: true, filter: s}, "it does not begin with read, write, readwrite or deny"
+	}
+	a.filter = filter
+	return a, checkFilter(filter, templates)
 }
 
 func (a access) rules() []Rule {
@@ -57,54 +58,54 @@ func sorted(rules []Rule) []Rule {
 }
 
 // acl gives the users in i the rules of an ACL file.
-func (i *Import) acl(text string) {
+func (i *Import) acl(file, text string) {
 	// Everybody may subscribe to anything there, and receives what they may read.
 	i.Rules = []Rule{{Action: "subscribe", Filter: "#"}}
 	of, refused := map[string][]Rule{}, map[string]bool{}
 	user, named := "", false
 	everybody := false // a rule that denies everybody something cannot be here
 	for n, line := range lines(text) {
-		word, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
-		rest = strings.TrimSpace(rest)
-		switch word {
+		at := place{file, n}
+		word, rest := cutWord(line)
+		switch strings.ToLower(word) {
 		case "user":
 			user, named = rest, true
 			if _, ok := of[user]; !ok {
 				of[user] = nil
 			}
 		case "topic":
-			a := parseAccess(rest)
+			a, why := parseAccess(rest, false)
 			if !named {
-				i.leave("ACL file, line %d: %q is for clients without a name, which are not let in here", n, clip(a.filter))
-			} else if why := checkFilter(a.filter, false); why != "" {
-				i.leave("ACL file, line %d, user %q: %q: %s", n, clip(user), clip(a.filter), why)
+				i.leaveAt(at, "%q is for clients without a name, which are not let in here", clip(a.filter))
+			} else if why != "" {
+				i.leaveAt(at, "user %q: %q: %s", clip(user), clip(a.filter), why)
 				refused[user] = refused[user] || a.deny
 			} else {
 				of[user] = append(of[user], a.rules()...)
 			}
 		case "pattern":
-			a := parseAccess(rest)
-			if why := checkFilter(a.filter, true); why != "" {
-				i.leave("ACL file, line %d: pattern %q: %s", n, clip(a.filter), why)
+			a, why := parseAccess(rest, true)
+			if why != "" {
+				i.leaveAt(at, "pattern %q: %s", clip(a.filter), why)
 				everybody = everybody || a.deny
 				continue
 			}
 			if strings.Contains(a.filter, "%c") {
-				i.leave("ACL file, line %d: %%c in %q stands for client ids that belong to the user; tell which with: keepmq user clients", n, clip(a.filter))
+				i.leaveAt(at, "%%c in %q stands for client ids that belong to the user; tell which with: keepmq user clients", clip(a.filter))
 			}
 			i.Rules = append(i.Rules, a.rules()...)
 		default:
-			i.leave("ACL file, line %d: %q is not understood", n, clip(word))
+			i.leaveAt(at, "%q is not understood", clip(word))
 			everybody = true // what it says may be a refusal
 		}
 	}
 	i.Rules = sorted(i.Rules)
 	if len(i.Rules) > maxRules {
-		i.leave("ACL file: there are more than %d patterns", maxRules/2)
+		i.leave("%s: there are more than %d patterns", file, maxRules/2)
 		everybody = true
 	}
 	if everybody {
-		i.leave("all users: a line that holds for everybody could not be carried over, and without it they could do more")
+		i.leave("all users: a line that holds for everybody could not be carried over, and without it they could do more (%s)", file)
 		i.Users, i.Rules = nil, nil
 	}
 	i.give(of, refused)

@@ -40,6 +40,6 @@ func FromCloud(names []string, rules []CloudRule) Import {
 			i.leave("rule %q: it is neither for one user nor for all", clip(r.Pattern))
 		}
 	}
-	i.acl(lines.String())
+	i.acl("the rules of the instance", lines.String())
 	return i
 }

@@ -1,251 +1,192 @@
 package mosquitto
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
+	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 )
 
-// A Bridge is a connection section of the configuration. Files are named as there.
-type Bridge struct {
-	Name, Address, Client, Username, Password string
-	Authority, Certificate, PrivateKey        string // files
-	KeepAlive                                 int    // seconds; 0: as usual
-	Routes                                    []Route
+// A source is a file or plugin that decides who gets in, or what they may do.
+type source struct {
+	kind kind
+	file string // empty: not known
+	at   place  // where the configuration names it; zero if a flag does
 }
 
-// A Route is a topic line of a bridge.
-type Route struct {
-	Direction string `json:"direction"`
-	Filter    string `json:"filter"`
-	QoS       int    `json:"qos"`
-	Local     string `json:"local,omitempty"`
-	Remote    string `json:"remote,omitempty"`
+// A listener has the sources that hold for it alone.
+type listener struct {
+	sources []*source
+	mount   string
+	local   bool // only its own machine reaches it
 }
 
-// A Config is what the configuration says of whom to take over.
-type Config struct {
-	PasswordFile, ACLFile, DynamicFile string // as they are named there; empty: none
-	IncludeDir                         string
-	Bridges                            []Bridge
-	Left                               []string
+// A config is a mosquitto.conf that is being read, with what it includes.
+type config struct {
+	disk Disk
+	main string
+	out  *Import
+
+	global      []*source
+	listeners   []*listener // the first has what stands before any listener line
+	perListener bool
+	named       map[string]*source // by plugin_load
+	plugin      *source            // the one that plugin_opt_ lines belong to
+	bridge      *section
+	including   bool
+	unclear     bool // a line was not understood
 }
 
-func (c *Config) leave(format string, args ...any) {
-	c.Left = append(c.Left, fmt.Sprintf(format, args...))
-}
-
-// lost are options of which there is nothing here, and what to do about each.
-var lost = map[string]string{
-	"allow_anonymous":          "clients without a name are not let in",
-	"psk_file":                 "there are no pre-shared keys; give clients certificates or passwords",
-	"use_identity_as_username": "a certificate is a device's here; see docs/enrolment.md",
-	"use_subject_as_username":  "a certificate is a device's here; see docs/enrolment.md",
-	"use_username_as_clientid": "client ids are a user's own affair",
-	"clientid_prefixes":        "client ids are a user's own affair",
-	"auth_plugin":              "plugins are not taken over",
-	"plugin":                   "plugins are not taken over, but dynamic security",
-	"mount_point":              "each organisation has topics of its own; make one for each listener",
-	"per_listener_settings":    "there is one listener, with the same users",
-}
-
-// ParseConfig reads a mosquitto.conf.
-func ParseConfig(text string) Config {
-	var c Config
-	var b *section
-	finish := func() {
-		if b != nil {
-			b.add(&c)
-		}
-		b = nil
-	}
-	dynamicPlugin := false
-	for _, line := range lines(text) {
-		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		value = strings.TrimSpace(value)
-		if key == "connection" {
-			finish()
-			b = &section{Bridge: Bridge{Name: value}}
-			continue
-		}
-		if b != nil && b.option(key, value) {
-			continue
-		}
-		switch key {
-		case "password_file":
-			c.PasswordFile = value
-		case "acl_file":
-			c.ACLFile = value
-		case "include_dir":
-			c.IncludeDir = value
-		case "plugin", "auth_plugin":
-			if dynamicPlugin = strings.Contains(value, "dynamic_security"); !dynamicPlugin {
-				c.leave("%s %s: %s", key, clip(value), lost[key])
+// parse reads the text of one configuration file.
+func (c *config) parse(file, text string) error {
+	for n, line := range lines(text) {
+		at := place{file, n}
+		key, value := cutWord(line)
+		switch key = strings.ToLower(key); {
+		case key == "include_dir":
+			if err := c.include(at, value); err != nil {
+				return fmt.Errorf("%s: include_dir: %w", at, err)
 			}
-		case "plugin_opt_config_file":
-			if dynamicPlugin {
-				c.DynamicFile = value
-			}
-		case "allow_anonymous", "use_identity_as_username", "use_subject_as_username", "use_username_as_clientid", "per_listener_settings":
-			if value == "true" {
-				c.leave("%s true: %s", key, lost[key])
-			}
+		case key == "connection":
+			c.endBridge()
+			c.bridge = &section{Bridge: Bridge{Name: value}, at: at}
+		case c.bridge != nil && c.bridge.option(at, key, value):
+		case c.pluginOption(at, key, value):
 		default:
-			if why, ok := lost[key]; ok {
-				c.leave("%s %s: %s", key, clip(value), why)
-			}
+			c.option(at, key, value)
 		}
 	}
-	finish()
-	return c
+	return nil
 }
 
-// A section is a bridge that is being read.
-type section struct {
-	Bridge
-	addresses []string
-	bad       []string // why it cannot be here
-	notes     []string // what is other here
-	tls       bool
+func (c *config) endBridge() {
+	if c.bridge != nil {
+		c.bridge.add(c.out)
+	}
+	c.bridge = nil
 }
 
-// option takes an option of a bridge, and reports whether it is one.
-func (b *section) option(key, value string) bool {
+// include reads the .conf files of a folder in Mosquitto's order: by name, ignoring case.
+func (c *config) include(at place, dir string) error {
+	if c.including {
+		return errors.New("it is allowed only in the main file")
+	}
+	c.including = true
+	defer func() { c.including = false }()
+	entries, dir, err := find(c.disk.ReadDir, c.main, dir)
+	if err != nil {
+		return err
+	}
+	slices.SortStableFunc(entries, func(a, b fs.DirEntry) int {
+		return cmp.Compare(strings.ToUpper(a.Name()), strings.ToUpper(b.Name()))
+	})
+	for _, e := range entries {
+		if !strings.EqualFold(filepath.Ext(e.Name()), ".conf") {
+			continue
+		}
+		file := filepath.Join(dir, e.Name())
+		text, err := c.disk.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		if err := c.parse(file, string(text)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// find reads name from the working directory, as Mosquitto does, or else from beside
+// the configuration. It also returns the name that worked.
+func find[T any](read func(string) (T, error), config, name string) (T, string, error) {
+	v, err := read(name)
+	if errors.Is(err, fs.ErrNotExist) && config != "" && name != "" && !filepath.IsAbs(name) {
+		name = filepath.Join(filepath.Dir(config), name)
+		v, err = read(name)
+	}
+	return v, name, err
+}
+
+func (c *config) current() *listener { return c.listeners[len(c.listeners)-1] }
+
+// use applies s to the current listener only, or to all.
+func (c *config) use(s *source, only bool) {
+	if only {
+		c.current().sources = append(c.current().sources, s)
+	} else {
+		c.global = append(c.global, s)
+	}
+}
+
+func (c *config) option(at place, key, value string) {
+	word, rest := cutWord(strings.ToLower(value))
 	switch key {
-	case "address", "addresses":
-		b.addresses = strings.Fields(value)
-	case "topic":
-		b.topic(value)
-	case "remote_username", "username":
-		b.Username = value
-	case "remote_password", "password":
-		b.Password = value
-	case "remote_clientid", "clientid":
-		b.Client = value
-	case "bridge_cafile":
-		b.Authority, b.tls = value, true
-	case "bridge_capath":
-		b.tls, b.notes = true, append(b.notes, "bridge_capath is a folder; the system's authorities are used here")
-	case "bridge_certfile":
-		b.Certificate, b.tls = value, true
-	case "bridge_keyfile":
-		b.PrivateKey = value
-	case "bridge_tls_use_os_certs":
-		b.tls = b.tls || value == "true"
-	case "bridge_insecure":
-		if value == "true" {
-			b.bad = append(b.bad, "bridge_insecure: the other broker's certificate is always checked here")
-		}
-	case "bridge_psk", "bridge_identity":
-		b.bad = append(b.bad, "there are no pre-shared keys")
-	case "keepalive_interval":
-		n, err := strconv.Atoi(value)
-		if err != nil || n < 5 || n > 3600 {
-			b.notes = append(b.notes, "keepalive_interval is 60 here; it can be 5 to 3600")
-			n = 0
-		}
-		b.KeepAlive = n
-	case "bridge_outgoing_retain":
-		if value == "false" {
-			b.notes = append(b.notes, "retained messages stay retained on the other side")
-		}
-	case "notifications":
-		if value != "false" {
-			b.notes = append(b.notes, "there are no notifications; its state is shown by: keepmq bridge list")
-		}
-	case "start_type", "try_private", "cleansession", "idle_timeout", "threshold", "restart_timeout", "round_robin", "local_clientid", "local_username", "local_password",
-		"local_cleansession", "notification_topic", "notifications_local_only", "bridge_protocol_version", "bridge_attempt_unsubscribe", "bridge_max_packet_size",
-		"bridge_max_topic_alias", "bridge_receive_maximum", "bridge_reload_type", "bridge_tls_version", "bridge_alpn", "bridge_require_ocsp", "bridge_bind_address":
-		// There is one way for all of this here: always connected, sessions that last, MQTT 5.
+	case "listener":
+		host, _ := cutWord(rest)
+		c.listeners = append(c.listeners, &listener{local: word == "0" || host == "localhost" || net.ParseIP(host).IsLoopback()})
+	case "per_listener_settings":
+		c.perListener = word == "true" || word == "1"
+	case "password_file":
+		c.use(&source{passwordFile, value, at}, c.perListener)
+	case "acl_file":
+		c.use(&source{aclFile, value, at}, c.perListener)
+	case "mount_point":
+		c.current().mount = value
 	default:
-		return false
+		if lost[key] == "" && !slices.Contains(irrelevant, key) {
+			c.notUnderstood(at, key)
+		}
+	}
+	if why := lost[key]; why != "" && word != "false" && word != "0" {
+		c.out.leaveAt(at, "%s %s: %s", key, clip(value), why)
+	}
+}
+
+func (c *config) notUnderstood(at place, key string) {
+	if n := strings.IndexAny(key, ":="); n >= 0 {
+		key = key[:n+1] // a password may follow
+	}
+	c.out.leaveAt(at, "%q is not understood", clip(key))
+	c.unclear = true
+}
+
+// pluginOption handles a line about plugins, and reports whether it is one.
+func (c *config) pluginOption(at place, key, value string) bool {
+	switch key {
+	case "plugin", "auth_plugin", "global_plugin":
+		c.loadPlugin(at, value)
+		c.use(c.plugin, c.perListener && key != "global_plugin")
+	case "plugin_load":
+		name, library := cutWord(value)
+		c.loadPlugin(at, library)
+		c.named[name] = c.plugin
+	case "plugin_use":
+		c.plugin = cmp.Or(c.named[value], &source{kind: unknownPlugin, at: at})
+		c.use(c.plugin, true)
+	default:
+		prefix, option, _ := strings.Cut(key, "_opt_")
+		switch {
+		case prefix != "plugin" && prefix != "auth":
+			return false
+		case c.plugin == nil:
+			c.notUnderstood(at, key)
+		case fileOptions[c.plugin.kind] == "", option == "password_init_file":
+		case fileOptions[c.plugin.kind] == option:
+			c.plugin.file, c.plugin.at = value, at
+		default:
+			c.notUnderstood(at, key)
+		}
 	}
 	return true
 }
 
-// topic reads "pattern [[[out|in|both] qos] local-prefix remote-prefix]".
-func (b *section) topic(value string) {
-	f := strings.Fields(value)
-	if len(f) == 0 || len(f) > 5 {
-		b.bad = append(b.bad, fmt.Sprintf("topic %s is not understood", clip(value)))
-		return
+func (c *config) loadPlugin(at place, library string) {
+	c.plugin = &source{kind: pluginKind(library), at: at}
+	if fileOptions[c.plugin.kind] == "" {
+		c.out.leaveAt(at, "plugin %s: it cannot be imported", clip(library))
 	}
-	r := Route{Direction: "out"}
-	for i, s := range f {
-		if s == `""` {
-			s = ""
-		}
-		switch i {
-		case 0:
-			r.Filter = s
-		case 1:
-			r.Direction = s
-		case 2:
-			n, err := strconv.Atoi(s)
-			if err != nil || n < 0 || n > 2 {
-				b.bad = append(b.bad, fmt.Sprintf("topic %s has no QoS of 0 to 2", clip(value)))
-			}
-			r.QoS = n
-		case 3:
-			r.Local = s
-		case 4:
-			r.Remote = s
-		}
-	}
-	if !slices.Contains([]string{"in", "out", "both"}, r.Direction) {
-		b.bad = append(b.bad, fmt.Sprintf("topic %s has no direction", clip(value)))
-	}
-	b.Routes = append(b.Routes, r)
-}
-
-// add takes the bridge into c, or says why not.
-func (b *section) add(c *Config) {
-	if !b.tls {
-		b.bad = append(b.bad, "it does not use TLS, and every bridge does here; have the other broker speak it, and use: keepmq bridge add")
-	}
-	if len(b.addresses) == 0 {
-		b.bad = append(b.bad, "it has no address")
-	} else {
-		b.Address = b.addresses[0]
-		if _, _, err := net.SplitHostPort(b.Address); err != nil {
-			b.Address = net.JoinHostPort(strings.Trim(b.Address, "[]"), "1883")
-		}
-		if len(b.addresses) > 1 {
-			b.notes = append(b.notes, "a bridge has one address here, the first is taken")
-		}
-	}
-	if len(b.Routes) == 0 {
-		b.bad = append(b.bad, "it has no topics")
-	}
-	for _, why := range b.bad {
-		c.leave("bridge %q: %s", clip(b.Name), why)
-	}
-	if len(b.bad) > 0 {
-		return
-	}
-	for _, note := range b.notes {
-		c.leave("bridge %q: %s", clip(b.Name), note)
-	}
-	c.Bridges = append(c.Bridges, b.Bridge)
-}
-
-// Files are the texts of the files that there are; an empty one is none.
-type Files struct{ Passwords, ACL, Dynamic string }
-
-// Read returns what files say of users.
-func Read(f Files) (Import, error) {
-	if f.Dynamic != "" {
-		i, err := dynamic(f.Dynamic)
-		if f.Passwords != "" || f.ACL != "" {
-			i.leave("password and ACL file: with dynamic security, only that is taken over")
-		}
-		return i, err
-	}
-	i := passwords(f.Passwords)
-	if f.ACL != "" {
-		i.acl(f.ACL)
-	}
-	return i, nil
 }

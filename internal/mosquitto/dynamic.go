@@ -3,7 +3,9 @@ package mosquitto
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -19,6 +21,7 @@ type dynamicFile struct {
 		Name       string    `json:"username"`
 		Client     string    `json:"clientid"`
 		Password   string    `json:"password"`
+		Encoded    string    `json:"encoded_password"` // since 2.1, in place of password, salt and iterations
 		Salt       string    `json:"salt"`
 		Iterations int       `json:"iterations"`
 		Disabled   bool      `json:"disabled"`
@@ -55,10 +58,13 @@ type entry struct {
 }
 
 // dynamic reads the state of the dynamic security plugin.
-func dynamic(text string) (Import, error) {
+func dynamic(file, text string) (Import, error) {
 	var f dynamicFile
 	if err := json.Unmarshal([]byte(text), &f); err != nil {
-		return Import{}, fmt.Errorf("read the dynamic security file: %w", err)
+		if syntax := new(json.SyntaxError); errors.As(err, &syntax) {
+			file = place{file, 1 + strings.Count(text[:syntax.Offset], "\n")}.String()
+		}
+		return Import{}, fmt.Errorf("%s: %w", file, err)
 	}
 	i := Import{Rules: []Rule{{"publish", "#", !f.Default.Send}, {"receive", "#", !f.Default.Receive}, {"subscribe", "#", !f.Default.Subscribe}}}
 	if f.Anonymous != "" {
@@ -71,33 +77,47 @@ func dynamic(text string) (Import, error) {
 		slices.SortStableFunc(r.ACLs, func(a, b entry) int { return a.pattern() - b.pattern() })
 		roles[r.Name] = r
 	}
-	seen := map[string]bool{}
+	seen, line := map[string]bool{}, userLines(text)
 	for _, c := range f.Clients {
-		u := User{Name: c.Name, Hash: fmt.Sprintf("$7$%d$%s$%s", c.Iterations, c.Salt, c.Password)}
+		u := User{Name: c.Name, Hash: cmp.Or(c.Encoded, fmt.Sprintf("$7$%d$%s$%s", c.Iterations, c.Salt, c.Password))}
+		at := place{file, max(line[c.Name], 1)}
 		if why := checkName(c.Name); why != "" {
-			i.leave("user %q: %s", clip(c.Name), why)
+			i.leaveAt(at, "user %q: %s", clip(c.Name), why)
 			continue
 		}
-		if c.Password == "" || seen[c.Name] {
-			i.leave("user %q: it has no password, or is there twice", c.Name)
+		if c.Password+c.Encoded == "" || seen[c.Name] {
+			i.leaveAt(at, "user %q: it has no password, or is there twice", c.Name)
 			continue
 		}
 		seen[c.Name] = true
 		if c.Disabled {
-			i.leave("user %q: it is disabled", c.Name)
+			i.leaveAt(at, "user %q: it is disabled", c.Name)
 			continue
 		}
 		why := ""
 		if u.Rules, why = dynamicRules(f.order(c.Name, c.Roles), roles, f.Default.Subscribe); why != "" {
-			i.leave("user %q: %s", c.Name, why)
+			i.leaveAt(at, "user %q: %s", c.Name, why)
 			continue
 		}
 		if c.Client != "" {
-			i.leave("user %q: it had to use the client id %q, and may use any here", c.Name, clip(c.Client))
+			i.leaveAt(at, "user %q: it had to use the client id %q, and may use any here", c.Name, clip(c.Client))
 		}
 		i.Users = append(i.Users, u)
 	}
 	return i, nil
+}
+
+var usernameField = regexp.MustCompile(`"username"\s*:\s*"([^"]*)"`)
+
+// userLines returns the line where each user is first named. It is for messages only.
+func userLines(text string) map[string]int {
+	found := map[string]int{}
+	for n, line := range lines(text) {
+		for _, m := range usernameField.FindAllStringSubmatch(line, -1) {
+			found[m[1]] = cmp.Or(found[m[1]], n)
+		}
+	}
+	return found
 }
 
 func (e entry) pattern() int {

@@ -3,8 +3,7 @@
 //
 // It promises that nobody may do more by what it returns than they could there. What
 // has no counterpart here is not guessed: it is in Left, with the reason, and where
-// leaving out a rule would allow more, its user is left out. It reads no files by
-// itself and changes nothing.
+// leaving out a rule would allow more, its user is left out. It changes nothing.
 package mosquitto
 
 import (
@@ -23,9 +22,10 @@ const (
 
 // An Import is what files say, as it can be made here.
 type Import struct {
-	Rules []Rule // for every user, before their own; the last that matches decides
-	Users []User
-	Left  []string // what is not carried over, and why
+	Rules   []Rule // for every user, before their own; the last that matches decides
+	Users   []User
+	Bridges []Bridge
+	Left    []string // what is not carried over, and why
 }
 
 // A User keeps the password that it has there, if its hash is known.
@@ -33,6 +33,8 @@ type User struct {
 	Name  string
 	Hash  string // as package password reads it; empty: it gets a new password
 	Rules []Rule
+
+	Unrestricted bool // no ACL applies to it
 }
 
 // A Rule allows or denies something on the topics that Filter matches.
@@ -44,6 +46,18 @@ type Rule struct {
 
 func (i *Import) leave(format string, args ...any) {
 	i.Left = append(i.Left, fmt.Sprintf(format, args...))
+}
+
+// A place is a line of a file.
+type place struct {
+	file string
+	line int
+}
+
+func (p place) String() string { return fmt.Sprintf("%s, line %d", p.file, p.line) }
+
+func (i *Import) leaveAt(at place, format string, args ...any) {
+	i.leave("%s (%s)", fmt.Sprintf(format, args...), at)
 }
 
 // checkName says why a user cannot have the name here, or "".

@@ -64,7 +64,7 @@ func left(t *testing.T, all []string, want ...string) {
 }
 
 func TestPasswordsAndACL(t *testing.T) {
-	i, err := Read(Files{Passwords: "# users\nann:" + hash7 + "\r\nbob:" + hash6 + "\n\neve:" + hash7 + "\nplain:secret\nann:" + hash7 + "\nå:" + hash7 + "\nnonsense\n", ACL: `
+	i, err := read(texts{Passwords: "# users\nann:" + hash7 + "\r\nbob:" + hash6 + "\n\neve:" + hash7 + "\nplain:secret\nann:" + hash7 + "\nå:" + hash7 + "\nnonsense\n", ACL: `
 topic read open/#
 user ann
 topic a/#
@@ -110,12 +110,12 @@ pattern read news/#
 // Where a refusal for everybody cannot be said, nobody is taken over.
 func TestACLInDoubt(t *testing.T) {
 	for _, line := range []string{"pattern deny a#", "pattern deny " + strings.Repeat("x", 300), "topics a", "pattern deny a/#/b"} {
-		i, err := Read(Files{Passwords: "ann:" + hash7, ACL: line})
+		i, err := read(texts{Passwords: "ann:" + hash7, ACL: line})
 		if err != nil || len(i.Users) != 0 || len(i.Rules) != 0 || len(i.Left) == 0 {
 			t.Errorf("%s: %+v %v", line, i, err)
 		}
 	}
-	i, err := Read(Files{Passwords: "ann:" + hash7, ACL: "# nothing"})
+	i, err := read(texts{Passwords: "ann:" + hash7, ACL: "# nothing"})
 	if err != nil || len(i.Users) != 1 || i.may(t, "ann", "publish", "x") {
 		t.Errorf("an empty ACL file allows something: %+v %v", i, err)
 	}
@@ -137,7 +137,7 @@ func TestDynamic(t *testing.T) {
 		{"rolename": "high", "acls": [{"acltype": "publishClientSend", "topic": "a/never/#", "allow": false}, {"acltype": "unsubscribePattern", "topic": "#", "allow": true}]},
 		{"rolename": "exact", "acls": [{"acltype": "subscribeLiteral", "topic": "#", "allow": false}]},
 		{"rolename": "group", "acls": [{"acltype": "publishClientSend", "topic": "a/never/#", "allow": true}, {"acltype": "subscribePattern", "topic": "b/#", "allow": true}, {"acltype": "publishClientSend", "topic": "b", "allow": true}]}]}`
-	i, err := Read(Files{Dynamic: file, Passwords: "x"})
+	i, err := read(texts{Dynamic: file, Passwords: "x"})
 	if err != nil || len(i.Users) != 2 || i.Users[0].Hash != "$7$101$c2FsdA==$cHc=" {
 		t.Fatalf("%+v %v", i, err)
 	}
@@ -153,7 +153,7 @@ func TestDynamic(t *testing.T) {
 		bob publish a/never/x true
 		bob publish a/x false`)
 	left(t, i.Left, "guests", `"only"`, `"exact" denies`, `user "new"`, `user "off"`, "only that is taken over")
-	if _, err := Read(Files{Dynamic: "{"}); err == nil {
+	if _, err := read(texts{Dynamic: "{"}); err == nil {
 		t.Error("half a file is read")
 	}
 }
@@ -173,7 +173,7 @@ func TestDynamicSubscribe(t *testing.T) {
 		{"rolename": "a", "acls": [{"acltype": "publishClientSend", "topic": "y", "allow": true}]},
 		{"rolename": "b", "acls": [{"acltype": "publishClientSend", "topic": "y", "allow": false}]},
 		{"rolename": "exact", "allowwildcardsubs": false, "acls": [{"acltype": "subscribePattern", "topic": "z", "allow": true}]}]}`
-	i, err := Read(Files{Dynamic: file})
+	i, err := read(texts{Dynamic: file})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +185,7 @@ func TestDynamicSubscribe(t *testing.T) {
 		kim subscribe x/y true
 		kim subscribe z true`)
 	left(t, i.Left, `user "eve": role "exact" lets nobody subscribe with + and #`)
-	i, err = Read(Files{Dynamic: strings.Replace(file, "{", `{"defaultACLAccess": {"subscribe": true},`, 1)})
+	i, err = read(texts{Dynamic: strings.Replace(file, "{", `{"defaultACLAccess": {"subscribe": true},`, 1)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -193,16 +193,14 @@ func TestDynamicSubscribe(t *testing.T) {
 }
 
 func TestConfig(t *testing.T) {
-	c := ParseConfig(`
+	c, err := load(`
 listener 1883
 allow_anonymous true
-password_file /etc/mosquitto/passwd
-acl_file acl
 plugin /usr/lib/other.so
 connection good
 address mq.example.com:8883 second.example.com
-topic sensors/# out 1 "" site/
-topic # in
+topic sensors/# out 1 "" site/ # to the cloud
+topic	# IN #all
 bridge_cafile /etc/ca.pem
 remote_username plant
 remote_password a b c
@@ -218,7 +216,7 @@ bridge_insecure true
 topic a sideways 7
 psk_file x
 `)
-	if c.PasswordFile != "/etc/mosquitto/passwd" || c.ACLFile != "acl" || len(c.Bridges) != 1 {
+	if err != nil || len(c.Bridges) != 1 {
 		t.Fatalf("%+v", c)
 	}
 	b := c.Bridges[0]
@@ -233,7 +231,7 @@ func FuzzRead(f *testing.F) {
 	f.Add("ann:"+hash7, "user ann\ntopic deny a\npattern write %u/#", "")
 	f.Add("", "", `{"clients":[{"username":"a","password":"x","roles":[{"rolename":"r"}]}],"roles":[{"rolename":"r","acls":[{"acltype":"publishClientSend","topic":"a"}]}]}`)
 	f.Fuzz(func(t *testing.T, passwords, acl, dynamic string) {
-		i, err := Read(Files{passwords, acl, dynamic})
+		i, err := read(texts{passwords, acl, dynamic})
 		if err != nil {
 			return
 		}
@@ -258,8 +256,10 @@ func FuzzRead(f *testing.F) {
 
 func FuzzParseConfig(f *testing.F) {
 	f.Add("connection x\naddress y:1\nbridge_cafile z\ntopic # both 2 a/ b/")
+	f.Add("plugin_load p acl_file.so\nplugin_opt_acl_file acl\nlistener 1\nplugin_use p\ninclude_dir one\npassword_file passwd")
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, b := range ParseConfig(text).Bridges {
+		i, _ := load(text) // after an error it is empty
+		for _, b := range i.Bridges {
 			if b.Address == "" || len(b.Routes) == 0 {
 				t.Errorf("%+v", b)
 			}
