@@ -29,7 +29,6 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/fleet"
-	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/presence"
 	"github.com/keepmq/keepmq/internal/queue"
@@ -38,6 +37,7 @@ import (
 	"github.com/keepmq/keepmq/internal/servercert"
 	"github.com/keepmq/keepmq/internal/trace"
 	"github.com/keepmq/keepmq/internal/twin"
+	"github.com/keepmq/keepmq/internal/usage"
 )
 
 const (
@@ -57,7 +57,7 @@ type Config struct {
 	Audit    *audit.Log
 	Presence *presence.Service
 	Twin     *twin.Service
-	History  *history.Service
+	UsageLog *usage.Service
 	Trace    *trace.Service
 	// AuditDays is for how many days texts of audit records are kept where
 	// nothing else was set; 0: for ever.
@@ -101,7 +101,7 @@ type server struct {
 	audit       *audit.Log
 	presence    *presence.Service
 	twin        *twin.Service
-	history     *history.Service
+	usageLog    *usage.Service
 	traces      *trace.Service
 	span        func(*http.Request, string, string) (context.Context, func(int))
 	stop        <-chan struct{}
@@ -127,7 +127,7 @@ type server struct {
 
 // New returns the handler for /api/, /metrics, /healthz and /readyz.
 func New(c Config) http.Handler {
-	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, history: c.History, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
+	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, usageLog: c.UsageLog, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
 		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, numbers: c.Metrics}
 	if s.ready == nil {
 		s.ready = func(context.Context) error { return nil }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/usage"
 )
 
 // HistoryPart is what an organisation used in a part of time.
@@ -24,11 +24,11 @@ func (s *server) getHistory(ctx context.Context, actor registry.Actor, in *struc
 	InOrg
 	Over string `query:"over" enum:"hour,day,month" default:"hour" doc:"By minutes, quarters of an hour, or six hours."`
 }) (*body[list[HistoryPart]], error) {
-	all, _, err := s.history.Over(ctx, actor, in.org(), in.Over)
+	all, _, err := s.usageLog.Over(ctx, actor, in.org(), in.Over)
 	if err != nil {
 		return nil, err
 	}
-	return newList(all, "", func(p history.Point) HistoryPart {
+	return newList(all, "", func(p usage.Point) HistoryPart {
 		return HistoryPart{Time: p.At, Connections: p.Connections, Received: p.In, Sent: p.Out, Bytes: p.Bytes, Stored: p.Stored, KeptIn: float64(p.KeptIn.Microseconds()) / 1000}
 	}), nil
 }

@@ -23,7 +23,6 @@ import (
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
-	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/presence"
@@ -34,6 +33,7 @@ import (
 	"github.com/keepmq/keepmq/internal/store/dbtest"
 	"github.com/keepmq/keepmq/internal/trace"
 	"github.com/keepmq/keepmq/internal/twin"
+	"github.com/keepmq/keepmq/internal/usage"
 )
 
 // A fixture is a real server: the API over TLS, on a registry, an authority and
@@ -89,7 +89,7 @@ func start(t testing.TB) *fixture {
 		Registry: f.registry, Audit: log, Trace: traces, Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }
-		}, Twin: twin.New(twin.Config{DB: db, Registry: f.registry, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, History: history.New(history.Config{DB: db, Registry: f.registry, Log: logger}), Manage: managed,
+		}, Twin: twin.New(twin.Config{DB: db, Registry: f.registry, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: logger}), Manage: managed,
 		Alerts: alert.New(alert.Config{DB: db, Ring: ring, Registry: f.registry, Webhooks: webhook.New(webhook.Guard{}, nil), Log: logger}),
 		CA:     authority, Log: logger, Version: "test",
 		Usage: func(_ context.Context, _ auth.OrgID, typ string) (map[quota.Limit]int64, error) {

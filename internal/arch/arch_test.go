@@ -72,7 +72,7 @@ var allowed = map[string]string{
 	"internal/outlet":        "std audit auth engine errs fetch jsonata keyring permission registry store topic",
 	"internal/presence":      "std auth errs permission registry store",
 	"internal/fleet":         "audit auth errs latest manage permission presence registry store",
-	"internal/history":       "std auth engine errs permission registry store",
+	"internal/usage":         "std auth engine errs permission registry store",
 	"internal/manage":        "audit auth engine errs permission registry store topic",
 	"internal/mosquitto":     "std errs topic",
 	"internal/devicelist":    "auth errs userfile",
@@ -86,8 +86,8 @@ var allowed = map[string]string{
 	"internal/registry":      "audit auth auth/jwt auth/sasl ca ca/ocsp errs keyring letter password permission profile quota refusal secret servercert store topic userfile",
 	// faces: they never import each other
 	"internal/broker":           "auth door engine errs mqtt poll quota refusal secret topic",
-	"internal/api":              "alert audit auth auth/jwt bridge ca ca/ocsp errs fleet history letter manage permission presence queue quota refusal registry secret servercert store trace twin userfile",
-	"internal/console":          "alert audit auth bridge ca engine errs fleet history latest manage oidc passkey permission presence quota refusal registry secret topic trace",
+	"internal/api":              "alert audit auth auth/jwt bridge ca ca/ocsp errs fleet letter manage permission presence queue quota refusal registry secret servercert store trace twin usage userfile",
+	"internal/console":          "alert audit auth bridge ca engine errs fleet latest manage oidc passkey permission presence quota refusal registry secret topic trace usage",
 	"internal/compat":           "auth errs permission registry",
 	"internal/compat/cloudmqtt": "std auth compat errs permission registry secret",
 	"internal/compat/watson":    "std auth ca compat errs latest manage outlet permission presence registry secret twin",
@@ -95,7 +95,7 @@ var allowed = map[string]string{
 	"internal/edge":             "std client edge/sources errs mqtt secret",
 	"internal/edge/sources":     "",
 	// the whole
-	"internal/node":   "alert alert/mail alert/webhook api audit auth bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door engine engine/embedded errs fetch fleet history home keyring latest letter manage monitor oidc outlet presence queue quickstart quota refusal registry reserve rpc secret servercert span store store/postgres store/sqlite trace twin userfile",
+	"internal/node":   "alert alert/mail alert/webhook api audit auth bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door engine engine/embedded errs fetch fleet home keyring latest letter manage monitor oidc outlet presence queue quickstart quota refusal registry reserve rpc secret servercert span store store/postgres store/sqlite trace twin usage userfile",
 	"internal/doctor": "config damage errs node",
 	"internal/cli":    "audit ca client config devicelist doctor edge errs mosquitto mqtt node rpc secret topic userfile",
 	"cmd/keepmq":      "std cli",

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/history"
+	"github.com/keepmq/keepmq/internal/usage"
 )
 
 // The present part of a span is neither a fall to nothing nor a peak.
@@ -24,9 +24,9 @@ func TestColumns(t *testing.T) {
 		{"the clock was set back", time.Minute, -time.Hour, []int64{60, 60}, []float64{1}},
 		{"nothing", time.Minute, 0, nil, nil},
 	} {
-		var all []history.Point
+		var all []usage.Point
 		for i, n := range x.in {
-			all = append(all, history.Point{At: at.Add(time.Duration(i-len(x.in)+1) * x.each), In: n})
+			all = append(all, usage.Point{At: at.Add(time.Duration(i-len(x.in)+1) * x.each), In: n})
 		}
 		if got := columns(all, x.each, at.Add(x.since)); !slices.Equal(got.Received, x.want) || len(got.Time) != len(x.want) {
 			t.Errorf("%s: %v, want %v", x.name, got.Received, x.want)

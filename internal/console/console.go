@@ -25,11 +25,11 @@ import (
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/fleet"
-	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/oidc"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/trace"
+	"github.com/keepmq/keepmq/internal/usage"
 )
 
 // A Config names the parts the console stands on.
@@ -39,8 +39,8 @@ type Config struct {
 	Alerts   *alert.Service
 	Audit    *audit.Log // nil: there is no page about the audit record
 	Log      *slog.Logger
-	// History is what organisations have used. nil: the overview has no numbers.
-	History *history.Service
+	// UsageLog is what organisations have used. nil: the overview has no numbers.
+	UsageLog *usage.Service
 	// Reached tells how clients reach the broker. nil: at localhost.
 	Reached func() Server
 	// OIDC signs people in through the providers of their organisations, and Seal
@@ -80,7 +80,7 @@ type server struct {
 	record   *audit.Log
 	traces   *trace.Service
 	mqtt     http.HandlerFunc
-	history  *history.Service
+	usageLog *usage.Service
 	reached  func() Server
 	log      *slog.Logger
 	domain   string
@@ -123,7 +123,7 @@ func newServer(c Config) (*server, error) {
 		c.Reached = func() Server { return Server{Host: "localhost", MQTTPort: 8883, URL: "https://localhost:8443"} }
 	}
 	return &server{
-		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, history: c.History, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
+		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, usageLog: c.UsageLog, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
 		pages: pages, assets: assets, streams: streams{person: map[string]int{}}, writeIn: writeIn,
 		base: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, standings: c.Standings,
 	}, nil

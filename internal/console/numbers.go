@@ -13,9 +13,9 @@ import (
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/usage"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 // for who may see it.
 type summary struct {
 	Counted      bool // there are numbers
-	Now          history.Moment
+	Now          usage.Moment
 	Tight        []share // the limits that are used most
 	Alerts       []alert.Alert
 	MoreAlerts   bool
@@ -51,8 +51,8 @@ func optional(err error) error {
 }
 
 func (s *server) summary(ctx context.Context, actor registry.Actor, org auth.OrgID) (x summary, err error) {
-	if s.history != nil {
-		x.Now, err = s.history.Present(ctx, actor, org)
+	if s.usageLog != nil {
+		x.Now, err = s.usageLog.Present(ctx, actor, org)
 		if x.Counted = err == nil; optional(err) != nil {
 			return x, err
 		}
@@ -120,14 +120,14 @@ type past struct {
 
 // numbers returns what an organisation used in the last hour, day or month.
 func (s *server) numbers(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	if s.history == nil {
+	if s.usageLog == nil {
 		return errs.E(errs.NotFound, "This server does not count what is used.")
 	}
 	org, err := s.org(r, actor, r.URL.Query().Get("org"))
 	if err != nil {
 		return err
 	}
-	all, each, err := s.history.Over(r.Context(), actor, org.ID, r.URL.Query().Get("over"))
+	all, each, err := s.usageLog.Over(r.Context(), actor, org.ID, r.URL.Query().Get("over"))
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (s *server) numbers(w http.ResponseWriter, r *http.Request, actor registry.
 // columns returns what is shown of the parts of a span. The last part is not over yet: a
 // rate is over the whole minutes of it, which is what is written, and without one there is
 // nothing to show of it.
-func columns(all []history.Point, each time.Duration, now time.Time) past {
+func columns(all []usage.Point, each time.Duration, now time.Time) past {
 	p := past{Seconds: each.Seconds()}
 	for i, x := range all {
 		seconds := each.Seconds()
@@ -165,10 +165,10 @@ func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor regis
 	if err != nil {
 		return err
 	}
-	if s.history == nil {
+	if s.usageLog == nil {
 		return errs.E(errs.NotFound, "This server does not count what is used.")
 	}
-	if _, err := s.history.Present(r.Context(), actor, org.ID); err != nil {
+	if _, err := s.usageLog.Present(r.Context(), actor, org.ID); err != nil {
 		return err
 	}
 	if !s.streams.enter(actor.Principal.ID) {
@@ -181,7 +181,7 @@ func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor regis
 	defer watch.Wait()
 	defer cancel(nil)
 	may := func(ctx context.Context, actor registry.Actor, org auth.OrgID) error {
-		_, err := s.history.Present(ctx, actor, org)
+		_, err := s.usageLog.Present(ctx, actor, org)
 		return err
 	}
 	watch.Go(func() { s.watch(ctx, cancel, out, reader{actor, token, address(r), org.ID, may}, nil) })
@@ -199,7 +199,7 @@ func (s *server) pumpNumbers(ctx context.Context, out *stream, actor registry.Ac
 	next := time.NewTicker(numbersEvery)
 	defer next.Stop()
 	for {
-		m, err := s.history.Present(ctx, actor, org)
+		m, err := s.usageLog.Present(ctx, actor, org)
 		if err != nil { // the browser comes again, and is told why
 			return
 		}

@@ -27,7 +27,6 @@ import (
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
-	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/latest"
 	"github.com/keepmq/keepmq/internal/manage"
@@ -40,6 +39,7 @@ import (
 	"github.com/keepmq/keepmq/internal/store/dbtest"
 	"github.com/keepmq/keepmq/internal/topic"
 	"github.com/keepmq/keepmq/internal/trace"
+	"github.com/keepmq/keepmq/internal/usage"
 )
 
 // A fixture is a real console over TLS, on a registry in a SQLite file and the
@@ -111,8 +111,8 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	}})
 	h, err := console.NewWith(console.Config{Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
 		Registry: f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: record, Log: log, Stop: f.stop,
-		History: history.New(history.Config{DB: db, Registry: f.registry, Log: log, Synced: func() engine.Tally { return engine.Tally{} },
-			One: func(auth.OrgID) history.Counters { return history.Counters{Connections: 4321} }}),
+		UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: log, Synced: func() engine.Tally { return engine.Tally{} },
+			One: func(auth.OrgID) usage.Counters { return usage.Counters{Connections: 4321} }}),
 		Usage: func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error) {
 			return map[quota.Limit]int64{quota.OrgConnections: 12}, nil
 		},

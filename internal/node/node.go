@@ -39,7 +39,6 @@ import (
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
-	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/home"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/latest"
@@ -57,6 +56,7 @@ import (
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/trace"
 	"github.com/keepmq/keepmq/internal/twin"
+	"github.com/keepmq/keepmq/internal/usage"
 )
 
 // drainTime is how long a graceful stop may take.
@@ -84,7 +84,7 @@ type Node struct {
 	manage   *manage.Service
 	presence *presence.Service
 	fleet    *fleet.Service
-	history  *history.Service
+	usageLog *usage.Service
 	monitor  *monitor.Service
 	latest   *latest.Service
 	twin     *twin.Service
@@ -253,7 +253,7 @@ func (n *Node) openFaces(version string) (err error) {
 	n.manage = manage.New(manage.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Log: n.log})
 	n.presence = presence.New(presence.Config{DB: n.db, Registry: n.registry, Log: n.log,
 		Carried: func() iter.Seq2[auth.OrgID, int64] { return n.broker.Carried() }})
-	n.history = history.New(history.Config{DB: n.db, Registry: n.registry, Log: n.log, All: n.counted, One: n.countedOf, Synced: func() engine.Tally { return n.engine.Synced() }})
+	n.usageLog = usage.New(usage.Config{DB: n.db, Registry: n.registry, Log: n.log, All: n.counted, One: n.countedOf, Synced: func() engine.Tally { return n.engine.Synced() }})
 	n.openMonitor()
 	n.latest = latest.New(latest.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Ring: n.ring, Log: n.log})
 	n.fleet = fleet.New(fleet.Config{DB: n.db, Registry: n.registry, Presence: n.presence, Manage: n.manage, Latest: n.latest, Log: n.log})
@@ -298,14 +298,14 @@ func (n *Node) openFaces(version string) (err error) {
 	if err != nil {
 		return err
 	}
-	pages, err := console.New(console.Config{Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, History: n.history, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
+	pages, err := console.New(console.Config{Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents})
 	if err != nil {
 		return err
 	}
 	mux := http.NewServeMux()
 	metrics, count := n.metrics(version)
-	rest := api.New(api.Config{Registry: n.registry, Queues: n.queues, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, History: n.history, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
+	rest := api.New(api.Config{Registry: n.registry, Queues: n.queues, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Restart: n.broker.Restart, Certificates: n.certificates.Sources, Metrics: metrics})
 	mux.Handle("/api/", count(rest))
 	mux.Handle("/metrics", rest)
@@ -412,7 +412,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("device management", func() error { n.manage.Run(ctx); return nil })
 	part("bridges", func() error { n.bridges.Run(ctx); return nil })
 	part("presence", func() error { n.presence.Run(ctx); return nil })
-	part("history", func() error { n.history.Run(ctx); return nil })
+	part("usage", func() error { n.usageLog.Run(ctx); return nil })
 	part("connection monitor", func() error { n.monitor.Run(ctx); return nil })
 	part("jobs with devices", func() error { n.fleet.Run(ctx); return nil })
 	part("latest events", func() error { n.latest.Run(ctx); return nil })
@@ -461,7 +461,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if e := n.presence.Close(last); e != nil {
 		n.log.Error("who was disconnected last, and what was used, is not stored", "err", e)
 	}
-	if e := n.history.Close(last); e != nil {
+	if e := n.usageLog.Close(last); e != nil {
 		n.log.Error("what organisations used in the last minute is not stored", "err", e)
 	}
 	return errors.Join(err, n.Close())

@@ -6,9 +6,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/broker"
-	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/quickstart"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/usage"
 )
 
 // usage returns how much of its limits an organisation uses now or, unless typ
@@ -60,8 +60,8 @@ func (n *Node) clientUsage(ctx context.Context, p auth.Principal) (map[quota.Lim
 func (n *Node) limitEvents(org auth.OrgID) []quota.Event { return n.limitLog.Events(string(org)) }
 
 // counted returns what is counted of each organisation of which somebody was connected.
-func (n *Node) counted() iter.Seq2[auth.OrgID, history.Counters] {
-	return func(yield func(auth.OrgID, history.Counters) bool) {
+func (n *Node) counted() iter.Seq2[auth.OrgID, usage.Counters] {
+	return func(yield func(auth.OrgID, usage.Counters) bool) {
 		for org, t := range n.broker.AllTotals() {
 			if org != quickstart.Org && !yield(org, n.counters(org, t)) {
 				return
@@ -70,14 +70,14 @@ func (n *Node) counted() iter.Seq2[auth.OrgID, history.Counters] {
 	}
 }
 
-func (n *Node) countedOf(org auth.OrgID) history.Counters {
+func (n *Node) countedOf(org auth.OrgID) usage.Counters {
 	return n.counters(org, n.broker.Totals(org))
 }
 
-func (n *Node) counters(org auth.OrgID, t broker.Totals) history.Counters {
+func (n *Node) counters(org auth.OrgID, t broker.Totals) usage.Counters {
 	kept, err := n.engine.Stats(context.Background(), auth.Principal{Org: org})
 	if err != nil { // it reads counters, which cannot fail
 		n.log.Error("what is stored for an organisation is not counted", "org", org, "err", err)
 	}
-	return history.Counters{Connections: t.Connections, In: t.In, Out: t.Out, Bytes: t.Bytes, Stored: kept.QueuedBytes + kept.RetainedBytes}
+	return usage.Counters{Connections: t.Connections, In: t.In, Out: t.Out, Bytes: t.Bytes, Stored: kept.QueuedBytes + kept.RetainedBytes}
 }

@@ -1,11 +1,11 @@
-// Package history remembers what organisations have used: connections, messages both
+// Package usage remembers what organisations have used: connections, messages both
 // ways, storage, and how long it took to keep a message.
 //
 // It reads counters that are there in any case, once a minute, and so costs a message
 // nothing. Of an organisation it keeps a fixed number of rows: the last hour by minutes,
 // the last day by quarters of an hour, the last month by quarters of a day. A crash loses
 // a minute at most; what the store does not take is written with the next minute.
-package history
+package usage
 
 import (
 	"context"
