@@ -87,6 +87,9 @@ func (r *Registry) CreateOrg(ctx context.Context, a Actor, o Org) (Org, error) {
 	if err != nil {
 		return Org{}, err
 	}
+	if r.orgCreated != nil {
+		r.orgCreated(ctx, o.ID)
+	}
 	return o, nil
 }
 
@@ -134,6 +137,9 @@ func (r *Registry) insertOrg(ctx context.Context, tx *store.Tx, o Org) error {
 	}
 	if err := r.ring.Create(ctx, tx, o.ID); err != nil {
 		return fmt.Errorf("create data key: %w", err)
+	}
+	if _, err := tx.ExecContext(ctx, `INSERT INTO history_setting (org, enabled) VALUES ($1, $2)`, o.ID, o.Profile == ProfileIoT2); err != nil {
+		return fmt.Errorf("turn history on: %w", err)
 	}
 	return nil
 }

@@ -36,6 +36,9 @@ import (
 
 // A Config is what a Registry works with. All fields are required except Now.
 type Config struct {
+	// OrgCreated is called before CreateOrg returns, so that no first message is missed. It may be nil.
+	OrgCreated func(context.Context, auth.OrgID)
+
 	DB     store.DB
 	Ring   *keyring.Ring
 	Issuer Authority
@@ -77,6 +80,8 @@ type Config struct {
 // A Registry is the registry of one store. Its methods may be called from any
 // goroutine.
 type Registry struct {
+	orgCreated func(context.Context, auth.OrgID)
+
 	db       store.DB
 	ring     *keyring.Ring
 	issuer   Authority
@@ -137,7 +142,7 @@ func New(c Config) *Registry {
 	if c.Refusals == nil {
 		c.Refusals = refusal.NewLog(c.Now)
 	}
-	r := &Registry{Refusals: c.Refusals, country: c.Country, signedIn: c.SignedIn, toldRefused: c.Refused, post: c.Post, tries: newThrottle(), base: c.Limits.Over(quota.Defaults()), db: c.DB, ring: c.Ring, issuer: c.Issuer, log: c.Log, clock: c.Now}
+	r := &Registry{orgCreated: c.OrgCreated, Refusals: c.Refusals, country: c.Country, signedIn: c.SignedIn, toldRefused: c.Refused, post: c.Post, tries: newThrottle(), base: c.Limits.Over(quota.Defaults()), db: c.DB, ring: c.Ring, issuer: c.Issuer, log: c.Log, clock: c.Now}
 	r.importing = make(chan struct{}, 1)
 	r.waiting = newRequests()
 	r.domain, r.names, r.certificates = strings.ToLower(c.Domain), c.Names, c.CertificatesChanged
