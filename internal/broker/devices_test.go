@@ -42,18 +42,26 @@ func TestRecordsStaySmall(t *testing.T) {
 		c.send(hello(mqtt.V311, "small", nil))
 		expect[*mqtt.Connack](c)
 		c.sub("a", 0)
-		tap.read = nil
-		for _, size := range []int{300, maxRecord - 6, maxRecord - 5, 2*maxRecord - 6, 200_000, 7000} {
-			payload := strings.Repeat("0123456", size)[:size]
-			sender.publish("a", payload)
-			c.receive("a", payload)
-		}
-		for b := tap.read; len(b) > 0; {
-			n := 5 + int(b[3])<<8 + int(b[4])
-			if n > 1440 {
-				t.Fatalf("a record of %d bytes", n)
+		largest := func() (most int) {
+			for len(tap.read) > 0 {
+				n := 5 + int(tap.read[3])<<8 + int(tap.read[4])
+				most, tap.read = max(most, n), tap.read[n:]
 			}
-			b = b[n:]
+			return most
+		}
+		tap.read = nil
+		for _, x := range []struct{ size, count, record int }{
+			{maxRecord - 6, 1, 1440}, {maxRecord - 5, 1, 1440}, {200_000, 1, 1440}, // within gentleStart
+			{3000, 20, 3040}, {300, 200, 1440},
+		} {
+			payload := strings.Repeat("0123456", x.size)[:x.size]
+			sender.send(slices.Repeat([]mqtt.Packet{pub("a", payload, 0, 0)}, x.count)...)
+			for range x.count {
+				c.receive("a", payload)
+			}
+			if n := largest(); n > x.record {
+				t.Errorf("a record of %d bytes for messages of %d", n, x.size)
+			}
 		}
 		raw.Close()
 	}

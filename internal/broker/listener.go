@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
@@ -79,8 +80,9 @@ type peer struct {
 	guest    *door.Guest
 	deadline time.Time // for CONNECT
 	closed   sync.Once
-	unknown  bool // it showed a certificate of an unknown authority, which is ignored
-	claimed  bool // it belongs to a conn or to an HTTP request; guarded by b.mu
+	record   atomic.Int32 // see sizeRecords
+	unknown  bool         // it showed a certificate of an unknown authority, which is ignored
+	claimed  bool         // it belongs to a conn or to an HTTP request; guarded by b.mu
 
 	messages, bytes quota.Bucket // what came over HTTP; a conn has its own
 	authorized      bool         // a request has said who it is from, with this header

@@ -166,6 +166,7 @@ func (c *conn) flushSome(n int) {
 		left := o.stuck.Load()
 		if !left {
 			b, o.buf = o.buf, nil
+			c.sizeRecords(b)
 		}
 		o.left, o.failed = nil, nil
 		o.writing = len(b)

@@ -157,6 +157,7 @@ func (c *conn) flushNow() bool {
 		b, box := o.buf, o.box
 		o.buf, o.writing = nil, len(b)
 		o.mu.Unlock()
+		c.sizeRecords(b)
 		n, err := c.writeNow(b)
 		o.mu.Lock()
 		if err != nil || n < len(b) || c.wire.Pending() {

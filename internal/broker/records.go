@@ -4,22 +4,39 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+
+	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
-// maxRecord is the most data in one TLS record. A client must buffer a whole record
+// maxRecord is the usual bound on the data in a TLS record. A client must buffer a whole record
 // before it can decrypt it, and small devices have 2 to 4 KiB for that. With its
 // overhead such a record fits into one TCP segment.
 const maxRecord = 1400
 
+// gentleStart is how many bytes a connection gets before records may exceed maxRecord,
+// so that a large retained message does not cut a device off at every connect.
+const gentleStart = 128 << 10
+
+// sizeRecords lets the records of a burst be as large as its first packet. The client
+// needs room for that packet anyway, and splitting large messages costs a fifth of the
+// throughput.
+func (c *conn) sizeRecords(burst []byte) {
+	if len(burst) > maxRecord && c.written.Load() >= gentleStart {
+		h, _, _, _ := mqtt.Frame(burst, mqtt.MaxPacketSize) // we encoded it
+		c.peer.record.Store(int32(h.Size()))
+	}
+}
+
 // Write sends b in small TLS records, which reach the socket together.
 func (p *peer) Write(b []byte) (done int, err error) {
-	if p.batch == nil || len(b) <= maxRecord {
+	size := max(maxRecord, int(p.record.Load()))
+	if p.batch == nil || len(b) <= size {
 		return p.Conn.Write(b)
 	}
 	p.batch.more.Store(true)
-	for len(b)-done > maxRecord && err == nil {
+	for len(b)-done > size && err == nil {
 		var n int
-		n, err = p.Conn.Write(b[done : done+maxRecord])
+		n, err = p.Conn.Write(b[done : done+size])
 		done += n
 	}
 	p.batch.more.Store(false)
