@@ -1,241 +1,220 @@
 package jsonata
 
 import (
-	"fmt"
 	"math"
+	"slices"
 )
 
-// A node is a part of an expression. context is the value that names are looked up in.
-type node interface {
-	eval(r *Budget, s scope, context any) (any, error)
+// A run is one evaluation.
+type run struct {
+	*Budget
+	variables map[string]any
+	root      any // the value of $$
+	depth     int
 }
 
+// A node is a part of an expression. context is the value that names are looked up in.
+// Evaluate it through run.eval, which enforces the limits.
+type node interface {
+	eval(r *run, s *scope, context any) any
+}
+
+func (r *run) eval(n node, s *scope, context any) any { return collapse(r.find(n, s, context)) }
+
+// find is eval, but may return a sequence.
+func (r *run) find(n node, s *scope, context any) any {
+	switch n.(type) {
+	case *path, *call, choice, negation, selection, constructor: // their parts cost the steps
+	default:
+		r.step(1)
+	}
+	r.enter()
+	v := n.eval(r, s, context)
+	r.depth--
+	return v
+}
+
+func (r *run) enter() {
+	spend(&r.visits, 1)
+	if r.depth++; r.depth > maxDepth {
+		panic(failure{ErrTooMuch})
+	}
+}
+
+// A scope holds the variables of a block or of a function call.
+type scope struct {
+	outer    *scope
+	bindings []binding
+}
+
+type binding struct {
+	name  string
+	value any
+}
+
+func (s *scope) bind(name string, v any) { s.bindings = append(s.bindings, binding{name, v}) }
+
+func (s *scope) with(name string, v any) *scope { return &scope{s, []binding{{name, v}}} }
+
 type (
-	literal   struct{ value any }
-	reference string // a variable; "": the context
-	negation  struct{ of node }
-	binary    struct {
+	literal    struct{ value any }
+	reference  string // a variable without its dollar sign; "": the context
+	assignment struct {
+		name  string
+		value node
+	}
+	block    []node
+	choice   struct{ test, yes, no node }
+	negation struct{ of node }
+	binary   struct {
 		operator    string
 		left, right node
 	}
-	choice struct{ test, yes, no node }
-	// filtered is a value, that of no path, of which some elements are taken.
-	filtered  struct{ of, by node }
-	statement struct {
-		name string // of the variable that is set; "": none
-		node node
-	}
-	block []statement
-	call  struct {
-		name string
-		function
-		arguments []node
-	}
 )
 
-func (l literal) eval(r *Budget, _ scope, _ any) (any, error) { return l.value, r.step(1) }
+func (l literal) eval(*run, *scope, any) any { return l.value }
 
-func (v reference) eval(r *Budget, s scope, context any) (any, error) {
-	if v == "" {
-		return context, r.step(1)
+func (v reference) eval(r *run, s *scope, context any) any {
+	switch v {
+	case "":
+		return context
+	case "$":
+		return r.root
 	}
-	return s.lookup(r, string(v))
+	for hops := 1; s != nil; s, hops = s.outer, hops+1 {
+		r.step((hops%8 + 1 + len(s.bindings)) / 8)
+		for _, b := range slices.Backward(s.bindings) {
+			if b.name == string(v) {
+				return b.value
+			}
+		}
+	}
+	if x, ok := r.variables[string(v)]; ok {
+		return x
+	}
+	if f := builtins[string(v)]; f != nil {
+		return f
+	}
+	return nothing
 }
 
-func (n negation) eval(r *Budget, s scope, context any) (any, error) {
-	v, err := n.of.eval(r, s, context)
-	if err != nil || v == any(Nothing{}) {
-		return v, err
-	}
-	f, ok := v.(float64)
-	if !ok {
-		return nil, fmt.Errorf("- needs a number, not %s", typeOf(v))
-	}
-	return -f, nil
+func (a assignment) eval(r *run, s *scope, context any) any {
+	v := r.eval(a.value, s, context)
+	s.bind(a.name, v)
+	return v
 }
 
-func (c choice) eval(r *Budget, s scope, context any) (any, error) {
-	v, err := c.test.eval(r, s, context)
-	if err != nil {
-		return nil, err
+func (b block) eval(r *run, s *scope, context any) any {
+	last, s := b.begin(r, s, context)
+	return r.eval(last, s, context)
+}
+
+// begin evaluates all but the last expression of b, and returns that with its scope.
+func (b block) begin(r *run, outer *scope, context any) (node, *scope) {
+	if len(b) == 0 {
+		return literal{nothing}, outer
 	}
-	yes, err := truth(r, v)
+	s := &scope{outer: outer}
+	for _, n := range b[:len(b)-1] {
+		r.eval(n, s, context)
+	}
+	return b[len(b)-1], s
+}
+
+func (c choice) eval(r *run, s *scope, context any) any {
+	return r.eval(c.branch(r, s, context), s, context)
+}
+
+func (c choice) branch(r *run, s *scope, context any) node {
+	if r.truth(r.eval(c.test, s, context)) {
+		return c.yes
+	}
+	return c.no
+}
+
+func (n negation) eval(r *run, s *scope, context any) any {
+	return calculate("-", 0.0, r.eval(n.of, s, context))
+}
+
+func (b binary) eval(r *run, s *scope, context any) any {
+	left := r.eval(b.left, s, context)
 	switch {
-	case err != nil:
-		return nil, err
-	case yes:
-		return c.yes.eval(r, s, context)
+	case b.operator == "and" && !r.truth(left):
+		return false
+	case b.operator == "or" && r.truth(left):
+		return true
+	case b.operator == "??" && left != nothing, b.operator == "?:" && r.truth(left):
+		return left
 	}
-	return c.no.eval(r, s, context)
-}
-
-func (f filtered) eval(r *Budget, s scope, context any) (any, error) {
-	v, err := f.of.eval(r, s, context)
-	if err != nil {
-		return nil, err
-	}
-	found, err := filter(r, s, f.by, v)
-	return unwrap(found), err
-}
-
-func (b block) eval(r *Budget, s scope, context any) (v any, err error) {
-	v = Nothing{}
-	if err := r.step(1); err != nil {
-		return nil, err
-	}
-	for _, x := range b {
-		if v, err = x.node.eval(r, s, context); err != nil {
-			return nil, err
-		}
-		if x.name != "" {
-			s.set = &binding{x.name, v, s.set}
-		}
-	}
-	return v, nil
-}
-
-func (c call) eval(r *Budget, s scope, context any) (any, error) {
-	all := make([]any, len(c.arguments), c.most)
-	for i, n := range c.arguments {
-		var err error
-		if all[i], err = n.eval(r, s, context); err != nil {
-			return nil, err
-		}
-	}
-	for len(all) < c.most {
-		all = append(all, Nothing{})
-	}
-	v, err := c.do(r, all)
-	if err != nil && err != ErrTooMuch {
-		err = fmt.Errorf("$%s: %w", c.name, err)
-	}
-	return v, err
-}
-
-func (b binary) eval(r *Budget, s scope, context any) (any, error) {
-	if err := r.step(1); err != nil {
-		return nil, err
-	}
-	left, err := b.left.eval(r, s, context)
-	if err != nil {
-		return nil, err
-	}
-	if b.operator == "and" || b.operator == "or" {
-		yes, err := truth(r, left)
-		if err != nil || yes == (b.operator == "or") {
-			return yes, err
-		}
-	}
-	right, err := b.right.eval(r, s, context)
-	if err != nil {
-		return nil, err
-	}
+	right := r.eval(b.right, s, context)
 	switch b.operator {
 	case "and", "or":
-		return truth(r, right)
+		return r.truth(right)
+	case "??", "?:":
+		return right
 	case "&":
-		return concatenate(r, left, right)
+		return r.keep(r.text(left, false) + r.text(right, false))
 	case "=", "!=":
-		if left == any(Nothing{}) || right == any(Nothing{}) {
-			return false, nil
-		}
-		same, err := equal(r, left, right)
-		return same == (b.operator == "="), err
+		return left != nothing && right != nothing && r.equal(left, right) == (b.operator == "=")
 	case "in":
-		return contains(r, left, right)
+		return left != nothing && slices.ContainsFunc(elements(right), func(x any) bool { return r.equal(left, x) })
 	case "<", "<=", ">", ">=":
-		return compare(r, b.operator, left, right)
+		return r.compare(b.operator, left, right)
+	case "~>":
+		return r.pipe(left, right)
 	}
 	return calculate(b.operator, left, right)
 }
 
-func concatenate(r *Budget, left, right any) (any, error) {
-	a, err := text(r, left)
-	if err != nil {
-		return nil, err
-	}
-	b, err := text(r, right)
-	if err != nil {
-		return nil, err
-	}
-	return a + b, r.room(len(a) + len(b))
-}
-
-func contains(r *Budget, left, right any) (any, error) {
-	if left == any(Nothing{}) || right == any(Nothing{}) {
-		return false, nil
-	}
-	for _, x := range elements(right) {
-		if same, err := equal(r, left, x); err != nil || same {
-			return same, err
-		}
-	}
-	return false, nil
-}
-
-func compare(r *Budget, operator string, left, right any) (any, error) {
+func (r *run) compare(operator string, left, right any) any {
 	for _, v := range []any{left, right} {
 		switch v.(type) {
 		case float64, string, Nothing:
 		default:
-			return nil, fmt.Errorf("%s compares numbers or strings, not %s", operator, typeOf(v))
+			panic(fail("%s compares numbers or strings, not %s", operator, typeOf(v)))
 		}
 	}
-	if left == any(Nothing{}) || right == any(Nothing{}) {
-		return Nothing{}, nil
+	if left == nothing || right == nothing {
+		return nothing
 	}
-	if a, ok := left.(float64); ok {
-		if b, ok := right.(float64); ok {
-			return ordered(operator, a, b), nil
-		}
-	} else if b, ok := right.(string); ok {
-		return ordered(operator, left.(string), b), r.step(len(b) / 64)
-	}
-	return nil, fmt.Errorf("%s cannot compare %s with %s", operator, typeOf(left), typeOf(right))
-}
-
-func ordered[T float64 | string](operator string, a, b T) bool {
-	switch operator {
+	switch c := r.order(left, right); operator {
 	case "<":
-		return a < b
+		return c < 0
 	case "<=":
-		return a <= b
+		return c <= 0
 	case ">":
-		return a > b
+		return c > 0
+	default:
+		return c >= 0
 	}
-	return a >= b
 }
 
-func calculate(operator string, left, right any) (any, error) {
-	a, okA := left.(float64)
-	b, okB := right.(float64)
+func calculate(operator string, left, right any) any {
 	for _, v := range []any{left, right} {
-		if _, ok := v.(float64); !ok && v != any(Nothing{}) {
-			return nil, fmt.Errorf("%s needs numbers, not %s", operator, typeOf(v))
+		if _, ok := v.(float64); !ok && v != nothing {
+			panic(fail("%s needs numbers, not %s", operator, typeOf(v)))
 		}
 	}
-	if !okA || !okB {
-		return Nothing{}, nil
+	if left == nothing || right == nothing {
+		return nothing
 	}
-	var v float64
-	switch operator {
+	switch a, b := left.(float64), right.(float64); operator {
 	case "+":
-		v = a + b
+		return finite(a + b)
 	case "-":
-		v = a - b
+		return finite(a - b)
 	case "*":
-		v = a * b
+		return finite(a * b)
 	case "/":
-		v = a / b
-	case "%":
-		v = math.Mod(a, b)
+		return finite(a / b)
+	default:
+		return finite(math.Mod(a, b))
 	}
-	return finite(v)
 }
 
-func finite(v float64) (any, error) {
+func finite(v float64) float64 {
 	if math.IsInf(v, 0) || math.IsNaN(v) {
-		return nil, fmt.Errorf("the result is not a number")
+		panic(fail("the result is not a number"))
 	}
-	return v, nil
+	return v
 }

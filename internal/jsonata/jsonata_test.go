@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -52,7 +53,7 @@ func TestReference(t *testing.T) {
 		}
 		got, err := eval(c.Expression, ref.Values)
 		switch {
-		case c.Fails != (err != nil):
+		case c.Fails != (err != nil), errors.Is(err, errInternal):
 			t.Errorf("%s: %v, %v; the reference has %v", c.Expression, got, err, want)
 		case err == nil && !reflect.DeepEqual(got, want):
 			t.Errorf("%s: %#v, the reference has %#v", c.Expression, got, want)
@@ -64,11 +65,11 @@ func TestReference(t *testing.T) {
 // nobody finds out later.
 func TestUnsupported(t *testing.T) {
 	for _, text := range []string{
-		"function($x) { $x }", "λ($x){$x}", "$map([1], $string)", "$event ~> $string", "$event^(t)", "$event.list{name: v}", "$event.**", "$event#$i", "$event@$e",
-		"$now()", "$random()", "$millis()", "$event.t ?: 1", "$event.t ?? 1", "$event.list[]", "/a/", "$unknown", "$x := 1", "|$event|{}|", "$eval('1')", "\xff", "1e999",
+		"$now()", "$random()", "$millis()", "$shuffle([1])", "$eval('1')", "$event.a.%", "$unknown", "$unknown()", "($a; $a := 1)", "(($a := 1); $a)",
+		"$sum()", "1 ~> $abs(2)", "/a(?=b)/", `/(a)\1/`, `/\pL/`, "/(?i)a/", "/" + strings.Repeat("a{1000}", 9) + "/", "\xff", "1e999", "«a»", "<<a>>",
 	} {
-		if v, err := eval(text, nil); err == nil {
-			t.Errorf("%s yields %v", text, v)
+		if _, err := Compile(text, variables...); err == nil {
+			t.Errorf("%s compiles", text)
 		} else if len(err.Error()) > 300 {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -87,6 +88,20 @@ func TestBounds(t *testing.T) {
 	values := map[string]any{"event": map[string]any{"l": long, "s": strings.Repeat("x", 100_000)}}
 	for _, text := range []string{
 		"[1..100000000]",
+		"($f := function() { $f() }; $f())",
+		"($f := function() { 1 + $f() }; $f())",
+		"($f := function() { $map([1], $f) }; $f())",
+		"$reduce([$abs, 1..60], function($f, $x) { $f ~> $f })(1)",
+		"$reduce([1..60], function($a, $x) { {'l': $a, 'r': $a} })",
+		"$count($reduce([1..60], function($a, $x) { {'l': $a, 'r': $a} }).**)",
+		"[1..1000].$event",
+		"$pad('', 1e15)",
+		"$replace($event.s, 'x', $event.s)",
+		"$contains($event.s, /(x{1,30}){1,30}y/)",
+		"$match($substring($event.s, 0, 2000), /x*y|x/)",
+		"$sort($event.l, function($a, $b) { $a < $b })",
+		"$event.l@$a.$event.l@$b.$a",
+		"function()<" + strings.Repeat("n?", 60) + "s>{1}(" + strings.Repeat("1,", 30) + "1)",
 		"($a := [1..30000]; $a.($a[()]))",
 		"($a := [1..9000]; $b := $append($a, 'x'); $a[$b])",
 		"[1..90000].[1..90000]",
@@ -108,19 +123,35 @@ func TestBounds(t *testing.T) {
 	}
 }
 
+// Stored expressions rely on these, although the reference implementation differs.
+func TestDeviations(t *testing.T) {
+	for text, want := range map[string]any{
+		"($max := $max([1, 2]); $max + $max([3]))": 5.0,
+		"{'a': 1} in [{'a': 1}]":                   true,
+		"$join($keys($event))":                     "abc",
+	} {
+		if got, err := eval(text, map[string]any{"event": map[string]any{"c": nil, "a": nil, "b": nil}}); got != want {
+			t.Errorf("%s: %v, %v", text, got, err)
+		}
+	}
+}
+
+// Stored expressions over large events must keep fitting into the budget.
+func TestCapacity(t *testing.T) {
+	for text, n := range map[string]int{"$sum($event.v)": 21_000, "$event.(v * 2)": 14_000, "$event.$abs($round(v))": 21_000, "$event.(v > 1 ? v : -v)": 11_000} {
+		if _, err := eval(text, map[string]any{"event": slices.Repeat([]any{map[string]any{"v": 2.0}}, n)}); err != nil {
+			t.Errorf("%s over %d values: %v", text, n, err)
+		}
+	}
+}
+
 func TestPaths(t *testing.T) {
 	e, err := Compile("$event.d.t + ($x := 1; $x) + $state.`a b`[0].c + $count($instance)", variables...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := []Path{{"event", []string{"d", "t"}}, {"state", []string{"a b"}}, {"instance", nil}}
-	var got []Path
-	for _, p := range e.Paths() {
-		if p.Variable != "x" {
-			got = append(got, p)
-		}
-	}
-	if !reflect.DeepEqual(got, want) {
+	if got := e.Paths(); !reflect.DeepEqual(got, want) {
 		t.Errorf("it reads %v", got)
 	}
 }
@@ -132,18 +163,24 @@ func FuzzEval(f *testing.F) {
 	for _, c := range ref.Cases {
 		f.Add(c.Expression)
 	}
+	for _, c := range readSuite(f) {
+		f.Add(c.Expr)
+	}
 	before, err := json.Marshal(ref.Values)
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		e, err := Compile(text, variables...)
+		if errors.Is(err, errInternal) {
+			t.Fatal(err)
+		}
 		if err != nil {
 			return
 		}
 		v, err := e.Eval(NewBudget(), ref.Values)
 		again, errAgain := e.Eval(NewBudget(), ref.Values)
-		if (err == nil) != (errAgain == nil) || !reflect.DeepEqual(v, again) {
+		if errors.Is(err, errInternal) || (err == nil) != (errAgain == nil) || !reflect.DeepEqual(v, again) {
 			t.Fatalf("%q yields %v, %v and then %v, %v", text, v, err, again, errAgain)
 		}
 		if _, err := json.Marshal(v); err != nil {

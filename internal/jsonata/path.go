@@ -1,296 +1,195 @@
 package jsonata
 
-import (
-	"errors"
-	"fmt"
-	"math"
-)
+import "slices"
 
 type (
-	// A path takes each value that a step yields through the next one.
-	path struct{ steps []step }
-	step struct {
-		node    node
-		filters []node // take some of what the step yields for one value
+	// A path takes each value that a step yields through the next step.
+	path struct {
+		steps []step
+		keep  bool        // a[]: a single result stays an array
+		group constructor // a{k: v}; nil: none
 	}
-	field    string   // the value of that name
-	anyField struct{} // all values, whatever their names
-	array    []node
-	span     struct{ from, to node } // in an array: the whole numbers from one to the other
-	object   []pair
-	pair     struct{ key, value node }
+	// A step evaluates a node for each value, or sorts the values.
+	step struct {
+		node         node
+		sort         []term
+		focus, index string // the variables of @$x and #$i
+		stages       []stage
+	}
+	// A stage filters what a step yields, or numbers it.
+	stage struct {
+		filter node
+		index  string
+	}
+	term struct {
+		by         node
+		descending bool
+	}
+	// An item is a value on its way through a path, with the variables that @ and # have
+	// bound for it.
+	item struct {
+		value any
+		scope *scope
+	}
 )
 
-// elements returns what v is made of, if it is an array, and else v alone.
-func elements(v any) []any {
-	if l, ok := v.([]any); ok {
-		return l
+func itemsOf(values []any, s *scope) []item {
+	items := make([]item, len(values))
+	for i, v := range values {
+		items[i] = item{v, s}
 	}
-	return []any{v}
+	return items
 }
 
-// unwrap makes of a sequence what the language does: nothing of none, and one of one.
-func unwrap(found []any) any {
-	switch len(found) {
-	case 0:
-		return Nothing{}
-	case 1:
-		return found[0]
-	}
-	return found
+func (x step) binds() bool {
+	return x.focus != "" || x.index != "" || slices.ContainsFunc(x.stages, func(s stage) bool { return s.index != "" })
 }
 
-func (p *path) eval(r *Budget, s scope, context any) (any, error) {
+func (p *path) eval(r *run, s *scope, context any) any {
+	if x := p.steps[0]; len(p.steps) == 1 && x.focus != "" && x.stages == nil && p.group == nil {
+		if _, named := x.node.(field); !named { // $a@$b alone is no path: nothing could use $b
+			return r.find(x.node, s, context)
+		}
+	}
 	at := []any{context}
-	if _, ok := p.steps[0].node.(reference); !ok {
-		at = elements(context)
+	switch operand(p.steps[0].node).(type) {
+	case reference, array: // evaluated once, not for each element of the context
+	default:
+		if l, ok := asArray(context); ok && r.depth > 1 { // the input of a whole expression is one value
+			at = l
+		}
 	}
+	var found any
 	for i, x := range p.steps {
-		last := i == len(p.steps)-1
-		if _, ok := x.node.(array); ok && i == 0 { // made once, and not for each element of the context
-			v, err := x.node.eval(r, s, context)
-			if err != nil || last {
-				return v, err
-			}
-			at = elements(v)
-			continue
+		if x.binds() {
+			return p.bound(r, s, p.steps[i:], at)
 		}
-		found, whole, err := x.each(r, s, at, last)
-		if err != nil {
-			return nil, err
-		}
-		if whole {
-			return found, nil
-		}
-		if len(found) == 0 {
-			return Nothing{}, nil
-		}
-		at = found
+		found = x.each(r, s, at, i == 0, i == len(p.steps)-1)
+		at = elements(found)
 	}
-	return unwrap(at), nil
+	if p.group != nil {
+		return p.group.of(r, s, found)
+	}
+	return p.result(found)
 }
 
-// each takes the step from every value of at. whole says that it has found one array,
-// which stays one, also if it has a single element or none.
-func (x step) each(r *Budget, s scope, at []any, last bool) (found []any, whole bool, err error) {
-	var all []any
+func (p *path) result(found any) any {
+	if !p.keep {
+		return found
+	}
+	if _, ok := found.(row); ok {
+		return []any{found}
+	}
+	return keepArray(found)
+}
+
+// each takes the step from every value, and flattens the results.
+func (x step) each(r *run, s *scope, at []any, first, last bool) any {
+	if x.sort != nil {
+		return r.stages(x.stages, s, r.values(r.sortItems(x.sort, itemsOf(at, s))))
+	}
+	_, rows := x.node.(array)
+	var results []any
 	for _, context := range at {
-		v, err := x.node.eval(r, s, context)
-		for _, by := range x.filters {
-			if err != nil {
-				return nil, false, err
-			}
-			var some []any
-			some, err = filter(r, s, by, v)
-			v = unwrap(some)
+		v := r.eval(x.node, s, context)
+		if rows && !first {
+			v = row(elements(v))
 		}
-		if err != nil {
-			return nil, false, err
-		}
-		if v != any(Nothing{}) {
-			all = append(all, v)
+		if v = r.stages(x.stages, s, v); v != nothing {
+			results = append(results, v)
 		}
 	}
-	if last && len(all) == 1 {
-		if l, ok := all[0].([]any); ok {
-			return l, true, nil
+	if last && len(results) == 1 {
+		if _, ok := asArray(results[0]); ok {
+			return results[0]
 		}
 	}
-	_, made := x.node.(array)
-	for _, v := range all {
-		if l, ok := v.([]any); ok && !(made && last) {
-			if err := r.elements(len(l)); err != nil {
-				return nil, false, err
-			}
-			found = append(found, l...)
-			continue
+	var flat []any
+	for _, v := range results {
+		if _, ok := v.(row); ok {
+			flat = r.push(flat, v)
+		} else {
+			flat = r.push(flat, elements(v)...)
 		}
-		found = append(found, v)
 	}
-	return found, false, r.elements(len(all))
+	return sequence(flat)
 }
 
-// filter returns the elements of v that by chooses: by their place, or because it is
-// true for them.
-func filter(r *Budget, s scope, by node, v any) ([]any, error) {
-	if v == any(Nothing{}) {
-		return nil, nil
-	}
-	all := elements(v)
-	if l, ok := by.(literal); ok {
-		if n, ok := l.value.(float64); ok {
-			i := place(n, len(all))
-			if i < 0 {
-				return nil, r.step(1)
-			}
-			return elements(all[i]), r.step(1)
+// bound takes the steps from the first @ or # on. From there a filter sees the values of
+// a step all together, and no longer those of each context apart.
+func (p *path) bound(r *run, s *scope, steps []step, at []any) any {
+	items := itemsOf(at, s)
+	for _, x := range steps {
+		if x.sort != nil {
+			items = r.sortItems(x.sort, items)
+		} else {
+			items = x.expand(r, items)
 		}
-	}
-	var found []any
-	for i, x := range all {
-		chosen, err := by.eval(r, s, x)
-		if err != nil {
-			return nil, err
-		}
-		if err := r.step(len(elements(chosen))); err != nil {
-			return nil, err
-		}
-		if places, ok := numbers(chosen); ok {
-			for _, n := range places {
-				if place(n, len(all)) == i {
-					found = append(found, x)
+		for _, stage := range x.stages {
+			r.step(1 + len(items))
+			var kept []item
+			for i, it := range items {
+				if stage.index != "" {
+					kept = append(kept, item{it.value, it.scope.with(stage.index, float64(i))})
+					continue
+				}
+				for range r.selects(r.eval(stage.filter, it.scope, it.value), i, len(items)) {
+					kept = append(kept, it)
 				}
 			}
-			continue
-		}
-		yes, err := truth(r, chosen)
-		if err != nil {
-			return nil, err
-		}
-		if yes {
-			found = append(found, x)
+			items = kept
 		}
 	}
-	return found, r.elements(len(found))
+	if p.group != nil {
+		return p.group.build(r, s, items)
+	}
+	return p.result(r.values(items))
 }
 
-// place returns which of n elements is at the position f, counted from the end if it is
-// negative; -1: none.
-func place(f float64, n int) int {
-	if f = math.Floor(f); f < 0 {
-		f += float64(n)
-	}
-	if f < 0 || f >= float64(n) {
-		return -1
-	}
-	return int(f)
-}
-
-// numbers returns v as numbers, if it is one or an array of them.
-func numbers(v any) ([]float64, bool) {
-	var all []float64
-	for _, x := range elements(v) {
-		f, ok := x.(float64)
-		if !ok {
-			return nil, false
+func (x step) expand(r *run, items []item) (out []item) {
+	for _, from := range items {
+		v := r.eval(x.node, from.scope, from.value)
+		found := elements(v)
+		if _, rows := x.node.(array); rows && x.stages == nil && !x.binds() {
+			found = []any{v}
 		}
-		all = append(all, f)
-	}
-	return all, len(all) > 0
-}
-
-func (f field) eval(r *Budget, s scope, context any) (any, error) {
-	if err := r.step(1); err != nil {
-		return nil, err
-	}
-	switch c := context.(type) {
-	case map[string]any:
-		if v, ok := c[string(f)]; ok {
-			return v, nil
-		}
-	case []any:
-		var found []any
-		for _, x := range c {
-			v, err := f.eval(r, s, x)
-			if err != nil {
-				return nil, err
+		r.elements(2 * len(found))
+		for i, v := range found {
+			it := item{v, from.scope}
+			if x.focus != "" {
+				it = item{from.value, it.scope.with(x.focus, v)}
 			}
-			if v != any(Nothing{}) {
-				found = append(found, elements(v)...)
+			if x.index != "" {
+				it.scope = it.scope.with(x.index, float64(i))
+			}
+			out = append(out, it)
+		}
+	}
+	return out
+}
+
+func (r *run) values(items []item) (out sequence) {
+	for _, it := range items {
+		out = r.push(out, it.value)
+	}
+	return out
+}
+
+// sortItems sorts in place. An item without a key goes last in both directions.
+func (r *run) sortItems(terms []term, items []item) []item {
+	return mergeSort(items, func(x, y item) bool {
+		for _, t := range terms {
+			a, b := r.eval(t.by, x.scope, x.value), r.eval(t.by, y.scope, y.value)
+			if a == nothing && b == nothing {
+				continue
+			}
+			if a == nothing || b == nothing {
+				return a == nothing
+			}
+			if c := r.order(a, b); c != 0 {
+				return (c > 0) != t.descending
 			}
 		}
-		return unwrap(found), r.elements(len(found))
-	}
-	return Nothing{}, nil
-}
-
-func (anyField) eval(r *Budget, _ scope, context any) (any, error) {
-	var found []any
-	for _, x := range elements(context) {
-		m, ok := x.(map[string]any)
-		if !ok {
-			continue
-		}
-		for _, name := range sortedKeys(m) {
-			found = append(found, elements(m[name])...)
-		}
-	}
-	return unwrap(found), r.elements(len(found))
-}
-
-func (a array) eval(r *Budget, s scope, context any) (any, error) {
-	all := []any{}
-	if err := r.elements(1); err != nil {
-		return nil, err
-	}
-	for _, n := range a {
-		v, err := n.eval(r, s, context)
-		if err != nil {
-			return nil, err
-		}
-		if _, nested := n.(array); nested {
-			all = append(all, v)
-		} else if v != any(Nothing{}) {
-			all = append(all, elements(v)...)
-		}
-		if err := r.elements(len(elements(v))); err != nil {
-			return nil, err
-		}
-	}
-	return all, nil
-}
-
-func (x span) eval(r *Budget, s scope, context any) (any, error) {
-	var ends [2]float64
-	for i, n := range []node{x.from, x.to} {
-		v, err := n.eval(r, s, context)
-		if err != nil {
-			return nil, err
-		}
-		if v == any(Nothing{}) {
-			return v, nil
-		}
-		f, ok := v.(float64)
-		if !ok || f != math.Trunc(f) || math.Abs(f) > 1<<53 {
-			return nil, errors.New(".. needs whole numbers")
-		}
-		ends[i] = f
-	}
-	n := ends[1] - ends[0] + 1
-	if n <= 0 {
-		return Nothing{}, nil
-	}
-	if n > maxSteps {
-		return nil, ErrTooMuch
-	}
-	all := make([]any, 0, int(n))
-	for f := ends[0]; f <= ends[1]; f++ {
-		all = append(all, f)
-	}
-	return all, r.elements(len(all))
-}
-
-func (o object) eval(r *Budget, s scope, context any) (any, error) {
-	m := make(map[string]any, len(o))
-	for _, x := range o {
-		k, err := x.key.eval(r, s, context)
-		if err != nil {
-			return nil, err
-		}
-		key, ok := k.(string)
-		if !ok {
-			return nil, fmt.Errorf("the name of a field must be a string, not %s", typeOf(k))
-		}
-		if _, twice := m[key]; twice {
-			return nil, fmt.Errorf("the field %.100q is there twice", key)
-		}
-		v, err := x.value.eval(r, s, context)
-		if err != nil {
-			return nil, err
-		}
-		if v != any(Nothing{}) {
-			m[key] = v
-		}
-	}
-	return m, r.room(64 * (len(o) + 1))
+		return false
+	})
 }

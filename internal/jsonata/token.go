@@ -21,16 +21,29 @@ const (
 	variable      // text is its name without the dollar sign
 	str           // text is the string
 	number        // value is the number
+	regex         // text is the pattern, a slash and the flags
 )
 
 type token struct {
-	kind  kind
-	text  string
-	value float64
-	at    int // the byte where it begins
+	kind   kind
+	text   string
+	value  float64
+	quoted bool // a name in backticks, which is never a keyword
+	at     int  // the byte where it begins
 }
 
 func (t token) is(op string) bool { return t.kind == operator && t.text == op }
+
+// needsOperand reports whether a slash after t begins a regular expression.
+func (t token) needsOperand() bool {
+	return t.kind == operator && !strings.ContainsAny(t.text, ")]}*")
+}
+
+func (t token) fail(format string, args ...any) failure {
+	return fail("at byte %d: %s", t.at, fmt.Sprintf(format, args...))
+}
+
+func (t token) unexpected() failure { return t.fail("%.60v is not expected here", t) }
 
 func (t token) String() string {
 	switch t.kind {
@@ -73,7 +86,11 @@ func split(text string) (all []token, err error) {
 			i += n + 4
 			continue
 		}
-		t, n, err := next(rest)
+		read := next
+		if rest[0] == '/' && (len(all) == 0 || all[len(all)-1].needsOperand()) {
+			read = regexToken
+		}
+		t, n, err := read(rest)
 		if err != nil {
 			return nil, fmt.Errorf("at byte %d: %w", i, err)
 		}
@@ -94,12 +111,14 @@ func next(s string) (token, int, error) {
 	case s[0] == '"' || s[0] == '\'':
 		text, n, err := quoted(s)
 		return token{kind: str, text: text}, n, err
+	case strings.HasPrefix(s, "«"), strings.HasPrefix(s, "<<"):
+		return token{}, 0, errors.New("a template string is not supported; join strings with &")
 	case s[0] == '`':
 		n := strings.IndexByte(s[1:], '`')
 		if n < 0 {
 			return token{}, 0, errors.New("the name in backticks has no end")
 		}
-		return token{kind: name, text: s[1 : n+1]}, n + 2, nil
+		return token{kind: name, text: s[1 : n+1], quoted: true}, n + 2, nil
 	case strings.IndexByte(single, s[0]) >= 0:
 		return token{kind: operator, text: s[:1]}, 1, nil
 	}
@@ -118,6 +137,27 @@ func next(s string) (token, int, error) {
 		return token{kind: variable, text: s[1:n]}, n, nil
 	}
 	return token{kind: name, text: s[:n]}, n, nil
+}
+
+// regexToken reads /pattern/flags. A slash within brackets does not end the pattern.
+func regexToken(s string) (token, int, error) {
+	depth, class := 0, false
+	for i := 1; i < len(s); i++ {
+		switch c := s[i]; {
+		case c == '\\':
+			i++
+		case class || c == '[':
+			class = c != ']'
+		case c == '(':
+			depth++
+		case c == ')':
+			depth--
+		case c == '/' && depth == 0:
+			n := len(s) - len(strings.TrimLeft(s[i+1:], "im"))
+			return token{kind: regex, text: s[1:n]}, n, nil
+		}
+	}
+	return token{}, 0, errors.New("the regular expression has no end")
 }
 
 var escapes = map[byte]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}

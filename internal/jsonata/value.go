@@ -1,14 +1,109 @@
 package jsonata
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
+	"cmp"
+	"iter"
 	"maps"
-	"math"
 	"slices"
-	"strconv"
 )
+
+// Beside the types of encoding/json, an evaluation has these values, and *function.
+type (
+	// A sequence is what a node has found. run.eval collapses it at once.
+	sequence []any
+	// A row is an array made by a step of a path, as in a.[b, c]. Paths do not flatten it.
+	row []any
+	// An object remembers the order of its fields. That of a map is alphabetical.
+	object struct {
+		names  []string
+		fields map[string]any
+	}
+)
+
+var nothing any = Nothing{}
+
+// collapse turns an empty sequence into nothing, and one of a single value into that.
+func collapse(v any) any {
+	s, ok := v.(sequence)
+	switch {
+	case !ok:
+		return v
+	case len(s) == 0:
+		return nothing
+	case len(s) == 1:
+		return s[0]
+	}
+	return []any(s)
+}
+
+func asArray(v any) ([]any, bool) {
+	switch v := v.(type) {
+	case []any:
+		return v, true
+	case row:
+		return v, true
+	case sequence:
+		return v, true
+	}
+	return nil, false
+}
+
+// elements returns the elements of an array, none for nothing, and else v alone.
+func elements(v any) []any {
+	if l, ok := asArray(v); ok || v == nothing {
+		return l
+	}
+	return []any{v}
+}
+
+func asFields(v any) (map[string]any, bool) {
+	if o, ok := v.(*object); ok {
+		return o.fields, true
+	}
+	m, ok := v.(map[string]any)
+	return m, ok
+}
+
+// entries yields the fields of v in order, if it is an object.
+func (r *run) entries(v any) iter.Seq2[string, any] {
+	fields, _ := asFields(v)
+	r.step(len(fields))
+	var names []string
+	if o, ok := v.(*object); ok {
+		names = o.names
+	} else {
+		names = slices.Sorted(maps.Keys(fields))
+	}
+	return func(yield func(string, any) bool) {
+		for _, name := range names {
+			if r.scan(name); !yield(name, fields[name]) {
+				return
+			}
+		}
+	}
+}
+
+// newObject makes an object from alternating names and values.
+func (r *run) newObject(pairs ...any) *object {
+	r.room(fieldSize)
+	o := &object{fields: map[string]any{}}
+	for p := range slices.Chunk(pairs, 2) {
+		r.set(o, p[0].(string), p[1])
+	}
+	return o
+}
+
+func (r *run) set(o *object, name string, v any) {
+	if v == nothing {
+		return
+	}
+	r.scan(name)
+	if _, ok := o.fields[name]; !ok {
+		r.room(fieldSize)
+		o.names = append(o.names, name)
+	}
+	o.fields[name] = v
+}
 
 func typeOf(v any) string {
 	switch v.(type) {
@@ -22,162 +117,98 @@ func typeOf(v any) string {
 		return "number"
 	case string:
 		return "string"
-	case []any:
+	case []any, row:
 		return "array"
+	case *function:
+		return "function"
 	}
 	return "object"
 }
 
-func sortedKeys(m map[string]any) []string { return slices.Sorted(maps.Keys(m)) }
-
-// truth tells whether v counts as true.
-func truth(r *Budget, v any) (bool, error) {
+// truth reports whether v counts as true.
+func (r *run) truth(v any) bool {
 	switch v := v.(type) {
 	case bool:
-		return v, nil
+		return v
 	case float64:
-		return v != 0, nil
+		return v != 0
 	case string:
-		return v != "", nil
-	case map[string]any:
-		return len(v) > 0, nil
-	case []any:
-		for _, x := range v {
-			if err := r.step(1); err != nil {
-				return false, err
-			}
-			if yes, err := truth(r, x); err != nil || yes {
-				return yes, err
-			}
-		}
+		return v != ""
+	case []any, row:
+		return slices.ContainsFunc(elements(v), func(x any) bool {
+			r.step(1)
+			return r.truth(x)
+		})
 	}
-	return false, nil
+	fields, _ := asFields(v)
+	return len(fields) > 0
 }
 
-// equal compares values with all that is in them.
-func equal(r *Budget, a, b any) (bool, error) {
-	if err := r.step(1); err != nil {
-		return false, err
+// equal compares values deeply.
+func (r *run) equal(a, b any) bool {
+	r.step(1)
+	if x, ok := asArray(a); ok {
+		y, ok := asArray(b)
+		return ok && slices.EqualFunc(x, y, r.equal)
 	}
+	if x, ok := asFields(a); ok {
+		y, ok := asFields(b)
+		if !ok || len(x) != len(y) {
+			return false
+		}
+		for name, v := range r.entries(a) { // in order, so that the cost is always the same
+			if w, ok := y[name]; !ok || !r.equal(v, w) {
+				return false
+			}
+		}
+		return true
+	}
+	if s, ok := b.(string); ok {
+		r.scan(s)
+	}
+	return a == b
+}
+
+// order compares two numbers or two strings.
+func (r *run) order(a, b any) int {
 	switch a := a.(type) {
-	case []any:
-		b, ok := b.([]any)
-		if !ok || len(a) != len(b) {
-			return false, nil
-		}
-		for i := range a {
-			if same, err := equal(r, a[i], b[i]); err != nil || !same {
-				return false, err
-			}
-		}
-		return true, nil
-	case map[string]any:
-		b, ok := b.(map[string]any)
-		if !ok || len(a) != len(b) {
-			return false, nil
-		}
-		for k, x := range a {
-			y, ok := b[k]
-			if !ok {
-				return false, nil
-			}
-			if same, err := equal(r, x, y); err != nil || !same {
-				return false, err
-			}
-		}
-		return true, nil
-	}
-	switch b := b.(type) {
-	case []any, map[string]any:
-		return false, nil
-	case string:
-		return a == any(b), r.step(len(b) / 64)
-	}
-	return a == b, nil
-}
-
-// text writes v as a string: a string as it is, nothing as none, the rest as JSON.
-func text(r *Budget, v any) (string, error) {
-	switch v := v.(type) {
-	case Nothing:
-		return "", nil
-	case string:
-		return v, nil
-	}
-	var b bytes.Buffer
-	if err := write(r, &b, v); err != nil {
-		return "", err
-	}
-	return b.String(), nil
-}
-
-func write(r *Budget, b *bytes.Buffer, v any) error {
-	before := b.Len()
-	switch v := v.(type) {
-	case nil:
-		b.WriteString("null")
-	case bool:
-		b.WriteString(strconv.FormatBool(v))
 	case float64:
-		b.WriteString(numeralOf(v))
+		if b, ok := b.(float64); ok {
+			return cmp.Compare(a, b)
+		}
 	case string:
-		e := json.NewEncoder(b)
-		e.SetEscapeHTML(false)
-		if err := e.Encode(v); err != nil {
-			return err
+		if b, ok := b.(string); ok {
+			r.scan(b)
+			return cmp.Compare(a, b)
 		}
-		b.Truncate(b.Len() - 1) // the end of the line
-	case []any:
-		b.WriteByte('[')
-		for i, x := range v {
-			if i > 0 {
-				b.WriteByte(',')
-			}
-			if err := write(r, b, x); err != nil {
-				return err
-			}
-		}
-		b.WriteByte(']')
-		return r.room(2 + len(v))
-	case map[string]any:
-		b.WriteByte('{')
-		for i, k := range sortedKeys(v) {
-			if i > 0 {
-				b.WriteByte(',')
-			}
-			if err := write(r, b, k); err != nil {
-				return err
-			}
-			b.WriteByte(':')
-			if err := write(r, b, v[k]); err != nil {
-				return err
-			}
-		}
-		b.WriteByte('}')
-		return r.room(2 + 2*len(v))
-	default:
-		return errors.New("this cannot be written as a string")
 	}
-	if err := r.step(1); err != nil {
-		return err
-	}
-	return r.room(b.Len() - before)
+	panic(fail("cannot compare %s with %s: both must be numbers, or both strings", typeOf(a), typeOf(b)))
 }
 
-// numeralOf writes a number as JavaScript does, a fraction with 15 digits at most: what
-// is 0.3 for people is not 0.30000000000000004.
-func numeralOf(f float64) string {
-	if f != math.Trunc(f) {
-		if short, err := strconv.ParseFloat(strconv.FormatFloat(f, 'g', 15, 64), 64); err == nil {
-			f = short
+// export copies a result into the types of encoding/json.
+func (r *run) export(v any) any {
+	spend(&r.output, elementSize)
+	switch x := v.(type) {
+	case *function:
+		panic(fail("the result holds a function, which JSON cannot; call it"))
+	case string:
+		spend(&r.output, len(x))
+	case []any, row:
+		out := append([]any{}, elements(v)...)
+		for i := range out {
+			if out[i] = r.export(out[i]); out[i] == nothing {
+				out[i] = nil
+			}
 		}
+		return out
+	case *object, map[string]any:
+		fields, _ := asFields(v)
+		out := make(map[string]any, len(fields))
+		for name, field := range fields {
+			spend(&r.output, fieldSize+len(name))
+			out[name] = r.export(field)
+		}
+		return out
 	}
-	if f == 0 {
-		return "0" // not -0
-	}
-	b, err := json.Marshal(f)
-	if err != nil {
-		return "null"
-	}
-	return string(b)
+	return v
 }
