@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/refusal"
+	"github.com/keepmq/keepmq/internal/registry/access"
 )
 
 // Which limits were reached, and what was refused, names devices: whoever is limited to
@@ -23,7 +24,7 @@ func TestWhatIsKnownOfOthers(t *testing.T) {
 	for _, who := range []auth.Principal{d, other, key} {
 		name := who.Kind.String() + ":" + org + ":" + who.ID
 		events = append(events, quota.Event{Org: org, Principal: name})
-		numbers[who] = h.Refusals.Note(refusal.Refusal{Org: org, Principal: name, Action: "publish"})
+		numbers[who] = h.core.Refusals.Note(refusal.Refusal{Org: org, Principal: name, Action: "publish"})
 	}
 	p, _, err := h.CreateApplication(ctx, h.admin, Application{Org: h.org, Role: permission.Owner, Limited: true, Groups: []string{"hall"}})
 	check(t, err)
@@ -82,7 +83,7 @@ func TestIsAbout(t *testing.T) {
 		{"device:o:t:de", auth.Principal{Kind: auth.Device, ID: "t:d"}, false},
 		{"device", auth.Principal{Kind: auth.Device, ID: "t:d"}, false},
 	} {
-		if IsAbout(tt.logged, tt.who) != tt.want {
+		if access.IsAbout(tt.logged, tt.who) != tt.want {
 			t.Errorf("%q, %v: %v", tt.logged, tt.who, !tt.want)
 		}
 	}

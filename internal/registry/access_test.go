@@ -9,6 +9,8 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/oauth"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -29,7 +31,7 @@ func TestKeyTokens(t *testing.T) {
 	ctx := t.Context()
 	all := h.tokenOf(t, 0)
 	reads := h.tokenOf(t, permission.Of(permission.DeviceRead))
-	if role, _ := permission.Builtin(permission.Application); all.Scope != role.Set || reads.Scope != permission.Of(permission.DeviceRead) || all.Expires.After(h.now().Add(SignedLife)) {
+	if role, _ := permission.Builtin(permission.Application); all.Scope != role.Set || reads.Scope != permission.Of(permission.DeviceRead) || all.Expires.After(h.core.Now().Add(oauth.SignedLife)) {
 		t.Errorf("%+v, %+v", all, reads)
 	}
 	may := func(x Tokens) (read, write error) {
@@ -38,7 +40,7 @@ func TestKeyTokens(t *testing.T) {
 		if err != nil {
 			return err, err
 		}
-		return second(h.Device(ctx, a, h.org, "t", "d")), second(h.CreateDeviceType(ctx, a, DeviceType{Org: h.org, ID: random(lowLetters, 8)}))
+		return second(h.Device(ctx, a, h.org, "t", "d")), second(h.CreateDeviceType(ctx, a, DeviceType{Org: h.org, ID: tokens.Random(tokens.LowLetters, 8)}))
 	}
 	read, write := may(all)
 	check(t, errors.Join(read, write))
@@ -94,12 +96,12 @@ func TestKeyTokens(t *testing.T) {
 func TestAccessTokensEnd(t *testing.T) {
 	h := newHeld(t)
 	x := h.tokenOf(t, 0)
-	h.clock.move(SignedLife - 2*time.Second)
+	h.clock.move(oauth.SignedLife - 2*time.Second)
 	check(t, second(h.Bearer(t.Context(), x.Access, "")))
 	h.clock.move(2 * time.Second)
 	wantCode(t, second(h.Bearer(t.Context(), x.Access, "")), errs.Unauthenticated)
 	// The keys have changed since, and those of the day before still prove.
-	h.clock.move(24*time.Hour - SignedLife/2)
+	h.clock.move(24*time.Hour - oauth.SignedLife/2)
 	x = h.tokenOf(t, 0)
 	check(t, second(h.Bearer(t.Context(), x.Access, "")))
 	for _, bad := range []string{"", ".", "..", x.Access.Reveal() + "x", strings.Replace(x.Access.Reveal(), ".", "..", 1)} {

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/enrolment"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -33,10 +34,10 @@ func TestBatch(t *testing.T) {
 	csr := newCSR(t)
 	enrol := func(typ, id string, csr []byte) error {
 		t.Helper()
-		_, err := w.Enrol(ctx, token, DeviceName{typ, id}, csr, "192.0.2.9")
+		_, err := w.Enrol(ctx, token, DeviceName{Type: typ, ID: id}, csr, "192.0.2.9")
 		return err
 	}
-	chain, err := w.Enrol(ctx, token, DeviceName{"t", "hall-1-a"}, csr, "192.0.2.9")
+	chain, err := w.Enrol(ctx, token, DeviceName{Type: "t", ID: "hall-1-a"}, csr, "192.0.2.9")
 	check(t, err)
 	_, err = w.Verify(ctx, certLogin(org, "t:hall-1-a", chain[0]))
 	check(t, err)
@@ -85,7 +86,7 @@ func TestBatch(t *testing.T) {
 // it may do so.
 func TestBatchEnds(t *testing.T) {
 	for what, end := range map[string]func(w *world, org auth.OrgID, b Batch){
-		"time": func(w *world, _ auth.OrgID, _ Batch) { w.clock.move(DefaultBatch) },
+		"time": func(w *world, _ auth.OrgID, _ Batch) { w.clock.move(enrolment.DefaultBatch) },
 		"somebody": func(w *world, org auth.OrgID, b Batch) {
 			check(t, w.EndBatch(t.Context(), w.admin, org, b.ID))
 			wantCode(t, w.EndBatch(t.Context(), w.admin, org, b.ID), errs.NotFound)
@@ -116,11 +117,11 @@ func TestBatchEnds(t *testing.T) {
 			w.newPerson(t, "ann")
 			b, token, err := w.CreateBatch(t.Context(), w.join(t, org, "ann", "manager"), Batch{Org: org, Types: []string{"t"}, Most: 5}, 0)
 			check(t, err)
-			_, err = w.Enrol(t.Context(), token, DeviceName{"t", "a"}, newCSR(t), "192.0.2.9")
+			_, err = w.Enrol(t.Context(), token, DeviceName{Type: "t", ID: "a"}, newCSR(t), "192.0.2.9")
 			check(t, err)
 			end(w, org, b)
 			before := w.count(t, "device")
-			_, err = w.Enrol(t.Context(), token, DeviceName{"t", "b"}, newCSR(t), "192.0.2.9")
+			_, err = w.Enrol(t.Context(), token, DeviceName{Type: "t", ID: "b"}, newCSR(t), "192.0.2.9")
 			if code := errs.CodeOf(err); err == nil || code != errs.Unauthenticated && code != errs.Denied {
 				t.Errorf("enrolled: %v", err)
 			}
@@ -142,8 +143,8 @@ func TestBatchRefusals(t *testing.T) {
 		"no type":           {Batch{Most: 1}, 0, errs.Invalid},
 		"an unknown type":   {Batch{Types: []string{"x"}, Most: 1}, 0, errs.NotFound},
 		"nobody":            {Batch{Types: []string{"t"}}, 0, errs.Invalid},
-		"too many":          {Batch{Types: []string{"t"}, Most: MaxBatchDevices + 1}, 0, errs.Invalid},
-		"too long":          {Batch{Types: []string{"t"}, Most: 1}, MaxBatch + 1, errs.Invalid},
+		"too many":          {Batch{Types: []string{"t"}, Most: enrolment.MaxBatchDevices + 1}, 0, errs.Invalid},
+		"too long":          {Batch{Types: []string{"t"}, Most: 1}, enrolment.MaxBatch + 1, errs.Invalid},
 		"a bad pattern":     {Batch{Types: []string{"t"}, Most: 1, Names: "[a-"}, 0, errs.Invalid},
 		"a long pattern":    {Batch{Types: []string{"t"}, Most: 1, Names: strings.Repeat("*", 73)}, 0, errs.Invalid},
 		"a bad explanation": {Batch{Types: []string{"t"}, Most: 1, Description: "\x1b"}, 0, errs.Invalid},
@@ -175,7 +176,7 @@ func TestBatchIsBounded(t *testing.T) {
 	for i := range cap(results) {
 		csr := newCSR(t)
 		wg.Go(func() {
-			_, err := w.Enrol(context.Background(), token, DeviceName{"t", fmt.Sprint("n", i)}, csr, "")
+			_, err := w.Enrol(context.Background(), token, DeviceName{Type: "t", ID: fmt.Sprint("n", i)}, csr, "")
 			results <- err
 		})
 	}
@@ -202,10 +203,10 @@ func TestBatchAgainAfterFailure(t *testing.T) {
 	_, token := w.newBatch(t, Batch{Org: org, Types: []string{"t"}, Most: 1})
 	csr := newCSR(t)
 	r := w.with(hooked{Authority: w.ca, before: func() error { return errDisk }})
-	_, err := r.Enrol(t.Context(), token, DeviceName{"t", "a"}, csr, "")
+	_, err := r.Enrol(t.Context(), token, DeviceName{Type: "t", ID: "a"}, csr, "")
 	wantCode(t, err, errs.Unavailable)
-	_, err = w.Enrol(t.Context(), token, DeviceName{"t", "a"}, newCSR(t), "")
+	_, err = w.Enrol(t.Context(), token, DeviceName{Type: "t", ID: "a"}, newCSR(t), "")
 	wantCode(t, err, errs.Conflict)
-	_, err = w.Enrol(t.Context(), token, DeviceName{"t", "a"}, csr, "")
+	_, err = w.Enrol(t.Context(), token, DeviceName{Type: "t", ID: "a"}, csr, "")
 	check(t, err)
 }

@@ -11,11 +11,12 @@ import (
 	"time"
 
 	jose "github.com/go-jose/go-jose/v4"
-
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/auth/authtest"
 	"github.com/keepmq/keepmq/internal/auth/jwt"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/credentials"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 )
 
 // A provider is an identity provider.
@@ -94,7 +95,7 @@ func TestBearer(t *testing.T) {
 	}{
 		"device":             {device, "n,,", idp.token("t:d", nil), auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}},
 		"device, y":          {device, "y,,", idp.token("t:d", nil), auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}},
-		"device, user name":  {named(device.ClientID, userDeviceToken), "n,,", idp.token("t:d", nil), auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}},
+		"device, user name":  {named(device.ClientID, verify.UserDeviceToken), "n,,", idp.token("t:d", nil), auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}},
 		"device, to act as":  {device, "n,a=use-token-auth,", idp.token("t:d", nil), auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}},
 		"gateway":            {auth.Credentials{ClientID: "g:" + iot + ":g:g"}, "n,,", idp.token("g:g", nil), auth.Principal{Org: s.iot, Kind: auth.Gateway, ID: "g:g"}},
 		"application":        {named("a:"+iot+":x", s.application.Key), "n,,", idp.token(s.application.Key, nil), s.application.Principal()},
@@ -160,11 +161,11 @@ func TestBearerRefused(t *testing.T) {
 		"a device as a gateway":        {auth.Credentials{ClientID: "g:" + iot + ":t:d"}, "n,,", good},
 		"no token":                     {device, "n,,", ""},
 		"a device's own token":         {device, "n,,", s.device.Reveal()},
-		"an access token":              {auth.Credentials{ClientID: "a:" + iot + ":x", HasUsername: true, Username: userAccessToken}, "n,,", s.session.Reveal()},
-		"as a person":                  {auth.Credentials{ClientID: "a:" + iot + ":x", HasUsername: true, Username: userAccessToken}, "n,,", idp.token(s.person, nil)},
+		"an access token":              {auth.Credentials{ClientID: "a:" + iot + ":x", HasUsername: true, Username: verify.UserAccessToken}, "n,,", s.session.Reveal()},
+		"as a person":                  {auth.Credentials{ClientID: "a:" + iot + ":x", HasUsername: true, Username: verify.UserAccessToken}, "n,,", idp.token(s.person, nil)},
 		"an application without name":  {auth.Credentials{ClientID: "a:" + iot + ":x"}, "n,,", idp.token(s.application.Key, nil)},
 		"to act as somebody":           {device, "n,a=" + s.application.Key + ",", good},
-		"two names":                    {with(device, func(c *auth.Credentials) { c.HasUsername, c.Username = true, userDeviceToken }), "n,a=x,", good},
+		"two names":                    {with(device, func(c *auth.Credentials) { c.HasUsername, c.Username = true, verify.UserDeviceToken }), "n,a=x,", good},
 		"a password beside it":         {deviceLogin(s.iot, "t:d", s.device), "n,,", good},
 		"another's certificate":        {with(device, func(c *auth.Credentials) { c.Certificate = s.twinDevCrt }), "n,,", good},
 		"another's server name":        {with(device, func(c *auth.Credentials) { c.ServerName = string(s.twin) + ".messaging.example.org" }), "n,,", good},
@@ -235,12 +236,12 @@ func TestIssuerChanges(t *testing.T) {
 			token := idp.token("t:d", nil)
 			g, err := s.bear(t.Context(), device, "n,,", token)
 			check(t, err)
-			reader := s.changes.subscribe()
-			defer s.changes.unsubscribe(reader)
+			reader := s.core.Feed.Subscribe()
+			defer s.core.Feed.Unsubscribe(reader)
 			check(t, change(s, t.Context(), idp))
 			_, err = s.Renew(t.Context(), g.Ref())
 			wantCode(t, err, errs.Unauthenticated)
-			if p := <-reader.ch; !p.Covers(g.Principal()) {
+			if p := <-reader.C; !p.Covers(g.Principal()) {
 				t.Errorf("the change is told of %v", p)
 			}
 			if _, err := s.bear(t.Context(), device, "n,,", token); (err == nil) != (name == "deleted and made again") {
@@ -324,7 +325,7 @@ func TestIssuerBounds(t *testing.T) {
 	made.Issuer = p.iss
 	_, err = w.UpdateIssuer(t.Context(), w.admin, made)
 	wantCode(t, err, errs.Conflict)
-	for i := range maxIssuers - 2 {
+	for i := range credentials.MaxIssuers - 2 {
 		good.Name, good.Issuer = "n-"+string(rune('a'+i)), "https://"+string(rune('a'+i))
 		_, err := w.CreateIssuer(t.Context(), w.admin, good)
 		check(t, err)
@@ -336,7 +337,7 @@ func TestIssuerBounds(t *testing.T) {
 	check(t, err)
 	rest, _, err := w.Issuers(t.Context(), w.admin, org, Page{Limit: 10, After: next})
 	check(t, err)
-	if len(all) != 10 || len(rest) != maxIssuers-10 {
+	if len(all) != 10 || len(rest) != credentials.MaxIssuers-10 {
 		t.Errorf("pages of %d and %d", len(all), len(rest))
 	}
 	check(t, w.DeleteOrg(t.Context(), w.admin, org))

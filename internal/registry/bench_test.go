@@ -5,10 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 	"github.com/keepmq/keepmq/internal/store"
+	"golang.org/x/sys/unix"
 )
 
 func BenchmarkVerify(b *testing.B) {
@@ -25,12 +27,12 @@ func BenchmarkVerify(b *testing.B) {
 		{"unknown device", deviceLogin(s.iot, "t:nope", s.device), false, false},
 		{"application remembered", applicationLogin(s.application, s.applicationToken), false, true},
 		{"certificate", certLogin(s.iot, "t:d", s.certificate), false, true},
-		{"person", login("a:"+string(s.iot)+":x", userAccessToken, s.session), false, true},
+		{"person", login("a:"+string(s.iot)+":x", verify.UserAccessToken, s.session), false, true},
 	} {
 		b.Run(tc.name, func(b *testing.B) {
 			for b.Loop() {
 				if tc.cold {
-					s.known.clear()
+					s.core.Forget(core.Effect{Everyone: true})
 				}
 				if _, err := s.Verify(b.Context(), tc.c); (err == nil) != tc.allow {
 					b.Fatal(err)
@@ -52,7 +54,7 @@ func BenchmarkDevices(b *testing.B) {
 	for _, at := range []string{"d00000", "d02500"} {
 		b.Run(at, func(b *testing.B) {
 			for b.Loop() {
-				list, _, err := w.Devices(b.Context(), w.admin, org, DeviceFilter{Prefix: "d"}, Page{Limit: 50, After: cursor("device", "t", at)})
+				list, _, err := w.Devices(b.Context(), w.admin, org, DeviceFilter{Prefix: "d"}, Page{Limit: 50, After: core.Cursor("device", "t", at)})
 				if err != nil || len(list) != 50 {
 					b.Fatal(len(list), err)
 				}
@@ -74,10 +76,10 @@ func benchmarkFleet(b *testing.B, n int) {
 	ctx := b.Context()
 	org := w.newOrg(b, ProfileIoT2)
 	w.newType(b, org, "t", ClassDevice)
-	check(b, w.db.DB.Update(forOrg(ctx, org), func(tx *store.Tx) error {
+	check(b, w.db.DB.Update(core.ForOrg(ctx, org), func(tx *store.Tx) error {
 		const q = `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) VALUES ($1, 't', $2, $2, 'Device', $3, 1, 1)`
 		for i := range n {
-			if _, err := tx.ExecContext(ctx, q, org, fmt.Sprintf("d%07d", i), make([]byte, storedLength)); err != nil {
+			if _, err := tx.ExecContext(ctx, q, org, fmt.Sprintf("d%07d", i), make([]byte, tokens.StoredLength)); err != nil {
 				return err
 			}
 		}
@@ -87,7 +89,7 @@ func benchmarkFleet(b *testing.B, n int) {
 	token := w.newDevice(b, Device{Org: org, Type: "t", ID: id})
 	w.newPerson(b, "ann")
 	w.join(b, org, "ann", "auditor")
-	middle := cursor("device", "t", fmt.Sprintf("d%07d", n/2))
+	middle := core.Cursor("device", "t", fmt.Sprintf("d%07d", n/2))
 	roles := []string{"auditor", "member"}
 	for name, do := range map[string]func(i int) error{
 		"page": func(int) error {
@@ -98,7 +100,7 @@ func benchmarkFleet(b *testing.B, n int) {
 		},
 		"lookup": func(int) error { return second(w.Device(ctx, w.admin, org, "t", id)) },
 		"connect": func(int) error {
-			w.known.clear()
+			w.core.Forget(core.Effect{Everyone: true})
 			return second(w.Verify(ctx, deviceLogin(org, "t:"+id, token)))
 		},
 		"role": func(i int) error {

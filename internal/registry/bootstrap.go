@@ -10,6 +10,14 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/applications"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/devices"
+	"github.com/keepmq/keepmq/internal/registry/members"
+	"github.com/keepmq/keepmq/internal/registry/orgs"
+	"github.com/keepmq/keepmq/internal/registry/people"
+	"github.com/keepmq/keepmq/internal/registry/records"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store"
 )
@@ -49,18 +57,18 @@ var errAlready = errors.New("the installation exists")
 func (r *Registry) Bootstrap(ctx context.Context) (BootstrapResult, error) {
 	var b BootstrapResult
 	a := systemActor("bootstrap")
-	err := r.change(store.ForAll(ctx), a, func(tx *store.Tx) (effect, error) {
-		var did []effect
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+		var did []core.Effect
 		var err error
 		if b, did, err = r.bootstrap(ctx, tx); err != nil {
-			return effect{}, err
+			return core.Effect{}, err
 		}
 		for _, e := range did {
-			if err := audit.Append(ctx, tx, e.event(a)); err != nil {
-				return effect{}, fmt.Errorf("append audit record: %w", err)
+			if err := audit.Append(ctx, tx, e.Event(a)); err != nil {
+				return core.Effect{}, fmt.Errorf("append audit record: %w", err)
 			}
 		}
-		return effect{action: "installation.create", target: b.Administrator.ID}, nil
+		return core.Effect{Action: "installation.create", Target: b.Administrator.ID}, nil
 	})
 	if errors.Is(err, errAlready) {
 		return r.bootstrapped(ctx)
@@ -78,16 +86,16 @@ func systemActor(name string) Actor {
 // bootstrapped describes the installation that there is, without its secrets.
 func (r *Registry) bootstrapped(ctx context.Context) (BootstrapResult, error) {
 	b := BootstrapResult{Already: true}
-	err := r.view(store.ForAll(ctx), func(tx *store.Tx) error {
+	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		var first sql.NullInt64
 		err := tx.QueryRowContext(ctx, `SELECT first_sign_in_at, org FROM installation`).Scan(&first, &b.Org.ID)
 		b.SignedIn = first.Valid
-		return wrap("read installation", err)
+		return core.Wrap("read installation", err)
 	})
 	return b, err
 }
 
-func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResult, did []effect, err error) {
+func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResult, did []core.Effect, err error) {
 	var there int
 	switch err := tx.QueryRowContext(ctx, `SELECT 1 FROM installation`).Scan(&there); {
 	case err == nil:
@@ -95,38 +103,38 @@ func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResu
 	case !errors.Is(err, sql.ErrNoRows):
 		return b, nil, fmt.Errorf("read installation: %w", err)
 	}
-	b.Org = r.completeOrg(Org{Name: firstOrg})
-	if err := r.insertOrg(ctx, tx, b.Org); err != nil {
+	b.Org = orgs.CompleteOrg(r.orgsPart, Org{Name: firstOrg})
+	if err := orgs.Insert(ctx, r.orgsPart, tx, b.Org); err != nil {
 		return b, nil, err
 	}
 	if b.Administrator, err = r.insertAdministrator(ctx, tx); err != nil {
 		return b, nil, err
 	}
-	owner := Member{Org: b.Org.ID, Person: b.Administrator.ID, Role: permission.Owner, Created: r.now()}
-	if err := insertMember(ctx, tx, owner); err != nil {
+	owner := Member{Org: b.Org.ID, Person: b.Administrator.ID, Role: permission.Owner, Created: r.core.Now()}
+	if err := members.Insert(ctx, tx, owner); err != nil {
 		return b, nil, err
 	}
-	t := DeviceType{Org: b.Org.ID, ID: firstType, Class: ClassDevice, Description: "Created at the first start", Created: r.now()}
-	if err := insertType(ctx, tx, t); err != nil {
+	t := DeviceType{Org: b.Org.ID, ID: firstType, Class: ClassDevice, Description: "Created at the first start", Created: r.core.Now()}
+	if err := devices.InsertType(ctx, tx, t); err != nil {
 		return b, nil, err
 	}
 	b.Device = Device{Org: b.Org.ID, Type: t.ID, ID: firstDevice}
-	b.Application = Application{Org: b.Org.ID, Key: newKey(b.Org.ID), Name: firstApp, Created: r.now(),
+	b.Application = Application{Org: b.Org.ID, Key: applications.NewKey(b.Org.ID), Name: firstApp, Created: r.core.Now(),
 		Role: permission.Application, Maker: auth.Principal{Kind: auth.System}}
-	forDevice, err := r.newFresh(b.Device.Principal())
+	forDevice, err := r.tokens.NewFresh(b.Device.Principal())
 	if err != nil {
 		return b, nil, err
 	}
-	forApplication, err := r.newFresh(b.Application.Principal())
+	forApplication, err := r.tokens.NewFresh(b.Application.Principal())
 	if err != nil {
 		return b, nil, err
 	}
-	b.DeviceToken, b.ApplicationToken = forDevice.token, forApplication.token
-	b.Device, err = r.insertDevice(ctx, tx, b.Device, forDevice)
+	b.DeviceToken, b.ApplicationToken = forDevice.Token, forApplication.Token
+	b.Device, err = devices.Insert(ctx, r.devicesPart, tx, b.Device, forDevice)
 	if err != nil {
 		return b, nil, err
 	}
-	if err := r.insertApplication(ctx, tx, b.Application, forApplication); err != nil {
+	if err := applications.Insert(ctx, r.applicationsPart, tx, b.Application, forApplication); err != nil {
 		return b, nil, err
 	}
 	if err := r.firstCodes(ctx, tx, b.Administrator.ID, &b); err != nil {
@@ -134,33 +142,33 @@ func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResu
 	}
 	const q = `INSERT INTO installation (id, created_at, person, org, device_type, device, application)
 		VALUES (1, $1, $2, $3, $4, $5, $6)`
-	_, err = tx.ExecContext(ctx, q, micros(r.now()), b.Administrator.ID, b.Org.ID, t.ID, b.Device.ID, b.Application.Key)
-	return b, []effect{
-		{org: b.Org.ID, action: "org.create", target: string(b.Org.ID)},
-		{action: "person.create", target: b.Administrator.ID},
-		{org: b.Org.ID, action: "type.create", target: t.ID},
-		{org: b.Org.ID, action: "device.create", target: b.Device.Principal().ID},
-		{org: b.Org.ID, action: "application.create", target: b.Application.Key},
-		{action: "signin.code", target: b.Administrator.ID},
-	}, wrap("insert installation", err)
+	_, err = tx.ExecContext(ctx, q, core.Micros(r.core.Now()), b.Administrator.ID, b.Org.ID, t.ID, b.Device.ID, b.Application.Key)
+	return b, []core.Effect{
+		{Org: b.Org.ID, Action: "org.create", Target: string(b.Org.ID)},
+		{Action: "person.create", Target: b.Administrator.ID},
+		{Org: b.Org.ID, Action: "type.create", Target: t.ID},
+		{Org: b.Org.ID, Action: "device.create", Target: b.Device.Principal().ID},
+		{Org: b.Org.ID, Action: "application.create", Target: b.Application.Key},
+		{Action: "signin.code", Target: b.Administrator.ID},
+	}, core.Wrap("insert installation", err)
 }
 
 func (r *Registry) insertAdministrator(ctx context.Context, tx *store.Tx) (Person, error) {
-	id, err := newUID()
+	id, err := tokens.NewUID()
 	if err != nil {
 		return Person{}, err
 	}
-	p := Person{ID: id, Name: firstPerson, Admin: true, Created: r.now()}
+	p := Person{ID: id, Name: firstPerson, Admin: true, Created: r.core.Now()}
 	const q = `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $2, $3, $4)`
-	_, err = tx.ExecContext(ctx, q, p.ID, p.Name, p.Admin, micros(p.Created))
-	return p, wrap("insert person", err)
+	_, err = tx.ExecContext(ctx, q, p.ID, p.Name, p.Admin, core.Micros(p.Created))
+	return p, core.Wrap("insert person", err)
 }
 
 func (r *Registry) firstCodes(ctx context.Context, tx *store.Tx, person string, b *BootstrapResult) (err error) {
-	if b.ConsoleCode, err = r.insertCode(ctx, tx, person, ForConsole); err != nil {
+	if b.ConsoleCode, err = people.InsertCode(ctx, r.peoplePart, tx, person, ForConsole); err != nil {
 		return err
 	}
-	b.CLICode, err = r.insertCode(ctx, tx, person, ForCLI)
+	b.CLICode, err = people.InsertCode(ctx, r.peoplePart, tx, person, ForCLI)
 	return err
 }
 
@@ -169,27 +177,27 @@ func (r *Registry) firstCodes(ctx context.Context, tx *store.Tx, person string, 
 // signed in it is refused. Everything else stays as it is.
 func (r *Registry) Reissue(ctx context.Context) (BootstrapResult, error) {
 	var b BootstrapResult
-	err := r.change(store.ForAll(ctx), systemActor("bootstrap"), func(tx *store.Tx) (effect, error) {
+	err := r.core.Change(store.ForAll(ctx), systemActor("bootstrap"), func(tx *store.Tx) (core.Effect, error) {
 		b = BootstrapResult{Already: true}
 		var first sql.NullInt64
 		const q = `SELECT first_sign_in_at, person, org FROM installation`
 		err := tx.QueryRowContext(ctx, q).Scan(&first, &b.Administrator.ID, &b.Org.ID)
 		switch {
 		case errors.Is(err, sql.ErrNoRows):
-			return effect{}, errs.E(errs.NotFound, "there is no installation yet; start the server once")
+			return core.Effect{}, errs.E(errs.NotFound, "there is no installation yet; start the server once")
 		case err != nil:
-			return effect{}, fmt.Errorf("read installation: %w", err)
+			return core.Effect{}, fmt.Errorf("read installation: %w", err)
 		case first.Valid:
-			return effect{}, errs.E(errs.Conflict, "somebody has signed in already; ask an administrator for a sign-in code")
+			return core.Effect{}, errs.E(errs.Conflict, "somebody has signed in already; ask an administrator for a sign-in code")
 		}
-		if b.Administrator, err = readPerson(ctx, tx, b.Administrator.ID); err != nil {
-			return effect{}, err
+		if b.Administrator, err = records.ReadPerson(ctx, tx, b.Administrator.ID); err != nil {
+			return core.Effect{}, err
 		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM sign_in_code WHERE person = $1`, b.Administrator.ID); err != nil {
-			return effect{}, fmt.Errorf("delete sign-in codes: %w", err)
+			return core.Effect{}, fmt.Errorf("delete sign-in codes: %w", err)
 		}
 		err = r.firstCodes(ctx, tx, b.Administrator.ID, &b)
-		return effect{org: b.Org.ID, action: "installation.reissue", target: b.Administrator.ID}, err
+		return core.Effect{Org: b.Org.ID, Action: "installation.reissue", Target: b.Administrator.ID}, err
 	})
 	if err != nil {
 		return BootstrapResult{}, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store/dbtest"
 	"github.com/keepmq/keepmq/internal/topic"
@@ -47,7 +48,7 @@ func TestBridge(t *testing.T) {
 	eve := h.join(t, h.org, "eve", "manager")
 	b, err := h.CreateBridge(ctx, eve, aBridge(h.org, "site"))
 	check(t, err)
-	if b.Key == "" || b.Client == "" || b.Password.Reveal() != "" || b.sealed != nil {
+	if b.Key == "" || b.Client == "" || b.Password.Reveal() != "" || sizeOf(b, "sealed") != 0 {
 		t.Fatalf("%+v", b)
 	}
 	running, err := h.RunningBridges(ctx, "")
@@ -77,7 +78,7 @@ func TestBridge(t *testing.T) {
 	}
 	wantCode(t, second(h.Verify(ctx, bridgeLogin(b, pass))), errs.Unauthenticated) // it was used
 	late := h.BridgePass(b)
-	h.clock.move(2 * passLife)
+	h.clock.move(2 * verify.PassLife)
 	wantCode(t, second(h.Verify(ctx, bridgeLogin(b, late))), errs.Unauthenticated)
 	other, _, err := h.CreateApplication(ctx, eve, Application{Org: h.org})
 	check(t, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/auth/authtest"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 )
 
 func TestVerifierContract(t *testing.T) {
@@ -37,7 +38,7 @@ func TestVerifierContract(t *testing.T) {
 			},
 			Break: func() func() {
 				w.db.fail(errDisk)
-				w.changes.tellEveryone()
+				w.core.Feed.TellEveryone()
 				return func() { w.db.fail(nil) }
 			},
 		}
@@ -67,7 +68,7 @@ func (w *world) contractDevice(ctx context.Context, kind auth.Kind, org auth.Org
 	d, token, err := w.CreateDevice(ctx, w.admin, Device{Org: org, Type: typ, ID: name})
 	c := authtest.Client{
 		Principal:   d.Principal(),
-		Credentials: login(letter+string(org)+":"+typ+":"+name, userDeviceToken, token),
+		Credentials: login(letter+string(org)+":"+typ+":"+name, verify.UserDeviceToken, token),
 		Certificate: func(ctx context.Context) (*x509.Certificate, error) {
 			token, err := w.CreateEnrolment(ctx, w.admin, org, typ, name, 0)
 			if err != nil {

@@ -9,6 +9,11 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/access"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/credentials"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store"
 )
@@ -18,7 +23,7 @@ func (s *scene) tokenHolders() map[auth.Principal]func(secret.String) auth.Crede
 	return map[auth.Principal]func(secret.String) auth.Credentials{
 		{Org: s.iot, Kind: auth.Device, ID: "t:d"}: func(x secret.String) auth.Credentials { return deviceLogin(s.iot, "t:d", x) },
 		{Org: s.iot, Kind: auth.Gateway, ID: "g:g"}: func(x secret.String) auth.Credentials {
-			return login("g:"+string(s.iot)+":g:g", userDeviceToken, x)
+			return login("g:"+string(s.iot)+":g:g", verify.UserDeviceToken, x)
 		},
 		s.application.Principal():                  func(x secret.String) auth.Credentials { return applicationLogin(s.application, x) },
 		{Org: s.plain, Kind: auth.User, ID: "ann"}: func(x secret.String) auth.Credentials { return login("x", string(s.plain)+"/ann", x) },
@@ -55,12 +60,12 @@ func TestTwoTokens(t *testing.T) {
 		}
 		first := rotate(Rotation{})
 		before := let(first, true)
-		begun := s.now()
+		begun := s.core.Now()
 		second := rotate(Rotation{Overlap: time.Hour})
 		let(second, true)
 		let(first, true)
 		old := renewed(before, true)
-		if end := old.Ref().Expires; end.Before(begun.Add(time.Hour)) || end.After(s.now().Add(time.Hour)) {
+		if end := old.Ref().Expires; end.Before(begun.Add(time.Hour)) || end.After(s.core.Now().Add(time.Hour)) {
 			t.Errorf("%v: what came in with the old token ends %v", who.Kind, end)
 		}
 		_, err := s.RotateToken(ctx, s.admin, who, Rotation{Overlap: time.Hour})
@@ -73,7 +78,7 @@ func TestTwoTokens(t *testing.T) {
 			t.Errorf("%v: a token without an end ends %v", who.Kind, fresh.Ref().Expires)
 		}
 		// The old one is retired.
-		third := rotate(Rotation{Overlap: MaxOverlap})
+		third := rotate(Rotation{Overlap: credentials.MaxOverlap})
 		renewed(fresh, true)
 		check(t, s.RetireToken(ctx, s.admin, who))
 		let(second, false)
@@ -87,12 +92,12 @@ func TestTwoTokens(t *testing.T) {
 		let(fourth, false)
 		last := let(fifth, true)
 		// The token itself ends.
-		check(t, s.SetTokenExpiry(ctx, s.admin, who, s.now().Add(time.Hour)))
+		check(t, s.SetTokenExpiry(ctx, s.admin, who, s.core.Now().Add(time.Hour)))
 		last = renewed(last, true)
 		if last.Ref().Expires.IsZero() {
 			t.Errorf("%v: what came in with the token does not end with it", who.Kind)
 		}
-		check(t, s.SetTokenExpiry(ctx, s.admin, who, s.now().Add(2*time.Hour)))
+		check(t, s.SetTokenExpiry(ctx, s.admin, who, s.core.Now().Add(2*time.Hour)))
 		last = renewed(last, true)
 		s.clock.move(time.Hour + time.Second)
 		last = renewed(last, true) // it lives longer than it was to
@@ -102,27 +107,27 @@ func TestTwoTokens(t *testing.T) {
 		check(t, s.SetTokenExpiry(ctx, s.admin, who, time.Time{}))
 		let(fifth, true)
 		// What follows a token with an end lives as long, unless told otherwise.
-		rotate(Rotation{Expires: s.now().Add(time.Hour)})
+		rotate(Rotation{Expires: s.core.Now().Add(time.Hour)})
 		s.clock.move(30 * time.Minute)
 		sixth := rotate(Rotation{})
-		if left := let(sixth, true).Ref().Expires.Sub(s.now()); left < 59*time.Minute || left > time.Hour {
+		if left := let(sixth, true).Ref().Expires.Sub(s.core.Now()); left < 59*time.Minute || left > time.Hour {
 			t.Errorf("%v: it lives for %v", who.Kind, left)
 		}
 		// An overlap does not lengthen the life of the old token.
-		rotate(Rotation{Overlap: MaxOverlap, Forever: true})
+		rotate(Rotation{Overlap: credentials.MaxOverlap, Forever: true})
 		s.clock.move(time.Hour)
 		let(sixth, false)
 		if at, err := s.Verify(ctx, in(rotate(Rotation{}))); err != nil || !at.Ref().Expires.IsZero() {
 			t.Errorf("%v: %v %v", who.Kind, at, err)
 		}
 	}
-	for name, x := range map[string]Rotation{"long": {Overlap: MaxOverlap + 1}, "negative": {Overlap: -1}, "past": {Expires: s.now()},
-		"both": {Expires: s.now().Add(time.Hour), Forever: true}} {
+	for name, x := range map[string]Rotation{"long": {Overlap: credentials.MaxOverlap + 1}, "negative": {Overlap: -1}, "past": {Expires: s.core.Now()},
+		"both": {Expires: s.core.Now().Add(time.Hour), Forever: true}} {
 		if _, err := s.RotateToken(ctx, s.admin, s.application.Principal(), x); errs.CodeOf(err) != errs.Invalid {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	wantCode(t, s.SetTokenExpiry(ctx, s.admin, s.application.Principal(), s.now()), errs.Invalid)
+	wantCode(t, s.SetTokenExpiry(ctx, s.admin, s.application.Principal(), s.core.Now()), errs.Invalid)
 	wantCode(t, s.RetireToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Person, ID: s.person}), errs.Invalid)
 }
 
@@ -134,21 +139,21 @@ func TestTwoTokensElsewhere(t *testing.T) {
 	check(t, err)
 	device := auth.Credentials{ClientID: "d:" + string(s.iot) + ":t:d"}
 	for name, token := range map[string]secret.String{"old": s.device, "new": second} {
-		if err := s.scram(t, device, userDeviceToken, token.Reveal()); err != nil {
+		if err := s.scram(t, device, verify.UserDeviceToken, token.Reveal()); err != nil {
 			t.Errorf("SCRAM with the %s token: %v", name, err)
 		}
 	}
-	wantCode(t, s.scram(t, device, userDeviceToken, "x"), errs.Unauthenticated)
+	wantCode(t, s.scram(t, device, verify.UserDeviceToken, "x"), errs.Unauthenticated)
 	// At the API, an API key's token ends, too.
 	key := s.application.Principal()
-	check(t, s.SetTokenExpiry(ctx, s.admin, key, s.now().Add(time.Hour)))
+	check(t, s.SetTokenExpiry(ctx, s.admin, key, s.core.Now().Add(time.Hour)))
 	_, err = s.ApplicationActor(ctx, key.ID, s.applicationToken, "192.0.2.9:1")
 	check(t, err)
 	s.clock.move(time.Hour + time.Minute)
 	_, err = s.ApplicationActor(ctx, key.ID, s.applicationToken, "192.0.2.9:1")
 	wantCode(t, err, errs.Unauthenticated)
-	wantCode(t, s.scram(t, device, userDeviceToken, s.device.Reveal()), errs.Unauthenticated)
-	check(t, s.scram(t, device, userDeviceToken, second.Reveal()))
+	wantCode(t, s.scram(t, device, verify.UserDeviceToken, s.device.Reveal()), errs.Unauthenticated)
+	check(t, s.scram(t, device, verify.UserDeviceToken, second.Reveal()))
 	// A password that was imported and never used is no token to keep.
 	_, err = s.ImportUser(ctx, s.admin, User{Org: s.plain, Name: "bob"}, secret.New("$2a$10$N9qo8uLOickgx2ZMRZoMyeIjZAgcfl7p92ldGxad68LJZdL17lhWy"))
 	check(t, err)
@@ -192,7 +197,7 @@ func TestLastUse(t *testing.T) {
 	check(t, err)
 	_, err = s.ApplicationActor(ctx, s.application.Key, s.applicationToken, "192.0.2.9:1234")
 	check(t, err)
-	_, err = s.Verify(ctx, deviceLogin(s.iot, "t:d", newToken()))
+	_, err = s.Verify(ctx, deviceLogin(s.iot, "t:d", tokens.NewToken()))
 	wantCode(t, err, errs.Unauthenticated)
 	if n := s.count(t, "credential_use"); n != 0 {
 		t.Fatalf("%d uses were written at the connect", n)
@@ -206,7 +211,7 @@ func TestLastUse(t *testing.T) {
 	if n := s.count(t, "credential_use"); n != 3 {
 		t.Fatalf("%d uses are stored, want those of a token, a certificate and an API key", n)
 	}
-	s.Registry = New(Config{DB: s.db, Ring: s.ring, Issuer: s.ca, Now: s.clock.now, Log: s.Registry.log}) // a restart
+	s.Registry = New(Config{DB: s.db, Ring: s.ring, Issuer: s.ca, Now: s.clock.now, Log: s.Registry.core.Log}) // a restart
 	who := auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}
 	second, err := s.RotateToken(ctx, s.admin, who, Rotation{Overlap: time.Hour})
 	check(t, err)
@@ -243,7 +248,7 @@ func TestManyUses(t *testing.T) {
 	w := newWorld(t)
 	org := w.newOrg(t, ProfileIoT2)
 	w.newType(t, org, "t", ClassDevice)
-	const n = usesAtOnce*2 + 10
+	const n = credentials.UsesAtOnce*2 + 10
 	check(t, w.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		const q = `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) VALUES ($1, 't', $2, $2, 'Device', $3, 1, 1)`
 		for i := range n {
@@ -255,9 +260,9 @@ func TestManyUses(t *testing.T) {
 	}))
 	for i := range n {
 		id := fmt.Sprintf("d%05d", i)
-		w.uses.note(&account{principal: auth.Principal{Org: org, Kind: auth.Device, ID: "t:" + id}, uid: id}, 1, w.now(), "192.0.2.1")
+		w.uses.Note(&access.Account{Principal: auth.Principal{Org: org, Kind: auth.Device, ID: "t:" + id}, UID: id}, 1, w.core.Now(), "192.0.2.1")
 	}
-	w.uses.note(&account{principal: auth.Principal{Org: "gone00", Kind: auth.Device, ID: "t:x"}, uid: "x"}, 1, w.now(), "")
+	w.uses.Note(&access.Account{Principal: auth.Principal{Org: "gone00", Kind: auth.Device, ID: "t:x"}, UID: "x"}, 1, w.core.Now(), "")
 	check(t, w.StoreUses(t.Context()))
 	if got := w.count(t, "credential_use"); got != n {
 		t.Errorf("%d uses are stored of %d", got, n)
@@ -298,7 +303,7 @@ func TestCredentialReport(t *testing.T) {
 		t.Errorf("%d are unused for a day", n)
 	}
 	who := auth.Principal{Org: h.iot, Kind: auth.Device, ID: all[0]}
-	check(t, h.SetTokenExpiry(ctx, h.admin, who, h.now().Add(time.Hour)))
+	check(t, h.SetTokenExpiry(ctx, h.admin, who, h.core.Now().Add(time.Hour)))
 	if n := count(CredentialFilter{Ending: 2 * time.Hour}); n != 1 {
 		t.Errorf("%d end within two hours", n)
 	}
@@ -309,7 +314,7 @@ func TestCredentialReport(t *testing.T) {
 		f CredentialFilter
 		p Page
 	}{"kind": {CredentialFilter{Kind: auth.Person}, Page{}}, "negative": {CredentialFilter{Unused: -1}, Page{}},
-		"cursor": {p: Page{After: "x"}}, "source": {p: Page{After: cursor("credential", "9", "", "")}}, "size": {p: Page{Limit: 1001}}} {
+		"cursor": {p: Page{After: "x"}}, "source": {p: Page{After: core.Cursor("credential", "9", "", "")}}, "size": {p: Page{Limit: 1001}}} {
 		if _, _, err := h.Credentials(ctx, h.system(), h.iot, x.f, x.p); errs.CodeOf(err) != errs.Invalid {
 			t.Errorf("%s: %v", name, err)
 		}

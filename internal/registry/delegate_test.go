@@ -11,6 +11,10 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/oauth"
+	"github.com/keepmq/keepmq/internal/registry/people"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store"
 )
@@ -25,9 +29,9 @@ func challenge(s string) string {
 // signedIn returns a person in a session of the console.
 func (w *world) signedIn(t *testing.T, a Actor) Actor {
 	t.Helper()
-	token := newToken()
+	token := tokens.NewToken()
 	check(t, w.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
-		_, err := w.insertSession(t.Context(), tx, a.Principal.ID, ForConsole, token, "192.0.2.9", "browser")
+		_, err := people.InsertSession(t.Context(), w.peoplePart, tx, a.Principal.ID, ForConsole, token, "192.0.2.9", "browser")
 		return err
 	}))
 	a, err := w.Session(t.Context(), token, "192.0.2.9")
@@ -104,7 +108,7 @@ func TestApplicationInAPersonsName(t *testing.T) {
 	}
 
 	// At MQTT, with the token as a password.
-	login := auth.Credentials{ClientID: "a:" + string(h.org) + ":dash", HasUsername: true, Username: userAccessToken, HasPassword: true, Password: got.Access}
+	login := auth.Credentials{ClientID: "a:" + string(h.org) + ":dash", HasUsername: true, Username: verify.UserAccessToken, HasPassword: true, Password: got.Access}
 	g, err := h.Verify(ctx, login)
 	check(t, err)
 	if !allows(t, g, auth.Receive, eventOfD) || allows(t, g, auth.Publish, commandToD) || !g.Ref().Expires.Equal(got.Expires) {
@@ -229,8 +233,8 @@ func TestAuthorizationRefused(t *testing.T) {
 		"other verifier": func(in *Redemption) { in.Verifier = secret.New(verifier + "x") },
 		"no verifier":    func(in *Redemption) { in.Verifier = secret.String{} },
 		"other address":  func(in *Redemption) { in.Redirect = "http://127.0.0.1:1/cb" },
-		"other code":     func(in *Redemption) { in.Code = newToken() },
-		"late":           func(*Redemption) { h.clock.move(codeLife) },
+		"other code":     func(in *Redemption) { in.Code = tokens.NewToken() },
+		"late":           func(*Redemption) { h.clock.move(oauth.CodeLife) },
 		"signed out":     func(*Redemption) { check(t, h.exec(t, `DELETE FROM person_session WHERE id = '`+ann.Session+`'`)) },
 	} {
 		if name != "signed out" { // that is for good
@@ -309,24 +313,24 @@ func TestSignInElsewhere(t *testing.T) {
 func TestSignInRequestsAreBounded(t *testing.T) {
 	h := newHeld(t)
 	var err error
-	for i := 0; err == nil && i <= maxRequestsFrom; i++ {
+	for i := 0; err == nil && i <= oauth.MaxRequestsFrom; i++ {
 		_, _, err = h.AskSignIn("192.0.2.5", "")
 	}
 	wantOAuth(t, err, "temporarily_unavailable")
 	check(t, third(h.AskSignIn("192.0.2.6", "")))
-	for i := 0; i <= maxRequests; i++ {
+	for i := 0; i <= oauth.MaxRequests; i++ {
 		if _, _, err = h.AskSignIn(fmt.Sprint("address ", i), ""); err != nil {
 			break
 		}
 	}
 	wantOAuth(t, err, "temporarily_unavailable")
-	if n := len(h.waiting.all); n > maxRequests {
+	if n := sizeOf(h.oauthPart, "waiting", "all"); n > oauth.MaxRequests {
 		t.Errorf("%d are remembered", n)
 	}
 	h.clock.move(SignInRequestLife)
 	check(t, third(h.AskSignIn("192.0.2.5", "")))
-	if n := len(h.waiting.all); n != 2 || len(h.waiting.from) != 1 {
-		t.Errorf("%d are left, of %d addresses", n, len(h.waiting.from))
+	if n := sizeOf(h.oauthPart, "waiting", "all"); n != 2 || sizeOf(h.oauthPart, "waiting", "from") != 1 {
+		t.Errorf("%d are left, of %d addresses", n, sizeOf(h.oauthPart, "waiting", "from"))
 	}
 }
 

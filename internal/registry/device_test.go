@@ -9,6 +9,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/store/dbtest"
 )
@@ -113,7 +115,7 @@ func TestDeviceListsUseAnIndex(t *testing.T) {
 	org := w.newOrg(t, ProfileIoT2)
 	w.newType(t, org, "t", ClassDevice)
 	if dbtest.OnPostgres() { // which decides by what is in the table
-		check(t, w.db.Update(forOrg(t.Context(), org), func(tx *store.Tx) error {
+		check(t, w.db.Update(core.ForOrg(t.Context(), org), func(tx *store.Tx) error {
 			const q = `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
 				SELECT $1::text, 't', 'd' || i, 'd' || i, 'Device', '', 1, 1 FROM generate_series(1, 5000) i`
 			_, err := tx.ExecContext(t.Context(), q, org)
@@ -141,7 +143,7 @@ func TestDeviceListsUseAnIndex(t *testing.T) {
 			tc.on = tc.first
 		}
 		for _, page := range []struct{ typ, id, want string }{{"", "", tc.first}, {"t", "d1", tc.on}} {
-			q, args := tc.f.query(org, page.typ, page.id, 10)
+			q, args := tc.f.Query(org, page.typ, page.id, 10)
 			plan := w.plan(t, q, args)
 			if dbtest.OnPostgres() {
 				if text := strings.Join(plan, "\n"); !strings.Contains(text, "Index Scan using") || strings.Contains(text, "Sort ") || strings.Contains(text, "Seq Scan") {
@@ -160,7 +162,7 @@ func TestDeviceListsUseAnIndex(t *testing.T) {
 func (w *world) plan(t *testing.T, q string, args []any) []string {
 	t.Helper()
 	var plan []string
-	check(t, w.db.View(forOrg(t.Context(), args[0].(auth.OrgID)), func(tx *store.Tx) error {
+	check(t, w.db.View(core.ForOrg(t.Context(), args[0].(auth.OrgID)), func(tx *store.Tx) error {
 		explain := "EXPLAIN QUERY PLAN "
 		if dbtest.OnPostgres() {
 			explain = "EXPLAIN "
@@ -198,7 +200,7 @@ func TestDeviceRoundTrip(t *testing.T) {
 	check(t, err)
 	got, err := w.Device(ctx, w.admin, org, "t", "d")
 	check(t, err)
-	if got != made || got.Class != ClassDevice || got.Disabled || got.TokenVersion != 1 || len(token.Reveal()) != tokenLength {
+	if got != made || got.Class != ClassDevice || got.Disabled || got.TokenVersion != 1 || len(token.Reveal()) != tokens.TokenLength {
 		t.Errorf("%+v, made %+v", got, made)
 	}
 	second, err := w.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Device, ID: "t:d"}, Rotation{})

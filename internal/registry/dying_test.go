@@ -92,7 +92,7 @@ func TestKilledAtEveryStep(t *testing.T) {
 	var name DeviceName
 	p.killed(t, func(r *Registry) error {
 		made++
-		name, csr = DeviceName{"t", fmt.Sprint("n", made)}, newCSR(t)
+		name, csr = DeviceName{Type: "t", ID: fmt.Sprint("n", made)}, newCSR(t)
 		_, err := r.Enrol(ctx, token, name, csr, "")
 		return err
 	}, func(what string) {

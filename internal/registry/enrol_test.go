@@ -14,6 +14,10 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/certificates"
+	"github.com/keepmq/keepmq/internal/registry/devices"
+	"github.com/keepmq/keepmq/internal/registry/enrolment"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -60,7 +64,7 @@ func TestEnrol(t *testing.T) {
 	check(t, err)
 	g, err := w.Verify(ctx, certLogin(org, "t:d", chain[0]))
 	check(t, err)
-	if g.Ref().Credential != shownOf(chain[0]).proof() || !g.Ref().Expires.Equal(chain[0].NotAfter) {
+	if g.Ref().Credential != certificates.ShownOf(chain[0]).Proof() || !g.Ref().Expires.Equal(chain[0].NotAfter) {
 		t.Errorf("%+v", g.Ref())
 	}
 	again, err := w.Enrol(ctx, token, DeviceName{}, csr, "192.0.2.9:1") // the answer got lost
@@ -115,7 +119,7 @@ func TestEnrolRefusals(t *testing.T) {
 	broken := append([]byte(nil), csr...)
 	broken[len(broken)-1] ^= 1
 	token := w.newEnrolment(t, org, "t", "d")
-	wantCode(t, enrol(newToken(), csr), errs.Unauthenticated)
+	wantCode(t, enrol(tokens.NewToken(), csr), errs.Unauthenticated)
 	wantCode(t, enrol(secret.String{}, csr), errs.Unauthenticated)
 	wantCode(t, enrol(token, []byte("no request")), errs.Invalid)
 	wantCode(t, enrol(token, nil), errs.Invalid)
@@ -136,7 +140,7 @@ func TestEnrolRefusals(t *testing.T) {
 	token = w.newEnrolment(t, org, "t", "d")
 	check(t, w.DeleteDevice(ctx, w.admin, org, "t", "d"))
 	wantCode(t, enrol(token, csr), errs.Unauthenticated)
-	for _, ttl := range []time.Duration{time.Second, MaxEnrolment + 1, -1} {
+	for _, ttl := range []time.Duration{time.Second, enrolment.MaxEnrolment + 1, -1} {
 		w.newDevice(t, Device{Org: org, Type: "t", ID: "x" + ttl.String()[:2]})
 		_, err := w.CreateEnrolment(ctx, w.admin, org, "t", "x"+ttl.String()[:2], ttl)
 		wantCode(t, err, errs.Invalid)
@@ -189,10 +193,10 @@ func TestRenewCertificate(t *testing.T) {
 	_, err = w.RenewCertificate(ctx, old, []byte("x"), "192.0.2.9:1")
 	wantCode(t, err, errs.Invalid)
 
-	check(t, w.RevokeCertificate(ctx, w.admin, org, "t", "d", serialOf(old)))
+	check(t, w.RevokeCertificate(ctx, w.admin, org, "t", "d", certificates.SerialOf(old)))
 	_, err = w.RenewCertificate(ctx, old, newCSR(t), "192.0.2.9:1")
 	wantCode(t, err, errs.Unauthenticated)
-	wantCode(t, w.RevokeCertificate(ctx, w.admin, org, "t", "d", serialOf(old)), errs.NotFound)
+	wantCode(t, w.RevokeCertificate(ctx, w.admin, org, "t", "d", certificates.SerialOf(old)), errs.NotFound)
 	check(t, w.SetDeviceDisabled(ctx, w.admin, org, "t", "d", true))
 	_, err = w.RenewCertificate(ctx, chain[0], newCSR(t), "192.0.2.9:1")
 	wantCode(t, err, errs.Denied)
@@ -208,11 +212,11 @@ func TestCertificatesAreBounded(t *testing.T) {
 	ctx := t.Context()
 	org, _ := w.simple(t)
 	cert := w.enrolled(t, org)
-	for range 3 * maxCertificates { // no answer ever comes
+	for range 3 * certificates.MaxCertificates { // no answer ever comes
 		_, err := w.RenewCertificate(ctx, cert, newCSR(t), "192.0.2.9:1")
 		check(t, err)
 	}
-	for range maxCertificates - maxUnused {
+	for range certificates.MaxCertificates - certificates.MaxUnused {
 		chain, err := w.RenewCertificate(ctx, cert, newCSR(t), "192.0.2.9:1")
 		check(t, err)
 		cert = chain[0]
@@ -221,7 +225,7 @@ func TestCertificatesAreBounded(t *testing.T) {
 	wantCode(t, err, errs.Exhausted)
 	live, err := w.Certificates(ctx, w.admin, org, "t", "d")
 	check(t, err)
-	if len(live) != maxCertificates {
+	if len(live) != certificates.MaxCertificates {
 		t.Error(len(live))
 	}
 	foreign := Actor{Principal: auth.Principal{Org: w.newOrg(t, ProfileIoT2), Kind: auth.Application, ID: "a"}}
@@ -322,7 +326,7 @@ func TestDeletedDeviceIsRevoked(t *testing.T) {
 	// And the other way round: what the authority alone revoked is refused.
 	w.newDevice(t, Device{Org: org, Type: "t", ID: "d"})
 	cert = w.enrolled(t, org)
-	check(t, w.ca.Revoke(t.Context(), cert.SerialNumber, reasonUnspecified))
+	check(t, w.ca.Revoke(t.Context(), cert.SerialNumber, devices.ReasonUnspecified))
 	_, err := w.Verify(t.Context(), certLogin(org, "t:d", cert))
 	wantCode(t, err, errs.Unauthenticated)
 	_, err = w.RenewCertificate(t.Context(), cert, newCSR(t), "192.0.2.9:1")

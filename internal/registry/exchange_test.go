@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth/authtest"
 	"github.com/keepmq/keepmq/internal/auth/sasl"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -23,9 +24,9 @@ func TestTokenFromBeforeSCRAM(t *testing.T) {
 	_, err := s.Verify(t.Context(), deviceLogin(s.iot, "t:d", s.device))
 	check(t, err)
 	device := auth.Credentials{ClientID: "d:" + string(s.iot) + ":t:d"}
-	old := s.scram(t, device, userDeviceToken, s.device.Reveal())
+	old := s.scram(t, device, verify.UserDeviceToken, s.device.Reveal())
 	wantCode(t, old, errs.Unauthenticated)
-	wrong := s.scram(t, auth.Credentials{ClientID: "d:" + string(s.iot) + ":t:nope"}, userDeviceToken, "x")
+	wrong := s.scram(t, auth.Credentials{ClientID: "d:" + string(s.iot) + ":t:nope"}, verify.UserDeviceToken, "x")
 	if authtest.Bare(old.Error()) != authtest.Bare(wrong.Error()) {
 		t.Errorf("refused with %q, others with %q", old, wrong)
 	}
@@ -34,7 +35,7 @@ func TestTokenFromBeforeSCRAM(t *testing.T) {
 	}
 	token, err := s.RotateToken(t.Context(), s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, Rotation{})
 	check(t, err)
-	if err := s.scram(t, device, userDeviceToken, token.Reveal()); err != nil {
+	if err := s.scram(t, device, verify.UserDeviceToken, token.Reveal()); err != nil {
 		t.Errorf("a new token: %v", err)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 )
 
 // An explanation names the rule that decides at MQTT.
@@ -88,7 +90,7 @@ func TestExplainIsForWhoMay(t *testing.T) {
 	wantCode(t, third(s.Readers(ctx, foreign, s.iot, "a", Page{})), errs.NotFound)
 
 	// The number of a refusal is of use to the organisation alone.
-	_, err := s.Verify(ctx, deviceLogin(s.iot, "t:d", newToken()))
+	_, err := s.Verify(ctx, deviceLogin(s.iot, "t:d", tokens.NewToken()))
 	wantCode(t, err, errs.Unauthenticated)
 	msg := errs.Message(err)
 	id := strings.TrimSuffix(msg[strings.LastIndex(msg, " ")+1:], ")")
@@ -102,7 +104,7 @@ func TestExplainIsForWhoMay(t *testing.T) {
 	wantCode(t, second(s.RefusedLately(ctx, reader, s.iot, auth.Principal{})), errs.Denied)
 	// It does not tell that the device is gone.
 	check(t, s.DeleteDevice(ctx, s.admin, s.iot, "t", "d"))
-	_, err = s.Verify(ctx, deviceLogin(s.iot, "t:d", newToken()))
+	_, err = s.Verify(ctx, deviceLogin(s.iot, "t:d", tokens.NewToken()))
 	if errs.Message(err) != msg {
 		t.Errorf("%q, and before %q", errs.Message(err), msg)
 	}
@@ -117,7 +119,7 @@ func TestReaders(t *testing.T) {
 	ctx := t.Context()
 	org := w.newOrg(t, ProfilePlain)
 	check(t, w.SetOrgRules(ctx, w.admin, org, []Rule{{Action: "receive", Filter: "u/%u"}}))
-	const n = readersPerPage + 50
+	const n = verify.ReadersPerPage + 50
 	for i := range n {
 		rules := []Rule{}
 		if i%100 == 0 {

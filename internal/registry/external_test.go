@@ -9,12 +9,13 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/core"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
 func (s *scene) corp() SignInProvider {
 	return SignInProvider{Org: s.iot, Name: "corp", Issuer: "https://id.example.com", ClientID: "keepmq",
-		Roles: []GroupRole{{"admins", permission.Manager}, {"engineers", permission.Reader}}, SecondFactor: []string{"mfa"}}
+		Roles: []GroupRole{{Group: "admins", Role: permission.Manager}, {Group: "engineers", Role: permission.Reader}}, SecondFactor: []string{"mfa"}}
 }
 
 func (s *scene) put(t *testing.T, p SignInProvider) SignInProvider {
@@ -38,7 +39,7 @@ func TestSignInExternal(t *testing.T) {
 		return s.SignInExternal(ctx, p, x, "198.51.100.7", "Test")
 	}
 	may := func(a Actor, org auth.OrgID, need permission.Permission) error {
-		return second(s.may(ctx, a, org, need))
+		return second(s.access.Permit(ctx, a, org, need))
 	}
 	token, _, err := in(External{Subject: "1", Name: "Ann", Groups: []string{"engineers", "admins"}})
 	check(t, err)
@@ -77,7 +78,7 @@ func TestSignInExternal(t *testing.T) {
 	s.clock.move(31 * 24 * time.Hour)
 	wantCode(t, second(s.Verify(ctx, client)), errs.Unauthenticated)
 	s.clock.move(-31 * 24 * time.Hour)
-	s.known.clear()
+	s.core.Forget(core.Effect{Everyone: true})
 	check(t, second(s.Verify(ctx, client)))
 	// Without a group there is no way in, nor for what was made before.
 	_, _, err = in(External{Subject: "1", Name: "Ann", Groups: []string{"sales"}})
@@ -136,7 +137,7 @@ func TestChangedProvider(t *testing.T) {
 		if (err != nil) != tc.ends || tc.ends && len(heard) == 0 {
 			t.Errorf("%s: %v, heard %v", name, err, heard)
 		}
-		if _, err := s.may(ctx, a, s.iot, permission.DeviceRead); (err != nil) != tc.ends {
+		if _, err := s.access.Permit(ctx, a, s.iot, permission.DeviceRead); (err != nil) != tc.ends {
 			t.Errorf("%s: the membership: %v", name, err)
 		}
 		// An attempt that began before does not come through.
@@ -153,7 +154,7 @@ func TestChangedProvider(t *testing.T) {
 	check(t, err)
 	check(t, s.DeleteSignInProvider(ctx, s.admin, s.iot, "corp"))
 	wantCode(t, second(s.Session(ctx, token, "198.51.100.7")), errs.Unauthenticated)
-	wantCode(t, second(s.may(ctx, a, s.iot, permission.DeviceRead)), errs.NotFound)
+	wantCode(t, second(s.access.Permit(ctx, a, s.iot, permission.DeviceRead)), errs.NotFound)
 	// One of the same name later is another.
 	p = s.put(t, s.corp())
 	_, b, err := s.SignInExternal(ctx, p, External{Subject: "1", Groups: []string{"engineers"}}, "", "")
@@ -174,7 +175,7 @@ func TestProvidersRefused(t *testing.T) {
 		edit(&p)
 		return second(s.PutSignInProvider(ctx, a, p, secret.String{}))
 	}
-	owner := func(p *SignInProvider) { p.Roles = []GroupRole{{"all", permission.Owner}} }
+	owner := func(p *SignInProvider) { p.Roles = []GroupRole{{Group: "all", Role: permission.Owner}} }
 	for name, tc := range map[string]struct {
 		err  error
 		code errs.Code

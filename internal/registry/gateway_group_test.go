@@ -60,12 +60,12 @@ func TestGroupOfAGateway(t *testing.T) {
 		}
 		return err
 	}
-	wantCode(t, change([]DeviceName{{"t", "other"}, {"t", "in"}}, nil), errs.Conflict) // which is another gateway's
-	wantCode(t, change([]DeviceName{{"t", "none"}}, nil), errs.NotFound)
+	wantCode(t, change([]DeviceName{{Type: "t", ID: "other"}, {Type: "t", ID: "in"}}, nil), errs.Conflict) // which is another gateway's
+	wantCode(t, change([]DeviceName{{Type: "t", ID: "none"}}, nil), errs.NotFound)
 	want("one of another gateway", "g1 d later")
-	check(t, change([]DeviceName{{"t", "other"}}, nil))
+	check(t, change([]DeviceName{{Type: "t", ID: "other"}}, nil))
 	want("one attached", "g1 d later other")
-	check(t, change(nil, []DeviceName{{"t", "other"}, {"t", "in"}}))
+	check(t, change(nil, []DeviceName{{Type: "t", ID: "other"}, {Type: "t", ID: "in"}}))
 	if d, err := h.Device(ctx, h.admin, h.org, "t", "in"); err != nil || d.Gateway != "g:g2" {
 		t.Errorf("a device of another gateway: %+v, %v", d, err)
 	}
@@ -77,11 +77,11 @@ func TestGroupOfAGateway(t *testing.T) {
 	wantCode(t, second(h.Device(ctx, key, h.org, "g", "g2")), errs.NotFound)
 	devices, err := h.GroupDevices(ctx, key, h.org, group)
 	check(t, err)
-	if len(devices) != 1 || devices[0] != (DeviceName{"g", "g1"}) {
+	if len(devices) != 1 || devices[0] != (DeviceName{Type: "g", ID: "g1"}) {
 		t.Errorf("%v", devices)
 	}
 	// It follows its gateway, and nothing else.
-	wantCode(t, h.ChangeGroupDevices(ctx, h.admin, h.org, group, []DeviceName{{"t", "other"}}, nil), errs.Invalid)
+	wantCode(t, h.ChangeGroupDevices(ctx, h.admin, h.org, group, []DeviceName{{Type: "t", ID: "other"}}, nil), errs.Invalid)
 	wantCode(t, h.DeleteGroup(ctx, h.admin, h.org, group), errs.Invalid)
 	wantCode(t, second(h.CreateGroup(ctx, h.admin, Group{Org: h.org, ID: group})), errs.Invalid)
 	for _, no := range []string{"gw_def_res_grp:" + string(h.org) + ":g:nope", "gw_def_res_grp:" + string(h.org) + ":t:d", "gw_def_res_grp:zzzzzz:g:g1",

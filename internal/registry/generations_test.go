@@ -10,6 +10,9 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/certificates"
+	"github.com/keepmq/keepmq/internal/registry/devices"
+	"github.com/keepmq/keepmq/internal/registry/records"
 )
 
 // A party is somebody who acts as device "t:d", with certificates.
@@ -46,7 +49,7 @@ func (p party) release(t *testing.T, c *x509.Certificate) {
 	all, err := p.Locks(t.Context(), p.admin, p.org)
 	check(t, err)
 	for _, l := range all {
-		if l.Kind == LockKey && l.Target == keyOf(c.RawSubjectPublicKeyInfo) {
+		if l.Kind == records.LockKey && l.Target == certificates.KeyOf(c.RawSubjectPublicKeyInfo) {
 			check(t, p.DeleteLock(t.Context(), p.admin, p.org, l.ID))
 			return
 		}
@@ -216,10 +219,10 @@ func TestRecovery(t *testing.T) {
 	}
 	c = p.enrolled(t, p.org)
 	away(time.Minute)
-	check(t, p.ca.Revoke(t.Context(), c.SerialNumber, reasonUnspecified))
+	check(t, p.ca.Revoke(t.Context(), c.SerialNumber, devices.ReasonUnspecified))
 	_, err = p.renews(t, c, newCSR(t))
 	wantCode(t, err, errs.Unauthenticated)
-	wantCode(t, p.SetRecovery(t.Context(), p.admin, p.org, RecoveryPolicy{Days: MaxRecoveryDays + 1}), errs.Invalid)
+	wantCode(t, p.SetRecovery(t.Context(), p.admin, p.org, RecoveryPolicy{Days: certificates.MaxRecoveryDays + 1}), errs.Invalid)
 }
 
 // A copy of a certificate that has ended is found out, too.
@@ -242,10 +245,10 @@ func TestEndingCertificates(t *testing.T) {
 	p := newParty(t)
 	ctx := t.Context()
 	c := p.enrolled(t, p.org)
-	from := p.now().Add(-2 * time.Hour)
+	from := p.core.Now().Add(-2 * time.Hour)
 	late := func(since time.Time) []Lateness {
 		t.Helper()
-		all, err := p.Late(ctx, since, p.now())
+		all, err := p.Late(ctx, since, p.core.Now())
 		check(t, err)
 		return all
 	}
@@ -257,7 +260,7 @@ func TestEndingCertificates(t *testing.T) {
 	if len(all) != 1 || all[0].Org != p.org || all[0].Type != "t" || all[0].Devices != 1 || all[0].First != "d" {
 		t.Errorf("late after 21 hours: %+v", all)
 	}
-	if again := late(p.now()); len(again) != 0 {
+	if again := late(p.core.Now()); len(again) != 0 {
 		t.Errorf("told twice: %+v", again)
 	}
 	_, err := p.CreateLock(ctx, p.admin, Lock{Org: p.org, Kind: LockPrincipal, Target: "device:t:d", Reason: "in repair"})
@@ -270,7 +273,7 @@ func TestEndingCertificates(t *testing.T) {
 		check(t, err)
 		return all
 	}
-	if got := ending(6 * time.Hour); len(got) != 1 || got[0].Device != (DeviceName{"t", "d"}) || !strings.Contains(got[0].Refused, "in repair") {
+	if got := ending(6 * time.Hour); len(got) != 1 || got[0].Device != (DeviceName{Type: "t", ID: "d"}) || !strings.Contains(got[0].Refused, "in repair") {
 		t.Errorf("ending: %+v", got)
 	}
 	standing := func() CertificateStanding {
@@ -300,7 +303,7 @@ func TestEndingCertificates(t *testing.T) {
 	if got := ending(6 * time.Hour); len(got) != 0 || len(late(from)) != 0 {
 		t.Errorf("it has another one: %+v", got)
 	}
-	p.clock.move(totalsFor)
+	p.clock.move(certificates.TotalsFor)
 	if got := standing(); got != (CertificateStanding{Type: "t", Good: 1}) {
 		t.Errorf("how they stand now: %+v", got)
 	}

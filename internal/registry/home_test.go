@@ -7,6 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/auth/authtest"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/refusals"
 	"github.com/keepmq/keepmq/internal/topic"
 )
 
@@ -82,7 +83,7 @@ func TestAnonymous(t *testing.T) {
 	}
 	refused := func(what string, c auth.Credentials) {
 		t.Helper()
-		if g, err := w.Verify(ctx, c); g != nil || errs.CodeOf(err) != errs.Unauthenticated || authtest.Bare(errs.Message(err)) != errs.Message(errRefused) {
+		if g, err := w.Verify(ctx, c); g != nil || errs.CodeOf(err) != errs.Unauthenticated || authtest.Bare(errs.Message(err)) != errs.Message(refusals.ErrRefused) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

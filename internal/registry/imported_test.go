@@ -11,14 +11,16 @@ import (
 	"sync"
 	"testing"
 
-	"golang.org/x/crypto/bcrypt"
-
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/password"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/records"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
+	"github.com/keepmq/keepmq/internal/registry/users"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store"
+	"golang.org/x/crypto/bcrypt"
 )
 
 const moved = "correct horse"
@@ -79,7 +81,7 @@ func TestImportedPassword(t *testing.T) {
 			t.Errorf("%s is still imported: %v", name, err)
 		}
 		token, _, imported := w.stored(t, org, name)
-		if imported != nil || !checkToken(w.ring, u.Principal(), token, secret.New(moved)) {
+		if imported != nil || !tokens.CheckToken(w.ring, u.Principal(), token, secret.New(moved)) {
 			t.Errorf("%s: there is no hash of ours", name)
 		}
 		check(t, second(w.Verify(ctx, userLogin(org, name, "c", secret.New(moved)))))
@@ -176,7 +178,7 @@ func TestImportedCannotBeChecked(t *testing.T) {
 	w.importing <- struct{}{} // somebody else's turn
 	late, cancel := context.WithCancel(ctx)
 	cancel()
-	if err := w.takeImported(late, claim{principal: auth.Principal{Org: org, Kind: auth.User, ID: "ann"}, token: secret.New(moved)}); !errors.Is(err, context.Canceled) {
+	if err := users.TakeImported(late, w.usersPart, records.Claim{Principal: auth.Principal{Org: org, Kind: auth.User, ID: "ann"}, Token: secret.New(moved)}); !errors.Is(err, context.Canceled) {
 		t.Errorf("waits for ever: %v", err)
 	}
 	<-w.importing

@@ -9,12 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/secret"
+	"pgregory.net/rapid"
 )
 
 // A twin is one of two organisations that use the same names, and what it should
@@ -38,8 +37,8 @@ func TestOrganisationsNeverMeet(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		ctx := context.Background()
 		twins := [2]*twin{newTwin(t, w), newTwin(t, w)}
-		reader := w.changes.subscribe()
-		defer w.changes.unsubscribe(reader)
+		reader := w.core.Feed.Subscribe()
+		defer w.core.Feed.Unsubscribe(reader)
 		for range rapid.IntRange(1, 12).Draw(rt, "steps") {
 			i := rapid.IntRange(0, 1).Draw(rt, "who")
 			id := rapid.SampledFrom([]string{"a", "b"}).Draw(rt, "id")
@@ -47,8 +46,8 @@ func TestOrganisationsNeverMeet(t *testing.T) {
 			if err := twins[i].do(ctx, w, what, id); err != nil {
 				rt.Fatalf("%s %s: %v", what, id, err)
 			}
-			for len(reader.ch) > 0 {
-				if p := <-reader.ch; p.Org != twins[i].org {
+			for len(reader.C) > 0 {
+				if p := <-reader.C; p.Org != twins[i].org {
 					rt.Fatalf("a change of %v is told about %v", twins[i].org, p)
 				}
 			}

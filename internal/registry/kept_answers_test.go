@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/idempotency"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -34,7 +35,7 @@ func TestRepeatableAfterCrash(t *testing.T) {
 	}
 	_, _, err := w.CreateUser(ctx, as("1 done"), User{Org: org, Name: "ann"})
 	check(t, err)
-	w.clock.move(atWork)
+	w.clock.move(idempotency.AtWork)
 	if _, err := begin("3", "done"); errs.CodeOf(err) != errs.Conflict || errors.Is(err, ErrAtWork) {
 		t.Errorf("it would be done twice: %v", err)
 	}
@@ -47,7 +48,7 @@ func TestRepeatableAfterCrash(t *testing.T) {
 	if answer, err := begin("5", "not done"); string(answer) != "the answer" || err != nil {
 		t.Errorf("%q, %v", answer, err)
 	}
-	w.clock.move(keepAnswers + time.Second)
+	w.clock.move(idempotency.KeepAnswers + time.Second)
 	if answer, err := begin("6", "not done"); answer != nil || err != nil {
 		t.Errorf("after a day: %q, %v", answer, err)
 	}

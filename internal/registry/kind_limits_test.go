@@ -6,6 +6,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/registry/limits"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -103,12 +104,12 @@ func TestLimitsOfNewOrganisations(t *testing.T) {
 	} {
 		org := w.newOrg(t, profile)
 		var got [4]int64
-		for i, kind := range []string{ofDevices, ofGateways, ofApplications} {
+		for i, kind := range []string{limits.OfDevices, limits.OfGateways, limits.OfApplications} {
 			l, err := w.TypeLimits(ctx, w.admin, org, kind)
 			check(t, err)
 			holds := l.Effective(base)
 			got[i], got[3] = holds.Get(quota.ClientMessageRate), holds.Get(quota.OrgMessageRate)
-			if queue := holds.Get(quota.ClientQueue); kind == ofDevices && queue != base.Get(quota.ClientQueue) {
+			if queue := holds.Get(quota.ClientQueue); kind == limits.OfDevices && queue != base.Get(quota.ClientQueue) {
 				t.Errorf("%s: the queue of a device has %d messages: one that is away would end the connections of applications", profile, queue)
 			}
 		}

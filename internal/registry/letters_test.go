@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/letter"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/people"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/test/mailbox"
@@ -25,11 +26,11 @@ func (w *world) withMail(t *testing.T) *mailbox.Server {
 	s := mailbox.New(t, mailbox.Options{})
 	sender, err := mail.New(mail.Config{Server: s.Addr, From: "keepmq@example.org", Roots: s.Roots})
 	check(t, err)
-	w.post = letter.New(letter.Config{DB: w.file, Ring: w.ring, Mail: sender, Log: w.Registry.log, Now: w.clock.now,
+	w.core.Post = letter.New(letter.Config{DB: w.file, Ring: w.ring, Mail: sender, Log: w.Registry.core.Log, Now: w.clock.now,
 		Server: func() string { return "https://mq.example.org" }})
 	ctx, stop := context.WithCancel(t.Context())
 	var all sync.WaitGroup
-	all.Go(func() { w.post.Run(ctx) })
+	all.Go(func() { w.core.Post.Run(ctx) })
 	all.Go(func() { w.AnswerForgotten(ctx) })
 	t.Cleanup(func() { stop(); all.Wait() })
 	return s
@@ -154,7 +155,7 @@ func TestAddressIsConfirmed(t *testing.T) {
 	code := s.Next(t, moved, n).Code()
 	wantCode(t, second(w.ConfirmAddress(ctx, a, secret.New(code))), errs.Denied)
 	wantCode(t, second(w.ConfirmAddress(ctx, bob, secret.New(code))), errs.Invalid)
-	w.clock.move(AddressCodeLife)
+	w.clock.move(people.AddressCodeLife)
 	wantCode(t, second(w.ConfirmAddress(ctx, bob, secret.New(code))), errs.Denied)
 }
 
@@ -201,7 +202,7 @@ func TestForgottenPassword(t *testing.T) {
 	check(t, w.ForgotPassword(ctx, annsEmail, home1))
 	w.settled(t)
 	old := linkIn(t, w.subject(t, s, annsEmail, "A new password"), "/reset/")
-	w.clock.move(ResetLife)
+	w.clock.move(people.ResetLife)
 	wantCode(t, reset(Reset{Link: old, Password: fresh}), errs.Unauthenticated)
 	check(t, w.SetPersonDisabled(ctx, systemActor("x"), a.Principal.ID, true))
 	before := countSubject(s, annsEmail, "A new password")
@@ -230,7 +231,7 @@ func TestForgottenTellsNothing(t *testing.T) {
 			t.Errorf("%s: %d questions, %d letters, %d records", email, asked, letters, len(w.records(t))-records)
 		}
 	}
-	check(t, w.answerAsks(ctx))
+	check(t, people.AnswerAsks(ctx, w.peoplePart))
 	if asked, letters := w.count(t, "password_ask"), w.count(t, "letter"); asked != 0 || letters != 1 {
 		t.Errorf("%d questions are left, and %d letters", asked, letters)
 	}
@@ -239,7 +240,7 @@ func TestForgottenTellsNothing(t *testing.T) {
 // signInWithout signs the administrator in, and has nobody send letters.
 func (w *world) signInWithout(t *testing.T) Actor {
 	t.Helper()
-	w.post = letter.New(letter.Config{DB: w.file, Ring: w.ring, Log: w.Registry.log, Now: w.clock.now})
+	w.core.Post = letter.New(letter.Config{DB: w.file, Ring: w.ring, Log: w.Registry.core.Log, Now: w.clock.now})
 	_, a := w.signIn(t, w.bootstrapped(t).ConsoleCode)
 	return a
 }
@@ -251,7 +252,7 @@ func TestResetTakesTheSecondFactor(t *testing.T) {
 	a, s := w.ann(t)
 	f, url, err := w.AddFactor(ctx, a, "")
 	check(t, err)
-	recovery, err := w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.now())))
+	recovery, err := w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))
 	check(t, err)
 	w.subject(t, s, annsEmail, "An authenticator was added")
 	check(t, w.ForgotPassword(ctx, annsEmail, home1))
@@ -280,10 +281,10 @@ func TestAskingFillsNoMailbox(t *testing.T) {
 		check(t, w.ForgotPassword(ctx, annsEmail, fmt.Sprintf("198.51.100.%d:1", n)))
 	}
 	w.settled(t)
-	if n := countSubject(s, annsEmail, "A new password"); n != linkBurst {
-		t.Errorf("%d links, want %d", n, linkBurst)
+	if n := countSubject(s, annsEmail, "A new password"); n != people.LinkBurst {
+		t.Errorf("%d links, want %d", n, people.LinkBurst)
 	}
-	w.clock.move(linkEvery - time.Minute) // until the next may come
+	w.clock.move(people.LinkEvery - time.Minute) // until the next may come
 	good := 0
 	for _, l := range s.All(annsEmail) {
 		if l.Subject != "A new password" {
@@ -298,11 +299,11 @@ func TestAskingFillsNoMailbox(t *testing.T) {
 	}
 	check(t, w.ForgotPassword(ctx, annsEmail, "192.0.2.7:9")) // from home
 	w.settled(t)
-	if n := countSubject(s, annsEmail, "A new password"); n != linkBurst+1 {
+	if n := countSubject(s, annsEmail, "A new password"); n != people.LinkBurst+1 {
 		t.Error("she gets no link, because others asked")
 	}
 	var err error
-	for range asksBurst + 1 {
+	for range people.AsksBurst + 1 {
 		err = w.ForgotPassword(ctx, "nobody@example.com", "203.0.113.1:1")
 	}
 	wantCode(t, err, errs.Exhausted)
@@ -360,7 +361,7 @@ func TestDisown(t *testing.T) {
 	w.confirm(t, s, thief, "thief@example.com")
 	f, url, err := w.AddFactor(ctx, thief, "")
 	check(t, err)
-	check(t, second(w.ConfirmFactor(ctx, thief, f.ID, secret.New(code(t, url, w.now())))))
+	check(t, second(w.ConfirmFactor(ctx, thief, f.ID, secret.New(code(t, url, w.core.Now())))))
 	theirs := linkIn(t, w.subject(t, s, "thief@example.com", "An authenticator was added"), "/disown/")
 	mine := linkIn(t, w.subject(t, s, annsEmail, "Your e-mail address was changed"), "/disown/")
 	wantCode(t, w.Disown(ctx, secret.New("x"), home1), errs.Unauthenticated)
@@ -394,8 +395,8 @@ func TestDisownFactor(t *testing.T) {
 	add := func(name string) string {
 		f, url, err := w.AddFactor(ctx, a, name)
 		check(t, err)
-		w.clock.move(2 * totpPeriod * time.Second)
-		check(t, second(w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.now())))))
+		w.clock.move(2 * people.TOTPPeriod * time.Second)
+		check(t, second(w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))))
 		a.Verified = true
 		return f.ID
 	}
@@ -469,7 +470,7 @@ func TestInvitationByMail(t *testing.T) {
 
 	i.Mailed, i.Email = true, "stranger@example.com"
 	for n := 0; err == nil; n++ {
-		if _, _, err = w.Invite(ctx, w.admin, i, 0); n > strangerBurst {
+		if _, _, err = w.Invite(ctx, w.admin, i, 0); n > people.StrangerBurst {
 			t.Fatal("no end of letters to a stranger")
 		}
 	}
@@ -530,7 +531,7 @@ func TestRescue(t *testing.T) {
 	a, s := w.ann(t)
 	f, url, err := w.AddFactor(ctx, a, "")
 	check(t, err)
-	check(t, second(w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.now())))))
+	check(t, second(w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))))
 	b, err := w.Rescue(ctx)
 	check(t, err)
 	if all, err := w.Sessions(ctx, a); err != nil || len(all) != 0 {

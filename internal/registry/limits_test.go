@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/registry/core"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -121,7 +122,7 @@ func TestUnknownLimitsInTheStore(t *testing.T) {
 				_, err := tx.ExecContext(ctx, q, text, org)
 				return err
 			}))
-			w.limits.clear()
+			w.core.Forget(core.Effect{Everyone: true})
 		}
 		for _, text := range []string{`{"client.hats":3}`, `{"client.queue":0}`, `{`} {
 			set(text)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/ca/ocsp"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/authorities"
 )
 
 func TestPartitionedLists(t *testing.T) {
@@ -22,7 +23,7 @@ func TestPartitionedLists(t *testing.T) {
 	org, _ := w.simple(t)
 	f := newFactory(t, w)
 	f.brings(org, ClientAuthority{})
-	w.fetch = func(_ context.Context, url string, _ int64) ([]byte, error) {
+	w.core.Fetch = func(_ context.Context, url string, _ int64) ([]byte, error) {
 		url = strings.Replace(url, "swapped", "0", 1)
 		n, now := byte(len(url)), w.clock.now()
 		point := pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 28}, Critical: true, Value: append([]byte{0x30, n + 6, 0xa0, n + 4, 0xa0, n + 2, 0x86, n}, url...)}
@@ -45,50 +46,6 @@ func TestPartitionedLists(t *testing.T) {
 	wantCode(t, connect(in("swapped")), errs.Unavailable)
 }
 
-func TestListLimits(t *testing.T) {
-	var l lists
-	enter := func(authority string, id int, loading bool) error {
-		_, _, err := l.enter(listKey{"abc123", authority, fmt.Sprint(id)}, &revocationList{loading: loading})
-		return err
-	}
-	for i := range maxLists {
-		check(t, enter("a", i, false))
-	}
-	wantCode(t, enter("a", maxLists, false), errs.Denied)
-	for i := range newListsOfOrg {
-		check(t, enter("b", i, true))
-	}
-	wantCode(t, enter("b", newListsOfOrg, true), errs.Unavailable)
-	for i, want := range []bool{true, true, false} {
-		if k := (listKey{"abc123", "a", fmt.Sprint(i)}); l.reserve(k, l.all[k], maxList) != want {
-			t.Errorf("list %d: want room = %v", i, want)
-		}
-	}
-}
-
-func TestSlowListsHoldUpNoOtherOrganisation(t *testing.T) {
-	w := newWorld(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	w.fetch = func(ctx context.Context, url string, _ int64) ([]byte, error) {
-		if url == "fast" {
-			cancel()
-		}
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	var wg sync.WaitGroup
-	for i := range 2 * listsAtOnce {
-		_, _, err := w.lists.enter(listKey{"slow00", "a", fmt.Sprint(i)}, &revocationList{})
-		check(t, err)
-	}
-	w.refreshLists(ctx, &wg)
-	_, _, err := w.lists.enter(listKey{"fast00", "b", "1"}, &revocationList{url: "fast"})
-	check(t, err)
-	w.refreshLists(ctx, &wg)
-	wg.Wait() // only the fast list ends the others
-}
-
 // RFC 9654, 2.1.
 func TestStatusNonce(t *testing.T) {
 	w := newWorld(t)
@@ -96,7 +53,7 @@ func TestStatusNonce(t *testing.T) {
 	f := newFactory(t, w)
 	f.brings(org, ClientAuthority{})
 	var nonce []byte
-	w.ask = func(ctx context.Context, url string, question []byte) ([]byte, error) {
+	w.core.Ask = func(ctx context.Context, url string, question []byte) ([]byte, error) {
 		r, err := ocsp.ParseRequest(question)
 		check(t, err)
 		nonce = r.Nonce
@@ -111,6 +68,6 @@ func TestStatusNonce(t *testing.T) {
 // awaitLists refreshes the lists that are due, and waits for them.
 func (w *world) awaitLists(ctx context.Context) {
 	var wg sync.WaitGroup
-	w.refreshLists(ctx, &wg)
+	authorities.RefreshLists(ctx, w.authoritiesPart, &wg)
 	wg.Wait()
 }

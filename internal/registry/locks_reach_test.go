@@ -9,17 +9,18 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/locks"
 	"github.com/keepmq/keepmq/internal/topic"
 )
 
 // heard returns who was told about while do ran.
 func (w *world) heard(t *testing.T, do func()) (all []auth.Principal) {
 	t.Helper()
-	rd := w.changes.subscribe()
+	rd := w.core.Feed.Subscribe()
 	do()
-	w.changes.unsubscribe(rd)
-	for len(rd.ch) > 0 {
-		all = append(all, (<-rd.ch).Principal)
+	w.core.Feed.Unsubscribe(rd)
+	for len(rd.C) > 0 {
+		all = append(all, (<-rd.C).Principal)
 	}
 	return all
 }
@@ -119,7 +120,7 @@ func TestLocksReachGateways(t *testing.T) {
 		return g.Allow(auth.Publish, behind) == nil
 	}
 	for _, l := range []Lock{{Kind: LockPrincipal, Target: "device:t:behind"}, {Kind: LockType, Target: "t"}} {
-		l.Org, l.Reason, l.Expires = s.iot, "stolen", s.now().Add(time.Minute)
+		l.Org, l.Reason, l.Expires = s.iot, "stolen", s.core.Now().Add(time.Minute)
 		concerned := func(heard []auth.Principal) {
 			t.Helper()
 			if !slices.Contains(heard, gateway) && !slices.Contains(heard, auth.Principal{Org: s.iot}) {
@@ -135,12 +136,12 @@ func TestLocksReachGateways(t *testing.T) {
 		if may() {
 			t.Errorf("lock of %s: the gateway speaks for it", l.Target)
 		}
-		before := s.now()
-		if heard := s.heard(t, func() { check(t, s.tellEndedLocks(ctx, before, s.now())) }); len(heard) > 0 {
+		before := s.core.Now()
+		if heard := s.heard(t, func() { check(t, locks.TellEndedLocks(ctx, s.locksPart, before, s.core.Now())) }); len(heard) > 0 {
 			t.Errorf("before the end: heard %v", heard)
 		}
 		s.clock.move(time.Minute)
-		concerned(s.heard(t, func() { check(t, s.tellEndedLocks(ctx, before, s.now())) }))
+		concerned(s.heard(t, func() { check(t, locks.TellEndedLocks(ctx, s.locksPart, before, s.core.Now())) }))
 		if !may() {
 			t.Errorf("lock of %s has ended", l.Target)
 		}

@@ -11,6 +11,10 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/access"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/records"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
 )
 
 // from has credentials come from an address.
@@ -49,12 +53,12 @@ func TestLocks(t *testing.T) {
 		{LockAddress, "198.51.100.7", inOrg},
 		{LockAddress, "198.51.100.0/24", inOrg},
 		{LockAddress, "198.51.101.0/24", func(string) bool { return false }},
-		{LockAuthority, strings.ToUpper(authority), func(name string) bool {
+		{records.LockAuthority, strings.ToUpper(authority), func(name string) bool {
 			return inOrg(name) && strings.Contains(refs[name].Credential, "cert:")
 		}},
 		{LockClient, "d:" + string(s.iot) + ":t:d", is(auth.Device, "t:d")},
 	} {
-		l, err := s.CreateLock(ctx, s.admin, Lock{Org: s.iot, Kind: tt.kind, Target: tt.target, Reason: "stolen", Expires: s.now().Add(time.Hour)})
+		l, err := s.CreateLock(ctx, s.admin, Lock{Org: s.iot, Kind: tt.kind, Target: tt.target, Reason: "stolen", Expires: s.core.Now().Add(time.Hour)})
 		check(t, err)
 		hit := 0
 		for name, tc := range good {
@@ -77,7 +81,7 @@ func TestLocks(t *testing.T) {
 			t.Errorf("lock of %s %s hits nobody", tt.kind, tt.target)
 		}
 		if tt.target == "device:t:d" { // who proves nothing learns nothing
-			_, err := s.Verify(ctx, from(deviceLogin(s.iot, "t:d", newToken()), "198.51.100.7:1"))
+			_, err := s.Verify(ctx, from(deviceLogin(s.iot, "t:d", tokens.NewToken()), "198.51.100.7:1"))
 			wantCode(t, err, errs.Unauthenticated)
 			s.clock.move(time.Hour)
 			if _, err := s.Verify(ctx, from(good["device"].c, "198.51.100.7:1")); err != nil {
@@ -148,18 +152,18 @@ func TestLocksInDoubt(t *testing.T) {
 	s := newScene(t)
 	g, err := s.Verify(t.Context(), s.good()["device"].c)
 	check(t, err)
-	s.locks.clear()
+	s.core.Forget(core.Effect{Locks: true})
 	s.db.fail(errDisk)
 	_, err = s.Renew(t.Context(), g.Ref())
 	wantCode(t, err, errs.Unavailable)
 	s.db.fail(nil)
-	set := newLockSet([]Lock{{Kind: LockAddress, Target: "garbled"}})
-	if set.find(lockable{address: netip.MustParseAddr("192.0.2.1")}, time.Now()) == nil {
+	set := access.NewLockSet([]Lock{{Kind: LockAddress, Target: "garbled"}})
+	if set.Find(access.Lockable{Address: netip.MustParseAddr("192.0.2.1")}, time.Now()) == nil {
 		t.Error("a range that cannot be read locks nobody")
 	}
-	set = newLockSet([]Lock{{Kind: LockAuthority, Target: "00"}})
-	old := lockedRef(auth.Ref{Credential: "token:1,cert:1f"}) // from before authorities were noted
-	if set.find(old, time.Now()) == nil || set.find(lockedRef(auth.Ref{Credential: "token:1"}), time.Now()) != nil {
+	set = access.NewLockSet([]Lock{{Kind: records.LockAuthority, Target: "00"}})
+	old := access.LockedRef(auth.Ref{Credential: "token:1,cert:1f"}) // from before authorities were noted
+	if set.Find(old, time.Now()) == nil || set.Find(access.LockedRef(auth.Ref{Credential: "token:1"}), time.Now()) != nil {
 		t.Error("a certificate of an unknown authority is let in, or no certificate is not")
 	}
 }
@@ -190,12 +194,12 @@ func TestLocksRefused(t *testing.T) {
 		"device of all":        {create(s.admin, Lock{Kind: LockPrincipal, Target: "device:t:d"}), errs.Invalid},
 		"address":              {create(s.admin, Lock{Org: s.iot, Kind: LockAddress, Target: "example.com"}), errs.Invalid},
 		"mapped range":         {create(s.admin, Lock{Org: s.iot, Kind: LockAddress, Target: "::ffff:192.0.2.0/120"}), errs.Invalid},
-		"authority":            {create(s.admin, Lock{Org: s.iot, Kind: LockAuthority, Target: "Root CA"}), errs.Invalid},
+		"authority":            {create(s.admin, Lock{Org: s.iot, Kind: records.LockAuthority, Target: "Root CA"}), errs.Invalid},
 		"client":               {create(s.admin, Lock{Org: s.iot, Kind: LockClient, Target: strings.Repeat("c", 257)}), errs.Invalid},
 		"control character":    {create(s.admin, Lock{Org: s.iot, Kind: LockClient, Target: "a\x1b"}), errs.Invalid},
 		"no reason":            {create(s.admin, Lock{Org: s.iot, Kind: LockClient, Target: "a", Reason: " "}), errs.Invalid},
 		"long reason":          {create(s.admin, Lock{Org: s.iot, Kind: LockClient, Target: "a", Reason: strings.Repeat("r", 201)}), errs.Invalid},
-		"expired":              {create(s.admin, Lock{Org: s.iot, Kind: LockClient, Target: "a", Expires: s.now()}), errs.Invalid},
+		"expired":              {create(s.admin, Lock{Org: s.iot, Kind: LockClient, Target: "a", Expires: s.core.Now()}), errs.Invalid},
 		"oneself":              {create(manager, Lock{Org: s.iot, Kind: LockPrincipal, Target: "person:manager"}), errs.Invalid},
 		"one's own address":    {create(manager, Lock{Org: s.iot, Kind: LockAddress, Target: "203.0.113.0/24"}), errs.Invalid},
 		"everybody":            {create(manager, Lock{Org: s.iot, Kind: LockAddress, Target: "0.0.0.0/0"}), errs.Invalid},
@@ -226,26 +230,26 @@ func TestLocksAreTold(t *testing.T) {
 	ctx := t.Context()
 	_, err := s.Verify(ctx, s.good()["device"].c)
 	check(t, err)
-	remembered := len(s.known.accounts)
-	rd := s.changes.subscribe()
+	remembered := sizeOf(s.access, "known", "accounts")
+	rd := s.core.Feed.Subscribe()
 	for _, l := range []Lock{{Org: s.iot, Kind: LockPrincipal, Target: "device:t:d"}, {Org: s.iot, Kind: LockAddress, Target: "192.0.2.0/30"}} {
-		l.Reason, l.Expires = "x", s.now().Add(time.Minute)
+		l.Reason, l.Expires = "x", s.core.Now().Add(time.Minute)
 		_, err := s.CreateLock(ctx, systemActor("test"), l)
 		check(t, err)
 	}
 	var heard []auth.Principal
-	for len(rd.ch) > 0 {
-		heard = append(heard, (<-rd.ch).Principal)
+	for len(rd.C) > 0 {
+		heard = append(heard, (<-rd.C).Principal)
 	}
 	if want := []auth.Principal{{Org: s.iot, Kind: auth.Device, ID: "t:d"}, {Org: s.iot}}; !slices.Equal(heard, want) {
 		t.Errorf("heard %v, want %v", heard, want)
 	}
-	if len(s.known.accounts) != remembered || remembered == 0 {
-		t.Errorf("%d accounts are remembered, before %d", len(s.known.accounts), remembered)
+	if sizeOf(s.access, "known", "accounts") != remembered || remembered == 0 {
+		t.Errorf("%d accounts are remembered, before %d", sizeOf(s.access, "known", "accounts"), remembered)
 	}
 	_, err = s.CreateLock(ctx, systemActor("test"), Lock{Kind: LockAddress, Target: "192.0.2.0/30", Reason: "x"})
 	check(t, err)
-	if _, open := <-rd.ch; open {
+	if _, open := <-rd.C; open {
 		t.Error("a lock of the installation has not everyone asked for again")
 	}
 }

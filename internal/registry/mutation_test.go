@@ -10,6 +10,9 @@ import (
 	"github.com/keepmq/keepmq/internal/auth/jwt"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/records"
+	"github.com/keepmq/keepmq/internal/registry/users"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store"
 )
@@ -51,7 +54,7 @@ func holderMutations(w *world, org auth.OrgID) []mutation {
 			return err
 		}},
 		{"group.devices", permission.GroupWrite, func(ctx context.Context, a Actor) error {
-			return w.ChangeGroupDevices(ctx, a, org, "hall", []DeviceName{{"t", "d"}}, nil)
+			return w.ChangeGroupDevices(ctx, a, org, "hall", []DeviceName{{Type: "t", ID: "d"}}, nil)
 		}},
 		{"group.describe", permission.GroupWrite, func(ctx context.Context, a Actor) error {
 			_, err := w.DescribeGroup(ctx, a, Group{Org: org, ID: "hall", Name: "Hall", Tags: []string{"red"}})
@@ -232,7 +235,7 @@ func orgMutations(w *world, iot, plain auth.OrgID) []mutation {
 }
 
 func providerMutations(w *world, org auth.OrgID) []mutation {
-	p := SignInProvider{Org: org, Name: "corp", Issuer: "https://id.example.com", ClientID: "c", Roles: []GroupRole{{"g", permission.Reader}}}
+	p := SignInProvider{Org: org, Name: "corp", Issuer: "https://id.example.com", ClientID: "c", Roles: []GroupRole{{Group: "g", Role: permission.Reader}}}
 	put := func(ctx context.Context, a Actor) error {
 		return second(w.PutSignInProvider(ctx, a, p, secret.New("s")))
 	}
@@ -438,7 +441,7 @@ func TestWhoMayChangeWhatAndTheRecordOfIt(t *testing.T) {
 				}
 			}
 			wantCode(t, m.do(t.Context(), w.almost(t, m.need)), errs.Denied)
-			w.known.clear()
+			w.core.Forget(core.Effect{Everyone: true})
 			if got := w.records(t); len(got) != len(before) {
 				t.Fatalf("%s: refusals left records %q", m.action, got[len(before):])
 			}
@@ -468,7 +471,7 @@ func TestFailingStoreChangesNothing(t *testing.T) {
 		if got := w.records(t); len(got) != len(before) {
 			t.Fatalf("%s: a failure left records %q", m.action, got[len(before):])
 		}
-		w.known.clear()
+		w.core.Forget(core.Effect{Everyone: true})
 		check(t, m.do(t.Context(), w.admin)) // nothing of the failed one is in the way
 	}
 }
@@ -517,8 +520,8 @@ func TestRefusalsNameTheMistake(t *testing.T) {
 		"user in iot-2":       {user(User{Org: iot, Name: "bob"}), errs.Invalid},
 		"user rule action":    {user(User{Org: plain, Name: "bob", Rules: []Rule{{Action: "eat", Filter: "#"}}}), errs.Invalid},
 		"user rule filter":    {user(User{Org: plain, Name: "bob", Rules: []Rule{{Action: "publish", Filter: "a#"}}}), errs.Invalid},
-		"user rules":          {user(User{Org: plain, Name: "bob", Rules: make([]Rule, maxRules+1)}), errs.Invalid},
-		"user clients":        {user(User{Org: plain, Name: "bob", Clients: make([]string, maxClients+1)}), errs.Invalid},
+		"user rules":          {user(User{Org: plain, Name: "bob", Rules: make([]Rule, records.MaxRules+1)}), errs.Invalid},
+		"user clients":        {user(User{Org: plain, Name: "bob", Clients: make([]string, users.MaxClients+1)}), errs.Invalid},
 		"user client":         {user(User{Org: plain, Name: "bob", Clients: []string{"a+b"}}), errs.Invalid},
 		"user client empty":   {user(User{Org: plain, Name: "bob", Clients: []string{""}}), errs.Invalid},
 		"user client twice":   {user(User{Org: plain, Name: "bob", Clients: []string{"x", "x"}}), errs.Invalid},
@@ -531,12 +534,12 @@ func TestRefusalsNameTheMistake(t *testing.T) {
 		"role missing":        {user(User{Org: house, Name: "bob"}), errs.Invalid},
 		"role of nobody":      {user(User{Org: house, Name: "bob", Role: "owner"}), errs.Invalid},
 		"role in plain":       {user(User{Org: plain, Name: "bob", Role: "actor"}), errs.Invalid},
-		"role and rules":      {user(User{Org: house, Name: "bob", Role: "actor", Rules: everything()}), errs.Invalid},
+		"role and rules":      {user(User{Org: house, Name: "bob", Role: "actor", Rules: records.Everything()}), errs.Invalid},
 		"role and clients":    {user(User{Org: house, Name: "bob", Role: "actor", Clients: []string{"x"}}), errs.Invalid},
 		"name of a topic":     {user(User{Org: house, Name: "desired", Role: "provider"}), errs.Invalid},
-		"rules in a home":     {w.SetUserRules(ctx, w.admin, house, "ann", everything()), errs.Invalid},
+		"rules in a home":     {w.SetUserRules(ctx, w.admin, house, "ann", records.Everything()), errs.Invalid},
 		"clients in a home":   {w.SetUserClients(ctx, w.admin, house, "ann", []string{"x"}), errs.Invalid},
-		"rules of a home":     {w.SetOrgRules(ctx, w.admin, house, everything()), errs.Invalid},
+		"rules of a home":     {w.SetOrgRules(ctx, w.admin, house, records.Everything()), errs.Invalid},
 		"another role":        {w.SetUserRole(ctx, w.admin, house, "ann", "king"), errs.Invalid},
 		"role of plain user":  {w.SetUserRole(ctx, w.admin, plain, "ann", "actor"), errs.Invalid},
 		"role unknown":        {w.SetUserRole(ctx, w.admin, house, "nope", "actor"), errs.NotFound},

@@ -10,13 +10,15 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/networks"
 )
 
 // Where clients may connect from, as a new connection and as one that goes on.
 func TestNetworks(t *testing.T) {
 	s := newScene(t)
 	ctx := t.Context()
-	s.country = func(a netip.Addr) (string, error) {
+	s.core.Country = func(a netip.Addr) (string, error) {
 		switch {
 		case netip.MustParsePrefix("192.0.2.0/24").Contains(a):
 			return "SE", nil
@@ -69,10 +71,10 @@ func TestNetworks(t *testing.T) {
 	check(t, err)
 	g, err := s.Verify(ctx, from(device, "198.51.100.7:1"))
 	check(t, err)
-	rd := s.changes.subscribe()
+	rd := s.core.Feed.Subscribe()
 	_, err = s.SetNetwork(ctx, s.admin, s.iot, Network{Mode: NetworkAllow, Ranges: []string{"192.0.2.0/24"}})
 	check(t, err)
-	if p := <-rd.ch; p.Principal != (auth.Principal{Org: s.iot}) {
+	if p := <-rd.C; p.Principal != (auth.Principal{Org: s.iot}) {
 		t.Errorf("told %v", p)
 	}
 	_, err = s.Renew(ctx, g.Ref())
@@ -80,7 +82,7 @@ func TestNetworks(t *testing.T) {
 	if _, err := s.Device(ctx, Actor{Principal: s.application.Principal(), Address: "198.51.100.7"}, s.iot, "t", "d"); err != nil {
 		t.Errorf("network rules are for the API too: %v", err)
 	}
-	s.gates.clear()
+	s.core.Forget(core.Effect{Gates: true})
 	s.db.fail(errDisk)
 	_, err = s.Renew(ctx, g.Ref())
 	wantCode(t, err, errs.Unavailable)
@@ -101,7 +103,7 @@ func TestNetworksRefused(t *testing.T) {
 		"allow none": {Network{Mode: NetworkAllow}, "at least one"},
 		"country":    {Network{Mode: NetworkDeny, Countries: []string{"Sweden"}}, "two capital letters"},
 		"no file":    {Network{Mode: NetworkDeny, Countries: []string{"SE"}}, "country_database"},
-		"many":       {Network{Mode: NetworkDeny, Ranges: manyRanges(maxRanges + 1)}, "at most 1000"},
+		"many":       {Network{Mode: NetworkDeny, Ranges: manyRanges(networks.MaxRanges + 1)}, "at most 1000"},
 	} {
 		_, err := w.SetNetwork(ctx, w.admin, org, tc.n)
 		if errs.CodeOf(err) != errs.Invalid || !strings.Contains(errs.Message(err), tc.says) {
@@ -214,7 +216,7 @@ func TestCompliance(t *testing.T) {
 	_, err = s.SetPolicies(ctx, s.admin, s.iot, Policies{Types: map[string]string{"t": PolicyCertificate}})
 	check(t, err)
 	all, _, err = s.NonCompliant(ctx, s.admin, s.iot, Page{})
-	if check(t, err); !slices.Equal(all, []DeviceName{{"t", "behind"}}) {
+	if check(t, err); !slices.Equal(all, []DeviceName{{Type: "t", ID: "behind"}}) {
 		t.Errorf("%v", all)
 	}
 	s.clock.move(s.certificate.NotAfter.Sub(s.clock.now()))

@@ -17,6 +17,11 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/authorities"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/records"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 )
 
 // A factory is somebody's own certificate authority, which knows nothing of us.
@@ -42,7 +47,7 @@ func newFactory(t testing.TB, w *world) *factory {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	check(t, err)
 	f.key = key
-	f.cert = f.sign(&x509.Certificate{Subject: pkix.Name{Organization: []string{"Factory"}, CommonName: random(letters, 8)}, IsCA: true, BasicConstraintsValid: true,
+	f.cert = f.sign(&x509.Certificate{Subject: pkix.Name{Organization: []string{"Factory"}, CommonName: tokens.Random(tokens.Letters, 8)}, IsCA: true, BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, NotAfter: w.clock.now().Add(365 * 24 * time.Hour)})
 	return f
 }
@@ -113,7 +118,7 @@ func TestOutsideAuthority(t *testing.T) {
 	w.newType(t, org, "g", ClassGateway)
 	w.newDevice(t, Device{Org: org, Type: "g", ID: "g"})
 	f := newFactory(t, w)
-	w.fetch = f.fetch
+	w.core.Fetch = f.fetch
 	d := f.device("d:t:d")
 	connects := func(org auth.OrgID, id string, c *x509.Certificate) error {
 		_, err := w.Verify(ctx, certLogin(org, id, c))
@@ -178,7 +183,7 @@ func TestOutsideAuthority(t *testing.T) {
 
 	// Every policy counts them as certificates.
 	both := certLogin(org, "t:d", d)
-	both.HasUsername, both.Username, both.HasPassword, both.Password = true, userDeviceToken, true, token
+	both.HasUsername, both.Username, both.HasPassword, both.Password = true, verify.UserDeviceToken, true, token
 	for policy, want := range map[string][2]bool{PolicyEither: {true, true}, PolicyCertificate: {true, true}, PolicyToken: {false, true}, PolicyBoth: {false, true}} {
 		_, err := w.SetPolicies(ctx, w.admin, org, Policies{Default: policy})
 		check(t, err)
@@ -201,7 +206,7 @@ func TestOutsideAuthority(t *testing.T) {
 			t.Errorf("active %v: %v", *active, err)
 		}
 	}
-	_, err = w.CreateLock(ctx, w.admin, Lock{Org: org, Kind: LockAuthority, Target: strings.Split(g.Ref().Credential, ":")[2], Reason: "its key leaked"})
+	_, err = w.CreateLock(ctx, w.admin, Lock{Org: org, Kind: records.LockAuthority, Target: strings.Split(g.Ref().Credential, ":")[2], Reason: "its key leaked"})
 	check(t, err)
 	_, err = w.Renew(ctx, g.Ref())
 	wantCode(t, err, errs.Denied)
@@ -221,7 +226,7 @@ func TestOutsideLists(t *testing.T) {
 	ctx := t.Context()
 	org, _ := w.simple(t)
 	f := newFactory(t, w)
-	w.fetch = f.fetch
+	w.core.Fetch = f.fetch
 	var missing []MissingList
 	w.listMissing = func(m MissingList) { missing = append(missing, m) }
 	x := f.brings(org, ClientAuthority{Name: "Factory"})
@@ -231,7 +236,7 @@ func TestOutsideLists(t *testing.T) {
 		t.Errorf("without a list: %v", err)
 	}
 	f.down = false
-	w.clock.move(listRetry)
+	w.clock.move(authorities.ListRetry)
 	w.awaitLists(ctx)
 	ga, err := w.Verify(ctx, certLogin(org, "t:d", a))
 	check(t, err)
@@ -239,10 +244,10 @@ func TestOutsideLists(t *testing.T) {
 	check(t, err)
 
 	f.revoke(a)
-	rd := w.changes.subscribe()
-	w.clock.move(listsFor)
+	rd := w.core.Feed.Subscribe()
+	w.clock.move(authorities.ListsFor)
 	w.awaitLists(ctx)
-	if p := <-rd.ch; p.Principal != (auth.Principal{Org: org}) {
+	if p := <-rd.C; p.Principal != (auth.Principal{Org: org}) {
 		t.Errorf("told %v", p)
 	}
 	_, err = w.Renew(ctx, ga.Ref())
@@ -254,7 +259,7 @@ func TestOutsideLists(t *testing.T) {
 
 	// It goes down, and the last list ends.
 	f.down = true
-	w.clock.move(2 * listsFor)
+	w.clock.move(2 * authorities.ListsFor)
 	w.awaitLists(ctx)
 	if len(missing) != 1 || missing[0].Org != org || missing[0].Authority != "Factory" {
 		t.Errorf("told of %+v", missing)
@@ -275,10 +280,10 @@ func TestOutsideLists(t *testing.T) {
 
 	// After a restart the stored list is as good as before.
 	f.down = false
-	w.clock.move(listRetry)
+	w.clock.move(authorities.ListRetry)
 	w.awaitLists(ctx)
 	f.down = true
-	again := New(Config{DB: w.db, Ring: w.ring, Issuer: w.ca, Now: w.clock.now, Log: w.Registry.log, Fetch: f.fetch})
+	again := New(Config{DB: w.db, Ring: w.ring, Issuer: w.ca, Now: w.clock.now, Log: w.Registry.core.Log, Fetch: f.fetch})
 	_, err = again.Verify(ctx, certLogin(org, "t:d", b))
 	check(t, err)
 	_, err = again.Verify(ctx, certLogin(org, "t:d", a))
@@ -292,7 +297,7 @@ func TestOutsideProvisioning(t *testing.T) {
 	org, _ := w.simple(t)
 	w.newType(t, org, "u", ClassDevice)
 	f := newFactory(t, w)
-	w.fetch = f.fetch
+	w.core.Fetch = f.fetch
 	f.brings(org, ClientAuthority{Types: []string{"t"}, Most: 2})
 	revoked := f.device("d:t:bad")
 	f.revoke(revoked)
@@ -347,7 +352,7 @@ func TestAuthoritiesRefused(t *testing.T) {
 	for _, err := range []error{created, proved, updated, w.DeleteAuthority(t.Context(), almost, org, x.ID)} {
 		wantCode(t, err, errs.Denied)
 	}
-	w.brought.clear()
+	w.core.Forget(core.Effect{Authorities: true})
 	w.db.fail(errDisk)
 	if _, err := w.Verify(t.Context(), certLogin(org, "t:d", f.device("d:t:d"))); errs.CodeOf(err) != errs.Unavailable {
 		t.Errorf("with a broken store: %v", err)
@@ -364,7 +369,7 @@ func TestOutsideCompliance(t *testing.T) {
 	ctx := t.Context()
 	org, _ := w.simple(t)
 	f := newFactory(t, w)
-	w.fetch = f.fetch
+	w.core.Fetch = f.fetch
 	x := f.brings(org, ClientAuthority{})
 	without := func() int64 {
 		t.Helper()

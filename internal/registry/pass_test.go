@@ -6,6 +6,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -39,11 +40,11 @@ func TestLivePass(t *testing.T) {
 	wantCode(t, second(h.Verify(ctx, login(h.org, pass))), errs.Unauthenticated) // it was used
 	late, err := h.LivePass(ctx, bob, h.org)
 	check(t, err)
-	h.clock.move(passLife)
+	h.clock.move(verify.PassLife)
 	wantCode(t, second(h.Verify(ctx, login(h.org, late))), errs.Unauthenticated)
 
 	var many []secret.String
-	for range maxPasses + 1 {
+	for range verify.MaxPasses + 1 {
 		one, err := h.LivePass(ctx, bob, h.org)
 		check(t, err)
 		many = append(many, one)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/people"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -18,7 +20,7 @@ func TestPasskeys(t *testing.T) {
 	b := w.bootstrapped(t)
 	_, a := w.signIn(t, b.CLICode)
 	codes, err := w.AddPasskey(ctx, a, "blue", []byte("credential-1"), `{"n":1}`)
-	if check(t, err); len(codes) != recoveries {
+	if check(t, err); len(codes) != people.Recoveries {
 		t.Errorf("%d recovery codes", len(codes))
 	}
 	w.newPerson(t, "other")
@@ -64,11 +66,11 @@ func TestPasskeys(t *testing.T) {
 		t.Error("a copy is not on the record")
 	}
 	factors, _, err := w.Factors(ctx, now)
-	if check(t, err); len(factors) != 1 || factors[0].Kind != FactorPasskey || factors[0].Name != "blue" || factors[0].Used.IsZero() {
+	if check(t, err); len(factors) != 1 || factors[0].Kind != people.FactorPasskey || factors[0].Name != "blue" || factors[0].Used.IsZero() {
 		t.Errorf("%+v", factors)
 	}
-	for range maxPasskeys - 1 {
-		check(t, second(w.AddPasskey(ctx, now, "more", []byte("more-"+random(letters, 8)), `{}`)))
+	for range people.MaxPasskeys - 1 {
+		check(t, second(w.AddPasskey(ctx, now, "more", []byte("more-"+tokens.Random(tokens.Letters, 8)), `{}`)))
 	}
 	wantCode(t, second(w.AddPasskey(ctx, now, "one too many", []byte("more"), `{}`)), errs.Exhausted)
 

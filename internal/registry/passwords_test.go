@@ -11,12 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pquerna/otp/totp"
-
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/people"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store"
+	"github.com/pquerna/otp/totp"
 )
 
 const (
@@ -110,7 +111,7 @@ func TestLogInIsThrottled(t *testing.T) {
 		_, _, err := w.logIn(ctx, "guess", "", fmt.Sprintf("198.51.100.%d:1", n))
 		refused = errs.CodeOf(err)
 	}
-	if n > triesBurst+1 || refused != errs.Exhausted {
+	if n > people.TriesBurst+1 || refused != errs.Exhausted {
 		t.Fatalf("%d guesses from as many addresses", n)
 	}
 	_, _, err = w.logIn(ctx, annsPassword, "", "198.51.100.200:1")
@@ -121,18 +122,18 @@ func TestLogInIsThrottled(t *testing.T) {
 	if _, _, err := w.logIn(ctx, annsPassword, "", "192.0.2.50:7777"); err != nil {
 		t.Errorf("she is locked out by others: %v", err)
 	}
-	w.clock.move(triesEvery)
+	w.clock.move(people.TriesEvery)
 	if _, _, err := w.logIn(ctx, annsPassword, "", "198.51.100.201:1"); err != nil {
 		t.Errorf("after a while: %v", err)
 	}
-	for range knownBurst {
+	for range people.KnownBurst {
 		_, _, err = w.logIn(ctx, "guess", "", home1)
 		wantCode(t, err, errs.Unauthenticated)
 	}
 	_, _, err = w.logIn(ctx, annsPassword, "", home1)
 	wantCode(t, err, errs.Exhausted)
 	// Nobody is told by it whether an address is known.
-	for range triesBurst {
+	for range people.TriesBurst {
 		_, _, err = w.LogIn(ctx, Login{Email: "nobody@example.com", Password: secret.New("x")}, "203.0.113.9:1", "")
 		wantCode(t, err, errs.Unauthenticated)
 	}
@@ -186,7 +187,7 @@ func TestSetPassword(t *testing.T) {
 	wantCode(t, err, errs.Unauthenticated)
 	_, _, err = w.logIn(ctx, annsPassword, "", home1)
 	wantCode(t, err, errs.Unauthenticated)
-	for range triesBurst {
+	for range people.TriesBurst {
 		if err = set("wrong", "another long and fine one"); errs.CodeOf(err) == errs.Exhausted {
 			break
 		}
@@ -222,21 +223,21 @@ func TestSecondFactor(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	a := w.withPassword(t)
-	const period = totpPeriod * time.Second
-	w.clock.move(period - time.Duration(w.now().UnixNano()%int64(period))) // to the beginning of a step
+	const period = people.TOTPPeriod * time.Second
+	w.clock.move(period - time.Duration(w.core.Now().UnixNano()%int64(period))) // to the beginning of a step
 	f, link, err := w.AddFactor(ctx, a, "telephone")
 	check(t, err)
 	if _, _, err := w.logIn(ctx, annsPassword, "", home1); err != nil {
 		t.Errorf("one that is not confirmed counts: %v", err)
 	}
 	wantCode(t, second(w.ConfirmFactor(ctx, a, f.ID, secret.New("000000"))), errs.Denied)
-	recovery, err := w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.now())))
+	recovery, err := w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
 	check(t, err)
-	if len(recovery) != recoveries {
+	if len(recovery) != people.Recoveries {
 		t.Fatalf("%d recovery codes", len(recovery))
 	}
 	all, left, err := w.Factors(ctx, a)
-	if check(t, err); len(all) != 1 || !all[0].Confirmed || left != recoveries {
+	if check(t, err); len(all) != 1 || !all[0].Confirmed || left != people.Recoveries {
 		t.Errorf("%+v %d", all, left)
 	}
 	// The code that confirmed is used. (The next one does not begin meanwhile.)
@@ -244,10 +245,10 @@ func TestSecondFactor(t *testing.T) {
 	if err != ErrSecondFactor {
 		t.Errorf("without a code: %v", err)
 	}
-	_, _, err = w.logIn(ctx, annsPassword, code(t, link, w.now()), home1)
+	_, _, err = w.logIn(ctx, annsPassword, code(t, link, w.core.Now()), home1)
 	wantCode(t, err, errs.Unauthenticated)
-	w.clock.move(totpPeriod * time.Second)
-	now := code(t, link, w.now())
+	w.clock.move(people.TOTPPeriod * time.Second)
+	now := code(t, link, w.core.Now())
 	_, _, err = w.logIn(ctx, "wrong", now, home1) // it is not used up by a wrong password
 	wantCode(t, err, errs.Unauthenticated)
 	_, who, err := w.logIn(ctx, annsPassword, now[:3]+" "+now[3:], home1)
@@ -256,8 +257,8 @@ func TestSecondFactor(t *testing.T) {
 	}
 	_, _, err = w.logIn(ctx, annsPassword, now, home1)
 	wantCode(t, err, errs.Unauthenticated) // each is good once
-	w.clock.move(10 * totpPeriod * time.Second)
-	old := code(t, link, w.now().Add(-3*totpPeriod*time.Second))
+	w.clock.move(10 * people.TOTPPeriod * time.Second)
+	old := code(t, link, w.core.Now().Add(-3*people.TOTPPeriod*time.Second))
 	_, _, err = w.logIn(ctx, annsPassword, old, home1)
 	wantCode(t, err, errs.Unauthenticated)
 
@@ -268,7 +269,7 @@ func TestSecondFactor(t *testing.T) {
 	}
 	_, _, err = w.logIn(ctx, annsPassword, one, home1)
 	wantCode(t, err, errs.Unauthenticated)
-	if _, left, _ := w.Factors(ctx, who); left != recoveries-1 {
+	if _, left, _ := w.Factors(ctx, who); left != people.Recoveries-1 {
 		t.Errorf("%d recovery codes are left", left)
 	}
 	// A session that has proved none neither adds nor removes.
@@ -278,7 +279,7 @@ func TestSecondFactor(t *testing.T) {
 	wantCode(t, w.DeleteFactor(ctx, unproved, f.ID), errs.Denied)
 	wantCode(t, second(w.RenewRecoveries(ctx, unproved)), errs.Denied)
 	fresh, err := w.RenewRecoveries(ctx, who)
-	if check(t, err); len(fresh) != recoveries || slices.Contains(fresh, recovery[1]) {
+	if check(t, err); len(fresh) != people.Recoveries || slices.Contains(fresh, recovery[1]) {
 		t.Error("not renewed")
 	}
 	_, _, err = w.logIn(ctx, annsPassword, recovery[1].Reveal(), home1)
@@ -303,7 +304,7 @@ func TestGuessingCodes(t *testing.T) {
 	a := w.withPassword(t)
 	f, link, err := w.AddFactor(ctx, a, "")
 	check(t, err)
-	_, err = w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.now())))
+	_, err = w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
 	check(t, err)
 	var n int
 	for n = 0; n < 100; n++ {
@@ -311,7 +312,7 @@ func TestGuessingCodes(t *testing.T) {
 			break
 		}
 	}
-	if n > triesBurst {
+	if n > people.TriesBurst {
 		t.Errorf("%d guesses", n)
 	}
 }
@@ -327,12 +328,12 @@ func TestSecondFactorIsAskedFor(t *testing.T) {
 	wantCode(t, w.SetSecondFactor(ctx, a, org, true), errs.Denied) // oneself first
 	f, link, err := w.AddFactor(ctx, a, "")
 	check(t, err)
-	_, err = w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.now())))
+	_, err = w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
 	check(t, err)
 	linkToken, err := w.NewAccessCode(ctx, systemActor("cli"))
 	check(t, err)
 	cli, plain := w.signIn(t, linkToken)
-	login := auth.Credentials{ClientID: "a:" + string(org) + ":x", HasUsername: true, Username: userAccessToken, HasPassword: true, Password: cli}
+	login := auth.Credentials{ClientID: "a:" + string(org) + ":x", HasUsername: true, Username: verify.UserAccessToken, HasPassword: true, Password: cli}
 	g, err := w.Verify(ctx, login)
 	check(t, err)
 	p, token := w.newApplication(t, org)
@@ -353,8 +354,8 @@ func TestSecondFactorIsAskedFor(t *testing.T) {
 	if _, err := w.Verify(ctx, applicationLogin(p, token)); err != nil {
 		t.Errorf("an API key: %v", err)
 	}
-	w.clock.move(totpPeriod * time.Second)
-	check(t, w.VerifySession(ctx, plain, secret.New(code(t, link, w.now()))))
+	w.clock.move(people.TOTPPeriod * time.Second)
+	check(t, w.VerifySession(ctx, plain, secret.New(code(t, link, w.core.Now()))))
 	proved, err := w.Session(ctx, cli, home1)
 	check(t, err)
 	check(t, second(w.Device(ctx, proved, org, "t", "d")))
@@ -390,7 +391,7 @@ func TestWhatIsNew(t *testing.T) {
 			t.Errorf("from %s with %s: news %v", tt.from, tt.with, !tt.news)
 		}
 	}
-	if n := w.count(t, "person_known"); n > maxKnown {
+	if n := w.count(t, "person_known"); n > people.MaxKnown {
 		t.Errorf("%d are remembered", n)
 	}
 }
@@ -403,13 +404,13 @@ func TestSessionsAreSeen(t *testing.T) {
 	check(t, err)
 	_, err = w.Session(ctx, token, home1)
 	check(t, err)
-	w.clock.move(2 * useEvery)
+	w.clock.move(2 * people.UseEvery)
 	_, err = w.Session(ctx, token, "203.0.113.1")
 	check(t, err)
 	all, err := w.Sessions(ctx, a)
 	check(t, err)
 	i := slices.IndexFunc(all, func(s Session) bool { return s.ID == a.Session })
-	if i < 0 || all[i].UsedFrom != "203.0.113.1" || all[i].Used.Sub(all[i].Created) < useEvery || all[i].Address != home1 {
+	if i < 0 || all[i].UsedFrom != "203.0.113.1" || all[i].Used.Sub(all[i].Created) < people.UseEvery || all[i].Address != home1 {
 		t.Errorf("%+v", all)
 	}
 	if len(all) < 2 {
@@ -422,56 +423,6 @@ func TestSessionsAreSeen(t *testing.T) {
 	wantCode(t, w.EndOtherSessions(ctx, systemActor("x")), errs.Denied)
 }
 
-// Whoever has used up their attempts waits no longer because the clock was an hour ahead
-// and was set right.
-func TestThrottleWhenTheClockIsSetBack(t *testing.T) {
-	th, now, k := newThrottle(), time.Unix(10_000, 0), try{"k", time.Minute, 3}
-	for range 3 {
-		th.take(now.Add(time.Hour), k)
-	}
-	if d := th.take(now, k); d == 0 {
-		t.Error("to set the clock back gives attempts")
-	}
-	if d := th.take(now.Add(61*time.Second), k); d != 0 {
-		t.Errorf("a minute later there are %v to wait", d)
-	}
-}
-
-func TestThrottle(t *testing.T) {
-	th := newThrottle()
-	now := time.Unix(1000, 0)
-	k, other := try{"k", time.Minute, 3}, try{"other", time.Minute, 9}
-	for range 3 {
-		if d := th.take(now, k, other); d != 0 {
-			t.Fatal(d)
-		}
-	}
-	if d := th.take(now, k, other); d < 59*time.Second || d > time.Minute {
-		t.Error(d)
-	}
-	if d := th.take(now.Add(30*time.Second), k); d < 29*time.Second || d > 31*time.Second {
-		t.Error(d)
-	}
-	for range 6 { // nothing was taken of it where there was a wait for k
-		if d := th.take(now, other); d != 0 {
-			t.Error(d)
-		}
-	}
-	if d := th.take(now.Add(61*time.Second), k); d != 0 {
-		t.Error(d)
-	}
-	th.back(now.Add(61*time.Second), k)
-	if d := th.take(now.Add(61*time.Second), k); d != 0 {
-		t.Error("not given back", d)
-	}
-	for i := range 100_000 { // nobody is pushed out
-		th.take(now, try{fmt.Sprint(i), time.Minute, 3})
-	}
-	if d := th.take(now.Add(62*time.Second), k); d == 0 {
-		t.Error("forgotten")
-	}
-}
-
 // As many guesses at one time are no more than one after the other.
 func TestGuessesAtOnce(t *testing.T) {
 	w := newWorld(t)
@@ -479,17 +430,17 @@ func TestGuessesAtOnce(t *testing.T) {
 	a := w.withPassword(t)
 	f, link, err := w.AddFactor(ctx, a, "")
 	check(t, err)
-	_, err = w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.now())))
+	_, err = w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
 	check(t, err)
 	for what, tt := range map[string]struct {
 		code  errs.Code
 		limit int
 		guess func(n int) error
 	}{
-		"passwords": {errs.Unauthenticated, knownBurst, func(n int) error {
+		"passwords": {errs.Unauthenticated, people.KnownBurst, func(n int) error {
 			return third(w.logIn(ctx, fmt.Sprint("guess", n), "", "203.0.113.77:1"))
 		}},
-		"codes": {errs.Denied, triesBurst, func(n int) error { return w.VerifySession(ctx, a, secret.New(fmt.Sprintf("%06d", n))) }},
+		"codes": {errs.Denied, people.TriesBurst, func(n int) error { return w.VerifySession(ctx, a, secret.New(fmt.Sprintf("%06d", n))) }},
 	} {
 		var answers [40]errs.Code
 		var wg sync.WaitGroup

@@ -49,10 +49,10 @@ func TestRulesForAllUsers(t *testing.T) {
 	if w.mayPublish(t, ann, "all/ann") || !w.mayPublish(t, ann, "own") {
 		t.Fatal("before there are rules for all")
 	}
-	reader := w.changes.subscribe()
-	defer w.changes.unsubscribe(reader)
+	reader := w.core.Feed.Subscribe()
+	defer w.core.Feed.Unsubscribe(reader)
 	check(t, w.SetOrgRules(ctx, w.admin, org, []Rule{{Action: "publish", Filter: "all/%u"}, {Action: "publish", Filter: "dev/%c"}, {Action: "publish", Filter: "own", Deny: true}}))
-	if c := <-reader.ch; c.Principal != (auth.Principal{Org: org}) {
+	if c := <-reader.C; c.Principal != (auth.Principal{Org: org}) {
 		t.Errorf("told about %v", c)
 	}
 	bob := userLogin(org, "bob", "phone", w.newUser(t, User{Org: org, Name: "bob"}))

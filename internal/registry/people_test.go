@@ -9,6 +9,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/people"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -61,7 +63,7 @@ func TestSignInRefusals(t *testing.T) {
 	check(t, err)
 	w.clock.move(CodeLife)
 	var answers []string
-	for _, code := range []secret.String{b.ConsoleCode, old, newToken(), secret.New(""), {}} {
+	for _, code := range []secret.String{b.ConsoleCode, old, tokens.NewToken(), secret.New(""), {}} {
 		before := len(w.records(t))
 		token, a, err := w.SignIn(ctx, code, "192.0.2.7:1", "browser")
 		wantCode(t, err, errs.Unauthenticated)
@@ -77,11 +79,11 @@ func TestSignInRefusals(t *testing.T) {
 		t.Errorf("answers differ: %q", answers)
 	}
 	before := len(w.records(t))
-	for range 2 * budgetSize {
-		_, _, err := w.SignIn(ctx, newToken(), "192.0.2.7:1", "browser")
+	for range 2 * people.BudgetSize {
+		_, _, err := w.SignIn(ctx, tokens.NewToken(), "192.0.2.7:1", "browser")
 		wantCode(t, err, errs.Unauthenticated)
 	}
-	if got := len(w.records(t)) - before; got > 2*budgetSize-5 {
+	if got := len(w.records(t)) - before; got > 2*people.BudgetSize-5 {
 		t.Errorf("guesses left %d records", got)
 	}
 }
@@ -113,10 +115,10 @@ func TestSessionsEnd(t *testing.T) {
 	list, err := w.Sessions(ctx, a)
 	check(t, err)
 	if len(list) != 2 || list[0].Purpose != ForConsole || list[1].Purpose != ForCLI || list[0].UserAgent != "browser" ||
-		list[0].Expires.Sub(list[0].Created) != ConsoleLife || list[1].Expires.Sub(list[1].Created) != AccessLife {
+		list[0].Expires.Sub(list[0].Created) != people.ConsoleLife || list[1].Expires.Sub(list[1].Created) != people.AccessLife {
 		t.Fatalf("%+v", list)
 	}
-	w.clock.move(ConsoleLife)
+	w.clock.move(people.ConsoleLife)
 	_, err = w.Session(ctx, console, "")
 	wantCode(t, err, errs.Unauthenticated)
 	_, err = w.Session(ctx, cli, "")
@@ -136,7 +138,7 @@ func TestSessionsEnd(t *testing.T) {
 	check(t, w.RevokeSession(ctx, a, other.Session))
 	_, err = w.Session(ctx, cli, "")
 	wantCode(t, err, errs.Unauthenticated)
-	w.clock.move(AccessLife)
+	w.clock.move(people.AccessLife)
 	if list, err := w.Sessions(ctx, a); err != nil || len(list) != 0 {
 		t.Errorf("%+v %v", list, err)
 	}

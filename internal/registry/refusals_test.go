@@ -13,6 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/refusal"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/refusals"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store"
 )
@@ -34,7 +36,7 @@ func (w *world) refused(t *testing.T) (all []recordedRefusal) {
 		if err != nil {
 			return err
 		}
-		return each(rows, func() error {
+		return core.Each(rows, func() error {
 			var text string
 			var r recordedRefusal
 			err := rows.Scan(&text)
@@ -74,7 +76,7 @@ func TestEveryRefusalIsRecorded(t *testing.T) {
 			c.HasUsername, c.Username = true, "somebody"
 			return verify(c)
 		}},
-		{h.org, RefusedDisabled, "device:" + string(h.org) + ":t:d", 2, func() error {
+		{h.org, refusals.RefusedDisabled, "device:" + string(h.org) + ":t:d", 2, func() error {
 			check(t, h.SetDeviceDisabled(ctx, h.admin, h.org, "t", "d", true))
 			err := verify(login("t:d", token))
 			check(t, h.SetDeviceDisabled(ctx, h.admin, h.org, "t", "d", false))
@@ -87,13 +89,13 @@ func TestEveryRefusalIsRecorded(t *testing.T) {
 			check(t, h.DeleteLock(ctx, h.admin, h.org, l.ID))
 			return err
 		}},
-		{h.org, RefusedUnchecked, "device:" + string(h.org) + ":t:other", 1, func() error {
+		{h.org, refusals.RefusedUnchecked, "device:" + string(h.org) + ":t:other", 1, func() error {
 			h.db.fail(errors.New("broken"))
 			defer h.db.fail(nil)
 			return verify(login("t:other", token))
 		}},
 		{"", RefusedSession, "", 2, func() error { _, err := h.Session(ctx, secret.New("x"), "192.0.2.8"); return err }},
-		{"", RefusedEnrolment, "", 1, func() error {
+		{"", refusals.RefusedEnrolment, "", 1, func() error {
 			_, err := h.Enrol(ctx, secret.New("x"), DeviceName{}, newCSR(t), "192.0.2.8")
 			return err
 		}},
@@ -103,12 +105,12 @@ func TestEveryRefusalIsRecorded(t *testing.T) {
 			return err
 		}},
 		{h.org, RefusedPublish, "user:x:y", 5, func() error {
-			h.Refusals.Note(refusal.Refusal{Org: string(h.org), Principal: "user:x:y", Action: auth.Publish.String(), Topic: "t"})
-			return errRefused
+			h.core.Refusals.Note(refusal.Refusal{Org: string(h.org), Principal: "user:x:y", Action: auth.Publish.String(), Topic: "t"})
+			return refusals.ErrRefused
 		}},
 		{h.org, RefusedReceive, "user:x:y", 1, func() error {
-			h.Refusals.Note(refusal.Refusal{Org: string(h.org), Principal: "user:x:y", Action: auth.Receive.String(), Topic: "t"})
-			return errRefused
+			h.core.Refusals.Note(refusal.Refusal{Org: string(h.org), Principal: "user:x:y", Action: auth.Receive.String(), Topic: "t"})
+			return refusals.ErrRefused
 		}},
 	} {
 		check(t, h.RecordRefusals(ctx, true))
@@ -167,7 +169,7 @@ func TestRefusalsDoNotFillTheRecord(t *testing.T) {
 		t.Errorf("the first record is of %d refusals, not of the first minute", first.Count)
 	}
 	// After a quiet time the next one is told at once.
-	w.clock.move(3 * tallyMost)
+	w.clock.move(3 * refusals.TallyMost)
 	check(t, w.RecordRefusals(t.Context(), false))
 	w.NoteRefusal(NotedRefusal{Org: org, Class: RefusedCredential, Who: "y"})
 	check(t, w.RecordRefusals(t.Context(), false))
@@ -186,13 +188,13 @@ func TestRefusalsOfMadeUpOrganisations(t *testing.T) {
 	}
 	note(org)
 	check(t, w.RecordRefusals(t.Context(), false))
-	for i := range 10 * maxTallies {
+	for i := range 10 * refusals.MaxTallies {
 		note(auth.OrgID(fmt.Sprint("made up ", i)))
 		if i%100 == 0 {
 			note(org)
 		}
 	}
-	if n := len(w.tallied.all); n > maxUnknown+10 {
+	if n := sizeOf(w.refusalsPart, "tallied", "all"); n > refusals.MaxUnknown+10 {
 		t.Errorf("%d are remembered", n)
 	}
 	w.clock.move(time.Hour)
@@ -201,14 +203,14 @@ func TestRefusalsOfMadeUpOrganisations(t *testing.T) {
 	for _, r := range w.refused(t) {
 		count[r.Org] += r.Detail.Count
 	}
-	if len(count) != 2 || count[string(org)] != 1+10*maxTallies/100 || count[""] != 10*maxTallies {
+	if len(count) != 2 || count[string(org)] != 1+10*refusals.MaxTallies/100 || count[""] != 10*refusals.MaxTallies {
 		t.Errorf("%v", count)
 	}
 	if n := len(w.refused(t)); n != 3 {
 		t.Errorf("%d records", n)
 	}
-	if w.tallied.unknown != 0 {
-		t.Errorf("%d are unknown", w.tallied.unknown)
+	if sizeOf(w.refusalsPart, "tallied", "unknown") != 0 {
+		t.Errorf("%d are unknown", sizeOf(w.refusalsPart, "tallied", "unknown"))
 	}
 }
 
@@ -216,7 +218,7 @@ func TestRefusalsOfMadeUpOrganisations(t *testing.T) {
 func TestRefusalsSurviveAFailure(t *testing.T) {
 	w := newWorld(t)
 	org := w.newOrg(t, ProfileIoT2)
-	for i := range 2*talliesInTx + 10 {
+	for i := range 2*refusals.TalliesInTx + 10 {
 		w.NoteRefusal(NotedRefusal{Org: org, Class: RefusalClass(fmt.Sprint("class", i)), Who: "\x1b[2J" + strings.Repeat("x", 5000)})
 	}
 	w.db.fail(errors.New("broken"))
@@ -227,7 +229,7 @@ func TestRefusalsSurviveAFailure(t *testing.T) {
 	}
 	check(t, w.RecordRefusals(t.Context(), true))
 	all := w.refused(t)
-	if len(all) != 2*talliesInTx+10 {
+	if len(all) != 2*refusals.TalliesInTx+10 {
 		t.Errorf("%d records", len(all))
 	}
 	for _, r := range all {

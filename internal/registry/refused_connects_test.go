@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/refusals"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -26,7 +27,7 @@ func TestRefusedConnects(t *testing.T) {
 	}
 	report := func(ago, until time.Duration) string {
 		t.Helper()
-		now := h.now()
+		now := h.core.Now()
 		all, err := h.RefusedConnects(ctx, h.admin, h.org, now.Add(-ago), now.Add(-until))
 		check(t, err)
 		return fmt.Sprint(all)
@@ -36,7 +37,7 @@ func TestRefusedConnects(t *testing.T) {
 	connect(token)
 	connect(secret.New("wrong")) // whoever this is, the policy did not refuse it
 	h.db.fail(errors.New("disk"))
-	_, err := h.RefusedConnects(ctx, h.admin, h.org, h.now().Add(-time.Hour), h.now())
+	_, err := h.RefusedConnects(ctx, h.admin, h.org, h.core.Now().Add(-time.Hour), h.core.Now())
 	wantCode(t, err, errs.Unavailable)
 	h.db.fail(nil)
 	if got := report(time.Hour, 0); got != "[{t 2 0}]" {
@@ -59,12 +60,12 @@ func TestRefusedConnects(t *testing.T) {
 	if got := report(5*time.Hour, 2*time.Hour); got != "[{t 2 0}]" {
 		t.Errorf("before %s", got)
 	}
-	h.clock.move(RefusedConnectsKept + time.Hour)
+	h.clock.move(refusals.RefusedConnectsKept + time.Hour)
 	connect(token)
-	if got := report(RefusedConnectsKept+10*time.Hour, 0); got != "[{t 0 1}]" {
+	if got := report(refusals.RefusedConnectsKept+10*time.Hour, 0); got != "[{t 0 1}]" {
 		t.Errorf("after 90 days %s", got)
 	}
-	now := h.now()
+	now := h.core.Now()
 	_, err = h.RefusedConnects(ctx, h.member, h.org, now, now.Add(time.Hour))
 	wantCode(t, err, errs.Denied)
 	_, err = h.RefusedConnects(ctx, h.admin, h.org, now, now)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 	"github.com/keepmq/keepmq/internal/topic"
 )
 
@@ -21,7 +22,7 @@ func TestRegister(t *testing.T) {
 	w.newDevice(t, Device{Org: org, Type: "t", ID: "of-two", Gateway: "g:two"})
 	grant := func() *auth.Grant {
 		t.Helper()
-		g, err := w.Verify(ctx, login("g:"+string(org)+":g:one", userDeviceToken, token))
+		g, err := w.Verify(ctx, login("g:"+string(org)+":g:one", verify.UserDeviceToken, token))
 		check(t, err)
 		return g
 	}
@@ -36,17 +37,17 @@ func TestRegister(t *testing.T) {
 		t.Fatal("before it is registered")
 	}
 	before := len(w.records(t))
-	reader := w.changes.subscribe()
+	reader := w.core.Feed.Subscribe()
 	check(t, w.Register(ctx, ref, event("t", "new")))
 	if got := w.records(t)[before:]; len(got) != 1 || got[0] != "device.register" {
 		t.Errorf("records %q", got)
 	}
 	told := map[string]bool{}
-	for len(reader.ch) > 0 {
-		c := <-reader.ch
+	for len(reader.C) > 0 {
+		c := <-reader.C
 		told[c.Principal.String()] = true
 	}
-	w.changes.unsubscribe(reader)
+	w.core.Feed.Unsubscribe(reader)
 	if !told["gateway:"+string(org)+":g:one"] {
 		t.Errorf("told about %v", told)
 	}
@@ -112,9 +113,9 @@ func TestRegisterIsBounded(t *testing.T) {
 	org, _ := w.simple(t)
 	w.newType(t, org, "g", ClassGateway)
 	token := w.newDevice(t, Device{Org: org, Type: "g", ID: "one", Registers: true})
-	g, err := w.Verify(ctx, login("g:"+string(org)+":g:one", userDeviceToken, token))
+	g, err := w.Verify(ctx, login("g:"+string(org)+":g:one", verify.UserDeviceToken, token))
 	check(t, err)
-	for i := range maxRegistered {
+	for i := range verify.MaxRegistered {
 		check(t, w.Register(ctx, g.Ref(), fmt.Sprintf("iot-2/type/t/id/d%d/evt/e/fmt/f", i)))
 	}
 	wantCode(t, w.Register(ctx, g.Ref(), "iot-2/type/t/id/more/evt/e/fmt/f"), errs.Exhausted)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/people"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -18,23 +20,23 @@ func (r *Registry) Rescue(ctx context.Context) (BootstrapResult, error) {
 		return BootstrapResult{}, err
 	}
 	by := systemActor("rescue")
-	err = r.change(store.ForAll(ctx), by, func(tx *store.Tx) (effect, error) {
-		p, err := codeOwner(ctx, tx, by)
+	err = r.core.Change(store.ForAll(ctx), by, func(tx *store.Tx) (core.Effect, error) {
+		p, err := people.CodeOwner(ctx, tx, by)
 		if err != nil {
-			return effect{}, err
+			return core.Effect{}, err
 		}
-		e := effect{action: "person.rescue", target: p.ID}
+		e := core.Effect{Action: "person.rescue", Target: p.ID}
 		for _, q := range []string{`UPDATE person SET password = '' WHERE id = $1`, `DELETE FROM person_totp WHERE person = $1`,
 			`DELETE FROM person_passkey WHERE person = $1`, `DELETE FROM person_recovery WHERE person = $1`} {
 			if _, err := tx.ExecContext(ctx, q, p.ID); err != nil {
 				return e, fmt.Errorf("forget what they signed in with: %w", err)
 			}
 		}
-		if err := r.endOthers(ctx, tx, Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.ID}}, &e); err != nil {
+		if err := people.EndOthers(ctx, r.peoplePart, tx, Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.ID}}, &e); err != nil {
 			return e, err
 		}
-		if err := r.tell(ctx, tx, p, by, notice{subject: "Your account was rescued",
-			text: "Whoever runs the server had your password and second factors forgotten, and has a link that signs in as you."}); err != nil {
+		if err := people.Tell(ctx, r.peoplePart, tx, p, by, people.Notice{Subject: "Your account was rescued",
+			Text: "Whoever runs the server had your password and second factors forgotten, and has a link that signs in as you."}); err != nil {
 			return e, err
 		}
 		b.Administrator = p

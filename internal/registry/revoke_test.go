@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/certificates"
 )
 
 // Each scope hits what it names, of its own organisation, and nothing else.
@@ -40,10 +41,10 @@ func TestRevokeScopes(t *testing.T) {
 		scope ca.Scope
 		hits  []string
 	}{
-		{ca.Scope{Serial: serialOf(certs["t:f"])}, []string{"t:f"}},
+		{ca.Scope{Serial: certificates.SerialOf(certs["t:f"])}, []string{"t:f"}},
 		{ca.Scope{Type: "t", Device: "e"}, []string{"t:e"}},
 		{ca.Scope{Type: "t", Device: "e"}, nil},
-		{ca.Scope{Serial: serialOf(foreign)}, nil},
+		{ca.Scope{Serial: certificates.SerialOf(foreign)}, nil},
 		{ca.Scope{Type: "t"}, []string{"t:d"}},
 		{ca.Scope{Authority: hex.EncodeToString(certs["tt:d"].AuthorityKeyId)}, []string{"tt:d"}},
 		{ca.Scope{}, nil},
@@ -52,7 +53,7 @@ func TestRevokeScopes(t *testing.T) {
 		v := Revocation{Scope: tt.scope, Reason: "key-compromise"}
 		_, err := w.Revoke(ctx, by, v)
 		wantCode(t, err, errs.NotFound)
-		want := Hit{int64(len(tt.hits)), int64(len(tt.hits))}
+		want := Hit{Certificates: int64(len(tt.hits)), Devices: int64(len(tt.hits))}
 		if got, err := w.PreviewRevocation(ctx, w.admin, v); err != nil || got != want {
 			t.Errorf("%v: would hit %+v, %v; want %+v", tt.scope, got, err, want)
 		}
@@ -84,15 +85,15 @@ func TestRevokeScopes(t *testing.T) {
 		}
 	}
 	for name, v := range map[string]Revocation{
-		"reason": {ca.Scope{Org: org}, "boredom"}, "serial": {ca.Scope{Org: org, Serial: "12"}, "cessation"},
-		"authority": {ca.Scope{Org: org, Authority: "x"}, "cessation"}, "type": {ca.Scope{Org: org, Type: "a/b"}, "cessation"},
+		"reason": {Scope: ca.Scope{Org: org}, Reason: "boredom"}, "serial": {Scope: ca.Scope{Org: org, Serial: "12"}, Reason: "cessation"},
+		"authority": {Scope: ca.Scope{Org: org, Authority: "x"}, Reason: "cessation"}, "type": {Scope: ca.Scope{Org: org, Type: "a/b"}, Reason: "cessation"},
 	} {
 		_, err := w.Revoke(ctx, w.admin, v)
 		if errs.CodeOf(err) != errs.Invalid {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	_, err := w.Revoke(ctx, w.admin, Revocation{ca.Scope{Org: org, Authority: "0102030405060708"}, "cessation"})
+	_, err := w.Revoke(ctx, w.admin, Revocation{Scope: ca.Scope{Org: org, Authority: "0102030405060708"}, Reason: "cessation"})
 	wantCode(t, err, errs.NotFound)
 }
 
@@ -113,8 +114,8 @@ func TestRevokeInterrupted(t *testing.T) {
 	w := newWorld(t)
 	org, _ := w.simple(t)
 	cert := w.enrolled(t, org)
-	w.issuer = cutOff{w.issuer, w}
-	_, err := w.Revoke(t.Context(), w.admin, Revocation{ca.Scope{Org: org}, "cessation"})
+	w.core.Issuer = cutOff{w.core.Issuer, w}
+	_, err := w.Revoke(t.Context(), w.admin, Revocation{Scope: ca.Scope{Org: org}, Reason: "cessation"})
 	wantCode(t, err, errs.Unavailable)
 	w.db.fail(nil)
 	_, err = w.Verify(t.Context(), certLogin(org, "t:d", cert))

@@ -10,6 +10,9 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/members"
+	"github.com/keepmq/keepmq/internal/registry/people"
+	"github.com/keepmq/keepmq/internal/registry/records"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/topic"
 )
@@ -32,7 +35,7 @@ func newHeld(t *testing.T) *held {
 	h.newDevice(t, Device{Org: h.org, Type: "t", ID: "other"})
 	_, err := h.CreateGroup(ctx, h.admin, Group{Org: h.org, ID: "hall"})
 	check(t, err)
-	check(t, h.ChangeGroupDevices(ctx, h.admin, h.org, "hall", []DeviceName{{"t", "d"}}, nil))
+	check(t, h.ChangeGroupDevices(ctx, h.admin, h.org, "hall", []DeviceName{{Type: "t", ID: "d"}}, nil))
 	h.newPerson(t, "ann")
 	h.member = h.join(t, h.org, "ann", "PD_DEVELOPER_USER")
 	h.key, h.token, err = h.CreateApplication(ctx, h.member, Application{Org: h.org})
@@ -98,7 +101,7 @@ func TestAKeyStaysWithinItsMaker(t *testing.T) {
 		{"maker disabled", func() error { return disabled(true) }, three{}},
 		{"maker enabled", func() error { return disabled(false) }, three{true, true, true}},
 		{"maker's time is over", func() error {
-			if err := until(h.now().Add(time.Minute)); err != nil {
+			if err := until(h.core.Now().Add(time.Minute)); err != nil {
 				return err
 			}
 			if g, err := h.grant(t); err != nil || g.Ref().Expires.IsZero() {
@@ -133,7 +136,7 @@ func TestKeysMadeWithKeys(t *testing.T) {
 	role := "PD_BACKEND_APP"
 	check(t, h.SetApplicationRights(ctx, h.admin, Application{Org: h.org, Key: h.key.Key, Role: role}))
 	keys := []Application{h.key}
-	for range maxMakers {
+	for range records.MaxMakers {
 		p, _, err := h.CreateApplication(ctx, Actor{Principal: keys[len(keys)-1].Principal()}, Application{Org: h.org, Role: role})
 		check(t, err)
 		keys = append(keys, p)
@@ -250,7 +253,7 @@ func TestResourceGroups(t *testing.T) {
 		"delete": h.DeleteDevice(ctx, key, h.org, "t", "other"),
 		"enrol":  second(h.CreateEnrolment(ctx, key, h.org, "t", "other", 0)),
 		"certs":  second(h.Certificates(ctx, key, h.org, "t", "other")),
-		"group":  h.ChangeGroupDevices(ctx, key, h.org, "hall", []DeviceName{{"t", "other"}}, nil),
+		"group":  h.ChangeGroupDevices(ctx, key, h.org, "hall", []DeviceName{{Type: "t", ID: "other"}}, nil),
 	} {
 		t.Run(name, func(t *testing.T) { wantCode(t, err, errs.NotFound) })
 	}
@@ -267,7 +270,7 @@ func TestResourceGroups(t *testing.T) {
 	if got := may(); got != [4]bool{true, false, true, false} {
 		t.Errorf("in the group: %v", got)
 	}
-	check(t, h.ChangeGroupDevices(ctx, h.admin, h.org, "hall", []DeviceName{{"t", "other"}}, []DeviceName{{"t", "d"}}))
+	check(t, h.ChangeGroupDevices(ctx, h.admin, h.org, "hall", []DeviceName{{Type: "t", ID: "other"}}, []DeviceName{{Type: "t", ID: "d"}}))
 	if got := may(); got != [4]bool{false, true, false, true} || !slices.Equal(listed(), []string{"other"}) {
 		t.Errorf("after the devices changed: %v, %q", got, listed())
 	}
@@ -299,25 +302,25 @@ func TestGroupLimits(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	org, _ := w.simple(t)
-	for i := range maxGroupsOf + 1 {
+	for i := range records.MaxGroupsOf + 1 {
 		id := "g" + string(rune('a'+i))
 		_, err := w.CreateGroup(ctx, w.admin, Group{Org: org, ID: id})
 		check(t, err)
-		err = w.ChangeGroupDevices(ctx, w.admin, org, id, []DeviceName{{"t", "d"}}, nil)
-		if i < maxGroupsOf {
+		err = w.ChangeGroupDevices(ctx, w.admin, org, id, []DeviceName{{Type: "t", ID: "d"}}, nil)
+		if i < records.MaxGroupsOf {
 			check(t, err)
 		} else {
 			wantCode(t, err, errs.Exhausted)
 		}
 	}
-	many := make([]DeviceName, 2*maxGroupDevices+1)
+	many := make([]DeviceName, 2*records.MaxGroupDevices+1)
 	wantCode(t, w.ChangeGroupDevices(ctx, w.admin, org, "ga", many, nil), errs.Invalid)
-	wantCode(t, w.ChangeGroupDevices(ctx, w.admin, org, "ga", []DeviceName{{"t", "x"}}, nil), errs.NotFound)
+	wantCode(t, w.ChangeGroupDevices(ctx, w.admin, org, "ga", []DeviceName{{Type: "t", ID: "x"}}, nil), errs.NotFound)
 	wantCode(t, second(w.CreateGroup(ctx, w.admin, Group{Org: org, ID: "a b"})), errs.Invalid)
 	wantCode(t, second(w.CreateGroup(ctx, w.admin, Group{Org: org, ID: "ga"})), errs.Conflict)
-	for i := range maxRoles + 1 {
+	for i := range members.MaxRoles + 1 {
 		_, err := w.PutRole(ctx, w.admin, Role{Org: org, Name: "r" + string(rune('a'+i)), Set: permission.Of(permission.OrgRead)})
-		if i < maxRoles {
+		if i < members.MaxRoles {
 			check(t, err)
 		} else {
 			wantCode(t, err, errs.Exhausted)
@@ -357,7 +360,7 @@ func TestInvitations(t *testing.T) {
 	wantCode(t, enter(code), errs.Unauthenticated) // used
 	wantCode(t, enter(secret.New("guess")), errs.Unauthenticated)
 	late := invite("auditor")
-	h.clock.move(DefaultInvitation)
+	h.clock.move(people.DefaultInvitation)
 	wantCode(t, enter(late), errs.Unauthenticated)
 	weaker := invite("auditor")
 	reader := permission.Reader

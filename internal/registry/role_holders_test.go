@@ -5,6 +5,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/members"
 )
 
 func TestRoleHolders(t *testing.T) {
@@ -27,7 +28,7 @@ func TestRoleHolders(t *testing.T) {
 	for _, x := range all {
 		seen[x.Kind] = x.Name
 	}
-	if len(all) != 4 || seen[HolderMember] != "bob" || seen[HolderInvitation] != "eve@example.com" || seen[HolderApplication] != "dashboard" {
+	if len(all) != 4 || seen[members.HolderMember] != "bob" || seen[members.HolderInvitation] != "eve@example.com" || seen[members.HolderApplication] != "dashboard" {
 		t.Errorf("holders %+v", all)
 	}
 	counts := func(a Actor) map[string]int {

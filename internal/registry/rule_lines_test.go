@@ -10,7 +10,7 @@ import (
 
 func TestRuleLines(t *testing.T) {
 	text := "allow write home/%u/#\n\n  allow   read  home/# \r\ndeny subscribe a b/c\nallow receive x"
-	want := []Rule{{"publish", "home/%u/#", false}, {"subscribe", "home/#", false}, {"receive", "home/#", false}, {"subscribe", "a b/c", true}, {"receive", "x", false}}
+	want := []Rule{{Action: "publish", Filter: "home/%u/#", Deny: false}, {Action: "subscribe", Filter: "home/#", Deny: false}, {Action: "receive", Filter: "home/#", Deny: false}, {Action: "subscribe", Filter: "a b/c", Deny: true}, {Action: "receive", Filter: "x", Deny: false}}
 	rules, err := ParseRules(text)
 	if err != nil || !reflect.DeepEqual(rules, want) {
 		t.Fatalf("%v, %v", rules, err)

@@ -18,6 +18,9 @@ import (
 	"github.com/keepmq/keepmq/internal/auth/authtest"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/hostnames"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -164,7 +167,7 @@ func TestServerCertificates(t *testing.T) {
 	}
 	check(t, s.GiveServerName(ctx, s.admin, s.twin, "twin.example.com"))
 	wantCode(t, s.GiveServerName(ctx, s.admin, s.iot, "twin.example.com"), errs.Conflict)
-	for range maxServerCertificates - 2 {
+	for range hostnames.MaxServerCertificates - 2 {
 		check(t, second(s.RequestServerCertificate(ctx, s.admin, s.iot)))
 	}
 	wantCode(t, second(s.RequestServerCertificate(ctx, s.admin, s.iot)), errs.Exhausted)
@@ -184,23 +187,23 @@ func TestGivenNamesAreFor(t *testing.T) {
 	login.ServerName = "MQTT.customer.example.com"
 	twin := deviceLogin(s.twin, "t:d", s.twinDevice)
 	twin.ServerName = name
-	verify := func(c auth.Credentials) error { return second(s.Verify(ctx, c)) }
-	check(t, verify(twin)) // it is nobody's yet
+	connect := func(c auth.Credentials) error { return second(s.Verify(ctx, c)) }
+	check(t, connect(twin)) // it is nobody's yet
 	check(t, s.GiveServerName(ctx, s.admin, s.iot, name))
-	check(t, verify(login))
-	wantCode(t, verify(twin), errs.Unauthenticated)
+	check(t, connect(login))
+	wantCode(t, connect(twin), errs.Unauthenticated)
 	x, err := s.Begin(ctx, with(twin, func(c *auth.Credentials) { c.HasPassword = false }), auth.MethodSCRAM)
 	check(t, err)
-	_, _, err = x.Step(ctx, authtest.NewSCRAM(userDeviceToken, s.twinDevice.Reveal()).Hello())
+	_, _, err = x.Step(ctx, authtest.NewSCRAM(verify.UserDeviceToken, s.twinDevice.Reveal()).Hello())
 	wantCode(t, err, errs.Unauthenticated)
-	s.given.clear()
+	s.core.Forget(core.Effect{Names: true})
 	s.db.fail(errDisk)
-	wantCode(t, verify(login), errs.Unavailable)
+	wantCode(t, connect(login), errs.Unavailable)
 	s.db.fail(nil)
 	check(t, s.TakeServerName(ctx, s.admin, s.iot, name))
-	check(t, verify(twin))
+	check(t, connect(twin))
 	check(t, s.GiveServerName(ctx, s.admin, s.iot, name))
-	wantCode(t, verify(twin), errs.Unauthenticated)
+	wantCode(t, connect(twin), errs.Unauthenticated)
 	check(t, s.DeleteOrg(ctx, s.admin, s.iot))
-	check(t, verify(twin))
+	check(t, connect(twin))
 }

@@ -27,8 +27,8 @@ func TestServiceKeysOutliveTheirMaker(t *testing.T) {
 		return made, token
 	}
 	first, token := make(Application{Name: "runner"})
-	other, otherToken := make(Application{Role: "PD_STANDARD_APP", Permissions: []string{"device:read"}, Expires: h.now().Add(time.Hour)})
-	if first.Role != s.Role || first.Maker != s.principal() || other.Role != "PD_STANDARD_APP" {
+	other, otherToken := make(Application{Role: "PD_STANDARD_APP", Permissions: []string{"device:read"}, Expires: h.core.Now().Add(time.Hour)})
+	if first.Role != s.Role || first.Maker != s.Principal() || other.Role != "PD_STANDARD_APP" {
 		t.Fatalf("%+v %+v", first, other)
 	}
 	below, belowToken, err := h.CreateApplication(ctx, Actor{Principal: first.Principal()}, Application{Org: h.org})
@@ -64,14 +64,14 @@ func TestServiceKeysOutliveTheirMaker(t *testing.T) {
 	wantCode(t, second(h.Renew(ctx, g.Ref())), errs.Unauthenticated)
 	check(t, h.SetServiceDisabled(ctx, h.admin, h.org, "ci", false))
 	all("enabled", true)
-	reader := h.changes.subscribe()
-	defer h.changes.unsubscribe(reader)
+	reader := h.core.Feed.Subscribe()
+	defer h.core.Feed.Unsubscribe(reader)
 	lock, err := h.CreateLock(ctx, h.admin, Lock{Org: h.org, Kind: LockPrincipal, Target: "service:ci", Reason: "its runner was broken into"})
 	check(t, err)
 	all("locked", false)
 	heard := map[string]bool{}
-	for len(reader.ch) > 0 {
-		heard[(<-reader.ch).ID] = true
+	for len(reader.C) > 0 {
+		heard[(<-reader.C).ID] = true
 	}
 	if !heard[first.Key] || !heard[other.Key] || !heard[below.Key] {
 		t.Errorf("a lock is told of %v", heard)
@@ -92,7 +92,7 @@ func TestServiceKeysOutliveTheirMaker(t *testing.T) {
 	check(t, h.SetApplicationRights(ctx, h.admin, Application{Org: h.org, Key: first.Key, Role: permission.Owner}))
 	p, err := h.Application(ctx, h.admin, h.org, first.Key)
 	check(t, err)
-	if p.Maker != s.principal() {
+	if p.Maker != s.Principal() {
 		t.Errorf("%v stands behind it", p.Maker)
 	}
 	wantCode(t, third(h.Members(ctx, Actor{Principal: first.Principal()}, h.org, Page{})), errs.Denied) // an owner within what the account has
@@ -146,7 +146,7 @@ func TestNobodyClimbsByAServiceAccount(t *testing.T) {
 	}{
 		"unknown":   {of(h.admin, "nope", Application{}), errs.NotFound},
 		"groups":    {of(h.admin, "king", Application{Limited: true}), errs.Invalid},
-		"end":       {of(h.admin, "king", Application{Expires: h.now()}), errs.Invalid},
+		"end":       {of(h.admin, "king", Application{Expires: h.core.Now()}), errs.Invalid},
 		"name":      {second(h.PutService(ctx, h.admin, Service{Org: h.org, ID: "a b", Role: "member"})), errs.Invalid},
 		"role":      {second(h.PutService(ctx, h.admin, Service{Org: h.org, ID: "x", Role: "nope"})), errs.NotFound},
 		"disable":   {h.SetServiceDisabled(ctx, h.admin, h.org, "nope", true), errs.NotFound},

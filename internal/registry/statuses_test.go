@@ -4,13 +4,13 @@ import (
 	"context"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"math/big"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/authorities"
 	"golang.org/x/crypto/ocsp"
 )
 
@@ -50,7 +50,7 @@ func (w *world) askAgain(t *testing.T, after time.Duration) {
 	t.Helper()
 	w.clock.move(after)
 	var wg sync.WaitGroup
-	w.refreshStatuses(t.Context(), &wg)
+	authorities.RefreshStatuses(t.Context(), w.authoritiesPart, &wg)
 	wg.Wait()
 }
 
@@ -61,7 +61,7 @@ func TestOutsideResponder(t *testing.T) {
 	ctx := t.Context()
 	org, _ := w.simple(t)
 	f := newFactory(t, w)
-	w.ask = f.answers
+	w.core.Ask = f.answers
 	var missing []MissingList
 	w.listMissing = func(m MissingList) { missing = append(missing, m) }
 	x := f.brings(org, ClientAuthority{Name: "Factory"})
@@ -79,7 +79,7 @@ func TestOutsideResponder(t *testing.T) {
 		t.Errorf("asked %d times, told %+v", f.questions, missing)
 	}
 	f.down = false
-	w.askAgain(t, listRetry)
+	w.askAgain(t, authorities.ListRetry)
 	ga, err := comes(a)
 	check(t, err)
 	gb, err := comes(b)
@@ -90,10 +90,10 @@ func TestOutsideResponder(t *testing.T) {
 
 	// Revoked: it is told at the next time, and its connection ends.
 	f.revoke(a)
-	rd := w.changes.subscribe()
-	w.askAgain(t, listsFor)
+	rd := w.core.Feed.Subscribe()
+	w.askAgain(t, authorities.ListsFor)
 	for range 2 {
-		if p := <-rd.ch; p.Principal != ga.Principal() {
+		if p := <-rd.C; p.Principal != ga.Principal() {
 			t.Errorf("told %v", p)
 		}
 	}
@@ -104,7 +104,7 @@ func TestOutsideResponder(t *testing.T) {
 
 	// Silent: good until the last answer ends.
 	f.down = true
-	w.askAgain(t, listsFor)
+	w.askAgain(t, authorities.ListsFor)
 	_, err = w.Renew(ctx, gb.Ref())
 	check(t, err)
 	w.askAgain(t, 12*time.Hour)
@@ -122,20 +122,20 @@ func TestOutsideResponder(t *testing.T) {
 
 	// After a restart it is as before; what is worth nothing any more is deleted.
 	f.down = false
-	w.askAgain(t, listRetry)
-	check(t, w.dropStatuses(ctx))
+	w.askAgain(t, authorities.ListRetry)
+	check(t, authorities.DropStatuses(ctx, w.authoritiesPart))
 	f.down = true
-	again := New(Config{DB: w.db, Ring: w.ring, Issuer: w.ca, Now: w.clock.now, Log: w.Registry.log, Ask: f.answers})
+	again := New(Config{DB: w.db, Ring: w.ring, Issuer: w.ca, Now: w.clock.now, Log: w.Registry.core.Log, Ask: f.answers})
 	_, err = again.Verify(ctx, certLogin(org, "t:d", b))
 	check(t, err)
 	w.clock.move(24 * time.Hour)
-	check(t, w.dropStatuses(ctx))
+	check(t, authorities.DropStatuses(ctx, w.authoritiesPart))
 	_, err = again.Verify(ctx, certLogin(org, "t:d", a))
 	wantCode(t, err, errs.Unauthenticated)
 
 	// One that the responder does not know is not let in, and others are.
 	f.down = false
-	w.clock.move(listRetry)
+	w.clock.move(authorities.ListRetry)
 	c := f.asked("d:t:d")
 	f.unknown = c.SerialNumber
 	_, err = comes(c)
@@ -149,45 +149,22 @@ func TestOutsideResponderForgets(t *testing.T) {
 	w := newWorld(t)
 	org, _ := w.simple(t)
 	f := newFactory(t, w)
-	w.ask = f.answers
+	w.core.Ask = f.answers
 	x := f.brings(org, ClientAuthority{})
 	for range 3 {
 		_, err := w.Verify(t.Context(), certLogin(org, "t:d", f.asked("d:t:d")))
 		check(t, err)
 	}
-	w.askAgain(t, listsFor)
-	w.askAgain(t, listsFor) // nobody has looked at them since
-	if f.questions != 6 || len(w.statuses.all) != 0 || len(w.statuses.count) != 0 {
-		t.Errorf("asked %d times, want 6; %d are left, counted %v", f.questions, len(w.statuses.all), w.statuses.count)
+	w.askAgain(t, authorities.ListsFor)
+	w.askAgain(t, authorities.ListsFor) // nobody has looked at them since
+	if f.questions != 6 || sizeOf(w.authoritiesPart, "statuses", "all") != 0 || sizeOf(w.authoritiesPart, "statuses", "count") != 0 {
+		t.Errorf("asked %d times, want 6; %d are left, counted %v", f.questions, sizeOf(w.authoritiesPart, "statuses", "all"), sizeOf(w.authoritiesPart, "statuses", "count"))
 	}
 	_, err := w.Verify(t.Context(), certLogin(org, "t:d", f.asked("d:t:d")))
 	check(t, err)
 	check(t, w.DeleteAuthority(t.Context(), w.admin, org, x.ID))
-	w.askAgain(t, listsFor)
-	if len(w.statuses.all) != 0 {
+	w.askAgain(t, authorities.ListsFor)
+	if sizeOf(w.authoritiesPart, "statuses", "all") != 0 {
 		t.Error("the certificate of a deleted authority is still asked about")
-	}
-}
-
-// Whoever waits for an answer holds a place that others want, so that few may; and
-// no organisation waits for another's.
-func TestOutsideResponderBounded(t *testing.T) {
-	var s statuses
-	for i := range askedAtOnce {
-		if _, first, err := s.enter(statusKey{"aaaaaa", "1", big.NewInt(int64(i)).String()}, &certStatus{}); !first || err != nil {
-			t.Fatalf("%d: %v, %v", i, first, err)
-		}
-	}
-	_, _, err := s.enter(statusKey{"aaaaaa", "1", "x"}, &certStatus{})
-	wantCode(t, err, errs.Unavailable)
-	if _, first, err := s.enter(statusKey{"aaaaaa", "1", "1"}, &certStatus{}); first || err != nil {
-		t.Errorf("the same again: %v, %v", first, err)
-	}
-	if _, _, err = s.enter(statusKey{"bbbbbb", "2", "x"}, &certStatus{}); err != nil {
-		t.Errorf("another organisation: %v", err)
-	}
-	s.leave("aaaaaa")
-	if _, _, err = s.enter(statusKey{"aaaaaa", "1", "x"}, &certStatus{}); err != nil {
-		t.Errorf("when one has left: %v", err)
 	}
 }

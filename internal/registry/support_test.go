@@ -26,14 +26,14 @@ func TestSupport(t *testing.T) {
 	}
 	wantCode(t, look(), errs.Denied)
 	s := ask(true)
-	if s.Name != "Olga" || s.State(h.now()) != "asked" {
+	if s.Name != "Olga" || s.State(h.core.Now()) != "asked" {
 		t.Errorf("%+v", s)
 	}
 	wantCode(t, look(), errs.Denied) // asking is not having
 	wantCode(t, second(h.GrantSupport(ctx, operator, h.org, s.ID, false)), errs.Denied)
 	wantCode(t, second(h.GrantSupport(ctx, h.member, h.org, s.ID, false)), errs.Denied)
 	s, err := h.GrantSupport(ctx, h.admin, h.org, s.ID, false) // less than was asked for
-	if check(t, err); s.State(h.now()) != "open" || s.Messages {
+	if check(t, err); s.State(h.core.Now()) != "open" || s.Messages {
 		t.Errorf("%+v", s)
 	}
 	check(t, look())

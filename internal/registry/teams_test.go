@@ -8,6 +8,8 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/members"
 )
 
 // What a team gives comes beside what its members have: each as far as it goes,
@@ -23,7 +25,7 @@ func TestTeamGives(t *testing.T) {
 	check(t, err)
 	// Bob stands behind it from now on, with whatever he has.
 	check(t, h.exec(t, fmt.Sprintf(`UPDATE application SET maker_kind = %d, maker = 'bob' WHERE key = '%s'`, auth.Person, key.Key)))
-	h.known.clear()
+	h.core.Forget(core.Effect{Everyone: true})
 	see := func(id string) error { _, err := h.Device(ctx, bob, h.org, "t", id); return err }
 	rotate := func(id string) error {
 		_, err := h.RotateToken(ctx, bob, auth.Principal{Org: h.org, Kind: auth.Device, ID: "t:" + id}, Rotation{})
@@ -39,12 +41,12 @@ func TestTeamGives(t *testing.T) {
 	if got := verdict(); got != [4]bool{false, false, true, true} {
 		t.Errorf("before: %v", got)
 	}
-	reader := h.changes.subscribe()
-	defer h.changes.unsubscribe(reader)
+	reader := h.core.Feed.Subscribe()
+	defer h.core.Feed.Unsubscribe(reader)
 	check(t, h.ChangeTeamMembers(ctx, h.admin, h.org, "hall-crew", []string{"bob"}, nil))
 	heard := false
-	for len(reader.ch) > 0 {
-		c := <-reader.ch
+	for len(reader.C) > 0 {
+		c := <-reader.C
 		heard = heard || c.Covers(auth.Principal{Org: h.org, Kind: auth.Person, ID: "bob"})
 	}
 	if !heard {
@@ -146,19 +148,19 @@ func TestNobodyClimbsByATeam(t *testing.T) {
 		"person":    {h.ChangeTeamMembers(ctx, h.admin, h.org, "kings", []string{"nobody"}, nil), errs.NotFound},
 		"team":      {h.ChangeTeamMembers(ctx, h.admin, h.org, "nope", nil, nil), errs.NotFound},
 		"delete":    {h.DeleteTeam(ctx, h.admin, h.org, "nope"), errs.NotFound},
-		"many":      {h.ChangeTeamMembers(ctx, h.admin, h.org, "kings", make([]string, maxTeamMembers+1), nil), errs.Invalid},
+		"many":      {h.ChangeTeamMembers(ctx, h.admin, h.org, "kings", make([]string, members.MaxTeamMembers+1), nil), errs.Invalid},
 	} {
 		if x.err == nil || errs.CodeOf(x.err) != x.code {
 			t.Errorf("%s: %v", name, x.err)
 		}
 	}
 	// Nobody is of more teams than there is room for.
-	for i := range maxTeamsOf {
+	for i := range members.MaxTeamsOf {
 		id := fmt.Sprintf("t%d", i)
 		_, err := h.PutTeam(ctx, h.admin, Team{Org: h.org, ID: id, Role: "member"})
 		check(t, err)
 		err = h.ChangeTeamMembers(ctx, h.admin, h.org, id, []string{"ann"}, nil)
-		if full := i == maxTeamsOf-1; full != (errs.CodeOf(err) == errs.Exhausted && err != nil) {
+		if full := i == members.MaxTeamsOf-1; full != (errs.CodeOf(err) == errs.Exhausted && err != nil) {
 			t.Errorf("team %d: %v", i, err)
 		}
 	}

@@ -13,6 +13,10 @@ import (
 	"github.com/keepmq/keepmq/internal/auth/authtest"
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry/certificates"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/tokens"
+	"github.com/keepmq/keepmq/internal/registry/verify"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/topic"
 )
@@ -74,16 +78,16 @@ func (s *scene) good() map[string]struct {
 	return map[string]row{
 		"device":             {deviceLogin(s.iot, "t:d", s.device), device},
 		"same id in another": {deviceLogin(s.twin, "t:d", s.twinDevice), auth.Principal{Org: s.twin, Kind: auth.Device, ID: "t:d"}},
-		"gateway":            {login("g:"+iot+":g:g", userDeviceToken, s.gateway), auth.Principal{Org: s.iot, Kind: auth.Gateway, ID: "g:g"}},
+		"gateway":            {login("g:"+iot+":g:g", verify.UserDeviceToken, s.gateway), auth.Principal{Org: s.iot, Kind: auth.Gateway, ID: "g:g"}},
 		"application":        {login("a:"+iot+":x", s.application.Key, s.applicationToken), s.application.Principal()},
 		"scalable":           {login("A:"+iot+":x", s.application.Key, s.applicationToken), s.application.Principal()},
 		"instance":           {login("A:"+iot+":x:i1", s.application.Key, s.applicationToken), s.application.Principal()},
 		"plain user":         {login("anything at all", string(s.plain)+"/ann", s.user), auth.Principal{Org: s.plain, Kind: auth.User, ID: "ann"}},
 		"no client id":       {login("", string(s.plain)+"/ann", s.user), auth.Principal{Org: s.plain, Kind: auth.User, ID: "ann"}},
-		"person":             {login("a:"+iot+":cli", userAccessToken, s.session), auth.Principal{Org: s.iot, Kind: auth.Person, ID: s.person}},
+		"person":             {login("a:"+iot+":cli", verify.UserAccessToken, s.session), auth.Principal{Org: s.iot, Kind: auth.Person, ID: s.person}},
 		"certificate":        {certLogin(s.iot, "t:d", s.certificate), device},
 		"certificate, name": {with(certLogin(s.iot, "t:d", s.certificate), func(c *auth.Credentials) {
-			c.HasUsername, c.Username = true, userDeviceToken
+			c.HasUsername, c.Username = true, verify.UserDeviceToken
 		}), device},
 		"certificate, token": {with(deviceLogin(s.iot, "t:d", s.device), func(c *auth.Credentials) { c.Certificate = s.certificate }), device},
 		"gateway certificate": {auth.Credentials{ClientID: "g:" + iot + ":g:g", Certificate: s.gatewayCert},
@@ -123,38 +127,38 @@ func TestVerifyRefuses(t *testing.T) {
 	answers := map[string]bool{}
 	for name, c := range map[string]auth.Credentials{
 		"nothing":                  {},
-		"no password":              {ClientID: device.ClientID, HasUsername: true, Username: userDeviceToken},
+		"no password":              {ClientID: device.ClientID, HasUsername: true, Username: verify.UserDeviceToken},
 		"no user name":             with(device, func(c *auth.Credentials) { c.HasUsername, c.Username = false, "" }),
-		"wrong token":              deviceLogin(s.iot, "t:d", newToken()),
+		"wrong token":              deviceLogin(s.iot, "t:d", tokens.NewToken()),
 		"empty token":              deviceLogin(s.iot, "t:d", secret.New("")),
 		"token of the twin":        deviceLogin(s.iot, "t:d", s.twinDevice),
 		"token of another":         deviceLogin(s.iot, "t:behind", s.device),
 		"unknown device":           deviceLogin(s.iot, "t:nope", s.device),
 		"unknown type":             deviceLogin(s.iot, "nope:d", s.device),
 		"unknown organisation":     deviceLogin("nope00", "t:d", s.device),
-		"device as gateway":        login("g:"+iot+":t:d", userDeviceToken, s.device),
-		"gateway as device":        login("d:"+iot+":g:g", userDeviceToken, s.gateway),
+		"device as gateway":        login("g:"+iot+":t:d", verify.UserDeviceToken, s.device),
+		"gateway as device":        login("d:"+iot+":g:g", verify.UserDeviceToken, s.gateway),
 		"device, key for a name":   login(device.ClientID, key, s.applicationToken),
-		"device, access token":     login(device.ClientID, userAccessToken, s.session),
-		"application, device name": login("a:"+iot+":x", userDeviceToken, s.applicationToken),
+		"device, access token":     login(device.ClientID, verify.UserAccessToken, s.session),
+		"application, device name": login("a:"+iot+":x", verify.UserDeviceToken, s.applicationToken),
 		"application elsewhere":    login("a:"+string(s.twin)+":x", key, s.applicationToken),
-		"wrong application token":  login("a:"+iot+":x", key, newToken()),
+		"wrong application token":  login("a:"+iot+":x", key, tokens.NewToken()),
 		"unknown key":              login("a:"+iot+":x", "a-"+iot+"-0123456789", s.applicationToken),
 		"malformed key":            login("a:"+iot+":x", "a-"+iot+"-012345678", s.applicationToken),
-		"person, wrong token":      login("a:"+iot+":x", userAccessToken, newToken()),
-		"person, no organisation":  login("a:nope00:x", userAccessToken, s.session),
-		"plain, wrong password":    login("x", plain+"/ann", newToken()),
+		"person, wrong token":      login("a:"+iot+":x", verify.UserAccessToken, tokens.NewToken()),
+		"person, no organisation":  login("a:nope00:x", verify.UserAccessToken, s.session),
+		"plain, wrong password":    login("x", plain+"/ann", tokens.NewToken()),
 		"plain, unknown":           login("x", plain+"/bob", s.user),
 		"plain, elsewhere":         login("x", iot+"/ann", s.user),
 		"plain, malformed":         login("x", "/ann", s.user),
 		"plain, no name":           login("x", plain+"/", s.user),
-		"odd client id":            login("x", userDeviceToken, s.device),
+		"odd client id":            login("x", verify.UserDeviceToken, s.device),
 		"server name of another":   with(device, func(c *auth.Credentials) { c.ServerName = string(s.twin) + ".messaging.example.org" }),
 		"server name, upper case":  with(device, func(c *auth.Credentials) { c.ServerName = strings.ToUpper(string(s.twin)) + ".Messaging.example.org" }),
 		"certificate of another":   certLogin(s.iot, "t:behind", s.certificate),
 		"certificate of the twin":  certLogin(s.iot, "t:d", s.twinDevCrt),
 		"certificate of a gateway": certLogin(s.iot, "g:g", s.gatewayCert),
-		"certificate, wrong token": with(deviceLogin(s.iot, "t:d", newToken()), func(c *auth.Credentials) { c.Certificate = s.certificate }),
+		"certificate, wrong token": with(deviceLogin(s.iot, "t:d", tokens.NewToken()), func(c *auth.Credentials) { c.Certificate = s.certificate }),
 		"token, wrong certificate": with(device, func(c *auth.Credentials) { c.Certificate = s.twinDevCrt }),
 		"server certificate":       certLogin(s.iot, "t:d", s.ca.Chain()[0]),
 		"application, certificate": with(login("a:"+iot+":x", key, s.applicationToken), func(c *auth.Credentials) { c.Certificate = s.certificate }),
@@ -210,7 +214,7 @@ func TestRevokedIsGone(t *testing.T) {
 			return s.DeleteDevice(ctx, s.admin, s.iot, "t", "d")
 		}, nil},
 		"revoke certificate": {"certificate", func(ctx context.Context, s *scene) error {
-			return s.RevokeCertificate(ctx, s.admin, s.iot, "t", "d", serialOf(s.certificate))
+			return s.RevokeCertificate(ctx, s.admin, s.iot, "t", "d", certificates.SerialOf(s.certificate))
 		}, nil},
 		"revoke certificates of a type": {"certificate", func(ctx context.Context, s *scene) error {
 			_, err := s.Revoke(ctx, s.admin, Revocation{Scope: ca.Scope{Org: s.iot, Type: "t"}, Reason: "unspecified"})
@@ -399,12 +403,12 @@ func TestGatewayFollowsItsDevices(t *testing.T) {
 		{func() error { return s.SetDeviceGateway(ctx, s.admin, s.iot, "t", "behind", "g:g") }, true},
 		{func() error { return s.DeleteDevice(ctx, s.admin, s.iot, "t", "behind") }, false},
 	} {
-		rd := s.changes.subscribe()
+		rd := s.core.Feed.Subscribe()
 		check(t, step.do())
-		s.changes.unsubscribe(rd)
-		close(rd.ch)
+		s.core.Feed.Unsubscribe(rd)
+		close(rd.C)
 		var heard []auth.Principal
-		for p := range rd.ch {
+		for p := range rd.C {
 			heard = append(heard, p.Principal)
 		}
 		if !slices.Contains(heard, gateway) {
@@ -427,7 +431,7 @@ func TestFailingStoreLetsNobodyIn(t *testing.T) {
 		check(t, err)
 		refs = append(refs, g.Ref())
 	}
-	s.known.clear()
+	s.core.Forget(core.Effect{Everyone: true})
 	s.db.fail(errDisk)
 	for name, tc := range s.good() {
 		_, err := s.Verify(ctx, tc.c)
@@ -454,7 +458,7 @@ func TestApplicationActor(t *testing.T) {
 	for _, tc := range []struct {
 		key   string
 		token secret.String
-	}{{s.application.Key, newToken()}, {"", s.applicationToken}, {"a-nope00-0123456789", s.applicationToken}, {s.application.Key, secret.String{}}} {
+	}{{s.application.Key, tokens.NewToken()}, {"", s.applicationToken}, {"a-nope00-0123456789", s.applicationToken}, {s.application.Key, secret.String{}}} {
 		_, err := s.ApplicationActor(ctx, tc.key, tc.token, "")
 		wantCode(t, err, errs.Unauthenticated)
 	}
@@ -487,30 +491,4 @@ func TestNothingOldIsRemembered(t *testing.T) {
 	}
 	stop()
 	wg.Wait()
-}
-
-func FuzzClaim(f *testing.F) {
-	f.Add("d:abc123:t:d", "use-token-auth", "", true, true)
-	f.Add("A:abc123:x:i", "a-abc123-0123456789", "abc123.messaging.example.org", true, true)
-	f.Add("", "abc123/ann", "", true, true)
-	f.Add("a:abc123:x", "use-access-token", "", true, false)
-	f.Fuzz(func(t *testing.T, client, user, server string, hasUser, hasPassword bool) {
-		if !hasUser {
-			user = ""
-		}
-		cl, err := parseClaim(auth.Credentials{ClientID: client, HasUsername: hasUser, Username: user,
-			HasPassword: hasPassword, ServerName: server})
-		if err != nil {
-			return
-		}
-		if _, err := auth.ParseOrgID(string(cl.principal.Org)); err != nil || !cl.hasToken {
-			t.Fatalf("claim %+v", cl)
-		}
-		if org, ok := orgOfServerName(server); ok && org != cl.principal.Org {
-			t.Fatalf("claim %+v under server name %q", cl, server)
-		}
-		if name := string(cl.principal.Org); !strings.Contains(client, name) && !strings.Contains(user, name) {
-			t.Fatalf("claim %+v comes from nowhere", cl)
-		}
-	})
 }

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"reflect"
 	"sync"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/members"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/store/dbtest"
@@ -36,6 +38,8 @@ type world struct {
 	log   *lockedBuffer
 	clock *clock
 	admin Actor
+
+	listMissing func(MissingList)
 }
 
 // lockedBuffer collects the log.
@@ -143,8 +147,10 @@ func openWorld(t testing.TB, dir string) *world {
 	check(t, err)
 	w.ca, err = ca.Open(ctx, file, w.ring)
 	check(t, err)
+	w.listMissing = func(MissingList) {}
 	w.Registry = New(Config{DB: w.db, Ring: w.ring, Issuer: w.ca, Now: w.clock.now, Domain: "example.org", Names: []string{"own.example.net"},
-		Log: slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
+		ListMissing: func(m MissingList) { w.listMissing(m) },
+		Log:         slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 	return w
 }
 
@@ -171,7 +177,7 @@ func (w *world) newPerson(t testing.TB, id string) Actor {
 func (w *world) join(t testing.TB, org auth.OrgID, person, role string) Actor {
 	t.Helper()
 	check(t, w.db.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
-		return insertMember(t.Context(), tx, Member{Org: org, Person: person, Role: role, Created: w.now()})
+		return members.Insert(t.Context(), tx, Member{Org: org, Person: person, Role: role, Created: w.core.Now()})
 	}))
 	return Actor{Principal: auth.Principal{Kind: auth.Person, ID: person}}
 }
@@ -290,4 +296,17 @@ func (w *world) count(t testing.TB, table string) (n int) {
 		return tx.QueryRowContext(t.Context(), `SELECT COUNT(*) FROM `+table).Scan(&n)
 	}))
 	return n
+}
+
+// sizeOf returns the length or count in a private field of a part, for the tests that
+// show that its memory is bounded.
+func sizeOf(part any, path ...string) int {
+	v := reflect.ValueOf(part)
+	for _, name := range path {
+		v = reflect.Indirect(v).FieldByName(name)
+	}
+	if v.CanInt() {
+		return int(v.Int())
+	}
+	return v.Len()
 }

@@ -1,0 +1,28 @@
+package access
+
+import (
+	"context"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+// CountOf counts the rows of a table that belong to org, for who may do p.
+func (r *Guard) CountOf(ctx context.Context, a core.Actor, org auth.OrgID, table string, p permission.Permission) (int64, error) {
+	return r.CountChosen(ctx, a, org, table, core.Statement{Args: []any{org}, Where: []string{"org = $1"}}, p)
+}
+
+// CountChosen counts the rows of table that q selects.
+func (r *Guard) CountChosen(ctx context.Context, a core.Actor, org auth.OrgID, table string, q core.Statement, p permission.Permission) (n int64, err error) {
+	ctx, err = r.Permit(ctx, a, org, p)
+	if err != nil {
+		return 0, err
+	}
+	err = r.core.View(ctx, func(tx *store.Tx) error {
+		return core.Wrap("count", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM `+table+` WHERE `+strings.Join(q.Where, " AND "), q.Args...).Scan(&n))
+	})
+	return n, err
+}

@@ -1,0 +1,47 @@
+package people
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/letter"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/records"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+// LetterTest is the kind of a letter that only shows that it arrives.
+const LetterTest = "test"
+
+// TryMail sends an administrator of the installation an e-mail that says nothing, to see
+// whether it arrives. What became of it is in Letters.
+func (r *Service) TryMail(ctx context.Context, a core.Actor) (to string, err error) {
+	if err := a.MayAdminister(); err != nil {
+		return "", err
+	}
+	if r.core.Post == nil {
+		return "", errNoMail
+	}
+	if a.Principal.Kind != auth.Person {
+		return "", errs.E(errs.Denied, "only a person gets e-mail")
+	}
+	if d := r.tries.take(r.core.Now(), try{"test e-mails to " + a.Principal.ID, time.Minute, 5}); d > 0 {
+		return "", errs.E(errs.Exhausted, "enough tests were sent; try again in %v", d.Round(time.Second))
+	}
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Action: "mail.test", Target: a.Principal.ID}
+		p, err := records.ReadPerson(ctx, tx, a.Principal.ID)
+		if err != nil {
+			return e, err
+		}
+		if to = p.Email; !p.Confirmed {
+			return e, errs.E(errs.Conflict, "your e-mail address is missing or not confirmed; see the page Your account")
+		}
+		_, err = r.core.Post.Queue(ctx, tx, letter.Letter{Person: p.ID, Kind: LetterTest, To: to, Until: r.core.Now().Add(time.Hour), Content: letter.Content{
+			Subject: "KeepMQ can send e-mail", Text: []string{"This is a test that you asked for. There is nothing to do."}}})
+		return e, err
+	})
+	return to, err
+}

@@ -1,0 +1,37 @@
+package users
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/profile"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/records"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+// SetUserRole gives a user of a home another role. Its connections go on with
+// the rights of that.
+func (r *Service) SetUserRole(ctx context.Context, a core.Actor, org auth.OrgID, name, role string) error {
+	ctx, err := r.access.Permit(ctx, a, org, permission.UserWrite)
+	if err != nil {
+		return err
+	}
+	if err := profile.CheckRole(role); err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		u, err := records.ReadUser(ctx, tx, org, name)
+		if err != nil {
+			return core.Effect{}, err
+		}
+		if u.Role == "" {
+			return core.Effect{}, errs.E(errs.Invalid, "user %q is not of an organisation with profile %q: it has rules, and no role", name, records.ProfileHome)
+		}
+		_, err = tx.ExecContext(ctx, `UPDATE mqtt_user SET role = $3 WHERE org = $1 AND name = $2`, org, name, role)
+		return core.Effect{Org: org, Action: "user.role", Target: name, Affected: []auth.Principal{u.Principal()},
+			Detail: map[string]any{"before": u.Role, "role": role}}, core.Wrap("update role", err)
+	})
+}
