@@ -18,6 +18,7 @@ type row struct {
 type Result struct {
 	Name     string
 	Title    string
+	Peers    []string `json:",omitempty"` // if they are not the brokers of the run
 	Measures []Measure
 	Curves   []Curve  `json:",omitempty"`
 	Notes    []string // losses and failures
@@ -129,6 +130,7 @@ func allRows() []row {
 		row{"growth-subscriptions", "growth with subscriptions", growSubscriptions},
 		row{"churn", "20,000 messages/s beside 10,000 SUBSCRIBE and UNSUBSCRIBE a second", churn},
 		row{"retained", "retained messages", retainedRow},
+		row{"history", "50 million readings of 100,000 channels", historyRow},
 		row{"restart", "restart with stored messages", restart},
 	)
 }

@@ -19,6 +19,14 @@ func writeTable(w io.Writer, peers []string, rows []Result) error {
 	}
 	lines := [][]string{head}
 	for _, r := range rows {
+		if own := r.Peers; own != nil {
+			r.Peers = nil
+			if err := writeTable(w, own, []Result{r}); err != nil {
+				return err
+			}
+			fmt.Fprintln(w)
+			continue
+		}
 		for i, m := range r.Measures {
 			name := ""
 			if i == 0 {

@@ -16,6 +16,12 @@ func (c *Client) AcceptInvitation(ctx context.Context, in Accept) (out Member, e
 	return out, err
 }
 
+// AcknowledgeAlarm: acknowledge an alarm.
+func (c *Client) AcknowledgeAlarm(ctx context.Context, org string, id string, in AlarmComment) (out Alarm, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/alarms/"+url.PathEscape(id)+"/acknowledge", in, &out)
+	return out, err
+}
+
 // AskSupport: ask an organisation to let the caller, its operator, look in.
 func (c *Client) AskSupport(ctx context.Context, org string, in NewSupport) (out Support, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/support", in, &out)
@@ -77,6 +83,12 @@ func (c *Client) CountRefusedConnects(ctx context.Context, org string, q CountRe
 		v.Set("until", q.Until.Format(time.RFC3339Nano))
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/compliance/refusals"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// CreateAlarmRule: create an alarm rule.
+func (c *Client) CreateAlarmRule(ctx context.Context, org string, in AlarmRule) (out AlarmRule, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/alarm-rules", in, &out)
 	return out, err
 }
 
@@ -217,6 +229,11 @@ func (c *Client) DeleteActionBundle(ctx context.Context, org string, id string) 
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/action-bundles/"+url.PathEscape(id), nil, nil)
 }
 
+// DeleteAlarmRule: delete an alarm rule, and clear its alarms.
+func (c *Client) DeleteAlarmRule(ctx context.Context, org string, name string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/alarm-rules/"+url.PathEscape(name), nil, nil)
+}
+
 // DeleteApp: delete an API key.
 func (c *Client) DeleteApp(ctx context.Context, org string, key string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/apps/"+url.PathEscape(key), nil, nil)
@@ -285,6 +302,24 @@ func (c *Client) DeleteOtherSessions(ctx context.Context) error {
 // DeleteQueue: end a persistent session, with its subscriptions and messages.
 func (c *Client) DeleteQueue(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/queues/"+url.PathEscape(id), nil, nil)
+}
+
+// DeleteReadingsQuery chooses what DeleteReadings does; what is empty is left out.
+type DeleteReadingsQuery struct {
+	Device  string // ID or TYPE:ID; in an organisation without devices, a topic.
+	Channel string // Default: all channels of the device.
+}
+
+// DeleteReadings: delete a channel, or all channels of a device.
+func (c *Client) DeleteReadings(ctx context.Context, org string, q DeleteReadingsQuery) error {
+	v := url.Values{}
+	if q.Device != "" {
+		v.Set("device", q.Device)
+	}
+	if q.Channel != "" {
+		v.Set("channel", q.Channel)
+	}
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/readings"+"?"+v.Encode(), nil, nil)
 }
 
 // DeleteRequest: forget a request.
@@ -445,6 +480,36 @@ func (c *Client) ExportAudit(ctx context.Context, q ExportAuditQuery) (io.ReadCl
 	return c.Open(ctx, "GET", "/audit/export"+"?"+v.Encode())
 }
 
+// ExportReadingsQuery chooses what ExportReadings does; what is empty is left out.
+type ExportReadingsQuery struct {
+	Device  string    // ID or TYPE:ID; in an organisation without devices, a topic.
+	Channel string    // The channel.
+	Since   time.Time // Default: 24 hours before until.
+	Until   time.Time // Not included. Default: up to the latest reading.
+	Format  string    // The format.
+}
+
+// ExportReadings: export readings as CSV or Parquet.
+func (c *Client) ExportReadings(ctx context.Context, org string, q ExportReadingsQuery) (io.ReadCloser, error) {
+	v := url.Values{}
+	if q.Device != "" {
+		v.Set("device", q.Device)
+	}
+	if q.Channel != "" {
+		v.Set("channel", q.Channel)
+	}
+	if !q.Since.IsZero() {
+		v.Set("since", q.Since.Format(time.RFC3339Nano))
+	}
+	if !q.Until.IsZero() {
+		v.Set("until", q.Until.Format(time.RFC3339Nano))
+	}
+	if q.Format != "" {
+		v.Set("format", q.Format)
+	}
+	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/readings/export"+"?"+v.Encode())
+}
+
 // ExportRootKey: get the key of the root, sealed for its owner.
 func (c *Client) ExportRootKey(ctx context.Context, in RootExport) (out SealedRoot, err error) {
 	err = c.Do(ctx, "POST", "/server/authorities/root-key", in, &out)
@@ -594,6 +659,12 @@ func (c *Client) GetPolicies(ctx context.Context, org string) (out Policies, err
 	return out, err
 }
 
+// GetRecording: show what is recorded, and for how long.
+func (c *Client) GetRecording(ctx context.Context, org string) (out Recording, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/recording", nil, &out)
+	return out, err
+}
+
 // GetRecovery: whether devices renew a certificate that has ended.
 func (c *Client) GetRecovery(ctx context.Context, org string) (out Recovery, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/recovery", nil, &out)
@@ -659,6 +730,11 @@ func (c *Client) GrantSupport(ctx context.Context, org string, id string, in Gra
 	return out, err
 }
 
+// ImportReadings: add past readings of a channel.
+func (c *Client) ImportReadings(ctx context.Context, org string, in ReadingImport) error {
+	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings", in, nil)
+}
+
 // InstallOwnAuthority: take the certificate made of a request into use.
 func (c *Client) InstallOwnAuthority(ctx context.Context, in AuthorityText) (out ListOwnAuthority, err error) {
 	err = c.Do(ctx, "PUT", "/server/authorities/request", in, &out)
@@ -674,6 +750,31 @@ func (c *Client) Join(ctx context.Context, in Join) (out SignedIn, err error) {
 // ListActionBundles: list the actions that the organisation has thought of for its devices.
 func (c *Client) ListActionBundles(ctx context.Context, org string) (out ListNamedBundle, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/action-bundles", nil, &out)
+	return out, err
+}
+
+// ListAlarmRules: list alarm rules.
+func (c *Client) ListAlarmRules(ctx context.Context, org string) (out ListAlarmRule, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alarm-rules", nil, &out)
+	return out, err
+}
+
+// ListAlarmsQuery chooses what ListAlarms does; what is empty is left out.
+type ListAlarmsQuery struct {
+	All   bool  // Cleared alarms too.
+	Limit int64 // How many at most.
+}
+
+// ListAlarms: list alarms, standing ones first.
+func (c *Client) ListAlarms(ctx context.Context, org string, q ListAlarmsQuery) (out ListAlarm, err error) {
+	v := url.Values{}
+	if q.All {
+		v.Set("all", "true")
+	}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alarms"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 
@@ -834,6 +935,29 @@ func (c *Client) ListCertificateStandings(ctx context.Context, org string) (out 
 // ListCertificates: list a device's certificates.
 func (c *Client) ListCertificates(ctx context.Context, org string, typ string, id string) (out ListDeviceCertificate, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/certificates", nil, &out)
+	return out, err
+}
+
+// ListChannelsQuery chooses what ListChannels does; what is empty is left out.
+type ListChannelsQuery struct {
+	Device string // ID or TYPE:ID; in an organisation without devices, a topic.
+	Limit  int64  // How many at most.
+	After  int64  // The value of next on the page before.
+}
+
+// ListChannels: list channels with their latest readings.
+func (c *Client) ListChannels(ctx context.Context, org string, q ListChannelsQuery) (out ListChannel, err error) {
+	v := url.Values{}
+	if q.Device != "" {
+		v.Set("device", q.Device)
+	}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != 0 {
+		v.Set("after", strconv.FormatInt(q.After, 10))
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/channels"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 
@@ -1214,6 +1338,37 @@ func (c *Client) ListReaders(ctx context.Context, org string, q ListReadersQuery
 		v.Set("after", q.After)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/readers"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListReadingsQuery chooses what ListReadings does; what is empty is left out.
+type ListReadingsQuery struct {
+	Device  string    // ID or TYPE:ID; in an organisation without devices, a topic.
+	Channel string    // The channel.
+	Since   time.Time // Default: 24 hours before until.
+	Until   time.Time // Not included. Default: up to the latest reading.
+	Step    int64     // Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves.
+}
+
+// ListReadings: query the readings of a channel, or their aggregates.
+func (c *Client) ListReadings(ctx context.Context, org string, q ListReadingsQuery) (out ListReading, err error) {
+	v := url.Values{}
+	if q.Device != "" {
+		v.Set("device", q.Device)
+	}
+	if q.Channel != "" {
+		v.Set("channel", q.Channel)
+	}
+	if !q.Since.IsZero() {
+		v.Set("since", q.Since.Format(time.RFC3339Nano))
+	}
+	if !q.Until.IsZero() {
+		v.Set("until", q.Until.Format(time.RFC3339Nano))
+	}
+	if q.Step != 0 {
+		v.Set("step", strconv.FormatInt(q.Step, 10))
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/readings"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 
@@ -1753,6 +1908,12 @@ func (c *Client) UpdatePerson(ctx context.Context, person string, in PersonChang
 // UpdatePolicies: change what devices must present; who has not is disconnected.
 func (c *Client) UpdatePolicies(ctx context.Context, org string, in Policies) (out Policies, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/policies", in, &out)
+	return out, err
+}
+
+// UpdateRecording: turn history on or off, or change its retention.
+func (c *Client) UpdateRecording(ctx context.Context, org string, in Recording) (out Recording, err error) {
+	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/recording", in, &out)
 	return out, err
 }
 

@@ -24,6 +24,41 @@ type ActionParameter struct {
 	Required bool   `json:"required,omitzero"`
 }
 
+// Alarm is as the API has it.
+type Alarm struct {
+	Acknowledged   time.Time `json:"acknowledged,omitzero"`
+	AcknowledgedBy string    `json:"acknowledged_by,omitzero"`
+	Cleared        time.Time `json:"cleared,omitzero"`
+	Comment        string    `json:"comment,omitzero"`
+	Device         string    `json:"device"` // TYPE:ID, or a topic.
+	ID             string    `json:"id"`
+	Raised         time.Time `json:"raised"`
+	Rule           string    `json:"rule"` // The name of the rule.
+	Severity       string    `json:"severity"`
+	State          string    `json:"state"`
+	Summary        string    `json:"summary"`
+}
+
+// AlarmComment is as the API has it.
+type AlarmComment struct {
+	Comment string `json:"comment,omitzero"`
+}
+
+// AlarmRule is as the API has it.
+type AlarmRule struct {
+	Above         float64 `json:"above,omitzero"`
+	Below         float64 `json:"below,omitzero"`
+	Channel       string  `json:"channel"`
+	Condition     string  `json:"condition,omitzero"`   // The condition in words.
+	Device        string  `json:"device,omitzero"`      // Default: every device with the channel.
+	ForSeconds    int64   `json:"for_seconds,omitzero"` // How long the condition must hold.
+	Hysteresis    float64 `json:"hysteresis,omitzero"`  // How far the value must come back for the alarm to clear.
+	Name          string  `json:"name"`
+	Rate          float64 `json:"rate,omitzero"`           // Change per minute, up or down.
+	Severity      string  `json:"severity,omitzero"`       // Default: medium.
+	SilentSeconds int64   `json:"silent_seconds,omitzero"` // Time without a reading.
+}
+
 // Alert is as the API has it.
 type Alert struct {
 	Advice    string    `json:"advice,omitzero"`  // What to do about it.
@@ -236,6 +271,13 @@ type CertificateStanding struct {
 	Good             int64  `json:"good"`              // Devices that have a good one.
 	Late             int64  `json:"late"`              // Of them: those that should have renewed it by now.
 	Type             string `json:"type"`
+}
+
+// Channel is as the API has it.
+type Channel struct {
+	Channel string  `json:"channel"`
+	Device  string  `json:"device"` // TYPE:ID, or a topic.
+	Last    Reading `json:"last,omitzero"`
 }
 
 // ClearedQueue is as the API has it.
@@ -721,6 +763,18 @@ type LimitPreset struct {
 	Name string `json:"name"` // watson-standard: what an organisation had in the Standard plan of the Watson IoT Platform, and has at first with the profile iot-2. installation: nothing is set.
 }
 
+// ListAlarm is as the API has it.
+type ListAlarm struct {
+	Items []Alarm `json:"items"`         // In the order of their names, or of time.
+	Next  string  `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
+// ListAlarmRule is as the API has it.
+type ListAlarmRule struct {
+	Items []AlarmRule `json:"items"`         // In the order of their names, or of time.
+	Next  string      `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
 // ListAlert is as the API has it.
 type ListAlert struct {
 	Items []Alert `json:"items"`         // In the order of their names, or of time.
@@ -767,6 +821,12 @@ type ListBridge struct {
 type ListCertificateStanding struct {
 	Items []CertificateStanding `json:"items"`         // In the order of their names, or of time.
 	Next  string                `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
+// ListChannel is as the API has it.
+type ListChannel struct {
+	Items []Channel `json:"items"`         // In the order of their names, or of time.
+	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
 }
 
 // ListCompliance is as the API has it.
@@ -929,6 +989,12 @@ type ListQueue struct {
 type ListReader struct {
 	Items []Reader `json:"items"`         // In the order of their names, or of time.
 	Next  string   `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
+// ListReading is as the API has it.
+type ListReading struct {
+	Items []Reading `json:"items"`         // In the order of their names, or of time.
+	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
 }
 
 // ListRefusal is as the API has it.
@@ -1425,6 +1491,35 @@ type Reader struct {
 	Client string `json:"client,omitzero"` // A client identifier with which it may.
 	Source string `json:"source"`          // Where the rule comes from that allows it.
 	Who    string `json:"who"`             // As kind:id.
+}
+
+// Reading is as the API has it.
+type Reading struct {
+	Count int64     `json:"count,omitzero"`
+	Max   float64   `json:"max,omitzero"`
+	Min   float64   `json:"min,omitzero"`
+	Text  string    `json:"text,omitzero"`
+	Time  time.Time `json:"time"`
+	Value float64   `json:"value,omitzero"` // The number, or the average of the step. Booleans are 0 and 1.
+}
+
+// ReadingImport is as the API has it.
+type ReadingImport struct {
+	Channel string    `json:"channel,omitzero"`
+	Device  string    `json:"device"`
+	Texts   []string  `json:"texts,omitzero"`  // None, or one for each time. One that is not empty replaces the value.
+	Times   []int64   `json:"times,omitzero"`  // Milliseconds since 1970. With none, only the device is checked.
+	Values  []float64 `json:"values,omitzero"` // One for each time.
+}
+
+// Recording is as the API has it.
+type Recording struct {
+	DayDays    *int64   `json:"day_days,omitzero"`
+	Enabled    *bool    `json:"enabled,omitzero"`
+	HourDays   *int64   `json:"hour_days,omitzero"`
+	MinuteDays *int64   `json:"minute_days,omitzero"`
+	RawDays    *int64   `json:"raw_days,omitzero"`
+	Topics     []string `json:"topics,omitzero"` // Topic filters, in an organisation without devices. None: all topics.
 }
 
 // Recovery is as the API has it.

@@ -24,11 +24,14 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/fleet"
+	"github.com/keepmq/keepmq/internal/history"
+	"github.com/keepmq/keepmq/internal/history/prom"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/presence"
 	"github.com/keepmq/keepmq/internal/queue"
@@ -82,6 +85,9 @@ type Config struct {
 	Certificates func() []servercert.Source
 	// LimitEvents returns who reached which limit, latest first. nil func: nobody.
 	LimitEvents func(auth.OrgID) []quota.Event
+	// History has the stored readings, and Alarms watches them.
+	History *history.Service
+	Alarms  *alarm.Service
 	// Queues lists and empties the queues of sessions.
 	Queues *queue.Service
 	// Restart ends the connections of an organisation and, with reset, deletes what is
@@ -120,6 +126,9 @@ type server struct {
 	usage       func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error)
 	clientUsage func(context.Context, auth.Principal) (map[quota.Limit]int64, error)
 	limitEvents func(auth.OrgID) []quota.Event
+	history     *history.Service
+	alarms      *alarm.Service
+	promql      *prom.API
 	queues      *queue.Service
 	restart     func(context.Context, auth.OrgID, bool) error
 	numbers     http.Handler // of the installation; nil: there are none
@@ -128,7 +137,7 @@ type server struct {
 // New returns the handler for /api/, /metrics, /healthz and /readyz.
 func New(c Config) http.Handler {
 	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, usageLog: c.UsageLog, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
-		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, numbers: c.Metrics}
+		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, history: c.History, alarms: c.Alarms, promql: prom.New(), numbers: c.Metrics}
 	if s.ready == nil {
 		s.ready = func(context.Context) error { return nil }
 	}

@@ -84,6 +84,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.bridgeRoutes(a)
 	s.letterRoutes(a)
 	s.monitorRoutes(a)
+	s.historyRoutes(mux, a)
 
 	open(s, a, "/enrol", "enrol", "Exchange an enrolment token and a certificate request for a certificate", s.enrol)
 	open(s, a, "/renew", "renew", "Renew the certificate that the connection presents", s.renew)
@@ -208,4 +209,23 @@ func (s *server) accessRoutes(a huma.API) {
 	single(s, a, "/orgs/{org}/issuers/{name}", "get-issuer", "Show an identity provider", s.getIssuer)
 	update(s, a, "/orgs/{org}/issuers/{name}", "update-issuer", "Change an identity provider; who was let in by it authenticates again", s.updateIssuer)
 	remove(s, a, "/orgs/{org}/issuers/{name}", "delete-issuer", "Accept the tokens of an identity provider no more", s.deleteIssuer)
+}
+
+// historyRoutes are the routes of stored readings and alarms.
+func (s *server) historyRoutes(mux *http.ServeMux, a huma.API) {
+	single(s, a, "/orgs/{org}/recording", "get-recording", "Show what is recorded, and for how long", s.getRecording)
+	update(s, a, "/orgs/{org}/recording", "update-recording", "Turn history on or off, or change its retention", s.updateRecording)
+	get(s, a, "/orgs/{org}/channels", "list-channels", "List channels with their latest readings", s.listChannels)
+	get(s, a, "/orgs/{org}/readings", "list-readings", "Query the readings of a channel, or their aggregates", s.listReadings)
+	end(s, a, "/orgs/{org}/readings", "import-readings", "Add past readings of a channel", s.importReadings)
+	remove(s, a, "/orgs/{org}/readings", "delete-readings", "Delete a channel, or all channels of a device", s.deleteReadings)
+	get(s, a, "/orgs/{org}/readings/export", "export-readings", "Export readings as CSV or Parquet", s.exportReadings)
+	mux.HandleFunc("GET "+base+"/orgs/{org}/prometheus/api/v1/{endpoint...}", s.prometheus)
+	mux.HandleFunc("POST "+base+"/orgs/{org}/prometheus/api/v1/{endpoint...}", s.prometheus)
+
+	get(s, a, "/orgs/{org}/alarm-rules", "list-alarm-rules", "List alarm rules", s.listAlarmRules)
+	create(s, a, "/orgs/{org}/alarm-rules", "create-alarm-rule", "Create an alarm rule", s.createAlarmRule)
+	remove(s, a, "/orgs/{org}/alarm-rules/{name}", "delete-alarm-rule", "Delete an alarm rule, and clear its alarms", s.deleteAlarmRule)
+	get(s, a, "/orgs/{org}/alarms", "list-alarms", "List alarms, standing ones first", s.listAlarms)
+	act(s, a, "/orgs/{org}/alarms/{id}/acknowledge", "acknowledge-alarm", "Acknowledge an alarm", s.acknowledgeAlarm)
 }

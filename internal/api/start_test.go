@@ -15,6 +15,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/alert/webhook"
 	"github.com/keepmq/keepmq/internal/api"
@@ -23,12 +24,14 @@ import (
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
+	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/presence"
 	"github.com/keepmq/keepmq/internal/queue"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/store/dbtest"
 	"github.com/keepmq/keepmq/internal/trace"
@@ -85,8 +88,16 @@ func start(t testing.TB) *fixture {
 		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
 	must(t, err)
 	t.Cleanup(func() { must(t, f.engine.Close()) })
+	readings, err := series.Open(series.Options{Dir: dir + "/history", Log: logger,
+		Sealer: func(ctx context.Context, org auth.OrgID) (series.Sealer, error) { return ring.Sealer(ctx, org) }})
+	must(t, err)
+	past := history.New(history.Config{DB: db, Registry: f.registry, Engine: f.engine, Store: readings, Log: logger})
+	t.Cleanup(func() {
+		past.Run(t.Context()) // which has ended, so it only stops
+		must(t, readings.Close())
+	})
 	s := httptest.NewUnstartedServer(api.Published(authority, logger, api.New(api.Config{
-		Registry: f.registry, Audit: log, Trace: traces, Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
+		Registry: f.registry, Audit: log, Trace: traces, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }
 		}, Twin: twin.New(twin.Config{DB: db, Registry: f.registry, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: logger}), Manage: managed,

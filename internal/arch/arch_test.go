@@ -26,6 +26,7 @@ var allowed = map[string]string{
 	"internal/password": "errs secret",
 	"internal/damage":   "std",
 	"internal/reserve":  "",
+	"internal/pebblefs": "",
 	"internal/salvage":  "damage",
 	// vocabulary
 	"internal/topic":         "std errs",
@@ -37,6 +38,7 @@ var allowed = map[string]string{
 	"internal/auth/sasl":     "",
 	"internal/auth/jwt":      "errs",
 	"internal/permission":    "std errs",
+	"internal/reading":       "userfile",
 	"internal/jsonata":       "std",
 	"internal/client":        "std errs mqtt secret",
 	// seams and their drivers
@@ -47,11 +49,12 @@ var allowed = map[string]string{
 	"internal/store/postgres/pgtest": "secret store/postgres",
 	"internal/store/dbtest":          "store store/postgres store/postgres/pgtest store/sqlite",
 	"internal/store/storetest":       "std errs store",
+	"internal/series":                "auth damage errs pebblefs salvage",
 	"internal/keyring":               "auth errs secret store",
 	"internal/ca/token":              "errs secret",
 	"internal/ca/token/tokentest":    "std",
 	"internal/engine":                "std auth mqtt quota topic",
-	"internal/engine/embedded":       "auth damage engine errs mqtt quota salvage topic",
+	"internal/engine/embedded":       "auth damage engine errs mqtt pebblefs quota salvage topic",
 	"internal/engine/enginetest":     "std auth engine errs mqtt quota topic",
 	// domain
 	"internal/audit":         "auth errs keyring secret store",
@@ -66,6 +69,9 @@ var allowed = map[string]string{
 	"internal/alert/mail":    "errs secret",
 	"internal/letter":        "alert/mail errs store",
 	"internal/alert":         "alert/mail alert/webhook audit auth damage errs keyring letter permission registry secret store",
+	"internal/history":       "alert audit auth engine errs permission reading registry series store topic",
+	"internal/history/prom":  "errs history series",
+	"internal/alarm":         "alert audit auth engine errs history permission reading registry series store topic",
 	"internal/queue":         "std alert audit auth engine errs permission quota registry store",
 	"internal/latest":        "std audit auth engine errs keyring permission registry store topic",
 	"internal/twin":          "audit auth engine errs jsonata keyring permission registry store topic",
@@ -109,8 +115,8 @@ var allowed = map[string]string{
 	"internal/registry":              "audit auth errs keyring letter permission quota refusal registry/access registry/applications registry/authorities registry/certificates registry/core registry/credentials registry/devices registry/enrolment registry/hostnames registry/idempotency registry/limits registry/locks registry/members registry/networks registry/oauth registry/orgs registry/people registry/records registry/refusals registry/tokens registry/users registry/verify secret store",
 	// faces: they never import each other
 	"internal/broker":           "auth door engine errs mqtt poll quota refusal secret topic",
-	"internal/api":              "alert audit auth auth/jwt bridge ca ca/ocsp errs fleet letter manage permission presence queue quota refusal registry secret servercert store trace twin usage userfile",
-	"internal/console":          "alert audit auth bridge ca engine errs fleet latest manage oidc passkey permission presence quota refusal registry secret topic trace usage",
+	"internal/api":              "alarm alert audit auth auth/jwt bridge ca ca/ocsp errs fleet history history/prom letter manage permission presence queue quota reading refusal registry secret series servercert store trace twin usage userfile",
+	"internal/console":          "alarm alert audit auth bridge ca engine errs fleet history latest manage oidc passkey permission presence quota refusal registry secret series topic trace usage",
 	"internal/compat":           "auth errs permission registry",
 	"internal/compat/cloudmqtt": "std auth compat errs permission registry secret",
 	"internal/compat/watson":    "std auth ca compat errs latest manage outlet permission presence registry secret twin",
@@ -118,9 +124,9 @@ var allowed = map[string]string{
 	"internal/edge":             "std client edge/sources errs mqtt secret",
 	"internal/edge/sources":     "",
 	// the whole
-	"internal/node":   "alert alert/mail alert/webhook api audit auth bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door engine engine/embedded errs fetch fleet home keyring latest letter manage monitor oidc outlet presence queue quickstart quota refusal registry reserve rpc secret servercert span store store/postgres store/sqlite trace twin usage userfile",
+	"internal/node":   "alarm alert alert/mail alert/webhook api audit auth bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door engine engine/embedded errs fetch fleet history home keyring latest letter manage monitor oidc outlet presence queue quickstart quota refusal registry reserve rpc salvage secret series servercert span store store/postgres store/sqlite trace twin usage userfile",
 	"internal/doctor": "config damage errs node",
-	"internal/cli":    "audit ca client config devicelist doctor edge errs mosquitto mqtt node rpc secret topic userfile",
+	"internal/cli":    "audit ca client config devicelist doctor edge errs mosquitto mqtt node reading rpc secret topic userfile",
 	"cmd/keepmq":      "std cli",
 	"client":          "std",
 	// proof

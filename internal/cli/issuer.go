@@ -70,7 +70,7 @@ func (f *issuerFlags) body() (map[string]any, error) {
 		return nil, fmt.Errorf("read the keys: %w", err)
 	}
 	defer file.Close()
-	b, err := io.ReadAll(io.LimitReader(file, maxJWKS+1))
+	b, err := io.ReadAll(io.LimitReader(userfile.Reader(file), maxJWKS+1))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("read the keys: %w", err)

@@ -12,7 +12,7 @@ import (
 func root(e *env) *cobra.Command {
 	cmd := group("keepmq", "A TLS-only MQTT broker and device registry.",
 		loginCommand(e), logoutCommand(e), whoamiCommand(e),
-		orgCommand(e), typeCommand(e), deviceCommand(e), appCommand(e), memberCommand(e), roleCommand(e), groupCommand(e), userCommand(e), issuerCommand(e), sessionCommand(e), meCommand(e), letterCommand(e), limitCommand(e), queueCommand(e), lockCommand(e), serverCommand(e), serverCertificateCommand(e), providerCommand(e), signInAppCommand(e), supportCommand(e), networkCommand(e), policyCommand(e), explainCommand(e), traceCommand(e), alertCommand(e), webhookCommand(e), bridgeCommand(e), importCommand(e),
+		orgCommand(e), typeCommand(e), deviceCommand(e), appCommand(e), memberCommand(e), roleCommand(e), groupCommand(e), userCommand(e), issuerCommand(e), sessionCommand(e), meCommand(e), letterCommand(e), limitCommand(e), queueCommand(e), historyCommand(e), alarmCommand(e), lockCommand(e), serverCommand(e), serverCertificateCommand(e), providerCommand(e), signInAppCommand(e), supportCommand(e), networkCommand(e), policyCommand(e), explainCommand(e), traceCommand(e), alertCommand(e), webhookCommand(e), bridgeCommand(e), importCommand(e),
 		firmwareCommand(e), requestCommand(e), jobCommand(e), bundleCommand(e),
 		enrolmentCommand(e), certCommand(e), authorityCommand(e),
 		credentialCommand(e), teamCommand(e), serviceCommand(e), monitorCommand(e),

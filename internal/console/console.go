@@ -18,6 +18,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
@@ -25,6 +26,7 @@ import (
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/fleet"
+	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/oidc"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -39,6 +41,9 @@ type Config struct {
 	Alerts   *alert.Service
 	Audit    *audit.Log // nil: there is no page about the audit record
 	Log      *slog.Logger
+	// History has the stored readings, and Alarms watches them.
+	History *history.Service
+	Alarms  *alarm.Service
 	// UsageLog is what organisations have used. nil: the overview has no numbers.
 	UsageLog *usage.Service
 	// Reached tells how clients reach the broker. nil: at localhost.
@@ -72,6 +77,8 @@ type Config struct {
 }
 
 type server struct {
+	history  *history.Service
+	alarms   *alarm.Service
 	registry *registry.Registry
 	engine   engine.Engine
 	alerts   *alert.Service
@@ -122,7 +129,7 @@ func newServer(c Config) (*server, error) {
 	if c.Reached == nil {
 		c.Reached = func() Server { return Server{Host: "localhost", MQTTPort: 8883, URL: "https://localhost:8443"} }
 	}
-	return &server{
+	return &server{history: c.History, alarms: c.Alarms,
 		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, usageLog: c.UsageLog, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
 		pages: pages, assets: assets, streams: streams{person: map[string]int{}}, writeIn: writeIn,
 		base: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, standings: c.Standings,

@@ -43,6 +43,8 @@ var navigation = []struct {
 	}},
 	{"Messages", []navRow{
 		{"Live", "/live", permission.EventReceive},
+		{"Dashboards", "/dashboards", permission.EventReceive},
+		{"Alarms", "/alarms", permission.AlertRead},
 		{"Trace", "/trace", permission.Trace},
 	}},
 	{"People", []navRow{

@@ -42,6 +42,10 @@ type devicePage struct {
 	Asked        *answered // about its rights
 	Usual        []answered
 
+	// History
+	Charts    charts
+	Recording bool
+
 	// Activity
 	Refusals []refusal.Refusal
 	Explains bool // the person may see refusals
@@ -64,6 +68,7 @@ var deviceParts = []struct {
 	load               func(*server, *http.Request, registry.Actor, *devicePage) error
 }{
 	{"", "Now", "device:read", (*server).deviceNow},
+	{"history", "History", "event:receive", (*server).deviceHistory},
 	{"activity", "Activity", "device:read", (*server).deviceActivity},
 	{"certificates", "Certificates", "device:read", (*server).deviceCertificates},
 	{"rights", "Rights", "explain", (*server).deviceRights},

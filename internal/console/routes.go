@@ -61,6 +61,11 @@ func (s *server) routes() http.Handler {
 
 // messageRoutes are those of pages that show what passes between clients and the server.
 func (s *server) messageRoutes(mux *http.ServeMux) {
+	mux.Handle("GET /dashboards", s.person(s.dashboards))
+	mux.Handle("POST /dashboards", s.person(s.changeDashboard))
+	mux.Handle("GET /dashboards/data", s.person(s.plotData))
+	mux.Handle("GET /alarms", s.person(s.alarmsPage))
+	mux.Handle("POST /alarms", s.person(s.changeAlarms))
 	mux.Handle("GET /live", s.person(s.live))
 	mux.Handle("GET /live/mqtt", s.person(s.liveSocket))
 	mux.Handle("POST /live/pass", s.person(s.livePass))

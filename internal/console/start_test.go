@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/alert/webhook"
 	"github.com/keepmq/keepmq/internal/audit"
@@ -27,6 +28,7 @@ import (
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
+	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/latest"
 	"github.com/keepmq/keepmq/internal/manage"
@@ -35,6 +37,7 @@ import (
 	"github.com/keepmq/keepmq/internal/presence"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/store/dbtest"
 	"github.com/keepmq/keepmq/internal/topic"
@@ -109,7 +112,12 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 		f.watched <- w
 		return func() {}
 	}})
-	h, err := console.NewWith(console.Config{Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
+	readings, err := series.Open(series.Options{Dir: filepath.Join(dir, "history"), Log: log,
+		Sealer: func(ctx context.Context, org auth.OrgID) (series.Sealer, error) { return ring.Sealer(ctx, org) }})
+	must(t, err)
+	t.Cleanup(func() { must(t, readings.Close()) })
+	past := history.New(history.Config{DB: db, Registry: f.registry, Engine: e, Store: readings, Log: log})
+	h, err := console.NewWith(console.Config{History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
 		Registry: f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: record, Log: log, Stop: f.stop,
 		UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: log, Synced: func() engine.Tally { return engine.Tally{} },
 			One: func(auth.OrgID) usage.Counters { return usage.Counters{Connections: 4321} }}),

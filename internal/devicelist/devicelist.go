@@ -5,7 +5,6 @@
 package devicelist
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/csv"
 	"errors"
@@ -14,8 +13,6 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"golang.org/x/text/encoding/charmap"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -46,7 +43,7 @@ type List struct {
 
 // Parse reads a file. defaultType is for rows without a type.
 func Parse(file []byte, defaultType string) (List, error) {
-	text, err := decode(file)
+	text, err := userfile.Sheet(file)
 	if err != nil {
 		return List{}, err
 	}
@@ -94,17 +91,6 @@ func Parse(file []byte, defaultType string) (List, error) {
 		return List{}, fmt.Errorf("there are no devices below the header in line %d", h.line)
 	}
 	return l, nil
-}
-
-// decode returns the file as UTF-8 with Unix line endings.
-func decode(file []byte) (text string, err error) {
-	if file = userfile.Text(file); bytes.IndexByte(file, 0) >= 0 {
-		return "", errors.New(`this is not a text file; save it as "CSV UTF-8"`)
-	}
-	if !utf8.Valid(file) { // Excel's plain "CSV" in western locales
-		file, err = charmap.Windows1252.NewDecoder().Bytes(file)
-	}
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(file)), err
 }
 
 func newReader(text string, separator rune) *csv.Reader {

@@ -72,6 +72,9 @@ type Message struct {
 	Retain     bool
 	From       auth.Principal
 	Expires    time.Time // zero: never
+	// Received is when the engine took the message, in Unix milliseconds. It is set
+	// only on messages queued for a part of the server, which may read them much later.
+	Received int64
 }
 
 // A Subscription is one topic filter of a session. Filter and Group together

@@ -77,7 +77,7 @@ func (f *folder) reportDatabase(v sqlite.Verdict) (err error) {
 }
 
 // checkState reports damage that the stores cannot see in their own files: a
-// shortened audit record, keys that do not open, and a missing message store.
+// shortened audit record, keys that do not open, and a missing store.
 func (n *Node) checkState(ctx context.Context) error {
 	f := n.folder
 	saved, err := os.ReadFile(f.join(auditTailFile))
@@ -100,9 +100,10 @@ func (n *Node) checkState(ctx context.Context) error {
 			Problem: "the data key of organisation " + string(org) + " is damaged or missing; restore its row of data_key from a backup",
 			Losses:  []damage.Loss{{Org: string(org), What: "all stored messages and secrets, until the operator restores the organisation's key"}}}))
 	}
-	if names, _ := os.ReadDir(f.join(messagesFolder)); err == nil && len(names) == 0 && f.established() {
-		err = f.report(damage.Report{File: messagesFolder, Problem: "the folder is missing or empty", To: time.Now(),
-			Losses: []damage.Loss{{What: "all sessions, queued messages and retained messages"}}})
+	for dir, what := range map[string]string{messagesFolder: "all sessions, queued messages and retained messages", historyFolder: "all recorded readings"} {
+		if names, _ := os.ReadDir(f.join(dir)); err == nil && len(names) == 0 && f.established() {
+			err = f.report(damage.Report{File: dir, Problem: "the folder is missing or empty", To: time.Now(), Losses: []damage.Loss{{What: what}}})
+		}
 	}
 	return err
 }

@@ -2,14 +2,16 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/keyring"
+	"github.com/keepmq/keepmq/internal/salvage"
 	"github.com/keepmq/keepmq/internal/store/sqlite"
 )
 
@@ -29,9 +31,15 @@ func InspectFiles(data string) (repairable []string, err error) {
 	if running := unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil; running {
 		return nil, nil
 	}
-	files, err := embedded.Inspect(f.join(messagesFolder))
-	for _, name := range files {
-		repairable = append(repairable, filepath.Join(messagesFolder, name))
+	for _, dir := range []string{messagesFolder, historyFolder} {
+		plan, failed := salvage.Inspect(vfs.Default, f.join(dir))
+		if failed != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", dir, failed))
+			continue
+		}
+		for _, found := range plan.Findings {
+			repairable = append(repairable, filepath.Join(dir, found.File))
+		}
 	}
 	v, database := sqlite.Verify(f.join(sqliteFile))
 	if v.Corrected > 0 {

@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/api"
 	"github.com/keepmq/keepmq/internal/audit"
@@ -39,6 +40,7 @@ import (
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
+	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/home"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/latest"
@@ -51,6 +53,7 @@ import (
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/rpc"
+	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/servercert"
 	"github.com/keepmq/keepmq/internal/span"
 	"github.com/keepmq/keepmq/internal/store"
@@ -92,6 +95,9 @@ type Node struct {
 	spans    *span.Teller // nil: nobody wants to know
 	outlet   *outlet.Service
 	alerts   *alert.Service
+	series   *series.Store
+	history  *history.Service
+	alarms   *alarm.Service
 	queues   *queue.Service
 	post     *letter.Post // nil: this server sends no e-mail
 	limitLog *quota.Log
@@ -218,6 +224,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	n.ca.PublishAt(n.statusURL())
 	c := registry.Config{DB: n.db, Ring: n.ring, Issuer: n.ca, Log: n.log, Limits: n.config.Limits, Domain: n.config.Domain, Names: slices.Concat(n.config.Names, n.config.TLS.ACME.Names),
 		CertificatesChanged: func(ctx context.Context) error { return n.certificates.Changed(ctx) },
+		OrgCreated:          func(ctx context.Context, org auth.OrgID) { n.history.Created(ctx, org) },
 		SignedIn:            func(s registry.Session, before []registry.Session) { n.alerts.NoteSession(s, before) },
 		Refused:             func(r registry.NotedRefusal) { n.alerts.NoteRefusal(r) }}
 	if err := n.openPost(); err != nil {
@@ -239,6 +246,9 @@ func (n *Node) openState(ctx context.Context) (err error) {
 		return err
 	}
 	if err := n.openEngine(ctx); err != nil {
+		return err
+	}
+	if err := n.openHistory(); err != nil {
 		return err
 	}
 	n.folder.reserve.Fill()
@@ -298,14 +308,14 @@ func (n *Node) openFaces(version string) (err error) {
 	if err != nil {
 		return err
 	}
-	pages, err := console.New(console.Config{Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
+	pages, err := console.New(console.Config{History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents})
 	if err != nil {
 		return err
 	}
 	mux := http.NewServeMux()
 	metrics, count := n.metrics(version)
-	rest := api.New(api.Config{Registry: n.registry, Queues: n.queues, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
+	rest := api.New(api.Config{Registry: n.registry, Queues: n.queues, History: n.history, Alarms: n.alarms, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Restart: n.broker.Restart, Certificates: n.certificates.Sources, Metrics: metrics})
 	mux.Handle("/api/", count(rest))
 	mux.Handle("/metrics", rest)
@@ -394,6 +404,9 @@ func (n *Node) Run(ctx context.Context) error {
 			}
 		})
 	}
+	n.history.Start(ctx)
+	part("history", func() error { n.history.Run(ctx); return nil })
+	part("alarms", func() error { n.alarms.Run(ctx); return nil })
 	part("mqtt", func() error { return n.broker.Serve(n.mqttListener) })
 	if n.shared != nil {
 		part("shared port", func() error { n.shared.run(ctx); return nil })
@@ -477,6 +490,10 @@ func (n *Node) Close() error {
 				err = errors.Join(err, e)
 			}
 		}
+	}
+	if n.series != nil {
+		err = errors.Join(err, n.series.Close())
+		n.series = nil
 	}
 	if n.engine != nil {
 		err = errors.Join(err, n.engine.Close())

@@ -216,7 +216,7 @@ func monitor(b *builder, r permission.Rights, which []string) {
 	if !r.Set.Has(permission.EventReceive) {
 		return
 	}
-	for _, levels := range [...]string{"intf/+/evt/state", "err/data"} {
+	for _, levels := range [...]string{"intf/+/evt/state", "err/data", "alarm"} {
 		b.allow("iot-2/"+part("+", "+")+levels, auth.Subscribe)
 		for _, own := range which {
 			b.allow("iot-2/"+own+levels, auth.Receive)

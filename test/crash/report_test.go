@@ -26,10 +26,12 @@ type desk struct {
 	s    *server.Server
 	api  *server.API
 	home string
+	org  string   // that commands go to
+	args []string // of the server
 }
 
-func newDesk(t *testing.T, dir string) *desk {
-	d := &desk{world: &world{t: t, dir: dir}, home: t.TempDir()}
+func newDesk(t *testing.T, dir string, args ...string) *desk {
+	d := &desk{world: &world{t: t, dir: dir}, home: t.TempDir(), org: "plain1", args: args}
 	d.start()
 	d.api = d.s.SignIn()
 	d.api.Call(http.MethodPost, "/orgs", map[string]string{"id": "plain1", "profile": "plain"}, nil)
@@ -39,7 +41,7 @@ func newDesk(t *testing.T, dir string) *desk {
 
 func (d *desk) start() {
 	d.t.Helper()
-	d.s = server.Start(d.t, d.dir)
+	d.s = server.Start(d.t, d.dir, d.args...)
 	d.mqtt, d.tls = fmt.Sprint("127.0.0.1:", d.s.MQTTPort), d.s.TLS()
 	if d.api != nil {
 		d.api = d.api.On(d.s)
@@ -55,7 +57,7 @@ func (d *desk) keepmq(want string, args ...string) {
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "login.json"), login, 0o600)); err != nil {
 		d.t.Fatal(err)
 	}
-	c.Env = []string{"XDG_CONFIG_HOME=" + d.home, "KEEPMQ_CA=" + d.s.CAFile, "KEEPMQ_ORG=plain1"}
+	c.Env = []string{"XDG_CONFIG_HOME=" + d.home, "KEEPMQ_CA=" + d.s.CAFile, "KEEPMQ_ORG=" + d.org}
 	if out, err := c.CombinedOutput(); !regexp.MustCompile(want).Match(out) {
 		d.t.Fatalf("keepmq %v: %v, want %q in:\n%s", args, err, want, out)
 	}

@@ -1,17 +1,16 @@
 package embedded
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/pebblefs"
 )
 
 // health says whether the store can keep anything.
@@ -78,14 +77,12 @@ func (h *health) setFull(full bool, free uint64) bool {
 // after one; a full disk may have room by then, anything else is not trusted to
 // heal.
 func (h *health) background(err error) {
-	if noSpace(err) {
+	if pebblefs.NoSpace(err) {
 		h.setFull(true, 0)
 		return
 	}
 	h.fail(fmt.Errorf("in the background: %w", err))
 }
-
-func noSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
 // pebbleLogger takes what the store logs. Where the store would end the
 // process, the engine fails instead; the store's own state may be anything

@@ -39,13 +39,17 @@ func appendAdditional(dst []byte, what string, org auth.OrgID, n uint64) []byte 
 }
 
 const (
-	messageQoS    = 3
-	messageRetain = 4
+	messageQoS      = 3
+	messageRetain   = 4
+	messageReceived = 8
 )
 
 // appendMessage writes what is sealed of a message.
 func appendMessage(dst []byte, m *engine.Message) []byte {
-	dst = append(dst, recordVersion, m.QoS&messageQoS|flag(m.Retain, messageRetain))
+	dst = append(dst, recordVersion, m.QoS&messageQoS|flag(m.Retain, messageRetain)|flag(m.Received != 0, messageReceived))
+	if m.Received != 0 {
+		dst = binary.AppendUvarint(dst, uint64(m.Received))
+	}
 	dst = binary.AppendUvarint(dst, uint64(millis(m.Expires)))
 	dst = appendText(dst, m.Topic.String())
 	dst = appendPrincipal(dst, m.From)
@@ -59,6 +63,9 @@ func parseMessage(org auth.OrgID, b []byte) (*engine.Message, error) {
 	r.version()
 	f := r.byte()
 	m := &engine.Message{Org: org, QoS: f & messageQoS, Retain: f&messageRetain != 0}
+	if f&messageReceived != 0 {
+		m.Received = r.int64()
+	}
 	m.Expires = fromMillis(r.int64())
 	name := r.text()
 	m.From = r.principal()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/topic"
@@ -305,6 +306,10 @@ func (p *publication) prepare(ctx context.Context, m *engine.Message) error {
 	}
 	if _, err := p.o.seal(ctx); err != nil {
 		return err // asked here as well: a key that is long in coming takes up no room
+	}
+	if slices.ContainsFunc(p.kept, func(t target) bool { return t.s.id.Owner.Kind == auth.System }) {
+		stamped := *m
+		stamped.Received, m = millis(e.now()), &stamped
 	}
 	p.cost = 256 + int(p.size) + 96*(len(p.kept)+len(p.crowded))
 	if err := e.loop.admit(ctx, p.o, p.cost, p); err != nil {

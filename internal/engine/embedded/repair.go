@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/damage"
 	"github.com/keepmq/keepmq/internal/salvage"
@@ -16,19 +14,6 @@ import (
 
 // anyOrg stands for every organisation where damage cannot be attributed.
 const anyOrg auth.OrgID = ""
-
-// Inspect checks the closed store in dir and returns the names of its damaged
-// files, which the next Open repairs. It changes nothing.
-func Inspect(dir string) (files []string, err error) {
-	plan, err := salvage.Inspect(vfs.Default, dir)
-	if err != nil {
-		return nil, openError(err)
-	}
-	for _, f := range plan.Findings {
-		files = append(files, f.File)
-	}
-	return files, nil
-}
 
 // finishRepair makes the data consistent after a loss, and reports the damage.
 func (e *Engine) finishRepair(ctx context.Context, plan *salvage.Plan, report func(damage.Report) error) error {

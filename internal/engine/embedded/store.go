@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/pebblefs"
 	"github.com/keepmq/keepmq/internal/salvage"
 )
 
@@ -35,11 +36,11 @@ const advice = "start the version of KeepMQ that wrote it, or restore a backup m
 
 // openStore checks and repairs the files of the Pebble store, and opens it.
 func (e *Engine) openStore(ctx context.Context, o Options) (err error) {
-	g := &guard{fs: e.fs, h: e.health, makeRoom: func() bool {
+	g := pebblefs.New(e.fs, e.health.fail, func() bool {
 		e.health.setFull(true, 0)
 		e.sweeper.collect() // it notices when there is room again
 		return o.MakeRoom != nil && o.MakeRoom(e.deleting.Load() > 0)
-	}}
+	})
 	e.witness = salvage.NewWitness(g, e.dir, orgOfKey)
 	if err := e.makeFolder(); err != nil {
 		return err
@@ -60,7 +61,7 @@ func (e *Engine) openStore(ctx context.Context, o Options) (err error) {
 	if err = errors.Join(e.health.failure(), e.beginEpoch()); err == nil {
 		err = e.finishRepair(ctx, plan, o.Damaged)
 	}
-	g.armed.Store(true)
+	g.Arm()
 	if err != nil {
 		return errors.Join(err, e.closeStore())
 	}

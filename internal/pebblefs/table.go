@@ -1,4 +1,4 @@
-package embedded
+package pebblefs
 
 import (
 	"bufio"

@@ -1,10 +1,9 @@
-package embedded
+package pebblefs
 
 import (
 	"bytes"
 	"errors"
 	"io"
-	"log/slog"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,7 +19,7 @@ const block = 4101
 // should be in it.
 func writeTable(t *testing.T, fs vfs.FS, blocks int) (vfs.File, []byte, error) {
 	t.Helper()
-	g := &guard{fs: fs, h: newHealth(slog.New(slog.DiscardHandler))}
+	g := &Guard{fs: fs, fail: func(err error) { t.Error(err) }}
 	g.armed.Store(true)
 	f, err := g.Create("000007.sst", vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -127,7 +126,7 @@ func TestTableFileFails(t *testing.T) {
 // What is not a table is written as it comes: the log's writes are few and large,
 // and a sync waits for them.
 func TestOnlyTablesWait(t *testing.T) {
-	g := &guard{fs: vfs.NewMem(), h: newHealth(slog.New(slog.DiscardHandler))}
+	g := &Guard{fs: vfs.NewMem(), fail: func(err error) { t.Error(err) }}
 	for _, name := range []string{"000001.log", "MANIFEST-000002", "OPTIONS-000003", "000004.sst.tmp"} {
 		f, err := g.Create(name, vfs.WriteCategoryUnspecified)
 		if err != nil {

@@ -1,8 +1,7 @@
-package embedded
+package pebblefs
 
 import (
 	"errors"
-	"log/slog"
 	"syscall"
 	"testing"
 
@@ -21,8 +20,8 @@ func TestPreallocateMayFail(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := newHealth(slog.New(slog.DiscardHandler))
-	g := &guard{fs: fs, h: h}
+	failed := make(chan error, 1)
+	g := New(fs, func(err error) { failed <- err }, nil)
 	g.armed.Store(true)
 	guarded := &guardedFile{f: unallocated{f}, g: g, name: "000001.log"}
 	result := make(chan error, 1)
@@ -32,10 +31,7 @@ func TestPreallocateMayFail(t *testing.T) {
 		if !errors.Is(err, syscall.EOPNOTSUPP) {
 			t.Errorf("got %v", err)
 		}
-	case <-h.failing():
-		t.Fatalf("the store has failed: %v", h.failure())
-	}
-	if err := h.failure(); err != nil {
-		t.Error(err)
+	case err := <-failed:
+		t.Fatalf("the store has failed: %v", err)
 	}
 }

@@ -1,54 +1,70 @@
-package embedded
+// Package pebblefs is the file system under a Pebble store. It turns disk errors
+// that would end the process into a failure of that store alone.
+package pebblefs
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// guard stands between Pebble and the disk. Pebble ends the process when it
+// A Guard stands between Pebble and the disk. Pebble ends the process when it
 // cannot write its log or its manifest, from places where a panic cannot be
 // recovered, and after a failed manifest write it must not write another. So
-// such an error does not reach it: the engine fails, which is what its callers
+// such an error does not reach it: the store fails, which is what its callers
 // are told, and the goroutine that met the error goes no further.
 //
 // Errors of other files do reach Pebble, which knows how to try again.
-type guard struct {
+type Guard struct {
 	fs       vfs.FS
-	h        *health
+	fail     func(error)
 	makeRoom func() bool // frees space on a full disk, and reports whether it did
 	armed    atomic.Bool // false while the store is being opened: then errors are returned
 }
 
-var _ vfs.FS = (*guard)(nil)
+var _ vfs.FS = (*Guard)(nil)
+
+// New returns a Guard over fs. It calls fail with an error that stops the store,
+// and makeRoom when the disk is full.
+func New(fs vfs.FS, fail func(error), makeRoom func() bool) *Guard {
+	return &Guard{fs: fs, fail: fail, makeRoom: makeRoom}
+}
+
+// Arm says that the store is open.
+func (g *Guard) Arm() { g.armed.Store(true) }
+
+// NoSpace reports whether err means that the disk is full.
+func NoSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
 // critical reports whether Pebble does not survive an error of a file.
-func (g *guard) critical(name string) bool {
+func (g *Guard) critical(name string) bool {
 	base := g.fs.PathBase(name)
 	return strings.HasSuffix(base, ".log") || strings.Contains(base, "MANIFEST-") || strings.HasPrefix(base, "marker.")
 }
 
 // check returns err, or never returns if Pebble must not see it.
-func (g *guard) check(critical bool, what, name string, err error) error {
+func (g *Guard) check(critical bool, what, name string, err error) error {
 	if err == nil || !critical || !g.armed.Load() {
 		return err
 	}
-	g.h.fail(fmt.Errorf("%s %s: %w", what, g.fs.PathBase(name), err))
+	g.fail(fmt.Errorf("%s %s: %w", what, g.fs.PathBase(name), err))
 	select {} // until the end of the process
 }
 
-func (g *guard) file(f vfs.File, name string, critical bool, what string, err error) (vfs.File, error) {
+func (g *Guard) file(f vfs.File, name string, critical bool, what string, err error) (vfs.File, error) {
 	if err = g.check(critical, what, name, err); err != nil || !critical {
 		return f, err
 	}
 	return &guardedFile{f: f, g: g, name: name}, nil
 }
 
-func (g *guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (g *Guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := g.fs.Create(name, c)
 	if err == nil && strings.HasSuffix(name, ".sst") {
 		return newTableFile(f), nil
@@ -56,48 +72,48 @@ func (g *guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return g.file(f, name, g.critical(name), "create", err)
 }
 
-func (g *guard) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+func (g *Guard) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
 	f, err := g.fs.OpenReadWrite(name, c, o...)
 	return g.file(f, name, g.critical(name), "open", err)
 }
 
-func (g *guard) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (g *Guard) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := g.fs.ReuseForWrite(from, to, c)
 	return g.file(f, to, g.critical(to), "reuse", err)
 }
 
-func (g *guard) OpenDir(name string) (vfs.File, error) {
+func (g *Guard) OpenDir(name string) (vfs.File, error) {
 	f, err := g.fs.OpenDir(name)
 	return g.file(f, name, true, "open", err)
 }
 
-func (g *guard) Rename(from, to string) error {
+func (g *Guard) Rename(from, to string) error {
 	return g.check(g.critical(to), "rename", to, g.fs.Rename(from, to))
 }
 
-func (g *guard) Link(from, to string) error {
+func (g *Guard) Link(from, to string) error {
 	return g.check(g.critical(to), "link", to, g.fs.Link(from, to))
 }
 
-func (g *guard) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+func (g *Guard) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	return g.fs.Open(name, o...)
 }
-func (g *guard) Remove(name string) error                        { return g.fs.Remove(name) }
-func (g *guard) RemoveAll(name string) error                     { return g.fs.RemoveAll(name) }
-func (g *guard) MkdirAll(dir string, perm os.FileMode) error     { return g.fs.MkdirAll(dir, perm) }
-func (g *guard) Lock(name string) (io.Closer, error)             { return g.fs.Lock(name) }
-func (g *guard) List(dir string) ([]string, error)               { return g.fs.List(dir) }
-func (g *guard) Stat(name string) (vfs.FileInfo, error)          { return g.fs.Stat(name) }
-func (g *guard) PathBase(path string) string                     { return g.fs.PathBase(path) }
-func (g *guard) PathJoin(elem ...string) string                  { return g.fs.PathJoin(elem...) }
-func (g *guard) PathDir(path string) string                      { return g.fs.PathDir(path) }
-func (g *guard) GetDiskUsage(path string) (vfs.DiskUsage, error) { return g.fs.GetDiskUsage(path) }
-func (g *guard) Unwrap() vfs.FS                                  { return g.fs }
+func (g *Guard) Remove(name string) error                        { return g.fs.Remove(name) }
+func (g *Guard) RemoveAll(name string) error                     { return g.fs.RemoveAll(name) }
+func (g *Guard) MkdirAll(dir string, perm os.FileMode) error     { return g.fs.MkdirAll(dir, perm) }
+func (g *Guard) Lock(name string) (io.Closer, error)             { return g.fs.Lock(name) }
+func (g *Guard) List(dir string) ([]string, error)               { return g.fs.List(dir) }
+func (g *Guard) Stat(name string) (vfs.FileInfo, error)          { return g.fs.Stat(name) }
+func (g *Guard) PathBase(path string) string                     { return g.fs.PathBase(path) }
+func (g *Guard) PathJoin(elem ...string) string                  { return g.fs.PathJoin(elem...) }
+func (g *Guard) PathDir(path string) string                      { return g.fs.PathDir(path) }
+func (g *Guard) GetDiskUsage(path string) (vfs.DiskUsage, error) { return g.fs.GetDiskUsage(path) }
+func (g *Guard) Unwrap() vfs.FS                                  { return g.fs }
 
 // A guardedFile is a file whose errors Pebble does not survive.
 type guardedFile struct {
 	f    vfs.File
-	g    *guard
+	g    *Guard
 	name string
 }
 
@@ -107,7 +123,7 @@ func (f *guardedFile) check(what string, err error) error {
 
 func (f *guardedFile) Write(p []byte) (int, error) {
 	n, err := f.f.Write(p)
-	for noSpace(err) && f.g.makeRoom() {
+	for NoSpace(err) && f.g.makeRoom() {
 		var more int
 		more, err = f.f.Write(p[n:])
 		n += more

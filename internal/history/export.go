@@ -1,0 +1,83 @@
+package history
+
+import (
+	"context"
+	"encoding/csv"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/keepmq/keepmq/internal/reading"
+	"github.com/keepmq/keepmq/internal/series"
+)
+
+// An Export is the readings of some channels in a period. It is written in constant memory.
+type Export struct {
+	Channels []Channel
+	From, To time.Time
+}
+
+func (x Export) each(ctx context.Context, fn func(series.Name, series.Point) error) error {
+	for _, c := range x.Channels {
+		err := c.Read(ctx, func(v *series.View) error {
+			return v.Readings(x.From.UnixMilli(), x.To.UnixMilli(), func(points []series.Point) error {
+				for _, p := range points {
+					if err := fn(c.Name, p); err != nil {
+						return err
+					}
+				}
+				return ctx.Err()
+			})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// WriteCSV writes a file that is safe to open in a spreadsheet, and that can be imported again.
+func (x Export) WriteCSV(ctx context.Context, w io.Writer) error {
+	out := csv.NewWriter(w)
+	_ = out.Write([]string{"time", "device", "channel", "value"}) // Error reports it
+	err := x.each(ctx, func(name series.Name, p series.Point) error {
+		value := strconv.FormatFloat(p.Sum, 'f', -1, 64)
+		if p.Text != "" {
+			value = reading.Escape(p.Text)
+		}
+		return out.Write([]string{time.UnixMilli(p.Time).UTC().Format("2006-01-02T15:04:05.000Z"), reading.Escape(name.Source), reading.Escape(name.Channel), value})
+	})
+	if err != nil {
+		return err
+	}
+	out.Flush()
+	return out.Error()
+}
+
+// A parquetRow is one reading in a Parquet file.
+type parquetRow struct {
+	Time    int64    `parquet:"time,timestamp(millisecond),delta"`
+	Device  string   `parquet:"device,dict"`
+	Channel string   `parquet:"channel,dict"`
+	Value   *float64 `parquet:"value,optional"`
+	Text    string   `parquet:"text,optional"`
+}
+
+// WriteParquet writes a Parquet file.
+func (x Export) WriteParquet(ctx context.Context, w io.Writer) error {
+	out := parquet.NewGenericWriter[parquetRow](w, parquet.Compression(&parquet.Snappy), parquet.MaxRowsPerRowGroup(500_000))
+	err := x.each(ctx, func(name series.Name, p series.Point) error {
+		row := parquetRow{Time: p.Time, Device: name.Source, Channel: name.Channel, Text: p.Text}
+		if p.Text == "" {
+			row.Value = &p.Sum
+		}
+		_, err := out.Write([]parquetRow{row})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return out.Close()
+}

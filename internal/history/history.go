@@ -1,0 +1,146 @@
+// Package history records the values in an organisation's JSON events, and lets
+// those who may receive the events read them later.
+//
+// It reads events through a persistent session, and acknowledges them after it has
+// stored them together with its place in the queue. So an event with QoS 1 or 2 is
+// recorded exactly once, also across a crash. Package series does the storing.
+package history
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/series"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+// A Config is what a Service works with. All fields are required.
+type Config struct {
+	DB       store.DB
+	Registry *registry.Registry
+	Engine   engine.Engine
+	Store    *series.Store
+	Alerts   *alert.Service
+	Log      *slog.Logger
+	// Observe sees readings from events before they are stored. After an error or
+	// a crash it sees them again.
+	Observe func(context.Context, auth.OrgID, []series.Reading) error
+}
+
+// A Service is the history of all organisations. It is safe for concurrent use.
+type Service struct {
+	Config
+
+	following sync.Mutex // guards the fields below
+	recorders map[auth.OrgID]*recorder
+	stopped   bool
+}
+
+// New returns a Service. Start it before clients connect, then call Run.
+func New(c Config) *Service { return &Service{Config: c, recorders: map[auth.OrgID]*recorder{}} }
+
+// Start begins to record for every organisation that wants it.
+func (s *Service) Start(ctx context.Context) { s.try(ctx, "start recording", s.followAll(ctx)) }
+
+// Run flushes and expires readings until ctx ends, then stops recording.
+func (s *Service) Run(ctx context.Context) {
+	defer s.stop()
+	memory, follow, expire := time.NewTicker(time.Second), time.NewTicker(time.Minute), time.NewTimer(10*time.Minute)
+	defer memory.Stop()
+	defer follow.Stop()
+	defer expire.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-follow.C:
+			s.try(ctx, "start recording", s.followAll(ctx))
+		case <-memory.C:
+			if s.Store.Unflushed() > series.FlushAt {
+				s.try(ctx, "flush readings", s.tend(ctx, false))
+			}
+		case <-expire.C:
+			s.try(ctx, "expire readings", s.tend(ctx, true))
+			expire.Reset(time.Hour)
+		}
+	}
+}
+
+func (s *Service) try(ctx context.Context, what string, err error) {
+	if err != nil && ctx.Err() == nil {
+		s.Log.Warn("history: cannot "+what+"; will retry", "err", err)
+	}
+}
+
+// tend flushes every organisation, and deletes the data of those that are gone.
+func (s *Service) tend(ctx context.Context, expire bool) error {
+	orgs, err := s.Store.Orgs()
+	if err != nil {
+		return err
+	}
+	all, err := s.readSettings(store.ForAll(ctx), "")
+	if err != nil {
+		return err
+	}
+	for _, org := range orgs {
+		switch set, exists := all[org]; {
+		case !exists:
+			err = errors.Join(err, s.Store.Drop(org))
+		case expire:
+			err = errors.Join(err, s.Store.Expire(ctx, org, set.Keep, time.Now()))
+		default:
+			err = errors.Join(err, s.Store.Flush(ctx, org))
+		}
+	}
+	return err
+}
+
+// Created starts recording for a new organisation.
+func (s *Service) Created(ctx context.Context, org auth.OrgID) {
+	s.try(ctx, "start recording", s.follow(store.ForOrg(ctx, string(org)), org))
+}
+
+func (s *Service) followAll(ctx context.Context) error { return s.follow(store.ForAll(ctx), "") }
+
+// follow brings the recorder of one organisation, or with "" of all, in line with the settings.
+func (s *Service) follow(ctx context.Context, only auth.OrgID) error {
+	s.following.Lock()
+	defer s.following.Unlock()
+	all, err := s.readSettings(ctx, only)
+	if err != nil || s.stopped {
+		return err
+	}
+	maps.DeleteFunc(s.recorders, func(org auth.OrgID, r *recorder) bool {
+		outdated := (only == "" || only == org) && !r.serves(all[org])
+		if outdated {
+			r.stop()
+		}
+		return outdated
+	})
+	for org, set := range all {
+		if s.recorders[org] == nil {
+			r, failed := s.startRecorder(ctx, org, set)
+			if err = errors.Join(err, failed); failed == nil {
+				s.recorders[org] = r
+			}
+		}
+	}
+	return err
+}
+
+func (s *Service) stop() {
+	s.following.Lock()
+	defer s.following.Unlock()
+	s.stopped = true
+	for _, r := range s.recorders {
+		r.stop()
+	}
+}

@@ -1,0 +1,25 @@
+package node
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/alarm"
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/history"
+	"github.com/keepmq/keepmq/internal/series"
+)
+
+const historyFolder = "history"
+
+// openHistory opens the store of readings, and builds what records and watches them.
+func (n *Node) openHistory() (err error) {
+	f := n.folder
+	n.series, err = series.Open(series.Options{Dir: f.join(historyFolder), Log: n.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
+		Sealer: func(ctx context.Context, org auth.OrgID) (series.Sealer, error) { return n.ring.Sealer(ctx, org) }})
+	n.history = history.New(history.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Store: n.series, Alerts: n.alerts, Log: n.log,
+		Observe: func(ctx context.Context, org auth.OrgID, readings []series.Reading) error {
+			return n.alarms.Observe(ctx, org, readings)
+		}})
+	n.alarms = alarm.New(alarm.Config{DB: n.db, Registry: n.registry, History: n.history, Engine: n.engine, Alerts: n.alerts, Log: n.log})
+	return err
+}

@@ -1,0 +1,93 @@
+package reading
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+var arrived = time.Unix(1_700_000_100, 0)
+
+var events = map[string]string{
+	`{"celsius":21.5,"open":true,"state":"idle","none":null}`:                 `[{celsius 0 21.5 } {open 0 1 } {state 0 0 idle}] []`,
+	`{"d":{"motor":{"rpm":[3,4]}},"ts":1700000000}`:                           `[{motor.rpm[0] 1700000000000 3 } {motor.rpm[1] 1700000000000 4 }] []`,
+	`[{"ts":1700000000001,"a":1},{"time":"2023-11-14T22:13:21Z","a":"2.50"}]`: `[{a 1700000000001 1 } {a 1700000001000 2.5 }] []`,
+	`{"source":"status","a":1}`:                                               `[{status.a 0 1 }] []`,
+	"\uFEFF7\x00":                                                             `[{status 0 7 }] []`,
+	`{"a":NaN,"b":-nan,"c":1e999,"info":"007"}`:                               `[{info 0 0 007}] [value]`,
+	`{"a":"21,5"}`:                          `[{a 0 0 21,5}] [comma]`,
+	`{"ts":12,"a":1}`:                       `[{a 0 1 }] [clock]`,
+	`{"time":"2106-02-07T06:28:16Z","a":1}`: `[{a 0 1 }] [clock]`,
+	`{"a":21,5}`:                            `[] [json]`,
+	`21,5`:                                  `[] [json]`,
+}
+
+func TestEvent(t *testing.T) {
+	for payload, want := range events {
+		e := ParseEvent("status", []byte(payload), arrived)
+		if got := fmt.Sprint(e.Values, slices.Sorted(maps.Keys(e.Problems))); got != want {
+			t.Errorf("%s: %s, want %s", payload, got, want)
+		}
+	}
+}
+
+// All of these say the same.
+var files = []string{
+	"time,device,channel,value\n2024-03-14T15:09:00Z,d,kWh,1234.5\n",
+	"\uFEFFMeter 7;;\r\n\r\nDatum;Uhrzeit;kWh\r\n14.03.2024;15:09;1.234,5\r\n;;\r\n",
+	"TIME\tkWh\r14/03/24 15:09:00\t1\u202f234,5\r",
+	"Date, kWh\n\"3/14/2024, 3:09 PM\", \"1,234.5\"\n",
+	"sep=;\nts;kWh\n1710428940000;1'234.5\n",
+	"time;kWh\n45365,63125;1,2345E+03\n",
+}
+
+func TestCSV(t *testing.T) {
+	o := CSVOptions{Device: "d", Zone: time.UTC}
+	for _, file := range files {
+		if got, err := ParseCSV([]byte(file), o); fmt.Sprint(got) != "map[d:[{kWh 1710428940000 1234.5 }]]" {
+			t.Errorf("%q: %v, %v", file, got, err)
+		}
+	}
+	for file, option := range map[string]string{"time,a\n03/04/2024,1": "dates", "time;a\n2024-01-01;5.000": "decimal", "time,a\n2024-01-01,\"5,000\"": "decimal"} {
+		_, err := ParseCSV([]byte(file), o)
+		if ask := new(AmbiguityError); !errors.As(err, &ask) || ask.Option != option {
+			t.Errorf("%q: %v, want a question about %s", file, err, option)
+		}
+	}
+	for file, want := range map[string]string{
+		"time,a\n2024-01-01,21,5":                "line 2: the row has more cells",
+		"time;a\n2024-01-01;1,5\n2024-01-02;1.5": "line 3: \"1.5\" has a decimal point",
+		"time,a\n13/01/2024,1\n01/13/2024,1":     "line 3: \"01/13/2024\" is not a time",
+		"time,a\n2024-02-30,1":                   "is not a time",
+		"time,a\n2999-01-01,1":                   "future",
+		"time,a\n2024-01-01,NaN":                 "NaN",
+		"a,b\n1,2":                               "no header",
+	} {
+		if _, err := ParseCSV([]byte(file), o); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: %v, want %s", file, err, want)
+		}
+	}
+	for _, text := range []string{"=1+1", "007", "true", "'x", "@cmd", "-3", "21,5"} {
+		if _, back, _ := parseCell(Escape(text), ""); back != text || Escape(text)[0] != '\'' {
+			t.Errorf("%q is exported as %q, and imported as %q", text, Escape(text), back)
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	for _, s := range append(slices.Collect(maps.Keys(events)), files...) {
+		f.Add([]byte(s))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		rows, _ := ParseCSV(b, CSVOptions{Device: "d", Zone: time.UTC})
+		for _, v := range append(ParseEvent("e", b, arrived).Values, rows["d"]...) {
+			if v.Check() != nil || v.Time < 0 {
+				t.Errorf("%+v cannot be stored", v)
+			}
+		}
+	})
+}

@@ -1,0 +1,55 @@
+// A person zooms into a device's history, makes a dashboard, and handles an alarm.
+import { createRequire } from "node:module";
+import { params, report } from "../clients/lib.mjs";
+import { browser, context, open, signIn, shot } from "./browser.mjs";
+
+const axe = createRequire(new URL("../clients/", import.meta.url))("axe-core").source;
+const page = await open(await context({ colorScheme: "light" }));
+const wide = [], findings = [];
+
+async function look(name) {
+  await page.evaluate(axe);
+  findings.push(...(await page.evaluate(async () => (await window.axe.run()).violations.map((v) => `${v.id}: ${v.nodes[0].html}`))));
+  await shot(page, name);
+  await page.setViewportSize({ width: 360, height: 800 });
+  await shot(page, `${name}-narrow`);
+  if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) wide.push(name);
+  await page.setViewportSize({ width: 1280, height: 900 });
+}
+
+await signIn(page, params.signIn);
+await page.goto(new URL("/devices/one?type=sensor&id=sensor-1&show=history", params.console).href);
+await page.getByText("Lowest 15").nth(1).waitFor();
+report("plots", await page.locator(".chart h2").allTextContents());
+
+const box = await page.locator(".u-over").first().boundingBox();
+const other = page.waitForResponse((r) => {
+  const q = new URL(r.url()).searchParams;
+  return q.get("channel") === "celsius" && new Date(q.get("to")) - new Date(q.get("from")) < 20 * 3600_000;
+});
+await page.mouse.move(box.x + 40, box.y + 40);
+await page.mouse.down();
+await page.mouse.move(box.x + box.width / 2, box.y + 40, { steps: 4 });
+await page.mouse.up();
+report("zoomed", (await other).ok());
+await look("history");
+
+await page.getByText("Add to a dashboard").last().click();
+await page.getByRole("button", { name: "Add", exact: true }).click();
+await page.getByRole("button", { name: "Remove" }).waitFor();
+report("dashboard", await page.locator(".chart").count());
+await look("dashboard");
+
+await page.goto(new URL("/alarms", params.console).href);
+for (const [name, value] of Object.entries({ name: "Offline", channel: "celsius", silent: "1s" })) await page.locator(`.rule-form [name=${name}]`).fill(value);
+await Promise.all([page.waitForNavigation(), page.getByRole("button", { name: "Create rule" }).click()]);
+for (let i = 0; i < 500 && !(await page.getByLabel("Comment").count()); i++) await page.reload();
+await look("alarms");
+await page.getByLabel("Comment").fill("on my way");
+await page.getByRole("button", { name: "Acknowledge" }).click();
+await page.getByText("on my way").waitFor();
+
+report("too wide", wide);
+report("axe", findings);
+report("complaints", page.complaints);
+await browser.close();
