@@ -9,7 +9,7 @@ import (
 )
 
 func alertCommand(e *env) *cobra.Command {
-	return group("alert", "See what was unusual, and who is told", alertList(e),
+	return group("alert", "Alerts about unusual activity", alertList(e),
 		alertState(e, "ack", "acknowledged", "Acknowledge an alert: somebody looks at it"),
 		alertState(e, "resolve", "resolved", "Say that an alert is dealt with"), alertEmails(e))
 }
@@ -63,7 +63,7 @@ func alertState(e *env, use, state, short string) *cobra.Command {
 func alertEmails(e *env) *cobra.Command {
 	var none bool
 	c := &cobra.Command{
-		Use: "emails [ADDRESS...]", Short: "Show or replace to which e-mail addresses alerts go", Args: args(0, 20),
+		Use: "emails [ADDRESS...]", Short: "Show or set the e-mail addresses that get alerts", Args: args(0, 20),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

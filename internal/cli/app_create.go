@@ -12,7 +12,7 @@ func appCreate(e *env) *cobra.Command {
 	var service string
 	var life time.Duration
 	c := &cobra.Command{
-		Use: "create [NAME]", Short: "Create an API key and print its token, this once", Args: args(0, 1),
+		Use: "create [NAME]", Short: "Create an API key and print its token once", Args: args(0, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -33,14 +33,14 @@ func appCreate(e *env) *cobra.Command {
 			}
 			err = one(c.Context(), e, r, http.MethodPost, org+"/apps", in, e.printApp)
 			if err == nil && !e.json {
-				e.note("The token is shown this once; the server keeps a hash only.")
+				e.note("The token is shown only once; the server keeps a hash only.")
 			}
 			return err
 		},
 	}
 	x.flags(c, "PD_STANDARD_APP")
-	c.Flags().StringVar(&service, "service", "", "the service account that stands behind it, whose rights it has unless told otherwise")
-	c.Flags().DurationVar(&life, "for", 0, "how long its token is good, for example 2160h (else for good)")
-	c.Flags().StringSliceVar(&x.only, "only", nil, "a permission it has no more than, for example device:read; may be given several times")
+	c.Flags().StringVar(&service, "service", "", "the service account that owns the key and supplies its default permissions")
+	c.Flags().DurationVar(&life, "for", 0, "how long its token is valid, for example 2160h (default: no expiry)")
+	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
 	return c
 }

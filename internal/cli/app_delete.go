@@ -24,6 +24,6 @@ func appDelete(e *env) *cobra.Command {
 			return e.done("Deleted API key %s.", a[0])
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }

@@ -9,7 +9,7 @@ import (
 func appRights(e *env) *cobra.Command {
 	var x rights
 	c := &cobra.Command{
-		Use: "rights KEY --role ROLE", Short: "Replace what an API key may do; you stand behind it then", Args: args(1, 1),
+		Use: "set KEY --role ROLE", Aliases: []string{"rights"}, Short: "Set the role of an API key, limited by your own permissions", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -19,7 +19,7 @@ func appRights(e *env) *cobra.Command {
 		},
 	}
 	x.flags(c, "")
-	c.Flags().StringSliceVar(&x.only, "only", nil, "a permission it has no more than, for example device:read; may be given several times")
+	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
 	_ = c.MarkFlagRequired("role") // it is there
 	return c
 }

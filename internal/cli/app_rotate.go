@@ -9,7 +9,7 @@ import (
 func appRotate(e *env) *cobra.Command {
 	var x rotation
 	return x.flags(&cobra.Command{
-		Use: "rotate KEY", Short: "Replace the token of an API key; the old one ends at once unless told otherwise", Args: args(1, 1),
+		Use: "rotate KEY", Short: "Replace the token of an API key; by default the old one stops working at once", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 func auditCommand(e *env) *cobra.Command {
-	return group("audit", "The record of every change", auditList(e), auditCheckpoint(e), auditExport(e), auditVerify(e), auditRetention(e))
+	return group("audit", "The audit log of every change", auditList(e), auditCheckpoint(e), auditExport(e), auditVerify(e), auditRetention(e))
 }
 
 type checkpoint struct {
@@ -24,8 +24,8 @@ type checkpoint struct {
 
 func auditCheckpoint(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "checkpoint", Short: "Print the signed state of the record, to keep elsewhere", Args: args(0, 0),
-		Long: "Print the signed state of the record, to keep elsewhere.\n\n" +
+		Use: "checkpoint", Short: "Print a signed checkpoint of the audit log, to keep elsewhere", Args: args(0, 0),
+		Long: "Print a signed checkpoint of the audit log, to keep elsewhere.\n\n" +
 			"Standard output gets the checkpoint, to be saved in a file. The key with which\n" +
 			"audit verify checks it goes to standard error: keep both apart from the server.",
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -24,8 +24,8 @@ func auditExport(e *env) *cobra.Command {
 	var earlier []string
 	var f auditFilter
 	c := &cobra.Command{
-		Use: "export", Short: "Write the record, whole or with --org of one organisation, for audit verify", Args: args(0, 0),
-		Long: "Write the record, whole or with --org of one organisation, for audit verify.\n\n" +
+		Use: "export", Short: "Export the audit log in a form that audit verify can check", Args: args(0, 0),
+		Long: "Export the audit log in a form that audit verify can check.\n\n" +
 			"Either can be verified without a server, and shows if anything was changed or is\n" +
 			"missing. With a filter it shows only that what is in it is as it was recorded.\n\n" +
 			"The whole record has the texts of what concerns the installation. Of what\n" +
@@ -61,9 +61,9 @@ func auditExport(e *env) *cobra.Command {
 			return replaceFile(file, func(w io.Writer) error { return r.stream(c.Context(), path, w) })
 		},
 	}
-	c.Flags().StringVarP(&file, "file", "f", "", "write into this file (else to standard output)")
+	c.Flags().StringVarP(&file, "file", "f", "", "write into this file (default: standard output)")
 	c.Flags().StringVar(&format, "format", audit.JSONLines, "jsonl or csv")
-	c.Flags().StringArrayVar(&earlier, "checkpoint", nil, "a file with a checkpoint that was kept before, to be compared by audit verify; may be repeated")
+	c.Flags().StringArrayVar(&earlier, "checkpoint", nil, "a file with a checkpoint that was kept before, to be compared by audit verify; repeatable")
 	f.flags(c)
 	return c
 }

@@ -26,8 +26,9 @@ type auditEvent struct {
 func auditList(e *env) *cobra.Command {
 	var p page
 	var f auditFilter
+	var ids bool
 	c := &cobra.Command{
-		Use: "list", Short: "Search changes, newest first; with --org those of one organisation, else those of the installation", Args: args(0, 0),
+		Use: "list", Short: "Search the server's audit log or, with --org, an organisation's", Args: args(0, 0),
 		Example: "  keepmq audit list --action device. --since 24h\n" +
 			"  keepmq audit list --target pump:p1 --since 2026-01-01 --until 2026-02-01",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -43,7 +44,11 @@ func auditList(e *env) *cobra.Command {
 			if err := f.add(&p, time.Now()); err != nil {
 				return usage(c, "%v", err)
 			}
-			if err := e.search(c.Context(), r, &p); err != nil || org != "" || e.key != "" {
+			var names auditNames
+			if !ids && !e.json {
+				names = r.auditNames(c.Context(), org)
+			}
+			if err := e.search(c.Context(), r, &p, names); err != nil || org != "" || e.key != "" {
 				return err
 			}
 			e.note("This is what concerns the installation. What happened in an organisation: keepmq audit list --org ID")
@@ -52,12 +57,13 @@ func auditList(e *env) *cobra.Command {
 	}
 	p.flags(c)
 	f.flags(c)
+	c.Flags().BoolVar(&ids, "ids", false, "show ids in place of names, as --actor and --target take them")
 	return c
 }
 
 // search asks for more until the page is full: one answer may have less than
 // was asked for and not be the last.
-func (e *env) search(ctx context.Context, r *remote, p *page) error {
+func (e *env) search(ctx context.Context, r *remote, p *page, names auditNames) error {
 	all := list[json.RawMessage]{Items: []json.RawMessage{}}
 	for {
 		p.query.Set("limit", strconv.Itoa(p.limit-len(all.Items)))
@@ -68,12 +74,12 @@ func (e *env) search(ctx context.Context, r *remote, p *page) error {
 		}
 		all.Items, all.Next = append(all.Items, l.Items...), l.Next
 		if l.Next == "" || len(all.Items) >= p.limit {
-			return e.showAudit(all)
+			return e.showAudit(all, names)
 		}
 	}
 }
 
-func (e *env) showAudit(l list[json.RawMessage]) error {
+func (e *env) showAudit(l list[json.RawMessage], names auditNames) error {
 	if e.json {
 		answer := map[string]any{"items": l.Items}
 		if l.Next != "" {
@@ -95,7 +101,7 @@ func (e *env) showAudit(l list[json.RawMessage]) error {
 		if err := json.Unmarshal(raw, &x); err != nil {
 			return fmt.Errorf("read the server's list: %w", err)
 		}
-		rows = append(rows, []string{itoa(x.Number), x.Time.Local().Format(time.DateTime), x.Org, x.Actor, x.Action, x.Target, x.Address})
+		rows = append(rows, []string{itoa(x.Number), x.Time.Local().Format(time.DateTime), names.of(x.Org), names.actor(x.Actor), x.Action, names.of(x.Target), x.Address})
 	}
 	if err := e.table([]string{"NUMBER", "TIME", "ORG", "WHO", "WHAT", "TO", "FROM"}, rows); err != nil {
 		return err
@@ -112,11 +118,11 @@ type auditFilter struct {
 }
 
 func (f *auditFilter) flags(c *cobra.Command) {
-	c.Flags().StringVar(&f.actor, "actor", "", "only by this one, as KIND:ORG:ID")
+	c.Flags().StringVar(&f.actor, "actor", "", "only this actor, as KIND:ORG:ID")
 	c.Flags().StringVar(&f.action, "action", "", "only this action, or with a dot at the end all of a kind: device.")
-	c.Flags().StringVar(&f.target, "target", "", "only what was done to this")
-	c.Flags().StringVar(&f.address, "address", "", "only what was asked for from this address")
-	c.Flags().StringVar(&f.request, "request", "", "only what the request of this number did")
+	c.Flags().StringVar(&f.target, "target", "", "only this target")
+	c.Flags().StringVar(&f.address, "address", "", "only requests from this address")
+	c.Flags().StringVar(&f.request, "request", "", "only this request id")
 	c.Flags().StringVar(&f.since, "since", "", "not earlier: a time, a date, or how long ago such as 36h or 7d")
 	c.Flags().StringVar(&f.until, "until", "", "earlier than: a time, a date, or how long ago")
 }

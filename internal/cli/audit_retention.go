@@ -48,7 +48,7 @@ func auditRetention(e *env) *cobra.Command {
 			return one(c.Context(), e, r, http.MethodPatch, "/audit/retention", change, e.printRetention)
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }
 

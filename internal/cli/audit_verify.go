@@ -58,7 +58,7 @@ func auditVerify(e *env) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&key, "verifier-key", "", "the key that signs checkpoints, from audit checkpoint")
-	c.Flags().StringArrayVar(&earlier, "checkpoint", nil, "a file with a checkpoint that was kept before; may be repeated")
+	c.Flags().StringArrayVar(&earlier, "checkpoint", nil, "a file with a checkpoint that was kept before; repeatable")
 	c.Flags().BoolVar(&part, "part", false, "the export was chosen by a filter: check only what is in it")
 	return c
 }

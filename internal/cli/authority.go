@@ -15,9 +15,9 @@ import (
 )
 
 func authorityCommand(e *env) *cobra.Command {
-	return group("authority", "Certificate authorities of your own, whose devices connect with the certificates that they have",
+	return group("authority", "Your own CAs for device certificates",
 		authorityCreate(e), authorityProve(e), authorityList(e), authorityUpdate(e),
-		deletion(e, "authority", "delete ID", "Let nobody in with its certificates any more", "authorities"))
+		deletion(e, "authority", "delete ID", "Delete a CA and stop accepting its certificates", "authorities"))
 }
 
 type ownAuthority struct {
@@ -88,10 +88,10 @@ type authorityFlags struct {
 }
 
 func (f *authorityFlags) add(c *cobra.Command) {
-	c.Flags().StringVar(&f.name, "name", "", "what you call it")
-	c.Flags().BoolVar(&f.unchecked, "unchecked", false, "let devices in while nobody can tell whether they are revoked")
-	c.Flags().StringSliceVar(&f.types, "type", nil, "make devices of this type known when they connect; may be given again")
-	c.Flags().Int64Var(&f.most, "most", 0, "how many devices it may make known")
+	c.Flags().StringVar(&f.name, "name", "", "its name")
+	c.Flags().BoolVar(&f.unchecked, "unchecked", false, "accept devices whose revocation status is unknown")
+	c.Flags().StringSliceVar(&f.types, "type", nil, "register devices of this type when they connect; repeatable")
+	c.Flags().Int64Var(&f.most, "most", 0, "how many devices it may register")
 }
 
 // body returns what was given, for a request.
@@ -134,7 +134,7 @@ func authorityCreate(e *env) *cobra.Command {
 
 func authorityProve(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "prove ID FILE", Short: "Prove that you hold its key, with a certificate for the code that it has signed", Args: args(2, 2),
+		Use: "prove ID FILE", Short: "Prove ownership of a CA with a certificate for the verification code", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
 			text, err := certificateText(a[1])
 			if err != nil {
@@ -153,8 +153,8 @@ func authorityUpdate(e *env) *cobra.Command {
 	var f authorityFlags
 	var active bool
 	c := &cobra.Command{
-		Use: "update ID", Short: "Change an authority; without --active its devices are disconnected", Args: args(1, 1),
-		Example: "  keepmq authority update ID --active=false",
+		Use: "set ID", Aliases: []string{"update"}, Short: "Change an authority; without --active its devices are disconnected", Args: args(1, 1),
+		Example: "  keepmq authority set ID --active=false",
 		RunE: func(c *cobra.Command, a []string) error {
 			in := f.body(c)
 			if c.Flags().Changed("active") {

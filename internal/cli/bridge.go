@@ -13,9 +13,9 @@ import (
 )
 
 func bridgeCommand(e *env) *cobra.Command {
-	return group("bridge", "Bridges, which pass messages on between an organisation and another broker",
+	return group("bridge", "Bridges to other brokers",
 		bridgeAdd(e), bridgeList(e), bridgeShow(e), bridgeDisable(e, true), bridgeDisable(e, false),
-		deletion(e, "bridge", "remove NAME", "Remove a bridge, and what waits for it here", "bridges"))
+		alias("remove", deletion(e, "bridge", "delete NAME", "Delete a bridge and its queued messages", "bridges")))
 }
 
 type bridge struct {
@@ -115,11 +115,11 @@ func bridgeAdd(e *env) *cobra.Command {
 	var stdin bool
 	var authority, certificate, key string
 	c := &cobra.Command{
-		Use: "add NAME HOST:PORT --topic TOPIC", Short: "Make a bridge to another broker, which has to speak TLS and MQTT 5", Args: args(2, 2),
+		Use: "create NAME HOST:PORT --topic TOPIC", Aliases: []string{"add"}, Short: "Create a bridge to a broker that supports TLS and MQTT 5", Args: args(2, 2),
 		Long: "A topic is written as Mosquitto does: \"FILTER [out|in|both [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]\",\n" +
 			"with \"\" for no prefix. Without more it goes out with QoS 1. With QoS 1 or 2 nothing is lost: what one side\n" +
 			"has sent waits there until the other has taken it.\n\nWith a user name the password is asked for, or taken from $KEEPMQ_BRIDGE_PASSWORD.",
-		Example: "  keepmq bridge add site-4 mq.example.com:8883 --username plant --topic 'sensors/# out 1 \"\" site-4/' --topic 'orders/# in'",
+		Example: "  keepmq bridge create site-4 mq.example.com:8883 --username plant --topic 'sensors/# out 1 \"\" site-4/' --topic 'orders/# in'",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -154,12 +154,12 @@ func bridgeAdd(e *env) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringArrayVar(&topics, "topic", nil, "which topics go which way; may be given several times")
+	f.StringArrayVar(&topics, "topic", nil, "which topics go which way; repeatable")
 	f.StringVar(&in.Username, "username", "", "the user name at the other broker")
 	f.BoolVar(&stdin, "password-stdin", false, "read the password at the other broker from standard input")
-	f.StringVar(&in.Client, "client", "", "the client id at the other broker (else one is made)")
-	f.IntVar(&in.KeepAlive, "keep-alive", 0, "seconds without a message, after which it asks whether the other broker is there (else 60)")
-	f.StringVar(&authority, "authority", "", "PEM file with the authority of the other broker's certificate (else the system's)")
+	f.StringVar(&in.Client, "client", "", "the client id at the other broker (default: generated)")
+	f.IntVar(&in.KeepAlive, "keep-alive", 0, "keep-alive interval in seconds (default: 60)")
+	f.StringVar(&authority, "authority", "", "PEM file with the authority of the other broker's certificate (default: the system's)")
 	f.StringVar(&certificate, "certificate", "", "PEM file with a client certificate for the other broker")
 	f.StringVar(&key, "private-key", "", "PEM file with the key of --certificate")
 	_ = c.MarkFlagRequired("topic") // it is there
@@ -168,7 +168,7 @@ func bridgeAdd(e *env) *cobra.Command {
 
 func bridgeList(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List bridges, and how they are doing", Args: args(0, 0),
+		Use: "list", Short: "List bridges and their state", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -196,7 +196,7 @@ func bridgeShow(e *env) *cobra.Command {
 
 func bridgeDisable(e *env, off bool) *cobra.Command {
 	c := &cobra.Command{
-		Use: "disable NAME", Short: "Stop a bridge; what it has to pass on waits on both sides", Args: args(1, 1),
+		Use: "disable NAME", Short: "Pause a bridge; messages queue on both sides", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -206,7 +206,7 @@ func bridgeDisable(e *env, off bool) *cobra.Command {
 		},
 	}
 	if !off {
-		c.Use, c.Short = "enable NAME", "Have a bridge go on"
+		c.Use, c.Short = "enable NAME", "Resume a bridge"
 	}
 	return c
 }

@@ -43,7 +43,7 @@ func (e *env) printAuthorities(l list[issuingAuthority]) error {
 
 func caStatus(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show the authorities, and how many devices depend on each root", Args: args(0, 0),
+		Use: "show", Aliases: []string{"status"}, Short: "Show the authorities, and how many devices depend on each root", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.remote()
 			if err != nil {
@@ -80,7 +80,7 @@ func caRotate(e *env) *cobra.Command {
 func caRetire(e *env) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
-		Use: "retire SERIAL", Short: "Trust a former root no more, and destroy its key", Args: args(1, 1),
+		Use: "retire SERIAL", Short: "Stop trusting an old root and destroy its key", Args: args(1, 1),
 		Long: "Refused as long as a device has no newer certificate. Who has only the former root in their CA file, and no\n" +
 			"certificate of ours, is not known here, and cannot verify the server afterwards.",
 		RunE: func(c *cobra.Command, a []string) error {
@@ -97,6 +97,6 @@ func caRetire(e *env) *cobra.Command {
 			return e.done("Retired root %s.", a[0])
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }

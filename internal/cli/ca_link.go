@@ -12,7 +12,7 @@ import (
 )
 
 func caCommand(e *env) *cobra.Command {
-	return group("ca", "Look after the certificate authority", caStatus(e), caRotate(e), caRetire(e), caRevoke(e), caRoot(e), caRequest(e), caSign(e), caInstall(e), caInvite(e), caJoin(e), caMove(e), caPeer(e))
+	return group("ca", "The built-in certificate authority", caStatus(e), caRotate(e), caRetire(e), caRevoke(e), caRoot(e), caRequest(e), caSign(e), caInstall(e), caInvite(e), caJoin(e), caMove(e), caPeer(e))
 }
 
 // caInvite makes a code for a server. It works on the data folder of the
@@ -20,7 +20,7 @@ func caCommand(e *env) *cobra.Command {
 func caInvite(e *env) *cobra.Command {
 	var data string
 	cmd := &cobra.Command{
-		Use: "invite", Short: "Where the certificate authority is a process of its own: make a code with which a server joins it", Args: args(0, 0),
+		Use: "invite", Short: "Create a code that pairs a server with this standalone CA", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			code, err := node.Invite(c.Context(), data)
 			if err != nil {
@@ -43,7 +43,7 @@ func caJoin(e *env) *cobra.Command {
 	var data, file string
 	var fromStdin bool
 	cmd := &cobra.Command{
-		Use: "join HOST:PORT", Short: "Have a certificate authority that is a process of its own", Args: args(1, 1),
+		Use: "join HOST:PORT", Short: "Pair this server with a standalone CA", Args: args(1, 1),
 		Long: `Have a certificate authority that is a process of its own, from before the first
 start on. The server in the data folder must not be running.
 
@@ -51,7 +51,7 @@ The code, which "keepmq ca invite" prints there, is read from standard input
 (--code-stdin), from $KEEPMQ_CA_CODE, or asked for.`,
 	}
 	f := cmd.Flags()
-	f.StringVar(&data, "data", "", "data folder of the server (else the one in the configuration)")
+	f.StringVar(&data, "data", "", "data folder of the server (default: the one in the configuration)")
 	f.StringVar(&file, "config", "", "configuration file of the server")
 	f.BoolVar(&fromStdin, "code-stdin", false, "read the code from standard input")
 	cmd.RunE = func(c *cobra.Command, args []string) error {

@@ -14,13 +14,13 @@ import (
 func caMove(e *env) *cobra.Command {
 	var data, file string
 	cmd := &cobra.Command{
-		Use: "move FOLDER HOST:PORT", Short: "Make the certificate authority of a server a process of its own", Args: args(2, 2),
+		Use: "move FOLDER HOST:PORT", Short: "Move a server's CA into a standalone process", Args: args(2, 2),
 		Long: `Make the certificate authority of a server a process of its own. The server must
 not be running. The signing keys and the ledger go into the new FOLDER, for you to
 carry to the machine that will answer at HOST:PORT. Clients notice nothing.`,
 	}
 	f := cmd.Flags()
-	f.StringVar(&data, "data", "", "data folder of the server (else the one in the configuration)")
+	f.StringVar(&data, "data", "", "data folder of the server (default: the one in the configuration)")
 	f.StringVar(&file, "config", "", "configuration file of the server")
 	cmd.RunE = func(c *cobra.Command, a []string) error {
 		conf, err := config.Load(file)
@@ -44,13 +44,13 @@ carry to the machine that will answer at HOST:PORT. Clients notice nothing.`,
 }
 
 func caPeer(e *env) *cobra.Command {
-	return group("peer", "The servers that may ask a certificate authority that is a process of its own", caPeerList(e), caPeerRemove(e))
+	return group("peer", "Servers paired with a standalone CA", caPeerList(e), caPeerRemove(e))
 }
 
 func caPeerList(e *env) *cobra.Command {
 	var data string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List them", Args: args(0, 0),
+		Use: "list", Short: "List the paired servers", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			all, err := node.Peers(c.Context(), data)
 			if err != nil {
@@ -78,7 +78,7 @@ func caPeerRemove(e *env) *cobra.Command {
 	var data string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "remove NAME", Short: "Answer a server no more, from now on", Args: args(1, 1),
+		Use: "delete NAME", Aliases: []string{"remove"}, Short: "Unpair a server", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			if err := e.sure(yes, "server "+a[0]); err != nil {
 				return err
@@ -90,6 +90,6 @@ func caPeerRemove(e *env) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&data, "data", config.Default().Data, "data folder of the certificate authority")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }

@@ -46,7 +46,7 @@ func caRevoke(e *env) *cobra.Command {
 	var all, yes bool
 	c := &cobra.Command{
 		Use: "revoke --reason REASON [SERIAL | --all]", Short: "Revoke an authority, with all that it has signed", Args: args(0, 1),
-		Long: "It says first what follows, and asks. SERIAL is that of an issuing authority (keepmq ca status) or of an organisation's;\n" +
+		Long: "It says first what follows, and asks. SERIAL is that of an issuing authority (keepmq ca show) or of an organisation's;\n" +
 			"with --all it is everything that this installation has signed. REASON is key-compromise, superseded, cessation or\n" +
 			"unspecified. A root is not revoked but replaced, and then retired.",
 		RunE: func(c *cobra.Command, a []string) error {
@@ -81,8 +81,8 @@ func caRevoke(e *env) *cobra.Command {
 	}
 	f := c.Flags()
 	f.BoolVar(&all, "all", false, "everything that was signed here")
-	f.StringVar(&reason, "reason", "", "why")
-	f.BoolVar(&yes, "yes", false, "do not ask")
+	f.StringVar(&reason, "reason", "", "the reason")
+	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	_ = c.MarkFlagRequired("reason") // it is there
 	return c
 }

@@ -28,15 +28,15 @@ const (
 )
 
 func caRoot(e *env) *cobra.Command {
-	return group("root", "The key of the root, which can be kept elsewhere", caRootExport(e))
+	return group("root", "Keep the root key offline", caRootExport(e))
 }
 
 func caRootExport(e *env) *cobra.Command {
 	var keep, fromStdin bool
 	c := &cobra.Command{
-		Use: "export FILE", Short: "Write the root with its key to a file under a passphrase, and have the server destroy its copy", Args: args(1, 1),
+		Use: "export FILE", Short: "Export the root key under a passphrase and destroy the server's copy", Args: args(1, 1),
 		Long: "The file is sealed with age; age -d opens it, too. Keep it, and a copy, away from the server. It is needed every few\n" +
-			"years, when keepmq ca status says that an issuing authority is due. Backups of the server that were made before have\n" +
+			"years, when keepmq ca show says that an issuing authority is due. Backups of the server that were made before have\n" +
 			"the key still, sealed under the master key.",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, err := e.remote()
@@ -141,7 +141,7 @@ func caSign(e *env) *cobra.Command {
 
 func caInstall(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "install FILE", Short: "Take the certificate of keepmq ca sign into use", Args: args(1, 1),
+		Use: "install FILE", Short: "Install a certificate made by keepmq ca sign", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			text, err := readSmall(a[0])
 			if err != nil {

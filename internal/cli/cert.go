@@ -18,7 +18,7 @@ import (
 )
 
 func certCommand(e *env) *cobra.Command {
-	return group("cert", "The certificates of devices: which end soon, what is in one, and what happens after its end",
+	return group("cert", "Device certificates: expiry, recovery and revocation",
 		certList(e), certReport(e), certInspect(e), certRecovery(e), certRevoke(e))
 }
 
@@ -43,8 +43,8 @@ func certList(e *env) *cobra.Command {
 	var within time.Duration
 	var late bool
 	c := &cobra.Command{
-		Use: "list", Short: "List the newest certificate of each device, as far as it ends soon or has ended", Args: args(0, 0),
-		Long: "List the newest certificate of each device, as far as it ends soon or has ended.\n\n" +
+		Use: "list", Short: "List device certificates that have expired or expire soon", Args: args(0, 0),
+		Long: "List device certificates that have expired or expire soon.\n\n" +
 			"A device asks for the next one after two thirds of the life of the present one. RENEWAL\n" +
 			"says why it was refused, if it was.",
 		Example: "  keepmq cert list --expires-within 6h",
@@ -70,7 +70,7 @@ func certList(e *env) *cobra.Command {
 
 func certReport(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "report", Short: "Show how the devices of each type stand with their certificates", Args: args(0, 0),
+		Use: "report", Short: "Summarise certificate status by device type", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -90,7 +90,7 @@ func certReport(e *env) *cobra.Command {
 
 func certInspect(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "inspect FILE | TYPE:ID", Short: "Show what is in a certificate file, or the certificates of a device", Args: args(1, 1),
+		Use: "show FILE | TYPE:ID", Aliases: []string{"inspect"}, Short: "Show what is in a certificate file, or the certificates of a device", Args: args(1, 1),
 		Long: "Show what is in a certificate file, for which no server is needed, or the certificates\n" +
 			"that a device has. Its key is what a lock can be of.",
 		RunE: func(c *cobra.Command, a []string) error {
@@ -176,7 +176,7 @@ type recoveryPolicy struct {
 func certRecovery(e *env) *cobra.Command {
 	var days, times int
 	c := &cobra.Command{
-		Use: "recovery", Short: "Show or set whether devices renew a certificate that has ended", Args: args(0, 0),
+		Use: "recovery", Short: "Show or set whether devices may renew expired certificates", Args: args(0, 0),
 		Long: "Show or set whether devices that were away for long renew a certificate that has ended:\n" +
 			"for how many days after, and how often one device may until it is given an enrolment token.",
 		Example: "  keepmq cert recovery --days 14 --times 5\n  keepmq cert recovery --days 0      # never",

@@ -13,7 +13,7 @@ func certRevoke(e *env) *cobra.Command {
 	var serial, typ, device, authority, reason string
 	var all, yes bool
 	c := &cobra.Command{
-		Use: "revoke --reason REASON [--serial N | --type TYPE [--device ID] | --authority KEY | --all]", Short: "Revoke certificates of devices, and end what they connected", Args: args(0, 0),
+		Use: "revoke --reason REASON [--serial N | --type TYPE [--device ID] | --authority KEY | --all]", Short: "Revoke device certificates and close their connections", Args: args(0, 0),
 		Long: "It says first how many certificates that is, and asks. REASON is key-compromise, superseded, cessation,\n" +
 			"affiliation-changed, privilege-withdrawn or unspecified; others read it in revocation lists. An authority\n" +
 			"is named by its key identifier (openssl x509 -ext authorityKeyIdentifier).",
@@ -56,8 +56,8 @@ func certRevoke(e *env) *cobra.Command {
 	f.StringVar(&device, "device", "", "those of this device of the type")
 	f.StringVar(&authority, "authority", "", "those that this authority issued")
 	f.BoolVar(&all, "all", false, "all of the organisation")
-	f.StringVar(&reason, "reason", "", "why")
-	f.BoolVar(&yes, "yes", false, "do not ask")
+	f.StringVar(&reason, "reason", "", "the reason")
+	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	_ = c.MarkFlagRequired("reason") // it is there
 	return c
 }

@@ -39,7 +39,7 @@ var sources = map[string][]source{
 }
 
 // makers are the verbs whose first argument names something that is not there yet.
-var makers = map[string]bool{"create": true, "add": true, "invite": true, "uninvite": true, "set": true}
+var makers = map[string]bool{"create": true, "invite": true, "uninvite": true}
 
 // complete has shells propose the names that the server knows.
 func (e *env) complete(root *cobra.Command) {

@@ -11,7 +11,7 @@ import (
 )
 
 func credentialCommand(e *env) *cobra.Command {
-	return group("credential", "The tokens and passwords of devices, API keys and MQTT users: age, end, last use",
+	return group("credential", "Age, expiry and last use of tokens and passwords",
 		credentialReport(e), credentialExpire(e), credentialRetire(e))
 }
 
@@ -25,8 +25,8 @@ type rotation struct {
 
 func (x *rotation) flags(c *cobra.Command) *cobra.Command {
 	x.c = c
-	c.Flags().DurationVar(&x.overlap, "overlap", 0, "for how long the old one stays good, for example 48h; at most 720h")
-	c.Flags().DurationVar(&x.life, "for", 0, "how long the new one is good, for example 2160h (else as long as the old one was to be)")
+	c.Flags().DurationVar(&x.overlap, "overlap", 0, "how long the old one stays valid, for example 48h; at most 720h")
+	c.Flags().DurationVar(&x.life, "for", 0, "how long the new one is valid, for example 2160h (default: the old one's lifetime)")
 	c.Flags().BoolVar(&x.forever, "forever", false, "the new one has no end, whatever the old one had")
 	c.MarkFlagsMutuallyExclusive("for", "forever")
 	return c
@@ -103,10 +103,10 @@ func credentialReport(e *env) *cobra.Command {
 	var older, unused, ending time.Duration
 	var neverUsed, two bool
 	c := &cobra.Command{
-		Use: "report", Short: "List tokens with their age, end and last use", Args: args(0, 0),
-		Example: "  keepmq credential report --older-than 8760h          # a year\n" +
-			"  keepmq credential report --never-used --kind device\n" +
-			"  keepmq credential report --two                      # rotated, and the old one is still good",
+		Use: "list", Aliases: []string{"report"}, Short: "List tokens with their age, expiry and last use", Args: args(0, 0),
+		Example: "  keepmq credential list --older-than 8760h          # a year\n" +
+			"  keepmq credential list --never-used --kind device\n" +
+			"  keepmq credential list --two                      # rotated, and the old one is still good",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -135,11 +135,11 @@ func credentialReport(e *env) *cobra.Command {
 	}
 	p.flags(c)
 	c.Flags().StringVar(&kind, "kind", "", "device (gateways, too), gateway, application or user")
-	c.Flags().DurationVar(&older, "older-than", 0, "made so long ago, or longer")
+	c.Flags().DurationVar(&older, "older-than", 0, "at least this old")
 	c.Flags().DurationVar(&unused, "unused-for", 0, "not used for so long")
-	c.Flags().DurationVar(&ending, "expires-within", 0, "ending within so long, or ended")
+	c.Flags().DurationVar(&ending, "expires-within", 0, "expired, or expiring within this time")
 	c.Flags().BoolVar(&neverUsed, "never-used", false, "never used")
-	c.Flags().BoolVar(&two, "two", false, "the token before is good, too")
+	c.Flags().BoolVar(&two, "two", false, "only those whose previous token is still valid")
 	return c
 }
 
@@ -169,7 +169,7 @@ func credentialExpire(e *env) *cobra.Command {
 	var life time.Duration
 	var forever bool
 	c := &cobra.Command{
-		Use: "expire HOLDER --for DURATION | --forever", Short: "Set when a token ends, and connections made with it", Args: args(1, 1), Long: holders,
+		Use: "expire HOLDER --for DURATION | --forever", Short: "Set when a token expires; its connections close then", Args: args(1, 1), Long: holders,
 		RunE: func(c *cobra.Command, a []string) error {
 			in := map[string]any{"expires": nil}
 			switch {
@@ -188,14 +188,14 @@ func credentialExpire(e *env) *cobra.Command {
 		},
 	}
 	c.Flags().DurationVar(&life, "for", 0, "how long from now, for example 2160h")
-	c.Flags().BoolVar(&forever, "forever", false, "it has no end")
+	c.Flags().BoolVar(&forever, "forever", false, "never expire")
 	c.MarkFlagsMutuallyExclusive("for", "forever")
 	return c
 }
 
 func credentialRetire(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "retire HOLDER", Short: "End the token from before a rotation now, and connections made with it", Args: args(1, 1), Long: holders,
+		Use: "retire HOLDER", Short: "Revoke the previous token of a rotation and close its connections", Args: args(1, 1), Long: holders,
 		RunE: func(c *cobra.Command, a []string) error {
 			r, path, err := e.credentialOf(c.Context(), c, a[0])
 			if err != nil {

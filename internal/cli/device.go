@@ -12,7 +12,7 @@ func deviceCommand(e *env) *cobra.Command {
 		deviceCreate(e), deviceImport(e), deviceList(e), deviceShow(e), deviceDescribe(e), deviceConnection(e), deviceState(e), deviceDisable(e, true), deviceDisable(e, false),
 		deviceAttach(e), deviceDetach(e), deviceRegisters(e), deviceRotate(e), deviceEnrol(e), deviceCerts(e), deviceRevoke(e), deviceDelete(e),
 		deviceManagement(e), deviceLocation(e), deviceDiagnostics(e),
-		deviceAsk(e, "reboot", "Have devices restart", "device/reboot"), deviceAsk(e, "reset", "Have devices reset themselves to how they left the factory", "device/factoryReset"))
+		deviceAsk(e, "reboot", "Reboot devices", "device/reboot"), deviceAsk(e, "reset", "Reset devices to factory settings", "device/factoryReset"))
 }
 
 type device struct {

@@ -41,7 +41,7 @@ func deviceCerts(e *env) *cobra.Command {
 
 func deviceRevoke(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke TYPE ID SERIAL", Short: "Revoke a certificate of a device, and end what it connected", Args: args(3, 3),
+		Use: "revoke TYPE ID SERIAL", Short: "Revoke a device's certificate and close its connection", Args: args(3, 3),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -14,7 +14,7 @@ func deviceCreate(e *env) *cobra.Command {
 		Registers bool   `json:"registers,omitempty"`
 	}{}
 	c := &cobra.Command{
-		Use: "create TYPE ID", Short: "Create a device and print its token, this once", Args: args(2, 2),
+		Use: "create TYPE ID", Short: "Create a device and print its token once", Args: args(2, 2),
 		Example: "  keepmq type create sensor\n  keepmq device create sensor hall-1",
 		RunE: func(c *cobra.Command, a []string) error {
 			in.Type, in.ID = a[0], a[1]
@@ -22,11 +22,13 @@ func deviceCreate(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			err = one(c.Context(), e, r, http.MethodPost, org+"/devices", in, e.printDevice)
-			if err == nil && !e.json {
-				e.note("The token is shown this once; the server keeps a hash only.")
-			}
-			return err
+			return one(c.Context(), e, r, http.MethodPost, org+"/devices", in, func(d device) error {
+				if err := e.printDevice(d); err != nil {
+					return err
+				}
+				e.note("The token is shown only once; the server keeps only its hash.")
+				return e.printPublishLine(r, d)
+			})
 		},
 	}
 	c.Flags().StringVar(&in.Gateway, "gateway", "", "the gateway it is attached to, as TYPE:ID")

@@ -24,6 +24,6 @@ func deviceDelete(e *env) *cobra.Command {
 			return e.done("Deleted device %s %s.", a[0], a[1])
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }

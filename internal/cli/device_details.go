@@ -23,8 +23,8 @@ func deviceDescribe(e *env) *cobra.Command {
 	given := map[string]*string{}
 	var metadata string
 	c := &cobra.Command{
-		Use: "describe TYPE ID", Short: "Say what a device is; what is left out stays as it is", Args: args(2, 2),
-		Example: "  keepmq device describe pump p-7 --serial 4711 --model 'Flow 3'\n  keepmq device describe pump p-7 --metadata '{\"floor\": 3}'",
+		Use: "set TYPE ID", Aliases: []string{"describe"}, Short: "Change a device's description, model and other details", Args: args(2, 2),
+		Example: "  keepmq device set pump p-7 --serial 4711 --model 'Flow 3'\n  keepmq device set pump p-7 --metadata '{\"floor\": 3}'",
 		RunE: func(c *cobra.Command, a []string) error {
 			info, change := map[string]string{}, map[string]any{}
 			for name, value := range given {
@@ -54,7 +54,7 @@ func deviceDescribe(e *env) *cobra.Command {
 	for name, flag := range flagOf {
 		given[name] = c.Flags().String(flag, "", "its "+flag)
 	}
-	c.Flags().StringVar(&metadata, "metadata", "", "what programs keep about it, a JSON object; replaces what was there")
+	c.Flags().StringVar(&metadata, "metadata", "", "replace the metadata with this JSON object")
 	return c
 }
 
@@ -77,7 +77,7 @@ func deviceConnection(e *env) *cobra.Command {
 		Log       []line     `json:"log"`
 	}
 	return &cobra.Command{
-		Use: "connection TYPE ID", Short: "Show whether a device is connected, and what happened to its connections lately", Args: args(2, 2),
+		Use: "connection TYPE ID", Short: "Show a device's connection state and recent connections", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -15,8 +15,8 @@ type enrolment struct {
 func deviceEnrol(e *env) *cobra.Command {
 	var ttl time.Duration
 	c := &cobra.Command{
-		Use: "enrol TYPE ID", Short: "Make a one-time token with which a device gets its certificate", Args: args(2, 2),
-		Long: "Make a one-time token with which a device gets its certificate.\n\n" +
+		Use: "enrol TYPE ID", Short: "Create a one-time token that gets a device its certificate", Args: args(2, 2),
+		Long: "Create a one-time token that gets a device its certificate.\n\n" +
 			"The device makes its own key, which never leaves it, and sends the token\nwith a certificate request. The token is good for one key.",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
@@ -29,6 +29,6 @@ func deviceEnrol(e *env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long it is good, 1m to 168h")
+	c.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long it is valid, 1m to 168h")
 	return c
 }

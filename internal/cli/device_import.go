@@ -18,7 +18,7 @@ func deviceImport(e *env) *cobra.Command {
 	var typ string
 	var dry bool
 	c := &cobra.Command{
-		Use: "import FILE", Short: "Create devices from a CSV file and print their tokens, this once", Args: args(1, 1),
+		Use: "import FILE", Short: "Create devices from a CSV file and print their tokens once", Args: args(1, 1),
 		Long: "Create devices from a CSV file with the columns type and id. Optional columns: token, gateway, serial,\n" +
 			"manufacturer, model, description, firmware, hardware, place.\n\n" +
 			"A file with mistakes creates nothing. Existing devices stay as they are, so you can run it again.",

@@ -33,7 +33,7 @@ func deviceList(e *env) *cobra.Command {
 	}
 	p.flags(c)
 	c.Flags().StringVar(&typ, "type", "", "only of this type")
-	c.Flags().StringVar(&prefix, "prefix", "", "only whose id begins so")
+	c.Flags().StringVar(&prefix, "prefix", "", "only ids with this prefix")
 	c.Flags().StringVar(&gateway, "gateway", "", "only attached to this gateway, as TYPE:ID")
 	c.Flags().BoolVar(&disabled, "disabled", false, "only disabled ones")
 	c.Flags().BoolVar(&enabled, "enabled", false, "only enabled ones")

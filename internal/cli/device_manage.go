@@ -17,7 +17,7 @@ type asking struct {
 
 func (k *asking) flags(c *cobra.Command) {
 	c.Flags().DurationVar(&k.timeout, "timeout", time.Hour, "after this, devices that are not done have failed, 10s to 168h")
-	c.Flags().BoolVar(&k.override, "override", false, "end what the devices are busy with")
+	c.Flags().BoolVar(&k.override, "override", false, "cancel the devices' running requests")
 }
 
 // ask asks devices of one type to do something.
@@ -101,7 +101,7 @@ type place struct {
 func deviceLocation(e *env) *cobra.Command {
 	var p place
 	c := &cobra.Command{
-		Use: "location TYPE ID", Short: "Show where a device is, or say so", Args: args(2, 2),
+		Use: "location TYPE ID", Short: "Show or set a device's location", Args: args(2, 2),
 		Example: "  keepmq device location pump p-7 --longitude=-0.25 --latitude 51.5",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
@@ -144,7 +144,7 @@ type diagnostics struct {
 func deviceDiagnostics(e *env) *cobra.Command {
 	var clear bool
 	c := &cobra.Command{
-		Use: "diagnostics TYPE ID", Short: "Show what was noted about a device in the last seven days, or forget it", Args: args(2, 2),
+		Use: "diagnostics TYPE ID", Short: "Show or clear a device's diagnostics of the last seven days", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -169,6 +169,6 @@ func deviceDiagnostics(e *env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&clear, "clear", false, "forget it")
+	c.Flags().BoolVar(&clear, "clear", false, "clear the diagnostics")
 	return c
 }

@@ -16,7 +16,7 @@ func (e *env) printToken(t newToken) error { return e.facts("Token", t.Token) }
 func deviceRotate(e *env) *cobra.Command {
 	var x rotation
 	return x.flags(&cobra.Command{
-		Use: "rotate TYPE ID", Short: "Replace a device's token; the old one ends at once unless told otherwise", Args: args(2, 2),
+		Use: "rotate TYPE ID", Short: "Replace a device's token; by default the old one stops working at once", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -18,7 +18,7 @@ func deviceState(e *env) *cobra.Command {
 	}
 	var reset string
 	c := &cobra.Command{
-		Use: "state TYPE ID", Short: "Show what is known about a device, as each logical interface of its type has it", Args: args(2, 2),
+		Use: "state TYPE ID", Short: "Show a device's state for each logical interface", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -14,8 +14,8 @@ import (
 func doctorCommand(e *env) *cobra.Command {
 	var data, file string
 	c := &cobra.Command{
-		Use: "doctor", Short: "Look at an installation on this machine, and say what to mend", Args: args(0, 0),
-		Long: "Look at an installation on this machine, running or not: its configuration, data folder, disk, clock, limits, ports\n" +
+		Use: "doctor", Short: "Check the installation on this machine and suggest fixes", Args: args(0, 0),
+		Long: "Check the installation on this machine, running or not: its configuration, data folder, disk, clock, limits, ports\n" +
 			"and certificates. Run it as who runs the server. The exit code is 1 if there is a problem.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			conf, err := config.Load(file)
@@ -28,7 +28,7 @@ func doctorCommand(e *env) *cobra.Command {
 			return e.printFindings(doctor.Examine(c.Context(), conf))
 		},
 	}
-	c.Flags().StringVar(&data, "data", "", "data folder (else the one in the configuration)")
+	c.Flags().StringVar(&data, "data", "", "data folder (default: the one in the configuration)")
 	c.Flags().StringVar(&file, "config", "", "configuration file of the server")
 	return c
 }

@@ -39,7 +39,7 @@ The token is read from standard input (--token-stdin), from a file
 		Args: args(0, 0),
 	}
 	f := cmd.Flags()
-	f.StringVar(&broker, "broker", "", "host:port for MQTT (else the server's host and port 8883)")
+	f.StringVar(&broker, "broker", "", "host:port for MQTT (default: the server's host and port 8883)")
 	f.StringVar(&dir, "dir", "edge-data", "the agent's folder: key, certificate and readings")
 	f.StringVar(&tokenFile, "token-file", "", "file that holds the enrolment token")
 	f.DurationVar(&interval, "interval", 2*time.Second, "time between two readings of a sensor")

@@ -10,7 +10,7 @@ import (
 )
 
 func enrolmentCommand(e *env) *cobra.Command {
-	return group("enrolment", "Have many devices enrol themselves with one token",
+	return group("enrolment", "Enrol many devices with one token",
 		enrolmentCreate(e), enrolmentList(e), enrolmentDevices(e), enrolmentEnd(e))
 }
 
@@ -37,8 +37,8 @@ func enrolmentCreate(e *env) *cobra.Command {
 	var names, description string
 	var life time.Duration
 	c := &cobra.Command{
-		Use: "create TYPE... --devices N", Short: "Make a token with which up to N devices enrol", Args: args(1, 20),
-		Long: "Make a token with which up to N devices enrol themselves, and are made by that.\n\n" +
+		Use: "create TYPE... --devices N", Short: "Create an enrolment token for up to N devices", Args: args(1, 20),
+		Long: "Create a token that lets up to N devices register and enrol.\n\n" +
 			"Each makes its own key, says its type and id, and sends a certificate request;\n" +
 			"the name is its key's from then on. The token is good as long as whoever made it\n" +
 			"may make devices. For one device that is there already: keepmq device enrol.",
@@ -55,16 +55,16 @@ func enrolmentCreate(e *env) *cobra.Command {
 		},
 	}
 	c.Flags().IntVar(&devices, "devices", 0, "how many may enrol, 1 to 100000")
-	c.Flags().StringVar(&names, "names", "", "what their ids must look like: * is any characters, ? is one (else anything)")
+	c.Flags().StringVar(&names, "names", "", "what their ids must look like: * is any characters, ? is one (default: anything)")
 	c.Flags().StringVar(&description, "description", "", "what it is for")
-	c.Flags().DurationVar(&life, "for", 7*24*time.Hour, "how long it is good, 1m to 8784h")
+	c.Flags().DurationVar(&life, "for", 7*24*time.Hour, "how long it is valid, 1m to 8784h")
 	_ = c.MarkFlagRequired("devices") // it is there
 	return c
 }
 
 func enrolmentList(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the tokens with which many devices enrol", Args: args(0, 0),
+		Use: "list", Short: "List enrolment tokens", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -87,7 +87,7 @@ type batchDevice struct {
 func enrolmentDevices(e *env) *cobra.Command {
 	var p page
 	c := &cobra.Command{
-		Use: "devices ID", Short: "List the devices that enrolled with such a token", Args: args(1, 1),
+		Use: "devices ID", Short: "List the devices that enrolled with a token", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -104,7 +104,7 @@ func enrolmentDevices(e *env) *cobra.Command {
 
 func enrolmentEnd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "end ID", Short: "Have nobody enrol with such a token any more; who has stays", Args: args(1, 1),
+		Use: "end ID", Short: "Revoke an enrolment token; enrolled devices stay", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

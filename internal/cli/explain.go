@@ -26,7 +26,7 @@ type explanation struct {
 func explainMay(e *env) *cobra.Command {
 	var client string
 	c := &cobra.Command{
-		Use: "may WHO publish|subscribe|receive TOPIC", Short: "Whether somebody may do something with a topic, and by which rule", Args: args(3, 3),
+		Use: "may WHO publish|subscribe|receive TOPIC", Short: "Check a client's access to a topic and show the deciding rule", Args: args(3, 3),
 		Long: "WHO is device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID.\nTOPIC is as the client names it; to subscribe, a filter.",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
@@ -46,7 +46,7 @@ func explainMay(e *env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&client, "client", "", "the client identifier (else one that WHO may have)")
+	c.Flags().StringVar(&client, "client", "", "the client identifier (default: one that WHO may have)")
 	return c
 }
 
@@ -79,7 +79,7 @@ func explainReaders(e *env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&after, "after", "", "go on where the page before ended")
+	c.Flags().StringVar(&after, "after", "", "continue after the previous page")
 	return c
 }
 
@@ -113,8 +113,8 @@ func explainRefusal(e *env) *cobra.Command {
 
 func explainRefusals(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "refusals [WHO]", Short: "List what was refused lately, to everybody or to WHO", Args: args(0, 1),
-		Long: "List what was refused lately, to everybody or to WHO: device:TYPE:ID, application:KEY or user:NAME.",
+		Use: "refusals [WHO]", Short: "List recent refusals with their reasons, for all clients or for WHO", Args: args(0, 1),
+		Long: "List recent refusals with their reasons, for all clients or for WHO: device:TYPE:ID, application:KEY or user:NAME.",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

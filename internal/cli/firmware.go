@@ -3,14 +3,14 @@ package cli
 import "github.com/spf13/cobra"
 
 func firmwareCommand(e *env) *cobra.Command {
-	return group("firmware", "Have managed devices get new firmware", firmwareDownload(e), firmwareUpdate(e))
+	return group("firmware", "Firmware updates for managed devices", firmwareDownload(e), firmwareUpdate(e))
 }
 
 func firmwareDownload(e *env) *cobra.Command {
 	var k asking
 	var uri, name, version, verifier string
 	c := &cobra.Command{
-		Use: "download TYPE ID... --uri URI", Short: "Have devices download firmware, and not use it yet", Args: args(2, 501),
+		Use: "download TYPE ID... --uri URI", Short: "Tell devices to download firmware without installing it", Args: args(2, 501),
 		Example: "  keepmq firmware download pump p-7 p-8 --uri https://example.com/pump-2.bin --version 2.0 --verifier sha256:1f…\n" +
 			"  keepmq firmware update pump p-7 p-8",
 		RunE: func(c *cobra.Command, a []string) error {
@@ -25,9 +25,9 @@ func firmwareDownload(e *env) *cobra.Command {
 	}
 	k.flags(c)
 	c.Flags().StringVar(&uri, "uri", "", "where the firmware is")
-	c.Flags().StringVar(&name, "name", "", "what it is called")
+	c.Flags().StringVar(&name, "name", "", "its name")
 	c.Flags().StringVar(&version, "version", "", "its version")
-	c.Flags().StringVar(&verifier, "verifier", "", "with which the device checks it, as it understands it")
+	c.Flags().StringVar(&verifier, "verifier", "", "a checksum or signature that the device verifies")
 	_ = c.MarkFlagRequired("uri") // it is there
 	return c
 }
@@ -35,7 +35,7 @@ func firmwareDownload(e *env) *cobra.Command {
 func firmwareUpdate(e *env) *cobra.Command {
 	var k asking
 	c := &cobra.Command{
-		Use: "update TYPE ID...", Short: "Have devices use the firmware that they have downloaded", Args: args(2, 501),
+		Use: "update TYPE ID...", Short: "Tell devices to install the downloaded firmware", Args: args(2, 501),
 		RunE: func(c *cobra.Command, a []string) error {
 			return k.ask(e, c, "firmware/update", nil, a[0], a[1:])
 		},

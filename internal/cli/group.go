@@ -8,7 +8,7 @@ import (
 )
 
 func groupCommand(e *env) *cobra.Command {
-	return group("group", "Resource groups: devices that rights can be limited to",
+	return group("group", "Device groups, for limiting permissions",
 		groupCreate(e), groupList(e), groupDevices(e), groupChange(e, "add"), groupChange(e, "remove"), groupDelete(e))
 }
 

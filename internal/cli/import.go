@@ -15,7 +15,7 @@ import (
 )
 
 func importCommand(e *env) *cobra.Command {
-	return group("import", "Take over users, rules and bridges of another broker",
+	return group("import", "Import users, rules and bridges from another broker",
 		importMosquitto(e), importCloudMQTT(e))
 }
 
@@ -32,7 +32,7 @@ type imported struct {
 	Name     string `json:"name"`
 	Became   string `json:"became"`
 	Username string `json:"username,omitempty"` // at MQTT
-	Password string `json:"password,omitempty"` // a new one, shown this once
+	Password string `json:"password,omitempty"` // a new one, shown only once
 
 	Rights []mosquitto.Rule `json:"rights,omitempty"` // of a user that a dry run would create
 }
@@ -161,7 +161,7 @@ func (m *mover) make(ctx context.Context, path, name string, in, out any) (becam
 }
 
 // report prints what became of everything, also when something failed: passwords are
-// shown this once.
+// shown only once.
 func (m *mover) report(failed error) error {
 	if m.open > 0 {
 		m.e.note("warning: no ACL applies to %d of the users, so they may use every topic; if the broker has one, name it with --acl-file", m.open)

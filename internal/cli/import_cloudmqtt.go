@@ -28,8 +28,8 @@ func importCloudMQTT(e *env) *cobra.Command {
 	var dry, stdin bool
 	var api, authority string
 	c := &cobra.Command{
-		Use: "cloudmqtt", Short: "Take over users and rules of a CloudMQTT instance, through its API", Args: args(0, 0),
-		Long: "Passwords cannot be read there: each user gets a new one, which is shown this once. Users who are there already\n" +
+		Use: "cloudmqtt", Short: "Import users and rules through the CloudMQTT API", Args: args(0, 0),
+		Long: "Passwords cannot be read there: each user gets a new one, which is shown only once. Users who are there already\n" +
 			"stay as they are, so that the command can be run again. The instance's API key is asked for, or taken from\n$KEEPMQ_CLOUDMQTT_KEY.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			key, err := e.secret(stdin, "KEEPMQ_CLOUDMQTT_KEY", "API key of the CloudMQTT instance")
@@ -54,7 +54,7 @@ func importCloudMQTT(e *env) *cobra.Command {
 	c.Flags().BoolVar(&dry, "dry-run", false, "say what would be done, and do nothing")
 	c.Flags().BoolVar(&stdin, "api-key-stdin", false, "read the instance's API key from standard input")
 	c.Flags().StringVar(&api, "api", cloudMQTT, "where the instance's API is")
-	c.Flags().StringVar(&authority, "authority", "", "PEM file with the authority of that (else the system's)")
+	c.Flags().StringVar(&authority, "authority", "", "PEM file with the authority of that (default: the system's)")
 	return c
 }
 

@@ -15,7 +15,7 @@ func importMosquitto(e *env) *cobra.Command {
 	var dry bool
 	var paths mosquitto.Paths
 	c := &cobra.Command{
-		Use: "mosquitto [mosquitto.conf]", Short: "Take over users with their passwords, rules and bridges of Mosquitto", Args: args(0, 1),
+		Use: "mosquitto [mosquitto.conf]", Short: "Import Mosquitto's users, passwords, ACLs and bridges", Args: args(0, 1),
 		Long: "Reads the configuration and the files that it names, or only those that flags name. Users keep their passwords;\n" +
 			"they connect as ORG/NAME. What has no counterpart is listed and left out, as is a user who could do more\nwithout it. What is there already stays as it is, so that the command can be run again.",
 		Example: "  keepmq import mosquitto /etc/mosquitto/mosquitto.conf --dry-run\n  keepmq import mosquitto --password-file passwd --acl-file acl --org plants",
@@ -41,9 +41,9 @@ func importMosquitto(e *env) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&dry, "dry-run", false, "list what would be created and the rights of each user, and change nothing")
-	c.Flags().StringVar(&paths.Passwords, "password-file", "", "the password file (else what the configuration names)")
-	c.Flags().StringVar(&paths.ACL, "acl-file", "", "the ACL file (else what the configuration names)")
-	c.Flags().StringVar(&paths.Dynamic, "dynamic-security", "", "the JSON file of the dynamic security plugin (else what the configuration names)")
+	c.Flags().StringVar(&paths.Passwords, "password-file", "", "the password file (default: what the configuration names)")
+	c.Flags().StringVar(&paths.ACL, "acl-file", "", "the ACL file (default: what the configuration names)")
+	c.Flags().StringVar(&paths.Dynamic, "dynamic-security", "", "the JSON file of the dynamic security plugin (default: what the configuration names)")
 	return c
 }
 

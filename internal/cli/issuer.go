@@ -41,10 +41,10 @@ type issuerFlags struct {
 }
 
 func (f *issuerFlags) add(c *cobra.Command) {
-	c.Flags().StringVar(&f.iss, "iss", "", "what its tokens have in iss")
-	c.Flags().StringVar(&f.aud, "aud", "", "what its tokens must have in aud")
-	c.Flags().StringVar(&f.claim, "claim", "", "the claim that names the client (else sub)")
-	c.Flags().StringSliceVar(&f.algorithms, "alg", nil, "an algorithm with which its tokens may be signed; may be given again")
+	c.Flags().StringVar(&f.iss, "iss", "", "the required iss claim")
+	c.Flags().StringVar(&f.aud, "aud", "", "the required aud claim")
+	c.Flags().StringVar(&f.claim, "claim", "", "the claim that names the client (default: sub)")
+	c.Flags().StringSliceVar(&f.algorithms, "alg", nil, "an algorithm with which its tokens may be signed; repeatable")
 	c.Flags().StringVar(&f.jwks, "jwks", "", "file with its public keys, as a JSON Web Key Set")
 }
 
@@ -99,7 +99,7 @@ func issuerShow(e *env) *cobra.Command {
 func issuerUpdate(e *env) *cobra.Command {
 	var f issuerFlags
 	c := &cobra.Command{
-		Use: "update NAME", Short: "Change an identity provider; clients that it let in have to authenticate again", Args: args(1, 1),
+		Use: "set NAME", Aliases: []string{"update"}, Short: "Change an identity provider; clients that it let in have to authenticate again", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			in, err := f.body()
 			if err != nil {

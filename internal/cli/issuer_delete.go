@@ -9,7 +9,7 @@ import (
 func issuerDelete(e *env) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
-		Use: "delete NAME", Short: "Accept the tokens of an identity provider no more, and end the connections made with them", Args: args(1, 1),
+		Use: "delete NAME", Short: "Delete an identity provider and disconnect its clients", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -24,6 +24,6 @@ func issuerDelete(e *env) *cobra.Command {
 			return e.done("Deleted issuer %s.", a[0])
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }

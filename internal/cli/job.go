@@ -11,7 +11,7 @@ import (
 )
 
 func jobCommand(e *env) *cobra.Command {
-	return group("job", "One thing that is done with many devices", jobCreate(e), jobList(e), jobShow(e), jobCancel(e))
+	return group("job", "Bulk actions on devices", jobCreate(e), jobList(e), jobShow(e), jobCancel(e))
 }
 
 type job struct {
@@ -57,8 +57,8 @@ func jobCreate(e *env) *cobra.Command {
 	var into, reason string
 	var life time.Duration
 	c := &cobra.Command{
-		Use: "create disable|enable|lock|delete|group|restart [TYPE:ID...]", Short: "Do one thing with many devices, named or found", Args: args(1, 1001),
-		Long: "Do one thing with many devices: those that are named or, without names, all that the flags find.\n" +
+		Use: "create disable|enable|lock|delete|group|restart [TYPE:ID...]", Short: "Start a bulk action on devices, named or found", Args: args(1, 1001),
+		Long: "Start a bulk action on devices: those that are named or, without names, all that the flags find.\n" +
 			"It goes on when you leave, with the rights that you have then; keepmq job show tells how far it is.",
 		Example: "  keepmq job create disable --type pump --prefix hall-\n  keepmq job create group --into third-floor sensor:s1 sensor:s2\n" +
 			"  keepmq job create lock --group stolen --reason 'stolen, call +1 555 0100'",
@@ -98,14 +98,14 @@ func jobCreate(e *env) *cobra.Command {
 	}
 	f := c.Flags()
 	f.BoolVar(&all, "all", false, "with all devices of the organisation")
-	f.StringVar(&filter.typ, "type", "", "with those of this type")
-	f.StringVar(&filter.prefix, "prefix", "", "with those whose id begins so")
-	f.StringVar(&filter.gateway, "gateway", "", "with those behind this gateway, given as TYPE:ID")
-	f.StringVar(&filter.group, "group", "", "with those in this resource group")
-	f.StringVar(&filter.state, "state", "", "with those that are connected, away (not any more) or disabled")
+	f.StringVar(&filter.typ, "type", "", "devices of this type")
+	f.StringVar(&filter.prefix, "prefix", "", "devices whose id has this prefix")
+	f.StringVar(&filter.gateway, "gateway", "", "devices behind this gateway, given as TYPE:ID")
+	f.StringVar(&filter.group, "group", "", "devices in this resource group")
+	f.StringVar(&filter.state, "state", "", "devices that are connected, away (not any more) or disabled")
 	f.StringVar(&into, "into", "", "the resource group that they are put into")
 	f.StringVar(&reason, "reason", "", "why they are locked out; they are told")
-	f.DurationVar(&life, "for", 0, "how long they are locked out, for example 24h (else until the lock is deleted)")
+	f.DurationVar(&life, "for", 0, "how long they are locked out, for example 24h (default: until the lock is deleted)")
 	return c
 }
 
@@ -135,7 +135,7 @@ func jobList(e *env) *cobra.Command {
 
 func jobShow(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "show ID", Short: "Show how far a job is, and with which devices it could not be done", Args: args(1, 1),
+		Use: "show ID", Short: "Show a job's progress and failures", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -148,7 +148,7 @@ func jobShow(e *env) *cobra.Command {
 
 func jobCancel(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "cancel ID", Short: "Do nothing with the devices that are left", Args: args(1, 1),
+		Use: "cancel ID", Short: "Cancel the rest of a job", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

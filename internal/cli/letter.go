@@ -8,7 +8,7 @@ import (
 )
 
 func letterCommand(e *env) *cobra.Command {
-	return group("letter", "E-mails to people, for the administrator of the server", letterList(e))
+	return group("letter", "The server's outgoing e-mail", letterList(e))
 }
 
 type letter struct {
@@ -26,7 +26,7 @@ func letterList(e *env) *cobra.Command {
 	var p page
 	var state string
 	c := &cobra.Command{
-		Use: "list", Short: "List e-mails and what became of them, latest first; not what they say", Args: args(0, 0),
+		Use: "list", Short: "List e-mails and their delivery status, latest first", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.remote()
 			if err != nil {

@@ -9,7 +9,7 @@ import (
 func limitList(e *env) *cobra.Command {
 	var of limited
 	c := &cobra.Command{
-		Use: "list", Short: "List limits, and what is used of them", Args: args(0, 0),
+		Use: "list", Short: "List limits and current usage", Args: args(0, 0),
 		Long: "List what holds, what is set, what holds by default in this installation, and what is used now.\n" +
 			"What is set for a device type holds as far as it is below what holds for its organisation.",
 		Example: "  keepmq limit list\n  keepmq limit list --type sensor --json\n  keepmq limit list --device sensor:s1",

@@ -8,8 +8,8 @@ import (
 
 func limitPreset(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "preset watson-standard|installation", Short: "Set limits that go together, of the organisation and all kinds of its clients", Args: args(1, 1),
-		Long: "Set limits that go together, of the organisation and all kinds of its clients.\n\n" +
+		Use: "preset watson-standard|installation", Short: "Apply a preset of limits to the organisation and its clients", Args: args(1, 1),
+		Long: "Apply a preset of limits to the organisation and its clients.\n\n" +
 			"watson-standard is what an organisation had in the Standard plan of the Watson IoT\n" +
 			"Platform, such as ten messages a second from a device; what it does not have stays. New\n" +
 			"organisations with the profile iot-2 have it. installation unsets all: what holds for\n" +

@@ -13,7 +13,7 @@ const maxLimits = 100 // in one command
 func limitSet(e *env) *cobra.Command {
 	var of limited
 	c := &cobra.Command{
-		Use: "set NAME=VALUE…", Short: "Set limits; they hold at once", Args: args(1, maxLimits),
+		Use: "set NAME=VALUE…", Short: "Set limits, effective at once", Args: args(1, maxLimits),
 		Long: "Set limits of the organisation, which an administrator may, or of a device type.\n" +
 			"Those of a device type can only be below what holds for its organisation.",
 		Example: "  keepmq limit set org.connections=5000 client.queue=1000\n  keepmq limit set --type sensor client.message_rate=10 client.queue_full=end_session\n" +
@@ -43,7 +43,7 @@ func limitSet(e *env) *cobra.Command {
 func limitUnset(e *env) *cobra.Command {
 	var of limited
 	c := &cobra.Command{
-		Use: "unset NAME…", Short: "Let what holds elsewhere hold again", Args: args(1, maxLimits),
+		Use: "unset NAME…", Short: "Reset limits to their inherited values", Args: args(1, maxLimits),
 		Example: "  keepmq limit unset client.queue\n  keepmq limit unset --type sensor client.queue",
 		RunE: func(c *cobra.Command, a []string) error {
 			change := map[string]any{}

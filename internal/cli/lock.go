@@ -10,7 +10,7 @@ import (
 
 func lockCommand(e *env) *cobra.Command {
 	var all bool
-	c := group("lock", "Lock somebody or something out, and end what they have open",
+	c := group("lock", "Lock out clients, people or addresses",
 		lockCreate(e, &all), lockList(e, &all), lockDelete(e, &all))
 	c.PersistentFlags().BoolVar(&all, "installation", false, "in the whole installation, as its administrator")
 	return c
@@ -46,10 +46,10 @@ func lockCreate(e *env, all *bool) *cobra.Command {
 	var reason string
 	var life time.Duration
 	c := &cobra.Command{
-		Use: "create principal|type|address|authority|client|key TARGET --reason TEXT", Short: "Lock out, and end what is open", Args: args(2, 2),
+		Use: "create principal|type|address|authority|client|key TARGET --reason TEXT", Short: "Create a lock and close the connections it matches", Args: args(2, 2),
 		Long: "TARGET is of a principal: device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME, person:ID or service:NAME;\n" +
 			"of an address: one, or a range as 192.0.2.0/24; of an authority: its key identifier, as its\n" +
-			"certificates have it (openssl x509 -ext authorityKeyIdentifier); of a key: what keepmq cert inspect shows.\n" +
+			"certificates have it (openssl x509 -ext authorityKeyIdentifier); of a key: what keepmq cert show shows.\n" +
 			"What is locked out keeps its credentials and its queued messages.",
 		Example: "  keepmq lock create address 198.51.100.0/24 --reason 'scanning us' --for 24h\n" +
 			"  keepmq lock create principal device:pump:p-7 --reason 'stolen, call +1 555 0100'",
@@ -67,15 +67,15 @@ func lockCreate(e *env, all *bool) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&reason, "reason", "", "told to who is locked out, once they have proved who they are")
-	c.Flags().DurationVar(&life, "for", 0, "how long, for example 24h (else until it is deleted)")
+	c.Flags().StringVar(&reason, "reason", "", "the reason, shown to locked-out clients after they authenticate")
+	c.Flags().DurationVar(&life, "for", 0, "how long, for example 24h (default: until it is deleted)")
 	_ = c.MarkFlagRequired("reason") // it is there
 	return c
 }
 
 func lockList(e *env, all *bool) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List what is locked out", Args: args(0, 0),
+		Use: "list", Short: "List locks", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, path, err := e.locks(c.Context(), *all)
 			if err != nil {
@@ -90,7 +90,7 @@ func lockList(e *env, all *bool) *cobra.Command {
 
 func lockDelete(e *env, all *bool) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete ID", Short: "Let in again what is locked out", Args: args(1, 1),
+		Use: "delete ID", Short: "Lift a lock", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, path, err := e.locks(c.Context(), *all)
 			if err != nil {

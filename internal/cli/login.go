@@ -53,7 +53,7 @@ func loginCommand(e *env) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&code, "code", "", "the one-time code (it ends up in your shell's history, but is good only once)")
-	c.Flags().StringVar(&broker, "broker", "", "where MQTT is, as host:port (else port 8883 of the server)")
+	c.Flags().StringVar(&broker, "broker", "", "the MQTT address, as host:port (default: port 8883 of the server)")
 	c.Flags().BoolVar(&browser, "browser", false, "have the sign-in approved in a browser where you are signed in, here or on another computer")
 	c.Flags().StringVar(&email, "email", "", "sign in with this address and your password, instead of a code; the password, and the code of a second factor, are asked for or come on standard input, one on each line")
 	c.Flags().StringVar(&name, "join", "", "your name: the code is that of an invitation, and you are new here")
@@ -174,7 +174,7 @@ func (e *env) signedIn(c *cobra.Command, r *remote, s saved, in signedIn, broker
 		next.Audit = key.VerifierKey
 	}
 	if s.Server == next.Server && s.Audit != "" && next.Audit != s.Audit {
-		e.note("warning: the server's audit record is signed with another key than before")
+		e.note("warning: the server's audit log is signed with another key than before")
 	}
 	if err := e.save(next); err != nil {
 		return err

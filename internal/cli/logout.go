@@ -10,7 +10,7 @@ import (
 
 func logoutCommand(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "logout", Short: "End the sign-in of this computer, here and at the server", Args: args(0, 0),
+		Use: "logout", Short: "Sign out on this computer", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := e.load()
 			if errors.Is(err, fs.ErrNotExist) {
@@ -32,7 +32,7 @@ func logoutCommand(e *env) *cobra.Command {
 				return forgot
 			}
 			if err != nil {
-				return hint("end it there when it answers again: keepmq session list, keepmq session end ID",
+				return hint("end it there when it answers again: keepmq session list, keepmq session delete ID",
 					"the token is gone from this computer, but %s still takes it: %w", s.Server, err)
 			}
 			return e.done("Signed out of %s.", s.Server)

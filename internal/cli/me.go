@@ -19,7 +19,7 @@ func meCommand(e *env) *cobra.Command {
 func meUpdate(e *env) *cobra.Command {
 	var name, email string
 	c := &cobra.Command{
-		Use: "update", Short: "Change your name or e-mail address", Args: args(0, 0),
+		Use: "set", Aliases: []string{"update"}, Short: "Change your name or e-mail address", Args: args(0, 0),
 		Long: "To change the address takes your present password, if you have one: it is asked for, or comes on standard input.\n" +
 			"Where the server sends e-mail, a code is sent to the new address; it holds once you confirm it.",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -52,7 +52,7 @@ func meUpdate(e *env) *cobra.Command {
 			return one(c.Context(), e, r, http.MethodPatch, "/me", in, e.printMe)
 		},
 	}
-	c.Flags().StringVar(&name, "name", "", "what you are called")
+	c.Flags().StringVar(&name, "name", "", "your name")
 	c.Flags().StringVar(&email, "email", "", "the address with which you sign in")
 	return c
 }
@@ -164,7 +164,7 @@ func meFactorAdd(e *env) *cobra.Command {
 			return one(c.Context(), e, r, http.MethodPost, join("/me/second-factors", confirm, "confirm"), map[string]string{"code": code.Reveal()}, e.printRecovery)
 		},
 	}
-	c.Flags().StringVar(&name, "name", "", "to tell it from others")
+	c.Flags().StringVar(&name, "name", "", "a name for it")
 	c.Flags().StringVar(&confirm, "confirm", "", "the id of the authenticator of which you have a code")
 	return c
 }
@@ -177,7 +177,7 @@ func (e *env) printRecovery(x recovery) error {
 	if len(x.Codes) == 0 {
 		return e.done("The authenticator counts from now on.")
 	}
-	e.note("Keep these recovery codes: each is good once in place of the authenticator. They are shown this once.")
+	e.note("Keep these recovery codes: each is good once in place of the authenticator. They are shown only once.")
 	for _, code := range x.Codes {
 		if err := e.done("%s", code); err != nil {
 			return err

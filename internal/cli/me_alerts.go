@@ -15,7 +15,7 @@ type alertChoice struct {
 func meAlerts(e *env) *cobra.Command {
 	var severity, often string
 	c := &cobra.Command{
-		Use: "alerts", Short: "Show or choose which alerts of an organisation you are told of by e-mail", Args: args(0, 0),
+		Use: "alerts", Short: "Show or set which alerts you get by e-mail", Args: args(0, 0),
 		Long: "Without --often it shows what you chose for each of your organisations. What happens to your own account is\n" +
 			"told in any case.",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -41,6 +41,6 @@ func meAlerts(e *env) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&often, "often", "", "never, now (each at once) or daily (together)")
-	c.Flags().StringVar(&severity, "severity", "medium", "the least: low, medium or high")
+	c.Flags().StringVar(&severity, "severity", "medium", "minimum severity: low, medium or high")
 	return c
 }

@@ -49,7 +49,7 @@ func (e *env) stranger(c *cobra.Command) (*remote, error) {
 
 func meForgotten(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "forgotten EMAIL", Short: "Have a link for a new password sent to your address", Args: args(1, 1),
+		Use: "forgotten EMAIL", Short: "Request a password reset link", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, err := e.stranger(c)
 			if err != nil {
@@ -100,7 +100,7 @@ func meReset(e *env) *cobra.Command {
 
 func meDisown(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "disown", Short: "Say that it was not you, with the link of a notice that was sent to you", Args: args(0, 0),
+		Use: "disown", Short: "Report activity that was not yours, with the link from the notice", Args: args(0, 0),
 		Long: "You are signed out everywhere, and a link for a new password is sent to you.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.stranger(c)

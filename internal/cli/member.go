@@ -83,7 +83,7 @@ func memberUpdate(e *env) *cobra.Command {
 	var disable, enable, forever bool
 	var until time.Duration
 	c := &cobra.Command{
-		Use: "update PERSON", Short: "Change what a member may do, and for how long", Args: args(1, 1),
+		Use: "set PERSON", Aliases: []string{"update"}, Short: "Change what a member may do, and for how long", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			in := map[string]any{}
 			flag := c.Flags().Changed
@@ -113,7 +113,7 @@ func memberUpdate(e *env) *cobra.Command {
 		},
 	}
 	x.flags(c, "")
-	c.Flags().BoolVar(&disable, "disable", false, "as if they were no member, for now")
+	c.Flags().BoolVar(&disable, "disable", false, "suspend the member")
 	c.Flags().BoolVar(&enable, "enable", false, "let them in again")
 	c.Flags().DurationVar(&until, "for", 0, "how long the membership lasts from now, for example 72h")
 	c.Flags().BoolVar(&forever, "forever", false, "the membership has no end")
@@ -123,5 +123,5 @@ func memberUpdate(e *env) *cobra.Command {
 }
 
 func memberRemove(e *env) *cobra.Command {
-	return deletion(e, "member", "remove PERSON", "Remove a member, or leave", "members")
+	return alias("remove", deletion(e, "member", "delete PERSON", "Remove a member, or leave", "members"))
 }

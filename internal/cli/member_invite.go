@@ -25,7 +25,7 @@ func memberInvite(e *env) *cobra.Command {
 	var teams []string
 	var byHand bool
 	c := &cobra.Command{
-		Use: "invite EMAIL", Short: "Invite a person, by e-mail or with a code that is printed this once", Args: args(1, 1),
+		Use: "invite EMAIL", Aliases: []string{"create"}, Short: "Invite a person by e-mail or with a one-time code", Args: args(1, 1),
 		Long: "Where the server sends e-mail, the person gets a link. Else, and with --by-hand, the code is printed, and you\n" +
 			"give it to them. Whoever has the code becomes a member: with keepmq member join if they have signed in already,\nelse with keepmq login --join NAME.",
 		RunE: func(c *cobra.Command, a []string) error {
@@ -50,16 +50,16 @@ func memberInvite(e *env) *cobra.Command {
 				if mailed {
 					e.note("It is on its way by e-mail; see with keepmq member invitations whether it arrived.")
 				} else {
-					e.note("The code is shown this once, and is good once. Give it to this person only.")
+					e.note("The code is shown only once, and is good once. Give it to this person only.")
 				}
 			}
 			return err
 		},
 	}
 	x.flags(c, "PD_READER_USER")
-	c.Flags().StringSliceVar(&teams, "team", nil, "a team that they will be of; may be given several times")
+	c.Flags().StringSliceVar(&teams, "team", nil, "a team to add them to; repeatable")
 	c.Flags().BoolVar(&byHand, "by-hand", false, "send no e-mail; print the code")
-	c.Flags().DurationVar(&life, "ttl", 7*24*time.Hour, "how long the code is good for")
+	c.Flags().DurationVar(&life, "ttl", 7*24*time.Hour, "how long the code is valid")
 	return c
 }
 

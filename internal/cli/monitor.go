@@ -8,7 +8,7 @@ import (
 )
 
 func monitorCommand(e *env) *cobra.Command {
-	return group("monitor", "Programs, such as Prometheus, that read the installation's metrics", monitorList(e), monitorCreate(e), monitorDelete(e))
+	return group("monitor", "Metrics tokens for Prometheus and similar tools", monitorList(e), monitorCreate(e), monitorDelete(e))
 }
 
 type monitor struct {
@@ -20,7 +20,7 @@ type monitor struct {
 
 func monitorList(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List them", Args: args(0, 0),
+		Use: "list", Short: "List metrics tokens", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.remote()
 			if err != nil {
@@ -39,7 +39,7 @@ func monitorList(e *env) *cobra.Command {
 
 func monitorCreate(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "create NAME", Short: "Let a program read the metrics, and print its token, this once", Args: args(1, 1),
+		Use: "create NAME", Short: "Create a metrics token and print it once", Args: args(1, 1),
 		Example: "  keepmq monitor create prometheus --json | jq -r .token > /etc/prometheus/keepmq.token",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, err := e.remote()
@@ -50,7 +50,7 @@ func monitorCreate(e *env) *cobra.Command {
 				return e.facts("Monitor", m.Name, "Token", m.Token)
 			})
 			if err == nil && !e.json {
-				e.note("The token is shown this once. Prometheus sends it with: authorization: {credentials_file: ...}")
+				e.note("The token is shown only once. Prometheus sends it with: authorization: {credentials_file: ...}")
 			}
 			return err
 		},
@@ -59,7 +59,7 @@ func monitorCreate(e *env) *cobra.Command {
 
 func monitorDelete(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete NAME", Short: "Let a program read the metrics no more", Args: args(1, 1),
+		Use: "delete NAME", Short: "Revoke a metrics token", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, err := e.remote()
 			if err != nil {

@@ -23,7 +23,7 @@ type link struct {
 }
 
 func (l *link) flags(c *cobra.Command) {
-	c.Flags().StringVar(&l.broker, "broker", "", "where MQTT is, as host:port (else $KEEPMQ_BROKER, else where you are signed in)")
+	c.Flags().StringVar(&l.broker, "broker", "", "the MQTT address, as host:port (default: $KEEPMQ_BROKER, else where you are signed in)")
 	c.Flags().Uint8VarP(&l.qos, "qos", "q", 1, "quality of service: 0, 1 or 2")
 }
 

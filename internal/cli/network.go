@@ -9,7 +9,7 @@ import (
 )
 
 func networkCommand(e *env) *cobra.Command {
-	return group("network", "From where clients may connect", networkShow(e), networkSet(e), networkPreview(e))
+	return group("network", "Network rules: where clients may connect from", networkShow(e), networkSet(e), networkPreview(e))
 }
 
 type network struct {
@@ -25,7 +25,7 @@ func (e *env) printNetwork(n network) error {
 
 func networkShow(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "show", Short: "Show from where clients may connect", Args: args(0, 0),
+		Use: "show", Short: "Show the network rules", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -38,7 +38,7 @@ func networkShow(e *env) *cobra.Command {
 
 func networkSet(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "set off|allow|deny [RANGE|COUNTRY...]", Short: "Replace from where clients may connect", Args: cobra.MinimumNArgs(1),
+		Use: "set off|allow|deny [RANGE|COUNTRY...]", Short: "Replace the network rules", Args: cobra.MinimumNArgs(1),
 		Long:    "Who is connected from elsewhere is disconnected. The console and the API are not concerned.",
 		Example: "  keepmq network set allow 192.0.2.0/24 2001:db8::/32 SE NO\n  keepmq network set off",
 		RunE: func(c *cobra.Command, a []string) error {
@@ -67,7 +67,7 @@ func networkOf(a []string) network {
 
 func networkPreview(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "preview off|allow|deny [RANGE|COUNTRY...]", Short: "Count whom other network rules would disconnect now", Args: cobra.MinimumNArgs(1),
+		Use: "preview off|allow|deny [RANGE|COUNTRY...]", Short: "Count the clients that new network rules would disconnect", Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -9,8 +9,8 @@ import (
 )
 
 func orgCommand(e *env) *cobra.Command {
-	return group("org", "Organisations: who owns devices, and never sees another's",
-		orgCreate(e), orgList(e), orgShow(e), orgRename(e), orgDisable(e, true), orgDisable(e, false), orgRestart(e, false), orgRestart(e, true), orgDelete(e), orgUse(e), orgHistory(e), orgRules(e), orgHome(e), orgSecondFactor(e))
+	return group("org", "Organisations: tenants that are isolated from each other",
+		orgCreate(e), orgList(e), orgShow(e), orgSet(e), orgRename(e), orgDisable(e, true), orgDisable(e, false), orgRestart(e, false), orgRestart(e, true), orgDelete(e), orgUse(e), orgHistory(e), orgRules(e), orgHome(e), orgSecondFactor(e))
 }
 
 type organisation struct {
@@ -53,8 +53,11 @@ func (e *env) namedOrg(ctx context.Context, args []string) (r *remote, path, id 
 		return nil, "", "", err
 	}
 	if len(args) > 0 {
-		id = args[0]
-	} else if id, err = e.orgID(ctx, r); err != nil {
+		id, err = r.findOrg(ctx, args[0])
+	} else {
+		id, err = e.orgID(ctx, r)
+	}
+	if err != nil {
 		return nil, "", "", err
 	}
 	return r, join("/orgs", id), id, nil
@@ -62,7 +65,7 @@ func (e *env) namedOrg(ctx context.Context, args []string) (r *remote, path, id 
 
 func orgShow(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "show [ID]", Short: "Show an organisation", Args: args(0, 1),
+		Use: "show [ORG]", Short: "Show an organisation", Args: args(0, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, path, _, err := e.namedOrg(c.Context(), a)
 			if err != nil {

@@ -32,12 +32,12 @@ func orgCreate(e *env) *cobra.Command {
 					return err
 				}
 				e.note("Its clients have the limits of Watson's Standard plan, such as ten messages a second from a device.")
-				e.note("To see them: keepmq limit list --all devices --org %s; to have only the server's: keepmq limit preset installation --org %s", o.ID, o.ID)
+				e.note("List them: keepmq limit list --all devices --org %s; use the server's limits instead: keepmq limit preset installation --org %s", o.ID, o.ID)
 				return nil
 			})
 		},
 	}
-	c.Flags().StringVar(&in.ID, "id", "", "six lower-case letters or digits (else the server makes one)")
+	c.Flags().StringVar(&in.ID, "id", "", "six lower-case letters or digits (default: generated)")
 	c.Flags().StringVar(&in.Profile, "profile", "iot-2", "its topics: iot-2 for devices and applications, plain for MQTT users with rules, home for those with a role")
 	c.Flags().BoolVar(&home.Anonymous, "anonymous", false, "in a home: clients without a name may watch")
 	c.Flags().BoolVar(&home.Prefix, "prefix", false, "in a home: every topic begins with the organisation's id and a slash")

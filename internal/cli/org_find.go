@@ -12,8 +12,7 @@ var orgIDForm = regexp.MustCompile(`^[a-z0-9]{6}$`)
 
 // findOrg returns the id of the organisation with the given id or name. What has the
 // form of an id is always taken as one: owners choose names, and must not be able to
-// attract commands that are meant for another organisation. An unknown name is
-// returned as it is, for the server to refuse.
+// attract commands that are meant for another organisation.
 func (r *remote) findOrg(ctx context.Context, given string) (string, error) {
 	if given == "" || orgIDForm.MatchString(given) {
 		return given, nil
@@ -33,7 +32,7 @@ func (r *remote) findOrg(ctx context.Context, given string) (string, error) {
 	}
 	switch len(ids) {
 	case 0:
-		return given, nil
+		return "", hint("keepmq org list shows ids and names", "there is no organisation called %q", given)
 	case 1:
 		return ids[0], nil
 	}

@@ -15,7 +15,7 @@ type homeOptions struct {
 func orgHome(e *env) *cobra.Command {
 	var anonymous, v0 bool
 	c := &cobra.Command{
-		Use: "home [ID]", Short: "Show or change what an organisation with the profile home chooses", Args: args(0, 1),
+		Use: "home [ORG]", Short: "Show or set the options of a home organisation", Args: args(0, 1),
 		Example: "  keepmq org home --anonymous\n  keepmq org home --anonymous=false --v0",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, path, _, err := e.namedOrg(c.Context(), a)

@@ -9,11 +9,11 @@ import (
 func orgRestart(e *env, reset bool) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
-		Use: "restart [ID]", Short: "Have every client of an organisation connect again", Args: args(0, 1),
+		Use: "restart [ORG]", Short: "Force every client of an organisation to reconnect", Args: args(0, 1),
 		Long: "Ends every connection of the organisation, as if the server was started again. Clients that connect again\nby themselves find their sessions as they were, with what was sent meanwhile.",
 	}
 	if reset {
-		c.Use, c.Short = "reset [ID]", "Delete all sessions and retained messages of an organisation"
+		c.Use, c.Short = "reset [ORG]", "Delete all sessions and retained messages of an organisation"
 		c.Long = "Ends every connection of the organisation, and deletes what is kept for its clients: sessions with their\nsubscriptions and the messages that wait in them, and retained messages. Users, devices, keys and rules stay."
 	}
 	c.RunE = func(c *cobra.Command, a []string) error {
@@ -40,6 +40,6 @@ func orgRestart(e *env, reset bool) *cobra.Command {
 		}
 		return e.done("Ended all connections of organisation %s.", id)
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }

@@ -8,7 +8,7 @@ import (
 
 func orgUse(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "use ID", Short: "Make an organisation the default of this computer", Args: args(1, 1),
+		Use: "use ORG", Short: "Make an organisation the default of this computer", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, err := e.remote()
 			if err != nil {

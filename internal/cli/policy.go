@@ -10,7 +10,7 @@ import (
 )
 
 func policyCommand(e *env) *cobra.Command {
-	return group("policy", "What devices must present to connect: a token, a certificate, both, or either",
+	return group("policy", "Connection policies: token, certificate, both or either",
 		policyShow(e), policySet(e, false), policySet(e, true), policyDevices(e), policyReport(e))
 }
 
@@ -85,7 +85,7 @@ func policySet(e *env, preview bool) *cobra.Command {
 func policyDevices(e *env) *cobra.Command {
 	var p page
 	c := &cobra.Command{
-		Use: "devices", Short: "List the devices that lack what their policy asks for", Args: args(0, 0),
+		Use: "devices", Short: "List the devices that do not meet their policy", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 func providerCommand(e *env) *cobra.Command {
-	return group("sign-in-provider", "OpenID Connect providers through which people sign in to the organisation", providerSet(e), providerList(e), providerDelete(e))
+	return group("sign-in-provider", "Single sign-on through OpenID Connect", providerSet(e), providerList(e), providerDelete(e))
 }
 
 type provider struct {
@@ -53,7 +53,7 @@ func providerSet(e *env) *cobra.Command {
 	var days int
 	var disabled, withSecret, stdinSecret bool
 	c := &cobra.Command{
-		Use: "set NAME --issuer URL --client-id ID --role GROUP=ROLE", Short: "Make a provider, or replace its settings", Args: args(1, 1),
+		Use: "set NAME --issuer URL --client-id ID --role GROUP=ROLE", SuggestFor: []string{"create"}, Short: "Create or replace a provider", Args: args(1, 1),
 		Long: "Register KeepMQ there with the redirect URI https://HOST/sign-in/callback, where HOST is as people type it,\n" +
 			"with the port. People begin at https://HOST/sign-in/organisation?org=ORG. Of several groups that somebody\n" +
 			"is in, the first --role counts. The client's secret is asked for with --secret, or read from standard\n" +
@@ -95,15 +95,15 @@ func providerSet(e *env) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&issuer, "issuer", "", "its URL")
-	f.StringVar(&client, "client-id", "", "as which KeepMQ is registered there")
+	f.StringVar(&client, "client-id", "", "KeepMQ's client id at the provider")
 	f.BoolVar(&withSecret, "secret", false, "ask for the client's secret")
 	f.BoolVar(&stdinSecret, "secret-stdin", false, "read the client's secret from standard input")
-	f.StringSliceVar(&scopes, "scope", nil, "asked for beside openid; may be given again")
-	f.StringVar(&claim, "groups-claim", "", "the claim that lists groups (else groups)")
-	f.StringArrayVar(&roles, "role", nil, "which role a group stands for; may be given again")
+	f.StringSliceVar(&scopes, "scope", nil, "a scope to request besides openid; repeatable")
+	f.StringVar(&claim, "groups-claim", "", "the claim that lists groups (default: groups)")
+	f.StringArrayVar(&roles, "role", nil, "which role a group stands for; repeatable")
 	f.StringSliceVar(&factors, "second-factor", nil, "what of its amr or acr counts as a second factor here")
 	f.IntVar(&days, "days", 30, "for how long after a sign-in a membership holds")
-	f.BoolVar(&disabled, "disabled", false, "let nobody in through it")
+	f.BoolVar(&disabled, "disabled", false, "disable the provider")
 	return c
 }
 

@@ -188,7 +188,7 @@ func told(server string, err error) error {
 		}
 		message += sep + strings.TrimPrefix(strings.TrimPrefix(e.Location, "body."), "path.") + ": " + e.Message
 	}
-	return &remoteError{status: p.Status, message: printable(message), instance: printable(p.Instance)}
+	return &remoteError{status: p.Status, message: printable(strings.TrimPrefix(message, "validation failed: ")), instance: printable(p.Instance)}
 }
 
 // do asks the API with one of the client's methods.

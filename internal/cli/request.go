@@ -14,7 +14,7 @@ import (
 )
 
 func requestCommand(e *env) *cobra.Command {
-	return group("request", "What devices were asked to do", requestCreate(e), requestList(e), requestShow(e), requestCancel(e), requestDelete(e))
+	return group("request", "Device management requests", requestCreate(e), requestList(e), requestShow(e), requestCancel(e), requestDelete(e))
 }
 
 type request struct {
@@ -31,7 +31,7 @@ func requestCreate(e *env) *cobra.Command {
 	var k asking
 	var set []string
 	c := &cobra.Command{
-		Use: "create ACTION TYPE ID...", Short: "Ask devices to do something that the organisation has thought of", Args: args(3, 502),
+		Use: "create ACTION TYPE ID...", Short: "Send a custom action to devices", Args: args(3, 502),
 		Long: "Ask managed devices to do something. ACTION is BUNDLE/ACTION of one of the\norganisation's own: keepmq bundle list. For restarts and firmware there are\n" +
 			"keepmq device reboot, keepmq device reset and keepmq firmware.",
 		Example: "  keepmq request create lamp/blink sensor s1 s2 --set times=3",
@@ -48,7 +48,7 @@ func requestCreate(e *env) *cobra.Command {
 		},
 	}
 	k.flags(c)
-	c.Flags().StringArrayVar(&set, "set", nil, "a parameter, as NAME=VALUE; may be given several times")
+	c.Flags().StringArrayVar(&set, "set", nil, "a parameter, as NAME=VALUE; repeatable")
 	return c
 }
 
@@ -81,7 +81,7 @@ type progress struct {
 func requestShow(e *env) *cobra.Command {
 	var p page
 	c := &cobra.Command{
-		Use: "show ID", Short: "Show what has become of a request for each device", Args: args(1, 1),
+		Use: "show ID", Short: "Show a request's status for each device", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -98,7 +98,7 @@ func requestShow(e *env) *cobra.Command {
 
 func requestCancel(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "cancel ID", Short: "Ask devices no more; what they have begun they go on with", Args: args(1, 1),
+		Use: "cancel ID", Short: "Cancel a request; devices finish what they have started", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -114,7 +114,7 @@ func requestCancel(e *env) *cobra.Command {
 
 func requestDelete(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete ID", Short: "Forget a request", Args: args(1, 1),
+		Use: "delete ID", Short: "Delete a request", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -129,7 +129,7 @@ func requestDelete(e *env) *cobra.Command {
 }
 
 func bundleCommand(e *env) *cobra.Command {
-	return group("bundle", "Actions that an organisation has thought of for its devices", bundleSet(e), bundleList(e), bundleDelete(e))
+	return group("bundle", "Custom device management actions", bundleSet(e), bundleList(e), bundleDelete(e))
 }
 
 type bundle struct {
@@ -149,8 +149,8 @@ func (b bundle) row() []string {
 
 func bundleSet(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "set ID FILE", Short: "Make or change a bundle of actions", Args: args(2, 2),
-		Long: "Make or change a bundle of actions, from a JSON file such as\n\n" +
+		Use: "set ID FILE", SuggestFor: []string{"create"}, Short: "Create or replace a bundle of actions", Args: args(2, 2),
+		Long: "Create or replace a bundle of actions, from a JSON file such as\n\n" +
 			`  {"actions": {"blink": [{"name": "times", "pattern": "[0-9]+", "required": true}]}}` +
 			"\n\nDevices do them that say that they support the bundle.",
 		RunE: func(c *cobra.Command, a []string) error {
@@ -187,7 +187,7 @@ func bundleList(e *env) *cobra.Command {
 
 func bundleDelete(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete ID", Short: "Delete a bundle; what devices were asked goes on", Args: args(1, 1),
+		Use: "delete ID", Short: "Delete a bundle; running requests continue", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

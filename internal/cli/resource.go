@@ -29,7 +29,7 @@ type page struct {
 func (p *page) flags(c *cobra.Command) {
 	p.query = url.Values{}
 	c.Flags().IntVar(&p.limit, "limit", 100, "show at most this many, 1 to 1000")
-	c.Flags().StringVar(&p.after, "after", "", "go on where the page before ended")
+	c.Flags().StringVar(&p.after, "after", "", "continue after the previous page")
 }
 
 // add adds a filter that was given.
@@ -106,7 +106,7 @@ func deletion(e *env, noun, use, short, path string) *cobra.Command {
 			return e.done("Deleted %s %s.", noun, a[0])
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }
 

@@ -63,7 +63,7 @@ func roleShow(e *env) *cobra.Command {
 func roleSet(e *env) *cobra.Command {
 	var about string
 	c := &cobra.Command{
-		Use: "set NAME PERMISSION...", Short: "Make a role of the organisation's own, or change it", Args: cobra.MinimumNArgs(2),
+		Use: "set NAME PERMISSION...", SuggestFor: []string{"create"}, Short: "Create or replace a custom role", Args: cobra.MinimumNArgs(2),
 		Example: "  keepmq role set night-shift device:read event:receive alert:write",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())

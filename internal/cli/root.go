@@ -10,27 +10,41 @@ import (
 
 // root is every command.
 func root(e *env) *cobra.Command {
-	cmd := group("keepmq", "A TLS-only MQTT broker and device registry.",
-		loginCommand(e), logoutCommand(e), whoamiCommand(e),
-		orgCommand(e), typeCommand(e), deviceCommand(e), appCommand(e), memberCommand(e), roleCommand(e), groupCommand(e), userCommand(e), issuerCommand(e), sessionCommand(e), meCommand(e), letterCommand(e), limitCommand(e), queueCommand(e), historyCommand(e), alarmCommand(e), lockCommand(e), serverCommand(e), serverCertificateCommand(e), providerCommand(e), signInAppCommand(e), supportCommand(e), networkCommand(e), policyCommand(e), explainCommand(e), traceCommand(e), alertCommand(e), webhookCommand(e), bridgeCommand(e), importCommand(e),
-		firmwareCommand(e), requestCommand(e), jobCommand(e), bundleCommand(e),
-		enrolmentCommand(e), certCommand(e), authorityCommand(e),
-		credentialCommand(e), teamCommand(e), serviceCommand(e), monitorCommand(e),
-		caCommand(e), serveCommand(e), doctorCommand(e), topCommand(e), edgeCommand(e), pubCommand(e), subCommand(e),
-		consoleCommand(e), auditCommand(e), versionCommand(e),
-	)
+	cmd := group("keepmq", "KeepMQ is a self-hosted MQTT cloud for fleets of devices.")
+	cmd.Example = "  keepmq serve\n  keepmq type create sensor\n  keepmq device create sensor hall-1"
+	subject(cmd, "Getting started", serveCommand(e), loginCommand(e), consoleCommand(e), edgeCommand(e))
+	subject(cmd, "Devices", deviceCommand(e), typeCommand(e), groupCommand(e), jobCommand(e), firmwareCommand(e), requestCommand(e), bundleCommand(e))
+	subject(cmd, "Messages", pubCommand(e), subCommand(e), historyCommand(e), queueCommand(e), bridgeCommand(e))
+	subject(cmd, "Client access", appCommand(e), userCommand(e), serviceCommand(e), credentialCommand(e), issuerCommand(e), policyCommand(e), networkCommand(e), lockCommand(e))
+	subject(cmd, "Certificates", certCommand(e), enrolmentCommand(e), authorityCommand(e), caCommand(e), serverCertificateCommand(e))
+	subject(cmd, "Organisations and people", orgCommand(e), memberCommand(e), teamCommand(e), roleCommand(e), limitCommand(e), providerCommand(e), signInAppCommand(e), supportCommand(e))
+	subject(cmd, "Monitoring", alarmCommand(e), alertCommand(e), webhookCommand(e), auditCommand(e), explainCommand(e), traceCommand(e), topCommand(e), monitorCommand(e))
+	subject(cmd, "Server administration", serverCommand(e), doctorCommand(e), importCommand(e), letterCommand(e))
+	subject(cmd, "Your account", whoamiCommand(e), meCommand(e), sessionCommand(e), logoutCommand(e))
+	subject(cmd, "Other", versionCommand(e))
+	cmd.SetHelpCommandGroupID("Other")
+	cmd.SetCompletionCommandGroupID("Other")
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usage(c, "%v", err) })
 	cmd.PersistentPreRunE = expandFolders
 	f := cmd.PersistentFlags()
 	f.BoolVar(&e.json, "json", false, "print JSON, one stable form for programs")
-	f.StringVar(&e.org, "org", "", "organisation, by id or name (else $KEEPMQ_ORG, else the default one)")
-	f.StringVar(&e.server, "server", "", "address of the server, as https://host:port (else $KEEPMQ_SERVER, else where you are signed in)")
-	f.StringVar(&e.ca, "ca", "", "PEM file with the authorities that signed the server's certificate (else $KEEPMQ_CA)")
+	f.StringVar(&e.org, "org", "", "organisation, by id or name (default: $KEEPMQ_ORG, else the default one)")
+	f.StringVar(&e.server, "server", "", "address of the server, as https://host:port (default: $KEEPMQ_SERVER, else where you are signed in)")
+	f.StringVar(&e.ca, "ca", "", "PEM file with the authorities that signed the server's certificate (default: $KEEPMQ_CA)")
 	f.StringVar(&e.key, "key", "", "act as the application with this API key, instead of the person who is signed in")
-	f.BoolVar(&e.tokenStdin, "token-stdin", false, "read the token of --key from standard input (else $KEEPMQ_TOKEN)")
+	f.BoolVar(&e.tokenStdin, "token-stdin", false, "read the token of --key from standard input (default: $KEEPMQ_TOKEN)")
 	e.complete(cmd)
 	return cmd
+}
+
+// subject adds commands under one heading of the help text.
+func subject(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, c := range commands {
+		c.GroupID = title
+	}
+	root.AddCommand(commands...)
 }
 
 // expandFolders replaces "~" in the flags that name a folder. Files are expanded where
@@ -82,4 +96,10 @@ func args(least, most int) cobra.PositionalArgs {
 // usage is a mistake in how a command was called.
 func usage(c *cobra.Command, format string, a ...any) error {
 	return &usageError{message: fmt.Sprintf(format, a...), hint: "usage: " + c.UseLine() + "; more with --help"}
+}
+
+// alias gives a command a second name.
+func alias(name string, c *cobra.Command) *cobra.Command {
+	c.Aliases = append(c.Aliases, name)
+	return c
 }

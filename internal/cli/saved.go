@@ -20,7 +20,7 @@ type saved struct {
 	Token   string `json:"token"`           // the file is readable by its owner only
 	Person  string `json:"person"`          // for people
 	Org     string `json:"org,omitempty"`   // the default organisation
-	Audit   string `json:"audit,omitempty"` // the key that signs the audit record, kept from the sign-in on
+	Audit   string `json:"audit,omitempty"` // the key that signs the audit log, kept from the sign-in on
 }
 
 const savedVersion = 1

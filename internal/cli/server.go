@@ -10,7 +10,7 @@ import (
 )
 
 func serverCommand(e *env) *cobra.Command {
-	return group("server", "Look at the server itself, as its administrator", serverCertificates(e), serverRenewals(e), serverName(e, true), serverName(e, false))
+	return group("server", "The server's certificates, host names and renewals", serverCertificates(e), serverRenewals(e), serverName(e, true), serverName(e, false))
 }
 
 func serverCertificates(e *env) *cobra.Command {
@@ -20,7 +20,7 @@ func serverCertificates(e *env) *cobra.Command {
 		Ends                       *time.Time
 	}
 	return &cobra.Command{
-		Use: "certificates", Short: "List the certificates that the server shows, and those that should be there", Args: args(0, 0),
+		Use: "certificates", Short: "List the server's certificates, including missing ones", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.remote()
 			if err != nil {
@@ -50,7 +50,7 @@ func serverCertificates(e *env) *cobra.Command {
 
 func serverRenewals(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "renewals", Short: "Show how all devices stand with their certificates, and how renewing goes", Args: args(0, 0),
+		Use: "renewals", Short: "Summarise certificate renewals across all organisations", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.remote()
 			if err != nil {

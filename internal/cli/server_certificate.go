@@ -13,7 +13,7 @@ import (
 )
 
 func serverCertificateCommand(e *env) *cobra.Command {
-	return group("server-certificate", "What the server shows to clients that ask for a name of the organisation",
+	return group("server-certificate", "TLS certificates for an organisation's own host names",
 		serverCertificateList(e), serverCertificateRequest(e), serverCertificateUpload(e), serverCertificateComplete(e), serverCertificateDelete(e))
 }
 
@@ -66,7 +66,7 @@ func serverCertificateList(e *env) *cobra.Command {
 
 func serverCertificateRequest(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "request", Short: "Make a key, which stays in the server, and print a request to be signed", Args: args(0, 0),
+		Use: "request", Short: "Generate a key on the server and print a signing request", Args: args(0, 0),
 		Long: "The request is for all names of the organisation. Have an authority sign it, and give what it made\nto keepmq server-certificate complete.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
@@ -86,7 +86,7 @@ func serverCertificateRequest(e *env) *cobra.Command {
 
 func serverCertificateUpload(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "upload CHAIN KEY", Short: "Have a certificate shown whose key you have; both are PEM files", Args: args(2, 2),
+		Use: "create CHAIN KEY", Aliases: []string{"upload"}, Short: "Upload a certificate chain and its key", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
 			chain, err := readPEM(a[0])
 			if err != nil {
@@ -107,7 +107,7 @@ func serverCertificateUpload(e *env) *cobra.Command {
 
 func serverCertificateComplete(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "complete ID CHAIN", Short: "Have the certificate shown that an authority made of a request; a PEM file", Args: args(2, 2),
+		Use: "complete ID CHAIN", Short: "Upload the certificate issued for a signing request", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
 			chain, err := readPEM(a[1])
 			if err != nil {
@@ -124,7 +124,7 @@ func serverCertificateComplete(e *env) *cobra.Command {
 
 func serverCertificateDelete(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete ID", Short: "Show a certificate no more, and forget its key", Args: args(1, 1),
+		Use: "delete ID", Short: "Delete a certificate and its key", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -164,7 +164,7 @@ func serverName(e *env, give bool) *cobra.Command {
 	c := &cobra.Command{
 		Use: "give-name ORG NAME", Short: "Give an organisation a host name: its clients may ask for it, others may not", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
-			r, err := e.remote()
+			r, org, _, err := e.namedOrg(c.Context(), a)
 			if err != nil {
 				return err
 			}
@@ -172,7 +172,7 @@ func serverName(e *env, give bool) *cobra.Command {
 			if !give {
 				method, said = http.MethodDelete, "%s is no name of organisation %s any more."
 			}
-			if err := r.call(c.Context(), method, join("/orgs", a[0])+join("/server-names", a[1]), nil, nil); err != nil {
+			if err := r.call(c.Context(), method, org+join("/server-names", a[1]), nil, nil); err != nil {
 				return err
 			}
 			return e.done(said, a[1], a[0])

@@ -7,7 +7,7 @@ import (
 )
 
 func serviceCommand(e *env) *cobra.Command {
-	return group("service", "Service accounts: who stands behind the API keys of a program, whoever leaves",
+	return group("service", "Service accounts, which own API keys in place of a person",
 		serviceList(e), serviceShow(e), serviceSet(e), serviceDisable(e, true), serviceDisable(e, false),
 		deletion(e, "service account", "delete NAME", "Delete a service account that has no API keys", "services"))
 }
@@ -57,7 +57,7 @@ func serviceSet(e *env) *cobra.Command {
 	var x rights
 	var about string
 	c := &cobra.Command{
-		Use: "set NAME --role ROLE", Short: "Make a service account, or change what its API keys may do", Args: args(1, 1),
+		Use: "set NAME --role ROLE", SuggestFor: []string{"create"}, Short: "Create a service account or change its role", Args: args(1, 1),
 		Example: "  keepmq service set ci --role PD_DEVELOPER_USER --description 'deploys devices'\n" +
 			"  keepmq app create runner-1 --service ci --for 2160h",
 		RunE: func(c *cobra.Command, a []string) error {

@@ -49,7 +49,7 @@ func sessionList(e *env) *cobra.Command {
 func sessionEnd(e *env) *cobra.Command {
 	var others bool
 	c := &cobra.Command{
-		Use: "end [ID]", Short: "Sign out somewhere else, or everywhere else", Args: args(0, 1),
+		Use: "delete [ID]", Aliases: []string{"end"}, Short: "Sign out somewhere else, or everywhere else", Args: args(0, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, err := e.remote()
 			if err != nil {

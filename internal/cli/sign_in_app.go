@@ -8,7 +8,7 @@ import (
 )
 
 func signInAppCommand(e *env) *cobra.Command {
-	return group("sign-in-app", "Applications that people sign in to, which then work in their name", signInAppSet(e), signInAppList(e), signInAppDelete(e))
+	return group("sign-in-app", "OAuth applications that act on behalf of people", signInAppSet(e), signInAppList(e), signInAppDelete(e))
 }
 
 type signInApp struct {
@@ -32,7 +32,7 @@ func signInAppSet(e *env) *cobra.Command {
 	var redirects, permissions []string
 	var disabled bool
 	c := &cobra.Command{
-		Use: "set ID --redirect URL --may PERMISSION", Short: "Make such an application, or replace its settings", Args: args(1, 1),
+		Use: "set ID --redirect URL --may PERMISSION", SuggestFor: []string{"create"}, Short: "Create or replace an OAuth application", Args: args(1, 1),
 		Long: "The application sends people to the server's /authorize (OAuth 2.1, authorization code with PKCE),\n" +
 			"where they are asked whether it may work in their name. What it finds at\n" +
 			"/.well-known/oauth-authorization-server is all it needs beside its client id. It has no secret.",
@@ -52,15 +52,15 @@ func signInAppSet(e *env) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&name, "name", "", "for the people who approve it")
-	f.StringArrayVar(&redirects, "redirect", nil, "where a browser may be sent back to; may be given again")
+	f.StringArrayVar(&redirects, "redirect", nil, "an allowed redirect URI; repeatable")
 	f.StringSliceVar(&permissions, "may", nil, "what it may be approved for at most: permissions, as in role show")
-	f.BoolVar(&disabled, "disabled", false, "let nobody sign in to it, and end what it does")
+	f.BoolVar(&disabled, "disabled", false, "disable the application and revoke its tokens")
 	return c
 }
 
 func signInAppList(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List them", Args: args(0, 0),
+		Use: "list", Short: "List OAuth applications", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -79,7 +79,7 @@ func signInAppList(e *env) *cobra.Command {
 
 func signInAppDelete(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete ID", Short: "Delete one, and end all that it does in anybody's name", Args: args(1, 1),
+		Use: "delete ID", Short: "Delete an OAuth application and revoke its tokens", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 func supportCommand(e *env) *cobra.Command {
-	return group("support", "The installation's operator looks into an organisation, by its leave",
+	return group("support", "Temporary access to an organisation for the operator",
 		supportAsk(e), supportList(e), supportGrant(e), supportEnd(e))
 }
 
@@ -32,7 +32,7 @@ func supportAsk(e *env) *cobra.Command {
 	var life time.Duration
 	var messages bool
 	c := &cobra.Command{
-		Use: "ask --reason TEXT", Short: "Ask an organisation to let you, its operator, look in", Args: args(0, 0),
+		Use: "ask --reason TEXT", Short: "Request support access to an organisation", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -42,16 +42,16 @@ func supportAsk(e *env) *cobra.Command {
 			return one(c.Context(), e, r, http.MethodPost, org+"/support", in, e.printSupport)
 		},
 	}
-	c.Flags().StringVar(&reason, "reason", "", "why, for the organisation and its audit record")
+	c.Flags().StringVar(&reason, "reason", "", "why, for the organisation and its audit log")
 	c.Flags().DurationVar(&life, "for", 4*time.Hour, "how long, from now on")
-	c.Flags().BoolVar(&messages, "messages", false, "see what devices say, too")
+	c.Flags().BoolVar(&messages, "messages", false, "include access to messages")
 	_ = c.MarkFlagRequired("reason") // it is there
 	return c
 }
 
 func supportList(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List who asked to look in, and who may", Args: args(0, 0),
+		Use: "list", Short: "List support requests and grants", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -67,7 +67,7 @@ func supportList(e *env) *cobra.Command {
 func supportGrant(e *env) *cobra.Command {
 	var messages bool
 	c := &cobra.Command{
-		Use: "grant ID", Short: "Let the operator look in, for the time asked for", Args: args(1, 1),
+		Use: "grant ID", Short: "Grant support access for the requested time", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -76,13 +76,13 @@ func supportGrant(e *env) *cobra.Command {
 			return one(c.Context(), e, r, http.MethodPost, join(org+"/support", a[0], "grant"), map[string]bool{"messages": messages}, e.printSupport)
 		},
 	}
-	c.Flags().BoolVar(&messages, "messages", false, "what devices say, too, if it was asked for")
+	c.Flags().BoolVar(&messages, "messages", false, "include access to messages, if requested")
 	return c
 }
 
 func supportEnd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "end ID", Short: "End it, or refuse what was asked for", Args: args(1, 1),
+		Use: "end ID", Short: "End support access or decline a request", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

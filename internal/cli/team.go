@@ -7,7 +7,7 @@ import (
 )
 
 func teamCommand(e *env) *cobra.Command {
-	return group("team", "Members of an organisation who have a role together, beside their own",
+	return group("team", "Teams: members who share a role",
 		teamList(e), teamShow(e), teamSet(e), teamChange(e, "add", "Take members into a team"), teamChange(e, "remove", "Take members out of a team"),
 		deletion(e, "team", "delete NAME", "Delete a team; its members stay in the organisation", "teams"))
 }
@@ -45,7 +45,7 @@ func teamRow(m member) []string { return []string{m.Person, m.Name, state(m.Disa
 
 func teamShow(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "Show a team and who is of it", Args: args(1, 1),
+		Use: "show NAME", Short: "Show a team and its members", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -64,7 +64,7 @@ func teamSet(e *env) *cobra.Command {
 	var x rights
 	var about string
 	c := &cobra.Command{
-		Use: "set NAME --role ROLE", Short: "Make a team, or change what it gives its members", Args: args(1, 1),
+		Use: "set NAME --role ROLE", SuggestFor: []string{"create"}, Short: "Create a team or change its role", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -21,8 +21,8 @@ func topCommand(e *env) *cobra.Command {
 	var every time.Duration
 	var count int
 	c := &cobra.Command{
-		Use: "top", Short: "Watch what the server does: clients, messages, what waits and what is refused", Args: args(0, 0),
-		Long: "Watch what the server does, for its administrator. It ends with Ctrl-C, or after --count looks. With --json there is\n" +
+		Use: "top", Short: "Watch clients, messages, queues and refusals live", Args: args(0, 0),
+		Long: "Watch what the server does, for its administrator. It ends with Ctrl-C, or after --count updates. With --json there is\n" +
 			"one object on a line for each look. The same numbers are there for Prometheus: keepmq monitor --help.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if every < time.Second || count < 0 {
@@ -35,8 +35,8 @@ func topCommand(e *env) *cobra.Command {
 			return e.watch(c.Context(), r, every, count)
 		},
 	}
-	c.Flags().DurationVar(&every, "every", 2*time.Second, "time between two looks")
-	c.Flags().IntVar(&count, "count", 0, "end after so many looks; 0: with Ctrl-C")
+	c.Flags().DurationVar(&every, "every", 2*time.Second, "time between updates")
+	c.Flags().IntVar(&count, "count", 0, "stop after this many updates; 0: no limit")
 	return c
 }
 

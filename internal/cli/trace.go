@@ -17,10 +17,10 @@ func traceCommand(e *env) *cobra.Command {
 	var t tracing
 	var last time.Duration
 	c := &cobra.Command{
-		Use: "trace", Short: "Watch every packet of chosen clients, and every decision about them with its reason", Args: args(0, 0),
-		Long: "Watch every packet of chosen clients, and every decision about them with its reason.\n" +
+		Use: "trace", Short: "Trace the packets and access decisions of chosen clients", Args: args(0, 0),
+		Long: "Trace the packets and access decisions of chosen clients.\n" +
 			"Choose by client identifier, by who it is, by address or by topic; what is given must\nall fit. " +
-			"It ends with Ctrl-C, or when its time is over. That you did it is on the audit record.",
+			"It ends with Ctrl-C, or when its time is over. That you did it is on the audit log.",
 		Example: "  keepmq trace --who device:sensor:s1\n" +
 			"  keepmq trace --address 10.1.0.0/16 --for 10m\n" +
 			"  keepmq trace --topic 'iot-2/type/+/id/+/evt/alarm/fmt/+' --payloads --json",
@@ -42,7 +42,7 @@ func traceCommand(e *env) *cobra.Command {
 	f.StringVar(&t.Topic, "topic", "", "only what is about topics that fit this filter")
 	f.BoolVar(&t.Payloads, "payloads", false, "show payloads too; this takes the permission trace:payload")
 	f.DurationVar(&last, "for", 5*time.Minute, "how long, in whole minutes up to 30m")
-	f.IntVarP(&t.count, "count", "n", 0, "end after so many lines; 0: with its time, or Ctrl-C")
+	f.IntVarP(&t.count, "count", "n", 0, "stop after this many lines; 0: no limit")
 	return c
 }
 

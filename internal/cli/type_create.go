@@ -30,6 +30,6 @@ func typeCreate(e *env) *cobra.Command {
 	}
 	c.Flags().BoolVar(&gateway, "gateway", false, "its devices are gateways, which act for devices attached to them")
 	c.Flags().IntVar(&in.Hours, "certificate-hours", 0, certificateHours)
-	c.Flags().StringVar(&in.Description, "description", "", "for people")
+	c.Flags().StringVar(&in.Description, "description", "", "a name or description to display")
 	return c
 }

@@ -24,6 +24,6 @@ func typeDelete(e *env) *cobra.Command {
 			return e.done("Deleted device type %s.", a[0])
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }

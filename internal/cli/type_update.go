@@ -13,7 +13,7 @@ func typeUpdate(e *env) *cobra.Command {
 		Hours int `json:"certificate_hours"`
 	}
 	c := &cobra.Command{
-		Use: "update ID", Short: "Change how long certificates of its devices are good", Args: args(1, 1),
+		Use: "set ID", Aliases: []string{"update"}, Short: "Set the certificate lifetime of a device type", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -10,7 +10,7 @@ import (
 
 func userCommand(e *env) *cobra.Command {
 	return group("user", "MQTT users, of organisations with the profile plain or home",
-		userCreate(e), userList(e), userShow(e), userDisable(e, true), userDisable(e, false), userRules(e), userClients(e), userRole(e), userRotate(e), userDelete(e))
+		userCreate(e), userList(e), userShow(e), userDisable(e, true), userDisable(e, false), userSet(e), userRules(e), userClients(e), userRole(e), userRotate(e), userDelete(e))
 }
 
 type mqttUser struct {

@@ -11,7 +11,7 @@ func userCreate(e *env) *cobra.Command {
 	var role string
 	var hashed bool
 	c := &cobra.Command{
-		Use: "create NAME", Short: "Create an MQTT user and print its password, this once", Args: args(1, 1),
+		Use: "create NAME", Short: "Create an MQTT user and print its password once", Args: args(1, 1),
 		Long: "Without a rule, those for every user hold; if there are none, the user may do everything in the\norganisation, but on topics that begin with $.\n" + ruleHelp + "\n" +
 			"With --password-hash-stdin the user keeps the password that it has elsewhere: standard input has its\n" +
 			"hash, which can be a line's second part of mosquitto_passwd, or of bcrypt or argon2id.",
@@ -43,14 +43,14 @@ func userCreate(e *env) *cobra.Command {
 			}
 			err = one(c.Context(), e, r, http.MethodPost, org+"/users", in, e.printUser)
 			if err == nil && !e.json && !hashed {
-				e.note("The password is shown this once; the server keeps a hash only.")
+				e.note("The password is shown only once; the server keeps a hash only.")
 			}
 			return err
 		},
 	}
-	c.Flags().StringArrayVar(&lines, "rule", nil, "a rule, for example \"allow publish sensors/%u/#\"; may be given several times")
+	c.Flags().StringArrayVar(&lines, "rule", nil, "a rule, for example \"allow publish sensors/%u/#\"; repeatable")
 	c.Flags().BoolVar(&hashed, "password-hash-stdin", false, "read a hash of the password that the user has elsewhere from standard input")
 	c.Flags().StringVar(&role, "role", "", "in a home: actor, provider or bridge")
-	c.Flags().StringArrayVar(&clients, "client", nil, "a client id that %c may stand for (else the user's name); may be given several times")
+	c.Flags().StringArrayVar(&clients, "client", nil, "a client id that %c may stand for (default: the user's name); repeatable")
 	return c
 }

@@ -24,6 +24,6 @@ func userDelete(e *env) *cobra.Command {
 			return e.done("Deleted MQTT user %s.", a[0])
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }

@@ -8,7 +8,7 @@ import (
 
 func userRole(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "role NAME ROLE", Short: "Give a user of a home another role: actor, provider or bridge", Args: args(2, 2),
+		Use: "role NAME ROLE", Hidden: true, Short: "Give a user of a home another role: actor, provider or bridge", Args: args(2, 2),
 		Long: "An actor watches everything and gives orders. A provider has devices, and says what they are and do.\n" +
 			"A bridge does both.",
 		RunE: func(c *cobra.Command, a []string) error {

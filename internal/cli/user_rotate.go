@@ -14,7 +14,7 @@ type newPassword struct {
 func userRotate(e *env) *cobra.Command {
 	var x rotation
 	return x.flags(&cobra.Command{
-		Use: "rotate NAME", Short: "Replace the password of a plain MQTT user; the old one ends at once unless told otherwise", Args: args(1, 1),
+		Use: "rotate NAME", Short: "Replace the password of a plain MQTT user; by default the old one stops working at once", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/topic"
 )
 
 // A rule is one of a plain MQTT user's.
@@ -24,7 +25,7 @@ the answer is no. Rules for every user (keepmq org rules) stand before a user's 
 
 func userRules(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "rules NAME RULE...", Short: "Replace the rules of an MQTT user", Long: ruleHelp + "\n\nIn a home, rules name the topics by which older clients know the user's devices, as in \"allow publish light/#\".", Args: cobra.MinimumNArgs(2),
+		Use: "rules NAME RULE...", Hidden: true, Short: "Replace the rules of an MQTT user", Long: ruleHelp + "\n\nIn a home, rules name the topics by which older clients know the user's devices, as in \"allow publish light/#\".", Args: cobra.MinimumNArgs(2),
 		Example: `  keepmq user rules anna "allow publish sensors/%u/#" "allow read sensors/#"`,
 		RunE: func(c *cobra.Command, a []string) error {
 			rules, err := parseRules(a[1:])
@@ -48,6 +49,10 @@ func parseRules(lines []string) ([]rule, error) {
 		action, filter, ok := strings.Cut(strings.TrimSpace(rest), " ")
 		if !ok || verdict != "allow" && verdict != "deny" {
 			return nil, errs.E(errs.Invalid, "rule %q: must be allow or deny, publish, subscribe, receive, write or read, and a topic filter", line)
+		}
+		// The server gets "read" as two rules, and would report a bad filter twice.
+		if _, err := topic.ParseFilter(strings.TrimSpace(filter)); err != nil {
+			return nil, errs.E(errs.Invalid, "rule %q: %v", line, err)
 		}
 		actions := []string{action}
 		switch action {

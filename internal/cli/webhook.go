@@ -10,9 +10,9 @@ import (
 )
 
 func webhookCommand(e *env) *cobra.Command {
-	return group("webhook", "Send alerts to a server of your own, signed after Standard Webhooks", webhookCreate(e), webhookList(e),
+	return group("webhook", "Signed webhooks for alerts", webhookCreate(e), webhookList(e),
 		webhookTest(e), webhookDeliveries(e), webhookDelivery(e), webhookResend(e), webhookRotate(e), webhookDisable(e, "disable", true), webhookDisable(e, "enable", false),
-		deletion(e, "webhook", "delete ID", "Delete a webhook, and what was to be sent to it", "webhooks"))
+		deletion(e, "webhook", "delete ID", "Delete a webhook and its pending deliveries", "webhooks"))
 }
 
 type webhook struct {
@@ -44,8 +44,8 @@ func webhookCreate(e *env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&name, "name", "", "for people (else the host)")
-	c.Flags().StringVar(&severity, "severity", "low", "send only alerts that matter so much: low, medium or high")
+	c.Flags().StringVar(&name, "name", "", "the display name (default: the host)")
+	c.Flags().StringVar(&severity, "severity", "low", "minimum severity: low, medium or high")
 	return c
 }
 
@@ -90,7 +90,7 @@ func webhookTest(e *env) *cobra.Command {
 func webhookDeliveries(e *env) *cobra.Command {
 	var p page
 	c := &cobra.Command{
-		Use: "deliveries ID", Short: "List what was and is to be sent to a webhook, latest first", Args: args(1, 1),
+		Use: "deliveries ID", Short: "List a webhook's deliveries, latest first", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -141,7 +141,7 @@ func webhookDelivery(e *env) *cobra.Command {
 
 func webhookResend(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "resend ID DELIVERY", Short: "Send the same to a webhook again, now", Args: args(2, 2),
+		Use: "resend ID DELIVERY", Short: "Retry a delivery now", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -171,7 +171,7 @@ func webhookRotate(e *env) *cobra.Command {
 
 func webhookDisable(e *env, use string, disabled bool) *cobra.Command {
 	return &cobra.Command{
-		Use: use + " ID", Short: map[bool]string{true: "Send nothing to a webhook", false: "Send to a webhook again"}[disabled], Args: args(1, 1),
+		Use: use + " ID", Short: map[bool]string{true: "Pause a webhook", false: "Resume a webhook"}[disabled], Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

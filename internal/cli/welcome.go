@@ -100,7 +100,7 @@ func (w welcome) text() string {
 		return b.String()
 	}
 	line("")
-	line("What follows is shown this once. Keep it to yourself.")
+	line("The secrets below are shown only once.")
 	if w.SignInURL != "" {
 		line("")
 		line("Sign in to the console, within 24 hours%s:", advice)

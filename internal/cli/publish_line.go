@@ -1,0 +1,52 @@
+package cli
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+)
+
+// printPublishLine prints a mosquitto_pub command that publishes as a new device.
+func (e *env) printPublishLine(r *remote, d device) error {
+	host, port, err := net.SplitHostPort(first(e.getenv("KEEPMQ_BROKER"), r.broker))
+	if err != nil {
+		host, port = "HOST", "8883" // the device exists by now, so the command must not fail
+	}
+	topic := "iot-2/evt/status/fmt/json"
+	if d.Class == "Gateway" {
+		topic = "iot-2/type/" + d.Type + "/id/" + d.ID + "/evt/status/fmt/json"
+	}
+	line := fmt.Sprintf(`mosquitto_pub %s -h %s -p %s -i %s -u use-token-auth -P %s -q 1 -t %s -m '{"celsius": 21.5}'`,
+		e.trustOption(r), shell(host), shell(port), shell(d.ClientID), shell(d.Token), shell(topic))
+	_, err = fmt.Fprintf(e.out, "\nPublish as this device:\n  %s\n", printable(line))
+	return err
+}
+
+// trustOption returns the option that makes Mosquitto's clients trust the server. They
+// need a PEM file, so it saves the server's CA next to the sign-in.
+func (e *env) trustOption(r *remote) string {
+	if len(r.ca) == 0 {
+		return "--tls-use-os-certs"
+	}
+	file, err := e.saveCA(r.ca)
+	if err != nil {
+		e.note("Replace ca.pem below with the server's CA file: %v", err)
+		return "--cafile ca.pem"
+	}
+	return "--cafile " + shell(file)
+}
+
+// saveCA names the file after its content, so lines printed for other servers stay valid.
+func (e *env) saveCA(pem []byte) (string, error) {
+	dir, err := e.folder()
+	if err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+	file := filepath.Join(dir, fmt.Sprintf("ca-%.4x.pem", sha256.Sum256(pem)))
+	return file, os.WriteFile(file, pem, 0o600)
+}
