@@ -118,15 +118,21 @@ func (s *server) updateApp(ctx context.Context, actor registry.Actor, in *struct
 	InApp
 	Body AppChange
 }) (*body[App], error) {
-	if in.Body.Rights != nil {
-		if err := s.registry.SetApplicationRights(ctx, actor, in.Body.Rights.of(registry.Application{Org: in.org(), Key: in.Key})); err != nil {
-			return nil, err
+	err := s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
+		if in.Body.Rights != nil {
+			if err := s.registry.SetApplicationRights(ctx, actor, in.Body.Rights.of(registry.Application{Org: in.org(), Key: in.Key})); err != nil {
+				return err
+			}
 		}
-	}
-	if in.Body.Disabled != nil {
-		if err := s.registry.SetApplicationDisabled(ctx, actor, in.org(), in.Key, *in.Body.Disabled); err != nil {
-			return nil, err
+		if in.Body.Disabled != nil {
+			if err := s.registry.SetApplicationDisabled(ctx, actor, in.org(), in.Key, *in.Body.Disabled); err != nil {
+				return err
+			}
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return s.getApp(ctx, actor, &in.InApp)
 }

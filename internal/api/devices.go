@@ -131,25 +131,31 @@ func (s *server) updateDevice(ctx context.Context, actor registry.Actor, in *str
 	InDevice
 	Body DeviceChange
 }) (*body[Device], error) {
-	if in.Body.Gateway != nil {
-		if err := s.registry.SetDeviceGateway(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Gateway); err != nil {
-			return nil, err
+	err := s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
+		if in.Body.Gateway != nil {
+			if err := s.registry.SetDeviceGateway(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Gateway); err != nil {
+				return err
+			}
 		}
-	}
-	if in.Body.Registers != nil {
-		if err := s.registry.SetDeviceRegisters(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Registers); err != nil {
-			return nil, err
+		if in.Body.Registers != nil {
+			if err := s.registry.SetDeviceRegisters(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Registers); err != nil {
+				return err
+			}
 		}
-	}
-	if in.Body.Disabled != nil {
-		if err := s.registry.SetDeviceDisabled(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Disabled); err != nil {
-			return nil, err
+		if in.Body.Disabled != nil {
+			if err := s.registry.SetDeviceDisabled(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Disabled); err != nil {
+				return err
+			}
 		}
-	}
-	if c, ok := detailsChange(in.Body.Info, in.Body.Metadata); ok {
-		if _, err := s.registry.DescribeDevice(ctx, actor, in.org(), in.Type, in.ID, c); err != nil {
-			return nil, err
+		if c, ok := detailsChange(in.Body.Info, in.Body.Metadata); ok {
+			if _, err := s.registry.DescribeDevice(ctx, actor, in.org(), in.Type, in.ID, c); err != nil {
+				return err
+			}
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return s.getDevice(ctx, actor, &in.InDevice)
 }

@@ -93,30 +93,34 @@ func (s *server) updateOrg(ctx context.Context, actor registry.Actor, in *struct
 	if err != nil {
 		return nil, err
 	}
-	if in.Body.Name != nil {
-		o.Name = *in.Body.Name
-		if o, err = s.registry.UpdateOrg(ctx, actor, o); err != nil {
-			return nil, err
+	err = s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
+		if in.Body.Name != nil {
+			o.Name = *in.Body.Name
+			if _, err := s.registry.UpdateOrg(ctx, actor, o); err != nil {
+				return err
+			}
 		}
-	}
-	if in.Body.Home != nil {
-		if o, err = s.registry.SetHome(ctx, actor, o.ID, registry.HomeChange(*in.Body.Home)); err != nil {
-			return nil, err
+		if in.Body.Home != nil {
+			if _, err := s.registry.SetHome(ctx, actor, o.ID, registry.HomeChange(*in.Body.Home)); err != nil {
+				return err
+			}
 		}
-	}
-	if in.Body.SecondFactor != nil {
-		if err := s.registry.SetSecondFactor(ctx, actor, o.ID, *in.Body.SecondFactor); err != nil {
-			return nil, err
+		if in.Body.SecondFactor != nil {
+			if err := s.registry.SetSecondFactor(ctx, actor, o.ID, *in.Body.SecondFactor); err != nil {
+				return err
+			}
 		}
-		o.SecondFactor = *in.Body.SecondFactor
-	}
-	if in.Body.Disabled != nil {
-		if err := s.registry.SetOrgDisabled(ctx, actor, o.ID, *in.Body.Disabled); err != nil {
-			return nil, err
+		if in.Body.Disabled != nil {
+			if err := s.registry.SetOrgDisabled(ctx, actor, o.ID, *in.Body.Disabled); err != nil {
+				return err
+			}
 		}
-		o.Disabled = *in.Body.Disabled
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
-	return &body[Org]{Body: org(o)}, nil
+	return s.getOrg(ctx, actor, &in.InOrg)
 }
 
 func (s *server) deleteOrg(ctx context.Context, actor registry.Actor, in *InOrg) error {

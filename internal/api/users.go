@@ -154,25 +154,31 @@ func (s *server) updateUser(ctx context.Context, actor registry.Actor, in *struc
 	InUser
 	Body UserChange
 }) (*body[User], error) {
-	if in.Body.Rules != nil {
-		if err := s.registry.SetUserRules(ctx, actor, in.org(), in.Name, registryRules(*in.Body.Rules)); err != nil {
-			return nil, err
+	err := s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
+		if in.Body.Rules != nil {
+			if err := s.registry.SetUserRules(ctx, actor, in.org(), in.Name, registryRules(*in.Body.Rules)); err != nil {
+				return err
+			}
 		}
-	}
-	if in.Body.Role != nil {
-		if err := s.registry.SetUserRole(ctx, actor, in.org(), in.Name, *in.Body.Role); err != nil {
-			return nil, err
+		if in.Body.Role != nil {
+			if err := s.registry.SetUserRole(ctx, actor, in.org(), in.Name, *in.Body.Role); err != nil {
+				return err
+			}
 		}
-	}
-	if in.Body.Clients != nil {
-		if err := s.registry.SetUserClients(ctx, actor, in.org(), in.Name, *in.Body.Clients); err != nil {
-			return nil, err
+		if in.Body.Clients != nil {
+			if err := s.registry.SetUserClients(ctx, actor, in.org(), in.Name, *in.Body.Clients); err != nil {
+				return err
+			}
 		}
-	}
-	if in.Body.Disabled != nil {
-		if err := s.registry.SetUserDisabled(ctx, actor, in.org(), in.Name, *in.Body.Disabled); err != nil {
-			return nil, err
+		if in.Body.Disabled != nil {
+			if err := s.registry.SetUserDisabled(ctx, actor, in.org(), in.Name, *in.Body.Disabled); err != nil {
+				return err
+			}
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return s.getUser(ctx, actor, &in.InUser)
 }

@@ -209,3 +209,11 @@ func New(c Config) *Registry {
 func (r *Registry) Changes(ctx context.Context) iter.Seq2[auth.Change, error] {
 	return r.core.Changes(ctx)
 }
+
+// Atomically commits all changes that edit makes as a in org, or none. It is for the
+// setters of existing things, called one after the other with the context that edit is
+// given. They write only after edit has returned, so ignore the values they return and
+// read the result afterwards.
+func (r *Registry) Atomically(ctx context.Context, a Actor, org auth.OrgID, edit func(context.Context) error) error {
+	return r.core.Atomically(ctx, a, org, edit)
+}

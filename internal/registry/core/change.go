@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/store"
 )
 
-// A LimitKey names a device type or, without typ, an organisation.
+// A LimitKey names a device type or, without Type, an organisation.
 type LimitKey struct {
 	Org  auth.OrgID
 	Type string
@@ -45,8 +45,12 @@ func (r *Core) Change(ctx context.Context, a Actor, fn func(*store.Tx) (Effect, 
 	})
 }
 
-// ChangeMany is change for what does several things at once, each with its record.
+// ChangeMany is Change for what does several things at once, each with its record.
 func (r *Core) ChangeMany(ctx context.Context, a Actor, fn func(*store.Tx) ([]Effect, error)) error {
+	if writes, ok := ctx.Value(pendingKey{}).(*pending); ok { // inside Atomically
+		*writes = append(*writes, fn)
+		return nil
+	}
 	var did []Effect
 	complete := false
 	err := r.DB.Update(ctx, func(tx *store.Tx) error {
@@ -70,7 +74,7 @@ func (r *Core) ChangeMany(ctx context.Context, a Actor, fn func(*store.Tx) ([]Ef
 			r.Announce(e)
 		}
 	}
-	return Fault(err)
+	return Outage.Wrap(err)
 }
 
 // Event returns the audit record of e, done by a.
