@@ -4,30 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/registry"
 )
-
-// alertRoutes is the routes of alerts and where they are sent.
-func (s *server) alertRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/alerts", "list-alerts", "List what was unusual, latest first", s.listAlerts)
-	update(s, a, "/orgs/{org}/alerts/{id}", "update-alert", "Acknowledge, resolve or reopen an alert", s.updateAlert)
-	single(s, a, "/orgs/{org}/alert-emails", "get-alert-emails", "To which e-mail addresses alerts go", s.getAlertEmails)
-	replace(s, a, "/orgs/{org}/alert-emails", "put-alert-emails", "Replace to which e-mail addresses alerts go", s.putAlertEmails)
-	get(s, a, "/me/alerts", "list-alert-choices", "Which alerts the caller is told of by e-mail", s.listAlertChoices)
-	replace(s, a, "/me/alerts/{org}", "put-alert-choice", "Choose which alerts of an organisation the caller is told of by e-mail", s.putAlertChoice)
-	get(s, a, "/orgs/{org}/webhooks", "list-webhooks", "List the webhooks that alerts are sent to", s.listWebhooks)
-	create(s, a, "/orgs/{org}/webhooks", "create-webhook", "Create a webhook; its secret is shown once", s.createWebhook)
-	update(s, a, "/orgs/{org}/webhooks/{id}", "update-webhook", "Change, disable or enable a webhook", s.updateWebhook)
-	remove(s, a, "/orgs/{org}/webhooks/{id}", "delete-webhook", "Delete a webhook, and what was to be sent to it", s.deleteWebhook)
-	get(s, a, "/orgs/{org}/webhooks/{id}/deliveries", "list-deliveries", "List what was and is to be sent to a webhook, latest first", s.listDeliveries)
-	get(s, a, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}", "get-delivery", "Show what was sent to a webhook, and what it answered each time", s.getDelivery)
-	act(s, a, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}/resend", "resend-delivery", "Send the same to a webhook again, now", s.resendDelivery)
-	act(s, a, "/orgs/{org}/webhooks/{id}/test", "test-webhook", "Send a test to a webhook", s.testWebhook)
-	act(s, a, "/orgs/{org}/webhooks/{id}/secret", "rotate-webhook-secret", "Replace a webhook's secret; the former one signs too for a day", s.rotateWebhookSecret)
-}
 
 // Alert says that something is unusual.
 type Alert struct {

@@ -4,18 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/keepmq/keepmq/internal/registry"
 )
-
-// batchRoutes is the routes of tokens with which many devices enrol.
-func (s *server) batchRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/enrolments", "list-batches", "List the tokens with which many devices enrol, latest first", s.listBatches)
-	create(s, a, "/orgs/{org}/enrolments", "create-batch", "Make a token with which many devices enrol themselves, and are made by that", s.createBatch)
-	get(s, a, "/orgs/{org}/enrolments/{id}/devices", "list-batch-devices", "List the devices that enrolled with such a token", s.listBatchDevices)
-	remove(s, a, "/orgs/{org}/enrolments/{id}", "end-batch", "Have nobody enrol with such a token any more; who has stays", s.endBatch)
-}
 
 // NewBatch is what a token for many devices is made of.
 type NewBatch struct {

@@ -4,22 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/userfile"
 )
-
-// bridgeRoutes are the routes of bridges to other brokers.
-func (s *server) bridgeRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/bridges", "list-bridges", "List bridges to other brokers, and how they are doing", s.listBridges)
-	create(s, a, "/orgs/{org}/bridges", "create-bridge", "Make a bridge; it never may do more than the caller", s.createBridge)
-	single(s, a, "/orgs/{org}/bridges/{name}", "get-bridge", "Show a bridge", s.getBridge)
-	update(s, a, "/orgs/{org}/bridges/{name}", "update-bridge", "Stop a bridge, or have it go on; what waits for it is kept", s.updateBridge)
-	remove(s, a, "/orgs/{org}/bridges/{name}", "delete-bridge", "Remove a bridge, and what waits for it here", s.deleteBridge)
-}
 
 // BridgeRoute says which topics go which way over a bridge.
 type BridgeRoute struct {

@@ -4,21 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 )
-
-// certificateRoutes are the routes of the certificates of all devices.
-func (s *server) certificateRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/certificates", "list-ending-certificates", "List devices whose newest certificate ends soon or has ended", s.listEnding)
-	get(s, a, "/orgs/{org}/certificate-standings", "list-certificate-standings", "How the devices of each type stand with their certificates", s.certificateStandings)
-	get(s, a, "/server/renewals", "get-renewals", "How the devices of the whole installation stand with their certificates", s.getRenewals)
-	single(s, a, "/orgs/{org}/recovery", "get-recovery", "Whether devices renew a certificate that has ended", s.getRecovery)
-	replace(s, a, "/orgs/{org}/recovery", "put-recovery", "Set for how long after its end, and how often, devices renew a certificate", s.putRecovery)
-}
 
 // DeviceCertificate is a certificate that a device has.
 type DeviceCertificate struct {

@@ -4,23 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 )
-
-// credentialRoutes are the routes of what all tokens have in common.
-func (s *server) credentialRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/credentials", "list-credentials", "Report on tokens: age, end, last use; a page can be short and still have a next", s.listCredentials)
-	update(s, a, "/orgs/{org}/devices/{type}/{id}/token", "update-device-token", "Set when a device's token ends", s.updateDeviceToken)
-	remove(s, a, "/orgs/{org}/devices/{type}/{id}/token/before", "retire-device-token", "End a device's token from before the last rotation now", s.retireDeviceToken)
-	update(s, a, "/orgs/{org}/apps/{key}/token", "update-app-token", "Set when an API key's token ends", s.updateAppToken)
-	remove(s, a, "/orgs/{org}/apps/{key}/token/before", "retire-app-token", "End an API key's token from before the last rotation now", s.retireAppToken)
-	update(s, a, "/orgs/{org}/users/{name}/password", "update-user-password", "Set when an MQTT user's password ends", s.updateUserPassword)
-	remove(s, a, "/orgs/{org}/users/{name}/password/before", "retire-user-password", "End an MQTT user's password from before the last rotation now", s.retireUserPassword)
-}
 
 // Rotation is how a token is replaced.
 type Rotation struct {

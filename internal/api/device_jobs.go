@@ -4,20 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/registry"
 )
-
-// jobRoutes is the routes of what is done with many devices.
-func (s *server) jobRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/device-jobs", "list-device-jobs", "List what is done with many devices, and was in the last 30 days, latest first", s.listJobs)
-	create(s, a, "/orgs/{org}/device-jobs", "create-device-job", "Do one thing with many devices; it goes on when the caller leaves", s.createJob)
-	get(s, a, "/orgs/{org}/device-jobs/{id}", "get-device-job", "Show how far a job has come, and with which devices it could not do it", s.getJob)
-	end(s, a, "/orgs/{org}/device-jobs/{id}/cancel", "cancel-device-job", "Do nothing with the devices that are left", s.cancelJob)
-}
 
 // DeviceFilter chooses devices. What is absent does not matter.
 type DeviceFilter struct {

@@ -19,20 +19,6 @@ import (
 // estBase is where enrolment over secure transport is (RFC 7030, section 3.2.2).
 const estBase = "/.well-known/est/"
 
-// estRoutes are the operations of EST. A device comes with its one-time token as
-// the password of HTTP Basic, and later with its certificate; its names come from
-// there, never from the request. A token that is for many devices leaves the choice
-// to the user name, TYPE/ID.
-func (s *server) estRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET "+estBase+"cacerts", s.est(s.estCACerts))
-	mux.HandleFunc("GET "+estBase+"csrattrs", s.est(s.estAttributes))
-	mux.HandleFunc("POST "+estBase+"simpleenroll", s.est(s.estEnrol))
-	mux.HandleFunc("POST "+estBase+"simplereenroll", s.est(s.estRenew))
-	for _, op := range []string{"serverkeygen", "fullcmc"} {
-		mux.HandleFunc("POST "+estBase+op, s.estRefused)
-	}
-}
-
 func (s *server) est(h func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		err := h(w, r)

@@ -12,15 +12,6 @@ import (
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
-// letterRoutes is the routes of what people are sent, and of the codes in it.
-func (s *server) letterRoutes(a huma.API) {
-	act(s, a, "/me/email", "confirm-email", "Confirm the caller's e-mail address with the code that was sent there", s.confirmEmail)
-	get(s, a, "/letters", "list-letters", "List the e-mails to people, and what became of them, latest first", s.listLetters)
-	openEnd(s, a, "/sign-in/forgotten", "forgot-password", "Have a link for a new password sent; the answer does not tell whether there is such a person", s.forgotPassword)
-	openEnd(s, a, "/sign-in/reset", "reset-password", "Set a new password with the code of the link that was sent; it signs out everywhere", s.resetPassword)
-	openEnd(s, a, "/sign-in/disown", "disown", "Say that one did not do what a notice tells of, with the code of its link: it signs out everywhere, and sends a link for a new password", s.disown)
-}
-
 // openEnd is end for an operation that needs no caller.
 func openEnd[I any](s *server, a huma.API, path, id, summary string, h func(context.Context, registry.Actor, *I) error) {
 	register(s, a, http.MethodPost, path, id, summary, http.StatusNoContent, false,

@@ -5,35 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/registry"
 )
-
-// managementRoutes is the routes of what devices report, and of what they are asked to do.
-func (s *server) managementRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/devices/{type}/{id}/states", "list-device-states", "What is known about a device, as each logical interface has it", s.listStates)
-	remove(s, a, "/orgs/{org}/devices/{type}/{id}/states/{interface}", "reset-device-state", "Forget the state of a device in one interface; it begins again", s.resetState)
-	const device = "/orgs/{org}/devices/{type}/{id}"
-	get(s, a, device+"/management", "get-device-management", "What a managed device supports, and its firmware", s.getManaged)
-	get(s, a, device+"/location", "get-device-location", "Where a device is", s.getLocation)
-	replace(s, a, device+"/location", "put-device-location", "Say where a device is", s.putLocation)
-	get(s, a, device+"/diagnostics", "get-device-diagnostics", "What a device, or somebody for it, has noted in the last seven days, latest first", s.getDiagnostics)
-	remove(s, a, device+"/diagnostics", "clear-device-diagnostics", "Forget what was noted about a device", s.clearDiagnostics)
-
-	get(s, a, "/orgs/{org}/requests", "list-requests", "List what devices were asked to do, latest first", s.listRequests)
-	create(s, a, "/orgs/{org}/requests", "create-request", "Ask managed devices to do something: all, or none if one cannot", s.createRequest)
-	get(s, a, "/orgs/{org}/requests/{id}", "get-request", "Show a request to devices", s.getRequest)
-	get(s, a, "/orgs/{org}/requests/{id}/devices", "list-request-devices", "List what has become of a request for each device", s.listProgress)
-	end(s, a, "/orgs/{org}/requests/{id}/cancel", "cancel-request", "Ask devices no more; what they have begun they go on with", s.cancelRequest)
-	remove(s, a, "/orgs/{org}/requests/{id}", "delete-request", "Forget a request", s.deleteRequest)
-
-	get(s, a, "/orgs/{org}/action-bundles", "list-action-bundles", "List the actions that the organisation has thought of for its devices", s.listBundles)
-	replace(s, a, "/orgs/{org}/action-bundles/{id}", "put-action-bundle", "Make or change a bundle of such actions", s.putBundle)
-	remove(s, a, "/orgs/{org}/action-bundles/{id}", "delete-action-bundle", "Delete a bundle of actions; what devices were asked goes on", s.deleteBundle)
-}
 
 func (in InDevice) name() manage.Name { return manage.Name{Org: in.org(), Type: in.Type, ID: in.ID} }
 

@@ -5,16 +5,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/keepmq/keepmq/internal/registry"
 )
-
-func (s *server) monitorRoutes(a huma.API) {
-	get(s, a, "/monitors", "list-monitors", "List the programs that read the installation's metrics", s.listMonitors)
-	create(s, a, "/monitors", "create-monitor", "Let a program read the installation's metrics; its token is shown once", s.createMonitor)
-	remove(s, a, "/monitors/{name}", "delete-monitor", "Let a program read the installation's metrics no more", s.deleteMonitor)
-}
 
 // Monitor is a program that reads the metrics.
 type Monitor struct {

@@ -17,17 +17,6 @@ import (
 
 const deviceGrant = "urn:ietf:params:oauth:grant-type:device_code"
 
-// oauthRoutes are the endpoints of OAuth 2.1. They take forms and answer as its
-// standards say, and not as the rest of the API.
-func (s *server) oauthRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /.well-known/oauth-authorization-server", s.oauthMetadata)
-	mux.HandleFunc("GET /.well-known/jwks.json", s.tokenKeys)
-	mux.HandleFunc("POST /oauth/token", s.oauth(s.token))
-	mux.HandleFunc("POST /oauth/device", s.oauth(s.askDevice))
-	mux.HandleFunc("POST /oauth/revoke", s.oauth(s.revokeToken))
-	mux.HandleFunc("POST /oauth/introspect", s.oauth(s.introspect))
-}
-
 // nameOf returns the server by the name under which it was asked (RFC 8414 §2).
 func nameOf(r *http.Request) string { return (&url.URL{Scheme: "https", Host: r.Host}).String() }
 

@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"reflect"
 
 	"github.com/danielgtaylor/huma/v2"
 )
@@ -107,6 +108,159 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	mux.HandleFunc("GET "+base+"/{$}", s.read)
 
 	s.openapi, s.page = documents(a.OpenAPI())
+}
+
+// alertRoutes is the routes of alerts and where they are sent.
+func (s *server) alertRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/alerts", "list-alerts", "List what was unusual, latest first", s.listAlerts)
+	update(s, a, "/orgs/{org}/alerts/{id}", "update-alert", "Acknowledge, resolve or reopen an alert", s.updateAlert)
+	single(s, a, "/orgs/{org}/alert-emails", "get-alert-emails", "To which e-mail addresses alerts go", s.getAlertEmails)
+	replace(s, a, "/orgs/{org}/alert-emails", "put-alert-emails", "Replace to which e-mail addresses alerts go", s.putAlertEmails)
+	get(s, a, "/me/alerts", "list-alert-choices", "Which alerts the caller is told of by e-mail", s.listAlertChoices)
+	replace(s, a, "/me/alerts/{org}", "put-alert-choice", "Choose which alerts of an organisation the caller is told of by e-mail", s.putAlertChoice)
+	get(s, a, "/orgs/{org}/webhooks", "list-webhooks", "List the webhooks that alerts are sent to", s.listWebhooks)
+	create(s, a, "/orgs/{org}/webhooks", "create-webhook", "Create a webhook; its secret is shown once", s.createWebhook)
+	update(s, a, "/orgs/{org}/webhooks/{id}", "update-webhook", "Change, disable or enable a webhook", s.updateWebhook)
+	remove(s, a, "/orgs/{org}/webhooks/{id}", "delete-webhook", "Delete a webhook, and what was to be sent to it", s.deleteWebhook)
+	get(s, a, "/orgs/{org}/webhooks/{id}/deliveries", "list-deliveries", "List what was and is to be sent to a webhook, latest first", s.listDeliveries)
+	get(s, a, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}", "get-delivery", "Show what was sent to a webhook, and what it answered each time", s.getDelivery)
+	act(s, a, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}/resend", "resend-delivery", "Send the same to a webhook again, now", s.resendDelivery)
+	act(s, a, "/orgs/{org}/webhooks/{id}/test", "test-webhook", "Send a test to a webhook", s.testWebhook)
+	act(s, a, "/orgs/{org}/webhooks/{id}/secret", "rotate-webhook-secret", "Replace a webhook's secret; the former one signs too for a day", s.rotateWebhookSecret)
+}
+
+// batchRoutes is the routes of tokens with which many devices enrol.
+func (s *server) batchRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/enrolments", "list-batches", "List the tokens with which many devices enrol, latest first", s.listBatches)
+	create(s, a, "/orgs/{org}/enrolments", "create-batch", "Make a token with which many devices enrol themselves, and are made by that", s.createBatch)
+	get(s, a, "/orgs/{org}/enrolments/{id}/devices", "list-batch-devices", "List the devices that enrolled with such a token", s.listBatchDevices)
+	remove(s, a, "/orgs/{org}/enrolments/{id}", "end-batch", "Have nobody enrol with such a token any more; who has stays", s.endBatch)
+}
+
+// bridgeRoutes are the routes of bridges to other brokers.
+func (s *server) bridgeRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/bridges", "list-bridges", "List bridges to other brokers, and how they are doing", s.listBridges)
+	create(s, a, "/orgs/{org}/bridges", "create-bridge", "Make a bridge; it never may do more than the caller", s.createBridge)
+	single(s, a, "/orgs/{org}/bridges/{name}", "get-bridge", "Show a bridge", s.getBridge)
+	update(s, a, "/orgs/{org}/bridges/{name}", "update-bridge", "Stop a bridge, or have it go on; what waits for it is kept", s.updateBridge)
+	remove(s, a, "/orgs/{org}/bridges/{name}", "delete-bridge", "Remove a bridge, and what waits for it here", s.deleteBridge)
+}
+
+// certificateRoutes are the routes of the certificates of all devices.
+func (s *server) certificateRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/certificates", "list-ending-certificates", "List devices whose newest certificate ends soon or has ended", s.listEnding)
+	get(s, a, "/orgs/{org}/certificate-standings", "list-certificate-standings", "How the devices of each type stand with their certificates", s.certificateStandings)
+	get(s, a, "/server/renewals", "get-renewals", "How the devices of the whole installation stand with their certificates", s.getRenewals)
+	single(s, a, "/orgs/{org}/recovery", "get-recovery", "Whether devices renew a certificate that has ended", s.getRecovery)
+	replace(s, a, "/orgs/{org}/recovery", "put-recovery", "Set for how long after its end, and how often, devices renew a certificate", s.putRecovery)
+}
+
+// credentialRoutes are the routes of what all tokens have in common.
+func (s *server) credentialRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/credentials", "list-credentials", "Report on tokens: age, end, last use; a page can be short and still have a next", s.listCredentials)
+	update(s, a, "/orgs/{org}/devices/{type}/{id}/token", "update-device-token", "Set when a device's token ends", s.updateDeviceToken)
+	remove(s, a, "/orgs/{org}/devices/{type}/{id}/token/before", "retire-device-token", "End a device's token from before the last rotation now", s.retireDeviceToken)
+	update(s, a, "/orgs/{org}/apps/{key}/token", "update-app-token", "Set when an API key's token ends", s.updateAppToken)
+	remove(s, a, "/orgs/{org}/apps/{key}/token/before", "retire-app-token", "End an API key's token from before the last rotation now", s.retireAppToken)
+	update(s, a, "/orgs/{org}/users/{name}/password", "update-user-password", "Set when an MQTT user's password ends", s.updateUserPassword)
+	remove(s, a, "/orgs/{org}/users/{name}/password/before", "retire-user-password", "End an MQTT user's password from before the last rotation now", s.retireUserPassword)
+}
+
+// jobRoutes is the routes of what is done with many devices.
+func (s *server) jobRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/device-jobs", "list-device-jobs", "List what is done with many devices, and was in the last 30 days, latest first", s.listJobs)
+	create(s, a, "/orgs/{org}/device-jobs", "create-device-job", "Do one thing with many devices; it goes on when the caller leaves", s.createJob)
+	get(s, a, "/orgs/{org}/device-jobs/{id}", "get-device-job", "Show how far a job has come, and with which devices it could not do it", s.getJob)
+	end(s, a, "/orgs/{org}/device-jobs/{id}/cancel", "cancel-device-job", "Do nothing with the devices that are left", s.cancelJob)
+}
+
+// estRoutes are the operations of EST. A device comes with its one-time token as
+// the password of HTTP Basic, and later with its certificate; its names come from
+// there, never from the request. A token that is for many devices leaves the choice
+// to the user name, TYPE/ID.
+func (s *server) estRoutes(mux *http.ServeMux) {
+	mux.HandleFunc("GET "+estBase+"cacerts", s.est(s.estCACerts))
+	mux.HandleFunc("GET "+estBase+"csrattrs", s.est(s.estAttributes))
+	mux.HandleFunc("POST "+estBase+"simpleenroll", s.est(s.estEnrol))
+	mux.HandleFunc("POST "+estBase+"simplereenroll", s.est(s.estRenew))
+	for _, op := range []string{"serverkeygen", "fullcmc"} {
+		mux.HandleFunc("POST "+estBase+op, s.estRefused)
+	}
+}
+
+// letterRoutes is the routes of what people are sent, and of the codes in it.
+func (s *server) letterRoutes(a huma.API) {
+	act(s, a, "/me/email", "confirm-email", "Confirm the caller's e-mail address with the code that was sent there", s.confirmEmail)
+	get(s, a, "/letters", "list-letters", "List the e-mails to people, and what became of them, latest first", s.listLetters)
+	openEnd(s, a, "/sign-in/forgotten", "forgot-password", "Have a link for a new password sent; the answer does not tell whether there is such a person", s.forgotPassword)
+	openEnd(s, a, "/sign-in/reset", "reset-password", "Set a new password with the code of the link that was sent; it signs out everywhere", s.resetPassword)
+	openEnd(s, a, "/sign-in/disown", "disown", "Say that one did not do what a notice tells of, with the code of its link: it signs out everywhere, and sends a link for a new password", s.disown)
+}
+
+// managementRoutes is the routes of what devices report, and of what they are asked to do.
+func (s *server) managementRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/devices/{type}/{id}/states", "list-device-states", "What is known about a device, as each logical interface has it", s.listStates)
+	remove(s, a, "/orgs/{org}/devices/{type}/{id}/states/{interface}", "reset-device-state", "Forget the state of a device in one interface; it begins again", s.resetState)
+	const device = "/orgs/{org}/devices/{type}/{id}"
+	get(s, a, device+"/management", "get-device-management", "What a managed device supports, and its firmware", s.getManaged)
+	get(s, a, device+"/location", "get-device-location", "Where a device is", s.getLocation)
+	replace(s, a, device+"/location", "put-device-location", "Say where a device is", s.putLocation)
+	get(s, a, device+"/diagnostics", "get-device-diagnostics", "What a device, or somebody for it, has noted in the last seven days, latest first", s.getDiagnostics)
+	remove(s, a, device+"/diagnostics", "clear-device-diagnostics", "Forget what was noted about a device", s.clearDiagnostics)
+
+	get(s, a, "/orgs/{org}/requests", "list-requests", "List what devices were asked to do, latest first", s.listRequests)
+	create(s, a, "/orgs/{org}/requests", "create-request", "Ask managed devices to do something: all, or none if one cannot", s.createRequest)
+	get(s, a, "/orgs/{org}/requests/{id}", "get-request", "Show a request to devices", s.getRequest)
+	get(s, a, "/orgs/{org}/requests/{id}/devices", "list-request-devices", "List what has become of a request for each device", s.listProgress)
+	end(s, a, "/orgs/{org}/requests/{id}/cancel", "cancel-request", "Ask devices no more; what they have begun they go on with", s.cancelRequest)
+	remove(s, a, "/orgs/{org}/requests/{id}", "delete-request", "Forget a request", s.deleteRequest)
+
+	get(s, a, "/orgs/{org}/action-bundles", "list-action-bundles", "List the actions that the organisation has thought of for its devices", s.listBundles)
+	replace(s, a, "/orgs/{org}/action-bundles/{id}", "put-action-bundle", "Make or change a bundle of such actions", s.putBundle)
+	remove(s, a, "/orgs/{org}/action-bundles/{id}", "delete-action-bundle", "Delete a bundle of actions; what devices were asked goes on", s.deleteBundle)
+}
+
+func (s *server) monitorRoutes(a huma.API) {
+	get(s, a, "/monitors", "list-monitors", "List the programs that read the installation's metrics", s.listMonitors)
+	create(s, a, "/monitors", "create-monitor", "Let a program read the installation's metrics; its token is shown once", s.createMonitor)
+	remove(s, a, "/monitors/{name}", "delete-monitor", "Let a program read the installation's metrics no more", s.deleteMonitor)
+}
+
+// oauthRoutes are the endpoints of OAuth 2.1. They take forms and answer as its
+// standards say, and not as the rest of the API.
+func (s *server) oauthRoutes(mux *http.ServeMux) {
+	mux.HandleFunc("GET /.well-known/oauth-authorization-server", s.oauthMetadata)
+	mux.HandleFunc("GET /.well-known/jwks.json", s.tokenKeys)
+	mux.HandleFunc("POST /oauth/token", s.oauth(s.token))
+	mux.HandleFunc("POST /oauth/device", s.oauth(s.askDevice))
+	mux.HandleFunc("POST /oauth/revoke", s.oauth(s.revokeToken))
+	mux.HandleFunc("POST /oauth/introspect", s.oauth(s.introspect))
+}
+
+func (s *server) serviceRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/services", "list-services", "List service accounts", s.listServices)
+	single(s, a, "/orgs/{org}/services/{service}", "get-service", "Show a service account", s.getService)
+	replace(s, a, "/orgs/{org}/services/{service}", "put-service", "Make a service account, or change what its API keys may do", s.putService)
+	update(s, a, "/orgs/{org}/services/{service}", "update-service", "Disable or enable a service account with all its API keys", s.updateService)
+	remove(s, a, "/orgs/{org}/services/{service}", "delete-service", "Delete a service account that has no API keys", s.deleteService)
+}
+
+func (s *server) teamRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/teams", "list-teams", "List teams", s.listTeams)
+	single(s, a, "/orgs/{org}/teams/{team}", "get-team", "Show a team", s.getTeam)
+	replace(s, a, "/orgs/{org}/teams/{team}", "put-team", "Make a team, or change what it gives its members", s.putTeam)
+	remove(s, a, "/orgs/{org}/teams/{team}", "delete-team", "Delete a team; its members stay in the organisation", s.deleteTeam)
+	get(s, a, "/orgs/{org}/teams/{team}/members", "list-team-members", "List who is of a team", s.listTeamMembers)
+	update(s, a, "/orgs/{org}/teams/{team}/members", "update-team-members", "Take members into a team, and others out", s.updateTeamMembers)
+}
+
+func (s *server) traceRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/traces", "list-traces", "List the traces that run or can still be read", s.listTraces)
+	create(s, a, "/orgs/{org}/traces", "create-trace", "See for a while what passes between chosen clients and the server", s.createTrace)
+	get(s, a, "/orgs/{org}/traces/{id}/events", "read-trace", "Read a trace until it ends: a stream of JSON objects, one a line", s.readTrace)
+	remove(s, a, "/orgs/{org}/traces/{id}", "end-trace", "End a trace before its time", s.endTrace)
+	a.OpenAPI().Paths["/orgs/{org}/traces/{id}/events"].Get.Responses["200"].Content = map[string]*huma.MediaType{
+		ndjson: {Schema: a.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[TraceEvent](), true, "")}}
 }
 
 // accessRoutes are the routes of who may do what in an organisation.

@@ -4,18 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/keepmq/keepmq/internal/registry"
 )
-
-func (s *server) serviceRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/services", "list-services", "List service accounts", s.listServices)
-	single(s, a, "/orgs/{org}/services/{service}", "get-service", "Show a service account", s.getService)
-	replace(s, a, "/orgs/{org}/services/{service}", "put-service", "Make a service account, or change what its API keys may do", s.putService)
-	update(s, a, "/orgs/{org}/services/{service}", "update-service", "Disable or enable a service account with all its API keys", s.updateService)
-	remove(s, a, "/orgs/{org}/services/{service}", "delete-service", "Delete a service account that has no API keys", s.deleteService)
-}
 
 // Service is a service account.
 type Service struct {

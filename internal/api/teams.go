@@ -4,19 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/keepmq/keepmq/internal/registry"
 )
-
-func (s *server) teamRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/teams", "list-teams", "List teams", s.listTeams)
-	single(s, a, "/orgs/{org}/teams/{team}", "get-team", "Show a team", s.getTeam)
-	replace(s, a, "/orgs/{org}/teams/{team}", "put-team", "Make a team, or change what it gives its members", s.putTeam)
-	remove(s, a, "/orgs/{org}/teams/{team}", "delete-team", "Delete a team; its members stay in the organisation", s.deleteTeam)
-	get(s, a, "/orgs/{org}/teams/{team}/members", "list-team-members", "List who is of a team", s.listTeamMembers)
-	update(s, a, "/orgs/{org}/teams/{team}/members", "update-team-members", "Take members into a team, and others out", s.updateTeamMembers)
-}
 
 // Team is members of an organisation who have a role together.
 type Team struct {

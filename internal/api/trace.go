@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"reflect"
 	"sync"
 	"time"
 
@@ -18,15 +17,6 @@ import (
 
 // checkEvery is how often it is asked whether the reader of a stream may still read it.
 const checkEvery = 400 * time.Millisecond
-
-func (s *server) traceRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/traces", "list-traces", "List the traces that run or can still be read", s.listTraces)
-	create(s, a, "/orgs/{org}/traces", "create-trace", "See for a while what passes between chosen clients and the server", s.createTrace)
-	get(s, a, "/orgs/{org}/traces/{id}/events", "read-trace", "Read a trace until it ends: a stream of JSON objects, one a line", s.readTrace)
-	remove(s, a, "/orgs/{org}/traces/{id}", "end-trace", "End a trace before its time", s.endTrace)
-	a.OpenAPI().Paths["/orgs/{org}/traces/{id}/events"].Get.Responses["200"].Content = map[string]*huma.MediaType{
-		ndjson: {Schema: a.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[TraceEvent](), true, "")}}
-}
 
 const ndjson = "application/x-ndjson"
 
