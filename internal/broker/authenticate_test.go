@@ -534,7 +534,7 @@ func TestReauthenticationIsCharged(t *testing.T) {
 // While the last AUTH is still being written, CONNACK is left to who writes it: two at a time
 // would send what follows in any order.
 func TestConnackBehindAuth(t *testing.T) {
-	c := &conn{version: mqtt.V5, clientMax: mqtt.MaxPacketSize}
+	c := &conn{terms: terms{version: mqtt.V5, clientMax: mqtt.MaxPacketSize}}
 	c.out.running = true // and nc is nil: nobody else can write
 	if err := c.letIn(&mqtt.Connack{}, nil); err != nil {
 		t.Fatal(err)

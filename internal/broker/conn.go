@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -36,60 +35,17 @@ type conn struct {
 	wg     sync.WaitGroup // flusher, pump and their like
 	over   chan struct{}  // closed when nothing of it is left
 
-	// Set by connect and constant from then on.
-	version     mqtt.Version
-	bridge      bool // CONNECT had the bridge bit
-	id          engine.SessionID
-	sess        engine.Session
-	persistent  bool
-	expiry      time.Duration // changed by the reader at DISCONNECT
-	will        *engine.Will
-	keepAlive   time.Duration
-	clientMax   uint32 // largest packet the client accepts
-	window      int    // QoS 1 and 2 messages in flight to the client
-	quota       int    // QoS 1 and 2 messages in flight from the client
-	maxPacket   uint32 // largest packet from the client
-	aliasMax    int    // topic aliases the client accepts
-	problemInfo bool
-	enhanced    *enhanced     // nil: CONNECT named no authentication method
-	accepted    bool          // CONNACK with success was sent; guarded by out.mu
-	sent        atomic.Uint64 // a load: since Traffic looked
-	before      atomic.Uint64 // a load: in the minute before that
-	since       int64         // when it was let in, in Unix nanoseconds; others read it with b.mu
+	watch    atomic.Pointer[watched] // who looks at it; nil: nobody
+	ending   atomic.Bool             // out.end is set
+	accepted bool                    // CONNACK with success was sent; guarded by out.mu
 
-	refusalLogged    atomic.Int64 // when a refused message was logged, in Unix seconds
-	refusalsUnlogged atomic.Int64 // since then
-
-	received atomic.Uint64 // bytes from the client
-	written  atomic.Uint64 // bytes to it
-	counted  atomic.Uint64 // of both, those that Carried has told
-
-	ending atomic.Bool // out.end is set
-	ended  atomic.Bool // the engine has ended the session: the will is ours
-
-	tenant  *tenant // its organisation
-	group   *group  // its device type, or what other clients of its kind share
-	older   *conn   // with younger, a list of those of one owner; guarded by b.mu
-	younger *conn
-
-	watch  atomic.Pointer[watched] // who looks at it; nil: nobody
-	grant  atomic.Pointer[auth.Grant]
-	limits atomic.Pointer[quota.Limits] // what the grant and the installation allow
-	heard  atomic.Int64                 // since when the client is silent, in Unix nanoseconds; 0: we are not listening
-	alive  *time.Timer                  // for CONNECT, then for the keep alive
-	until  *time.Timer                  // for the end of the credential
-
-	// Used by the reader only.
-	worker    *poll.Worker // nil: it has a goroutine of its own
-	in        inbuf
-	at        quota.Moment // see now
-	work      *scratch
-	passed    func(error) // passedOn, made with the first QoS 0 message
-	aliases   map[uint16]string
-	known     *known // nil: it has published nothing yet
-	published uint64 // messages from the client
-	messages  quota.Bucket
-	bytes     quota.Bucket
+	// Its state, by job; see conn_state.go.
+	terms
+	hold
+	standing
+	deadlines
+	inbound
+	meters
 
 	turn sync.Mutex // a session takes one call at a time, this one at its turn; guards until and subs too
 	subs subscriptions
@@ -123,8 +79,8 @@ func (b *Broker) serve(p *peer, nc net.Conn) {
 func newConn(b *Broker, p *peer, nc net.Conn) *conn {
 	c := &conn{
 		b: b, nc: nc, peer: p, over: make(chan struct{}),
-		work:      scratches.Get().(*scratch),
-		clientMax: mqtt.MaxPacketSize, problemInfo: true,
+		inbound: inbound{work: scratches.Get().(*scratch)},
+		terms:   terms{clientMax: mqtt.MaxPacketSize, problemInfo: true},
 	}
 	if nc == net.Conn(p) {
 		c.wire = p.wire

@@ -145,7 +145,7 @@ func BenchmarkLimitsChanged(b *testing.B) {
 	br := newBroker(b, newMemory(), dir, nil)
 	for i := range many {
 		p := auth.Principal{Org: testOrg, Kind: auth.Device, ID: "pump:" + fmt.Sprint(i)}
-		c := &conn{b: br, id: engine.SessionID{Owner: p, Client: p.ID}}
+		c := &conn{b: br, hold: hold{id: engine.SessionID{Owner: p, Client: p.ID}}}
 		c.tenant, c.group = br.tenantOf(p)
 		c.setGrant(auth.NewGrant(auth.Spec{Ref: auth.Ref{Principal: p}, Rules: all()}), br.changes.Load())
 		br.mu.Lock()

@@ -1,0 +1,82 @@
+package broker
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/poll"
+	"github.com/keepmq/keepmq/internal/quota"
+)
+
+// terms are what CONNECT and CONNACK agreed on. They are constant from then on.
+type terms struct {
+	version     mqtt.Version
+	bridge      bool // CONNECT had the bridge bit
+	persistent  bool
+	problemInfo bool
+	clientMax   uint32 // largest packet the client accepts
+	maxPacket   uint32 // largest packet from the client
+	keepAlive   time.Duration
+	window      int       // QoS 1 and 2 messages in flight to the client
+	quota       int       // QoS 1 and 2 messages in flight from the client
+	aliasMax    int       // topic aliases the client accepts
+	enhanced    *enhanced // nil: CONNECT named no authentication method
+}
+
+// hold is the session that a connection holds. It is set by connect.
+type hold struct {
+	id     engine.SessionID
+	sess   engine.Session
+	expiry time.Duration // changed by the reader at DISCONNECT
+	will   *engine.Will
+	ended  atomic.Bool // the engine has ended the session: the will is ours
+}
+
+// standing is whom a connection belongs to and what it may do.
+type standing struct {
+	grant  atomic.Pointer[auth.Grant]
+	limits atomic.Pointer[quota.Limits] // what the grant and the installation allow
+
+	tenant  *tenant // its organisation
+	group   *group  // its device type, or what other clients of its kind share
+	older   *conn   // with younger, a list of those of one owner; guarded by b.mu
+	younger *conn
+}
+
+// deadlines end a connection that is silent or whose credential has expired.
+type deadlines struct {
+	heard atomic.Int64 // since when the client is silent, in Unix nanoseconds; 0: we are not listening
+	alive *time.Timer  // for CONNECT, then for the keep alive
+	until *time.Timer  // for the end of the credential
+}
+
+// inbound is the state of the goroutine that reads a connection. No other may use it.
+type inbound struct {
+	worker    *poll.Worker // nil: it has a goroutine of its own
+	in        inbuf
+	at        quota.Moment // see now
+	work      *scratch
+	passed    func(error) // passedOn, made with the first QoS 0 message
+	aliases   map[uint16]string
+	known     *known // nil: it has published nothing yet
+	published uint64 // messages from the client
+	messages  quota.Bucket
+	bytes     quota.Bucket
+}
+
+// meters count the traffic and the refusals of a connection.
+type meters struct {
+	since  int64         // when it was let in, in Unix nanoseconds; others read it with b.mu
+	sent   atomic.Uint64 // a load: since Traffic looked
+	before atomic.Uint64 // a load: in the minute before that
+
+	received atomic.Uint64 // bytes from the client
+	written  atomic.Uint64 // bytes to it
+	counted  atomic.Uint64 // of both, those that Carried has told
+
+	refusalLogged    atomic.Int64 // when a refused message was logged, in Unix seconds
+	refusalsUnlogged atomic.Int64 // since then
+}
