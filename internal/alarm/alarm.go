@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/alert"
-	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -143,11 +142,7 @@ func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.Or
 			}
 		}
 		tx.OnCommit(s.wake)
-		return record(ctx, tx, a, org, "alarm.acknowledge", x.ID, map[string]any{"rule": x.Rule, "comment": comment})
+		return a.Record(ctx, tx, org, "alarm.acknowledge", x.ID, map[string]any{"rule": x.Rule, "comment": comment})
 	})
 	return x, err
-}
-
-func record(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, action, target string, detail map[string]any) error {
-	return audit.Append(ctx, tx, audit.Event{Org: org, Actor: a.Principal, Action: action, Target: target, Detail: detail, Address: a.Address, RequestID: a.RequestID})
 }

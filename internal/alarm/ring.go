@@ -72,7 +72,7 @@ func (s *Service) clear(ctx context.Context, tx *store.Tx, org auth.OrgID, readi
 		append([]any{org, time.Now().UnixMicro(), reading * 1000}, args...)...)
 	for i := 0; i < len(all) && err == nil; i++ {
 		if err = s.Alerts.Follow(ctx, tx, all[i].alert(), alert.Resolved); err == nil {
-			err = record(ctx, tx, self, org, "alarm.clear", all[i].ID, map[string]any{"rule": all[i].Rule})
+			err = self.Record(ctx, tx, org, "alarm.clear", all[i].ID, map[string]any{"rule": all[i].Rule})
 		}
 	}
 	tx.OnCommit(s.wake)

@@ -70,7 +70,7 @@ func (s *Service) Create(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		} else if err != nil {
 			return err
 		}
-		return record(ctx, tx, a, org, "alarm.create", r.Name, map[string]any{"condition": r.Condition(), "device": r.Source, "severity": string(r.Severity)})
+		return a.Record(ctx, tx, org, "alarm.create", r.Name, map[string]any{"condition": r.Condition(), "device": r.Source, "severity": string(r.Severity)})
 	})
 }
 
@@ -91,7 +91,7 @@ func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		if err := s.clear(ctx, tx, org, 0, `rule = $4`, name); err != nil {
 			return err
 		}
-		return record(ctx, tx, a, org, "alarm.delete", name, nil)
+		return a.Record(ctx, tx, org, "alarm.delete", name, nil)
 	})
 }
 

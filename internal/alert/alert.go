@@ -18,7 +18,6 @@ import (
 	"log/slog"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/google/uuid"
 
@@ -26,6 +25,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert/webhook"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/permission"
@@ -120,22 +120,6 @@ func newID() (string, error) {
 	return id.String(), err
 }
 
-// clip bounds a text in which there is what a client chose, and makes it fit to
-// be shown.
-func clip(s string) string {
-	out := make([]rune, 0, maxText)
-	for _, c := range s {
-		if len(out) == cap(out) {
-			break
-		}
-		if !unicode.IsPrint(c) {
-			c = '?'
-		}
-		out = append(out, c)
-	}
-	return string(out)
-}
-
 // Raise stores an alert and what is to be sent for it, or counts it if the same
 // is there already. Of a only Org, Rule, Subject and Summary are used.
 func (s *Service) Raise(ctx context.Context, a Alert) error {
@@ -148,7 +132,7 @@ func (s *Service) Raise(ctx context.Context, a Alert) error {
 
 // raiseIn is Raise within a transaction.
 func (s *Service) raiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
-	a.Subject, a.Summary = clip(a.Subject), clip(a.Summary)
+	a.Subject, a.Summary = clip.Printable(a.Subject, maxText), clip.Printable(a.Summary, maxText)
 	now := s.Now().UTC()
 	same, err := count(ctx, tx, a, now)
 	if err != nil || same {
@@ -306,16 +290,11 @@ func view[T any, P interface {
 		all, err = collect[T, P](ctx, tx, query, args...)
 		return err
 	})
-	return all, fault(err)
+	return all, outage.Wrap(err)
 }
 
-// fault gives an error of the store its code.
-func fault(err error) error {
-	if err == nil || errs.CodeOf(err) != errs.Internal {
-		return err
-	}
-	return errs.Wrap(errs.Unavailable, err, "alerts cannot be read or changed now; try again")
-}
+// outage is what callers see when the store fails.
+const outage errs.Outage = "alerts cannot be read or changed now; try again"
 
 // SetState acknowledges, resolves or reopens an alert.
 func (s *Service) SetState(ctx context.Context, a registry.Actor, org auth.OrgID, id, state string) (Alert, error) {
@@ -333,7 +312,7 @@ func (s *Service) SetState(ctx context.Context, a registry.Actor, org auth.OrgID
 			return err
 		}
 		if len(all) == 0 {
-			return errs.E(errs.NotFound, "alert %q not found", clip(id))
+			return errs.E(errs.NotFound, "alert %q not found", clip.Printable(id, maxText))
 		}
 		now = all[0]
 		return nil
@@ -343,12 +322,11 @@ func (s *Service) SetState(ctx context.Context, a registry.Actor, org auth.OrgID
 
 // change runs fn and the record of it in one transaction.
 func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, action, target string, detail map[string]any, fn func(*store.Tx) error) error {
-	return fault(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		if err := fn(tx); err != nil {
 			return err
 		}
-		return audit.Append(ctx, tx, audit.Event{Org: org, Actor: a.Principal, Action: action, Target: target, Detail: detail,
-			Address: clip(a.Address), RequestID: clip(a.RequestID)})
+		return a.Record(ctx, tx, org, action, target, detail)
 	}))
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -60,7 +61,7 @@ type Sent struct {
 func readDelivery(ctx context.Context, tx *store.Tx, org auth.OrgID, hook, id string) (Delivery, error) {
 	all, err := collect[Delivery](ctx, tx, `SELECT `+deliveryColumns+` FROM alert_delivery WHERE org = $1 AND id = $2 AND target = $3 AND kind = 'webhook'`, org, id, hook)
 	if err == nil && len(all) == 0 {
-		err = errs.E(errs.NotFound, "delivery %q not found", clip(id))
+		err = errs.E(errs.NotFound, "delivery %q not found", clip.Printable(id, maxText))
 	}
 	if err != nil {
 		return Delivery{}, err
@@ -81,7 +82,7 @@ func (s *Service) OneDelivery(ctx context.Context, a registry.Actor, org auth.Or
 		x.Attempts, err = collect[Attempt](ctx, tx, `SELECT number, made_at, took, status, error FROM webhook_attempt WHERE org = $1 AND delivery = $2 ORDER BY number DESC`, org, id)
 		return err
 	})
-	return x, fault(err)
+	return x, outage.Wrap(err)
 }
 
 // Resend has something sent to a webhook again: now, with the same id, and with as many
@@ -90,7 +91,7 @@ func (s *Service) Resend(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertWrite); err != nil {
 		return Delivery{}, err
 	}
-	err = s.change(ctx, a, org, "webhook.resend", hook, map[string]any{"delivery": clip(id)}, func(tx *store.Tx) error {
+	err = s.change(ctx, a, org, "webhook.resend", hook, map[string]any{"delivery": clip.Printable(id, maxText)}, func(tx *store.Tx) error {
 		h, err := readWebhook(ctx, tx, org, hook)
 		if err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/letter"
 	"github.com/keepmq/keepmq/internal/permission"
@@ -120,7 +121,7 @@ func (s *Service) Unsubscribe(ctx context.Context, org auth.OrgID, person, proof
 	if !hmac.Equal([]byte(proof), []byte(s.unsubscribe(org, person))) {
 		return errs.E(errs.Denied, "the link is not whole; copy all of it, or choose on the page Your account")
 	}
-	return fault(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM alert_choice WHERE org = $1 AND person = $2`, org, person)
 		if err != nil {
 			return err
@@ -129,7 +130,7 @@ func (s *Service) Unsubscribe(ctx context.Context, org auth.OrgID, person, proof
 			return err // it is so already
 		}
 		return audit.Append(ctx, tx, audit.Event{Org: org, Actor: auth.Principal{Kind: auth.Person, ID: person}, Action: "alert.choose", Target: person,
-			Detail: map[string]any{"often": Never, "by": "link"}, Address: clip(address)})
+			Detail: map[string]any{"often": Never, "by": "link"}, Address: clip.Printable(address, maxText)})
 	}))
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert/mail"
 	"github.com/keepmq/keepmq/internal/alert/webhook"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -103,7 +104,7 @@ func (s *Service) Deliveries(ctx context.Context, a registry.Actor, org auth.Org
 		all, err = collect[Delivery](ctx, tx, q, org, hook, before, limit)
 		return err
 	})
-	return all, fault(err)
+	return all, outage.Wrap(err)
 }
 
 func (s *Service) kick() {
@@ -205,7 +206,7 @@ func (s *Service) attempt(ctx context.Context, d Delivery) error {
 	d.State, d.Error = Delivered, ""
 	ended := s.Now().UnixMicro()
 	if err != nil {
-		d.State, d.Error = Failed, clip(errs.Message(err))
+		d.State, d.Error = Failed, clip.Printable(errs.Message(err), maxText)
 		if d.Error == "" {
 			d.Error = "it could not be sent; the server's log says why"
 		}

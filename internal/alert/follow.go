@@ -3,6 +3,7 @@ package alert
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -14,6 +15,6 @@ func (s *Service) Follow(ctx context.Context, tx *store.Tx, a Alert, state strin
 		return s.raiseIn(ctx, tx, a)
 	}
 	_, err := tx.ExecContext(ctx, `UPDATE alert SET state = $4, changed_at = $5 WHERE org = $1 AND rule = $2 AND subject = $3 AND state <> 'resolved'`,
-		a.Org, a.Rule, clip(a.Subject), state, s.Now().UnixMicro())
+		a.Org, a.Rule, clip.Printable(a.Subject, maxText), state, s.Now().UnixMicro())
 	return err
 }

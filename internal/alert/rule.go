@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // A FactKind is what a Fact says.
@@ -90,7 +91,7 @@ func NewDetector() *Detector {
 // Observe takes in what happened at now, and returns an alert if that is unusual.
 func (d *Detector) Observe(f Fact, now time.Time) (Alert, bool) {
 	t := thresholds[f.Kind]
-	k := subjectKey{f.Org, f.Kind, clip(t.subject(f))}
+	k := subjectKey{f.Org, f.Kind, clip.Printable(t.subject(f), maxText)}
 	b, known := d.bursts[k]
 	if !known {
 		room(d.bursts)

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert/mail"
 	"github.com/keepmq/keepmq/internal/alert/webhook"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -51,10 +52,12 @@ func (h *Webhook) scan(row scanner) error {
 	return err
 }
 
-func noWebhook(id string) error { return errs.E(errs.NotFound, "webhook %q not found", clip(id)) }
+func noWebhook(id string) error {
+	return errs.E(errs.NotFound, "webhook %q not found", clip.Printable(id, maxText))
+}
 
 func (s *Service) checkWebhook(h Webhook) error {
-	if h.Name == "" || len(h.Name) > maxName || clip(h.Name) != h.Name {
+	if h.Name == "" || len(h.Name) > maxName || clip.Printable(h.Name, maxText) != h.Name {
 		return errs.E(errs.Invalid, "name must have 1 to %d characters, without control characters", maxName)
 	}
 	if ranks[h.Severity] == 0 {
@@ -69,7 +72,7 @@ func sealedFor(id string) []byte { return []byte("webhook secret 1\x00" + id) }
 func (s *Service) seal(ctx context.Context, org auth.OrgID, id string, plain secret.String) ([]byte, error) {
 	sealer, err := s.Ring.Sealer(ctx, org)
 	if err != nil {
-		return nil, fault(err)
+		return nil, outage.Wrap(err)
 	}
 	return sealer.Seal(nil, []byte(plain.Reveal()), sealedFor(id)), nil
 }
@@ -142,7 +145,7 @@ func (s *Service) OneWebhook(ctx context.Context, a registry.Actor, org auth.Org
 		h, err = readWebhook(ctx, tx, org, id)
 		return err
 	})
-	return h, fault(err)
+	return h, outage.Wrap(err)
 }
 
 // AllWebhooks lists the webhooks of an organisation.
@@ -283,7 +286,7 @@ func (s *Service) Emails(ctx context.Context, a registry.Actor, org auth.OrgID) 
 		all, err = readEmails(ctx, tx, org)
 		return err
 	})
-	return all, fault(err)
+	return all, outage.Wrap(err)
 }
 
 func readEmails(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]string, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/keepmq/keepmq/internal/client"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -119,6 +120,6 @@ func hopeless(c mqtt.ReasonCode) bool {
 
 // lose counts a message that the receiver will never take.
 func (f *flow) lose(why *client.Refusal) {
-	text := f.side + ": " + clip(why.Error())
+	text := f.side + ": " + clip.Printable(why.Error(), maxQuoted)
 	f.state.change(func(s *State) { s.Lost, s.Refusal = s.Lost+1, text })
 }

@@ -6,13 +6,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
-	"unicode"
 
 	"github.com/keepmq/keepmq/internal/client"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 )
 
@@ -101,7 +100,7 @@ func explain(err error) string {
 	authority, name, invalid := x509.UnknownAuthorityError{}, x509.HostnameError{}, x509.CertificateInvalidError{}
 	switch {
 	case errors.As(err, &refused):
-		return side + clip(refused.Error())
+		return side + clip.Printable(refused.Error(), maxQuoted)
 	case errors.As(err, &authority):
 		return side + "its certificate is of an authority that is not trusted; give that with the bridge (--authority)"
 	case errors.As(err, &name):
@@ -113,7 +112,7 @@ func explain(err error) string {
 	case errors.As(err, &dns):
 		return side + "its host name is not known"
 	case errs.CodeOf(err) != errs.Internal && errs.Message(err) != "":
-		return side + clip(errs.Message(err))
+		return side + clip.Printable(errs.Message(err), maxQuoted)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return side + "nothing listens there"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
@@ -122,16 +121,5 @@ func explain(err error) string {
 	return side + "the connection ended, or does not speak MQTT over TLS"
 }
 
-// clip bounds what another has said, and makes it fit to be shown.
-func clip(s string) string {
-	s = strings.Map(func(c rune) rune {
-		if !unicode.IsPrint(c) {
-			return '?'
-		}
-		return c
-	}, s)
-	if r := []rune(s); len(r) > 300 {
-		return string(r[:300])
-	}
-	return s
-}
+// maxQuoted limits how much untrusted text a message repeats.
+const maxQuoted = 300

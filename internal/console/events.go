@@ -74,7 +74,7 @@ func (s *server) events(w http.ResponseWriter, r *http.Request, actor registry.A
 	defer watch.Wait()
 	defer cancel(nil)
 	watch.Go(func() {
-		s.watch(ctx, cancel, out, reader{actor, token, address(r), org.ID, may}, f.lost)
+		s.watch(ctx, cancel, out, reader{actor, token, address(r), org.ID, may}, f.Gone())
 	})
 
 	w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")

@@ -16,8 +16,7 @@ const (
 // until the browser is ready for it, so a slow one misses values in between and
 // costs a bounded amount of memory.
 type feed struct {
-	lost chan struct{} // closed when the session is gone
-	once sync.Once
+	*engine.Signals
 
 	mu      sync.Mutex // guards what is below
 	pending map[string]sample
@@ -30,7 +29,7 @@ type sample struct {
 	at      time.Time
 }
 
-func newFeed() *feed { return &feed{lost: make(chan struct{}), pending: map[string]sample{}} }
+func newFeed() *feed { return &feed{Signals: engine.NewSignals(), pending: map[string]sample{}} }
 
 // Deliver implements engine.Sink.
 func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
@@ -49,12 +48,6 @@ func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
 	}
 	f.pending[topic] = s
 }
-
-// Wake implements engine.Sink; the session is not persistent and has no queue.
-func (f *feed) Wake() {}
-
-// Lost implements engine.Sink.
-func (f *feed) Lost(error) { f.once.Do(func() { close(f.lost) }) }
 
 // take returns what waits, oldest first, and how many messages were passed over.
 func (f *feed) take() (waiting map[string]sample, skipped int) {

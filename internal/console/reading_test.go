@@ -113,5 +113,5 @@ func TestFeedIsBounded(t *testing.T) {
 	}
 	f.Lost(context.Canceled)
 	f.Lost(context.Canceled)
-	<-f.lost
+	<-f.Gone()
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
@@ -130,7 +129,7 @@ func (s *Service) Begin(ctx context.Context, a registry.Actor, org auth.OrgID, n
 	j.by = registry.Actor{Principal: a.Principal, Address: a.Address, RequestID: j.ID, Verified: a.Verified, Provider: a.Provider, Within: a.Within}
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error { return s.insert(ctx, tx, a, j) })
 	if err != nil {
-		return Job{}, fault(err)
+		return Job{}, outage.Wrap(err)
 	}
 	select {
 	case s.wake <- struct{}{}:
@@ -192,11 +191,7 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, a registry.Actor, j 
 		return fmt.Errorf("insert job: %w", err)
 	}
 	detail := map[string]any{"action": string(action), "filter": string(filter), "devices": len(j.Devices)}
-	return record(ctx, tx, a, j, "devices.change", detail)
-}
-
-func record(ctx context.Context, tx *store.Tx, a registry.Actor, j Job, action string, detail map[string]any) error {
-	return audit.Append(ctx, tx, audit.Event{Org: j.Org, Actor: a.Principal, Action: action, Target: j.ID, Detail: detail, Address: a.Address, RequestID: a.RequestID})
+	return a.Record(ctx, tx, j.Org, "devices.change", j.ID, detail)
 }
 
 func noJob(id string) error {
@@ -223,7 +218,7 @@ func (s *Service) Jobs(ctx context.Context, a registry.Actor, org auth.OrgID, be
 		all, err = list[Job](ctx, tx, q, org, before, by, min(max(limit, 1), maxPage))
 		return err
 	})
-	return all, fault(err)
+	return all, outage.Wrap(err)
 }
 
 // Job returns a job, with the devices with which it could not be done: the first of them,
@@ -243,7 +238,7 @@ func (s *Service) Job(ctx context.Context, a registry.Actor, org auth.OrgID, id 
 		failures, err = list[Failure](ctx, tx, `SELECT type, device, message FROM device_job_failure WHERE org = $1 AND job = $2 ORDER BY type, device`, org, id)
 		return err
 	})
-	return j, failures, fault(err)
+	return j, failures, outage.Wrap(err)
 }
 
 func readJob(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (j Job, err error) {
@@ -251,7 +246,7 @@ func readJob(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (j Jo
 	if errors.Is(err, sql.ErrNoRows) {
 		return j, noJob(id)
 	}
-	return j, wrap("read job", err)
+	return j, errs.While("read job", err)
 }
 
 // Cancel ends a job: with devices that it has not come to, nothing is done.
@@ -263,15 +258,15 @@ func (s *Service) Cancel(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err := s.Registry.May(ctx, a, org, j.Action.needs()); err != nil {
 		return err
 	}
-	return fault(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `UPDATE device_job SET state = $3, ended_at = $4 WHERE org = $1 AND id = $2 AND state = 'running'`, org, id, Cancelled, s.Now().UnixMicro())
 		if err != nil {
 			return fmt.Errorf("cancel job: %w", err)
 		}
 		if n, err := res.RowsAffected(); err != nil || n == 0 {
-			return wrap("cancel job", err)
+			return errs.While("cancel job", err)
 		}
-		return record(ctx, tx, a, j, "devices.cancel", nil)
+		return a.Record(ctx, tx, j.Org, "devices.cancel", j.ID, nil)
 	}))
 }
 
@@ -296,20 +291,8 @@ func list[T any, P interface {
 		}
 		all = append(all, x)
 	}
-	return all, wrap("list", rows.Err())
+	return all, errs.While("list", rows.Err())
 }
 
-// fault gives an error of the store its code.
-func fault(err error) error {
-	if err == nil || errs.CodeOf(err) != errs.Internal {
-		return err
-	}
-	return errs.Wrap(errs.Unavailable, err, "nothing can be done with many devices now; try again")
-}
-
-func wrap(what string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", what, err)
-}
+// outage is what callers see when the store fails.
+const outage errs.Outage = "nothing can be done with many devices now; try again"

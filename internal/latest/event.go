@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
@@ -37,7 +36,7 @@ func (s *Service) Choice(ctx context.Context, a registry.Actor, org auth.OrgID) 
 	if err != nil {
 		return c, err
 	}
-	err = fault(s.DB.View(ctx, func(tx *store.Tx) error {
+	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		c, err = readChoice(ctx, tx, org)
 		return err
 	}))
@@ -50,7 +49,7 @@ func readChoice(ctx context.Context, tx *store.Tx, org auth.OrgID) (Choice, erro
 	if errors.Is(err, sql.ErrNoRows) {
 		return c, nil
 	}
-	return c, wrap("read choice", err)
+	return c, errs.While("read choice", err)
 }
 
 // Choose changes what is kept. What was kept goes when nothing is to be kept any more.
@@ -65,7 +64,7 @@ func (s *Service) Choose(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if c.Days < 1 || c.Days > MaxDays {
 		return errs.E(errs.Invalid, "days must be 1 to %d, is %d", MaxDays, c.Days)
 	}
-	err = fault(s.DB.Update(ctx, func(tx *store.Tx) error {
+	err = outage.Wrap(s.DB.Update(ctx, func(tx *store.Tx) error {
 		before, err := readChoice(ctx, tx, org)
 		if err != nil {
 			return err
@@ -80,8 +79,7 @@ func (s *Service) Choose(ctx context.Context, a registry.Actor, org auth.OrgID, 
 				return fmt.Errorf("delete events: %w", err)
 			}
 		}
-		return audit.Append(ctx, tx, audit.Event{Org: org, Actor: a.Principal, Action: "org.latest", Target: string(org), Address: a.Address, RequestID: a.RequestID,
-			Detail: map[string]any{"kept": c.Kept, "days": c.Days, "before": map[string]any{"kept": before.Kept, "days": before.Days}}})
+		return a.Record(ctx, tx, org, "org.latest", string(org), map[string]any{"kept": c.Kept, "days": c.Days, "before": map[string]any{"kept": before.Kept, "days": before.Days}})
 	}))
 	if err == nil {
 		select {
@@ -99,7 +97,7 @@ func (s *Service) Events(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err != nil {
 		return nil, err
 	}
-	err = fault(s.DB.View(ctx, func(tx *store.Tx) error {
+	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		if _, err := reach.Device(ctx, tx, typ, device); err != nil {
 			return err
 		}
@@ -122,11 +120,11 @@ func (s *Service) Events(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	}
 	sealer, err := s.Ring.Sealer(ctx, org)
 	if err != nil {
-		return nil, fault(err)
+		return nil, outage.Wrap(err)
 	}
 	for i, e := range all {
 		if all[i].Payload, err = sealer.Open(nil, e.Payload, name{e.Type, e.Device, e.Name}.bound()); err != nil {
-			return nil, fault(err)
+			return nil, outage.Wrap(err)
 		}
 	}
 	return all, nil
@@ -149,5 +147,5 @@ func read(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, device, event 
 		e.Received = time.UnixMicro(at).UTC()
 		all = append(all, e)
 	}
-	return all, wrap("list events", rows.Err())
+	return all, errs.While("list events", rows.Err())
 }

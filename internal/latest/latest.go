@@ -85,6 +85,7 @@ func (e arrived) size(n name) int {
 
 // A feed is the session of one organisation.
 type feed struct {
+	*engine.Signals
 	now     func() time.Time
 	session engine.Session
 
@@ -92,7 +93,6 @@ type feed struct {
 	waiting map[name]arrived
 	size    int
 	skipped int
-	lost    bool
 }
 
 // Deliver implements engine.Sink.
@@ -118,16 +118,6 @@ func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
 	f.size, f.waiting[n] = size, e
 }
 
-// Wake implements engine.Sink: the session has no queue.
-func (f *feed) Wake() {}
-
-// Lost implements engine.Sink.
-func (f *feed) Lost(error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.lost = true
-}
-
 // take returns what waits to be written.
 func (f *feed) take() (all map[name]arrived, skipped int) {
 	f.mu.Lock()
@@ -147,12 +137,6 @@ func (f *feed) back(all map[name]arrived) {
 			f.size += e.size(n)
 		}
 	}
-}
-
-func (f *feed) isLost() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.lost
 }
 
 // Run keeps what arrives, until ctx ends.
@@ -193,7 +177,7 @@ func (s *Service) follow(ctx context.Context) error {
 	s.mu.Lock()
 	var over []*feed
 	for org, f := range s.feeds {
-		if !wanted[org] || f.isLost() {
+		if !wanted[org] || f.IsLost() {
 			over = append(over, f)
 			delete(s.feeds, org)
 		}
@@ -226,7 +210,7 @@ func (s *Service) subscribe(ctx context.Context, org auth.OrgID) (*feed, error) 
 	if err != nil {
 		return nil, fmt.Errorf("parse filter: %w", err)
 	}
-	f := &feed{now: s.Now, waiting: map[name]arrived{}}
+	f := &feed{Signals: engine.NewSignals(), now: s.Now, waiting: map[name]arrived{}}
 	c, err := s.Engine.Claim(ctx, engine.Claim{
 		ID:    engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.System, ID: "latest"}, Client: "latest"},
 		Clean: true, Sink: f,
@@ -257,7 +241,7 @@ func (s *Service) wanted(ctx context.Context) (map[auth.OrgID]bool, error) {
 			}
 			all[org] = true
 		}
-		return wrap("list organisations", rows.Err())
+		return errs.While("list organisations", rows.Err())
 	})
 	return all, err
 }
@@ -336,7 +320,7 @@ func write(ctx context.Context, tx *store.Tx, org auth.OrgID, n name, e arrived,
 	const prune = `DELETE FROM latest_event WHERE org = $1 AND type = $2 AND device = $3 AND event NOT IN (
 		SELECT event FROM latest_event WHERE org = $1 AND type = $2 AND device = $3 ORDER BY received_at DESC, event LIMIT $4)`
 	_, err := tx.ExecContext(ctx, prune, org, n.typ, n.device, MaxEvents)
-	return wrap("delete events of other names", err)
+	return errs.While("delete events of other names", err)
 }
 
 // tidy deletes events that are too old.
@@ -345,23 +329,9 @@ func (s *Service) tidy(ctx context.Context) error {
 	return s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `DELETE FROM latest_event WHERE received_at < $1 - $2 * (SELECT days FROM latest_config c WHERE c.org = latest_event.org)`
 		_, err := tx.ExecContext(ctx, q, s.Now().UnixMicro(), day)
-		return wrap("delete old events", err)
+		return errs.While("delete old events", err)
 	})
 }
 
-// fault gives an error of the store its code. What fails cannot be answered, and so
-// is refused.
-func fault(err error) error {
-	if err == nil || errs.CodeOf(err) != errs.Internal {
-		return err
-	}
-	return errs.Wrap(errs.Unavailable, err, "the latest events cannot be told now; try again")
-}
-
-// wrap says what failed.
-func wrap(what string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", what, err)
-}
+// outage is what callers see when the store fails.
+const outage errs.Outage = "the latest events cannot be told now; try again"

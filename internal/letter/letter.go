@@ -151,10 +151,5 @@ func (c Content) Render(id, server string, at time.Time) (mail.Email, error) {
 	return mail.Email{ID: id, Subject: c.Subject, Text: plain.String(), HTML: html.String(), At: at, Unsubscribe: c.Unsubscribe}, nil
 }
 
-// fault gives an error of the store its code.
-func fault(err error) error {
-	if err == nil || errs.CodeOf(err) != errs.Internal {
-		return err
-	}
-	return errs.Wrap(errs.Unavailable, err, "letters cannot be read now; try again")
-}
+// outage is what callers see when the store fails.
+const outage errs.Outage = "letters cannot be read now; try again"

@@ -83,7 +83,7 @@ func All(ctx context.Context, db store.DB, state, before string, limit int) (all
 		all, err = list(ctx, tx, `WHERE ($1 = '' OR state = $1) AND id < $2 ORDER BY id DESC LIMIT $3`, state, before, limit)
 		return err
 	})
-	return all, fault(err)
+	return all, outage.Wrap(err)
 }
 
 // Latest returns the latest letter of a kind to a person at an address. found is

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 )
 
@@ -66,7 +67,7 @@ func checkFirmware(k kind, all []Parameter) error {
 	seen := map[string]bool{}
 	for _, p := range all {
 		if !k.isFirmware() || !slices.Contains(known, p.Name) {
-			return errs.E(errs.Invalid, "this action has no parameter %q", clip(p.Name))
+			return errs.E(errs.Invalid, "this action has no parameter %q", clip.Bytes(p.Name, maxQuoted))
 		}
 		if seen[p.Name] {
 			return errs.E(errs.Invalid, "parameter %q is given twice", p.Name)
@@ -82,7 +83,7 @@ func checkFirmware(k kind, all []Parameter) error {
 func checkValues(all []Parameter) error {
 	for _, p := range all {
 		if len(p.Value) > maxParameter || !utf8.ValidString(p.Value) {
-			return errs.E(errs.Invalid, "parameter %q must have at most %d bytes of UTF-8", clip(p.Name), maxParameter)
+			return errs.E(errs.Invalid, "parameter %q must have at most %d bytes of UTF-8", clip.Bytes(p.Name, maxQuoted), maxParameter)
 		}
 	}
 	return nil
@@ -147,7 +148,7 @@ func orderFor(action string, parameters []Parameter, s stage, id string) (topic 
 		topic, o.D = "mgmt/custom/"+action, all
 	}
 	body, err = json.Marshal(o)
-	return topic, body, wrap("encode order", err)
+	return topic, body, errs.While("encode order", err)
 }
 
 // checkAction checks the form of the name of an action that is not ours.
@@ -155,11 +156,11 @@ func checkAction(action string) error {
 	bundle, name, ok := strings.Cut(action, "/")
 	if !ok || auth.CheckName("bundle", bundle) != nil || auth.CheckName("action", name) != nil {
 		return errs.E(errs.Invalid, "action must be %q, %q, %q, %q or the bundle and the name of one of the organisation's own, is %q",
-			Reboot, FactoryReset, FirmwareDownload, FirmwareUpdate, clip(action))
+			Reboot, FactoryReset, FirmwareDownload, FirmwareUpdate, clip.Bytes(action, maxQuoted))
 	}
 	return nil
 }
 
 func noAction(action string) error {
-	return errs.E(errs.NotFound, "the organisation has no action %q", clip(action))
+	return errs.E(errs.NotFound, "the organisation has no action %q", clip.Bytes(action, maxQuoted))
 }

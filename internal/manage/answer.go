@@ -120,7 +120,7 @@ func (s *Service) Admit(ctx context.Context, m *engine.Message) (handed func(), 
 	}
 	code := codeOf(err)
 	if code == codeFailed {
-		return nil, fault(err) // not kept: the device must not take it for that
+		return nil, outage.Wrap(err) // not kept: the device must not take it for that
 	}
 	if err != nil {
 		s.log.Debug("device management: not understood", "org", d.Org, "device", d.target(), "topic", about, "err", err)
@@ -332,7 +332,7 @@ func (s *Service) managed(ctx context.Context, tx *store.Tx, by registry.Actor, 
 	if !changed {
 		return nil
 	}
-	return record(ctx, tx, by, d.Org, "device.manage", d.target(), map[string]any{"supports": strings.Join(supports, " ")})
+	return by.Record(ctx, tx, d.Org, "device.manage", d.target(), map[string]any{"supports": strings.Join(supports, " ")})
 }
 
 // unmanage forgets what is known of a device as a managed one, and ends what it was
@@ -345,9 +345,9 @@ func (s *Service) unmanage(ctx context.Context, tx *store.Tx, by registry.Actor,
 	const q = `UPDATE management_target SET status = $4, message = 'the device is not managed any more', send_at = 0, asked = '', updated_at = $5
 		WHERE org = $1 AND type = $2 AND device = $3 AND status = 1`
 	if _, err := tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, int(Failed), s.Now().UnixMicro()); err != nil {
-		return wrap("end requests of device", err)
+		return errs.While("end requests of device", err)
 	}
-	return record(ctx, tx, by, d.Org, action, d.target(), nil)
+	return by.Record(ctx, tx, d.Org, action, d.target(), nil)
 }
 
 func (s *Service) locate(ctx context.Context, tx *store.Tx, d Name, x said) error {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -73,7 +74,7 @@ func (b Bundle) check() error {
 			}
 			seen[p.Name] = true
 			if _, err := p.pattern(); err != nil {
-				return errs.Wrap(errs.Invalid, err, "parameter "+clip(p.Name)+": value must be a regular expression (RE2)")
+				return errs.Wrap(errs.Invalid, err, "parameter "+clip.Bytes(p.Name, maxQuoted)+": value must be a regular expression (RE2)")
 			}
 		}
 	}
@@ -89,7 +90,7 @@ func (a BundleAction) complete(given []Parameter) ([]Parameter, error) {
 	values := map[string]string{}
 	for _, p := range given {
 		if _, twice := values[p.Name]; twice {
-			return nil, errs.E(errs.Invalid, "parameter %q is given twice", clip(p.Name))
+			return nil, errs.E(errs.Invalid, "parameter %q is given twice", clip.Bytes(p.Name, maxQuoted))
 		}
 		values[p.Name] = p.Value
 	}
@@ -101,25 +102,27 @@ func (a BundleAction) complete(given []Parameter) ([]Parameter, error) {
 			v, ok = p.Default, p.Default != ""
 		}
 		if !ok && p.Required {
-			return nil, errs.E(errs.Invalid, "this action needs the parameter %q", clip(p.Name))
+			return nil, errs.E(errs.Invalid, "this action needs the parameter %q", clip.Bytes(p.Name, maxQuoted))
 		}
 		if !ok {
 			continue
 		}
 		if p.Pattern != "" {
 			if r, err := p.pattern(); err != nil || !r.MatchString(v) {
-				return nil, errs.E(errs.Invalid, "parameter %q must match %q", clip(p.Name), clip(p.Pattern))
+				return nil, errs.E(errs.Invalid, "parameter %q must match %q", clip.Bytes(p.Name, maxQuoted), clip.Bytes(p.Pattern, maxQuoted))
 			}
 		}
 		all = append(all, Parameter{p.Name, v})
 	}
 	for name := range values {
-		return nil, errs.E(errs.Invalid, "this action has no parameter %q", clip(name))
+		return nil, errs.E(errs.Invalid, "this action has no parameter %q", clip.Bytes(name, maxQuoted))
 	}
 	return all, nil
 }
 
-func noBundle(id string) error { return errs.E(errs.NotFound, "action bundle %q not found", clip(id)) }
+func noBundle(id string) error {
+	return errs.E(errs.NotFound, "action bundle %q not found", clip.Bytes(id, maxQuoted))
+}
 
 func readBundle(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (b Bundle, err error) {
 	var text string
@@ -130,7 +133,7 @@ func readBundle(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (b
 	}
 	err = json.Unmarshal([]byte(text), &b)
 	b.Updated = stored(at)
-	return b, wrap("read bundle", err)
+	return b, errs.While("read bundle", err)
 }
 
 // Bundles returns the action bundles of an organisation, by id.
@@ -159,9 +162,9 @@ func (s *Service) Bundles(ctx context.Context, a registry.Actor, org auth.OrgID)
 			b.Updated = stored(at)
 			all = append(all, b)
 		}
-		return wrap("list bundles", rows.Err())
+		return errs.While("list bundles", rows.Err())
 	})
-	return all, fault(err)
+	return all, outage.Wrap(err)
 }
 
 // Bundle returns one action bundle.
@@ -174,7 +177,7 @@ func (s *Service) Bundle(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		b, err = readBundle(ctx, tx, org, id)
 		return err
 	})
-	return b, fault(err)
+	return b, outage.Wrap(err)
 }
 
 // PutBundle makes an action bundle, or replaces the one with its id, which must be
@@ -211,13 +214,13 @@ func (s *Service) PutBundle(ctx context.Context, a registry.Actor, org auth.OrgI
 		if store.IsUnique(err) {
 			return errs.E(errs.Conflict, "action bundle %q exists", b.ID)
 		}
-		return wrap("insert bundle", err)
+		return errs.While("insert bundle", err)
 	})
 }
 
 // DeleteBundle deletes an action bundle. What was asked before goes on.
 func (s *Service) DeleteBundle(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
-	return s.changeBundles(ctx, a, org, "bundle.delete", clip(id), func(ctx context.Context, tx *store.Tx) error {
+	return s.changeBundles(ctx, a, org, "bundle.delete", clip.Bytes(id, maxQuoted), func(ctx context.Context, tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM action_bundle WHERE org = $1 AND id = $2`, org, id)
 		return found("delete bundle", res, err, noBundle(id))
 	})
@@ -231,11 +234,11 @@ func (s *Service) changeBundles(ctx context.Context, a registry.Actor, org auth.
 	if err != nil {
 		return err
 	}
-	return fault(s.DB.Update(ctx, func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(ctx, func(tx *store.Tx) error {
 		if err := fn(ctx, tx); err != nil {
 			return err
 		}
-		return record(ctx, tx, a, org, action, id, nil)
+		return a.Record(ctx, tx, org, action, id, nil)
 	}))
 }
 

@@ -48,7 +48,7 @@ func (s *Service) readManaged(ctx context.Context, tx *store.Tx, d Name) (m Mana
 	if dormant != 0 {
 		m.Dormant = stored(dormant)
 	}
-	return m, wrap("read firmware", json.Unmarshal([]byte(firmware), &m.Firmware))
+	return m, errs.While("read firmware", json.Unmarshal([]byte(firmware), &m.Firmware))
 }
 
 func writeManaged(ctx context.Context, tx *store.Tx, d Name, m Managed) error {
@@ -64,7 +64,7 @@ func writeManaged(ctx context.Context, tx *store.Tx, d Name, m Managed) error {
 		ON CONFLICT (org, type, device) DO UPDATE SET supports = excluded.supports, dormant_at = excluded.dormant_at,
 			active_at = excluded.active_at, firmware = excluded.firmware`
 	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, strings.Join(m.Supports, " "), dormant, m.Active.UnixMicro(), string(firmware))
-	return wrap("write managed device", err)
+	return errs.While("write managed device", err)
 }
 
 // An ask is a target as it is stored, with what belongs to it.
@@ -131,7 +131,7 @@ func (s *Service) advance(ctx context.Context, tx *store.Tx, by registry.Actor, 
 	if x.status == Running {
 		return nil
 	}
-	return record(ctx, tx, by, d.Org, "request.result", d.target(),
+	return by.Record(ctx, tx, d.Org, "request.result", d.target(),
 		map[string]any{"request": x.request, "action": x.action, "status": x.status.String(), "message": x.message})
 }
 

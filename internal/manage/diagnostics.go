@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
@@ -82,12 +83,14 @@ func (s *Service) Log(ctx context.Context, a registry.Actor, d Name) (all []LogE
 			}
 			all = append(all, e)
 		}
-		return wrap("list log", rows.Err())
+		return errs.While("list log", rows.Err())
 	})
 	return all, err
 }
 
-func noEntry(id string) error { return errs.E(errs.NotFound, "log entry %q not found", clip(id)) }
+func noEntry(id string) error {
+	return errs.E(errs.NotFound, "log entry %q not found", clip.Bytes(id, maxQuoted))
+}
 
 // LogEntry returns one entry of a device's log.
 func (s *Service) LogEntry(ctx context.Context, a registry.Actor, d Name, id string) (e LogEntry, err error) {
@@ -133,12 +136,12 @@ func (s *Service) writeLog(ctx context.Context, tx *store.Tx, d Name, e LogEntry
 		SELECT id, SUM(size) OVER (ORDER BY id DESC) AS bytes, ROW_NUMBER() OVER (ORDER BY id DESC) AS place
 		FROM device_log WHERE org = $1 AND type = $2 AND device = $3) AS newer WHERE bytes > $4 OR place > $5)`
 	_, err = tx.ExecContext(ctx, prune, d.Org, d.Type, d.ID, MaxLog, maxEntries)
-	return e, wrap("prune log", err)
+	return e, errs.While("prune log", err)
 }
 
 // DeleteLogEntry deletes one entry of a device's log.
 func (s *Service) DeleteLogEntry(ctx context.Context, a registry.Actor, d Name, id string) error {
-	return s.change(ctx, a, d, "device.log.delete", map[string]any{"entry": clip(id)}, func(ctx context.Context, tx *store.Tx) error {
+	return s.change(ctx, a, d, "device.log.delete", map[string]any{"entry": clip.Bytes(id, maxQuoted)}, func(ctx context.Context, tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND id = $4`, d.Org, d.Type, d.ID, id)
 		return found("delete log entry", res, err, noEntry(id))
 	})
@@ -151,7 +154,7 @@ func (s *Service) ClearLog(ctx context.Context, a registry.Actor, d Name) error 
 
 func clearLog(ctx context.Context, tx *store.Tx, d Name) error {
 	_, err := tx.ExecContext(ctx, `DELETE FROM device_log WHERE org = $1 AND type = $2 AND device = $3`, d.Org, d.Type, d.ID)
-	return wrap("clear log", err)
+	return errs.While("clear log", err)
 }
 
 // ErrorCodes returns the error codes of a device, the latest first.
@@ -173,7 +176,7 @@ func (s *Service) ErrorCodes(ctx context.Context, a registry.Actor, d Name) (all
 			e.Logged = stored(logged)
 			all = append(all, e)
 		}
-		return wrap("list error codes", rows.Err())
+		return errs.While("list error codes", rows.Err())
 	})
 	return all, err
 }
@@ -202,7 +205,7 @@ func (s *Service) writeErrorCode(ctx context.Context, tx *store.Tx, d Name, e Er
 	const prune = `DELETE FROM device_error_code WHERE org = $1 AND type = $2 AND device = $3 AND id <= (
 		SELECT id FROM device_error_code WHERE org = $1 AND type = $2 AND device = $3 ORDER BY id DESC LIMIT 1 OFFSET $4)`
 	_, err = tx.ExecContext(ctx, prune, d.Org, d.Type, d.ID, maxErrorCodes)
-	return e, wrap("prune error codes", err)
+	return e, errs.While("prune error codes", err)
 }
 
 // ClearErrorCodes deletes the error codes of a device.
@@ -212,12 +215,8 @@ func (s *Service) ClearErrorCodes(ctx context.Context, a registry.Actor, d Name)
 
 func clearErrorCodes(ctx context.Context, tx *store.Tx, d Name) error {
 	_, err := tx.ExecContext(ctx, `DELETE FROM device_error_code WHERE org = $1 AND type = $2 AND device = $3`, d.Org, d.Type, d.ID)
-	return wrap("clear error codes", err)
+	return errs.While("clear error codes", err)
 }
 
-// clip bounds a text that somebody else chose, to be shown.
-func clip(s string) string { return bound(s, 200) }
-
-func bound(s string, most int) string {
-	return strings.ReplaceAll(strings.ToValidUTF8(s[:min(len(s), most)], ""), "\x00", "")
-}
+// maxQuoted limits how much untrusted text a message repeats.
+const maxQuoted = 200

@@ -1,6 +1,10 @@
 package manage
 
-import "time"
+import (
+	"time"
+
+	"github.com/keepmq/keepmq/internal/clip"
+)
 
 // A Firmware is that of a device, or part of what is known of it. Its JSON is that of
 // the protocol, and what is stored.
@@ -30,7 +34,7 @@ func orUnknown(n *int) int {
 func (f *Firmware) merge(g Firmware, now time.Time) {
 	for _, x := range []struct{ to, from *string }{{&f.Version, &g.Version}, {&f.Name, &g.Name}, {&f.URI, &g.URI}, {&f.Verifier, &g.Verifier}} {
 		if *x.from != "" {
-			*x.to = bound(*x.from, maxParameter)
+			*x.to = clip.Bytes(*x.from, maxParameter)
 		}
 	}
 	if g.State != nil {

@@ -58,7 +58,7 @@ func readLocation(ctx context.Context, tx *store.Tx, d Name) (l Location, err er
 		return l, noRow("read location", err, errs.E(errs.NotFound, "nobody has said where device %q of type %q is", d.ID, d.Type))
 	}
 	l.Measured, l.Updated = stored(measured), stored(updated)
-	return l, wrap("read location", json.Unmarshal([]byte(place), &l.Place))
+	return l, errs.While("read location", json.Unmarshal([]byte(place), &l.Place))
 }
 
 // SetLocation says where a device is, and returns it as it is kept.
@@ -85,5 +85,5 @@ func writeLocation(ctx context.Context, tx *store.Tx, d Name, l Location) error 
 	const q = `INSERT INTO device_location (org, type, device, place, measured_at, updated_at) VALUES ($1, $2, $3, $4, $5, $6)
 		ON CONFLICT (org, type, device) DO UPDATE SET place = excluded.place, measured_at = excluded.measured_at, updated_at = excluded.updated_at`
 	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, string(place), l.Measured.UnixMicro(), l.Updated.UnixMicro())
-	return wrap("write location", err)
+	return errs.While("write location", err)
 }

@@ -14,14 +14,12 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -76,7 +74,7 @@ func (s *Service) view(ctx context.Context, a registry.Actor, d Name, fn func(co
 	if err != nil {
 		return err
 	}
-	return fault(s.DB.View(ctx, func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		if _, err := reach.Device(ctx, tx, d.Type, d.ID); err != nil {
 			return err
 		}
@@ -91,64 +89,44 @@ func (s *Service) change(ctx context.Context, a registry.Actor, d Name, action s
 	if err != nil {
 		return err
 	}
-	return fault(s.DB.Update(ctx, func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(ctx, func(tx *store.Tx) error {
 		if _, err := reach.Device(ctx, tx, d.Type, d.ID); err != nil {
 			return err
 		}
 		if err := fn(ctx, tx); err != nil {
 			return err
 		}
-		return record(ctx, tx, a, d.Org, action, d.target(), detail)
+		return a.Record(ctx, tx, d.Org, action, d.target(), detail)
 	}))
 }
 
-// record appends what a did to the audit record.
-func record(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, action, target string, detail map[string]any) error {
-	return audit.Append(ctx, tx, audit.Event{Org: org, Actor: a.Principal, Action: action, Target: target, Detail: detail,
-		Address: clip(a.Address), RequestID: clip(a.RequestID)})
-}
-
-// fault gives an error of the store its code. What fails cannot be answered, and so
-// is refused.
-func fault(err error) error {
-	if err == nil || errs.CodeOf(err) != errs.Internal {
-		return err
-	}
-	return errs.Wrap(errs.Unavailable, err, "the management of devices cannot answer now; try again")
-}
-
-// wrap says what failed.
-func wrap(what string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", what, err)
-}
+// outage is what callers see when the store fails.
+const outage errs.Outage = "the management of devices cannot answer now; try again"
 
 // noRow turns "there is no row" into missing.
 func noRow(what string, err, missing error) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return missing
 	}
-	return wrap(what, err)
+	return errs.While(what, err)
 }
 
 // found turns "no row was changed" into missing.
 func found(what string, res sql.Result, err, missing error) error {
 	if err != nil {
-		return wrap(what, err)
+		return errs.While(what, err)
 	}
 	n, err := res.RowsAffected()
 	if err == nil && n == 0 {
 		return missing
 	}
-	return wrap(what, err)
+	return errs.While(what, err)
 }
 
 // newID returns an id that comes after all before.
 func newID() (string, error) {
 	id, err := uuid.NewV7()
-	return id.String(), wrap("make id", err)
+	return id.String(), errs.While("make id", err)
 }
 
 func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -105,10 +106,10 @@ func (s *Service) Initiate(ctx context.Context, a registry.Actor, org auth.OrgID
 		if len(ended) > 0 {
 			detail["overrides"] = strings.Join(ended, " ")
 		}
-		return record(ctx, tx, a, org, "request.create", r.ID, detail)
+		return a.Record(ctx, tx, org, "request.create", r.ID, detail)
 	})
 	if err != nil {
-		return Request{}, fault(err)
+		return Request{}, outage.Wrap(err)
 	}
 	return r, nil
 }
@@ -211,7 +212,7 @@ func each(ctx context.Context, tx *store.Tx, q string, args []any, do func(scan 
 			return fmt.Errorf("read row: %w", err)
 		}
 	}
-	return wrap("list", rows.Err())
+	return errs.While("list", rows.Err())
 }
 
 func (s *Service) insert(ctx context.Context, tx *store.Tx, r Request, devices []registry.DeviceName) error {
@@ -283,7 +284,9 @@ func (r *Request) scan(scan func(...any) error) error {
 	return json.Unmarshal([]byte(parameters), &r.Parameters)
 }
 
-func noRequest(id string) error { return errs.E(errs.NotFound, "request %q not found", clip(id)) }
+func noRequest(id string) error {
+	return errs.E(errs.NotFound, "request %q not found", clip.Bytes(id, maxQuoted))
+}
 
 // seen returns the context for what a, who must reach all devices, sees of requests.
 func (s *Service) seen(ctx context.Context, a registry.Actor, org auth.OrgID, p permission.Permission) (context.Context, error) {
@@ -314,7 +317,7 @@ func (s *Service) Requests(ctx context.Context, a registry.Actor, org auth.OrgID
 			return err
 		})
 	})
-	return all, fault(err)
+	return all, outage.Wrap(err)
 }
 
 // CountRequests returns how many requests an organisation has.
@@ -324,9 +327,9 @@ func (s *Service) CountRequests(ctx context.Context, a registry.Actor, org auth.
 		return 0, err
 	}
 	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		return wrap("count requests", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM management_request WHERE org = $1`, org).Scan(&n))
+		return errs.While("count requests", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM management_request WHERE org = $1`, org).Scan(&n))
 	})
-	return n, fault(err)
+	return n, outage.Wrap(err)
 }
 
 // Request returns one request.
@@ -339,7 +342,7 @@ func (s *Service) Request(ctx context.Context, a registry.Actor, org auth.OrgID,
 		r = Request{}
 		return noRow("read request", r.scan(tx.QueryRowContext(ctx, `SELECT `+requestColumns+` FROM management_request r WHERE org = $1 AND id = $2`, org, id).Scan), noRequest(id))
 	})
-	return r, fault(err)
+	return r, outage.Wrap(err)
 }
 
 // A Progress is what has become of a request for one device.
@@ -375,7 +378,7 @@ func (s *Service) Progress(ctx context.Context, a registry.Actor, org auth.OrgID
 			return err
 		})
 	})
-	return all, fault(err)
+	return all, outage.Wrap(err)
 }
 
 // ProgressOf returns what has become of a request for one device.
@@ -394,7 +397,7 @@ func (s *Service) Cancel(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err != nil {
 		return err
 	}
-	return fault(s.DB.Update(ctx, func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(ctx, func(tx *store.Tx) error {
 		now := s.Now().UnixMicro()
 		res, err := tx.ExecContext(ctx, `UPDATE management_request SET cancelled_at = $3 WHERE org = $1 AND id = $2`, org, id, now)
 		if err := found("cancel request", res, err, noRequest(id)); err != nil {
@@ -404,7 +407,7 @@ func (s *Service) Cancel(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		if _, err := tx.ExecContext(ctx, q, org, id, int(Cancelled), now); err != nil {
 			return fmt.Errorf("cancel request: %w", err)
 		}
-		return record(ctx, tx, a, org, "request.cancel", id, nil)
+		return a.Record(ctx, tx, org, "request.cancel", id, nil)
 	}))
 }
 
@@ -414,11 +417,11 @@ func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err != nil {
 		return err
 	}
-	return fault(s.DB.Update(ctx, func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(ctx, func(tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM management_request WHERE org = $1 AND id = $2`, org, id)
 		if err := found("delete request", res, err, noRequest(id)); err != nil {
 			return err
 		}
-		return record(ctx, tx, a, org, "request.delete", id, nil)
+		return a.Record(ctx, tx, org, "request.delete", id, nil)
 	}))
 }

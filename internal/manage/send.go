@@ -219,7 +219,7 @@ func (s *Service) end(ctx context.Context) error {
 			return fmt.Errorf("delete old requests: %w", err)
 		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM device_log WHERE received_at < $1`, now.Add(-KeepLog).UnixMicro())
-		return wrap("delete old log entries", err)
+		return errs.While("delete old log entries", err)
 	})
 }
 
@@ -256,7 +256,7 @@ func (s *Service) endLate(ctx context.Context) (n int, err error) {
 			if _, err := tx.ExecContext(ctx, end, x.org, x.request, int(TimedOut), now); err != nil {
 				return fmt.Errorf("end request: %w", err)
 			}
-			if err := record(ctx, tx, keeper, x.org, "request.timeout", x.request, map[string]any{"devices": x.devices}); err != nil {
+			if err := keeper.Record(ctx, tx, x.org, "request.timeout", x.request, map[string]any{"devices": x.devices}); err != nil {
 				return err
 			}
 		}

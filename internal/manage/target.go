@@ -1,6 +1,10 @@
 package manage
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/clip"
+)
 
 // A Status is what has become of a request for one device. The values are stored;
 // the first four are those of the Watson IoT Platform.
@@ -114,7 +118,7 @@ func (t *target) answered(rc int, message string, f Firmware) {
 	case t.stage == observing:
 		t.observed(f)
 	case t.stage == initiating && t.kind == custom:
-		t.end(Succeeded, clip(message))
+		t.end(Succeeded, clip.Bytes(message, maxQuoted))
 	case t.stage == initiating:
 		t.stage = working
 	}
@@ -124,7 +128,7 @@ func refusal(rc int, message string) string {
 	if message == "" {
 		message = map[int]string{400: "it is not in the state for this", 500: "it failed", 501: "it does not support this"}[rc]
 	}
-	return clip(fmt.Sprintf("the device answered %d: %s", rc, message))
+	return clip.Bytes(fmt.Sprintf("the device answered %d: %s", rc, message), maxQuoted)
 }
 
 // observed goes on from how the device's firmware is now: it may have restarted since

@@ -3,6 +3,8 @@ package mosquitto
 import (
 	"slices"
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // An access is a line of an ACL file.
@@ -76,9 +78,9 @@ func (i *Import) acl(file, text string) {
 		case "topic":
 			a, why := parseAccess(rest, false)
 			if !named {
-				i.leaveAt(at, "%q is for clients without a name, which are not let in here", clip(a.filter))
+				i.leaveAt(at, "%q is for clients without a name, which are not let in here", clip.Ellipsis(a.filter, maxQuoted))
 			} else if why != "" {
-				i.leaveAt(at, "user %q: %q: %s", clip(user), clip(a.filter), why)
+				i.leaveAt(at, "user %q: %q: %s", clip.Ellipsis(user, maxQuoted), clip.Ellipsis(a.filter, maxQuoted), why)
 				refused[user] = refused[user] || a.deny
 			} else {
 				of[user] = append(of[user], a.rules()...)
@@ -86,16 +88,16 @@ func (i *Import) acl(file, text string) {
 		case "pattern":
 			a, why := parseAccess(rest, true)
 			if why != "" {
-				i.leaveAt(at, "pattern %q: %s", clip(a.filter), why)
+				i.leaveAt(at, "pattern %q: %s", clip.Ellipsis(a.filter, maxQuoted), why)
 				everybody = everybody || a.deny
 				continue
 			}
 			if strings.Contains(a.filter, "%c") {
-				i.leaveAt(at, "%%c in %q stands for client ids that belong to the user; tell which with: keepmq user clients", clip(a.filter))
+				i.leaveAt(at, "%%c in %q stands for client ids that belong to the user; tell which with: keepmq user clients", clip.Ellipsis(a.filter, maxQuoted))
 			}
 			i.Rules = append(i.Rules, a.rules()...)
 		default:
-			i.leaveAt(at, "%q is not understood", clip(word))
+			i.leaveAt(at, "%q is not understood", clip.Ellipsis(word, maxQuoted))
 			everybody = true // what it says may be a refusal
 		}
 	}
@@ -134,6 +136,6 @@ func (i *Import) give(of map[string][]Rule, refused map[string]bool) {
 	}
 	slices.Sort(without)
 	for _, name := range without {
-		i.leave("user %q: it has rules, and is not among those taken over", clip(name))
+		i.leave("user %q: it has rules, and is not among those taken over", clip.Ellipsis(name, maxQuoted))
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // A Bridge is a connection section of the configuration. Files are named as there.
@@ -94,7 +96,7 @@ func (b *section) option(at place, key, value string) bool {
 func (b *section) topic(at place, value string) {
 	f := topicFields(value)
 	if len(f) == 0 || len(f) > 5 {
-		b.bad = append(b.bad, fmt.Sprintf("topic %s in line %d is not understood", clip(value), at.line))
+		b.bad = append(b.bad, fmt.Sprintf("topic %s in line %d is not understood", clip.Ellipsis(value, maxQuoted), at.line))
 		return
 	}
 	r := Route{Direction: "out"}
@@ -107,7 +109,7 @@ func (b *section) topic(at place, value string) {
 		case 2:
 			n, err := strconv.Atoi(s)
 			if err != nil || n < 0 || n > 2 {
-				b.bad = append(b.bad, fmt.Sprintf("topic %s in line %d has no QoS of 0 to 2", clip(value), at.line))
+				b.bad = append(b.bad, fmt.Sprintf("topic %s in line %d has no QoS of 0 to 2", clip.Ellipsis(value, maxQuoted), at.line))
 			}
 			r.QoS = n
 		case 3:
@@ -117,7 +119,7 @@ func (b *section) topic(at place, value string) {
 		}
 	}
 	if !slices.Contains([]string{"in", "out", "both"}, r.Direction) {
-		b.bad = append(b.bad, fmt.Sprintf("topic %s in line %d has no direction", clip(value), at.line))
+		b.bad = append(b.bad, fmt.Sprintf("topic %s in line %d has no direction", clip.Ellipsis(value, maxQuoted), at.line))
 	}
 	b.Routes = append(b.Routes, r)
 }
@@ -155,13 +157,13 @@ func (b *section) add(c *Import) {
 		b.bad = append(b.bad, "it has no topics")
 	}
 	for _, why := range b.bad {
-		c.leaveAt(b.at, "bridge %q: %s", clip(b.Name), why)
+		c.leaveAt(b.at, "bridge %q: %s", clip.Ellipsis(b.Name, maxQuoted), why)
 	}
 	if len(b.bad) > 0 {
 		return
 	}
 	for _, note := range b.notes {
-		c.leaveAt(b.at, "bridge %q: %s", clip(b.Name), note)
+		c.leaveAt(b.at, "bridge %q: %s", clip.Ellipsis(b.Name, maxQuoted), note)
 	}
 	c.Bridges = append(c.Bridges, b.Bridge)
 }

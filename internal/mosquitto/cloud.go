@@ -1,6 +1,10 @@
 package mosquitto
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/clip"
+)
 
 // A CloudRule is a rule of CloudMQTT: of type "topic" for one user, of type "pattern"
 // for all.
@@ -19,7 +23,7 @@ func FromCloud(names []string, rules []CloudRule) Import {
 	seen := map[string]bool{}
 	for _, name := range names {
 		if why := checkName(name); why != "" {
-			i.leave("user %q: %s", clip(name), why)
+			i.leave("user %q: %s", clip.Ellipsis(name, maxQuoted), why)
 		} else if !seen[name] {
 			seen[name] = true
 			i.Users = append(i.Users, User{Name: name})
@@ -31,13 +35,13 @@ func FromCloud(names []string, rules []CloudRule) Import {
 		switch {
 		case verb == "": // it allows nothing
 		case strings.ContainsAny(r.Pattern+r.User, "\r\n") || strings.TrimSpace(r.Pattern) != r.Pattern || r.Pattern == "":
-			i.leave("rule %q: it is no topic", clip(r.Pattern))
+			i.leave("rule %q: it is no topic", clip.Ellipsis(r.Pattern, maxQuoted))
 		case r.Type == "pattern":
 			lines.WriteString("pattern " + verb + " " + r.Pattern + "\n")
 		case r.Type == "topic" && r.User != "":
 			lines.WriteString("user " + r.User + "\ntopic " + verb + " " + r.Pattern + "\n")
 		default:
-			i.leave("rule %q: it is neither for one user nor for all", clip(r.Pattern))
+			i.leave("rule %q: it is neither for one user nor for all", clip.Ellipsis(r.Pattern, maxQuoted))
 		}
 	}
 	i.acl("the rules of the instance", lines.String())

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // A source is a file or plugin that decides who gets in, or what they may do.
@@ -142,7 +144,7 @@ func (c *config) option(at place, key, value string) {
 		}
 	}
 	if why := lost[key]; why != "" && word != "false" && word != "0" {
-		c.out.leaveAt(at, "%s %s: %s", key, clip(value), why)
+		c.out.leaveAt(at, "%s %s: %s", key, clip.Ellipsis(value, maxQuoted), why)
 	}
 }
 
@@ -150,7 +152,7 @@ func (c *config) notUnderstood(at place, key string) {
 	if n := strings.IndexAny(key, ":="); n >= 0 {
 		key = key[:n+1] // a password may follow
 	}
-	c.out.leaveAt(at, "%q is not understood", clip(key))
+	c.out.leaveAt(at, "%q is not understood", clip.Ellipsis(key, maxQuoted))
 	c.unclear = true
 }
 
@@ -187,6 +189,6 @@ func (c *config) pluginOption(at place, key, value string) bool {
 func (c *config) loadPlugin(at place, library string) {
 	c.plugin = &source{kind: pluginKind(library), at: at}
 	if fileOptions[c.plugin.kind] == "" {
-		c.out.leaveAt(at, "plugin %s: it cannot be imported", clip(library))
+		c.out.leaveAt(at, "plugin %s: it cannot be imported", clip.Ellipsis(library, maxQuoted))
 	}
 }

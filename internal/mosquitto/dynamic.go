@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // dynamicFile is the state of the dynamic security plugin, as far as it concerns us.
@@ -68,7 +70,7 @@ func dynamic(file, text string) (Import, error) {
 	}
 	i := Import{Rules: []Rule{{"publish", "#", !f.Default.Send}, {"receive", "#", !f.Default.Receive}, {"subscribe", "#", !f.Default.Subscribe}}}
 	if f.Anonymous != "" {
-		i.leave("group %q is for clients without a name, which are not let in here", clip(f.Anonymous))
+		i.leave("group %q is for clients without a name, which are not let in here", clip.Ellipsis(f.Anonymous, maxQuoted))
 	}
 	roles := map[string]role{}
 	for _, r := range f.Roles {
@@ -82,7 +84,7 @@ func dynamic(file, text string) (Import, error) {
 		u := User{Name: c.Name, Hash: cmp.Or(c.Encoded, fmt.Sprintf("$7$%d$%s$%s", c.Iterations, c.Salt, c.Password))}
 		at := place{file, max(line[c.Name], 1)}
 		if why := checkName(c.Name); why != "" {
-			i.leaveAt(at, "user %q: %s", clip(c.Name), why)
+			i.leaveAt(at, "user %q: %s", clip.Ellipsis(c.Name, maxQuoted), why)
 			continue
 		}
 		if c.Password+c.Encoded == "" || seen[c.Name] {
@@ -100,7 +102,7 @@ func dynamic(file, text string) (Import, error) {
 			continue
 		}
 		if c.Client != "" {
-			i.leaveAt(at, "user %q: it had to use the client id %q, and may use any here", c.Name, clip(c.Client))
+			i.leaveAt(at, "user %q: it had to use the client id %q, and may use any here", c.Name, clip.Ellipsis(c.Client, maxQuoted))
 		}
 		i.Users = append(i.Users, u)
 	}
@@ -187,20 +189,20 @@ func dynamicRules(names []string, roles map[string]role, open bool) (rules []Rul
 				continue // everybody may
 			}
 			if !ok {
-				return nil, fmt.Sprintf("role %q has an entry of the unknown type %q", clip(name), clip(e.Type))
+				return nil, fmt.Sprintf("role %q has an entry of the unknown type %q", clip.Ellipsis(name, maxQuoted), clip.Ellipsis(e.Type, maxQuoted))
 			}
 			if why := checkFilter(e.Topic, false); why != "" {
-				return nil, fmt.Sprintf("role %q, %q: %s", clip(name), clip(e.Topic), why)
+				return nil, fmt.Sprintf("role %q, %q: %s", clip.Ellipsis(name, maxQuoted), clip.Ellipsis(e.Topic, maxQuoted), why)
 			}
 			if !e.Allow && e.Type == "subscribeLiteral" && strings.ContainsAny(e.Topic, "+#") {
-				return nil, fmt.Sprintf("role %q denies to subscribe to exactly %q, which cannot be said here", clip(name), clip(e.Topic))
+				return nil, fmt.Sprintf("role %q denies to subscribe to exactly %q, which cannot be said here", clip.Ellipsis(name, maxQuoted), clip.Ellipsis(e.Topic, maxQuoted))
 			}
 			rules = append(rules, Rule{action, e.Topic, !e.Allow})
 			open = open || exact != "" && action == "subscribe" && e.Allow && strings.ContainsAny(e.Topic, "+#")
 		}
 	}
 	if exact != "" && open {
-		return nil, fmt.Sprintf("role %q lets nobody subscribe with + and #, which cannot be said here", clip(exact))
+		return nil, fmt.Sprintf("role %q lets nobody subscribe with + and #, which cannot be said here", clip.Ellipsis(exact, maxQuoted))
 	}
 	if len(rules) > maxRules {
 		return nil, fmt.Sprintf("it has more than %d rules", maxRules)

@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // A Disk gives Load its files. ReadFile returns UTF-8.
@@ -40,7 +42,7 @@ func Load(disk Disk, p Paths) (Import, error) {
 	for _, name := range slices.Sorted(maps.Keys(c.named)) {
 		s := c.named[name]
 		if s.kind != neutralPlugin && !slices.ContainsFunc(c.listeners, func(l *listener) bool { return slices.Contains(l.sources, s) }) {
-			out.leaveAt(s.at, "plugin %q: no plugin_use line names it", clip(name))
+			out.leaveAt(s.at, "plugin %q: no plugin_use line names it", clip.Ellipsis(name, maxQuoted))
 			c.unclear = true
 		}
 	}

@@ -2,6 +2,8 @@ package mosquitto
 
 import (
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // passwords adds the users of a password file: "name:hash" lines.
@@ -17,7 +19,7 @@ func (i *Import) passwords(file, text string) {
 		case !ok:
 			i.leaveAt(at, "the line is not name:hash")
 		case why != "":
-			i.leaveAt(at, "user %q: %s", clip(name), why)
+			i.leaveAt(at, "user %q: %s", clip.Ellipsis(name, maxQuoted), why)
 		case !strings.HasPrefix(hash, "$6$") && !strings.HasPrefix(hash, "$7$") && !strings.HasPrefix(hash, "$argon2id$"):
 			i.leaveAt(at, "user %q: its password is not hashed by mosquitto_passwd", name)
 		case seen[name]:
@@ -51,10 +53,5 @@ func cutWord(s string) (word, rest string) {
 	return s, ""
 }
 
-// clip bounds what is repeated of a file.
-func clip(s string) string {
-	if len(s) > 80 {
-		return strings.ToValidUTF8(s[:80], "") + "…"
-	}
-	return s
-}
+// maxQuoted limits how much untrusted text a message repeats.
+const maxQuoted = 80

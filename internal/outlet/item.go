@@ -14,7 +14,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
@@ -118,18 +117,18 @@ func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	}
 	sealer, err := s.Ring.Sealer(ctx, org)
 	if err != nil {
-		return fault(err)
+		return outage.Wrap(err)
 	}
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {
 		if err := fn(ctx, work{tx, org, sealer}); err != nil {
 			return err
 		}
-		return audit.Append(ctx, tx, audit.Event{Org: org, Actor: a.Principal, Action: r.kind() + "." + action, Target: r.item().ID, Detail: r.detail(), Address: a.Address, RequestID: a.RequestID})
+		return a.Record(ctx, tx, org, r.kind()+"."+action, r.item().ID, r.detail())
 	})
 	if err == nil {
 		s.look(ctx)
 	}
-	return fault(err)
+	return outage.Wrap(err)
 }
 
 // create stores a new record, and gives it an id.
@@ -181,14 +180,7 @@ func write(ctx context.Context, tx work, r record) error {
 	}
 	// Who uses a service that was changed begins anew with it.
 	_, err = tx.ExecContext(ctx, `UPDATE outlet SET updated_at = $3 WHERE org = $1 AND parent = $2`, tx.org, i.ID, i.Updated.UnixMicro())
-	return wrap("note a changed service", err)
-}
-
-func wrap(what string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", what, err)
+	return errs.While("note a changed service", err)
 }
 
 // read fills r with what is stored under an id.
@@ -214,7 +206,7 @@ func decode(sealer *keyring.Sealer, id, body string, sealed []byte, r record) er
 	if err := json.Unmarshal([]byte(body), r); err != nil {
 		return fmt.Errorf("read %s: %w", r.kind(), err)
 	}
-	return wrap("read secrets", json.Unmarshal(hidden, r.secrets()))
+	return errs.While("read secrets", json.Unmarshal(hidden, r.secrets()))
 }
 
 // update changes what is stored under an id as change says. What it is called stays.
@@ -251,7 +243,7 @@ func (s *Service) remove(ctx context.Context, a registry.Actor, org auth.OrgID, 
 			return errs.E(errs.Conflict, "a connector uses service %q; delete the connector first", r.item().Name)
 		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM outlet WHERE org = $1 AND id = $2`, org, id)
-		return wrap("delete "+r.kind(), err)
+		return errs.While("delete "+r.kind(), err)
 	})
 }
 
@@ -263,9 +255,9 @@ func (s *Service) see(ctx context.Context, a registry.Actor, org auth.OrgID, fn 
 	}
 	sealer, err := s.Ring.Sealer(ctx, org)
 	if err != nil {
-		return fault(err)
+		return outage.Wrap(err)
 	}
-	return fault(s.DB.View(ctx, func(tx *store.Tx) error { return fn(ctx, work{tx, org, sealer}) }))
+	return outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error { return fn(ctx, work{tx, org, sealer}) }))
 }
 
 // list returns all of the kind that each returns an empty one of, by id.
@@ -289,7 +281,7 @@ func list[T record](ctx context.Context, s *Service, a registry.Actor, org auth.
 			}
 			all = append(all, r)
 		}
-		return wrap("list", rows.Err())
+		return errs.While("list", rows.Err())
 	})
 	return all, err
 }
@@ -312,7 +304,7 @@ func (s *Service) enabled(ctx context.Context) (map[name]int64, error) {
 			}
 			all[n] = version
 		}
-		return wrap("list outlets", rows.Err())
+		return errs.While("list outlets", rows.Err())
 	})
 	return all, err
 }

@@ -118,7 +118,7 @@ func (s *Service) settle(ctx context.Context, workers *sync.WaitGroup) error {
 	s.mu.Lock()
 	old := map[name]*worker{}
 	for n, w := range s.running {
-		if v, ok := wanted[n]; !ok || v != w.version || w.isLost() {
+		if v, ok := wanted[n]; !ok || v != w.version || w.IsLost() {
 			old[n] = w
 			delete(s.running, n)
 		} else {
@@ -145,11 +145,5 @@ func (s *Service) settle(ctx context.Context, workers *sync.WaitGroup) error {
 	return errors.Join(failed...)
 }
 
-// fault gives an error of the store its code. What fails cannot be answered, and so is
-// refused.
-func fault(err error) error {
-	if err == nil || errs.CodeOf(err) != errs.Internal {
-		return err
-	}
-	return errs.Wrap(errs.Unavailable, err, "actions and connectors cannot be told or changed now; try again")
-}
+// outage is what callers see when the store fails.
+const outage errs.Outage = "actions and connectors cannot be told or changed now; try again"

@@ -50,12 +50,12 @@ type State struct {
 
 // A worker works off what one outlet receives.
 type worker struct {
+	*engine.Signals
 	s       *Service
 	name    name
 	version int64
 	job     job
 	session engine.Session
-	wake    chan struct{} // has room for one
 	stop    context.CancelFunc
 	own     context.Context // ends with stop
 	over    chan struct{}
@@ -64,7 +64,6 @@ type worker struct {
 
 	mu      sync.Mutex // guards the fields below
 	state   State
-	lost    error
 	waiting []message // with QoS 0
 	size    int       // of waiting
 	seen    uint64    // messages with QoS 0
@@ -97,33 +96,15 @@ func (w *worker) take() []message {
 	return some
 }
 
-// Wake implements engine.Sink.
-func (w *worker) Wake() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
-}
-
 // Lost implements engine.Sink.
 func (w *worker) Lost(why error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.lost = why
+	w.Signals.Lost(why)
 	w.stop()
-}
-
-func (w *worker) isLost() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.lost != nil
 }
 
 // ended reports whether the queue was given up.
 func (w *worker) ended() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return errors.Is(w.lost, engine.ErrEnded)
+	return errors.Is(w.Reason(), engine.ErrEnded)
 }
 
 // State returns how an outlet is doing. One that does not run has done nothing.
@@ -164,7 +145,7 @@ func (s *Service) job(ctx context.Context, n name) (j job, err error) {
 // open takes the session of an outlet, and begins to receive what it is for. before is
 // who had it, if that one was ended by a change.
 func (s *Service) open(ctx context.Context, n name, version int64, before *worker) (*worker, error) {
-	w := &worker{s: s, name: n, version: version, life: rand.Text()[:8], wake: make(chan struct{}, 1), over: make(chan struct{})}
+	w := &worker{s: s, name: n, version: version, life: rand.Text()[:8], Signals: engine.NewSignals(), over: make(chan struct{})}
 	w.own, w.stop = context.WithCancel(ctx)
 	var err error
 	if w.job, err = s.job(ctx, n); err != nil {
@@ -212,7 +193,7 @@ func (w *worker) subscribe(ctx context.Context, now []engine.Subscription) error
 		return nil
 	}
 	_, err = w.session.Subscribe(ctx, missing)
-	return wrap("subscribe", err)
+	return errs.While("subscribe", err)
 }
 
 // end stops w, and ends its session too if nobody wants what waits there.
@@ -223,7 +204,7 @@ func (w *worker) end(ctx context.Context, forget bool) {
 	case <-ctx.Done():
 		return
 	}
-	if !forget || w.isLost() {
+	if !forget || w.IsLost() {
 		return
 	}
 	if err := w.session.Close(ctx, engine.Close{}); err != nil && !errors.Is(err, engine.ErrLost) && ctx.Err() == nil {
@@ -239,7 +220,7 @@ func (w *worker) run() {
 		select {
 		case <-w.own.Done():
 			return
-		case <-w.wake:
+		case <-w.Woken():
 		}
 		for more := true; more && w.own.Err() == nil; {
 			direct := w.take()

@@ -10,6 +10,7 @@ import (
 	"math/bits"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 )
 
@@ -133,7 +134,7 @@ func Parse(list []string) (Set, error) {
 	for _, name := range list {
 		p, ok := find(name)
 		if !ok {
-			return 0, errs.E(errs.Invalid, "there is no permission %q; there are: %s", clip(name), All.String())
+			return 0, errs.E(errs.Invalid, "there is no permission %q; there are: %s", clip.Bytes(name, maxQuoted), All.String())
 		}
 		s |= 1 << p
 	}
@@ -160,4 +161,5 @@ func find(name string) (Permission, bool) {
 	return 0, false
 }
 
-func clip(s string) string { return s[:min(len(s), 60)] }
+// maxQuoted limits how much untrusted text a message repeats.
+const maxQuoted = 60

@@ -46,7 +46,7 @@ func (s *Service) Devices(ctx context.Context, a registry.Actor, org auth.OrgID,
 	q := `SELECT ` + stateColumns + ` FROM client_state c WHERE c.org = $1 AND c.connected = $2 AND c.device <> '' AND ` + where + `
 		AND EXISTS (SELECT 1 FROM device d WHERE d.org = c.org AND d.type = c.type AND d.id = c.device AND d.uid = c.uid AND ` + reached + `)
 		ORDER BY c.type, c.device LIMIT ` + fmt.Sprintf("$%d", len(args))
-	return all, fault(s.DB.View(ctx, func(tx *store.Tx) error {
+	return all, outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		all, err = list(ctx, tx, q, args...)
 		return err
 	}))
@@ -59,7 +59,7 @@ func (s *Service) Of(ctx context.Context, a registry.Actor, org auth.OrgID, devi
 		return nil, err
 	}
 	of := make(map[registry.DeviceName]State, len(devices))
-	err = fault(s.DB.View(ctx, func(tx *store.Tx) error {
+	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		for some := range slices.Chunk(devices, 250) {
 			q, args := `SELECT `+stateColumns+` FROM client_state c WHERE c.org = $1 AND c.client IN (`, []any{org}
 			for i, d := range some {

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
@@ -30,25 +31,25 @@ func (s *Service) CutOff(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err != nil {
 		return Cut{}, err
 	}
-	return c, fault(s.DB.View(ctx, func(tx *store.Tx) error {
+	return c, outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		c = Cut{}
 		rows, err := tx.QueryContext(ctx, `SELECT address, COUNT(*) FROM client_state WHERE org = $1 AND connected GROUP BY address`, org)
 		if err != nil {
-			return wrap("list addresses", err)
+			return errs.While("list addresses", err)
 		}
 		defer rows.Close()
 		for rows.Next() {
 			var address string
 			var clients int64
 			if err := rows.Scan(&address, &clients); err != nil {
-				return wrap("read address", err)
+				return errs.While("read address", err)
 			}
 			c.Connected += clients
 			if !admits(addressOf(address)) { // what cannot be read is nowhere
 				c.Refused += clients
 			}
 		}
-		return wrap("list addresses", rows.Err())
+		return errs.While("list addresses", rows.Err())
 	}))
 }
 

@@ -248,7 +248,7 @@ func (s *Service) back(all map[key]*news) {
 }
 
 func (s *Service) writeSome(ctx context.Context, batch map[key]*news) error {
-	return fault(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		for k, n := range batch {
 			if err := write(ctx, tx, k, n); err != nil {
 				return err
@@ -289,28 +289,28 @@ func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
 		return fmt.Errorf("write state of client: %w", err)
 	}
 	if written, err := res.RowsAffected(); err != nil || written > 0 {
-		return wrap("write state of client", err)
+		return errs.While("write state of client", err)
 	}
 	// Its device was deleted, which ended the connection. Else it would be counted as
 	// connected for as long as the server runs.
 	const gone = `UPDATE client_state SET connected = FALSE, disconnected_at = $3 WHERE org = $1 AND client = $2 AND connected`
 	_, err = tx.ExecContext(ctx, gone, k.org, k.client, max(n.connected, n.disconnected))
-	return wrap("write end of client", err)
+	return errs.While("write end of client", err)
 }
 
 // nobody says that nobody is connected, as is the case when the server starts.
 func (s *Service) nobody(ctx context.Context) error {
 	const q = `UPDATE client_state SET connected = FALSE, disconnected_at = $1, cause = 'server', reason = 'the server was restarted' WHERE connected`
-	return fault(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, q, s.Now().UnixMicro())
-		return wrap("disconnect clients", err)
+		return errs.While("disconnect clients", err)
 	}))
 }
 
 // forget deletes what nobody asks for any more: applications that were away for a
 // week, and devices for which there is none.
 func (s *Service) forget(ctx context.Context) error {
-	return fault(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		for _, q := range []string{
 			`DELETE FROM client_state WHERE kind = 3 AND NOT connected AND disconnected_at < $1`,
 			`DELETE FROM client_state WHERE kind <> 3 AND NOT connected AND disconnected_at < $1
@@ -324,19 +324,5 @@ func (s *Service) forget(ctx context.Context) error {
 	}))
 }
 
-// fault gives an error of the store its code. What fails cannot be answered, and so
-// is refused.
-func fault(err error) error {
-	if err == nil || errs.CodeOf(err) != errs.Internal {
-		return err
-	}
-	return errs.Wrap(errs.Unavailable, err, "who is connected cannot be told now; try again")
-}
-
-// wrap says what failed.
-func wrap(what string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", what, err)
-}
+// outage is what callers see when the store fails.
+const outage errs.Outage = "who is connected cannot be told now; try again"

@@ -114,8 +114,8 @@ func (s *Service) Count(ctx context.Context, a registry.Actor, org auth.OrgID, f
 		return 0, err
 	}
 	where, args := f.where(org, "", reach)
-	err = fault(s.DB.View(ctx, func(tx *store.Tx) error {
-		return wrap("count clients", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM client_state c WHERE `+where, args...).Scan(&n))
+	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
+		return errs.While("count clients", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM client_state c WHERE `+where, args...).Scan(&n))
 	}))
 	return n, err
 }
@@ -132,7 +132,7 @@ func (s *Service) States(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	where, args := f.where(org, after, reach)
 	args = append(args, limit+1)
 	q := `SELECT ` + stateColumns + ` FROM client_state c WHERE ` + where + fmt.Sprintf(` ORDER BY c.client LIMIT $%d`, len(args))
-	err = fault(s.DB.View(ctx, func(tx *store.Tx) error {
+	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		next = ""
 		if all, err = list(ctx, tx, q, args...); len(all) > limit {
 			all = all[:limit]
@@ -156,7 +156,7 @@ func list(ctx context.Context, tx *store.Tx, q string, args ...any) (all []State
 		}
 		all = append(all, x)
 	}
-	return all, wrap("list clients", rows.Err())
+	return all, errs.While("list clients", rows.Err())
 }
 
 // State returns the state of one client. errs.NotFound: it was never connected, or is
@@ -167,12 +167,12 @@ func (s *Service) State(ctx context.Context, a registry.Actor, org auth.OrgID, c
 		return x, err
 	}
 	is, args := there(reach, []any{org, client})
-	err = fault(s.DB.View(ctx, func(tx *store.Tx) error {
+	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		err := x.scan(tx.QueryRowContext(ctx, `SELECT `+stateColumns+` FROM client_state c WHERE c.org = $1 AND c.client = $2 AND `+is, args...))
 		if errors.Is(err, sql.ErrNoRows) {
 			return errs.E(errs.NotFound, "there is no such client, or it was not connected lately")
 		}
-		return wrap("read client", err)
+		return errs.While("read client", err)
 	}))
 	if err != nil {
 		return State{}, err

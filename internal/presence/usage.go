@@ -47,7 +47,7 @@ func (s *Service) writeCarried(ctx context.Context) error {
 		return nil
 	})
 	if err != nil {
-		return fault(err)
+		return outage.Wrap(err)
 	}
 	clear(s.used)
 	return nil
@@ -59,12 +59,12 @@ func (s *Service) countDevices(ctx context.Context) error { return s.countOn(ctx
 // ended. Of each only the last connection is known, which is enough for that.
 func (s *Service) countOn(ctx context.Context, day int64) error {
 	from, to := time.Unix(day*24*60*60, 0).UnixMicro(), time.Unix((day+1)*24*60*60, 0).UnixMicro()
-	return fault(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `INSERT INTO usage_day (org, day, devices)
 			SELECT org, $1, COUNT(*) FROM client_state WHERE kind <> 3 AND (connected AND connected_at < $3 OR disconnected_at >= $2) GROUP BY org
 			ON CONFLICT (org, day) DO UPDATE SET devices = CASE WHEN excluded.devices > usage_day.devices THEN excluded.devices ELSE usage_day.devices END`
 		_, err := tx.ExecContext(ctx, q, day, from, to)
-		return wrap("count devices", err)
+		return errs.While("count devices", err)
 	}))
 }
 
@@ -82,7 +82,7 @@ func (s *Service) Usage(ctx context.Context, a registry.Actor, org auth.OrgID, f
 		return nil, errs.E(errs.Invalid, "the end must not be before the start, and at most %d days after it", maxDays-1)
 	}
 	all := make([]Day, last-first+1)
-	err = fault(s.DB.View(ctx, func(tx *store.Tx) error {
+	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		for i := range all {
 			all[i] = Day{Date: time.Unix((first+int64(i))*24*60*60, 0).UTC()}
 		}
@@ -98,7 +98,7 @@ func (s *Service) Usage(ctx context.Context, a registry.Actor, org auth.OrgID, f
 			}
 			all[day-first].Bytes, all[day-first].Devices = bytes, devices
 		}
-		return wrap("list usage", rows.Err())
+		return errs.While("list usage", rows.Err())
 	}))
 	return all, err
 }

@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/alert"
-	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -111,7 +110,6 @@ func (s *Service) record(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		return q, errs.E(errs.NotFound, "queue %.20q not found; keepmq queue list shows the IDs", id)
 	}
 	return q, s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		return audit.Append(ctx, tx, audit.Event{Org: org, Actor: a.Principal, Action: action, Target: ID(q), Address: a.Address, RequestID: a.RequestID,
-			Detail: map[string]any{"owner": q.Session.Owner.String(), "messages": q.Messages}})
+		return a.Record(ctx, tx, org, action, ID(q), map[string]any{"owner": q.Session.Owner.String(), "messages": q.Messages})
 	})
 }

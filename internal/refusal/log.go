@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // A Refusal is that somebody was refused something, once or many times.
@@ -68,7 +70,7 @@ func (g *Log) Note(r Refusal) string {
 	if g == nil {
 		return ""
 	}
-	r.Client, r.Topic, r.Principal = clip(r.Client), clip(r.Topic), clip(r.Principal)
+	r.Client, r.Topic, r.Principal = clip.Ellipsis(r.Client, maxText), clip.Ellipsis(r.Topic, maxText), clip.Ellipsis(r.Principal, maxText)
 	k := key{r.Principal, r.Client, r.Action, r.Topic}
 	id, watch := g.note(k, r)
 	if watch != nil {
@@ -172,11 +174,4 @@ func (g *Log) Find(org, id string) (Refusal, bool) {
 		}
 	}
 	return Refusal{}, false
-}
-
-func clip(s string) string {
-	if len(s) <= maxText {
-		return s
-	}
-	return strings.ToValidUTF8(s[:maxText], "") + "…"
 }

@@ -90,7 +90,7 @@ func (r *Registry) bootstrapped(ctx context.Context) (BootstrapResult, error) {
 		var first sql.NullInt64
 		err := tx.QueryRowContext(ctx, `SELECT first_sign_in_at, org FROM installation`).Scan(&first, &b.Org.ID)
 		b.SignedIn = first.Valid
-		return core.Wrap("read installation", err)
+		return errs.While("read installation", err)
 	})
 	return b, err
 }
@@ -150,7 +150,7 @@ func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResu
 		{Org: b.Org.ID, Action: "device.create", Target: b.Device.Principal().ID},
 		{Org: b.Org.ID, Action: "application.create", Target: b.Application.Key},
 		{Action: "signin.code", Target: b.Administrator.ID},
-	}, core.Wrap("insert installation", err)
+	}, errs.While("insert installation", err)
 }
 
 func (r *Registry) insertAdministrator(ctx context.Context, tx *store.Tx) (Person, error) {
@@ -161,7 +161,7 @@ func (r *Registry) insertAdministrator(ctx context.Context, tx *store.Tx) (Perso
 	p := Person{ID: id, Name: firstPerson, Admin: true, Created: r.core.Now()}
 	const q = `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $2, $3, $4)`
 	_, err = tx.ExecContext(ctx, q, p.ID, p.Name, p.Admin, core.Micros(p.Created))
-	return p, core.Wrap("insert person", err)
+	return p, errs.While("insert person", err)
 }
 
 func (r *Registry) firstCodes(ctx context.Context, tx *store.Tx, person string, b *BootstrapResult) (err error) {

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -81,12 +81,12 @@ func (x *chosen) event(s *Sight) (Event, bool) {
 	if !x.concerns(s) {
 		return Event{}, false
 	}
-	e := Event{Connection: s.Connection, Client: clip(s.Client), Address: s.Address, Kind: Received, What: s.Type.String(), Refused: s.Refused, Topic: clip(s.Topic), Size: s.Size}
+	e := Event{Connection: s.Connection, Client: clip.Ellipsis(s.Client, maxText), Address: s.Address, Kind: Received, What: s.Type.String(), Refused: s.Refused, Topic: clip.Ellipsis(s.Topic, maxText), Size: s.Size}
 	if s.Who != (auth.Principal{}) {
 		e.Who = s.Who.String()
 	}
 	if s.Inside != s.Topic {
-		e.Inside = clip(s.Inside)
+		e.Inside = clip.Ellipsis(s.Inside, maxText)
 	}
 	if s.Type == 0 {
 		e.decided(s)
@@ -121,9 +121,9 @@ func refuses(packet mqtt.Packet) bool {
 }
 
 func (e *Event) decided(s *Sight) {
-	e.Kind, e.What, e.Reason = Decided, s.On, clip(s.Reason)
+	e.Kind, e.What, e.Reason = Decided, s.On, clip.Ellipsis(s.Reason, maxText)
 	if s.Rule.Filter.String() != "" {
-		e.Rule = s.Rule.Action.String() + " " + clip(s.Rule.Filter.String())
+		e.Rule = s.Rule.Action.String() + " " + clip.Ellipsis(s.Rule.Filter.String(), maxText)
 		if s.Rule.Deny {
 			e.Rule = "no " + e.Rule
 		}
@@ -152,19 +152,12 @@ func code(c mqtt.ReasonCode) Fact { return Fact{"reason code", "0x" + hex(byte(c
 
 func hex(b byte) string { return strconv.FormatUint(uint64(b)|0x100, 16)[1:] }
 
-func clip(s string) string {
-	if len(s) > maxText {
-		return strings.ToValidUTF8(s[:maxText], "") + "…"
-	}
-	return s
-}
-
 // A sheet collects what a packet says. What is not there is left out.
 type sheet []Fact
 
 func (f *sheet) text(name, value string) {
 	if len(*f) < maxFacts {
-		*f = append(*f, Fact{name, clip(value)})
+		*f = append(*f, Fact{name, clip.Ellipsis(value, maxText)})
 	}
 }
 

@@ -19,8 +19,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -126,7 +126,7 @@ func (s *Service) explain(org auth.OrgID, e *Event) {
 	}
 	if id := refusalIn(e.Reason); id != "" {
 		if r, ok := s.Registry.Refusals.Find(string(org), id); ok {
-			e.Reason = clip(r.Reason) + " (refusal " + id + ")"
+			e.Reason = clip.Ellipsis(r.Reason, maxText) + " (refusal " + id + ")"
 		}
 	}
 }
@@ -186,12 +186,9 @@ func (s *Service) forget(id string) {
 // record puts something about a trace on the audit record.
 func (s *Service) record(ctx context.Context, a registry.Actor, t *Trace, action string, detail map[string]any) error {
 	err := s.DB.Update(ctx, func(tx *store.Tx) error {
-		return audit.Append(ctx, tx, audit.Event{Org: t.Org, Actor: a.Principal, Action: action, Target: t.ID, Detail: detail, Address: a.Address, RequestID: a.RequestID})
+		return a.Record(ctx, tx, t.Org, action, t.ID, detail)
 	})
-	if err != nil && errs.CodeOf(err) == errs.Internal {
-		err = errs.Wrap(errs.Unavailable, err, "traces cannot be put on the audit record now, and so there is none; try again")
-	}
-	return err
+	return errs.Outage("traces cannot be put on the audit record now, and so there is none; try again").Wrap(err)
 }
 
 // List returns the traces of org that can be read, the latest first.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/jsonata"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -177,7 +178,7 @@ func join(names []string) string {
 		}
 		s += n
 	}
-	return clip(s)
+	return clip.Bytes(s, maxQuoted)
 }
 
 // typesOf returns the device types that have a logical interface, as drafts or active.
@@ -237,7 +238,7 @@ func (s *Service) Validate(ctx context.Context, a registry.Actor, org auth.OrgID
 // on. Of what was known about devices, that stays which fits the new schemas.
 func (s *Service) Activate(ctx context.Context, a registry.Actor, org auth.OrgID, t Target) error {
 	target := t.Type + t.Logical
-	err := s.change(ctx, a, org, "interfaces.activate", clip(target), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
+	err := s.change(ctx, a, org, "interfaces.activate", clip.Bytes(target, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		types, err := t.types(ctx, tx, org, false)
 		if err == nil && len(types) == 0 {
 			err = errs.E(errs.Conflict, "no type has this logical interface")
@@ -291,7 +292,7 @@ func (s *Service) activate(ctx context.Context, tx *store.Tx, org auth.OrgID, ty
 
 // Deactivate ends what is active of t. The states of its devices go with it.
 func (s *Service) Deactivate(ctx context.Context, a registry.Actor, org auth.OrgID, t Target) error {
-	err := s.change(ctx, a, org, "interfaces.deactivate", clip(t.Type+t.Logical), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
+	err := s.change(ctx, a, org, "interfaces.deactivate", clip.Bytes(t.Type+t.Logical, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		types, err := t.types(ctx, tx, org, true)
 		if err != nil {
 			return nil, err

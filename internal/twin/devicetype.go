@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/jsonata"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -74,7 +75,7 @@ func (m *Mapping) check() error {
 				return errs.E(errs.Invalid, "a property must have a name of at most %d characters", maxName)
 			}
 			if _, err := jsonata.Compile(properties[name], variables...); err != nil {
-				return errs.Wrap(errs.Invalid, err, fmt.Sprintf("the expression for %q of event %q cannot be: %v", clip(name), clip(event), err))
+				return errs.Wrap(errs.Invalid, err, fmt.Sprintf("the expression for %q of event %q cannot be: %v", clip.Bytes(name, maxQuoted), clip.Bytes(event, maxQuoted), err))
 			}
 		}
 	}
@@ -109,7 +110,7 @@ func readType(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, act
 	if draft == "" {
 		return t, nil
 	}
-	return t, wrap("read device type", json.Unmarshal([]byte(draft), &t))
+	return t, errs.While("read device type", json.Unmarshal([]byte(draft), &t))
 }
 
 // eachType calls do with all drafts of an organisation.
@@ -152,7 +153,7 @@ func (s *Service) DeviceTypes(ctx context.Context, a registry.Actor, org auth.Or
 }
 
 func (s *Service) changeType(ctx context.Context, a registry.Actor, org auth.OrgID, typ string, change func(context.Context, *store.Tx, *Type) error) error {
-	return s.change(ctx, a, org, "type.interfaces", clip(typ), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
+	return s.change(ctx, a, org, "type.interfaces", clip.Bytes(typ, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		t, err := readType(ctx, tx, org, typ, false)
 		if err == nil {
 			err = change(ctx, tx, &t)
@@ -169,7 +170,7 @@ func (s *Service) changeType(ctx context.Context, a registry.Actor, org auth.Org
 		}
 		const q = `INSERT INTO twin_model (org, type, device_type, draft) VALUES ($1, $2, $3, $4) ON CONFLICT (org, type) DO UPDATE SET draft = excluded.draft`
 		_, err = tx.ExecContext(ctx, q, org, typ, sql.NullString{String: typ, Valid: !isThing(typ)}, string(text))
-		return t.said(), wrap("write device type", err)
+		return t.said(), errs.While("write device type", err)
 	})
 }
 
@@ -243,7 +244,7 @@ func (s *Service) PutMapping(ctx context.Context, a registry.Actor, org auth.Org
 		at := t.mapping(m.Logical)
 		switch {
 		case !slices.Contains(t.Logical, m.Logical):
-			return errs.E(errs.Invalid, "the device type has no logical interface %q", clip(m.Logical))
+			return errs.E(errs.Invalid, "the device type has no logical interface %q", clip.Bytes(m.Logical, maxQuoted))
 		case replace && at < 0:
 			return errs.E(errs.NotFound, "there are no mappings for this logical interface")
 		case !replace && at >= 0:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/topic"
 )
@@ -32,13 +33,13 @@ type arrived struct {
 
 // A feed is the session of one organisation, and who works its events off.
 type feed struct {
+	*engine.Signals
 	s       *Service
 	org     auth.OrgID
 	name    string  // of the session
 	version version // of what is used; of follow only
 	session engine.Session
 
-	wake chan struct{} // has room for one
 	ask  chan request
 	end  chan bool // whether what waits is to be thrown away
 	over chan struct{}
@@ -53,7 +54,6 @@ type feed struct {
 	waiting []arrived
 	size    int
 	skipped int
-	lost    bool
 }
 
 // A request has a feed use other models from then on.
@@ -89,30 +89,9 @@ func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
 	f.Wake()
 }
 
-// Wake implements engine.Sink.
-func (f *feed) Wake() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
-}
-
-// Lost implements engine.Sink.
-func (f *feed) Lost(error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.lost = true
-}
-
-func (f *feed) isLost() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.lost
-}
-
 // open takes the session of an organisation's events, with what waits in it.
 func (s *Service) open(ctx context.Context, org auth.OrgID) (*feed, error) {
-	f := &feed{s: s, org: org, wake: make(chan struct{}, 1), ask: make(chan request), end: make(chan bool, 1), over: make(chan struct{}), turn: make(chan struct{}, 1)}
+	f := &feed{s: s, org: org, Signals: engine.NewSignals(), ask: make(chan request), end: make(chan bool, 1), over: make(chan struct{}), turn: make(chan struct{}, 1)}
 	name, position, err := s.position(ctx, org)
 	if err != nil {
 		return nil, err
@@ -160,7 +139,7 @@ func (s *Service) rename(ctx context.Context, org auth.OrgID) (name string, posi
 	return name, 0, s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		const q = `INSERT INTO twin_position (org, session, position) VALUES ($1, $2, 0) ON CONFLICT (org) DO UPDATE SET session = excluded.session, position = 0`
 		_, err := tx.ExecContext(ctx, q, org, name)
-		return wrap("name session", err)
+		return errs.While("name session", err)
 	})
 }
 
@@ -241,7 +220,7 @@ func (f *feed) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case forget := <-f.end:
-			if forget && !f.isLost() {
+			if forget && !f.IsLost() {
 				if err := f.session.Close(ctx, engine.Close{}); err != nil && !errors.Is(err, engine.ErrLost) && ctx.Err() == nil {
 					f.s.Log.Error("a session for device states could not be ended", "org", string(f.org), "err", err)
 				}
@@ -251,7 +230,7 @@ func (f *feed) run(ctx context.Context) {
 			r.done <- f.subscribe(ctx, r.models)
 			f.Wake()
 			continue
-		case <-f.wake:
+		case <-f.Woken():
 		case <-retry.C:
 		}
 		if f.models == nil {
@@ -259,7 +238,7 @@ func (f *feed) run(ctx context.Context) {
 		}
 		more, err := f.work(ctx)
 		switch {
-		case err != nil && (ctx.Err() != nil || f.isLost()):
+		case err != nil && (ctx.Err() != nil || f.IsLost()):
 		case err != nil:
 			f.s.Log.Error("device states do not follow events now; this is tried again", "org", string(f.org), "err", err)
 			retry.Reset(retryAfter)
@@ -314,7 +293,7 @@ func (f *feed) work(ctx context.Context) (more bool, err error) {
 	}
 	entries, err := f.session.Read(ctx, f.after, make([]engine.Entry, 0, atOnce))
 	if err != nil || len(entries) == 0 {
-		return more, wrap("read events", err)
+		return more, errs.While("read events", err)
 	}
 	queued := make([]arrived, len(entries))
 	for i, x := range entries {

@@ -68,7 +68,7 @@ func (s *Service) follow(ctx context.Context, feeds *sync.WaitGroup) error {
 	var failed []error
 	for org, f := range all {
 		_, wanted := active[org]
-		if wanted && !f.isLost() {
+		if wanted && !f.IsLost() {
 			continue
 		}
 		// Without an active type nobody wants the events that wait.

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/jsonata"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -86,7 +87,9 @@ type Event struct {
 	Type string `json:"eventTypeId"`
 }
 
-func noItem(k Kind, id string) error { return errs.E(errs.NotFound, "%v %q not found", k, clip(id)) }
+func noItem(k Kind, id string) error {
+	return errs.E(errs.NotFound, "%v %q not found", k, clip.Bytes(id, maxQuoted))
+}
 
 // check refuses an Item that cannot be, whatever else there is.
 func (i *Item) check(k Kind) error {
@@ -228,7 +231,7 @@ func writeDraft(ctx context.Context, tx *store.Tx, org auth.OrgID, k Kind, i Ite
 	for kind, ids := range i.refers(k) {
 		for _, id := range ids {
 			if _, err := readDraft(ctx, tx, org, kind, id); errs.CodeOf(err) == errs.NotFound {
-				return errs.E(errs.Invalid, "there is no %v %q", kind, clip(id))
+				return errs.E(errs.Invalid, "there is no %v %q", kind, clip.Bytes(id, maxQuoted))
 			} else if err != nil {
 				return err
 			}
@@ -260,12 +263,12 @@ func writeDraft(ctx context.Context, tx *store.Tx, org auth.OrgID, k Kind, i Ite
 	const q = `INSERT INTO twin_draft (org, kind, id, name, parent, body, content) VALUES ($1, $2, $3, $4, $5, $6, $7)
 		ON CONFLICT (org, kind, id) DO UPDATE SET name = excluded.name, body = excluded.body, content = excluded.content`
 	_, err = tx.ExecContext(ctx, q, org, k, i.ID, i.Name, i.Interface, string(body), i.Content)
-	return wrap("write "+k.String(), err)
+	return errs.While("write "+k.String(), err)
 }
 
 // Update changes an Item as change says. Its id, and the interface of a rule, stay.
 func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, k Kind, id string, change func(*Item) error) (i Item, err error) {
-	err = s.change(ctx, a, org, string(k)+".update", clip(id), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
+	err = s.change(ctx, a, org, string(k)+".update", clip.Bytes(id, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		if i, err = readDraft(ctx, tx, org, k, id); err != nil {
 			return nil, err
 		}
@@ -289,7 +292,7 @@ func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, 
 // Delete deletes an Item, unless something refers to it. The rules of a logical
 // interface go with it. What is active stays.
 func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, k Kind, id string) error {
-	return s.change(ctx, a, org, string(k)+".delete", clip(id), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
+	return s.change(ctx, a, org, string(k)+".delete", clip.Bytes(id, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		i, err := readDraft(ctx, tx, org, k, id)
 		if err == nil {
 			err = unused(ctx, tx, org, k, id)
@@ -308,7 +311,7 @@ func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, 
 // unused refuses an Item that another draft refers to.
 func unused(ctx context.Context, tx *store.Tx, org auth.OrgID, k Kind, id string) error {
 	inUse := func(by string) error {
-		return errs.E(errs.Conflict, "%v %q is in use by %s", k, clip(id), by)
+		return errs.E(errs.Conflict, "%v %q is in use by %s", k, clip.Bytes(id, maxQuoted), by)
 	}
 	for _, kind := range []Kind{EventType, Physical, Logical} {
 		err := each(ctx, tx, `SELECT `+draftColumns+` FROM twin_draft WHERE org = $1 AND kind = $2`, []any{org, kind}, func(scan func(...any) error) error {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/permission"
@@ -61,13 +62,13 @@ func writeState(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org a
 		ON CONFLICT (org, type, ` + who + `, interface) DO UPDATE SET state = excluded.state, event_at = excluded.event_at,
 			changed_at = excluded.changed_at, activated_at = excluded.activated_at`
 	_, err = tx.ExecContext(ctx, q, org, d.typ, d.id, v.id, sealer.Seal(nil, text, bound(d.typ, d.id, v.id)), s.Event.UnixMicro(), s.Changed.UnixMicro(), v.activated, d.made)
-	return wrap("write state", err)
+	return errs.While("write state", err)
 }
 
 // findView returns what is active of a type under the id or other name of a
 // logical interface.
 func findView(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, name string) (*view, error) {
-	missing := errs.E(errs.NotFound, "the type has no active logical interface %q", clip(name))
+	missing := errs.E(errs.NotFound, "the type has no active logical interface %q", clip.Bytes(name, maxQuoted))
 	p, err := readActive(ctx, tx, org, typ)
 	if err != nil {
 		return nil, err
@@ -109,7 +110,7 @@ func (s *Service) State(ctx context.Context, a registry.Actor, org auth.OrgID, t
 	}
 	sealer, err := s.Ring.Sealer(ctx, org)
 	if err != nil {
-		return State{}, fault(err)
+		return State{}, outage.Wrap(err)
 	}
 	var state State
 	err = s.DB.View(ctx, func(tx *store.Tx) error {
@@ -130,7 +131,7 @@ func (s *Service) State(ctx context.Context, a registry.Actor, org auth.OrgID, t
 		}
 		return err
 	})
-	return state, fault(err)
+	return state, outage.Wrap(err)
 }
 
 // Reset forgets what is known about a device, as one logical interface has it. It
@@ -159,9 +160,9 @@ func (s *Service) Reset(ctx context.Context, a registry.Actor, org auth.OrgID, t
 		if _, err := tx.ExecContext(ctx, `DELETE FROM `+table+` WHERE org = $1 AND type = $2 AND `+who+` = $3 AND interface = $4`, org, typ, id, v.id); err != nil {
 			return fmt.Errorf("delete state: %w", err)
 		}
-		return record(ctx, tx, a, org, "device.state.reset", typ+":"+id, map[string]any{"interface": v.id})
+		return a.Record(ctx, tx, org, "device.state.reset", typ+":"+id, map[string]any{"interface": v.id})
 	})
-	return state, fault(err)
+	return state, outage.Wrap(err)
 }
 
 // lock keeps the events of an organisation from being worked off, so that what they
@@ -213,5 +214,5 @@ func (s *Service) States(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		x.State, err = s.State(ctx, a, org, typ, id, logical)
 		all = append(all, x)
 	}
-	return all, fault(err)
+	return all, outage.Wrap(err)
 }

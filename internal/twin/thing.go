@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -41,7 +42,9 @@ type Thing struct {
 	Made
 }
 
-func noThing(id string) error { return errs.E(errs.NotFound, "thing %q not found", clip(id)) }
+func noThing(id string) error {
+	return errs.E(errs.NotFound, "thing %q not found", clip.Bytes(id, maxQuoted))
+}
 
 func (t *Thing) check() error {
 	if !plain(t.Name, maxName) || !plain(t.Description, maxDescription) {
@@ -63,7 +66,7 @@ func (s *Service) changeThing(ctx context.Context, a registry.Actor, org auth.Or
 	if err != nil {
 		return err
 	}
-	return fault(s.DB.Update(ctx, func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(ctx, func(tx *store.Tx) error {
 		if err := fn(ctx, tx); err != nil {
 			return err
 		}
@@ -71,7 +74,7 @@ func (s *Service) changeThing(ctx context.Context, a registry.Actor, org auth.Or
 		for name, p := range t.Parts {
 			parts[name] = p.Kind + " " + p.Type + ":" + p.ID
 		}
-		return record(ctx, tx, a, org, action, clip(t.Type)+":"+clip(t.ID), map[string]any{"name": t.Name, "parts": parts})
+		return a.Record(ctx, tx, org, action, clip.Bytes(t.Type, maxQuoted)+":"+clip.Bytes(t.ID, maxQuoted), map[string]any{"name": t.Name, "parts": parts})
 	}))
 }
 
@@ -124,7 +127,7 @@ func writeParts(ctx context.Context, tx *store.Tx, org auth.OrgID, typ Type, t T
 	for _, name := range slices.Sorted(maps.Keys(t.Parts)) {
 		p := t.Parts[name]
 		if _, ok := typ.Thing.Parts[name]; !ok {
-			return errs.E(errs.Invalid, "things of this type have no part %q", clip(name))
+			return errs.E(errs.Invalid, "things of this type have no part %q", clip.Bytes(name, maxQuoted))
 		}
 		table, of, columns := "device", p.Type, "device_type, device"
 		switch p.Kind {
@@ -136,7 +139,7 @@ func writeParts(ctx context.Context, tx *store.Tx, org auth.OrgID, typ Type, t T
 		}
 		q := `INSERT INTO thing_part (org, type, thing, name, ` + columns + `) SELECT org, $2, $3, $4, type, id FROM ` + table + ` WHERE org = $1 AND type = $5 AND id = $6`
 		res, err := tx.ExecContext(ctx, q, org, typ.Type, t.ID, name, of, p.ID)
-		if err := found("write part", res, err, errs.E(errs.Invalid, "part %q: there is no %s %q of type %q", name, p.Kind, clip(p.ID), clip(p.Type))); err != nil {
+		if err := found("write part", res, err, errs.E(errs.Invalid, "part %q: there is no %s %q of type %q", name, p.Kind, clip.Bytes(p.ID, maxQuoted), clip.Bytes(p.Type, maxQuoted))); err != nil {
 			return err
 		}
 		wholes, err := wholesOf(ctx, tx, org, of, p.ID)
@@ -261,7 +264,7 @@ func (s *Service) viewThings(ctx context.Context, a registry.Actor, org auth.Org
 	if err != nil {
 		return err
 	}
-	return fault(s.DB.View(ctx, func(tx *store.Tx) error { return fn(ctx, tx) }))
+	return outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error { return fn(ctx, tx) }))
 }
 
 // Thing returns one thing.

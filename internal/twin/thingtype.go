@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
@@ -37,9 +38,9 @@ func isThing(typ string) bool { return strings.HasPrefix(typ, thingPrefix) }
 // called says what a type is, for people.
 func called(typ string) string {
 	if id, ok := ThingID(typ); ok {
-		return fmt.Sprintf("thing type %q", clip(id))
+		return fmt.Sprintf("thing type %q", clip.Bytes(id, maxQuoted))
 	}
-	return fmt.Sprintf("device type %q", clip(typ))
+	return fmt.Sprintf("device type %q", clip.Bytes(typ, maxQuoted))
 }
 
 // A ThingType is what a Type of things has that one of devices has not. Its schema says
@@ -66,7 +67,7 @@ func (t *ThingType) check(ctx context.Context, tx *store.Tx, org auth.OrgID) err
 		return err
 	}
 	if _, err := readDraft(ctx, tx, org, Schema, t.Schema); errs.CodeOf(err) == errs.NotFound {
-		return errs.E(errs.Invalid, "there is no schema %q", clip(t.Schema))
+		return errs.E(errs.Invalid, "there is no schema %q", clip.Bytes(t.Schema, maxQuoted))
 	} else if err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func (s *Service) CreateThingType(ctx context.Context, a registry.Actor, org aut
 		if store.IsUnique(err) {
 			err = errs.E(errs.Conflict, "%s exists", called(made.Type))
 		}
-		return made.said(), wrap("write thing type", err)
+		return made.said(), errs.While("write thing type", err)
 	})
 }
 
@@ -128,7 +129,7 @@ func (s *Service) UpdateThingType(ctx context.Context, a registry.Actor, org aut
 // DeleteThingType deletes a type of things of which nothing is active, and no thing there.
 func (s *Service) DeleteThingType(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
 	typ := OfThings(id)
-	return s.change(ctx, a, org, "thing_type.delete", clip(id), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
+	return s.change(ctx, a, org, "thing_type.delete", clip.Bytes(id, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		t, err := readType(ctx, tx, org, typ, false)
 		if err != nil {
 			return nil, err
@@ -142,7 +143,7 @@ func (s *Service) DeleteThingType(ctx context.Context, a registry.Actor, org aut
 			return nil, errs.E(errs.Conflict, "%s is active or has things; delete these and deactivate it first", called(typ))
 		}
 		_, err = tx.ExecContext(ctx, `DELETE FROM twin_model WHERE org = $1 AND type = $2`, org, typ)
-		return t.said(), wrap("delete thing type", err)
+		return t.said(), errs.While("delete thing type", err)
 	})
 }
 

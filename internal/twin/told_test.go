@@ -215,7 +215,7 @@ func TestLots(t *testing.T) {
 // Events with QoS 0 that wait are bounded, and come back when there was no room.
 func TestWaiting(t *testing.T) {
 	w := start(t)
-	f := &feed{s: w.Service, wake: make(chan struct{}, 1)}
+	f := &feed{s: w.Service, Signals: engine.NewSignals()}
 	n := mustName(t, "iot-2/type/t/id/d/evt/e/fmt/json")
 	for i := range 100_000 {
 		f.Deliver(&engine.Message{Topic: n, Payload: fmt.Appendf(nil, `{"t":%d}`, i)}, engine.Delivery{})

@@ -26,7 +26,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -74,7 +73,7 @@ func (s *Service) view(ctx context.Context, a registry.Actor, org auth.OrgID, fn
 	if err != nil {
 		return err
 	}
-	return fault(s.DB.View(ctx, func(tx *store.Tx) error { return fn(ctx, tx) }))
+	return outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error { return fn(ctx, tx) }))
 }
 
 // change runs fn for a, who must be allowed to change the types of org, and the record
@@ -87,46 +86,28 @@ func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err != nil {
 		return err
 	}
-	return fault(s.DB.Update(ctx, func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(ctx, func(tx *store.Tx) error {
 		detail, err := fn(ctx, tx)
 		if err != nil {
 			return err
 		}
-		return record(ctx, tx, a, org, action, target, detail)
+		return a.Record(ctx, tx, org, action, target, detail)
 	}))
 }
 
-func record(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, action, target string, detail map[string]any) error {
-	return audit.Append(ctx, tx, audit.Event{Org: org, Actor: a.Principal, Action: action, Target: target, Detail: detail, Address: a.Address, RequestID: a.RequestID})
-}
-
-// fault gives an error of the store its code. What fails cannot be answered, and so is
-// refused.
-func fault(err error) error {
-	if err == nil || errs.CodeOf(err) != errs.Internal {
-		return err
-	}
-	return errs.Wrap(errs.Unavailable, err, "the states of devices cannot be told or changed now; try again")
-}
-
-// wrap says what failed.
-func wrap(what string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", what, err)
-}
+// outage is what callers see when the store fails.
+const outage errs.Outage = "the states of devices cannot be told or changed now; try again"
 
 // found turns "no row was changed" into missing.
 func found(what string, res sql.Result, err, missing error) error {
 	if err != nil {
-		return wrap(what, err)
+		return errs.While(what, err)
 	}
 	n, err := res.RowsAffected()
 	if err == nil && n == 0 {
 		return missing
 	}
-	return wrap(what, err)
+	return errs.While(what, err)
 }
 
 // noRow turns "there is no row" into missing.
@@ -134,7 +115,7 @@ func noRow(what string, err, missing error) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return missing
 	}
-	return wrap(what, err)
+	return errs.While(what, err)
 }
 
 // each calls do with each row of a query.
@@ -149,7 +130,7 @@ func each(ctx context.Context, tx *store.Tx, q string, args []any, do func(scan 
 			return fmt.Errorf("read row: %w", err)
 		}
 	}
-	return wrap("list", rows.Err())
+	return errs.While("list", rows.Err())
 }
 
 // newID returns an id that comes after those before. It has 24 hexadecimal digits, as
@@ -163,5 +144,5 @@ func newID(now time.Time) string {
 
 func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }
 
-// clip makes a word of a stranger short enough for a message.
-func clip(s string) string { return s[:min(len(s), 100)] }
+// maxQuoted limits how much untrusted text a message repeats.
+const maxQuoted = 100

@@ -61,7 +61,7 @@ func (s *Service) may(ctx context.Context, a registry.Actor, org auth.OrgID) (co
 
 func (s *Service) read(ctx context.Context, org auth.OrgID, w span) ([]Point, error) {
 	var all []Point
-	err := fault(s.DB.View(ctx, func(tx *store.Tx) error {
+	err := outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		first := w.begin(s.Now()) - (w.parts-1)*w.width
 		all = make([]Point, w.parts)
 		const q = `SELECT at, connections, received, sent, bytes, stored, kept_in FROM history WHERE org = $1 AND width = $2 AND at >= $3`

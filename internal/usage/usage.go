@@ -144,7 +144,7 @@ func (s *Service) put(ctx context.Context, at time.Time, some map[auth.OrgID]Poi
 			received = excluded.received + CASE WHEN history.at = excluded.at THEN history.received ELSE 0 END,
 			sent = excluded.sent + CASE WHEN history.at = excluded.at THEN history.sent ELSE 0 END,
 			bytes = excluded.bytes + CASE WHEN history.at = excluded.at THEN history.bytes ELSE 0 END`
-	return fault(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		for org, p := range some {
 			for _, w := range spans {
 				from := w.begin(at)
@@ -157,10 +157,5 @@ func (s *Service) put(ctx context.Context, at time.Time, some map[auth.OrgID]Poi
 	}))
 }
 
-// fault gives an error of the store its code.
-func fault(err error) error {
-	if err == nil || errs.CodeOf(err) != errs.Internal {
-		return err
-	}
-	return errs.Wrap(errs.Unavailable, err, "what was used cannot be told now; try again")
-}
+// outage is what callers see when the store fails.
+const outage errs.Outage = "what was used cannot be told now; try again"

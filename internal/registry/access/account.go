@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/profile"
 	"github.com/keepmq/keepmq/internal/registry/core"
 	"github.com/keepmq/keepmq/internal/registry/records"
@@ -93,7 +94,7 @@ func (r *Guard) Exists(ctx context.Context, p auth.Principal) (bool, error) {
 	if errors.Is(err, refusals.ErrNobody) {
 		return false, nil
 	}
-	return err == nil, core.Fault(err)
+	return err == nil, core.Outage.Wrap(err)
 }
 
 // readHolder completes the account of an API key by what it may do.
@@ -178,7 +179,7 @@ func readAttached(ctx context.Context, tx *store.Tx, p auth.Principal) ([]string
 		}
 		all = append(all, typ+":"+id)
 	}
-	return all, core.Wrap("list attached devices", rows.Err())
+	return all, errs.While("list attached devices", rows.Err())
 }
 
 // storedRules reads rules from the store; an empty text is none.
@@ -191,7 +192,7 @@ func storedRules(s string) ([]auth.Rule, error) {
 		return nil, err
 	}
 	parsed, err := records.ParseRules(rules)
-	return parsed, core.Wrap("decode rules", err)
+	return parsed, errs.While("decode rules", err)
 }
 
 // Lockable returns what a lock may be of, where a is let in as ref.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry/core"
 	"github.com/keepmq/keepmq/internal/store"
@@ -22,7 +23,7 @@ func (r *Guard) CountChosen(ctx context.Context, a core.Actor, org auth.OrgID, t
 		return 0, err
 	}
 	err = r.core.View(ctx, func(tx *store.Tx) error {
-		return core.Wrap("count", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM `+table+` WHERE `+strings.Join(q.Where, " AND "), q.Args...).Scan(&n))
+		return errs.While("count", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM `+table+` WHERE `+strings.Join(q.Where, " AND "), q.Args...).Scan(&n))
 	})
 	return n, err
 }

@@ -158,11 +158,11 @@ func (r *Guard) UnlockedActor(ctx context.Context, a core.Actor, org auth.OrgID)
 	if a.Principal.Kind == auth.Application && org != "" {
 		acc, err := r.Account(ctx, x.Principal, func(*Account) bool { return true })
 		if err != nil {
-			return core.Fault(err)
+			return core.Outage.Wrap(err)
 		}
 		x.Makers = acc.makers
 	}
-	return core.Fault(r.Unlocked(ctx, x))
+	return core.Outage.Wrap(r.Unlocked(ctx, x))
 }
 
 // UnlockedOf returns those of the devices ("type:id") of org that are not locked.

@@ -24,7 +24,7 @@ func (r *Guard) Permit(ctx context.Context, a core.Actor, org auth.OrgID, p perm
 	return ctx, err
 }
 
-// PermitAs is may, and returns as what a may do it.
+// PermitAs is Permit, and returns as what a may do it.
 func (r *Guard) PermitAs(ctx context.Context, a core.Actor, org auth.OrgID, p permission.Permission) (context.Context, permission.Holder, error) {
 	h, err := r.Holder(ctx, a, org)
 	if err != nil {
@@ -53,7 +53,7 @@ func (r *Guard) May(ctx context.Context, a core.Actor, org auth.OrgID, p permiss
 	return err
 }
 
-// PermitDevice is may for what is done with one device. A device outside the
+// PermitDevice is Permit for what is done with one device. A device outside the
 // resource groups that a is limited to is not there for it.
 func (r *Guard) PermitDevice(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string, p permission.Permission) (context.Context, error) {
 	ctx, h, err := r.PermitAs(ctx, a, org, p)
@@ -70,7 +70,7 @@ func (r *Guard) PermitDevice(ctx context.Context, a core.Actor, org auth.OrgID, 
 	})
 }
 
-// PermitAbout is may for what is known about somebody; the zero who is everybody.
+// PermitAbout is Permit for what is known about somebody; the zero who is everybody.
 // Rights that are limited to resource groups are for the devices in them.
 func (r *Guard) PermitAbout(ctx context.Context, a core.Actor, org auth.OrgID, who auth.Principal, p permission.Permission) error {
 	if who.Kind == auth.Device || who.Kind == auth.Gateway {
@@ -138,7 +138,7 @@ func (r *Guard) holds(ctx context.Context, a core.Actor, org auth.OrgID) (permis
 		case errors.Is(err, refusals.ErrNobody):
 			return permission.Holder{}, nil
 		case err != nil:
-			return h, core.Fault(err)
+			return h, core.Outage.Wrap(err)
 		}
 		h.Member, h.Administrator, h.Rights = !app.Disabled, false, RightsIn(app.Parts)
 		return h, nil
@@ -192,7 +192,7 @@ func (r *Guard) Membership(ctx context.Context, tx *store.Tx, org auth.OrgID, pe
 		return Membership{}, err
 	}
 	err = tx.QueryRowContext(ctx, `SELECT second_factor FROM org WHERE id = $1`, org).Scan(&held.Factor)
-	return held, core.Wrap("read organisation", err)
+	return held, errs.While("read organisation", err)
 }
 
 // KeyHolds returns what an API key may do now: what it was given, within the

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/profile"
 	"github.com/keepmq/keepmq/internal/registry/core"
@@ -33,5 +34,5 @@ func (r *Guard) supported(ctx context.Context, tx *store.Tx, org auth.OrgID, per
 	role, _ := permission.Builtin(name)
 	m := Membership{Holds: true, Parts: []profile.Part{{Rights: permission.Rights{Set: role.Set}}}, Until: core.FromMicros(expires)}
 	err := tx.QueryRowContext(ctx, `SELECT second_factor FROM org WHERE id = $1`, org).Scan(&m.Factor)
-	return m, core.Wrap("read organisation", err)
+	return m, errs.While("read organisation", err)
 }

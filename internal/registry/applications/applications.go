@@ -255,7 +255,7 @@ func (r *Service) SetApplicationDisabled(ctx context.Context, a core.Actor, org 
 	return Change(ctx, r, a, org, key, core.EnableAction("application", disabled), disabled,
 		func(tx *store.Tx, _ records.Application, _ permission.Holder, _ *core.Effect) error {
 			_, err := tx.ExecContext(ctx, `UPDATE application SET disabled = $3 WHERE org = $1 AND key = $2`, org, key, disabled)
-			return core.Wrap("update application", err)
+			return errs.While("update application", err)
 		})
 }
 
@@ -276,7 +276,7 @@ func (r *Service) DeleteApplication(ctx context.Context, a core.Actor, org auth.
 				return err
 			}
 			_, err := tx.ExecContext(ctx, `DELETE FROM application WHERE org = $1 AND key = $2`, org, key)
-			return core.Wrap("delete application", err)
+			return errs.While("delete application", err)
 		})
 }
 

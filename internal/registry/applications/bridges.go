@@ -88,7 +88,7 @@ func (b *Bridge) ScanRow(row core.Scanner) error {
 		return err
 	}
 	b.Created = core.FromMicros(created)
-	return core.Wrap("decode bridge", json.Unmarshal([]byte(settings), &b.BridgeSettings))
+	return errs.While("decode bridge", json.Unmarshal([]byte(settings), &b.BridgeSettings))
 }
 
 func noBridge(name string) error {
@@ -139,7 +139,7 @@ func (r *Service) CreateBridge(ctx context.Context, a core.Actor, b Bridge) (Bri
 		b.sealed, err = r.sealBridge(ctx, b)
 	}
 	if err != nil {
-		return Bridge{}, core.Fault(err)
+		return Bridge{}, core.Outage.Wrap(err)
 	}
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
 		e := core.Effect{Org: b.Org, Action: "bridge.create", Target: b.Name, Detail: b.detail(), Affected: []auth.Principal{b.Principal()}}
@@ -201,7 +201,7 @@ func insertBridge(ctx context.Context, tx *store.Tx, b Bridge) error {
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "bridge %q exists", b.Name)
 	}
-	return core.Wrap("insert bridge", err)
+	return errs.While("insert bridge", err)
 }
 
 // public returns b without its secrets.
@@ -239,7 +239,7 @@ func (r *Service) Bridge(ctx context.Context, a core.Actor, org auth.OrgID, name
 func (r *Service) SetBridgeDisabled(ctx context.Context, a core.Actor, org auth.OrgID, name string, disabled bool) error {
 	return r.changeBridge(ctx, a, org, name, core.EnableAction("bridge", disabled), func(ctx context.Context, tx *store.Tx, _ Bridge) error {
 		_, err := tx.ExecContext(ctx, `UPDATE bridge SET disabled = $3 WHERE org = $1 AND name = $2`, org, name, disabled)
-		return core.Wrap("update bridge", err)
+		return errs.While("update bridge", err)
 	})
 }
 
@@ -256,7 +256,7 @@ func (r *Service) DeleteBridge(ctx context.Context, a core.Actor, org auth.OrgID
 			return fmt.Errorf("delete bridge: %w", err)
 		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM application WHERE org = $1 AND key = $2`, org, b.Key)
-		return core.Wrap("delete application", err)
+		return errs.While("delete application", err)
 	})
 }
 
@@ -304,15 +304,15 @@ func (r *Service) RunningBridges(ctx context.Context, org auth.OrgID) ([]Bridge,
 func (r *Service) OpenBridge(ctx context.Context, b Bridge) (Bridge, error) {
 	sealer, err := r.core.Ring.Sealer(ctx, b.Org)
 	if err != nil {
-		return b, core.Fault(err)
+		return b, core.Outage.Wrap(err)
 	}
 	plain, err := sealer.Open(nil, b.sealed, b.sealedFor())
 	if err != nil {
-		return b, core.Fault(fmt.Errorf("open secrets of bridge: %w", err))
+		return b, core.Outage.Wrap(fmt.Errorf("open secrets of bridge: %w", err))
 	}
 	var s bridgeSecrets
 	if err := json.Unmarshal(plain, &s); err != nil {
-		return b, core.Fault(fmt.Errorf("decode secrets of bridge: %w", err))
+		return b, core.Outage.Wrap(fmt.Errorf("decode secrets of bridge: %w", err))
 	}
 	b.Password, b.PrivateKey = secret.New(s.Password), secret.New(s.PrivateKey)
 	return b, nil

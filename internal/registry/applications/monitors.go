@@ -66,7 +66,7 @@ func (r *Service) CreateMonitor(ctx context.Context, a core.Actor, name string) 
 			return e, errs.E(errs.Exhausted, "there are %d monitors, which is the most; delete one first", all)
 		}
 		_, err := tx.ExecContext(ctx, `INSERT INTO monitor (name, hash, created_at) VALUES ($1, $2, $3)`, name, tokens.FindHash(r.core.Ring, monitorToken, token), core.Micros(m.Created))
-		return e, core.Wrap("insert monitor", err)
+		return e, errs.While("insert monitor", err)
 	})
 	if err != nil {
 		return Monitor{}, secret.String{}, err

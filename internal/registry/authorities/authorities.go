@@ -61,7 +61,7 @@ func (x *ClientAuthority) ScanRow(row core.Scanner) error {
 		return fmt.Errorf("decode types: %w", err)
 	}
 	x.Certificate, err = x509.ParseCertificate(der)
-	return core.Wrap("read authority", err)
+	return errs.While("read authority", err)
 }
 
 func noAuthority(id string) error {
@@ -131,7 +131,7 @@ func (r *Service) CreateAuthority(ctx context.Context, a core.Actor, x ClientAut
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
 		_, err := tx.ExecContext(ctx, q, x.Org, x.ID, x.Name, x.Certificate.Raw, textHash(x.Certificate.RawSubject), textHash(x.Certificate.RawSubjectPublicKeyInfo),
 			x.Code, x.Active, x.Unchecked, string(types), x.Most, core.Micros(x.Created))
-		return e, core.Wrap("insert authority", err)
+		return e, errs.While("insert authority", err)
 	})
 	if err != nil {
 		return ClientAuthority{}, err
@@ -267,6 +267,6 @@ func (r *Service) DeleteAuthority(ctx context.Context, a core.Actor, org auth.Or
 		const free = `DELETE FROM client_authority_key WHERE org = $1 AND key_hash NOT IN
 			(SELECT key_hash FROM client_authority WHERE org = $1 AND proved_at <> 0)`
 		_, err = tx.ExecContext(ctx, free, org)
-		return e, core.Wrap("free key", err)
+		return e, errs.While("free key", err)
 	})
 }

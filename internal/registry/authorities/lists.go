@@ -235,7 +235,7 @@ func (r *Service) fetchList(ctx context.Context, key listKey, x *revocationList)
 		const q = `INSERT INTO client_list (org, authority, id, url, list, fetched_at, ends_at) VALUES ($1, $2, $3, $4, $5, $6, $7)
 			ON CONFLICT (org, authority, id) DO UPDATE SET list = excluded.list, fetched_at = excluded.fetched_at, ends_at = excluded.ends_at`
 		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.id, x.url, list.Raw, core.Micros(now), core.Micros(list.NextUpdate))
-		return core.Wrap("store revocation list", err)
+		return errs.While("store revocation list", err)
 	})
 	if err != nil {
 		return false, err

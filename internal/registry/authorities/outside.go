@@ -236,5 +236,5 @@ func NoteOutside(ctx context.Context, r *Service, p auth.Principal, with Present
 			return err
 		})
 	}
-	return core.Wrap("note certificate", err)
+	return errs.While("note certificate", err)
 }

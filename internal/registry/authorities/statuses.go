@@ -199,7 +199,7 @@ func (r *Service) askStatus(ctx context.Context, key statusKey, x *certStatus) e
 		const q = `INSERT INTO client_status (org, authority, serial, revoked, ends_at, cert_ends) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (org, authority, serial) DO UPDATE SET revoked = excluded.revoked, ends_at = excluded.ends_at`
 		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.serial, w.State == ocsp.Revoked, core.Micros(w.Until), core.Micros(x.expires))
-		return core.Wrap("store status", err)
+		return errs.While("store status", err)
 	})
 	if err != nil {
 		return err
@@ -357,6 +357,6 @@ func DropStatuses(ctx context.Context, r *Service) error {
 	return r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `DELETE FROM client_status WHERE ends_at < $1 AND (NOT revoked OR cert_ends < $1)`
 		_, err := tx.ExecContext(ctx, q, core.Micros(r.core.Now()))
-		return core.Wrap("delete statuses", err)
+		return errs.While("delete statuses", err)
 	})
 }

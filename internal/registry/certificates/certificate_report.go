@@ -83,7 +83,7 @@ func (r *Service) CertificateTotals(ctx context.Context) (CertificateTotals, err
 			return tx.QueryRowContext(ctx, q, core.Micros(now), core.Micros(now.AddDate(0, 0, -MaxRecoveryDays))).Scan(&t.Good, &t.Late, &t.Ended)
 		})
 		if err != nil {
-			return t, core.Fault(fmt.Errorf("count certificates: %w", err))
+			return t, core.Outage.Wrap(fmt.Errorf("count certificates: %w", err))
 		}
 		n.last, n.counted = t, now
 	}

@@ -123,7 +123,7 @@ func Certify(ctx context.Context, r *Service, a core.Actor, csr *x509.Certificat
 	}
 	chain, err := r.core.Issuer.Issue(ctx, ca.Request{Principal: p, CSR: csr, TTL: time.Duration(of.CertificateHours) * time.Hour, Address: core.Clip(a.Address), RequestID: core.Clip(a.RequestID)})
 	if err != nil {
-		return nil, core.Fault(fmt.Errorf("issue certificate: %w", err))
+		return nil, core.Outage.Wrap(fmt.Errorf("issue certificate: %w", err))
 	}
 	cert, serial := chain[0], SerialOf(chain[0])
 	err = r.core.Change(core.ForOrg(ctx, p.Org), a, func(tx *store.Tx) (core.Effect, error) {

@@ -72,7 +72,7 @@ func insertCertificate(ctx context.Context, tx *store.Tx, p auth.Principal, c *x
 	late := c.NotAfter.Add(-c.NotAfter.Sub(now) / 6)
 	_, err := tx.ExecContext(ctx, q, serial, p.Org, typ, id, core.Micros(now), core.Micros(c.NotAfter), at.Line, at.Generation, key[:], core.Micros(late),
 		hex.EncodeToString(c.AuthorityKeyId))
-	return core.Wrap("insert certificate", err)
+	return errs.While("insert certificate", err)
 }
 
 // readDescent returns where a certificate of p stands, and whether it was presented.
@@ -83,7 +83,7 @@ func readDescent(ctx context.Context, tx *store.Tx, p auth.Principal, serial str
 	if errors.Is(err, sql.ErrNoRows) {
 		return at, false, refusals.ErrCertificateBad
 	}
-	return at, used, core.Wrap("read certificate", err)
+	return at, used, errs.While("read certificate", err)
 }
 
 // A kin is a certificate of a line.
@@ -108,7 +108,7 @@ func readLine(ctx context.Context, tx *store.Tx, p auth.Principal, line string) 
 		err := rows.Scan(&k.serial, &k.generation, &key, &k.used)
 		k.key = hex.EncodeToString(key)
 		all = append(all, k)
-		return core.Wrap("read certificate", err)
+		return errs.While("read certificate", err)
 	})
 	return all, err
 }

@@ -38,7 +38,7 @@ func readRecovery(ctx context.Context, tx *store.Tx, org auth.OrgID) (RecoveryPo
 	if errors.Is(err, sql.ErrNoRows) {
 		return DefaultRecovery, nil
 	}
-	return p, core.Wrap("read recovery policy", err)
+	return p, errs.While("read recovery policy", err)
 }
 
 // Recovery returns the recovery policy of an organisation.
@@ -80,7 +80,7 @@ func (r *Service) SetRecovery(ctx context.Context, a core.Actor, org auth.OrgID,
 		const q = `INSERT INTO recovery_policy (org, days, times) VALUES ($1, $2, $3)
 			ON CONFLICT (org) DO UPDATE SET days = excluded.days, times = excluded.times`
 		_, err = tx.ExecContext(ctx, q, org, p.Days, p.Times)
-		return e, core.Wrap("set recovery policy", err)
+		return e, errs.While("set recovery policy", err)
 	})
 }
 
@@ -137,11 +137,11 @@ func countRecovery(ctx context.Context, tx *store.Tx, p auth.Principal, at Desce
 	const q = `INSERT INTO certificate_recovery (org, type, device, times) VALUES ($1, $2, $3, 1)
 		ON CONFLICT (org, type, device) DO UPDATE SET times = certificate_recovery.times + 1`
 	_, err = tx.ExecContext(ctx, q, p.Org, typ, id)
-	return core.Wrap("count recovery", err)
+	return errs.While("count recovery", err)
 }
 
 // ForgetRecoveries begins the count anew, for a device that was given a token.
 func ForgetRecoveries(ctx context.Context, tx *store.Tx, d records.Device) error {
 	_, err := tx.ExecContext(ctx, `DELETE FROM certificate_recovery WHERE org = $1 AND type = $2 AND device = $3`, d.Org, d.Type, d.ID)
-	return core.Wrap("forget recoveries", err)
+	return errs.While("forget recoveries", err)
 }

@@ -101,7 +101,7 @@ func (r *Service) PreviewRevocation(ctx context.Context, a core.Actor, v Revocat
 	}
 	var hit Hit
 	hit.Certificates, hit.Devices, err = r.core.Issuer.Count(ctx, v.Scope)
-	return hit, core.Fault(err)
+	return hit, core.Outage.Wrap(err)
 }
 
 // Fallen ends connections with certificates that were revoked because their authority
@@ -120,7 +120,7 @@ func (r *Service) Fallen(ctx context.Context, orgs []ca.OrgFall) error {
 			return err
 		})
 		if err != nil {
-			return core.Fault(core.Wrap("delete revoked certificates", err))
+			return core.Outage.Wrap(errs.While("delete revoked certificates", err))
 		}
 	}
 	return nil
@@ -139,14 +139,14 @@ func (r *Service) Revoke(ctx context.Context, a core.Actor, v Revocation) (Hit, 
 	}
 	var hit Hit
 	if _, hit.Devices, err = r.core.Issuer.Count(ctx, v.Scope); err != nil {
-		return Hit{}, core.Fault(err)
+		return Hit{}, core.Outage.Wrap(err)
 	}
 	// The authority comes before our own rows: if we stop between the two, a
 	// certificate is refused that should be, not let in.
 	hit.Certificates, err = r.core.Issuer.RevokeScope(ctx, v.Scope, reason)
 	r.core.Announce(core.Effect{Renew: affected}) // whatever err is
 	if err != nil {
-		return Hit{}, core.Fault(err)
+		return Hit{}, core.Outage.Wrap(err)
 	}
 	return hit, r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
 		e := core.Effect{Org: v.Org, Action: "certificate.revoke", Target: v.Scope.String(), Renew: affected,
@@ -159,6 +159,6 @@ func (r *Service) Revoke(ctx context.Context, a core.Actor, v Revocation) (Hit, 
 			}
 		}
 		_, err := tx.ExecContext(ctx, q, args...)
-		return e, core.Wrap("delete revoked certificates", err)
+		return e, errs.While("delete revoked certificates", err)
 	})
 }

@@ -1,9 +1,13 @@
 package core
 
 import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/store"
 )
 
 // An Actor is who asks for something, as its face has authenticated it. Nothing
@@ -49,4 +53,9 @@ func (a Actor) MayAdminister() error {
 // NoOrg returns the error for an unknown organisation.
 func NoOrg(org auth.OrgID) error {
 	return errs.E(errs.NotFound, "organisation %q not found", string(org))
+}
+
+// Record appends what a did to the audit log, in the transaction of the change.
+func (a Actor) Record(ctx context.Context, tx *store.Tx, org auth.OrgID, action, target string, detail map[string]any) error {
+	return audit.Append(ctx, tx, Effect{Org: org, Action: action, Target: target, Detail: detail}.Event(a))
 }

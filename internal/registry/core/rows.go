@@ -70,14 +70,6 @@ func Expiry(t time.Time) int64 {
 	return Micros(t)
 }
 
-// Wrap says what failed.
-func Wrap(what string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", what, err)
-}
-
 // Scanner is a row to be read.
 type Scanner interface{ Scan(dest ...any) error }
 
@@ -94,7 +86,7 @@ func One[T any, P Row[T]](row Scanner, missing error) (T, error) {
 	if errors.Is(err, sql.ErrNoRows) {
 		return t, missing
 	}
-	return t, Wrap("read row", err)
+	return t, errs.While("read row", err)
 }
 
 // NoRow turns "there is no row" into missing.
@@ -102,7 +94,7 @@ func NoRow(err, missing error) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return missing
 	}
-	return Wrap("read row", err)
+	return errs.While("read row", err)
 }
 
 // List reads all things that query finds.
@@ -122,7 +114,7 @@ func List[T any, P Row[T]](ctx context.Context, r *Core, query string, args ...a
 			}
 			all = append(all, t)
 		}
-		return Wrap("list", rows.Err())
+		return errs.While("list", rows.Err())
 	})
 	return all, err
 }
@@ -156,7 +148,7 @@ func Each(rows *sql.Rows, do func() error) error {
 			return err
 		}
 	}
-	return Wrap("list", rows.Err())
+	return errs.While("list", rows.Err())
 }
 
 // CheckRoom checks that an organisation may have one more of the rows of a table.

@@ -23,14 +23,8 @@ func ForOrg(ctx context.Context, org auth.OrgID) context.Context {
 
 // View runs fn on one state of the store.
 func (r *Core) View(ctx context.Context, fn func(*store.Tx) error) error {
-	return Fault(r.DB.View(ctx, fn))
+	return Outage.Wrap(r.DB.View(ctx, fn))
 }
 
-// Fault gives an error of the store or of another part its code. What fails
-// cannot be answered, and so is refused.
-func Fault(err error) error {
-	if err == nil || errs.CodeOf(err) != errs.Internal {
-		return err
-	}
-	return errs.Wrap(errs.Unavailable, err, "the registry cannot answer now; try again")
-}
+// Outage is what callers see when the store or the authority fails.
+const Outage errs.Outage = "the registry cannot answer now; try again"

@@ -3,6 +3,8 @@ package core
 import (
 	"net/netip"
 	"slices"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // Tidy returns groups sorted, each once.
@@ -13,19 +15,7 @@ func Tidy(groups []string) []string {
 }
 
 // Clip bounds a text that a stranger sent and makes it fit to be shown.
-func Clip(s string) string {
-	out := make([]rune, 0, 200)
-	for _, c := range s {
-		if len(out) == cap(out) {
-			break
-		}
-		if c < ' ' || c == 0x7f || c == '\uFFFD' {
-			c = '?'
-		}
-		out = append(out, c)
-	}
-	return string(out)
-}
+func Clip(s string) string { return clip.Line(s, 200) }
 
 // AddressText is empty for an address that is not known.
 func AddressText(a netip.Addr) string {

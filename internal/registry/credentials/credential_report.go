@@ -130,7 +130,7 @@ func (r *Service) Credentials(ctx context.Context, a core.Actor, org auth.OrgID,
 		}
 	}
 	if err := r.StoreUses(ctx); err != nil {
-		return nil, "", core.Fault(err)
+		return nil, "", core.Outage.Wrap(err)
 	}
 	s := credentialScan{org: org, filter: f, size: size, now: r.core.Now()}
 	err = r.core.View(ctx, func(tx *store.Tx) error {
@@ -161,7 +161,7 @@ func (r *Service) CredentialsOf(ctx context.Context, a core.Actor, org auth.OrgI
 		err = r.StoreUses(ctx)
 	}
 	if err != nil {
-		return nil, core.Fault(err)
+		return nil, core.Outage.Wrap(err)
 	}
 	all := make(map[string]Credential, len(ids))
 	if len(ids) == 0 {
@@ -183,7 +183,7 @@ func (r *Service) CredentialsOf(ctx context.Context, a core.Actor, org auth.OrgI
 		return core.Each(rows, func() error {
 			c, id, _, err := scan.read(kind, rows)
 			all[id] = c
-			return core.Wrap("read token", err)
+			return errs.While("read token", err)
 		})
 	})
 }

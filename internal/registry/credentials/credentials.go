@@ -70,7 +70,7 @@ func readStoredToken(ctx context.Context, tx *store.Tx, p auth.Principal) (t sto
 	q := `SELECT token_version, token_at, token_until, old_hash IS NOT NULL, old_until, ` + imported + ` FROM ` + table + ` WHERE ` + where
 	err = tx.QueryRowContext(ctx, q, args...).Scan(&t.version, &made, &until, &t.before, &old, &t.imported)
 	t.made, t.until, t.oldUntil = core.FromMicros(made), core.OrZero(until), core.OrZero(old)
-	return t, core.Wrap("read token", err)
+	return t, errs.While("read token", err)
 }
 
 // ChangeToken makes one change to the token of a device, an API key or an MQTT
@@ -166,7 +166,7 @@ func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Prin
 	}
 	q = `UPDATE ` + table + ` SET ` + old + `, old_until = $4, token_hash = $5, scram = $6, token_version = token_version + 1, token_at = $7, token_until = $8 WHERE ` + where
 	_, err = tx.ExecContext(ctx, q, append(args, core.Expiry(oldUntil), tokens.HashToken(r.core.Ring, owner, f.Token), f.Scram, core.Micros(now), core.Expiry(until))...)
-	return core.Wrap("update token", err)
+	return errs.While("update token", err)
 }
 
 // errOneToken says that there is nothing to retire.
@@ -186,7 +186,7 @@ func (r *Service) RetireToken(ctx context.Context, a core.Actor, p auth.Principa
 		e.Detail = map[string]any{"version": was.version - 1}
 		table, where, args := records.TokenRow(owner)
 		_, err = tx.ExecContext(ctx, `UPDATE `+table+` SET old_hash = NULL, old_scram = NULL, old_until = 0 WHERE `+where, args...)
-		return core.Wrap("update token", err)
+		return errs.While("update token", err)
 	})
 }
 
@@ -204,6 +204,6 @@ func (r *Service) SetTokenExpiry(ctx context.Context, a core.Actor, p auth.Princ
 		e.Detail = map[string]any{"expires": records.Ending(end), "before": records.Ending(was.until)}
 		table, where, args := records.TokenRow(owner)
 		_, err = tx.ExecContext(ctx, `UPDATE `+table+` SET token_until = $4 WHERE `+where, append(args, core.Expiry(end))...)
-		return core.Wrap("update token", err)
+		return errs.While("update token", err)
 	})
 }

@@ -53,7 +53,7 @@ func (i *Issuer) ScanRow(row core.Scanner) error {
 		return fmt.Errorf("decode algorithms: %w", err)
 	}
 	i.Keys, err = jwt.ParseKeys([]byte(keys))
-	return core.Wrap("decode keys", err)
+	return errs.While("decode keys", err)
 }
 
 func noIssuer(name string) error { return errs.E(errs.NotFound, "issuer %q not found", name) }
@@ -143,7 +143,7 @@ func insertIssuer(ctx context.Context, tx *store.Tx, i *Issuer) error {
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "issuer %q exists, or another one has the same iss", i.Name)
 	}
-	return core.Wrap("insert issuer", err)
+	return errs.While("insert issuer", err)
 }
 
 // Issuers lists the issuers of an organisation by name.

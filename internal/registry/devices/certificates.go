@@ -64,7 +64,7 @@ func RevokeLive(ctx context.Context, r *Service, a core.Actor, p permission.Perm
 			continue
 		}
 		if err := Revoke(ctx, r, c.Serial, reason); err != nil {
-			return core.Fault(err)
+			return core.Outage.Wrap(err)
 		}
 		missing = nil
 		r.core.Announce(core.Effect{Affected: d.Affected()})
@@ -82,5 +82,5 @@ func Revoke(ctx context.Context, r *Service, serial string, reason int) error {
 	if err != nil && errs.CodeOf(err) == errs.NotFound {
 		return nil // what the authority does not know is not good
 	}
-	return core.Wrap("revoke certificate", err)
+	return errs.While("revoke certificate", err)
 }

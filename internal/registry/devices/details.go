@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry/core"
 	"github.com/keepmq/keepmq/internal/registry/records"
@@ -38,7 +39,7 @@ func (r *Service) DescribeDevice(ctx context.Context, a core.Actor, org auth.Org
 		const q = `UPDATE device SET info = $4, metadata = $5, extensions = $6, alert = $7, alert_at = $8, updated_at = $9
 			WHERE org = $1 AND type = $2 AND id = $3`
 		_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, d.Extensions, d.Alert, core.Expiry(d.Alerted), core.Micros(now))
-		return core.Wrap("update device", err)
+		return errs.While("update device", err)
 	})
 	if err != nil {
 		return records.Device{}, err

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry/core"
 	"github.com/keepmq/keepmq/internal/registry/records"
@@ -201,7 +202,7 @@ func (r *Service) CountDevices(ctx context.Context, a core.Actor, org auth.OrgID
 	}
 	q, _ := f.chosen(org, "", "")
 	err = r.core.View(ctx, func(tx *store.Tx) error {
-		return core.Wrap("count devices", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM device WHERE `+strings.Join(q.Where, " AND "), q.Args...).Scan(&n))
+		return errs.While("count devices", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM device WHERE `+strings.Join(q.Where, " AND "), q.Args...).Scan(&n))
 	})
 	return n, err
 }

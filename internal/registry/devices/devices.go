@@ -108,7 +108,7 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, d records.Device, f t
 	if store.IsUnique(err) {
 		return d, errs.E(errs.Conflict, "device %q of type %q exists", d.ID, d.Type)
 	}
-	return d, core.Wrap("insert device", err)
+	return d, errs.While("insert device", err)
 }
 
 // gatewayFits checks that d may be attached to gateway ("type:id", or "").
@@ -160,7 +160,7 @@ func (r *Service) SetDeviceDisabled(ctx context.Context, a core.Actor, org auth.
 	return Change(ctx, r, a, permission.DeviceWrite, org, typ, id, core.EnableAction("device", disabled), func(tx *store.Tx, _ records.Device, _ *core.Effect) error {
 		const q = `UPDATE device SET disabled = $4 WHERE org = $1 AND type = $2 AND id = $3`
 		_, err := tx.ExecContext(ctx, q, org, typ, id, disabled)
-		return core.Wrap("update device", err)
+		return errs.While("update device", err)
 	})
 }
 
@@ -191,7 +191,7 @@ func (r *Service) SetDeviceGateway(ctx context.Context, a core.Actor, org auth.O
 		gatewayType, gatewayID, _ := strings.Cut(gateway, ":")
 		const q = `UPDATE device SET gateway_type = $4, gateway_id = $5 WHERE org = $1 AND type = $2 AND id = $3`
 		_, err := tx.ExecContext(ctx, q, org, typ, id, gatewayType, gatewayID)
-		return core.Wrap("update device", err)
+		return errs.While("update device", err)
 	})
 }
 
@@ -230,7 +230,7 @@ func (r *Service) DeleteDevice(ctx context.Context, a core.Actor, org auth.OrgID
 		}
 		const q = `DELETE FROM device WHERE org = $1 AND type = $2 AND id = $3`
 		_, err := tx.ExecContext(ctx, q, org, typ, id)
-		return core.Wrap("delete device", err)
+		return errs.While("delete device", err)
 	})
 }
 
@@ -246,7 +246,7 @@ func (r *Service) SetDeviceRegisters(ctx context.Context, a core.Actor, org auth
 		e.Detail = map[string]any{"before": d.Registers, "registers": registers}
 		const q = `UPDATE device SET registers = $4 WHERE org = $1 AND type = $2 AND id = $3`
 		_, err := tx.ExecContext(ctx, q, org, typ, id, registers)
-		return core.Wrap("update device", err)
+		return errs.While("update device", err)
 	})
 }
 

@@ -98,7 +98,7 @@ func (r *Service) CreateGroup(ctx context.Context, a core.Actor, g records.Group
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "resource group %q exists", g.ID)
 		}
-		return e, core.Wrap("insert group", err)
+		return e, errs.While("insert group", err)
 	})
 	if err != nil {
 		return records.Group{}, err
@@ -121,7 +121,7 @@ func (r *Service) DescribeGroup(ctx context.Context, a core.Actor, to records.Gr
 		e.Affected, e.Detail = nil, map[string]any{"name": g.Name, "description": g.Description, "tags": g.Tags}
 		const q = `UPDATE resource_group SET name = $3, description = $4, tags = $5 WHERE org = $1 AND id = $2`
 		_, err = tx.ExecContext(ctx, q, g.Org, g.ID, g.Name, g.Description, strings.Join(g.Tags, "\n"))
-		return core.Wrap("update group", err)
+		return errs.While("update group", err)
 	})
 	return g, err
 }
@@ -154,7 +154,7 @@ func (r *Service) GroupsOf(ctx context.Context, a core.Actor, d records.Device) 
 			var g string
 			err := rows.Scan(&g)
 			all = append(all, g)
-			return core.Wrap("read group of device", err)
+			return errs.While("read group of device", err)
 		})
 	})
 	if h.Limited {
@@ -168,7 +168,7 @@ func (r *Service) GroupsOf(ctx context.Context, a core.Actor, d records.Device) 
 func (r *Service) DeleteGroup(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
 	return r.changeGroup(ctx, a, org, id, "group.delete", func(tx *store.Tx, _ *core.Effect) error {
 		_, err := tx.ExecContext(ctx, `DELETE FROM resource_group WHERE org = $1 AND id = $2`, org, id)
-		return core.Wrap("delete group", err)
+		return errs.While("delete group", err)
 	})
 }
 
@@ -283,5 +283,5 @@ func affectHoldersOf(ctx context.Context, tx *store.Tx, org auth.OrgID, d record
 func groupsOfDevice(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName) (n int, err error) {
 	const q = `SELECT COUNT(*) FROM resource_group_device WHERE org = $1 AND type = $2 AND device = $3`
 	err = tx.QueryRowContext(ctx, q, org, d.Type, d.ID).Scan(&n)
-	return n, core.Wrap("count groups of device", err)
+	return n, errs.While("count groups of device", err)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry/access"
 	"github.com/keepmq/keepmq/internal/registry/core"
@@ -92,7 +93,7 @@ func (x Reach) Devices(ctx context.Context, tx *store.Tx, all []records.DeviceNa
 			var d records.DeviceName
 			err := d.ScanRow(rows)
 			there[d] = true
-			return core.Wrap("read device", err)
+			return errs.While("read device", err)
 		})
 		if err != nil {
 			return err
@@ -115,7 +116,7 @@ func (r *Service) Describe(ctx context.Context, tx *store.Tx, org auth.OrgID, ty
 	}
 	const q = `UPDATE device SET info = $4, metadata = $5, updated_at = $6 WHERE org = $1 AND type = $2 AND id = $3`
 	_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, core.Micros(r.core.Now()))
-	return core.Wrap("update device", err)
+	return errs.While("update device", err)
 }
 
 // Described reports whether all that c says about a device is known already.

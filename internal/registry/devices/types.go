@@ -48,7 +48,7 @@ func InsertType(ctx context.Context, tx *store.Tx, t records.DeviceType) error {
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "device type %q exists", t.ID)
 	}
-	return core.Wrap("insert device type", err)
+	return errs.While("insert device type", err)
 }
 
 // A TypeFilter chooses device types. The zero filter chooses all.
@@ -127,7 +127,7 @@ func (r *Service) SetCertificateHours(ctx context.Context, a core.Actor, org aut
 		e := core.Effect{Org: org, Action: "type.certificates", Target: id, Detail: map[string]any{"certificate_hours": hours, "before": t.CertificateHours}}
 		t.CertificateHours = hours
 		_, err = tx.ExecContext(ctx, `UPDATE device_type SET certificate_hours = $3 WHERE org = $1 AND id = $2`, org, id, hours)
-		return e, core.Wrap("update device type", err)
+		return e, errs.While("update device type", err)
 	})
 	if err != nil {
 		return records.DeviceType{}, err

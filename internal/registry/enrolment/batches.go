@@ -162,7 +162,7 @@ func (r *Service) CreateBatch(ctx context.Context, a core.Actor, b Batch, life t
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
 		_, err := tx.ExecContext(ctx, q, b.Org, b.ID, b.Description, strings.Join(b.Types, " "), b.Names, b.Most,
 			tokens.FindHash(r.core.Ring, "enrolment", token), int64(b.Maker.Kind), b.Maker.ID, core.Micros(b.Created), core.Micros(b.Expires))
-		return e, core.Wrap("insert batch", err)
+		return e, errs.While("insert batch", err)
 	})
 	if err != nil {
 		return Batch{}, secret.String{}, err

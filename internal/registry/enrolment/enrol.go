@@ -58,7 +58,7 @@ func (r *Service) CreateEnrolment(ctx context.Context, a core.Actor, org auth.Or
 		const q = `INSERT INTO enrolment (id, org, type, device, token_hash, created_at, expires_at)
 			VALUES ($1, $2, $3, $4, $5, $6, $7)`
 		_, err = tx.ExecContext(ctx, q, uid, org, typ, id, tokens.FindHash(r.core.Ring, "enrolment", token), core.Micros(now), core.Micros(now.Add(ttl)))
-		return core.Wrap("insert enrolment", err)
+		return errs.While("insert enrolment", err)
 	})
 	if err != nil {
 		return secret.String{}, err
@@ -104,7 +104,7 @@ func (r *Service) readVoucher(ctx context.Context, tx *store.Tx, k VoucherKey) (
 	err := tx.QueryRowContext(ctx, q+where, args...).Scan(&v.ID, &v.Org, &v.device.Type, &v.device.ID, &expires, &v.bound)
 	if !errors.Is(err, sql.ErrNoRows) {
 		v.Expires = core.FromMicros(expires)
-		return v, core.Wrap("read enrolment", err)
+		return v, errs.While("read enrolment", err)
 	}
 	b, err := core.One[Batch](tx.QueryRowContext(ctx, `SELECT `+batchColumns+` FROM enrolment_batch`+where, args...), errNoVoucher)
 	if err != nil {
@@ -149,7 +149,7 @@ func FindVoucher(ctx context.Context, r *Service, k VoucherKey, name records.Dev
 		return v, who, err
 	}
 	from.Principal, from.Makers = who, v.makers
-	return v, who, core.Fault(r.access.Unlocked(ctx, from))
+	return v, who, core.Outage.Wrap(r.access.Unlocked(ctx, from))
 }
 
 // Enrol exchanges an enrolment token and a certificate request for a
@@ -236,7 +236,7 @@ func bindEnrolment(ctx context.Context, tx *store.Tx, v voucher, key []byte, e *
 		return records.Device{}, err
 	}
 	_, err = tx.ExecContext(ctx, `UPDATE enrolment SET key_hash = $2 WHERE id = $1`, v.ID, key)
-	return d, core.Wrap("bind enrolment", err)
+	return d, errs.While("bind enrolment", err)
 }
 
 // claimName gives a name to the key that comes first for it, and makes the device.
@@ -283,5 +283,5 @@ func (r *Service) makeClaimed(ctx context.Context, tx *store.Tx, b Batch, name r
 	const q = `INSERT INTO enrolment_batch_device (org, batch, type, device, uid, key_hash, used_at, address)
 		SELECT org, $4, type, id, uid, $5, $6, $7 FROM device WHERE org = $1 AND type = $2 AND id = $3`
 	_, err = tx.ExecContext(ctx, q, b.Org, d.Type, d.ID, b.ID, key, core.Micros(r.core.Now()), core.Clip(address))
-	return d, core.Wrap("insert use of batch", err)
+	return d, errs.While("insert use of batch", err)
 }

@@ -64,7 +64,7 @@ func (c *ServerCertificate) ScanRow(row core.Scanner) error {
 	if len(c.der) > 0 {
 		c.Chain, err = x509.ParseCertificates(c.der)
 	}
-	return core.Wrap("read certificate", err)
+	return errs.While("read certificate", err)
 }
 
 func noServerCertificate(id string) error {
@@ -84,7 +84,7 @@ func (r *Service) RequestServerCertificate(ctx context.Context, a core.Actor, or
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return ServerCertificate{}, core.Fault(fmt.Errorf("make key: %w", err))
+		return ServerCertificate{}, core.Outage.Wrap(fmt.Errorf("make key: %w", err))
 	}
 	c := ServerCertificate{Org: org}
 	err = r.insertServerCertificate(ctx, a, &c, "server-certificate.request", func(names []string) ([]byte, error) {
@@ -151,7 +151,7 @@ func (r *Service) insertServerCertificate(ctx context.Context, a core.Actor, c *
 		e.Detail = c.detail()
 		const q = `INSERT INTO org_server_certificate (` + serverCertificateColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7)`
 		_, err = tx.ExecContext(ctx, q, c.Org, c.ID, c.sealed, orEmpty(c.Request), orEmpty(c.der), core.Micros(c.Created), core.Micros(c.Changed))
-		return e, core.Wrap("insert server certificate", err)
+		return e, errs.While("insert server certificate", err)
 	})
 	return err
 }
@@ -242,7 +242,7 @@ func (r *Service) CompleteServerCertificate(ctx context.Context, a core.Actor, o
 		c.Changed = r.core.Now()
 		e.Detail = c.detail()
 		_, err = tx.ExecContext(ctx, `UPDATE org_server_certificate SET chain = $3, changed_at = $4 WHERE org = $1 AND id = $2`, org, id, c.der, core.Micros(c.Changed))
-		return e, core.Wrap("update server certificate", err)
+		return e, errs.While("update server certificate", err)
 	})
 	return c, err
 }
@@ -348,7 +348,7 @@ func (r *Service) serverNames(ctx context.Context, tx *store.Tx, org auth.OrgID)
 	}
 	return names, core.Each(rows, func() error {
 		names = append(names, "")
-		return core.Wrap("read name", rows.Scan(&names[len(names)-1]))
+		return errs.While("read name", rows.Scan(&names[len(names)-1]))
 	})
 }
 

@@ -45,7 +45,7 @@ func (r *Service) GiveServerName(ctx context.Context, a core.Actor, org auth.Org
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "name: %q is given already", name)
 		}
-		return e, core.Wrap("insert name", err)
+		return e, errs.While("insert name", err)
 	})
 }
 
@@ -95,7 +95,7 @@ func OrgNamed(ctx context.Context, r *Service, name string) (auth.OrgID, bool, e
 				var org auth.OrgID
 				err := rows.Scan(&name, &org)
 				m[name] = org
-				return core.Wrap("read name", err)
+				return errs.While("read name", err)
 			})
 		})
 		if err != nil {

@@ -90,7 +90,7 @@ func (r *Service) BeginRepeatable(ctx context.Context, a core.Actor, q Repeatabl
 			if store.IsUnique(err) { // somebody was faster
 				return errAtWork
 			}
-			return core.Wrap("keep request", err)
+			return errs.While("keep request", err)
 		case err != nil:
 			return fmt.Errorf("find answer: %w", err)
 		case !bytes.Equal(before, asked):
@@ -109,10 +109,10 @@ func (r *Service) BeginRepeatable(ctx context.Context, a core.Actor, q Repeatabl
 			return errs.E(errs.Conflict, "this was carried out, and its answer was lost when the server stopped; what was made is there, and can get a new token or password")
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE kept_answer SET request = $2, begun_at = $3 WHERE id = $1`, id, a.RequestID, core.Micros(now))
-		return core.Wrap("keep request", err)
+		return errs.While("keep request", err)
 	})
 	if err != nil || sealed == nil {
-		return nil, core.Fault(err)
+		return nil, core.Outage.Wrap(err)
 	}
 	return r.openAnswer(a, h, sealed)
 }
@@ -124,7 +124,7 @@ func (r *Service) openAnswer(a core.Actor, h permission.Holder, sealed []byte) (
 		err = json.Unmarshal(text, &k)
 	}
 	if err != nil {
-		return nil, core.Fault(fmt.Errorf("open answer: %w", err))
+		return nil, core.Outage.Wrap(fmt.Errorf("open answer: %w", err))
 	}
 	less := k.Admin && !a.Admin
 	for _, had := range k.Rights {
@@ -153,10 +153,10 @@ func (r *Service) EndRepeatable(ctx context.Context, a core.Actor, q Repeatable,
 	}
 	sealed, err := r.core.Ring.Seal(answerPurpose, text)
 	if err != nil {
-		return core.Fault(err)
+		return core.Outage.Wrap(err)
 	}
 	id := r.answerID(a, q)
-	return core.Fault(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return core.Outage.Wrap(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		tx.Raise(store.Urgent)
 		keep := !refused
 		if refused {
@@ -166,9 +166,9 @@ func (r *Service) EndRepeatable(ctx context.Context, a core.Actor, q Repeatable,
 		}
 		if !keep {
 			_, err := tx.ExecContext(ctx, `DELETE FROM kept_answer WHERE id = $1 AND request = $2`, id, a.RequestID)
-			return core.Wrap("forget request", err)
+			return errs.While("forget request", err)
 		}
 		_, err := tx.ExecContext(ctx, `UPDATE kept_answer SET answer = $3 WHERE id = $1 AND request = $2`, id, a.RequestID, sealed)
-		return core.Wrap("keep answer", err)
+		return errs.While("keep answer", err)
 	}))
 }

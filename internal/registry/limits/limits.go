@@ -226,7 +226,7 @@ func changeLimits(ctx context.Context, tx *store.Tx, k core.LimitKey, change map
 		update, args = `UPDATE device_type SET limits = $1 WHERE org = $2 AND id = $3`, append(args, k.Type)
 	}
 	_, err = tx.ExecContext(ctx, update, args...)
-	return before, after, core.Wrap("set limits", err)
+	return before, after, errs.While("set limits", err)
 }
 
 // readKinds reads what is set for the kinds of clients of an organisation.

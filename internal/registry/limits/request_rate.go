@@ -67,7 +67,7 @@ func (r *Service) CountRequest(ctx context.Context, a core.Actor, org auth.OrgID
 	} else {
 		set, err := r.Limits(ctx, org, "")
 		if err != nil {
-			return RequestRate{}, core.Fault(err)
+			return RequestRate{}, core.Outage.Wrap(err)
 		}
 		limits = set.Over(limits)
 	}

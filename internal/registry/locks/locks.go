@@ -81,7 +81,7 @@ func Insert(ctx context.Context, tx *store.Tx, l *records.Lock) (err error) {
 	}
 	const q = `INSERT INTO lockout (org, id, kind, target, reason, maker, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
 	_, err = tx.ExecContext(ctx, q, l.Org, l.ID, l.Kind, l.Target, l.Reason, l.Maker, core.Micros(l.Created), core.Expiry(l.Expires))
-	return core.Wrap("insert lock", err)
+	return errs.While("insert lock", err)
 }
 
 // mayLockOut checks that whoever has h has all the rights of the member that l
@@ -178,7 +178,7 @@ func keysOf(ctx context.Context, tx *store.Tx, maker auth.Principal, depth int, 
 	err = core.Each(rows, func() error {
 		p := auth.Principal{Org: maker.Org, Kind: auth.Application}
 		keys = append(keys, p)
-		return core.Wrap("read API key", rows.Scan(&keys[len(keys)-1].ID))
+		return errs.While("read API key", rows.Scan(&keys[len(keys)-1].ID))
 	})
 	*all = append(*all, keys...)
 	for i := 0; err == nil && depth > 0 && i < len(keys); i++ {
@@ -222,7 +222,7 @@ func (r *Service) DeleteLock(ctx context.Context, a core.Actor, org auth.OrgID, 
 			}
 		}
 		_, err = tx.ExecContext(ctx, `DELETE FROM lockout WHERE org = $1 AND id = $2`, org, id)
-		return e, core.Wrap("delete lock", err)
+		return e, errs.While("delete lock", err)
 	})
 }
 
@@ -267,7 +267,7 @@ func TellEndedLocks(ctx context.Context, r *Service, since, now time.Time) error
 		ended = nil
 		return core.Each(rows, func() error {
 			ended = append(ended, auth.Principal{})
-			return core.Wrap("read ended lock", rows.Scan(&ended[len(ended)-1].Org))
+			return errs.While("read ended lock", rows.Scan(&ended[len(ended)-1].Org))
 		})
 	})
 	r.core.Feed.Tell(ended)

@@ -163,6 +163,6 @@ func (r *Service) DeleteService(ctx context.Context, a core.Actor, org auth.OrgI
 			return e, err
 		}
 		_, err = tx.ExecContext(ctx, `DELETE FROM service_account WHERE org = $1 AND id = $2`, org, id)
-		return e, core.Wrap("delete service account", err)
+		return e, errs.While("delete service account", err)
 	})
 }

@@ -117,7 +117,7 @@ func (r *Service) AskSupport(ctx context.Context, a core.Actor, org auth.OrgID, 
 		}
 		const q = `INSERT INTO support_access (org, id, person, reason, messages, asked_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7)`
 		_, err = tx.ExecContext(ctx, q, org, s.ID, s.Person, reason, messages, core.Micros(s.Asked), core.Micros(s.Expires))
-		return e, core.Wrap("insert support", err)
+		return e, errs.While("insert support", err)
 	})
 	if err != nil {
 		return Support{}, err
@@ -181,7 +181,7 @@ func (r *Service) GrantSupport(ctx context.Context, a core.Actor, org auth.OrgID
 		e.Detail = map[string]any{"person": s.Person, "reason": s.Reason, "messages": messages, "expires": s.Expires.Format(time.RFC3339)}
 		const q = `UPDATE support_access SET granted_at = $3, grantor = $4, messages = $5 WHERE org = $1 AND id = $2`
 		_, err := tx.ExecContext(ctx, q, org, id, core.Micros(s.Granted), s.Grantor, messages)
-		return e, core.Wrap("update support", err)
+		return e, errs.While("update support", err)
 	})
 	if err != nil {
 		return Support{}, err
@@ -212,7 +212,7 @@ func (r *Service) EndSupport(ctx context.Context, a core.Actor, org auth.OrgID, 
 		e.Affected = []auth.Principal{{Org: org, Kind: auth.Person, ID: s.Person}}
 		e.Detail = map[string]any{"person": s.Person}
 		_, err = tx.ExecContext(ctx, `UPDATE support_access SET ended_at = $3 WHERE org = $1 AND id = $2`, org, id, core.Micros(r.core.Now()))
-		return e, core.Wrap("update support", err)
+		return e, errs.While("update support", err)
 	})
 }
 

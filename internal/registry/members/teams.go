@@ -154,7 +154,7 @@ func (r *Service) DeleteTeam(ctx context.Context, a core.Actor, org auth.OrgID, 
 			return err
 		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM team WHERE org = $1 AND id = $2`, org, id)
-		return core.Wrap("delete team", err)
+		return errs.While("delete team", err)
 	})
 }
 

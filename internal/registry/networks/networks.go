@@ -106,7 +106,7 @@ func readNetwork(ctx context.Context, tx *store.Tx, org auth.OrgID) (Network, er
 	if text == "" {
 		return n, nil
 	}
-	return n, core.Wrap("decode network", json.Unmarshal([]byte(text), &n))
+	return n, errs.While("decode network", json.Unmarshal([]byte(text), &n))
 }
 
 // SetNetwork replaces from where clients may connect to an organisation. Who is
@@ -134,7 +134,7 @@ func (r *Service) SetNetwork(ctx context.Context, a core.Actor, org auth.OrgID, 
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE org SET network = $2 WHERE id = $1`, org, string(text))
 		return core.Effect{Org: org, Action: "network.update", Target: string(org), Gates: true, Renew: []auth.Principal{{Org: org}},
-			Detail: map[string]any{"network": n.text(), "before": old.text()}}, core.Wrap("update network", err)
+			Detail: map[string]any{"network": n.text(), "before": old.text()}}, errs.While("update network", err)
 	})
 	if err != nil {
 		return Network{}, err

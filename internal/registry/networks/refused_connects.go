@@ -35,7 +35,7 @@ func (r *Service) RefusedConnects(ctx context.Context, a core.Actor, org auth.Or
 		err = errs.E(errs.Invalid, "from must be before until")
 	}
 	if err == nil {
-		err = core.Fault(refusals.StoreRefused(ctx, r.refusals))
+		err = core.Outage.Wrap(refusals.StoreRefused(ctx, r.refusals))
 	}
 	if err != nil {
 		return nil, err

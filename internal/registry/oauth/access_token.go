@@ -59,7 +59,7 @@ func Signing(ctx context.Context, r *Service) (*jwt.Signing, error) {
 		s, err = jwt.NewSigning(seeds)
 	}
 	if err != nil {
-		return nil, core.Fault(fmt.Errorf("keys of access tokens: %w", err))
+		return nil, core.Outage.Wrap(fmt.Errorf("keys of access tokens: %w", err))
 	}
 	r.signs.mu.Lock()
 	defer r.signs.mu.Unlock()
@@ -92,7 +92,7 @@ func Sign(ctx context.Context, r *Service, a jwt.Access, scope permission.Set, e
 		return Tokens{}, err
 	}
 	token, err := s.Sign(a)
-	return Tokens{Access: secret.New(token), Expires: a.Expires, Scope: scope}, core.Fault(err)
+	return Tokens{Access: secret.New(token), Expires: a.Expires, Scope: scope}, core.Outage.Wrap(err)
 }
 
 // ReadScope reads the scope of a request: the names of permissions.
@@ -161,7 +161,7 @@ func (r *Service) accessActor(ctx context.Context, token secret.String, address 
 	case errors.Is(err, refusals.ErrNobody):
 		return a, x, refusals.ErrNoSession
 	case err != nil:
-		return a, x, core.Fault(err)
+		return a, x, core.Outage.Wrap(err)
 	}
 	with, ok := acc.Behind(x.Behind)
 	if !ok || acc.Disabled || !with.Expires.IsZero() && !r.core.Clock().Before(with.Expires) || access.RightsIn(acc.Parts).Set() == 0 {

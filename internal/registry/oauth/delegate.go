@@ -220,7 +220,7 @@ func (r *Service) readRefresh(ctx context.Context, tx *store.Tx, app SignInApp, 
 	}
 	var is []byte
 	err = tx.QueryRowContext(ctx, `SELECT turn FROM person_session WHERE id = $1`, s.ID).Scan(&is)
-	return s, same(string(is), string(tokens.FindHash(r.core.Ring, "turn", secret.New(turn)))), core.Wrap("read refresh token", err)
+	return s, same(string(is), string(tokens.FindHash(r.core.Ring, "turn", secret.New(turn)))), errs.While("read refresh token", err)
 }
 
 // Refresh exchanges a refresh token for another and an access token. One that was
@@ -249,7 +249,7 @@ func (r *Service) Refresh(ctx context.Context, clientID string, token secret.Str
 		s.Expires = r.core.Now().Add(people.AccessLife)
 		const q = `UPDATE person_session SET turn = $2, expires_at = $3, used_at = $4, used_from = $5 WHERE id = $1`
 		_, err = tx.ExecContext(ctx, q, s.ID, tokens.FindHash(r.core.Ring, "turn", turn), core.Micros(s.Expires), core.Micros(r.core.Now()), core.Clip(address))
-		return core.Wrap("turn refresh token", err)
+		return errs.While("turn refresh token", err)
 	})
 	if err == nil && !newest {
 		r.endFamily(ctx, s, address, "its refresh token was used again")
@@ -259,7 +259,7 @@ func (r *Service) Refresh(ctx context.Context, clientID string, token secret.Str
 		err = r.access.UnlockedActor(ctx, core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: s.Person}, Address: address}, app.Org)
 	}
 	if err != nil {
-		return Tokens{}, core.Fault(err)
+		return Tokens{}, core.Outage.Wrap(err)
 	}
 	return r.appTokens(ctx, s, secret.New(family), turn, issuer)
 }

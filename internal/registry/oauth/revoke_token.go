@@ -84,7 +84,7 @@ func (r *Service) revokeAccess(ctx context.Context, a core.Actor, x jwt.Access) 
 		}
 		const q = `INSERT INTO revoked_token (org, id, until) VALUES ($1, $2, $3) ON CONFLICT (org, id) DO NOTHING`
 		_, err := tx.ExecContext(ctx, q, org, x.ID, core.Micros(x.Expires))
-		return e, core.Wrap("revoke token", err)
+		return e, errs.While("revoke token", err)
 	})
 }
 

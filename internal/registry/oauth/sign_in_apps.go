@@ -155,7 +155,7 @@ func (r *Service) PutSignInApp(ctx context.Context, a core.Actor, x SignInApp) (
 		const q = `INSERT INTO sign_in_app (` + signInAppColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7)
 			ON CONFLICT (org, id) DO UPDATE SET name = excluded.name, redirects = excluded.redirects, permissions = excluded.permissions, disabled = excluded.disabled`
 		_, err = tx.ExecContext(ctx, q, x.Org, x.ID, x.Name, strings.Join(x.Redirects, " "), strings.Join(x.Permissions, " "), x.Disabled, core.Micros(x.Created))
-		return e, core.Wrap("write sign-in application", err)
+		return e, errs.While("write sign-in application", err)
 	})
 	if err != nil {
 		return SignInApp{}, err
@@ -169,7 +169,7 @@ func endAppSessions(ctx context.Context, tx *store.Tx, x SignInApp, e *core.Effe
 		return err
 	}
 	_, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE within = $1 AND app = $2`, x.Org, x.ID)
-	return core.Wrap("end sessions", err)
+	return errs.While("end sessions", err)
 }
 
 func readSignInApp(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (SignInApp, error) {
@@ -203,7 +203,7 @@ func (r *Service) DeleteSignInApp(ctx context.Context, a core.Actor, org auth.Or
 			return e, err
 		}
 		_, err = tx.ExecContext(ctx, `DELETE FROM sign_in_app WHERE org = $1 AND id = $2`, org, id)
-		return e, core.Wrap("delete sign-in application", err)
+		return e, errs.While("delete sign-in application", err)
 	})
 }
 

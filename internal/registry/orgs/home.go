@@ -45,7 +45,7 @@ func (r *Service) SetHome(ctx context.Context, a core.Actor, id auth.OrgID, c Ho
 			id, changed.Home.Anonymous, changed.Home.V0)
 		return core.Effect{Org: id, Action: "org.home", Target: string(id), Affected: []auth.Principal{{Org: id}},
 			Detail: map[string]any{"anonymous": changed.Home.Anonymous, "v0": changed.Home.V0,
-				"before": map[string]any{"anonymous": old.Home.Anonymous, "v0": old.Home.V0}}}, core.Wrap("update home", err)
+				"before": map[string]any{"anonymous": old.Home.Anonymous, "v0": old.Home.V0}}}, errs.While("update home", err)
 	})
 	if err != nil {
 		return records.Org{}, err

@@ -166,7 +166,7 @@ func (r *Service) OrgsWith(ctx context.Context, profile string) ([]auth.OrgID, e
 			}
 			all = append(all, id)
 		}
-		return core.Wrap("list organisations", rows.Err())
+		return errs.While("list organisations", rows.Err())
 	})
 	return all, err
 }
@@ -206,7 +206,7 @@ func (r *Service) UpdateOrg(ctx context.Context, a core.Actor, o records.Org) (r
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE org SET name = $2 WHERE id = $1`, o.ID, updated.Name)
 		return core.Effect{Org: o.ID, Action: "org.update", Target: string(o.ID),
-			Detail: map[string]any{"name": updated.Name, "before": old.Name}}, core.Wrap("update organisation", err)
+			Detail: map[string]any{"name": updated.Name, "before": old.Name}}, errs.While("update organisation", err)
 	})
 	if err != nil {
 		return records.Org{}, err
@@ -257,7 +257,7 @@ func (r *Service) DeleteOrg(ctx context.Context, a core.Actor, id auth.OrgID) er
 		return core.NoOrg(id)
 	}
 	if err != nil {
-		return core.Fault(err)
+		return core.Outage.Wrap(err)
 	}
 	return r.core.Change(core.ForOrg(ctx, id), a, func(tx *store.Tx) (core.Effect, error) {
 		tx.OnCommit(forget)
@@ -277,6 +277,6 @@ func (r *Service) DeleteOrg(ctx context.Context, a core.Actor, id auth.OrgID) er
 		if _, err := tx.ExecContext(ctx, q, id, core.Micros(r.core.Now())); err != nil {
 			return e, fmt.Errorf("retire organisation id: %w", err)
 		}
-		return e, core.Wrap("shred data key", r.core.Ring.Delete(ctx, tx, id))
+		return e, errs.While("shred data key", r.core.Ring.Delete(ctx, tx, id))
 	})
 }

@@ -118,7 +118,7 @@ func (r *Service) SetMe(ctx context.Context, a core.Actor, c PersonChange) (reco
 		if store.IsUnique(err) {
 			return e, errAddress
 		}
-		return e, core.Wrap("update person", err)
+		return e, errs.While("update person", err)
 	})
 	if err != nil {
 		return records.Person{}, err
@@ -140,7 +140,7 @@ func readPassword(ctx context.Context, tx *store.Tx, person string) (p records.P
 		return p, "", err
 	}
 	err = tx.QueryRowContext(ctx, `SELECT password FROM person WHERE id = $1`, person).Scan(&stored)
-	return p, stored, core.Wrap("read password", err)
+	return p, stored, errs.While("read password", err)
 }
 
 // provePassword checks the present password of somebody who is signed in. A stolen
@@ -278,5 +278,5 @@ func takeAddress(ctx context.Context, tx *store.Tx, person, email string, e *cor
 		}
 	}
 	_, err = tx.ExecContext(ctx, `UPDATE person SET email = $2, confirmed = TRUE WHERE id = $1`, person, email)
-	return core.Wrap("set address", err)
+	return errs.While("set address", err)
 }

@@ -88,7 +88,7 @@ func (r *Service) restoreAddress(ctx context.Context, tx *store.Tx, p records.Pe
 		if f != "" {
 			factors = append(factors, f)
 		}
-		return core.Wrap("read code", err)
+		return errs.While("read code", err)
 	})
 	for _, f := range factors {
 		if err == nil {

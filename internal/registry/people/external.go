@@ -62,7 +62,7 @@ func (r *Service) SignInThrough(ctx context.Context, org auth.OrgID, name string
 	}
 	key, err := r.core.Ring.Open(p.purpose(), p.sealed)
 	if err != nil {
-		return p, secret.String{}, core.Fault(err)
+		return p, secret.String{}, core.Outage.Wrap(err)
 	}
 	return p, secret.New(string(key)), nil
 }
@@ -107,7 +107,7 @@ func (r *Service) SignInExternal(ctx context.Context, through SignInProvider, x 
 		e.Detail["session"], e.Detail["second_factor"] = a.Session, a.Verified
 		const q = `UPDATE person_session SET verified = $2, provider = $3, within = $4 WHERE id = $1`
 		_, err = tx.ExecContext(ctx, q, a.Session, a.Verified, p.uid, p.Org)
-		return e, core.Wrap("note provider", err)
+		return e, errs.While("note provider", err)
 	})
 	if err == nil {
 		err = refused
@@ -147,7 +147,7 @@ func (r *Service) externalPerson(ctx context.Context, tx *store.Tx, p SignInProv
 		return person, fmt.Errorf("insert person: %w", err)
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO sign_in_subject (org, provider, subject, person) VALUES ($1, $2, $3, $4)`, p.Org, p.uid, x.Subject, person.ID)
-	return person, core.Wrap("insert subject", err)
+	return person, errs.While("insert subject", err)
 }
 
 // provide brings a membership in line with what the groups of x stand for. A

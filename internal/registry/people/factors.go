@@ -72,7 +72,7 @@ func (r *Service) Factors(ctx context.Context, a core.Actor) (all []Factor, left
 	}
 	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM person_recovery WHERE person = $1`, a.Principal.ID).Scan(&left)
-		return core.Wrap("count recovery codes", err)
+		return errs.While("count recovery codes", err)
 	})
 	return all, left, err
 }
@@ -121,7 +121,7 @@ func (r *Service) AddFactor(ctx context.Context, a core.Actor, name string) (Fac
 	}
 	sealed, err := r.core.Ring.Seal(totpPurpose+a.Principal.ID+f.ID, raw)
 	if err != nil {
-		return Factor{}, secret.String{}, core.Fault(err)
+		return Factor{}, secret.String{}, core.Outage.Wrap(err)
 	}
 	var account string
 	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
@@ -149,7 +149,7 @@ func (r *Service) AddFactor(ctx context.Context, a core.Actor, name string) (Fac
 		}
 		const q = `INSERT INTO person_totp (person, id, name, secret, created_at) VALUES ($1, $2, $3, $4, $5)`
 		_, err = tx.ExecContext(ctx, q, a.Principal.ID, f.ID, f.Name, sealed, core.Micros(f.Created))
-		return e, core.Wrap("insert factor", err)
+		return e, errs.While("insert factor", err)
 	})
 	if err != nil {
 		return Factor{}, secret.String{}, err
@@ -267,7 +267,7 @@ func (r *Service) takeFactor(ctx context.Context, tx *store.Tx, person string, c
 		var id string
 		err := rows.Scan(&id)
 		ids = append(ids, id)
-		return core.Wrap("read factor", err)
+		return errs.While("read factor", err)
 	})
 	if err != nil {
 		return "", err

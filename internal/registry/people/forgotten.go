@@ -51,7 +51,7 @@ func (r *Service) ForgotPassword(ctx context.Context, email, address string) err
 	}
 	// There is no audit record of this: nothing has changed for anybody yet, and a
 	// stranger must not fill it.
-	return core.Fault(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return core.Outage.Wrap(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		var n int
 		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM password_ask`).Scan(&n); err != nil {
 			return fmt.Errorf("count questions: %w", err)
@@ -117,7 +117,7 @@ func (r *Service) answerAsk(ctx context.Context, a ask) error {
 		one = try{"link to " + p.ID + " from " + network(a.address), knownLinkEvery, knownLinkBurst}
 	}
 	if p.ID == "" || p.Disabled || !p.Confirmed || r.tries.take(r.core.Now(), one) > 0 {
-		return core.Fault(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { return deleteAsk(ctx, tx, a) }))
+		return core.Outage.Wrap(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { return deleteAsk(ctx, tx, a) }))
 	}
 	by := core.Actor{Principal: auth.Principal{Kind: auth.System, ID: "sign-in"}, Address: a.address}
 	return r.core.Change(store.ForAll(ctx), by, func(tx *store.Tx) (core.Effect, error) {
@@ -131,7 +131,7 @@ func (r *Service) answerAsk(ctx context.Context, a ask) error {
 
 func deleteAsk(ctx context.Context, tx *store.Tx, a ask) error {
 	_, err := tx.ExecContext(ctx, `DELETE FROM password_ask WHERE id = $1`, a.id)
-	return core.Wrap("delete question", err)
+	return errs.While("delete question", err)
 }
 
 // sendReset sends a link for a new password to an address that is person's. Where it is
@@ -198,7 +198,7 @@ func (r *Service) ResetPassword(ctx context.Context, x Reset, address, userAgent
 	}
 	hash, err := password.Hash(ctx, x.Password)
 	if err != nil {
-		return core.Fault(err)
+		return core.Outage.Wrap(err)
 	}
 	a := core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.person.ID}, Address: address}
 	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {

@@ -141,7 +141,7 @@ func (r *Service) Invite(ctx context.Context, a core.Actor, i Invitation, life t
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
 		_, err = tx.ExecContext(ctx, q, i.Org, i.ID, i.Email, i.Role, i.Limited, strings.Join(i.Groups, " "), i.Maker,
 			tokens.FindHash(r.core.Ring, "invitation", code), core.Micros(i.Created), core.Micros(i.Expires), strings.Join(i.Teams, " "), i.letter)
-		return e, core.Wrap("insert invitation", err)
+		return e, errs.While("insert invitation", err)
 	})
 	if err != nil {
 		return Invitation{}, secret.String{}, err
@@ -209,7 +209,7 @@ func (r *Service) Invited(ctx context.Context, code secret.String) (x Invited, e
 		var n int
 		err = tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM person WHERE email = $1 AND confirmed`, strings.ToLower(x.Email)).Scan(&n)
 		x.Known = n > 0 && x.Mailed // else the code proves nothing about the address
-		return core.Wrap("look for address", err)
+		return errs.While("look for address", err)
 	})
 	return x, err
 }
@@ -347,7 +347,7 @@ func (r *Service) enterAddress(ctx context.Context, tx *store.Tx, person string,
 	}
 	_, err := tx.ExecContext(ctx, `UPDATE person SET email = $2 WHERE id = $1
 		AND NOT EXISTS (SELECT 1 FROM person WHERE email = $2)`, person, m.InvitedEmail)
-	return core.Wrap("set e-mail address", err)
+	return errs.While("set e-mail address", err)
 }
 
 // join takes an invitation and makes person a member, with no more rights than

@@ -93,7 +93,7 @@ func (r *Service) newMailed(ctx context.Context, tx *store.Tx, purpose string, c
 	}
 	const q = `INSERT INTO mailed_code (hash, person, purpose, address, factor, restores, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
 	_, err := tx.ExecContext(ctx, q, r.mailedHash(purpose, c.person, code), c.person, purpose, c.address, c.factor, c.restores, core.Micros(now), core.Micros(now.Add(life)))
-	return code, core.Wrap("insert code", err)
+	return code, errs.While("insert code", err)
 }
 
 // takeMailed uses up a code. person is known only where it is typed. bad is the

@@ -74,7 +74,7 @@ func (r *Service) hasMailed(ctx context.Context, tx *store.Tx, purpose, person s
 	var n int
 	const q = `SELECT COUNT(*) FROM mailed_code WHERE person = $1 AND purpose = $2 AND expires_at > $3`
 	err := tx.QueryRowContext(ctx, q, person, purpose, core.Micros(r.core.Now())+left.Microseconds()).Scan(&n)
-	return n > 0, core.Wrap("look for code", err)
+	return n > 0, errs.While("look for code", err)
 }
 
 // remindAddress sends whoever signs in with an address that was never confirmed the

@@ -166,7 +166,7 @@ func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, c
 		}
 		e.Detail["session"] = a.Session
 		_, err = tx.ExecContext(ctx, `UPDATE person_session SET verified = TRUE WHERE id = $1`, a.Session)
-		return e, core.Wrap("note second factor", err)
+		return e, errs.While("note second factor", err)
 	})
 	if err == nil && cloned {
 		err = errs.E(errs.Denied, "this passkey may be there twice and is not accepted; sign in another way, and remove it")

@@ -118,7 +118,7 @@ func (r *Service) logIn(ctx context.Context, k knownLogin, l Login, address, use
 	fresh := ""
 	if outdated {
 		if fresh, err = password.Hash(ctx, l.Password); err != nil {
-			return secret.String{}, core.Actor{}, core.Fault(err)
+			return secret.String{}, core.Actor{}, core.Outage.Wrap(err)
 		}
 	}
 	return r.openSession(ctx, k, l, fresh, address, userAgent)
@@ -164,7 +164,7 @@ func (r *Service) knownHash(what, value string) []byte {
 func isKnown(ctx context.Context, tx *store.Tx, person string, hash []byte) (bool, error) {
 	var n int
 	err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM person_known WHERE person = $1 AND hash = $2`, person, hash).Scan(&n)
-	return n > 0, core.Wrap("look for known address", err)
+	return n > 0, errs.While("look for known address", err)
 }
 
 // NoteDevice remembers from where, and with what, p signs in as a. What is new is on
@@ -195,7 +195,7 @@ func (r *Service) countKnown(ctx context.Context, tx *store.Tx, person, address,
 	h := r.knownHashes(address, userAgent)
 	const q = `SELECT COUNT(*), COUNT(CASE WHEN hash = $2 OR hash = $3 THEN 1 END) FROM person_known WHERE person = $1`
 	err = tx.QueryRowContext(ctx, q, person, h[0], h[1]).Scan(&all, &same)
-	return all, same, core.Wrap("count known addresses", err)
+	return all, same, errs.While("count known addresses", err)
 }
 
 func (r *Service) knownHashes(address, userAgent string) [2][]byte {
@@ -228,7 +228,7 @@ func (r *Service) noteKnown(ctx context.Context, tx *store.Tx, person, address, 
 	const prune = `DELETE FROM person_known WHERE person = $1 AND hash NOT IN
 		(SELECT hash FROM person_known WHERE person = $1 ORDER BY seen_at DESC LIMIT $2)`
 	_, err := tx.ExecContext(ctx, prune, person, MaxKnown)
-	return core.Wrap("forget addresses", err)
+	return errs.While("forget addresses", err)
 }
 
 // openSession checks the second factor and makes the session of somebody whose
@@ -280,7 +280,7 @@ func (r *Service) openSession(ctx context.Context, k knownLogin, l Login, fresh,
 		}
 		e.Detail["session"] = a.Session
 		_, err = tx.ExecContext(ctx, `UPDATE person_session SET verified = $2 WHERE id = $1`, a.Session, a.Verified)
-		return e, core.Wrap("note second factor", err)
+		return e, errs.While("note second factor", err)
 	})
 	if err == nil {
 		err = refused
@@ -326,7 +326,7 @@ func (r *Service) SetPassword(ctx context.Context, a core.Actor, old, fresh secr
 	}
 	hash, err := password.Hash(ctx, fresh)
 	if err != nil {
-		return core.Fault(err)
+		return core.Outage.Wrap(err)
 	}
 	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
 		e := core.Effect{Action: "password.set", Target: p.ID}
@@ -354,7 +354,7 @@ func orgNames(ctx context.Context, tx *store.Tx, person string) ([]string, error
 		var id, name string
 		err := rows.Scan(&id, &name)
 		all = append(all, id, name)
-		return core.Wrap("read organisation", err)
+		return errs.While("read organisation", err)
 	})
 	return all, err
 }

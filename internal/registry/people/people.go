@@ -101,7 +101,7 @@ func InsertCode(ctx context.Context, r *Service, tx *store.Tx, person, purpose s
 	code := tokens.NewToken()
 	const q = `INSERT INTO sign_in_code (id, person, purpose, code_hash, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6)`
 	_, err = tx.ExecContext(ctx, q, id, person, purpose, tokens.FindHash(r.core.Ring, "code", code), core.Micros(now), core.Micros(now.Add(CodeLife)))
-	return code, core.Wrap("insert sign-in code", err)
+	return code, errs.While("insert sign-in code", err)
 }
 
 // SignIn takes a one-time code for a session, and the code is no more. The
@@ -132,7 +132,7 @@ func (r *Service) SignIn(ctx context.Context, code secret.String, address, userA
 		const q = `UPDATE installation SET first_sign_in_at = $1 WHERE first_sign_in_at IS NULL`
 		_, err = tx.ExecContext(ctx, q, core.Micros(r.core.Now()))
 		return core.Effect{By: a.Principal, Action: "signin", Target: person.ID,
-			Detail: map[string]any{"purpose": purpose, "session": a.Session}}, core.Wrap("note first sign-in", err)
+			Detail: map[string]any{"purpose": purpose, "session": a.Session}}, errs.While("note first sign-in", err)
 	})
 	if err != nil {
 		return secret.String{}, core.Actor{}, r.refuseSignIn(ctx, address, err)

@@ -76,7 +76,7 @@ func InsertSession(ctx context.Context, r *Service, tx *store.Tx, person, purpos
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
 	_, err = tx.ExecContext(ctx, q, id, person, purpose, tokens.FindHash(r.core.Ring, "session", token),
 		core.Micros(now), core.Micros(now.Add(life)), core.Clip(address), core.Clip(userAgent))
-	return id, core.Wrap("insert session", err)
+	return id, errs.While("insert session", err)
 }
 
 // tellSignedIn has it told, once tx is committed, that s began.
@@ -258,7 +258,7 @@ func affectPerson(ctx context.Context, tx *store.Tx, person string, e *core.Effe
 		e.Affected = append(e.Affected, auth.Principal{Org: org, Kind: auth.Person, ID: person})
 	}
 	e.Everyone = len(e.Affected) > core.MaxLimit
-	return core.Wrap("list organisations", rows.Err())
+	return errs.While("list organisations", rows.Err())
 }
 
 // appLets checks that the application behind a session is still in use.

@@ -69,7 +69,7 @@ func (p *SignInProvider) ScanRow(row core.Scanner) error {
 	}
 	p.Created, p.Changed = core.FromMicros(created), core.FromMicros(changed)
 	p.Scopes, p.SecondFactor = strings.Fields(scopes), strings.Fields(factors)
-	return core.Wrap("decode roles", json.Unmarshal([]byte(roles), &p.Roles))
+	return errs.While("decode roles", json.Unmarshal([]byte(roles), &p.Roles))
 }
 
 // HasSecret reports whether we have a secret with the provider.
@@ -227,7 +227,7 @@ func insertProvider(ctx context.Context, tx *store.Tx, p SignInProvider) error {
 		days = excluded.days, disabled = excluded.disabled, changed_at = excluded.changed_at`
 	_, err = tx.ExecContext(ctx, q, p.Org, p.Name, p.uid, p.Issuer, p.ClientID, p.sealed, strings.Join(p.Scopes, " "), p.GroupsClaim, string(roles),
 		strings.Join(p.SecondFactor, " "), p.Days, p.Disabled, core.Micros(p.Created), core.Micros(p.Changed))
-	return core.Wrap("write sign-in provider", err)
+	return errs.While("write sign-in provider", err)
 }
 
 // endProvided ends the sessions and memberships that came from p. What else was
@@ -241,7 +241,7 @@ func (r *Service) endProvided(ctx context.Context, tx *store.Tx, p SignInProvide
 		return fmt.Errorf("end sessions: %w", err)
 	}
 	_, err := tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND provider = $2`, p.Org, p.uid, core.Micros(r.core.Now()))
-	return core.Wrap("end memberships", err)
+	return errs.While("end memberships", err)
 }
 
 func readProvider(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (SignInProvider, error) {
@@ -283,6 +283,6 @@ func (r *Service) DeleteSignInProvider(ctx context.Context, a core.Actor, org au
 			}
 		}
 		_, err = tx.ExecContext(ctx, `DELETE FROM sign_in_provider WHERE uid = $1`, p.uid)
-		return e, core.Wrap("delete sign-in provider", err)
+		return e, errs.While("delete sign-in provider", err)
 	})
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/registry/core"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -51,5 +50,5 @@ func DropUses(ctx context.Context, tx *store.Tx, p auth.Principal) error {
 	if err == nil {
 		_, err = tx.ExecContext(ctx, `DELETE FROM credential_use WHERE org = $1 AND uid = $2`, p.Org, uid)
 	}
-	return core.Wrap("delete uses of token", err)
+	return errs.While("delete uses of token", err)
 }

@@ -147,5 +147,5 @@ func parseInfo(s string) (i DeviceInfo, err error) {
 	if s != "" {
 		err = json.Unmarshal([]byte(s), &i)
 	}
-	return i, core.Wrap("read device info", err)
+	return i, errs.While("read device info", err)
 }

@@ -46,7 +46,7 @@ func InGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group, typ, id s
 	}
 	var n int
 	err := tx.QueryRowContext(ctx, q, args...).Scan(&n)
-	return n > 0, core.Wrap("look into resource group", err)
+	return n > 0, errs.While("look into resource group", err)
 }
 
 // GroupDevices returns the statement that lists the devices of a resource group.
@@ -71,5 +71,5 @@ func keepGatewayGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group s
 	}
 	const q = `INSERT INTO resource_group (org, id, description, created_at) VALUES ($1, $2, $3, $4) ON CONFLICT (org, id) DO NOTHING`
 	_, err = tx.ExecContext(ctx, q, org, group, g.Description, core.Micros(g.Created))
-	return core.Wrap("insert group", err)
+	return errs.While("insert group", err)
 }

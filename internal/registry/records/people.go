@@ -48,5 +48,5 @@ func HasFactor(ctx context.Context, tx *store.Tx, person string) (bool, error) {
 	var n int
 	const q = `SELECT (SELECT COUNT(*) FROM person_totp WHERE person = $1 AND confirmed) + (SELECT COUNT(*) FROM person_passkey WHERE person = $1)`
 	err := tx.QueryRowContext(ctx, q, person).Scan(&n)
-	return n > 0, core.Wrap("look for second factor", err)
+	return n > 0, errs.While("look for second factor", err)
 }

@@ -102,7 +102,7 @@ func (u *User) ScanRow(row core.Scanner) error {
 
 // DecodeRules reads stored rules.
 func DecodeRules(s string, rules *[]Rule) error {
-	return core.Wrap("decode rules", json.Unmarshal([]byte(s), rules))
+	return errs.While("decode rules", json.Unmarshal([]byte(s), rules))
 }
 
 // NoUser returns the error for an unknown user.
@@ -205,5 +205,5 @@ func ReadClients(ctx context.Context, tx *store.Tx, org auth.OrgID, name string)
 		}
 		all = append(all, c)
 	}
-	return all, core.Wrap("list client ids", rows.Err())
+	return all, errs.While("list client ids", rows.Err())
 }

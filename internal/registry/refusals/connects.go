@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -91,7 +91,7 @@ func StoreRefused(ctx context.Context, r *Service) error {
 			}
 		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM refused_connect WHERE hour < $1`, HourOf(r.core.Now().Add(-RefusedConnectsKept)))
-		return core.Wrap("forget refused connects", err)
+		return errs.While("forget refused connects", err)
 	})
 	if err != nil {
 		r.byRules.back(taken)

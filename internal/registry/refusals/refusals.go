@@ -217,7 +217,7 @@ func (r *Service) noted(n refusal.Refusal) {
 func (r *Service) RecordRefusals(ctx context.Context, all bool) error {
 	ctx = store.ForAll(ctx)
 	if err := StoreRefused(ctx, r); err != nil {
-		return core.Fault(err)
+		return core.Outage.Wrap(err)
 	}
 	there := r.tallied.unsettled()
 	err := r.core.View(ctx, func(tx *store.Tx) error {
@@ -254,7 +254,7 @@ func (r *Service) RecordRefusals(ctx context.Context, all bool) error {
 			return nil
 		})
 		if err != nil {
-			return core.Fault(fmt.Errorf("record refusals: %w", err))
+			return core.Outage.Wrap(fmt.Errorf("record refusals: %w", err))
 		}
 		r.tallied.done(page, now)
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/registry/core"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -110,5 +109,5 @@ func FindHash(m macer, use string, token secret.String) []byte {
 // NewUID returns a random id for a row.
 func NewUID() (string, error) {
 	id, err := uuid.NewV7()
-	return id.String(), core.Wrap("make id", err)
+	return id.String(), errs.While("make id", err)
 }

@@ -32,6 +32,6 @@ func (r *Service) SetUserRole(ctx context.Context, a core.Actor, org auth.OrgID,
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE mqtt_user SET role = $3 WHERE org = $1 AND name = $2`, org, name, role)
 		return core.Effect{Org: org, Action: "user.role", Target: name, Affected: []auth.Principal{u.Principal()},
-			Detail: map[string]any{"before": u.Role, "role": role}}, core.Wrap("update role", err)
+			Detail: map[string]any{"before": u.Role, "role": role}}, errs.While("update role", err)
 	})
 }

@@ -95,7 +95,7 @@ func (r *Service) imported(ctx context.Context, p auth.Principal) (owner auth.Pr
 		if errors.Is(err, sql.ErrNoRows) {
 			sealed, err = nil, nil
 		}
-		return core.Wrap("read imported hash", err)
+		return errs.While("read imported hash", err)
 	})
 	return owner, sealed, err
 }
@@ -110,5 +110,5 @@ func (r *Service) checkImported(ctx context.Context, stored string, token secret
 		return false, fmt.Errorf("wait to check an imported hash: %w", ctx.Err())
 	}
 	good, _, err := password.Verify(ctx, stored, token)
-	return good, core.Wrap("check imported hash", err)
+	return good, errs.While("check imported hash", err)
 }

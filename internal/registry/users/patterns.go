@@ -61,7 +61,7 @@ func (r *Service) ChangeOrgRules(ctx context.Context, a core.Actor, org auth.Org
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE org SET rules = $2 WHERE id = $1`, org, text)
 		return core.Effect{Org: org, Action: "org.rules", Target: string(org), Affected: []auth.Principal{{Org: org}},
-			Detail: map[string]any{"before": Describe(before), "rules": Describe(rules)}}, core.Wrap("update rules", err)
+			Detail: map[string]any{"before": Describe(before), "rules": Describe(rules)}}, errs.While("update rules", err)
 	})
 }
 

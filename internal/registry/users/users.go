@@ -61,7 +61,7 @@ func (r *Service) createUser(ctx context.Context, a core.Actor, u records.User, 
 	u.Disabled, u.Created = false, r.core.Now()
 	f, err := makes()
 	if err != nil {
-		return records.User{}, secret.String{}, core.Fault(err)
+		return records.User{}, secret.String{}, core.Outage.Wrap(err)
 	}
 	u.Imported = f.Imported != nil
 	var made records.User
@@ -205,7 +205,7 @@ func (r *Service) ChangeUserRules(ctx context.Context, a core.Actor, org auth.Or
 		e := core.Effect{Org: org, Action: "user.rules", Target: name, Affected: []auth.Principal{u.Principal()},
 			Detail: map[string]any{"before": Describe(u.Rules), "rules": Describe(rules)}}
 		_, err = tx.ExecContext(ctx, `UPDATE mqtt_user SET rules = $3 WHERE org = $1 AND name = $2`, org, name, text)
-		return e, core.Wrap("update rules", err)
+		return e, errs.While("update rules", err)
 	})
 }
 
@@ -219,7 +219,7 @@ func changeRules(rules []records.Rule, to func([]records.Rule) ([]records.Rule, 
 		return nil, "", err
 	}
 	text, err := json.Marshal(rules)
-	return rules, string(text), core.Wrap("encode rules", err)
+	return rules, string(text), errs.While("encode rules", err)
 }
 
 // SetUserPassword gives a user a password that somebody has chosen. The old one is

@@ -159,7 +159,7 @@ func (r *Service) readClaim(ctx context.Context, c auth.Credentials) (records.Cl
 		err = refusals.ErrServerName
 	}
 	if err != nil && !errors.Is(err, refusals.ErrServerName) {
-		err = core.Fault(err)
+		err = core.Outage.Wrap(err)
 	}
 	return cl, err
 }

@@ -82,7 +82,7 @@ func (r *Service) someone(ctx context.Context, p auth.Principal) (*access.Accoun
 	if errors.Is(err, refusals.ErrNobody) {
 		return nil, missing
 	}
-	return acc, core.Fault(err)
+	return acc, core.Outage.Wrap(err)
 }
 
 func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) (Explanation, error) {
@@ -250,13 +250,13 @@ func (r *Service) candidates(ctx context.Context, org auth.OrgID, name, kind, id
 			}
 			rows, err := tx.QueryContext(ctx, of.query, org, after, ReadersPerPage+1)
 			if err != nil {
-				return core.Wrap("list readers", err)
+				return errs.While("list readers", err)
 			}
 			err = core.Each(rows, func() error {
 				p := auth.Principal{Org: org, Kind: of.kind}
 				err := rows.Scan(&p.ID)
 				all = append(all, p)
-				return core.Wrap("read reader", err)
+				return errs.While("read reader", err)
 			})
 			if err != nil {
 				return err

@@ -33,7 +33,7 @@ func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) er
 	}
 	d := records.Device{Org: ref.Principal.Org, Type: typ, ID: id, Gateway: ref.Principal.ID, Maker: ref.Principal}
 	device := auth.Principal{Org: d.Org, Kind: auth.Device, ID: typ + ":" + id}
-	if err := core.Fault(r.access.Unlocked(ctx, access.LockedPrincipal(device))); err != nil {
+	if err := core.Outage.Wrap(r.access.Unlocked(ctx, access.LockedPrincipal(device))); err != nil {
 		if errs.CodeOf(err) == errs.Denied {
 			err = errs.Wrap(errs.Denied, err, "this device cannot be registered")
 		}
@@ -41,7 +41,7 @@ func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) er
 	}
 	f, err := r.tokens.NewFresh(device)
 	if err != nil {
-		return core.Fault(err)
+		return core.Outage.Wrap(err)
 	}
 	err = r.core.Change(core.ForOrg(ctx, d.Org), core.Actor{Principal: ref.Principal}, func(tx *store.Tx) (core.Effect, error) {
 		if err := readRegistrar(ctx, tx, ref.Principal); err != nil {

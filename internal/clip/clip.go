@@ -1,0 +1,45 @@
+// Package clip shortens untrusted text for messages, logs and stored records. It never
+// cuts a character in half. It does not escape anything.
+package clip
+
+import (
+	"strings"
+	"unicode"
+)
+
+// Bytes returns at most n bytes of s, without NUL or invalid UTF-8, which PostgreSQL
+// cannot store.
+func Bytes(s string, n int) string {
+	return strings.ReplaceAll(strings.ToValidUTF8(s[:min(len(s), n)], ""), "\x00", "")
+}
+
+// Ellipsis returns s if it has at most n bytes, and otherwise its start and "…".
+func Ellipsis(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	return strings.ToValidUTF8(s[:n], "") + "…"
+}
+
+// Line returns at most n characters of s, with "?" for ASCII control characters and
+// invalid UTF-8.
+func Line(s string, n int) string {
+	return mask(s, n, func(c rune) bool { return c >= ' ' && c != 0x7f && c != unicode.ReplacementChar })
+}
+
+// Printable returns at most n characters of s, with "?" for all that do not print.
+func Printable(s string, n int) string { return mask(s, n, unicode.IsPrint) }
+
+func mask(s string, n int, keep func(rune) bool) string {
+	out := make([]rune, 0, min(n, len(s)))
+	for _, c := range s {
+		if len(out) == n {
+			break
+		}
+		if !keep(c) {
+			c = '?'
+		}
+		out = append(out, c)
+	}
+	return string(out)
+}
