@@ -50,13 +50,13 @@ func byAddress(f Fact) string { return "address:" + f.Address }
 
 var thresholds = map[FactKind]threshold{
 	Connected:         {"connect.frequency", 60, time.Minute, byWho, "It connected %d times within %v."},
-	TakenOver:         {"client.takeover", 6, 2 * time.Minute, byClient, "Two clients with the same name end each other's connection: %d times within %v."},
+	TakenOver:         {"client.takeover", 6, 2 * time.Minute, byClient, "Two clients with the same id keep disconnecting each other: %d times within %v."},
 	ConnectRefused:    {"connect.refused", 20, 5 * time.Minute, byAddress, "Its credentials were refused %d times within %v."},
-	PermissionRefused: {"permission.refused", 20, time.Minute, byWho, "It was refused what it may not do %d times within %v."},
+	PermissionRefused: {"permission.refused", 20, time.Minute, byWho, "It was denied permission %d times within %v."},
 	RuleRefused:       {"policy.violation", 1, time.Minute, byWho, "A lock, a network rule or a connection policy refused it (%d within %v)."},
-	RenewalRefused:    {"certificate.renewal", 1, time.Hour, byWho, "It asked for its next certificate and was refused (%d within %v); it is out when the present one ends. The refusals say why."},
+	RenewalRefused:    {"certificate.renewal", 1, time.Hour, byWho, "Its certificate renewal was refused (%d within %v); keepmq explain refusals shows why."},
 	Cloned:            {"certificate.cloned", 1, time.Minute, byWho, "Two keys were used in one generation of its certificates (%d within %v): one is a copy. Both are locked; delete the lock of the device's own."},
-	ListMissing:       {"authority.list", 3, 10 * time.Minute, byWho, "Its revocation list or OCSP responder could not be reached %d times within %v. When the last answer ends, its devices are not let in."},
+	ListMissing:       {"authority.list", 3, 10 * time.Minute, byWho, "Its revocation list or OCSP responder could not be reached %d times within %v. Its devices cannot connect once the last answer expires."},
 	LimitReached:      {"limit.reached", 1, time.Hour, byWho, "Clients reached this limit (%d within %v) and were slowed down or refused. Which ones: keepmq limit events."},
 }
 
@@ -163,7 +163,7 @@ func (d *Detector) Traffic(who auth.Principal, messages int64) (Alert, bool) {
 		return Alert{}, false
 	}
 	return Alert{Org: who.Org, Rule: "traffic.surge", Subject: who.Kind.String() + ":" + who.ID,
-		Summary: fmt.Sprintf("It sent %d messages within a minute; its habit is %.0f.", messages, float64(h.mean))}, true
+		Summary: fmt.Sprintf("It sent %d messages within a minute; it usually sends %.0f.", messages, float64(h.mean))}, true
 }
 
 // A SignIn is where a person signed in.
@@ -184,6 +184,9 @@ func network(address string) string {
 		return address
 	}
 	a = a.Unmap().WithZone("")
+	if a.IsLoopback() {
+		return "localhost"
+	}
 	bits := 48
 	if a.Is4() {
 		bits = 24
@@ -204,10 +207,10 @@ func NewPlace(s SignIn, before []SignIn) []Alert {
 	}
 	var all []Alert
 	if newNetwork {
-		all = append(all, Alert{Rule: "signin.network", Subject: "person:" + s.Person, Summary: "They signed in from a network where they are signed in nowhere else: " + network(s.Address) + "."})
+		all = append(all, Alert{Rule: "signin.network", Subject: "person:" + s.Person, Summary: "They signed in from a new network: " + network(s.Address) + "."})
 	}
 	if newDevice {
-		all = append(all, Alert{Rule: "signin.device", Subject: "person:" + s.Person, Summary: "They signed in with a program or device that is not signed in anywhere else: " + s.UserAgent})
+		all = append(all, Alert{Rule: "signin.device", Subject: "person:" + s.Person, Summary: "They signed in with a new program or device: " + s.UserAgent})
 	}
 	return all
 }

@@ -84,7 +84,22 @@ func (s *Service) NoteSession(now registry.Session, before []registry.Session) {
 	for _, b := range before {
 		all = append(all, place(b))
 	}
-	s.NoteSignIn(place(now), all)
+	if !firstOfItsKind(now, before) {
+		s.NoteSignIn(place(now), all)
+	}
+}
+
+// firstOfItsKind reports whether somebody adds the console to their command line, or the
+// reverse, from the same network. The program differs then, but that is no new device.
+func firstOfItsKind(now registry.Session, before []registry.Session) bool {
+	known := false
+	for _, b := range before {
+		if b.Purpose == now.Purpose {
+			return false
+		}
+		known = known || network(b.Address) == network(now.Address)
+	}
+	return known
 }
 
 // NoteRefusal takes in a refusal. It never waits.

@@ -117,7 +117,7 @@ var allowed = map[string]string{
 	// faces: they never import each other
 	"internal/broker":           "auth door engine errs mqtt poll quota refusal secret topic",
 	"internal/api":              "alarm alert audit auth auth/jwt bridge ca ca/ocsp errs fleet history history/prom letter manage permission presence queue quota reading refusal registry secret series servercert store trace twin usage userfile",
-	"internal/console":          "alarm alert audit auth bridge ca engine errs fleet history latest manage oidc passkey permission presence quota refusal registry secret series topic trace usage",
+	"internal/console":          "alarm alert audit auth bridge ca engine errs fleet history latest manage oidc passkey permission presence quota refusal registry secret series topic trace usage userfile",
 	"internal/compat":           "auth errs permission registry",
 	"internal/compat/cloudmqtt": "std auth compat errs permission registry secret",
 	"internal/compat/watson":    "std auth ca compat errs latest manage outlet permission presence registry secret twin",

@@ -27,8 +27,10 @@ type welcome struct {
 	Device      *welcomeDevice      `json:"device,omitempty"`
 	Application *welcomeApplication `json:"application,omitempty"`
 
-	edge   bool
-	public bool // the system's authorities vouch for the server
+	listening  string
+	deviceHost string
+	edge       bool
+	public     bool // the system's authorities vouch for the server
 }
 
 type welcomeDevice struct {
@@ -54,6 +56,8 @@ func newWelcome(n *node.Node) welcome {
 		Org:        string(first.Org.ID),
 		edge:       n.HasEdge(),
 	}
+	mqtt, https := n.Listening()
+	w.listening, w.deviceHost = bound(mqtt)+" and "+bound(https), n.DeviceHost()
 	if code := first.ConsoleCode.Reveal(); code != "" {
 		w.SignInURL = w.ConsoleURL + "sign-in/" + code
 	}
@@ -92,6 +96,10 @@ func (w welcome) text() string {
 	line("")
 	line("  Console    %s", w.ConsoleURL)
 	line("  MQTT       %s:%d  (TLS; WebSocket and HTTPS on the same port)", host, w.MQTTPort)
+	line("  Listening  %s; change with --mqtt and --https", w.listening)
+	if w.deviceHost != host {
+		line("  Network    other machines connect to %s; to use a name, set domain in the configuration", w.deviceHost)
+	}
 	line("  CA file    %s", file)
 	if w.LoginCode == "" && w.Device == nil {
 		line("")
@@ -134,6 +142,14 @@ func (w welcome) text() string {
 	}
 	line("")
 	return b.String()
+}
+
+// bound describes the address of a listener.
+func bound(a net.Addr) string {
+	if tcp, ok := a.(*net.TCPAddr); ok && tcp.IP.IsUnspecified() {
+		return fmt.Sprintf(":%d (all interfaces)", tcp.Port)
+	}
+	return a.String()
 }
 
 // self returns how this program was called, for lines to be pasted.

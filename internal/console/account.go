@@ -160,7 +160,7 @@ func (s *server) addFactor(ctx context.Context, r *http.Request, actor registry.
 func (s *server) confirmFactor(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
 	codes, err := s.registry.ConfirmFactor(ctx, actor, r.PostFormValue("id"), secret.New(r.PostFormValue("code")))
 	p.showCodes(codes)
-	p.Done = "The authenticator counts from now on"
+	p.Done = "The authenticator is active"
 	return err
 }
 
@@ -178,12 +178,12 @@ func (s *server) removeFactor(ctx context.Context, r *http.Request, actor regist
 func (s *server) renewRecovery(ctx context.Context, _ *http.Request, actor registry.Actor, p *accountPage) error {
 	codes, err := s.registry.RenewRecoveries(ctx, actor)
 	p.showCodes(codes)
-	p.Done = "The codes from before are void"
+	p.Done = "Your previous codes are invalid"
 	return err
 }
 
 func (s *server) verify(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
-	p.Done = "This session is proved"
+	p.Done = "This session is verified"
 	return s.registry.VerifySession(ctx, actor, secret.New(r.PostFormValue("code")))
 }
 

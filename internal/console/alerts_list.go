@@ -39,12 +39,12 @@ func severityBadge(s alert.Severity) string {
 
 // alertTabs leads through the pages about alerts.
 func alertTabs(org auth.OrgID, here string) []tab {
-	all := []tab{{Words: "Open", Address: alert.Open}, {Words: "Somebody is at it", Address: alert.Acknowledged}, {Words: "Dealt with", Address: alert.Resolved}}
+	all := []tab{{Words: "Open", Address: alert.Open}, {Words: "Acknowledged", Address: alert.Acknowledged}, {Words: "Resolved", Address: alert.Resolved}}
 	for i, t := range all {
 		all[i].Here = t.Address == here
 		all[i].Address = pageOf("/alerts", org, "show", t.Address)
 	}
-	return append(all, tab{"Who is told", pageOf("/alerts/told", org), here == "told"})
+	return all
 }
 
 func (s *server) alertsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
@@ -122,7 +122,6 @@ func (s *server) changeAlert(w http.ResponseWriter, r *http.Request, actor regis
 type toldPage struct {
 	frame
 	said
-	Tabs     []tab
 	Mail     bool // the server sends e-mail
 	Rules    []alert.About
 	Told     []alert.Told
@@ -138,8 +137,8 @@ func (toldPage) Badge(s alert.Severity) string { return severityBadge(s) }
 
 // Severities and how often, in words.
 var (
-	severityChoices = []choice{{"low", "all alerts"}, {"medium", "those that matter somewhat or much"}, {"high", "only those that matter much"}}
-	oftenChoices    = []choice{{alert.Never, "Do not tell me"}, {alert.Now, "Each at once"}, {alert.Daily, "Once a day, together"}}
+	severityChoices = []choice{{"low", "all alerts"}, {"medium", "medium and high severity"}, {"high", "high severity only"}}
+	oftenChoices    = []choice{{alert.Never, "Never"}, {alert.Now, "Immediately"}, {alert.Daily, "Daily digest"}}
 )
 
 // Words says what somebody chose.
@@ -173,7 +172,6 @@ func (s *server) showTold(w http.ResponseWriter, r *http.Request, actor registry
 		return err
 	}
 	org := p.Org.ID
-	p.Tabs = alertTabs(org, "told")
 	emails, err := s.alerts.Emails(ctx, actor, org)
 	if err != nil {
 		return err

@@ -17,14 +17,14 @@ func TestAlerts(t *testing.T) {
 	f.do(t, "GET", "/alerts").is(t, http.StatusUnauthorized)
 	f.signIn(t)
 	ann := f.joined(t, "Ann", "auditor")
-	a := f.do(t, "GET", "/alerts?org="+org).is(t, 200).says(t, "Nothing is unusual")
+	a := f.do(t, "GET", "/alerts?org="+org).is(t, 200).says(t, "No open alerts")
 	checkPage(t, "/alerts", a.body)
 	ctx := context.Background()
 	must(t, f.alerts.Raise(ctx, alert.Alert{Org: f.first.Org.ID, Rule: "client.takeover", Subject: "device:<b>x</b>", Summary: "They fight."}))
 	must(t, f.alerts.Raise(ctx, alert.Alert{Org: f.first.Org.ID, Rule: "signin.network", Subject: "person:" + ann, Summary: "From elsewhere."}))
-	a = f.do(t, "GET", "/alerts?org="+org).is(t, 200).says(t, "Two clients use one name").says(t, "matters much").says(t, "device &lt;b&gt;x").says(t, "<strong>Ann</strong>")
+	a = f.do(t, "GET", "/alerts?org="+org).is(t, 200).says(t, "Two clients share a client id").says(t, "high severity").says(t, "device &lt;b&gt;x").says(t, "<strong>Ann</strong>")
 	checkPage(t, "/alerts", a.body)
-	f.do(t, "GET", "/?org="+org).is(t, 200).says(t, "Two clients use one name")
+	f.do(t, "GET", "/?org="+org).is(t, 200).says(t, "Two clients share a client id")
 	id := regexp.MustCompile(`name="id" value="([0-9a-f-]{36})"`).FindStringSubmatch(a.body)
 	if id == nil {
 		t.Fatalf("nothing can be done: %s", a.body)
@@ -40,7 +40,7 @@ func TestAlerts(t *testing.T) {
 	if a := f.do(t, "GET", "/alerts?org="+org).is(t, 200); strings.Contains(a.body, id[1]) {
 		t.Error("what is dealt with is open")
 	}
-	f.do(t, "GET", "/alerts?show=resolved&org="+org).is(t, 200).says(t, "Open it again")
+	f.do(t, "GET", "/alerts?show=resolved&org="+org).is(t, 200).says(t, "Reopen")
 }
 
 func TestWhoIsTold(t *testing.T) {

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"net/url"
@@ -36,9 +35,11 @@ type auditField struct{ Name, Label, Hint, Value string }
 
 // An auditRow is one record, as text that shows what it is made of.
 type auditRow struct {
-	Number                                            int64
-	Time                                              time.Time
-	Org, Actor, Action, Target, Detail, From, Request string
+	Number                                    int64
+	Time                                      time.Time
+	Org, Actor, Action, Target, From, Request string
+	ActorName, TargetName                     string
+	Details                                   []field
 }
 
 // audit shows the audit record of an organisation or, to an administrator who
@@ -46,7 +47,7 @@ type auditRow struct {
 func (s *server) audit(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
 	ctx := r.Context()
 	if s.record == nil {
-		return errs.E(errs.NotFound, "This server shows no audit record.")
+		return errs.E(errs.NotFound, "This server shows no audit log.")
 	}
 	q := r.URL.Query()
 	org := q.Get("org")
@@ -67,6 +68,7 @@ func (s *server) audit(w http.ResponseWriter, r *http.Request, actor registry.Ac
 	if err := p.search(ctx, s.record, scope, q); err != nil {
 		return err
 	}
+	s.nameRecords(ctx, actor, p.frame, p.Records)
 	s.render(w, r, http.StatusOK, "audit.html", p)
 	return nil
 }
@@ -75,11 +77,11 @@ func auditFields(q url.Values) []auditField {
 	fields := []auditField{
 		{Name: "actor", Label: "Who", Hint: "kind:org:id"},
 		{Name: "action", Label: "What", Hint: "device.create or device."},
-		{Name: "target", Label: "To what"},
-		{Name: "address", Label: "From where"},
+		{Name: "target", Label: "Target"},
+		{Name: "address", Label: "Address"},
 		{Name: "request", Label: "Request"},
-		{Name: "from", Label: "Not before", Hint: "2026-01-31 or 2026-01-31T12:00:00Z"},
-		{Name: "until", Label: "Before", Hint: "2026-01-31 or 2026-01-31T12:00:00Z"},
+		{Name: "from", Label: "Not before", Hint: "2026-01-31"},
+		{Name: "until", Label: "Before", Hint: "2026-01-31"},
 	}
 	for i, f := range fields {
 		fields[i].Value = q.Get(f.Name)
@@ -125,13 +127,8 @@ func readTime(s string, t *time.Time) (err error) {
 }
 
 func newAuditRow(r audit.Record) auditRow {
-	detail := ""
-	if len(r.Detail) > 0 {
-		b, _ := json.Marshal(r.Detail) // it was read from JSON
-		detail = string(b)
-	}
 	return auditRow{Number: r.Seq, Time: r.Time.UTC(), Org: visible(string(r.Org)), Actor: visible(r.Actor), Action: visible(r.Action),
-		Target: visible(r.Target), Detail: visible(detail), From: visible(r.Address), Request: visible(r.RequestID)}
+		Target: visible(r.Target), Details: auditDetails("", r.Detail), From: visible(r.Address), Request: visible(r.RequestID)}
 }
 
 // visible replaces what would hide or turn around the text beside it. That

@@ -53,15 +53,15 @@ func TestAuditPage(t *testing.T) {
 	must(t, err)
 	_, err = f.registry.CreateOrg(context.Background(), f.admin, registry.Org{ID: "second"})
 	must(t, err)
-	a := f.do(t, "GET", path).is(t, 200).says(t, "<code>type.create</code>").says(t, "<td>pump</td>").says(t, "What was done")
+	a := f.do(t, "GET", path).is(t, 200).says(t, "<code>type.create</code>").says(t, ">pump</td>").says(t, "What was done")
 	checkPage(t, path, a.body)
-	if strings.Contains(a.body, "<td>second</td>") {
+	if strings.Contains(a.body, `<td title="second">`) {
 		t.Error("another organisation's records are shown")
 	}
-	f.do(t, "GET", "/audit").is(t, 200).says(t, "<td>second</td>").says(t, "The installation, and what its administrators did")
+	f.do(t, "GET", "/audit").is(t, 200).says(t, `<td title="second">`).says(t, "The installation, and what its administrators did")
 	for query, want := range map[string]string{
-		"&action=type.&target=pump": "<td>pump</td>", "&target=nothing": "Nothing.", "&from=2020-01-01&until=2020-01-02": "Nothing.",
-		"&from=2020-01-01T00:00:00Z&action=type.create": "<td>pump</td>",
+		"&action=type.&target=pump": ">pump</td>", "&target=nothing": "Nothing.", "&from=2020-01-01&until=2020-01-02": "Nothing.",
+		"&from=2020-01-01T00:00:00Z&action=type.create": ">pump</td>",
 	} {
 		checkPage(t, query, f.do(t, "GET", path+query).is(t, 200).says(t, want).says(t, "What was found").body)
 	}
@@ -95,7 +95,7 @@ func TestAuditPageShowsText(t *testing.T) {
 	f.signIn(t)
 	path := "/audit?org=" + string(f.first.Org.ID)
 	f.recorded(t, "plain")
-	plain := strings.Count(f.do(t, "GET", path+"&target=plain").is(t, 200).says(t, "<td>plain</td>").body, "<")
+	plain := strings.Count(f.do(t, "GET", path+"&target=plain").is(t, 200).says(t, ">plain</td>").body, "<")
 	for _, s := range []string{
 		`<script>alert(1)</script>`, `"><img src=x onerror=alert(1)>`, `' autofocus onfocus='alert(1)`, `javascript:alert(1)`, `</code></td></table><h1>`,
 		`{{.Org}}`, "\u202egnp.exe\u2066", "\x1b[2J\u009b31m", "a\x00b", "\u2028", `&lt;b&gt;`, `<svg/onload=alert(1)>`, `]]><!--`,

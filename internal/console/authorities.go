@@ -9,21 +9,11 @@ import (
 	"github.com/keepmq/keepmq/internal/registry"
 )
 
-// certificateTabs leads from the certificates of devices to who signs them.
-func certificateTabs(f frame) []tab {
-	all := []tab{{"Devices", pageOf("/certificates", f.Org.ID), f.Here == "/certificates"}}
-	if f.May("issuer:read") {
-		all = append(all, tab{"Authorities", pageOf("/certificates/authorities", f.Org.ID), f.Here == "/certificates/authorities"})
-	}
-	return all
-}
-
 // An authoritiesPage shows whose certificates devices connect with: the server's own
 // authorities, and those that the organisation has brought.
 type authoritiesPage struct {
 	frame
 	said
-	Tabs   []tab
 	Own    []ca.Standing // for administrators of the installation
 	Theirs []registry.ClientAuthority
 	Form   []input
@@ -40,7 +30,6 @@ func (s *server) authorities(w http.ResponseWriter, r *http.Request, actor regis
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	p.Tabs = certificateTabs(p.frame)
 	if p.Theirs, err = s.registry.Authorities(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
@@ -52,8 +41,8 @@ func (s *server) authorities(w http.ResponseWriter, r *http.Request, actor regis
 	const file = "PEM, with the lines BEGIN and END CERTIFICATE."
 	p.Form = []input{
 		{Name: "certificate", Label: "Its certificate", Type: "area", Max: 10_000, Hint: "The one that signs the devices itself. " + file, Value: r.PostFormValue("certificate")},
-		{Name: "name", Label: "What you call it", Optional: true, Max: 100, Value: r.PostFormValue("name")},
-		{Name: "unchecked", Label: "If nobody can tell whether a certificate is revoked", Choices: []choice{{"", "keep its device out"}, {"yes", "let its device in"}}, Value: r.PostFormValue("unchecked")},
+		{Name: "name", Label: "Name", Optional: true, Max: 100, Value: r.PostFormValue("name")},
+		{Name: "unchecked", Label: "If the revocation status is unknown", Choices: []choice{{"", "keep its device out"}, {"yes", "let its device in"}}, Value: r.PostFormValue("unchecked")},
 	}
 	p.Proof = input{Name: "proof", Label: "The certificate that it signed", Type: "area", Max: 10_000, Hint: file}
 	s.render(w, r, p.status(), "authorities.html", p)

@@ -26,7 +26,7 @@ func TestBringAuthority(t *testing.T) {
 	}
 	f.do(t, "GET", at).is(t, http.StatusUnauthorized)
 	f.signIn(t)
-	checkPage(t, at, f.do(t, "GET", at).is(t, 200).says(t, "Bring an authority").says(t, "Issuing").body)
+	checkPage(t, at, f.do(t, "GET", at).is(t, 200).says(t, "Add an authority").says(t, "Issuing").body)
 
 	dir := t.TempDir()
 	run := func(line string) string {

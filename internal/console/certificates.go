@@ -14,7 +14,6 @@ import (
 // not renewed in time.
 type certificatesPage struct {
 	frame
-	Tabs  []tab
 	Types []registry.CertificateStanding
 	Late  []registry.Ending
 	Next  string // the address of the next page
@@ -33,7 +32,7 @@ func (s *server) showCertificates(w http.ResponseWriter, r *http.Request, actor 
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	p.Now, p.Tabs = time.Now(), certificateTabs(p.frame)
+	p.Now = time.Now()
 	if p.Types, err = s.registry.CertificateStandings(ctx, actor, p.Org.ID); err != nil {
 		return err
 	}

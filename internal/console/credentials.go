@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/registry"
 )
 
@@ -20,7 +21,7 @@ type credentialsPage struct {
 // Choices are the reports there are to choose from.
 func (credentialsPage) Choices() [][2]string {
 	return [][2]string{{"", "All"}, {"old", "Older than 90 days"}, {"unused", "Not used for 90 days"}, {"never", "Never used"},
-		{"ending", "Ending within 30 days"}, {"two", "Two at a time"}}
+		{"ending", "Expiring within 30 days"}, {"two", "In rotation"}}
 }
 
 // Days is for how many days something is there.
@@ -46,4 +47,17 @@ func (s *server) credentials(w http.ResponseWriter, r *http.Request, actor regis
 	}
 	s.render(w, r, http.StatusOK, "credentials.html", p)
 	return nil
+}
+
+// PageOf returns the page on which a holder's token is replaced.
+func (p credentialsPage) PageOf(holder auth.Principal) string {
+	switch holder.Kind {
+	case auth.Application:
+		return pageOf("/keys/one", p.Org.ID, "key", holder.ID)
+	case auth.User:
+		return pageOf("/users/one", p.Org.ID, "name", holder.ID)
+	default:
+		typ, id := holder.TypeAndID()
+		return pageOf("/devices/one", p.Org.ID, "type", typ, "id", id)
+	}
 }

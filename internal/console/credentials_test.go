@@ -24,7 +24,7 @@ func TestCredentialsPage(t *testing.T) {
 	who := auth.Principal{Org: org, Kind: auth.Device, ID: "sensor:sensor-1"}
 	token, err := f.registry.RotateToken(context.Background(), f.admin, who, registry.Rotation{Overlap: time.Hour})
 	must(t, err)
-	a = f.do(t, "GET", path+"&show=two").is(t, 200).says(t, "good until").says(t, "not used").says(t, `show=never`)
+	a = f.do(t, "GET", path+"&show=two").is(t, 200).says(t, "valid until").says(t, "not used").says(t, `show=never`)
 	checkPage(t, path, a.body)
 	if strings.Contains(a.body, "a-"+string(org)) || strings.Contains(a.body, token.Reveal()) {
 		t.Error("the choice shows others, or a token")
@@ -34,5 +34,5 @@ func TestCredentialsPage(t *testing.T) {
 	f.do(t, "GET", path+"&show=old").is(t, 200).says(t, "None.")
 	f.do(t, "GET", path+"&after=x").is(t, 400)
 	f.do(t, "GET", "/credentials?org=zzzzzz").is(t, 404)
-	f.do(t, "GET", "/?org="+string(org)).is(t, 200).says(t, `href="/credentials?org=`+string(org))
+	f.do(t, "GET", "/keys?org="+string(org)).is(t, 200).says(t, `href="/credentials?org=`+string(org))
 }

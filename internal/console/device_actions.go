@@ -98,19 +98,19 @@ func (p devicePage) Changes() (all []confirm) {
 		}
 	}
 	if p.Device.Disabled {
-		add("device:write", confirm{Ask: "Enable", Text: "It is let in again, with the token and the certificates that it has.", Do: "Enable it", Action: "enable"})
+		add("device:write", confirm{Ask: "Enable", Text: "It can connect again, with the token and the certificates that it has.", Do: "Enable it", Action: "enable"})
 	} else {
-		add("device:write", confirm{Ask: "Disable", Text: "Its connection ends at once, and it is let in no more. It keeps its token and its certificates for when you enable it again.", Do: "Disable it", Action: "disable"})
+		add("device:write", confirm{Ask: "Disable", Text: "Its connection ends at once, and it cannot reconnect. It keeps its token and its certificates for when you enable it again.", Do: "Disable it", Action: "disable"})
 	}
 	if p.Lock != nil {
-		add("lock:write", confirm{Ask: "Let in again", Text: "It is locked out no more.", Do: "Let it in", Action: "unlock"})
+		add("lock:write", confirm{Ask: "Let in again", Text: "The lock is lifted.", Do: "Let it in", Action: "unlock"})
 	} else {
-		add("lock:write", confirm{Ask: "Lock out", Text: "Its connection ends at once, and it is let in no more for a time.", Do: "Lock it out", Action: "lock",
+		add("lock:write", confirm{Ask: "Lock out", Text: "Its connection ends at once, and it cannot reconnect until the lock ends.", Do: "Lock it out", Action: "lock",
 			Inputs: []input{{Name: "reason", Label: "Why", Hint: "The device is told.", Max: 200}, {Name: "hours", Label: "For", Value: "24", Choices: lockTimes}}})
 	}
-	add("device:credential", confirm{Ask: "New token", Text: "It gets another token, which is shown once. Connections made with the old one end when that is good no more.", Do: "Make a new token", Action: "rotate",
+	add("device:credential", confirm{Ask: "New token", Text: "It gets another token, which is shown once. Connections made with the old one end when that stops working.", Do: "Create a new token", Action: "rotate",
 		Inputs: []input{overlapInput}})
-	add("device:write", confirm{Ask: "Delete", Text: "It goes, with its token, its certificates and what is known about it. This cannot be undone.", Do: "Delete " + p.Device.ID, Action: "delete"})
+	add("device:write", confirm{Ask: "Delete", Text: "This deletes it with its token, its certificates and its details. This cannot be undone.", Do: "Delete " + p.Device.ID, Action: "delete"})
 	return all
 }
 
@@ -160,7 +160,7 @@ func (s *server) rotateDevice(r *http.Request, actor registry.Actor, p *devicePa
 func (s *server) enrolDevice(r *http.Request, actor registry.Actor, p *devicePage) (string, string, error) {
 	token, err := s.registry.CreateEnrolment(r.Context(), actor, p.Org.ID, p.Device.Type, p.Device.ID, registry.DefaultEnrolment)
 	if err == nil {
-		p.New = []shown{{"With this the device gets its certificate, once, within an hour", token.Reveal()}}
+		p.New = []shown{{"Enrolment token, valid once within an hour", token.Reveal()}}
 	}
 	return "certificates", "", err
 }

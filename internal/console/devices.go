@@ -19,7 +19,6 @@ const (
 type devicesPage struct {
 	frame
 	said
-	Tabs    []tab
 	Form    []input
 	Filter  fleet.Filter
 	Chosen  bool // something was asked for
@@ -47,7 +46,6 @@ func (s *server) devices(w http.ResponseWriter, r *http.Request, actor registry.
 	if p.Form, err = s.findForm(r, actor, p); err != nil {
 		return err
 	}
-	p.Tabs = fleetTabs(p.frame)
 	p.Empty = p.nothing()
 	s.render(w, r, http.StatusOK, "devices.html", p)
 	return nil
@@ -70,14 +68,6 @@ func pageAfter(r *http.Request, next string) (p pager) {
 		p.Next = r.URL.Path + "?" + q.Encode()
 	}
 	return p
-}
-
-func fleetTabs(f frame) []tab {
-	all := []tab{{"Devices", "/devices?org=" + string(f.Org.ID), f.Here == "/devices"}}
-	if f.May("type:read") {
-		all = append(all, tab{"Types", "/devices/types?org=" + string(f.Org.ID), strings.HasPrefix(f.Here, "/devices/types")})
-	}
-	return append(all, tab{"Jobs", "/devices/jobs?org=" + string(f.Org.ID), f.Here == "/devices/jobs"})
 }
 
 // findForm is what devices can be found by.
@@ -150,10 +140,10 @@ func (p devicesPage) nothing() empty {
 	case p.Pages.Next != "":
 		return empty{Title: "None here", Text: "There may be some on the next page."}
 	case p.Chosen || p.Pages.First != "":
-		return empty{Title: "No device is like that", Text: "A name is found by how it begins, with capital letters as they are.", Action: "Show all", Address: "/devices?org=" + string(p.Org.ID)}
+		return empty{Title: "No matching devices", Text: "The search matches the start of a name and is case-sensitive.", Action: "Show all", Address: "/devices?org=" + string(p.Org.ID)}
 	case !p.May("device:write"):
-		return empty{Title: "No devices yet", Text: "Whoever may make devices has not made any, or none that you may see."}
+		return empty{Title: "No devices yet", Text: "There are no devices that you may see."}
 	}
-	return empty{Title: "No devices yet", Text: "Make the first one, and see its first message a minute later.", Action: "Add a device", Address: "/devices/new?org=" + string(p.Org.ID),
+	return empty{Title: "No devices yet", Text: "Create the first one, and see its first message a minute later.", Action: "Add a device", Address: "/devices/new?org=" + string(p.Org.ID),
 		Command: "keepmq device create sensor kitchen --org " + string(p.Org.ID)}
 }

@@ -77,7 +77,7 @@ func TestFindDevices(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: found %q, want %q", query, got, want)
 		}
-		if want == "" && !strings.Contains(a.body, "No device is like that") {
+		if want == "" && !strings.Contains(a.body, "No matching devices") {
 			t.Errorf("%s: the page does not say that there is none", query)
 		}
 	}
@@ -136,7 +136,7 @@ func TestMakeADevice(t *testing.T) {
 	a := f.do(t, "GET", "/devices/new?org="+org).is(t, http.StatusOK).says(t, `value="sensor"`)
 	checkPage(t, "/devices/new", a.body)
 	form := url.Values{"org": {org}, "class": {"Gateway"}, "type": {"hub"}, "id": {"cellar"}}
-	a = f.post(t, "/devices/new", form).is(t, http.StatusOK).says(t, "cellar is made").says(t, "g:"+org+":hub:cellar").says(t, "use-token-auth")
+	a = f.post(t, "/devices/new", form).is(t, http.StatusOK).says(t, "cellar is ready").says(t, "g:"+org+":hub:cellar").says(t, "use-token-auth")
 	checkPage(t, "/devices/new", a.body)
 	token := regexp.MustCompile(`<code>([A-Za-z0-9]{32})</code>`).FindStringSubmatch(a.body)
 	if token == nil {

@@ -45,7 +45,7 @@ func TestFirstSteps(t *testing.T) {
 
 	org := string(f.first.Org.ID)
 	device := url.Values{"org": {org}, "name": {"Ann's <workshop>"}, "type": {"lamp"}, "id": {"l-1"}}
-	page := f.post(t, "/start/device", device).is(t, http.StatusOK).says(t, "Ann&#39;s &lt;workshop&gt;").says(t, "Waiting for the first message")
+	page := f.post(t, "/start/device", device).is(t, http.StatusOK).says(t, f.first.Org.Name).says(t, "Waiting for the first message")
 	token := shownToken.FindStringSubmatch(html.UnescapeString(page.body))
 	if token == nil || token[1] == "ITS-TOKEN" {
 		t.Fatalf("the token is not in the lines to copy: %s", page.body)

@@ -3,9 +3,11 @@ package console
 import (
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry"
 )
 
 // A said is what a page says about the form that was sent last: what was done, or why
@@ -16,27 +18,27 @@ type said struct{ Done, Wrong string }
 // these, and so nobody makes a page say anything else.
 var done = map[string]string{
 	"invited":   "The invitation is on its way",
-	"withdrawn": "The invitation is withdrawn: its link is good no more",
+	"withdrawn": "The invitation is withdrawn: its link stops working",
 	"saved":     "Saved",
 	"suspended": "They are shut out of this organisation until you let them in again",
 	"resumed":   "They are let in again",
-	"removed":   "They are no member any more",
+	"removed":   "The member is removed",
 	"deleted":   "Deleted",
 	"sent":      "It is on its way. Load the page again to see what came of it",
 	"tried":     "It is on its way; what comes of it appears below",
 	"needed":    "Everybody needs a second factor now",
-	"free":      "A second factor is everybody's own choice now",
+	"free":      "A second factor is optional now",
 
 	"key-disabled": "It is disabled: its connections have ended, and nobody is let in with it",
 	"key-enabled":  "It is enabled again",
 
-	"device-disabled": "It is disabled: its connection has ended, and it is let in no more",
-	"device-enabled":  "It is let in again",
+	"device-disabled": "It is disabled: its connection has ended, and it cannot reconnect",
+	"device-enabled":  "It can connect again",
 	"locked":          "It is locked out",
-	"unlocked":        "It is let in again",
+	"unlocked":        "It can connect again",
 	"revoked":         "The certificate is revoked: nobody is let in with it any more",
-	"asked":           "It is asked now; below is how it gets on",
-	"cleared":         "What was noted is forgotten",
+	"asked":           "The request is sent; its progress appears below",
+	"cleared":         "The diagnostics are cleared",
 	"authority":       "It is here. Devices are let in with its certificates when you have proved that you hold its key",
 	"proved":          "Proved: its devices are let in",
 	"kept":            "From now on the latest event of each name is kept",
@@ -76,4 +78,47 @@ func pageOf(path string, org auth.OrgID, more ...string) string {
 		}
 	}
 	return path + "?" + q.Encode()
+}
+
+// A view shows a page together with the outcome of its form.
+type view func(http.ResponseWriter, *http.Request, registry.Actor, said) error
+
+// shows returns the handler that displays a view.
+func shows(v view) func(http.ResponseWriter, *http.Request, registry.Actor) error {
+	return func(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+		return v(w, r, actor, newSaid(r))
+	}
+}
+
+// submits returns the handler for a view's form. It redirects after a change, and shows
+// the view again with the reason after a refusal.
+func (s *server) submits(v view, change func(*http.Request, registry.Actor, auth.OrgID) error) func(http.ResponseWriter, *http.Request, registry.Actor) error {
+	return func(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+		f, err := s.ofOrg(r, actor)
+		if err != nil {
+			return err
+		}
+		if err = change(r, actor, f.Org.ID); err == nil {
+			leadTo(w, r, r.URL.Path, f.Org.ID, "saved")
+			return nil
+		}
+		var what said
+		if err := what.refused(err); err != nil {
+			return err
+		}
+		return v(w, r, actor, what)
+	}
+}
+
+// posted returns a form field without surrounding space.
+func posted(r *http.Request, name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
+
+// refill puts what was posted back into a form, except for secrets.
+func refill(r *http.Request, form ...input) []input {
+	for i, in := range form {
+		if in.Type != "password" && !in.Secret && r.PostForm.Has(in.Name) {
+			form[i].Value = r.PostFormValue(in.Name)
+		}
+	}
+	return form
 }

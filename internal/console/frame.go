@@ -17,13 +17,14 @@ const maxOrgs = 100 // in the list to choose from
 // page embeds it: then the page is shown with the navigation, and defines only its
 // "title" and "main", and "head" if it needs files of its own.
 type frame struct {
-	Person  string // the name of who is signed in
-	Org     registry.Org
-	Orgs    []registry.Org     // to choose from
-	More    bool               // there are more organisations than Orgs has
-	Support []registry.Support // who of the operator may look into Org now
-	Nav     []navSection
-	Here    string // the path of the page
+	Person   string // the name of who is signed in
+	Operator bool   // they administer the server
+	Org      registry.Org
+	Orgs     []registry.Org     // to choose from
+	More     bool               // there are more organisations than Orgs has
+	Support  []registry.Support // who of the operator may look into Org now
+	Nav      []navSection
+	Here     string // the path of the page
 
 	may permission.Set // in Org, with some devices at least
 }
@@ -52,7 +53,7 @@ func (s *server) frame(r *http.Request, actor registry.Actor) (frame, error) {
 	if err != nil {
 		return frame{}, err
 	}
-	f := frame{Person: me.Name, Orgs: orgs, More: more != "", Here: r.URL.Path}
+	f := frame{Person: me.Name, Operator: actor.Admin, Orgs: orgs, More: more != "", Here: r.URL.Path}
 	id := r.FormValue("org")
 	if id != "" {
 		if f.Org, err = s.org(r, actor, id); err != nil {

@@ -98,7 +98,7 @@ func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor registr
 	}
 	p.Pages, p.Form = pageAfter(r, next), aboutGroup(p.Group)
 	p.Gateway = auth.CheckName("group", id) != nil // nobody can make one of such a name
-	p.Add = input{Name: "devices", Label: "Put devices into it", Value: r.PostFormValue("devices"), Type: "area", Max: 12000, Hint: "As type:name, one a line."}
+	p.Add = input{Name: "devices", Label: "Put devices into it", Value: r.PostFormValue("devices"), Type: "area", Max: 12000, Hint: "As type:name, one per line."}
 	s.render(w, r, p.status(), "group.html", p)
 	return nil
 }

@@ -36,7 +36,7 @@ func standing(disabled bool, c registry.Credential) badge {
 	case left < 14*24*time.Hour:
 		return badge{"wait", "ends " + c.Expires.UTC().Format(time.DateOnly)}
 	}
-	return badge{"good", "good until " + c.Expires.UTC().Format(time.DateOnly)}
+	return badge{"good", "valid until " + c.Expires.UTC().Format(time.DateOnly)}
 }
 
 // A keysPage lists the API keys of an organisation, with which applications connect.
@@ -64,7 +64,7 @@ func (s *server) keys(w http.ResponseWriter, r *http.Request, actor registry.Act
 	p.Pages = pageAfter(r, next)
 	p.Empty = empty{Title: "No API keys yet", Text: "An application connects with one, and calls the API: a dashboard, a database, a script."}
 	if p.May("application:write") {
-		p.Empty.Action, p.Empty.Address = "Make an API key", pageOf("/keys/new", p.Org.ID)
+		p.Empty.Action, p.Empty.Address = "Create an API key", pageOf("/keys/new", p.Org.ID)
 	}
 	s.render(w, r, p.status(), "keys.html", p)
 	return nil
@@ -123,10 +123,10 @@ func (s *server) showNewKey(w http.ResponseWriter, r *http.Request, actor regist
 		return err
 	}
 	if !p.May("application:write") {
-		return errs.E(errs.Denied, "Your role does not allow you to make API keys.")
+		return errs.E(errs.Denied, "Your role does not allow you to create API keys.")
 	}
 	p.Name = input{Name: "name", Label: "Name", Value: a.Name, Max: 100, Hint: "What it is for, so that others know, too."}
-	p.Ends = input{Name: "days", Label: "It ends", Value: r.PostFormValue("days"), Choices: keyEnds}
+	p.Ends = input{Name: "days", Label: "Expires", Value: r.PostFormValue("days"), Choices: keyEnds}
 	if p.Rights, err = s.rightsFor(r.Context(), actor, p.frame, a.Role, a.Limited, a.Groups); err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (s *server) makeKey(w http.ResponseWriter, r *http.Request, actor registry.
 	if err == nil {
 		made, token, failed := s.registry.CreateApplication(r.Context(), actor, a)
 		if err = failed; err == nil {
-			p.New = []shown{{"API key, as the user name", made.Key}, {"Token, as the password: it is shown this once", token.Reveal()}}
+			p.New = []shown{{"API key, as the user name", made.Key}, {"Token, as the password: it is shown only once", token.Reveal()}}
 			return s.showKey(w, r, actor, p, org.ID, made.Key)
 		}
 	}
@@ -200,13 +200,13 @@ func (p keyPage) Changes() (all []confirm) {
 		c.Action, c.Fields = "/keys/one/"+c.Action, [][2]string{{"org", string(p.Org.ID)}, {"key", p.Key}}
 		all = append(all, c)
 	}
-	add(confirm{Ask: "New token", Text: "It gets another token, which is shown once. Connections made with the old one end when that is good no more.", Do: "Make a new token", Action: "rotate", Inputs: []input{overlapInput}})
+	add(confirm{Ask: "New token", Text: "It gets another token, which is shown once. Connections made with the old one end when that stops working.", Do: "Create a new token", Action: "rotate", Inputs: []input{overlapInput}})
 	if p.Disabled {
 		add(confirm{Ask: "Enable", Text: "Whoever has its token is let in again.", Do: "Enable it", Action: "enable"})
 	} else {
 		add(confirm{Ask: "Disable", Text: "Its connections end at once, and those of keys that were made with it; nobody is let in with them until you enable it again.", Do: "Disable it", Action: "disable"})
 	}
-	add(confirm{Ask: "Delete", Text: "Its connections end at once, and its token is good no more. This cannot be undone.", Do: "Delete it", Action: "delete"})
+	add(confirm{Ask: "Delete", Text: "Its connections end at once, and its token stops working. This cannot be undone.", Do: "Delete it", Action: "delete"})
 	return all
 }
 
@@ -250,7 +250,7 @@ func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor registr
 }
 
 // overlapInput asks for how long the token before is good beside a new one.
-var overlapInput = input{Name: "hours", Label: "The old one is good", Value: "0", Choices: []choice{{"0", "no more"}, {"1", "for an hour"}, {"24", "for a day"}, {"168", "for a week"}}}
+var overlapInput = input{Name: "hours", Label: "The old one stays valid", Value: "0", Choices: []choice{{"0", "no more"}, {"1", "for an hour"}, {"24", "for a day"}, {"168", "for a week"}}}
 
 // rotate gives somebody another token, and returns it to be shown.
 func (s *server) rotate(r *http.Request, actor registry.Actor, who auth.Principal) ([]shown, error) {
@@ -262,9 +262,9 @@ func (s *server) rotate(r *http.Request, actor registry.Actor, who auth.Principa
 	if err != nil {
 		return nil, err
 	}
-	words := "The new token: it is shown this once"
+	words := "The new token: it is shown only once"
 	if who.Kind == auth.User {
-		words = "The new password: it is shown this once"
+		words = "The new password: it is shown only once"
 	}
 	return []shown{{words, token.Reveal()}}, nil
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"net/http"
+	"strconv"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -15,6 +16,8 @@ const maxEvents = 100
 // A limitsPage shows what an organisation uses of its limits, and who reached them.
 type limitsPage struct {
 	frame
+	said
+	Form   []input
 	Limits []limitRow
 	Events []quota.Event
 	Hidden bool // the events are not for this person
@@ -31,12 +34,12 @@ type limitRow struct {
 
 // limits shows the limits of an organisation, those first of which is known what
 // is used.
-func (s *server) limits(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) limits(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
 	ctx := r.Context()
 	if s.usage == nil || s.limitEvents == nil {
 		return errs.E(errs.NotFound, "This server does not count what is used.")
 	}
-	p := limitsPage{}
+	p := limitsPage{said: what}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
@@ -54,7 +57,8 @@ func (s *server) limits(w http.ResponseWriter, r *http.Request, actor registry.A
 		return err
 	}
 	p.Events = p.Events[:min(len(p.Events), maxEvents)]
-	s.render(w, r, http.StatusOK, "limits.html", p)
+	p.Form = limitForm(r)
+	s.render(w, r, p.status(), "limits.html", p)
 	return nil
 }
 
@@ -74,4 +78,34 @@ func limitRows(holds, set quota.Limits, used map[quota.Limit]int64, which func(q
 		}
 	}
 	return append(counted, other...)
+}
+
+func limitForm(r *http.Request) []input {
+	var names []choice
+	for _, l := range quota.All() {
+		names = append(names, choice{l.String(), l.String()})
+	}
+	return refill(r,
+		input{Name: "limit", Label: "Limit", Choices: names},
+		input{Name: "value", Label: "Value", Optional: true, Hint: "Numbers without separators, sizes in bytes. Leave it empty to restore the default."},
+		input{Name: "type", Label: "Device type", Optional: true, Hint: "Lowers the limit for one type, as shown on its devices' pages. Most organisation-wide limits need a server administrator."},
+	)
+}
+
+// setLimit sets or resets one limit of an organisation or a device type.
+func (s *server) setLimit(r *http.Request, actor registry.Actor, org auth.OrgID) (err error) {
+	var value any
+	text := posted(r, "value")
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		value = n
+	} else if text != "" {
+		value = text
+	}
+	change := map[string]any{posted(r, "limit"): value}
+	if typ := posted(r, "type"); typ != "" {
+		_, err = s.registry.SetTypeLimits(r.Context(), actor, org, typ, change)
+	} else {
+		_, err = s.registry.SetOrgLimits(r.Context(), actor, org, change)
+	}
+	return err
 }

@@ -23,12 +23,12 @@ type deed struct {
 }
 
 var deeds = []deed{
-	{fleet.Disable, "Disable", "Their connections end at once, and they are let in no more until somebody enables them again.", "Disabling devices", true},
+	{fleet.Disable, "Disable", "Their connections end at once, and they cannot reconnect until somebody enables them again.", "Disabling devices", true},
 	{fleet.Enable, "Enable", "They are let in again, with the tokens and certificates that they have.", "Enabling devices", false},
-	{fleet.Lock, "Lock out", "Their connections end at once, and they are let in no more for a time.", "Locking devices out", true},
-	{fleet.Group, "Put into a group", "Who is limited to the group reaches them, too.", "Putting devices into a group", false},
+	{fleet.Lock, "Lock out", "Their connections end at once, and they cannot reconnect until the lock ends.", "Locking devices out", true},
+	{fleet.Group, "Put into a group", "People and keys limited to the group gain access to them.", "Putting devices into a group", false},
 	{fleet.Restart, "Restart", "They are asked to restart, if they are managed: now, or when they connect next.", "Restarting devices", false},
-	{fleet.Delete, "Delete", "They go, with their tokens, their certificates and what is known about them. This cannot be undone.", "Deleting devices", true},
+	{fleet.Delete, "Delete", "This deletes them with their tokens, their certificates and their details. This cannot be undone.", "Deleting devices", true},
 }
 
 func deedOf(do string) (deed, bool) {
@@ -209,7 +209,6 @@ func (j jobRow) Standing() badge {
 // A jobsPage lists what was done with many devices.
 type jobsPage struct {
 	frame
-	Tabs  []tab
 	Jobs  []jobRow
 	Pages pager
 }
@@ -231,7 +230,7 @@ func (s *server) jobs(w http.ResponseWriter, r *http.Request, actor registry.Act
 	for _, j := range all {
 		p.Jobs = append(p.Jobs, jobRow{j})
 	}
-	p.Tabs, p.Pages = fleetTabs(p.frame), pageAfter(r, next)
+	p.Pages = pageAfter(r, next)
 	s.render(w, r, http.StatusOK, "jobs.html", p)
 	return nil
 }

@@ -79,11 +79,11 @@ func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor regist
 		return err
 	}
 	if !p.May("member:write") {
-		return errs.E(errs.Denied, "Only who may change members invites somebody.")
+		return errs.E(errs.Denied, "Your role does not allow you to invite people.")
 	}
 	p.Mail = s.registry.SendsMail()
 	p.Email = input{Name: "email", Label: "E-mail address", Type: "email", Value: i.Email, Max: 254}
-	p.Days = input{Name: "days", Label: "The invitation is good for", Value: r.PostFormValue("days"), Choices: []choice{{"7", "a week"}, {"1", "a day"}, {"30", "30 days"}}}
+	p.Days = input{Name: "days", Label: "The invitation is valid for", Value: r.PostFormValue("days"), Choices: []choice{{"7", "a week"}, {"1", "a day"}, {"30", "30 days"}}}
 	if p.Rights, err = s.rightsFor(ctx, actor, p.frame, i.Role, i.Limited, i.Groups); err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request, actor registry.A
 	i.Teams = r.PostForm["team"]
 	days, err := strconv.Atoi(r.PostFormValue("days"))
 	if err != nil || days < 1 || days > 30 {
-		err = errs.E(errs.Invalid, "an invitation is good for 1 to 30 days")
+		err = errs.E(errs.Invalid, "an invitation is valid for 1 to 30 days")
 	}
 	var code secret.String
 	if err == nil {

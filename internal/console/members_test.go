@@ -41,7 +41,7 @@ func TestMembers(t *testing.T) {
 		}
 		return f.post(t, path, v)
 	}
-	a := f.do(t, "GET", "/members/invite?org="+org).is(t, 200).says(t, "Make the link").says(t, "<option value=\"member\" selected>")
+	a := f.do(t, "GET", "/members/invite?org="+org).is(t, 200).says(t, "Create the link").says(t, "<option value=\"member\" selected>")
 	checkPage(t, "invite", a.body)
 	post("/members/invite", "email", "ann", "role", "auditor", "days", "7").is(t, 422).says(t, "address like").says(t, `value="ann"`)
 	post("/members/invite", "email", "ann@example.com", "role", "auditor", "days", "99").is(t, 422).says(t, "1 to 30 days")
@@ -165,7 +165,7 @@ func TestTeams(t *testing.T) {
 	checkPage(t, path, a.body)
 	post(path, "in", "person", ann).is(t, http.StatusSeeOther)
 	post(path, "in", "person", "nobody").is(t, 422)
-	f.do(t, "GET", path+"?org="+org).is(t, 200).says(t, "Take out Ann")
+	f.do(t, "GET", path+"?org="+org).is(t, 200).says(t, "Remove Ann")
 	f.do(t, "GET", "/teams?org="+org).is(t, 200).says(t, `<td data-label="Members">1</td>`)
 	post(path, "out", "person", ann).is(t, http.StatusSeeOther)
 	post(path, "save", "role", "none").is(t, 422).says(t, "not found")

@@ -105,7 +105,7 @@ func (s *server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	case errs.Conflict:
 		status = http.StatusConflict
 	case errs.Exhausted:
-		status, p.Title = http.StatusTooManyRequests, "Too much at once"
+		status, p.Title = http.StatusTooManyRequests, "Too many requests"
 	case errs.Unavailable:
 		status, p.Title = http.StatusServiceUnavailable, "Try again in a moment"
 	default:

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"net/url"
 	"slices"
 	"strings"
 
@@ -15,83 +14,91 @@ type navRow struct {
 	Needs       permission.Permission
 }
 
-// lacks are the pages that organisations with a profile have no use of.
+// lacks lists the pages that a profile has no use for.
 var lacks = map[string][]string{
-	registry.ProfileIoT2:  {"/users"},
-	registry.ProfilePlain: {"/devices", "/groups"},
-	registry.ProfileHome:  {"/devices", "/groups"},
+	registry.ProfileIoT2:  {"/users", "/users/rules"},
+	registry.ProfilePlain: {"/devices", "/devices/types", "/devices/jobs", "/groups"},
+	registry.ProfileHome:  {"/devices", "/devices/types", "/devices/jobs", "/groups", "/users/rules"},
 }
 
-// navigation is every page that the navigation leads to. A section without a name has
-// no heading.
+// navigation groups an organisation's pages by subject. The sidebar shows the subjects;
+// the pages of the current one are tabs above the content.
 var navigation = []struct {
 	Words string
 	Rows  []navRow
 }{
-	{"", []navRow{
-		{"Overview", "/", permission.DeviceRead},
-		{"Alerts", "/alerts", permission.AlertRead},
-	}},
-	{"Fleet", []navRow{
-		{"Devices", "/devices", permission.DeviceRead},
+	{"Overview", []navRow{{"Overview", "/", permission.DeviceRead}}},
+	{"Devices", []navRow{
+		{"All devices", "/devices", permission.DeviceRead},
+		{"Types", "/devices/types", permission.TypeRead},
 		{"Groups", "/groups", permission.GroupRead},
+		{"Jobs", "/devices/jobs", permission.DeviceRead},
 		{"MQTT users", "/users", permission.UserRead},
-		{"API keys", "/keys", permission.ApplicationRead},
-		{"Credentials", "/credentials", permission.CredentialRead},
-		{"Bridges", "/bridges", permission.BridgeRead},
-		{"Certificates", "/certificates", permission.CredentialRead},
+		{"Shared rules", "/users/rules", permission.RuleRead},
+		{"Connect", "/connect", permission.OrgRead},
 	}},
 	{"Messages", []navRow{
 		{"Live", "/live", permission.EventReceive},
 		{"Dashboards", "/dashboards", permission.EventReceive},
-		{"Alarms", "/alarms", permission.AlertRead},
 		{"Trace", "/trace", permission.Trace},
+		{"Bridges", "/bridges", permission.BridgeRead},
+	}},
+	{"Alerts", []navRow{
+		{"All alerts", "/alerts", permission.AlertRead},
+		{"Alarms", "/alarms", permission.AlertRead},
+		{"Notifications", "/alerts/told", permission.AlertRead},
+		{"Webhooks", "/webhooks", permission.AlertRead},
+	}},
+	{"Access", []navRow{
+		{"API keys", "/keys", permission.ApplicationRead},
+		{"Tokens", "/credentials", permission.CredentialRead},
+		{"Certificates", "/certificates", permission.CredentialRead},
+		{"Authorities", "/certificates/authorities", permission.IssuerRead},
+		{"Policies", "/settings/policies", permission.NetworkRead},
+		{"Networks", "/settings/networks", permission.NetworkRead},
+		{"Refusals", "/compliance", permission.NetworkRead},
 	}},
 	{"People", []navRow{
 		{"Members", "/members", permission.MemberRead},
 		{"Teams", "/teams", permission.MemberRead},
 		{"Roles", "/roles", permission.RoleRead},
-		{"Policies", "/compliance", permission.NetworkRead},
+		{"Single sign-on", "/providers", permission.IssuerRead},
 	}},
 	{"Organisation", []navRow{
-		{"Connect", "/connect", permission.OrgRead},
 		{"Settings", "/settings", permission.OrgRead},
-		{"Webhooks", "/webhooks", permission.AlertRead},
 		{"Usage", "/usage", permission.LimitRead},
 		{"Limits", "/limits", permission.LimitRead},
-		{"Audit record", "/audit", permission.AuditRead},
+		{"Audit log", "/audit", permission.AuditRead},
 	}},
 }
 
-// installation is the pages about the installation, for its administrators.
+// installation lists the pages of the subject "Server", which only administrators see.
 var installation = []navRow{
-	{Words: "Audit record of the server", Path: "/audit"},
+	{Words: "Server audit log", Path: "/audit"},
 }
 
-// A navSection is a part of the navigation as one person sees it.
+// A navSection is one subject, with the pages that a person may see.
 type navSection struct {
 	Words string
-	Links []navLink
+	Links []tab // at least one
 }
 
-type navLink struct {
-	Words, Address string
-	Here           bool // it leads to the page that is shown, or to the list that it is of
+// Here reports whether the current page belongs to the subject.
+func (s navSection) Here() bool {
+	return slices.ContainsFunc(s.Links, func(t tab) bool { return t.Here })
 }
 
-// navigate returns the navigation for somebody on the page at path, who may do may in
-// org. named says that the page was asked for by the name of an organisation: to an
-// administrator a page may be about the installation otherwise.
+// navigate returns the navigation for the page at path. named says that the request
+// named an organisation; without one, an administrator gets the server's page.
 func navigate(path string, org registry.Org, named bool, may permission.Set, admin bool) []navSection {
 	var all []navSection
-	about := admin && !named && slices.ContainsFunc(installation, func(row navRow) bool { return row.Path == path })
+	ofServer := admin && !named && slices.ContainsFunc(installation, func(row navRow) bool { return row.Path == path })
+	current := listedPage(path)
 	for _, section := range navigation {
-		var links []navLink
+		var links []tab
 		for _, row := range section.Rows {
 			if may.Has(row.Needs) && !slices.Contains(lacks[org.Profile], row.Path) {
-				address := row.Path + "?" + url.Values{"org": {string(org.ID)}}.Encode()
-				here := row.Path == path || row.Path != "/" && strings.HasPrefix(path, row.Path+"/")
-				links = append(links, navLink{row.Words, address, here && !about})
+				links = append(links, tab{row.Words, pageOf(row.Path, org.ID), row.Path == current && !ofServer})
 			}
 		}
 		if len(links) > 0 {
@@ -99,11 +106,23 @@ func navigate(path string, org registry.Org, named bool, may permission.Set, adm
 		}
 	}
 	if admin {
-		section := navSection{Words: "Installation"}
+		section := navSection{Words: "Server"}
 		for _, row := range installation {
-			section.Links = append(section.Links, navLink{row.Words, row.Path, about && row.Path == path})
+			section.Links = append(section.Links, tab{row.Words, row.Path, ofServer && row.Path == path})
 		}
 		all = append(all, section)
 	}
 	return all
+}
+
+// listedPage returns the closest page of the navigation at or above path.
+func listedPage(path string) (closest string) {
+	for _, section := range navigation {
+		for _, row := range section.Rows {
+			if strings.HasPrefix(path+"/", row.Path+"/") && len(row.Path) > len(closest) {
+				closest = row.Path
+			}
+		}
+	}
+	return closest
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/keepmq/keepmq/internal/registry"
 )
 
-var navLink = regexp.MustCompile(`<li><a href="([^"]+)"( aria-current="page")?>([^<]+)</a></li>`)
+var navLink = regexp.MustCompile(`<a href="([^"]+)"( aria-current="\w+")?>([^<]+)</a>`)
 
-// links returns the navigation of a page: words and addresses, and the words of the page itself.
-func links(body string) (all map[string]string, here []string) {
+// links returns the links between two marks of a page, and the words of the current ones.
+func links(body, from, to string) (all map[string]string, here []string) {
 	all = map[string]string{}
-	_, side, _ := strings.Cut(body, `<div class="links">`)
-	side, _, _ = strings.Cut(side, `</div>`)
-	for _, m := range navLink.FindAllStringSubmatch(side, -1) {
+	_, part, _ := strings.Cut(body, from)
+	part, _, _ = strings.Cut(part, to)
+	for _, m := range navLink.FindAllStringSubmatch(part, -1) {
 		all[m[3]] = html.UnescapeString(m[1])
 		if m[2] != "" {
 			here = append(here, m[3])
@@ -28,42 +28,57 @@ func links(body string) (all map[string]string, here []string) {
 	return all, here
 }
 
+// navigable follows the navigation, and returns the subject of each page by address.
+func (f *fixture) navigable(t *testing.T) map[string]string {
+	t.Helper()
+	found := map[string]string{}
+	subjects, _ := links(f.do(t, "GET", "/").is(t, 200).body, `<ul class="links">`, "</ul>")
+	if len(subjects) > 8 {
+		t.Errorf("more than eight subjects: %v", subjects)
+	}
+	for subject, first := range subjects {
+		found[first] = subject
+		pages, _ := links(f.do(t, "GET", first).is(t, 200).body, `<nav class="subject"`, "</nav>")
+		for words, address := range pages {
+			found[address] = subject
+			body := f.do(t, "GET", address).is(t, 200).body
+			checkPage(t, address, body)
+			_, side := links(body, `<ul class="links">`, "</ul>")
+			_, top := links(body, `<nav class="subject"`, "</nav>")
+			if got := strings.Join(append(side, top...), " > "); got != subject+" > "+words {
+				t.Errorf("%s says it is %q", address, got)
+			}
+		}
+	}
+	return found
+}
+
 // Every link leads to a page, which says in the navigation where it is; and nobody is
 // led to what they may not see.
 func TestNavigation(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	org := string(f.first.Org.ID)
-	all, _ := links(f.do(t, "GET", "/").is(t, 200).body)
-	if len(all) < 8 {
+	all := f.navigable(t)
+	if len(all) < 25 || all["/audit"] != "Server" {
 		t.Fatalf("an owner is led to %v", all)
-	}
-	for words, address := range all {
-		a := f.do(t, "GET", address).is(t, 200)
-		checkPage(t, address, a.body)
-		if _, here := links(a.body); len(here) != 1 || here[0] != words {
-			t.Errorf("%s says it is %q", address, here)
-		}
-		if strings.Contains(address, "org=") != (words != "Audit record of the server") {
-			t.Errorf("%s is at %s", words, address)
-		}
 	}
 
 	_, code, err := f.registry.Invite(context.Background(), f.admin, registry.Invitation{Org: f.first.Org.ID, Email: "ann@example.com", Role: "PD_READER_USER"}, 0)
 	must(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)
-	fewer, _ := links(f.do(t, "GET", "/?org="+org).is(t, 200).body)
-	for words, address := range all {
+	fewer := f.navigable(t)
+	for address := range all {
 		want := http.StatusForbidden
-		if _, led := fewer[words]; led {
+		if _, led := fewer[address]; led {
 			want = http.StatusOK
 		}
 		if a := f.do(t, "GET", address); a.status != want && a.status != http.StatusNotFound {
 			t.Errorf("a reader gets %d from %s, and the navigation said %d", a.status, address, want)
 		}
 	}
-	if _, led := fewer["Audit record"]; led || len(fewer) == 0 {
+	if _, led := fewer["/audit?org="+org]; led || len(fewer) == 0 {
 		t.Errorf("a reader is led to %v", fewer)
 	}
 }

@@ -47,7 +47,7 @@ func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor regist
 		return s.showNewDevice(w, r, actor, p)
 	}
 	p.Device = made
-	p.Made = []shown{{"Client identifier", presence.ClientOf(made)}, {"User name", "use-token-auth"}, {"Token, as the password: it is shown this once", token.Reveal()}}
+	p.Made = []shown{{"Client identifier", presence.ClientOf(made)}, {"User name", "use-token-auth"}, {"Token, as the password: it is shown only once", token.Reveal()}}
 	return s.showNewDevice(w, r, actor, p)
 }
 
@@ -71,7 +71,7 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor reg
 		return err
 	}
 	if !p.May("device:write") {
-		return errs.E(errs.Denied, "Your role does not allow you to make devices.")
+		return errs.E(errs.Denied, "Your role does not allow you to create devices.")
 	}
 	if p.Types, err = s.typeChoices(r, actor, p.frame); err != nil {
 		return err
@@ -94,7 +94,6 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor reg
 type typesPage struct {
 	frame
 	said
-	Tabs  []tab
 	Types []registry.DeviceType
 	Form  []input
 	Pages pager
@@ -113,7 +112,7 @@ func (s *server) showTypes(w http.ResponseWriter, r *http.Request, actor registr
 	if p.Types, next, err = s.registry.DeviceTypes(r.Context(), actor, p.Org.ID, registry.TypeFilter{}, registry.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}); err != nil {
 		return err
 	}
-	p.Tabs, p.Pages = fleetTabs(p.frame), pageAfter(r, next)
+	p.Pages = pageAfter(r, next)
 	p.Form = []input{
 		{Name: "type", Label: "Name", Value: typed.ID, Max: 36},
 		{Name: "class", Label: "It is for", Value: typed.Class, Choices: []choice{{registry.ClassDevice, "Devices"}, {registry.ClassGateway, "Gateways"}}},

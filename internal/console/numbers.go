@@ -83,7 +83,7 @@ func (s *server) summary(ctx context.Context, actor registry.Actor, org auth.Org
 	return x, nil
 }
 
-// tight returns the limits of an organisation of which most is used.
+// tight returns the limits that an organisation is closest to, from 1% upwards.
 func (s *server) tight(ctx context.Context, actor registry.Actor, org auth.OrgID) ([]share, error) {
 	if s.usage == nil {
 		return nil, nil
@@ -99,7 +99,7 @@ func (s *server) tight(ctx context.Context, actor registry.Actor, org auth.OrgID
 	holds := set.Effective(s.base)
 	var all []share
 	for _, row := range limitRows(holds, set.Org, used, func(l quota.Limit) bool { _, is := used[l]; return is }) {
-		if most, ok := row.Holds.(int64); ok && most > 0 {
+		if most, ok := row.Holds.(int64); ok && most > 0 && 100*row.Used >= most {
 			all = append(all, share{row, min(100*row.Used/most, 100)})
 		}
 	}

@@ -15,7 +15,9 @@ func TestOverviewNumbers(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	org := string(f.first.Org.ID)
-	f.do(t, "GET", "/").is(t, http.StatusOK).says(t, `<dd data-now="connections">4321</dd>`).says(t, "org.connections").says(t, "Choose a password")
+	_, err := f.registry.SetOrgLimits(t.Context(), f.admin, f.first.Org.ID, map[string]any{"org.connections": 1000})
+	must(t, err)
+	f.do(t, "GET", "/").is(t, http.StatusOK).says(t, `<dd data-now="connections">4,321</dd>`).says(t, "12 of 1,000").says(t, "Choose a password")
 	var past struct {
 		Seconds           float64
 		Time, Connections []int64

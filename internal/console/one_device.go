@@ -1,10 +1,8 @@
 package console
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/audit"
@@ -37,6 +35,7 @@ type devicePage struct {
 	Live    bool // the person may see what it sends
 	Kept    bool // the latest events are kept
 	Events  []reading
+	Last    []reading // from the history, if there are no Events
 
 	Certificates []registry.Certificate
 	Asked        *answered // about its rights
@@ -156,6 +155,11 @@ func (s *server) deviceNow(r *http.Request, actor registry.Actor, p *devicePage)
 	for _, e := range kept {
 		p.Events = append(p.Events, lastOf(e))
 	}
+	if len(p.Events) == 0 {
+		if p.Last, err = s.lastValues(ctx, actor, p.frame, maxFields, p.Device); err != nil {
+			s.log.ErrorContext(ctx, "read last values", "org", p.Org.ID, "err", err) // the device must stay manageable
+		}
+	}
 	return nil
 }
 
@@ -202,21 +206,10 @@ func (s *server) deviceActivity(r *http.Request, actor registry.Actor, p *device
 		return err
 	}
 	records, _, err := s.record.Search(ctx, scope, audit.Filter{Target: p.Device.Type + ":" + p.Device.ID}, audit.Page{Limit: maxRecords})
-	names := map[string]string{}
 	for _, x := range records {
-		row := newAuditRow(x)
-		if id, ok := strings.CutPrefix(x.Actor, "person::"); ok && p.May("member:read") {
-			if _, asked := names[id]; !asked {
-				m, err := s.registry.Member(ctx, actor, p.Org.ID, id)
-				if err != nil && errs.CodeOf(err) != errs.NotFound && errs.CodeOf(err) != errs.Denied {
-					return err
-				}
-				names[id] = m.Name // of who is gone there is only the id
-			}
-			row.Actor = cmp.Or(visible(names[id]), row.Actor)
-		}
-		p.Records = append(p.Records, row)
+		p.Records = append(p.Records, newAuditRow(x))
 	}
+	s.nameRecords(ctx, actor, p.frame, p.Records)
 	return err
 }
 

@@ -28,7 +28,7 @@ func TestPageOfOneDevice(t *testing.T) {
 	f.signIn(t)
 	a := f.do(t, "GET", path).is(t, 200).says(t, "<h1>sensor-1</h1>").says(t, "d:"+org+":sensor:sensor-1").says(t, "never yet")
 	checkPage(t, path, a.body)
-	a = f.do(t, "GET", path+"&show=limits").is(t, 200).says(t, `<td class="number">4242</td><td class="number">100000</td>`).says(t, "None, since")
+	a = f.do(t, "GET", path+"&show=limits").is(t, 200).says(t, `<td class="number">4,242</td><td class="number">100,000</td>`).says(t, "None, since")
 	if strings.Contains(a.body, "org.connections") {
 		t.Error("limits of the organisation are shown as the device's")
 	}

@@ -14,8 +14,9 @@ type overviewPage struct {
 	New     bool // the person has nothing to sign in with again
 	Summary summary
 	Devices []registry.Device
-	Cursor  string // of this page; "": the first
-	Next    string // of the page after; "": this is the last
+	Last    []reading // one for each of Devices
+	Cursor  string    // of this page; "": the first
+	Next    string    // of the page after; "": this is the last
 }
 
 // overview shows the devices of an organisation.
@@ -37,6 +38,9 @@ func (s *server) overview(w http.ResponseWriter, r *http.Request, actor registry
 		p.Devices, p.Next, err = s.registry.Devices(r.Context(), actor, p.Org.ID, registry.DeviceFilter{}, registry.Page{Limit: maxDevices, After: p.Cursor})
 		if err != nil {
 			return err
+		}
+		if p.Last, err = s.lastValues(r.Context(), actor, p.frame, maxOverviewValues, p.Devices...); err != nil {
+			s.log.ErrorContext(r.Context(), "read last values", "org", p.Org.ID, "err", err) // the rest of the page still helps
 		}
 	}
 	s.render(w, r, http.StatusOK, "overview.html", p)

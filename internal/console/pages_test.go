@@ -136,7 +136,7 @@ func TestOverviewShowsDevicesAndEscapes(t *testing.T) {
 	ctx := context.Background()
 	_, err := f.registry.CreateOrg(ctx, f.admin, registry.Org{ID: "second", Name: `<script>alert(1)</script>`})
 	must(t, err)
-	f.do(t, "GET", "/?org="+string(f.first.Org.ID)).is(t, 200).says(t, `data-source="sensor/sensor-1"`).says(t, `aria-current="page"`)
+	f.do(t, "GET", "/?org="+string(f.first.Org.ID)).is(t, 200).says(t, `data-source="sensor/sensor-1"`).says(t, `aria-current="true"`)
 	a := f.do(t, "GET", "/?org=second").is(t, 200).says(t, "&lt;script&gt;alert(1)").says(t, "No devices yet")
 	if strings.Contains(a.body, "<script>alert") {
 		t.Error("a name became markup")
@@ -241,6 +241,6 @@ func TestOverviewOfAnAdministrator(t *testing.T) {
 	_, _, err = f.registry.Enter(ctx, code, "Ann", registry.ForConsole, "", "")
 	must(t, err)
 	must(t, f.registry.RemoveMember(ctx, f.admin, org, f.admin.Principal.ID))
-	f.do(t, "GET", "/").is(t, http.StatusOK).says(t, "You are a member of no organisation")
+	f.do(t, "GET", "/").is(t, http.StatusOK).says(t, "You are not a member of any organisation")
 	f.do(t, "GET", "/?org="+string(org)).is(t, http.StatusForbidden)
 }

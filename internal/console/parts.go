@@ -7,7 +7,8 @@ import (
 )
 
 // functions are what templates may call.
-var functions = template.FuncMap{"sentence": sentence, "role": roleWords, "confirm": newConfirm, "time": newMoment, "day": func(t time.Time) string { return t.UTC().Format(time.DateOnly) }}
+var functions = template.FuncMap{"grouped": grouped, "amount": amount, "size": sizeWords,
+	"sentence": sentence, "role": roleWords, "confirm": newConfirm, "time": newMoment, "day": func(t time.Time) string { return t.UTC().Format(time.DateOnly) }}
 
 // What the templates in templates/parts are given.
 type (
@@ -31,6 +32,7 @@ type (
 		Max                             int      // characters; 0: 512
 		List                            string   // the id of a <datalist> that proposes values
 		Optional                        bool
+		Secret                          bool // never sent back to the browser
 	}
 	choice struct{ Value, Words string }
 

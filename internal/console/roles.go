@@ -3,7 +3,6 @@ package console
 import (
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/errs"
@@ -110,7 +109,7 @@ func plural(n int, thing string) string {
 	if n != 1 {
 		thing += "s"
 	}
-	return strconv.Itoa(n) + " " + thing
+	return grouped(n) + " " + thing
 }
 
 // A rolePage shows one role, or the form for a new one.
@@ -149,7 +148,7 @@ func (s *server) showRole(w http.ResponseWriter, r *http.Request, actor registry
 		return err
 	}
 	if p.New && !p.May("role:write") {
-		return errs.E(errs.Denied, "Only who may change roles makes some.")
+		return errs.E(errs.Denied, "Your role does not allow you to create roles.")
 	}
 	all, err := s.registry.Roles(ctx, actor, p.Org.ID)
 	if err != nil {

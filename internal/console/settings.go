@@ -13,24 +13,11 @@ import (
 type settingsPage struct {
 	frame
 	said
-	Tabs      []tab
-	Name      input
-	Mail      bool // the server sends e-mail
-	Providers []registry.SignInProvider
-	Hidden    bool     // the providers are not for this person
-	Admin     bool     // of the installation
-	Letters   int      // the latest e-mails of the server
-	Problems  []string // with them
-}
-
-// settingsTabs leads through the settings that the person may see.
-func settingsTabs(f frame) []tab {
-	all := []tab{{"General", pageOf("/settings", f.Org.ID), f.Here == "/settings"}}
-	if f.May("network:read") {
-		all = append(all, tab{"Networks", pageOf("/settings/networks", f.Org.ID), f.Here == "/settings/networks"},
-			tab{"Connection policies", pageOf("/settings/policies", f.Org.ID), f.Here == "/settings/policies"})
-	}
-	return all
+	Name     input
+	Mail     bool     // the server sends e-mail
+	Admin    bool     // of the installation
+	Letters  int      // the latest e-mails of the server
+	Problems []string // with them
 }
 
 // ofOrg is the frame of a page that is about one organisation. Of a form that is too large
@@ -41,7 +28,7 @@ func (s *server) ofOrg(r *http.Request, actor registry.Actor) (frame, error) {
 	}
 	f, err := s.frame(r, actor)
 	if err == nil && f.Org.ID == "" {
-		err = errs.E(errs.NotFound, "You are a member of no organisation.")
+		err = errs.E(errs.NotFound, "You are not a member of any organisation.")
 	}
 	return f, err
 }
@@ -57,14 +44,9 @@ func (s *server) showSettings(w http.ResponseWriter, r *http.Request, actor regi
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
 	}
-	p.Tabs = settingsTabs(p.frame)
 	p.Name = input{Name: "name", Label: "Name", Value: p.Org.Name, Max: 100}
 	if typed != "" {
 		p.Name.Value = typed
-	}
-	p.Providers, err = s.registry.SignInProviders(ctx, actor, p.Org.ID)
-	if p.Hidden = err != nil; p.Hidden && errs.CodeOf(err) != errs.Denied {
-		return err
 	}
 	if p.Admin = actor.Admin; p.Admin && p.Mail {
 		letters, err := s.registry.Letters(ctx, actor, "", "", 20)
@@ -113,7 +95,6 @@ func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor re
 type networksPage struct {
 	frame
 	said
-	Tabs      []tab
 	Network   registry.Network // as it is or, with Cut, as somebody wants it
 	Cut       *presence.Cut    // whom the change would disconnect
 	Mode      input
@@ -139,7 +120,6 @@ func (s *server) showNetworks(w http.ResponseWriter, r *http.Request, actor regi
 	if p.Network.Mode == "" {
 		p.Network = now
 	}
-	p.Tabs = settingsTabs(p.frame)
 	p.Mode = input{Name: "mode", Label: "Clients may connect", Value: p.Network.Mode, Choices: networkModes}
 	p.Ranges = input{Name: "ranges", Label: "Addresses, and ranges of them", Type: "area", Value: strings.Join(p.Network.Ranges, "\n"), Optional: true, Hint: "One on each line, as 192.0.2.7, 192.0.2.0/24 or 2001:db8::/32"}
 	p.Countries = input{Name: "countries", Label: "Countries", Value: strings.Join(p.Network.Countries, " "), Optional: true, Max: 1000, Hint: "Two capital letters for each, as SE NO"}
@@ -177,7 +157,6 @@ func (s *server) changeNetworks(w http.ResponseWriter, r *http.Request, actor re
 type policiesPage struct {
 	frame
 	said
-	Tabs    []tab
 	Default input
 	Types   []policyRow
 	Looked  bool  // it shows what a change would do
@@ -208,7 +187,6 @@ func (s *server) showPolicies(w http.ResponseWriter, r *http.Request, actor regi
 	if change.Default != "" {
 		now.Default = change.Default
 	}
-	p.Tabs = settingsTabs(p.frame)
 	p.Default = input{Name: "default", Label: "Devices present", Value: now.Default, Choices: policyChoices}
 	all, err := s.registry.Compliance(ctx, actor, p.Org.ID, change)
 	if err != nil {

@@ -16,7 +16,7 @@ func TestSettings(t *testing.T) {
 	org := string(f.first.Org.ID)
 	f.do(t, "GET", "/settings").is(t, http.StatusUnauthorized)
 	f.signIn(t)
-	a := f.do(t, "GET", "/settings?org="+org).is(t, 200).says(t, "this server sends none").says(t, "none: people have a password")
+	a := f.do(t, "GET", "/settings?org="+org).is(t, 200).says(t, "this server sends none")
 	checkPage(t, "/settings", a.body)
 	name := func(s string) answer {
 		return f.post(t, "/settings", url.Values{"org": {org}, "name": {s}})

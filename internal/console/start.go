@@ -175,7 +175,7 @@ func (s *server) startFactor(w http.ResponseWriter, r *http.Request, actor regis
 	return s.showStart(w, r, actor, *p)
 }
 
-// startDevice names the organisation and makes a device, or an MQTT user, in it.
+// startDevice creates a device or an MQTT user.
 func (s *server) startDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor, p *startPage) error {
 	ctx := r.Context()
 	org, err := s.org(r, actor, r.PostFormValue("org"))
@@ -183,12 +183,6 @@ func (s *server) startDevice(w http.ResponseWriter, r *http.Request, actor regis
 		return err
 	}
 	p.Type, p.ID = r.PostFormValue("type"), r.PostFormValue("id")
-	if name := r.PostFormValue("name"); name != "" && name != org.Name {
-		org.Name = name
-		if org, err = s.registry.UpdateOrg(ctx, actor, org); err != nil {
-			return err
-		}
-	}
 	var token secret.String
 	if org.Profile == registry.ProfileIoT2 {
 		_, err := s.registry.CreateDeviceType(ctx, actor, registry.DeviceType{Org: org.ID, ID: p.Type})

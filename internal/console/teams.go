@@ -67,7 +67,7 @@ func (s *server) showTeam(w http.ResponseWriter, r *http.Request, actor registry
 			return err
 		}
 	} else if !p.May("member:write") {
-		return errs.E(errs.Denied, "Only who may change members makes teams.")
+		return errs.E(errs.Denied, "Your role does not allow you to create teams.")
 	}
 	p.Name = input{Name: "name", Label: "Name", Value: p.Team.ID, Max: 36, Hint: "Letters, digits, dots, underscores and hyphens, as hall-crew"}
 	p.About = input{Name: "description", Label: "What it is for", Value: p.Team.Description, Max: 200, Optional: true}

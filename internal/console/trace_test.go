@@ -16,7 +16,7 @@ func TestTracePages(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	org := f.first.Org.ID
-	f.do(t, "GET", "/trace?org="+string(org)).is(t, http.StatusOK).says(t, "Start the trace").says(t, "Show what messages say")
+	f.do(t, "GET", "/trace?org="+string(org)).is(t, http.StatusOK).says(t, "Start the trace").says(t, "Include payloads")
 	form := url.Values{"org": {string(org)}, "by": {"address"}, "what": {"nowhere"}, "minutes": {"5"}}
 	f.post(t, "/trace", form).is(t, http.StatusUnprocessableEntity).says(t, "neither an address nor a network").says(t, `value="nowhere"`)
 	form = url.Values{"org": {string(org)}, "by": {"device"}, "what": {"sensor/s<1>"}, "minutes": {"5"}, "payloads": {"yes"}}

@@ -12,7 +12,6 @@ import (
 type userRulesPage struct {
 	frame
 	said
-	Tabs   []tab
 	Rules  input
 	Lines  []string
 	Tester []input
@@ -44,7 +43,6 @@ func (s *server) showUserRules(w http.ResponseWriter, r *http.Request, actor reg
 		}
 		p.Tester = append([]input{{Name: "user", Label: "User", Value: name, Max: 64}}, askForm(p.Asked)...)
 	}
-	p.Tabs = userTabs(p.frame)
 	s.render(w, r, p.status(), "user_rules.html", p)
 	return nil
 }

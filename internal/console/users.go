@@ -26,19 +26,11 @@ func (u userRow) Lines() []string { return registry.RuleLines(u.Rules) }
 type usersPage struct {
 	frame
 	said
-	Tabs  []tab
 	Find  input
 	Users []userRow
 	More  bool // more are found than are shown
 	Pages pager
 	Empty empty
-}
-
-func userTabs(f frame) []tab {
-	if f.Org.Profile != registry.ProfilePlain || !f.May("rule:read") {
-		return nil
-	}
-	return []tab{{"Users", pageOf("/users", f.Org.ID), f.Here == "/users"}, {"Rules for everybody", pageOf("/users/rules", f.Org.ID), f.Here == "/users/rules"}}
 }
 
 func (s *server) users(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
@@ -66,7 +58,7 @@ func (s *server) users(w http.ResponseWriter, r *http.Request, actor registry.Ac
 	if p.Users, err = s.userRows(ctx, actor, p.frame, all); err != nil {
 		return err
 	}
-	p.Tabs, p.Empty = userTabs(p.frame), p.nothing(prefix != "")
+	p.Empty = p.nothing(prefix != "")
 	s.render(w, r, p.status(), "users.html", p)
 	return nil
 }
@@ -78,7 +70,7 @@ func (p usersPage) nothing(asked bool) empty {
 	case p.Org.Profile == registry.ProfileIoT2:
 		return empty{Title: "This organisation has devices", Text: "MQTT users are for organisations in which topics are free.", Action: "Go to the devices", Address: pageOf("/devices", p.Org.ID)}
 	case asked:
-		return empty{Title: "Nobody has such a name", Text: "A user is found by how the name begins.", Action: "Show all", Address: pageOf("/users", p.Org.ID)}
+		return empty{Title: "No matching users", Text: "A user is found by how the name begins.", Action: "Show all", Address: pageOf("/users", p.Org.ID)}
 	case p.May("user:write"):
 		e.Action, e.Address = "Add a user", pageOf("/users/new", p.Org.ID)
 	}
@@ -105,7 +97,7 @@ func (s *server) userRows(ctx context.Context, actor registry.Actor, f frame, al
 // userRoles are the roles of users in homes.
 var userRoles = []choice{{"actor", "Actor: sees everything, and says how things should be"}, {"provider", "Provider: says how its things are"}, {"bridge", "Bridge: a provider with many devices"}}
 
-const rulesHint = `One a line: allow or deny; publish, subscribe, receive, write (publish) or read (subscribe and receive); and a topic filter, in which %u stands for the user's name. The last that matches decides, and where none does the answer is no.`
+const rulesHint = `One per line: allow or deny; publish, subscribe, receive, write (publish) or read (subscribe and receive); and a topic filter, in which %u stands for the user's name. The last that matches decides, and where none does the answer is no.`
 
 // A userPage shows one MQTT user, or asks for a new one.
 type userPage struct {
@@ -129,7 +121,7 @@ func (p *userPage) typed(u registry.User, rules string) {
 		rules = strings.Join(registry.RuleLines(u.Rules), "\n")
 	}
 	p.Typed = []input{{Name: "rules", Label: "Rules", Value: rules, Type: "area", Hint: rulesHint, Max: 8000, Optional: true}}
-	p.IDs = input{Name: "clients", Label: "Client identifiers", Value: strings.Join(u.Clients, "\n"), Type: "area", Hint: "One a line. %c stands for them in rules, and no other user has them.", Max: 8000, Optional: true}
+	p.IDs = input{Name: "clients", Label: "Client identifiers", Value: strings.Join(u.Clients, "\n"), Type: "area", Hint: "One per line. %c stands for them in rules, and no other user has them.", Max: 8000, Optional: true}
 }
 
 func (s *server) newUser(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
@@ -141,7 +133,7 @@ func (s *server) showNewUser(w http.ResponseWriter, r *http.Request, actor regis
 		return err
 	}
 	if !p.May("user:write") {
-		return errs.E(errs.Denied, "Your role does not allow you to make MQTT users.")
+		return errs.E(errs.Denied, "Your role does not allow you to create MQTT users.")
 	}
 	p.typed(u, rules)
 	p.Typed = append([]input{{Name: "name", Label: "Name", Value: u.Name, Max: 64}}, p.Typed...)
@@ -160,7 +152,7 @@ func (s *server) makeUser(w http.ResponseWriter, r *http.Request, actor registry
 	if err == nil {
 		made, password, failed := s.registry.CreateUser(r.Context(), actor, u)
 		if err = failed; err == nil {
-			p.New = []shown{{"User name", string(org.ID) + "/" + made.Name}, {"Password: it is shown this once", password.Reveal()}}
+			p.New = []shown{{"User name", string(org.ID) + "/" + made.Name}, {"Password: it is shown only once", password.Reveal()}}
 			return s.showUser(w, r, actor, p, org.ID, made.Name, "")
 		}
 	}
@@ -210,13 +202,13 @@ func (p userPage) Changes() (all []confirm) {
 		c.Action, c.Fields = "/users/one/"+c.Action, [][2]string{{"org", string(p.Org.ID)}, {"name", p.Name}}
 		all = append(all, c)
 	}
-	add(confirm{Ask: "New password", Text: "It gets another password, which is shown once. Connections made with the old one end when that is good no more.", Do: "Make a new password", Action: "rotate", Inputs: []input{overlapInput}})
+	add(confirm{Ask: "New password", Text: "It gets another password, which is shown once. Connections made with the old one end when that stops working.", Do: "Create a new password", Action: "rotate", Inputs: []input{overlapInput}})
 	if p.Disabled {
-		add(confirm{Ask: "Enable", Text: "It is let in again, with the password that it has.", Do: "Enable it", Action: "enable"})
+		add(confirm{Ask: "Enable", Text: "It can connect again, with the password that it has.", Do: "Enable it", Action: "enable"})
 	} else {
-		add(confirm{Ask: "Disable", Text: "Its connections end at once, and it is let in no more until you enable it again.", Do: "Disable it", Action: "disable"})
+		add(confirm{Ask: "Disable", Text: "Its connections end at once, and it cannot reconnect until you enable it again.", Do: "Disable it", Action: "disable"})
 	}
-	add(confirm{Ask: "Delete", Text: "It goes, with its password and its rules. This cannot be undone.", Do: "Delete " + p.Name, Action: "delete"})
+	add(confirm{Ask: "Delete", Text: "This deletes it with its password and its rules. This cannot be undone.", Do: "Delete " + p.Name, Action: "delete"})
 	return all
 }
 

@@ -52,7 +52,7 @@ func TestUsers(t *testing.T) {
 	a = f.do(t, "GET", "/users?org=plain0&name=an").is(t, 200).says(t, ">anna</a>").says(t, "allow read home/#")
 	checkPage(t, "/users", a.body)
 	for _, name := range []string{"b", "an%2F"} {
-		f.do(t, "GET", "/users?org=plain0&name="+name).is(t, 200).says(t, "Nobody has such a name")
+		f.do(t, "GET", "/users?org=plain0&name="+name).is(t, 200).says(t, "No matching users")
 	}
 
 	of.Set("name", "anna")

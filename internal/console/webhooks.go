@@ -97,7 +97,7 @@ func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor regis
 			p.Pages.First = pageOf(at, p.Org.ID)
 		}
 	} else if !p.May("alert:write") {
-		return errs.E(errs.Denied, "Only who may change alerts adds webhooks.")
+		return errs.E(errs.Denied, "Your role does not allow you to add webhooks.")
 	}
 	p.Name = input{Name: "name", Label: "Name", Value: cmp.Or(typed.Name, p.Webhook.Name), Max: 100}
 	p.URL = input{Name: "url", Label: "URL", Type: "url", Value: cmp.Or(typed.URL, p.Webhook.URL), Max: 1000, Hint: "It begins with https:// and is on the public internet, or where the server's operator allows."}
@@ -126,7 +126,7 @@ func (s *server) makeWebhook(w http.ResponseWriter, r *http.Request, actor regis
 }
 
 func newSecret(plain secret.String) *shown {
-	return &shown{"The secret with which everything is signed that is sent there. It is shown this once", plain.Reveal()}
+	return &shown{"The signing secret. It is shown only once", plain.Reveal()}
 }
 
 func typedWebhook(r *http.Request, org auth.OrgID) alert.Webhook {

@@ -42,7 +42,7 @@ func TestWebhooks(t *testing.T) {
 	if strings.Contains(a.body, secret) {
 		t.Error("the secret is shown again")
 	}
-	f.do(t, "GET", "/webhooks?org="+org).is(t, 200).says(t, "only those that matter much").says(t, at)
+	f.do(t, "GET", "/webhooks?org="+org).is(t, 200).says(t, "high severity only").says(t, at)
 
 	post(at, "do", "test").is(t, http.StatusSeeOther)
 	a = f.do(t, "GET", at+"?org="+org).is(t, 200).says(t, "a test")

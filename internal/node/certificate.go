@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -189,7 +190,10 @@ func (n *Node) tlsConfig(t *tickets, names *x509.CertPool, protocols ...string) 
 // reached returns how clients reach the broker. They need our own authority unless the
 // operator has another sign for the server's name.
 func (n *Node) reached() console.Server {
-	at := console.Server{Host: n.Host(), MQTTPort: n.MQTTPort(), URL: n.URL(), Authority: n.ca.RootPEM()}
+	at := console.Server{Host: n.DeviceHost(), MQTTPort: n.MQTTPort(), URL: n.URL(), Authority: n.ca.RootPEM()}
+	if n.config.HTTPS.URL == "" {
+		at.URL = "https://" + net.JoinHostPort(n.hostOf(n.httpsListener), strconv.Itoa(n.HTTPSPort()))
+	}
 	if anchor, own := n.certificates.Trust(at.Host); !own {
 		at.Authority = anchor
 	}

@@ -49,7 +49,7 @@ func socket(ctx context.Context, key, address string, most int) (net.Listener, e
 	ln, err := lc.Listen(ctx, "tcp", address)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, errs.Wrap(errs.Conflict, err, fmt.Sprintf("%s: another program listens on %s; stop it, or choose another port", key, address))
+		return nil, errs.E(errs.Conflict, "%s: another program listens on %s; stop it, or choose another port", key, address)
 	case errors.Is(err, syscall.EACCES):
 		return nil, errs.Wrap(errs.Denied, err, fmt.Sprintf("%s: not allowed to listen on %s; ports below 1024 need the capability CAP_NET_BIND_SERVICE", key, address))
 	case errors.Is(err, syscall.EADDRNOTAVAIL):

@@ -19,7 +19,7 @@ const maxDays = 366
 type Day struct {
 	Date    time.Time
 	Bytes   int64 // of MQTT and HTTP messaging, sent and received
-	Devices int64 // that were connected on it; of today up to an hour old
+	Devices int64 // that were connected on it
 }
 
 func dayOf(t time.Time) int64 { return t.Unix() / (24 * 60 * 60) }
@@ -86,6 +86,13 @@ func (s *Service) Usage(ctx context.Context, a registry.Actor, org auth.OrgID, f
 		for i := range all {
 			all[i] = Day{Date: time.Unix((first+int64(i))*24*60*60, 0).UTC()}
 		}
+		if today := dayOf(s.Now()); first <= today && today <= last { // the stored count is up to an hour old
+			const q = `SELECT COUNT(*) FROM client_state WHERE org = $1 AND kind <> 3 AND (connected OR disconnected_at >= $2)`
+			d := &all[today-first]
+			if err := tx.QueryRowContext(ctx, q, org, d.Date.UnixMicro()).Scan(&d.Devices); err != nil {
+				return fmt.Errorf("count devices: %w", err)
+			}
+		}
 		rows, err := tx.QueryContext(ctx, `SELECT day, bytes, devices FROM usage_day WHERE org = $1 AND day BETWEEN $2 AND $3`, org, first, last)
 		if err != nil {
 			return fmt.Errorf("list usage: %w", err)
@@ -96,7 +103,7 @@ func (s *Service) Usage(ctx context.Context, a registry.Actor, org auth.OrgID, f
 			if err := rows.Scan(&day, &bytes, &devices); err != nil {
 				return fmt.Errorf("read usage: %w", err)
 			}
-			all[day-first].Bytes, all[day-first].Devices = bytes, devices
+			all[day-first].Bytes, all[day-first].Devices = bytes, max(devices, all[day-first].Devices)
 		}
 		return errs.While("list usage", rows.Err())
 	}))

@@ -11,7 +11,7 @@ await page.goto(params.app);
 await page.waitForURL((url) => url.pathname === "/sign-in");
 fact("has to sign in", path(page));
 await signIn(page, params.signIn);
-await page.getByRole("heading", { name: "May Plant dashboard work in your name?" }).waitFor();
+await page.getByRole("heading", { name: "May Plant dashboard act on your behalf?" }).waitFor();
 fact("then is asked at", path(page));
 fact("for", await page.locator("#may li").allTextContents());
 fact("violations", await page.evaluate(() => window.violations));

@@ -12,7 +12,7 @@ report("edge devices", await row.count());
 // Several sensors are read, and again and again.
 await page.waitForFunction(() => document.querySelectorAll('[data-source^="edge/"] .field').length >= 4);
 await page.waitForFunction(() => [...document.querySelectorAll('[data-source^="edge/"] path')].some((p) => (p.getAttribute("d") ?? "").split("L").length > 2));
-report("fields", await row.locator("h3").allTextContents());
+report("fields", await row.locator(".event:not([data-stored]) h3").allTextContents());
 report("fresh", await row.evaluate((r) => r.hasAttribute("data-fresh")));
 await shot(page, "edge");
 report("page was not loaded again", await page.evaluate(() => window.same === true));

@@ -12,7 +12,7 @@ await page.getByRole("link", { name: "Add a device" }).click();
 await page.locator("input[name=id]").fill("kitchen-1");
 await page.locator("input[name=type]").fill("thermostat");
 await page.getByRole("button", { name: "Add it" }).click();
-await page.getByRole("heading", { level: 1, name: "kitchen-1 is made" }).waitFor();
+await page.getByRole("heading", { level: 1, name: "kitchen-1 is ready" }).waitFor();
 const [id, , token] = await page.locator(".secret code").allTextContents();
 for (const name of ["kitchen-2", "hall-1"]) {
   await fetch(`${params.console}api/v1/orgs/${params.org}/devices`, {
@@ -48,8 +48,8 @@ const closed = event(device, "close");
 await page.getByRole("link", { name: "Devices", exact: true }).first().click();
 await page.getByLabel("Choose kitchen-1").check();
 await page.getByLabel("Choose kitchen-2").check();
-await page.getByLabel("Do something with many").selectOption("disable");
-await page.getByRole("button", { name: "Those chosen" }).click();
+await page.getByLabel("Bulk action").selectOption("disable");
+await page.getByRole("button", { name: "Selected devices" }).click();
 await page.getByRole("heading", { level: 1, name: "Disable: 2 devices" }).waitFor();
 await page.getByRole("button", { name: "Disable" }).click();
 await page.getByText("2 of 2 devices").waitFor(); // the page looks by itself

@@ -15,7 +15,7 @@ const spread = (all) => {
 const pages = [];
 const keys = [];
 for (let i = 0; i < 4; i++) {
-  for (const name of ["Devices", "Audit record", "Overview"]) {
+  for (const name of ["Devices", "Server", "Overview"]) {
     await page.getByRole("navigation", { name: "Console" }).getByRole("link", { name, exact: true }).click();
     await page.getByRole("heading", { level: 1 }).waitFor();
     pages.push(await page.waitForFunction(() => performance.getEntriesByType("navigation")[0]?.loadEventEnd).then((h) => h.jsonValue()));

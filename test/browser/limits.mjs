@@ -4,6 +4,7 @@ import { browser, context, open, path, signIn, shot } from "./browser.mjs";
 
 const page = await open(await context({ colorScheme: "light" }));
 await signIn(page, params.signIn);
+await page.getByRole("link", { name: "Organisation", exact: true }).click();
 await page.getByRole("link", { name: "Limits", exact: true }).click();
 await page.getByRole("heading", { level: 1 }).waitFor();
 report("page", [path(page), await page.locator("main h2").count()]);

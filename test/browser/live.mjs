@@ -8,7 +8,7 @@ const axe = readFileSync(createRequire(new URL("../clients/", import.meta.url)).
 const mine = await context({ colorScheme: "light" });
 const page = await open(mine);
 await signIn(page, params.signIn);
-await page.getByRole("link", { name: "Live", exact: true }).click();
+await page.getByRole("link", { name: "Messages", exact: true }).click();
 await live(page);
 await shot(page, "live-empty");
 

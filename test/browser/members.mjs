@@ -6,17 +6,17 @@ const at = (path) => new URL(path, params.console).href;
 
 const owner = await open(await context());
 await signIn(owner, params.signIn);
-await owner.getByRole("link", { name: "Members", exact: true }).click();
+await owner.getByRole("link", { name: "People", exact: true }).click();
 await owner.getByRole("link", { name: "Invite somebody" }).click();
 await owner.getByLabel("E-mail address").fill("ann@example.com");
 await owner.getByLabel("Role").selectOption("auditor");
-await owner.getByRole("button", { name: "Make the link" }).click();
+await owner.getByRole("button", { name: "Create the link" }).click();
 const link = await owner.locator(".secret code").textContent();
 
 const ann = await open(await context({ viewport: { width: 390, height: 800 } }));
 await ann.goto(at(new URL(link).pathname));
 await ann.getByLabel("My name is").fill("Ann");
-await ann.getByRole("button", { name: "Make an account and join" }).click();
+await ann.getByRole("button", { name: "Create an account and join" }).click();
 await ann.waitForURL(at("/account"));
 await ann.goto(at("/members"));
 report("ann may invite", await ann.getByRole("link", { name: "Invite somebody" }).count());

@@ -31,6 +31,12 @@ const look = (only) => (page) => page.evaluate(async (rules) => {
 const everything = look();
 const colours = look(["color-contrast"]);
 
+// collisions returns what sticks out of its box, and a sidebar that needs scrolling.
+const collisions = (page) => page.evaluate(() => [
+  ...[...document.querySelectorAll("h1, h2, figcaption, .tiles dt, .tiles dd, .card p, .subject")].filter((e) => e.scrollWidth > e.clientWidth + 1),
+  ...[...document.querySelectorAll(".side")].filter((e) => e.scrollHeight > e.clientHeight),
+].map((e) => `"${e.textContent.trim().slice(0, 40)}" does not fit at ${innerWidth}`));
+
 const seen = new Set();
 const wrong = [];
 
@@ -39,10 +45,15 @@ async function check(page, name, status) {
   const note = (what) => wrong.push(`${name}: ${what}`);
   if (status !== 200) note(`status ${status}`);
   await page.evaluate(axe);
+  for (let width = 320; name === "/{$}" && width <= 1920; width += 64) { // the overview has the tiles and charts
+    await page.setViewportSize({ width, height: 900 });
+    (await collisions(page)).forEach(note);
+  }
   for (const width of widths) {
     await page.setViewportSize({ width, height: 900 });
     const { wide, title } = await page.evaluate(() => ({ wide: document.documentElement.scrollWidth - innerWidth, title: document.title }));
     if (wide > 0) note(`${wide} px wider than a screen of ${width}`);
+    (await collisions(page)).forEach(note);
     if (!title) note("no title");
     if (width !== 820) (await everything(page)).forEach((v) => note(`at ${width}: ${v}`));
     await shot(page, `${file(name)}-${width}`);

@@ -37,7 +37,7 @@ await take();
 await page.waitForURL(at("/"));
 fact("signed in", await page.getByRole("button", { name: "Sign out" }).count());
 await page.goto(at("/account"));
-fact("asked for a second factor", await page.getByRole("heading", { name: "Prove your second factor" }).count());
+fact("asked for a second factor", await page.getByRole("heading", { name: "Verify your second factor" }).count());
 fact("used", await page.locator("tr", { hasText: "my <b>key</b>" }).getByText("used").count());
 await page.getByRole("button", { name: "Sign out" }).click();
 

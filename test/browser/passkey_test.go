@@ -37,7 +37,7 @@ func TestPasskey(t *testing.T) {
 		delete(facts, name)
 	}
 	compare(t, facts, map[string]string{
-		"made":                      `"The passkey counts from now on. These are your recovery codes: each is good once, and they are shown this once."`,
+		"made":                      `"The passkey is active. These are your recovery codes: each works once, and they are shown only once."`,
 		"recovery codes":            "10",
 		"listed":                    `"passkey"`,
 		"signed in":                 "1",

@@ -89,7 +89,7 @@ await bob.goto(link(await letter("bob@example.com", "You are invited to an organ
 const invited = await title(bob);
 await shot(bob, "join");
 await bob.getByLabel("My name is").fill("Bob");
-await bob.getByRole("button", { name: "Make an account and join" }).click();
+await bob.getByRole("button", { name: "Create an account and join" }).click();
 await bob.waitForURL(at("/account"));
 fact("invited", [invited, path(bob)]);
 await shot(bob, "account");

@@ -18,16 +18,17 @@ await press("Sign in");
 await page.getByLabel("Your name").fill("Ann");
 await page.getByLabel("E-mail address").fill("ann@example.com");
 await page.getByLabel(/^Password/).fill("password12");
-await press("Go on");
+await press("Continue");
 report("a password that all know", await page.locator("#why").isVisible());
 report("kept meanwhile", await page.getByLabel("E-mail address").inputValue());
 await page.getByLabel(/^Password/).fill("purple tractor sings oddly");
-await press("Go on");
+await press("Continue");
 report("then", [path(page), await title()]);
 await shot(page, "factor");
 await page.getByRole("link", { name: "Not now" }).click();
-await page.getByLabel("It belongs to the organisation").fill("Ann's workshop");
-await press("Make it");
+await page.getByRole("heading", { name: "New device" }).waitFor();
+await page.getByRole("textbox").first().fill("greenhouse");
+await press("Create");
 await page.locator("#first[data-ready]").waitFor();
 report("waits", [path(page), await page.locator("#first-state").textContent()]);
 
@@ -49,7 +50,14 @@ report("after going back", (await page.content()).includes(token));
 
 await page.goto(params.console);
 report("the overview", await title());
-report("asks for a password", await page.getByText("nothing to sign in with again").count());
+const last = page.locator('[data-source="sensor/greenhouse"] dd');
+for (let i = 0; i < 100 && !await last.count(); i++) await page.reload(); // until the history has it
+report("last value", await last.textContent());
+await page.getByRole("link", { name: "greenhouse" }).click();
+await page.getByRole("heading", { level: 1, name: "greenhouse" }).waitFor();
+await last.getByText("21.5 °C").waitFor();
+await page.goto(params.console);
+report("asks for a password", await page.getByText("need a password to sign in again").count());
 await shot(page, "overview");
 report("presses", steps);
 report("complaints", [...page.complaints.filter((c) => !c.includes("422")), ...(await page.evaluate(() => window.violations))]);

@@ -22,6 +22,9 @@ func TestPrintedLines(t *testing.T) {
 	need(t, "sh", "mosquitto_pub", "mosquitto_sub")
 	dir, home := t.TempDir(), t.TempDir()
 	lines := printed(t, dir)
+	if all := strings.Join(lines, "\n"); !strings.Contains(all, "Listening  127.0.0.1:") {
+		t.Errorf("the listening addresses are missing:\n%s", all)
+	}
 	paste := func(start string) *exec.Cmd {
 		t.Helper()
 		for _, line := range lines {

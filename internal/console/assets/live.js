@@ -78,7 +78,8 @@ function adopt(element) {
   rows.set(element.dataset.source, row);
   for (const event of row.list.children) { // the page came with what was kept
     const name = event.querySelector("h3").textContent;
-    row.events.set(name, event);
+    const stored = "stored" in event.dataset; // from the history, which has no event names
+    if (!stored) row.events.set(name, event);
     row.time = Math.max(row.time, Date.parse(event.dataset.time));
     for (const field of event.querySelectorAll(".field")) {
       const value = field.querySelector("dd");
@@ -86,10 +87,12 @@ function adopt(element) {
       const values = value.textContent.trim() === "" || Number.isNaN(known) ? [] : [known];
       if (values.length) value.textContent = show(field.title, known);
       field.querySelector("dt").textContent = label(field.title);
+      if (stored) continue;
       row.fields.set(`${name}\n${field.title}`, { element: field, value, path: field.querySelector("path"), values });
       if (values.length) tell(field, known, Date.parse(event.dataset.time));
     }
   }
+  age(row);
   return row;
 }
 
@@ -162,6 +165,16 @@ function place(owner, event, name) {
   return field;
 }
 
+// replaceStored removes the stored values that a live one supersedes.
+function replaceStored(owner, event, name) {
+  const stored = owner.list.querySelector("[data-stored]");
+  if (!stored) return;
+  for (const field of stored.querySelectorAll(".field")) {
+    if (field.title === name || field.title.startsWith(`${name}[`) || (name === "value" && field.title === event)) field.remove();
+  }
+  if (!stored.querySelector(".field")) stored.remove();
+}
+
 function update(reading) {
   const owner = row(reading);
   if (!owner) return;
@@ -171,6 +184,7 @@ function update(reading) {
   const event = reading.event || "message";
   const fields = reading.note ? [{ name: "value", value: reading.note }] : reading.fields;
   for (const { name, value } of fields) {
+    replaceStored(owner, event, name);
     const field = place(owner, event, name);
     if (!field) continue;
     field.value.textContent = show(name, value);
@@ -204,7 +218,7 @@ function listen() {
   const source = new EventSource(`/events?org=${encodeURIComponent(list.dataset.org)}&${list.dataset.from ?? ""}`);
   source.addEventListener("hello", () => say("live", "Live"));
   source.addEventListener("readings", (e) => JSON.parse(e.data).forEach(update));
-  source.addEventListener("skipped", (e) => say("live", `Live; ${whole.format(JSON.parse(e.data))} readings passed over`));
+  source.addEventListener("skipped", (e) => say("live", `Live; ${whole.format(JSON.parse(e.data))} readings skipped`));
   source.addEventListener("bye", (e) => {
     if (JSON.parse(e.data) !== "signed-out") return; // the browser connects again by itself
     source.close();

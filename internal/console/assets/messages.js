@@ -191,7 +191,7 @@ at("publish")?.addEventListener("submit", async (e) => {
 
 at("pause").addEventListener("click", () => {
   paused = !paused;
-  at("pause").textContent = paused ? "Go on" : "Pause";
+  at("pause").textContent = paused ? "Continue" : "Pause";
   draw();
 });
 at("clear").addEventListener("click", () => {

@@ -27,7 +27,7 @@ const make = {
     }));
     button.hidden = true;
     box.querySelector("label").hidden = true;
-    says.textContent = "The passkey counts from now on. These are your recovery codes: each is good once, and they are shown this once.";
+    says.textContent = "The passkey is active. These are your recovery codes: each works once, and they are shown only once.";
   },
 };
 

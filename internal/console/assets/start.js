@@ -1,4 +1,4 @@
-// Waits for the first message of a device. What it says is text here, never markup.
+// Waits for the first message of a device. Readings is text here, never markup.
 const box = document.getElementById("first");
 const state = document.getElementById("first-state");
 

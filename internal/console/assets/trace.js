@@ -57,7 +57,7 @@ pause.hidden = false;
 pause.addEventListener("click", () => {
   const before = waiting;
   waiting = waiting ? null : [];
-  pause.textContent = waiting ? "Go on" : "Pause";
+  pause.textContent = waiting ? "Continue" : "Pause";
   if (before) add(before);
   live();
 });

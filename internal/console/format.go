@@ -1,0 +1,37 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+
+	"golang.org/x/text/language"
+	"golang.org/x/text/message"
+)
+
+// grouped formats a number with thousands separators.
+func grouped(n any) string { return message.NewPrinter(language.English).Sprint(n) }
+
+// amount formats a value of the named limit with its unit.
+func amount(limit string, value any) string {
+	n, ok := value.(int64)
+	if !ok {
+		return fmt.Sprint(value)
+	}
+	text := grouped(n)
+	if strings.Contains(limit, "byte") || limit == "client.packet" || limit == "client.payload" || limit == "client.outbound" {
+		text = binarySize(n)
+	}
+	if strings.HasSuffix(limit, "_rate") {
+		text += "/s"
+	}
+	return text
+}
+
+// binarySize uses powers of two, in which limits are round.
+func binarySize(n int64) string {
+	size, units := float64(n), []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	for size >= 1024 && len(units) > 1 {
+		size, units = size/1024, units[1:]
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[0]
+}
