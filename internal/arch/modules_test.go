@@ -12,8 +12,7 @@ import (
 	"testing"
 )
 
-// direct lists the modules that go.mod may require directly. Each has its
-// reason in docs/decisions/0001-dependencies.md.
+// direct lists the modules that go.mod may require directly. See docs/dependencies.md.
 var direct = strings.Fields(`
 	github.com/klauspost/compress github.com/parquet-go/parquet-go github.com/prometheus/common github.com/prometheus/prometheus
 	filippo.io/age github.com/cockroachdb/pebble/v2 github.com/coder/websocket github.com/danielgtaylor/huma/v2
@@ -53,7 +52,7 @@ func TestDirectModules(t *testing.T) {
 	}
 	for _, m := range modules(t, "all") {
 		if !m.Main && !m.Indirect && !may[m.Path] {
-			t.Errorf("%s is required directly and has no reason in docs/decisions", m.Path)
+			t.Errorf("%s is required directly but is not on the list of allowed modules", m.Path)
 		}
 	}
 }
