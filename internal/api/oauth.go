@@ -71,7 +71,7 @@ func readForm(r *http.Request) (f oauthForm, err error) {
 	}
 	for _, v := range r.PostForm {
 		if len(v) > 1 {
-			return bad("a parameter is there twice")
+			return bad("a parameter appears twice")
 		}
 	}
 	f = oauthForm{Values: r.PostForm, client: r.PostForm.Get("client_id"), address: requestOf(r.Context()).address, agent: r.UserAgent(), issuer: nameOf(r),

@@ -129,7 +129,7 @@ func (c *CA) verify(ctx context.Context, sent []*x509.Certificate, at time.Time)
 	trusted.AddCert(a.cert)
 	_, err = sent[0].Verify(x509.VerifyOptions{Roots: trusted, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	if err != nil {
-		return errs.Wrap(errs.Unauthenticated, err, "the certificate is not good for a client")
+		return errs.Wrap(errs.Unauthenticated, err, "the certificate is not valid for client authentication")
 	}
 	c.proven.add(pair, 0)
 	return nil
@@ -202,7 +202,7 @@ func (c *CA) findAnchor(ctx context.Context, id string) (anchor, error) {
 	}
 	_, err = cert.Verify(x509.VerifyOptions{Roots: c.Roots(), Intermediates: between, CurrentTime: c.clock(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	if err != nil {
-		return anchor{}, errs.Wrap(errs.Unauthenticated, err, "the authority of the certificate is not good any more")
+		return anchor{}, errs.Wrap(errs.Unauthenticated, err, "the authority of the certificate is no longer valid")
 	}
 	return anchor{cert, auth.OrgID(org)}, nil
 }

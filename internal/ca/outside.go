@@ -50,7 +50,7 @@ func CheckOutside(authority *x509.Certificate, now time.Time) error {
 	case authority.KeyUsage != 0 && authority.KeyUsage&x509.KeyUsageCertSign == 0: // "openssl req -x509" sets none, which allows all
 		return errs.E(errs.Invalid, "this authority may not sign certificates (keyCertSign)")
 	case !now.Before(authority.NotAfter):
-		return errs.E(errs.Invalid, "this authority has ended")
+		return errs.E(errs.Invalid, "this authority has expired")
 	case len(authority.RawSubject) <= 2:
 		return errs.E(errs.Invalid, "this authority has no name")
 	}
@@ -81,7 +81,7 @@ func VerifyOutside(authority, cert *x509.Certificate, now time.Time) error {
 	trusted.AddCert(authority)
 	_, err := cert.Verify(x509.VerifyOptions{Roots: trusted, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	if err != nil {
-		return errs.Wrap(errs.Unauthenticated, err, "the certificate is not good for a client")
+		return errs.Wrap(errs.Unauthenticated, err, "the certificate is not valid for client authentication")
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func CheckProof(authority, proof *x509.Certificate, code string, now time.Time) 
 	case !bytes.Equal(proof.RawIssuer, authority.RawSubject) || proof.CheckSignatureFrom(authority) != nil:
 		return errs.E(errs.Invalid, "the certificate is not signed by this authority")
 	case !now.Before(proof.NotAfter):
-		return errs.E(errs.Invalid, "the certificate has ended")
+		return errs.E(errs.Invalid, "the certificate has expired")
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func ReadList(list []byte, authority *x509.Certificate, point DistributionPoint,
 	case !bytes.Equal(l.RawIssuer, authority.RawSubject) || l.CheckSignatureFrom(authority) != nil:
 		return nil, errs.E(errs.Invalid, "the revocation list is not signed by the authority")
 	case l.NextUpdate.IsZero() || !now.Before(l.NextUpdate):
-		return nil, errs.E(errs.Invalid, "the revocation list has ended, or says no end")
+		return nil, errs.E(errs.Invalid, "the revocation list has expired, or has no expiry")
 	case now.Before(l.ThisUpdate.Add(-listSkew)):
 		return nil, errs.E(errs.Invalid, "the revocation list begins in the future")
 	}

@@ -25,11 +25,10 @@ func auditExport(e *env) *cobra.Command {
 	var f auditFilter
 	c := &cobra.Command{
 		Use: "export", Short: "Export the audit log in a form that audit verify can check", Args: args(0, 0),
-		Long: "Export the audit log in a form that audit verify can check.\n\n" +
-			"Either can be verified without a server, and shows if anything was changed or is\n" +
-			"missing. With a filter it shows only that what is in it is as it was recorded.\n\n" +
-			"The whole record has the texts of what concerns the installation. Of what\n" +
-			"organisations did it has the hashes, which prove as much and tell nothing.",
+		Long: "Export the server's audit log or, with --org, an organisation's.\n\n" +
+			"keepmq audit verify detects changed and missing records without a server. A filtered\n" +
+			"export proves only the records in it. The server's export has only hashes of\n" +
+			"organisations' records.",
 		Example: "  keepmq audit export --file record.jsonl\n" +
 			"  keepmq audit export --org abc123 --format csv --since 2026-01-01 --file year.csv",
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -20,14 +20,11 @@ func auditVerify(e *env) *cobra.Command {
 	var earlier []string
 	c := &cobra.Command{
 		Use: "verify FILE", Short: "Check an export: nothing changed, removed, inserted or reordered", Args: args(1, 1),
-		Long: "Check an export: nothing changed, removed, inserted or reordered.\n\n" +
-			"It asks no server. The verifier key is the one that was kept when this computer\n" +
-			"signed in, unless --verifier-key gives another; it must not come from the export.\n" +
-			"With checkpoints that were kept before, it also proves that the record goes on\n" +
-			"from them. FILE may be - for standard input.\n\n" +
-			"The export is of the whole record, or of one organisation, as lines of JSON or as\n" +
-			"CSV. Records whose time to be kept was over are counted; that they were removed\n" +
-			"is itself on the record. An export that was chosen by a filter needs --part.",
+		Long: "Check offline that no record in an export was changed, removed, inserted or reordered.\n\n" +
+			"FILE is JSON Lines or CSV, or - for standard input. The verifier key is the one saved at\n" +
+			"sign-in, or --verifier-key; never take it from the export. With --checkpoint, it also\n" +
+			"proves that the log continues from that checkpoint. Pruned records are counted. A filtered\n" +
+			"export needs --part.",
 		Example: "  keepmq audit export | keepmq audit verify -",
 		RunE: func(c *cobra.Command, a []string) error {
 			if key == "" {

@@ -117,7 +117,7 @@ func bridgeAdd(e *env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "create NAME HOST:PORT --topic TOPIC", Aliases: []string{"add"}, Short: "Create a bridge to a broker that supports TLS and MQTT 5", Args: args(2, 2),
 		Long: "A topic is written as Mosquitto does: \"FILTER [out|in|both [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]\",\n" +
-			"with \"\" for no prefix. Without more it goes out with QoS 1. With QoS 1 or 2 nothing is lost: what one side\n" +
+			"with \"\" for no prefix. By default it goes out with QoS 1. With QoS 1 or 2 nothing is lost: what one side\n" +
 			"has sent waits there until the other has taken it.\n\nWith a user name the password is asked for, or taken from $KEEPMQ_BRIDGE_PASSWORD.",
 		Example: "  keepmq bridge create site-4 mq.example.com:8883 --username plant --topic 'sensors/# out 1 \"\" site-4/' --topic 'orders/# in'",
 		RunE: func(c *cobra.Command, a []string) error {

@@ -58,9 +58,9 @@ func caRotate(e *env) *cobra.Command {
 	var root bool
 	c := &cobra.Command{
 		Use: "rotate", Short: "Replace the issuing authority, or everything from the root on", Args: args(0, 0),
-		Long: "Nobody is cut off: what the former authority has signed stays good. After --root there are two roots. The server's\n" +
-			"chain still ends at the former one, and /api/v1/ca.pem has both; edge agents take the new one when they renew.\n" +
-			"Give it to everybody else who has a copy of that file, and retire the former one when all have it.",
+		Long: "Existing certificates stay valid. After --root, /api/v1/ca.pem holds both roots and the\n" +
+			"server's chain still ends at the old one. Edge agents fetch the new root when they renew.\n" +
+			"Distribute ca.pem to all other clients, then retire the old root.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.remote()
 			if err != nil {
@@ -81,8 +81,9 @@ func caRetire(e *env) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use: "retire SERIAL", Short: "Stop trusting an old root and destroy its key", Args: args(1, 1),
-		Long: "Refused as long as a device has no newer certificate. Who has only the former root in their CA file, and no\n" +
-			"certificate of ours, is not known here, and cannot verify the server afterwards.",
+		Long: "This is refused while a device's newest certificate depends on the root. The server cannot\n" +
+			"detect password clients that trust only the old root: they will fail to connect\n" +
+			"afterwards.",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, err := e.remote()
 			if err != nil {

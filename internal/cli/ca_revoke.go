@@ -46,9 +46,10 @@ func caRevoke(e *env) *cobra.Command {
 	var all, yes bool
 	c := &cobra.Command{
 		Use: "revoke --reason REASON [SERIAL | --all]", Short: "Revoke an authority, with all that it has signed", Args: args(0, 1),
-		Long: "It says first what follows, and asks. SERIAL is that of an issuing authority (keepmq ca show) or of an organisation's;\n" +
-			"with --all it is everything that this installation has signed. REASON is key-compromise, superseded, cessation or\n" +
-			"unspecified. A root is not revoked but replaced, and then retired.",
+		Long: "Shows the consequences and asks first. SERIAL names an issuing CA (keepmq ca show) or an\n" +
+			"organisation's CA; --all revokes everything this server has signed. REASON is\n" +
+			"key-compromise, superseded, cessation or unspecified. To replace a root, rotate and retire\n" +
+			"it.",
 		RunE: func(c *cobra.Command, a []string) error {
 			in := map[string]any{"reason": reason}
 			if len(a) > 0 {

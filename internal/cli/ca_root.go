@@ -48,7 +48,7 @@ func caRootExport(e *env) *cobra.Command {
 				return err
 			}
 			if len(pass.Reveal()) < passphraseLeast {
-				return hint("several words that are together nowhere else are good", "the passphrase needs %d characters", passphraseLeast)
+				return hint("try several unrelated words", "the passphrase needs %d characters", passphraseLeast)
 			}
 			me, err := seal.GenerateX25519Identity()
 			if err != nil {
@@ -82,7 +82,7 @@ func caRootExport(e *env) *cobra.Command {
 			if err := r.call(c.Context(), http.MethodPost, "/server/authorities/root-key/removal", map[string][]byte{"proof": proof}, nil); err != nil {
 				return err
 			}
-			return e.done("Wrote the root to %s. The server has its key no more.", a[0])
+			return e.done("Wrote the root to %s. The server destroyed its copy of the key.", a[0])
 		},
 	}
 	c.Flags().BoolVar(&keep, "keep", false, "the server keeps its copy")

@@ -45,7 +45,7 @@ func certList(e *env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List device certificates that have expired or expire soon", Args: args(0, 0),
 		Long: "List device certificates that have expired or expire soon.\n\n" +
-			"A device asks for the next one after two thirds of the life of the present one. RENEWAL\n" +
+			"A device asks for the next one after two thirds of the life of the current one. RENEWAL\n" +
 			"says why it was refused, if it was.",
 		Example: "  keepmq cert list --expires-within 6h",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -91,8 +91,8 @@ func certReport(e *env) *cobra.Command {
 func certInspect(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "show FILE | TYPE:ID", Aliases: []string{"inspect"}, Short: "Show what is in a certificate file, or the certificates of a device", Args: args(1, 1),
-		Long: "Show what is in a certificate file, for which no server is needed, or the certificates\n" +
-			"that a device has. Its key is what a lock can be of.",
+		Long: "Show a certificate file (offline) or a device's certificates. keepmq lock create takes the\n" +
+			"key shown here.",
 		RunE: func(c *cobra.Command, a []string) error {
 			text, err := userfile.ReadPEM(a[0])
 			if err == nil {
@@ -177,8 +177,8 @@ func certRecovery(e *env) *cobra.Command {
 	var days, times int
 	c := &cobra.Command{
 		Use: "recovery", Short: "Show or set whether devices may renew expired certificates", Args: args(0, 0),
-		Long: "Show or set whether devices that were away for long renew a certificate that has ended:\n" +
-			"for how many days after, and how often one device may until it is given an enrolment token.",
+		Long: "Show or set for how many days after expiry a device may renew its certificate, and how\n" +
+			"often before it must enrol again.",
 		Example: "  keepmq cert recovery --days 14 --times 5\n  keepmq cert recovery --days 0      # never",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())

@@ -204,7 +204,7 @@ func credentialRetire(e *env) *cobra.Command {
 			if err := r.call(c.Context(), http.MethodDelete, path+"/before", nil, nil); err != nil {
 				return err
 			}
-			return e.done("The old token of %s is good no more.", a[0])
+			return e.done("The old token of %s is revoked.", a[0])
 		},
 	}
 }

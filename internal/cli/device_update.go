@@ -50,8 +50,9 @@ func deviceRegisters(e *env) *cobra.Command {
 	var off bool
 	c := &cobra.Command{
 		Use: "registers TYPE ID", Short: "Let a gateway register new devices automatically", Args: args(2, 2),
-		Long: "A device that the gateway sends for, or wants the commands of, and that is not there, is made and attached\n" +
-			"to it: of a device type that is there, until the gateway has 300 devices. What is another's stays so.",
+		Long: "When the gateway publishes or subscribes for an unknown device of an existing type, the\n" +
+			"device is created and attached, until the gateway has 300. Existing devices are never\n" +
+			"taken over.",
 		RunE: func(c *cobra.Command, a []string) error {
 			return e.deviceUpdate(c, a[0], a[1], map[string]bool{"registers": !off})
 		},

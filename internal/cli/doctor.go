@@ -16,7 +16,7 @@ func doctorCommand(e *env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "doctor", Short: "Check the installation on this machine and suggest fixes", Args: args(0, 0),
 		Long: "Check the installation on this machine, running or not: its configuration, data folder, disk, clock, limits, ports\n" +
-			"and certificates. Run it as who runs the server. The exit code is 1 if there is a problem.",
+			"and certificates. Run it as the server's user. The exit code is 1 if there is a problem.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			conf, err := config.Load(file)
 			if err != nil {

@@ -39,9 +39,9 @@ func enrolmentCreate(e *env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "create TYPE... --devices N", Short: "Create an enrolment token for up to N devices", Args: args(1, 20),
 		Long: "Create a token that lets up to N devices register and enrol.\n\n" +
-			"Each makes its own key, says its type and id, and sends a certificate request;\n" +
-			"the name is its key's from then on. The token is good as long as whoever made it\n" +
-			"may make devices. For one device that is there already: keepmq device enrol.",
+			"Each device sends its type, id and a certificate request, which binds the name to its key.\n" +
+			"The token works only while its creator may create devices. For an existing device, use\n" +
+			"keepmq device enrol.",
 		Example: "  keepmq enrolment create sensor --devices 500 --names 'hall-*' --for 720h",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())

@@ -42,7 +42,7 @@ type remoteError struct {
 
 func (e *remoteError) Error() string { return e.message }
 
-const signInAgain = "sign in with: keepmq login --server https://HOST:8443 --ca CA-FILE (a code is made by: keepmq login --new-code on a computer that is signed in, and printed by the server's first start)"
+const signInAgain = "sign in with: keepmq login --server https://HOST:8443 --ca CA-FILE (the first start prints a code; keepmq login --new-code makes another)"
 
 // explain says what went wrong and what to do next.
 func explain(err error) (message, advice string) {

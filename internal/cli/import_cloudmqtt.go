@@ -29,8 +29,9 @@ func importCloudMQTT(e *env) *cobra.Command {
 	var api, authority string
 	c := &cobra.Command{
 		Use: "cloudmqtt", Short: "Import users and rules through the CloudMQTT API", Args: args(0, 0),
-		Long: "Passwords cannot be read there: each user gets a new one, which is shown only once. Users who are there already\n" +
-			"stay as they are, so that the command can be run again. The instance's API key is asked for, or taken from\n$KEEPMQ_CLOUDMQTT_KEY.",
+		Long: "CloudMQTT does not reveal passwords, so each user gets a new one, shown only once.\n" +
+			"Existing users stay unchanged, so you can run it again. It prompts for the instance's API\n" +
+			"key unless $KEEPMQ_CLOUDMQTT_KEY is set.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			key, err := e.secret(stdin, "KEEPMQ_CLOUDMQTT_KEY", "API key of the CloudMQTT instance")
 			if err != nil {

@@ -58,8 +58,8 @@ func jobCreate(e *env) *cobra.Command {
 	var life time.Duration
 	c := &cobra.Command{
 		Use: "create disable|enable|lock|delete|group|restart [TYPE:ID...]", Short: "Start a bulk action on devices, named or found", Args: args(1, 1001),
-		Long: "Start a bulk action on devices: those that are named or, without names, all that the flags find.\n" +
-			"It goes on when you leave, with the rights that you have then; keepmq job show tells how far it is.",
+		Long: "Start a bulk action on the named devices or, without names, on all that match the flags.\n" +
+			"It runs in the background with your current permissions; keepmq job show reports progress.",
 		Example: "  keepmq job create disable --type pump --prefix hall-\n  keepmq job create group --into third-floor sensor:s1 sensor:s2\n" +
 			"  keepmq job create lock --group stolen --reason 'stolen, call +1 555 0100'",
 		RunE: func(c *cobra.Command, a []string) error {

@@ -10,8 +10,8 @@ func limitList(e *env) *cobra.Command {
 	var of limited
 	c := &cobra.Command{
 		Use: "list", Short: "List limits and current usage", Args: args(0, 0),
-		Long: "List what holds, what is set, what holds by default in this installation, and what is used now.\n" +
-			"What is set for a device type holds as far as it is below what holds for its organisation.",
+		Long: "List each limit's effective, configured and default value, and its current usage. A device\n" +
+			"type's limit is capped by its organisation's.",
 		Example: "  keepmq limit list\n  keepmq limit list --type sensor --json\n  keepmq limit list --device sensor:s1",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, path, err := e.inLimits(c.Context(), of)

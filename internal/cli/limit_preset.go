@@ -10,10 +10,9 @@ func limitPreset(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "preset watson-standard|installation", Short: "Apply a preset of limits to the organisation and its clients", Args: args(1, 1),
 		Long: "Apply a preset of limits to the organisation and its clients.\n\n" +
-			"watson-standard is what an organisation had in the Standard plan of the Watson IoT\n" +
-			"Platform, such as ten messages a second from a device; what it does not have stays. New\n" +
-			"organisations with the profile iot-2 have it. installation unsets all: what holds for\n" +
-			"everybody in this installation holds.",
+			"watson-standard matches the Watson IoT Platform's Standard plan, such as ten messages a\n" +
+			"second per device, and leaves other limits unchanged. New iot-2 organisations start with\n" +
+			"it. installation resets all limits to the server's.",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, path, err := e.inLimits(c.Context(), limited{})
 			if err != nil {

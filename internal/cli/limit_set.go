@@ -14,8 +14,8 @@ func limitSet(e *env) *cobra.Command {
 	var of limited
 	c := &cobra.Command{
 		Use: "set NAME=VALUE…", Short: "Set limits, effective at once", Args: args(1, maxLimits),
-		Long: "Set limits of the organisation, which an administrator may, or of a device type.\n" +
-			"Those of a device type can only be below what holds for its organisation.",
+		Long: "Set limits of an organisation (as a server administrator) or of a device type. A type can\n" +
+			"only lower its organisation's limits.",
 		Example: "  keepmq limit set org.connections=5000 client.queue=1000\n  keepmq limit set --type sensor client.message_rate=10 client.queue_full=end_session\n" +
 			"  keepmq limit set --all applications client.message_rate=20",
 		RunE: func(c *cobra.Command, a []string) error {

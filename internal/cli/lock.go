@@ -47,10 +47,11 @@ func lockCreate(e *env, all *bool) *cobra.Command {
 	var life time.Duration
 	c := &cobra.Command{
 		Use: "create principal|type|address|authority|client|key TARGET --reason TEXT", Short: "Create a lock and close the connections it matches", Args: args(2, 2),
-		Long: "TARGET is of a principal: device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME, person:ID or service:NAME;\n" +
-			"of an address: one, or a range as 192.0.2.0/24; of an authority: its key identifier, as its\n" +
-			"certificates have it (openssl x509 -ext authorityKeyIdentifier); of a key: what keepmq cert show shows.\n" +
-			"What is locked out keeps its credentials and its queued messages.",
+		Long: "For a principal, TARGET is device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME,\n" +
+			"person:ID or service:NAME. An address may be a range, such as 192.0.2.0/24. For an\n" +
+			"authority, give its key identifier (openssl x509 -ext authorityKeyIdentifier); for a key,\n" +
+			"see keepmq cert show.\n\n" +
+			"Locked clients keep their credentials and queued messages.",
 		Example: "  keepmq lock create address 198.51.100.0/24 --reason 'scanning us' --for 24h\n" +
 			"  keepmq lock create principal device:pump:p-7 --reason 'stolen, call +1 555 0100'",
 		RunE: func(c *cobra.Command, a []string) error {

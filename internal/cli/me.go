@@ -20,8 +20,8 @@ func meUpdate(e *env) *cobra.Command {
 	var name, email string
 	c := &cobra.Command{
 		Use: "set", Aliases: []string{"update"}, Short: "Change your name or e-mail address", Args: args(0, 0),
-		Long: "To change the address takes your present password, if you have one: it is asked for, or comes on standard input.\n" +
-			"Where the server sends e-mail, a code is sent to the new address; it holds once you confirm it.",
+		Long: "Changing the address needs your current password, from the prompt or standard input. If\n" +
+			"the server sends e-mail, confirm the new address with the code it sends.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			in := map[string]string{}
 			if c.Flags().Changed("name") {
@@ -43,7 +43,7 @@ func meUpdate(e *env) *cobra.Command {
 			}
 			present, asked, ask := e.ask("Present password")
 			if !asked {
-				present, ask = e.secret(true, "", "present password")
+				present, ask = e.secret(true, "", "current password")
 			}
 			if ask != nil {
 				return errors.Join(err, ask)
@@ -74,8 +74,8 @@ func (e *env) printMe(p person) error {
 func mePassword(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "password", Short: "Set your password; your other sessions end", Args: args(0, 0),
-		Long: "Asks for the present password, if you have one, and the new one. Without a terminal both come\n" +
-			"on standard input, one on each line: the present one, which may be empty, and the new one.",
+		Long: "Asks for the current password, if you have one, and the new one. Without a terminal both come\n" +
+			"on standard input, one on each line: the current one, which may be empty, and the new one.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.remote()
 			if err != nil {
@@ -177,7 +177,7 @@ func (e *env) printRecovery(x recovery) error {
 	if len(x.Codes) == 0 {
 		return e.done("The authenticator counts from now on.")
 	}
-	e.note("Keep these recovery codes: each is good once in place of the authenticator. They are shown only once.")
+	e.note("Keep these recovery codes: each works once in place of the authenticator. They are shown only once.")
 	for _, code := range x.Codes {
 		if err := e.done("%s", code); err != nil {
 			return err

@@ -50,7 +50,7 @@ func memberInvite(e *env) *cobra.Command {
 				if mailed {
 					e.note("It is on its way by e-mail; see with keepmq member invitations whether it arrived.")
 				} else {
-					e.note("The code is shown only once, and is good once. Give it to this person only.")
+					e.note("The code is shown only once and works once. Give it to this person only.")
 				}
 			}
 			return err

@@ -39,7 +39,8 @@ func networkShow(e *env) *cobra.Command {
 func networkSet(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "set off|allow|deny [RANGE|COUNTRY...]", Short: "Replace the network rules", Args: cobra.MinimumNArgs(1),
-		Long:    "Who is connected from elsewhere is disconnected. The console and the API are not concerned.",
+		Long: "Clients that the new rules forbid are disconnected. The console and the API are not\n" +
+			"affected.",
 		Example: "  keepmq network set allow 192.0.2.0/24 2001:db8::/32 SE NO\n  keepmq network set off",
 		RunE: func(c *cobra.Command, a []string) error {
 			n := networkOf(a)

@@ -12,8 +12,8 @@ func policyReport(e *env) *cobra.Command {
 	var since, until string
 	c := &cobra.Command{
 		Use: "report", Short: "Count the connects that policies and network rules refused, for each device type", Args: args(0, 0),
-		Long: "Count the connects that policies and network rules refused, for each device type.\n\n" +
-			"They had proved who they are. Whole hours are counted, and known for 90 days.",
+		Long: "Count the connections that policies and network rules refused, by device type. Only\n" +
+			"authenticated clients count. Counts are hourly and kept for 90 days.",
 		Example: "  keepmq policy report --since 30d\n  keepmq policy report --since 2026-01-01 --until 2026-02-01 --json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())

@@ -152,7 +152,7 @@ func bundleSet(e *env) *cobra.Command {
 		Use: "set ID FILE", SuggestFor: []string{"create"}, Short: "Create or replace a bundle of actions", Args: args(2, 2),
 		Long: "Create or replace a bundle of actions, from a JSON file such as\n\n" +
 			`  {"actions": {"blink": [{"name": "times", "pattern": "[0-9]+", "required": true}]}}` +
-			"\n\nDevices do them that say that they support the bundle.",
+			"\n\nDevices must list the bundle as supported.",
 		RunE: func(c *cobra.Command, a []string) error {
 			text, err := userfile.ReadText(a[1])
 			if err != nil {

@@ -67,7 +67,8 @@ func serverCertificateList(e *env) *cobra.Command {
 func serverCertificateRequest(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "request", Short: "Generate a key on the server and print a signing request", Args: args(0, 0),
-		Long: "The request is for all names of the organisation. Have an authority sign it, and give what it made\nto keepmq server-certificate complete.",
+		Long: "The request covers all host names of the organisation. Get it signed, then run keepmq\n" +
+			"server-certificate complete.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

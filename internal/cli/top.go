@@ -22,8 +22,8 @@ func topCommand(e *env) *cobra.Command {
 	var count int
 	c := &cobra.Command{
 		Use: "top", Short: "Watch clients, messages, queues and refusals live", Args: args(0, 0),
-		Long: "Watch what the server does, for its administrator. It ends with Ctrl-C, or after --count updates. With --json there is\n" +
-			"one object on a line for each look. The same numbers are there for Prometheus: keepmq monitor --help.",
+		Long: "Watch the server's load, as its administrator. Stop with Ctrl-C or --count. --json prints\n" +
+			"one line per update. For Prometheus, see keepmq monitor --help.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if every < time.Second || count < 0 {
 				return usage(c, "--every must be at least 1s, and --count not negative")

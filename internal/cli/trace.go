@@ -18,9 +18,8 @@ func traceCommand(e *env) *cobra.Command {
 	var last time.Duration
 	c := &cobra.Command{
 		Use: "trace", Short: "Trace the packets and access decisions of chosen clients", Args: args(0, 0),
-		Long: "Trace the packets and access decisions of chosen clients.\n" +
-			"Choose by client identifier, by who it is, by address or by topic; what is given must\nall fit. " +
-			"It ends with Ctrl-C, or when its time is over. That you did it is on the audit log.",
+		Long: "Trace the packets and access decisions of clients that match all the given filters. The\n" +
+			"trace stops with Ctrl-C or after --for, and is recorded in the audit log.",
 		Example: "  keepmq trace --who device:sensor:s1\n" +
 			"  keepmq trace --address 10.1.0.0/16 --for 10m\n" +
 			"  keepmq trace --topic 'iot-2/type/+/id/+/evt/alarm/fmt/+' --payloads --json",

@@ -9,8 +9,8 @@ import (
 func userClients(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "clients NAME CLIENT...", Hidden: true, Short: "Replace the client ids that %c may stand for in the rules of a user", Args: cobra.MinimumNArgs(2),
-		Long: "A client id belongs to one user at most, so that a rule with %c opens to nobody what is another's.\n" +
-			"The user may connect with any other client id too, and gets nothing from rules with %c then.",
+		Long: "Each client id belongs to at most one user. A user may connect with another id, but then\n" +
+			"gains nothing from rules with %c.",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

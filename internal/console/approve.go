@@ -86,7 +86,7 @@ var authorizeFields = []string{"response_type", "client_id", "redirect_uri", "sc
 func (s *server) readAuthorization(w http.ResponseWriter, r *http.Request, q url.Values) (x registry.Authorization, done bool, err error) {
 	for _, name := range authorizeFields {
 		if len(q[name]) > 1 {
-			return x, false, errs.E(errs.Invalid, "The application's request is not well formed: %s is there twice.", name)
+			return x, false, errs.E(errs.Invalid, "The application's request is not well formed: %s appears twice.", name)
 		}
 	}
 	x, err = s.registry.ReadAuthorization(r.Context(), registry.AuthorizationRequest{Type: q.Get("response_type"), ClientID: q.Get("client_id"),

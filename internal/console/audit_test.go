@@ -85,7 +85,7 @@ func TestAuditPage(t *testing.T) {
 	if seen != 130 {
 		t.Errorf("%d records on all pages, want 130", seen)
 	}
-	f.do(t, "GET", "/?org="+org).is(t, 200).says(t, `href="/audit?org=`+org)
+	f.do(t, "GET", "/settings?org="+org).is(t, 200).says(t, `href="/audit?org=`+org)
 }
 
 // What others have written never is markup, nor hides what stands beside it,

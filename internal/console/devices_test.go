@@ -112,7 +112,7 @@ func TestPagesOfDevices(t *testing.T) {
 			a := f.do(t, "GET", path).is(t, http.StatusOK)
 			for _, m := range regexp.MustCompile(`&amp;id=([^"]+)"`).FindAllStringSubmatch(a.body, -1) {
 				if seen[m[1]] {
-					t.Errorf("%s: %s is there twice", query, m[1])
+					t.Errorf("%s: %s appears twice", query, m[1])
 				}
 				seen[m[1]] = true
 			}

@@ -82,7 +82,7 @@ func TestManyDevices(t *testing.T) {
 	many := "/devices/many?org=" + string(org)
 	f.do(t, "GET", many+"&do=disable").is(t, 400).says(t, "Choose devices first")
 	f.do(t, "GET", many+"&do=eat&all=yes").is(t, 403)
-	f.post(t, "/devices/many", url.Values{"org": {string(org)}, "do": {"lock"}, "device": {"sensor:a1"}}).is(t, http.StatusUnprocessableEntity).says(t, "Reason must say why")
+	f.post(t, "/devices/many", url.Values{"org": {string(org)}, "do": {"lock"}, "device": {"sensor:a1"}}).is(t, http.StatusUnprocessableEntity).says(t, "Reason must explain")
 	f.becomes(t, org, "PD_READER_USER")
 	if a := f.do(t, "GET", "/devices?org="+string(org)).is(t, 200); strings.Contains(a.body, "checkbox") {
 		t.Error("a reader can choose devices")

@@ -114,7 +114,7 @@ func TestChangeADevice(t *testing.T) {
 	if follow("enable", of()); device().Disabled {
 		t.Error("it is not enabled")
 	}
-	f.post(t, "/devices/one/lock", of("hours", "24")).is(t, http.StatusUnprocessableEntity).says(t, "Reason must say why")
+	f.post(t, "/devices/one/lock", of("hours", "24")).is(t, http.StatusUnprocessableEntity).says(t, "Reason must explain")
 	f.post(t, "/devices/one/lock", of("hours", "x", "reason", "y")).is(t, http.StatusUnprocessableEntity)
 	follow("lock", of("hours", "24", "reason", "<i>lost")).says(t, "&lt;i&gt;lost").says(t, "Let it in")
 	if locks, err := f.registry.Locks(ctx, f.admin, org); err != nil || len(locks) != 1 || locks[0].Target != "device:sensor:sensor-1" || locks[0].Expires.IsZero() {

@@ -95,7 +95,7 @@ func (s *server) saidTo(f func(http.ResponseWriter, *http.Request, registry.Acto
 
 func (s *server) party(r *http.Request) (*passkey.Party, error) {
 	if s.seal == nil {
-		return nil, errs.E(errs.Unavailable, "passkeys are not to be had here")
+		return nil, errs.E(errs.Unavailable, "passkeys are not available here")
 	}
 	return passkey.NewParty(s.domain, r.Host)
 }

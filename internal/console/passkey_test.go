@@ -33,7 +33,7 @@ func TestPasskeyCeremonies(t *testing.T) {
 	}
 	here, _ := url.Parse(f.url)
 	kept := f.client.Jar.Cookies(here)
-	refused(take(), "is not good")
+	refused(take(), "is not valid")
 	refused(take(), "began elsewhere")
 	f.client.Jar.SetCookies(here, kept)
 	refused(take(), "began elsewhere") // the same again
@@ -45,7 +45,7 @@ func TestPasskeyCeremonies(t *testing.T) {
 	f.post(t, "/account/passkey/make", nil).is(t, http.StatusOK)
 	refused(take(), "began elsewhere")
 	f.post(t, "/account/passkey/make", nil).is(t, http.StatusOK)
-	refused(f.post(t, "/account/passkey/keep?name=x", nil), "is not good")
+	refused(f.post(t, "/account/passkey/keep?name=x", nil), "is not valid")
 	f.post(t, "/sign-in/passkey/ask", nil, "Sec-Fetch-Site", "cross-site").is(t, http.StatusForbidden)
 	f.send(t, "POST", "/account/passkey/keep", strings.NewReader(strings.Repeat("x", 17<<10))).is(t, http.StatusForbidden)
 }

@@ -73,7 +73,7 @@ func TestPoliciesAreLookedAtFirst(t *testing.T) {
 	if p, err := f.registry.Policies(ctx, f.admin, org); err != nil || p.Default != registry.PolicyEither || len(p.Types) != 0 {
 		t.Errorf("looking changed the policies: %+v, %v", p, err)
 	}
-	post("look", "none", "").is(t, 422).says(t, "TLS and nothing else")
+	post("look", "none", "").is(t, 422).says(t, "always requires TLS")
 	post("set", "both", "huge").is(t, 422)
 	post("set", "certificate", "token").is(t, http.StatusSeeOther)
 	if p, err := f.registry.Policies(ctx, f.admin, org); err != nil || p.Default != registry.PolicyCertificate || p.Types["sensor"] != registry.PolicyToken {

@@ -160,7 +160,7 @@ func (d *device) certificate(ctx context.Context, key *ecdsa.PrivateKey, c Confi
 	}
 	var why error
 	if cert != nil {
-		c.Log.Info("the certificate has ended; asking for the next one with it", "server", d.settings.Server, "ended", cert.Leaf.NotAfter)
+		c.Log.Info("the certificate has expired; asking for the next one with it", "server", d.settings.Server, "ended", cert.Leaf.NotAfter)
 		var next *tls.Certificate
 		if next, why = renew(ctx, d.home, d.server, cert); why == nil {
 			return next, nil

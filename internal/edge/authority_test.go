@@ -146,7 +146,7 @@ func (a *testAuthority) serve(w http.ResponseWriter, r *http.Request) {
 		}
 		peer := r.TLS.PeerCertificates[0]
 		if time.Now().After(peer.NotAfter) && !a.late {
-			refuse(401, "the certificate has ended")
+			refuse(401, "the certificate has expired")
 			return
 		}
 		serial := peer.SerialNumber.String()

@@ -42,7 +42,7 @@ func (a Action) check() error {
 		return errs.E(errs.Invalid, "action must be %q, %q, %q, %q, %q or %q, is %q", Disable, Enable, Lock, Delete, Group, Restart, a.Do)
 	}
 	if a.Do == Lock && (strings.TrimSpace(a.Reason) == "" || len(a.Reason) > 200) {
-		return errs.E(errs.Invalid, "reason must say why, for who is locked out, in at most 200 bytes")
+		return errs.E(errs.Invalid, "reason must explain the lock, in at most 200 bytes")
 	}
 	if a.Do == Group && a.Group == "" {
 		return errs.E(errs.Invalid, "group must name the group that they are put into")

@@ -176,7 +176,7 @@ func (k *Keeper) owned(ctx context.Context, t profile.HomeTopic, m *engine.Messa
 func (k *Keeper) retained(ctx context.Context, org auth.OrgID, name string) (found *engine.Message, err error) {
 	f, err := topic.ParseFilter(name)
 	if err != nil {
-		return nil, errs.Wrap(errs.Denied, err, "this is no topic of a device or provider")
+		return nil, errs.Wrap(errs.Denied, err, "this is not a topic of a device or provider")
 	}
 	for m, err := range k.cfg.Engine.Retained(ctx, org, f) {
 		if err != nil {

@@ -56,7 +56,7 @@ func (k *Keeper) unclaimed(ctx context.Context, prefix, id string, m *engine.Mes
 	const announce = "announce/"
 	f, err := topic.ParseFilter(prefix + announce + "#")
 	if err != nil {
-		return errs.Wrap(errs.Denied, err, "this is no topic of a device")
+		return errs.Wrap(errs.Denied, err, "this is not a topic of a device")
 	}
 	for other, err := range k.cfg.Engine.Retained(ctx, m.Org, f) {
 		if err != nil {
@@ -68,7 +68,7 @@ func (k *Keeper) unclaimed(ctx context.Context, prefix, id string, m *engine.Mes
 			continue
 		}
 		if a, err := profile.ParseAnnouncement(other.Payload, at); at == id || err == nil && (a.Topic == id || a.LeaveID == id) {
-			return errs.E(errs.Denied, "%q is of a device of another", id)
+			return errs.E(errs.Denied, "%q belongs to another user's device", id)
 		}
 	}
 	return nil

@@ -111,7 +111,7 @@ func (s *Service) Check(context.Context, *engine.Message) error { return nil }
 func (s *Service) Admit(ctx context.Context, m *engine.Message) (handed func(), err error) {
 	d, about, ok := parse(m)
 	if !ok {
-		return nil, errs.E(errs.Denied, "this is no topic of device management")
+		return nil, errs.E(errs.Denied, "this is not a topic of device management")
 	}
 	x, err := decode(m.Payload)
 	if err == nil {

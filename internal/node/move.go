@@ -17,7 +17,7 @@ import (
 // carried to the machine where it will answer at address.
 func MoveAuthority(ctx context.Context, c config.Config, to, address string) (err error) {
 	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
-		return errs.Wrap(errs.Conflict, err, to+" is there already; name a new folder")
+		return errs.Wrap(errs.Conflict, err, to+" already exists; name a new folder")
 	}
 	server, err := openState(ctx, c, false)
 	defer func() { err = errors.Join(err, server.Close()) }()

@@ -168,10 +168,10 @@ func (c *Client) redeem(ctx context.Context, p Provider, a Attempt, there *oidc.
 	}
 	id, err := there.VerifierContext(c.forKeys(ctx), &oidc.Config{ClientID: p.ClientID, SupportedSigningAlgs: algorithms}).Verify(ctx, raw)
 	if err != nil {
-		return Identity{}, errs.Wrap(errs.Denied, err, "the provider's ID token is not good")
+		return Identity{}, errs.Wrap(errs.Denied, err, "the provider's ID token is not valid")
 	}
 	if a.Nonce == "" || subtle.ConstantTimeCompare([]byte(id.Nonce), []byte(a.Nonce)) != 1 {
-		return Identity{}, errs.E(errs.Denied, "the provider's ID token is of another attempt")
+		return Identity{}, errs.E(errs.Denied, "the provider's ID token belongs to another attempt")
 	}
 	claims := map[string]any{}
 	if err := id.Claims(&claims); err != nil {

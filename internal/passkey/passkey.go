@@ -116,7 +116,7 @@ func both(options, session any) (o, s []byte, err error) {
 	return o, s, err
 }
 
-var errAnswer = errs.E(errs.Denied, "the passkey's answer is not good; begin again")
+var errAnswer = errs.E(errs.Denied, "the passkey's answer is not valid; begin again")
 
 // Created checks what the browser made.
 func (p *Party) Created(h Holder, kept, answer []byte) (Made, error) {

@@ -171,7 +171,7 @@ func TestPolicies(t *testing.T) {
 			t.Errorf("%+v: another organisation: %v", tt.p, err)
 		}
 	}
-	for bad, says := range map[string]string{"tls-optional": "TLS and nothing else", "x": "must be"} {
+	for bad, says := range map[string]string{"tls-optional": "always requires TLS", "x": "must be"} {
 		_, err := s.SetPolicies(ctx, s.admin, s.iot, Policies{Default: bad})
 		if errs.CodeOf(err) != errs.Invalid || !strings.Contains(errs.Message(err), says) {
 			t.Errorf("%s: %v", bad, err)

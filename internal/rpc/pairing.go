@@ -61,7 +61,7 @@ func self() auth.Principal { return auth.Principal{Kind: auth.System, ID: "ca"} 
 func parseCode(text string) (authority ed25519.PublicKey, pass []byte, err error) {
 	b, err := codeText.DecodeString(strings.ToUpper(strings.Join(strings.Fields(text), "")))
 	if err != nil || len(b) != codeSize {
-		return nil, nil, errs.E(errs.Invalid, "this is no code of a certificate authority; copy the whole line")
+		return nil, nil, errs.E(errs.Invalid, "this is not a CA pairing code; copy the whole line")
 	}
 	sum := sha256.Sum256(b[:codeSize-codeSum])
 	if !bytes.Equal(sum[:codeSum], b[codeSize-codeSum:]) {
@@ -92,7 +92,7 @@ func (s *Server) pair(ctx context.Context, key ed25519.PublicKey, r pairRequest)
 		}
 		if n, err := res.RowsAffected(); err != nil || n != 1 {
 			if err == nil {
-				err = errs.E(errs.Denied, "the code was used or has ended; make another one with: keepmq ca invite")
+				err = errs.E(errs.Denied, "the code was used or has expired; make another one with: keepmq ca invite")
 			}
 			return err
 		}

@@ -140,7 +140,7 @@ func checkLeaf(c *x509.Certificate, now time.Time) error {
 	}
 	switch {
 	case c.IsCA && !selfSigned(c): // "openssl req -x509" sets CA:TRUE
-		return errs.E(errs.Invalid, "it is of an authority and not of a server; the server's own must be the first")
+		return errs.E(errs.Invalid, "it is a CA certificate; the server's own must come first")
 	case len(namesOf(c)) == 0:
 		return errs.E(errs.Invalid, "it names no host: a subject alternative name must")
 	case len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) > 0 && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny):

@@ -224,7 +224,7 @@ func TestUnusableFiles(t *testing.T) {
 		"lacks serverAuth": func() (_, _ []byte) {
 			return p.leaf(t, ecKey(t), func(c *x509.Certificate) { c.ExtKeyUsage[0] = x509.ExtKeyUsageClientAuth }, "a.org")
 		},
-		"of an authority": func() (_, _ []byte) {
+		"a CA certificate": func() (_, _ []byte) {
 			return p.leaf(t, ecKey(t), func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true }, "a.org")
 		},
 		"not a certificate":     func() (_, _ []byte) { return []byte("garbage"), goodKey },

@@ -114,11 +114,11 @@ func readStaple(body []byte, leaf, issuer *x509.Certificate, now time.Time) (sta
 	}
 	switch {
 	case r.Status != ocsp.Good:
-		return staple{}, errs.E(errs.Denied, "the certificate is not good any more: get another one")
+		return staple{}, errs.E(errs.Denied, "the certificate is no longer valid: get another one")
 	case now.Before(r.ThisUpdate.Add(-5 * time.Minute)):
 		return staple{}, errs.E(errs.Invalid, "the response begins in the future")
 	case r.NextUpdate.IsZero() || !now.Before(r.NextUpdate):
-		return staple{}, errs.E(errs.Invalid, "the response has ended, or says no end")
+		return staple{}, errs.E(errs.Invalid, "the response has expired, or has no expiry")
 	}
 	return staple{body, r.NextUpdate, r.ThisUpdate.Add(r.NextUpdate.Sub(r.ThisUpdate) / 2)}, nil
 }

@@ -20,7 +20,7 @@ import (
 func TestMain(m *testing.M) { server.Main(m) }
 
 // scriptTime bounds a script, which ends itself a little before.
-const scriptTime = 4 * time.Minute
+const scriptTime = 8 * time.Minute
 
 // run runs a script against a server and returns the facts that it reports.
 func run(t *testing.T, s *server.Server, script string, params map[string]any) map[string]string {

@@ -45,7 +45,7 @@ func TestPasskey(t *testing.T) {
 		"used":                      "1",
 		"a copy":                    `"This passkey may be there twice and is not accepted; sign in another way, and remove it."`,
 		"removed":                   `"It is removed."`,
-		"with a removed one":        `"The passkey's answer is not good; begin again."`,
+		"with a removed one":        `"The passkey's answer is not valid; begin again."`,
 		"where":                     `"/sign-in"`,
 		"violations":                "[]",
 	})

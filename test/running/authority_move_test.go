@@ -31,7 +31,7 @@ func TestAuthorityMoves(t *testing.T) {
 	move("another keepmq is using it", i.ca, i.address)
 	i.server.Stop()
 	move("host:port", i.ca, "nowhere")
-	move("there already", i.data, i.address)
+	move("already exists", i.data, i.address)
 	move("", i.ca, i.address)
 	move("of its own already", filepath.Join(dir, "again"), i.address)
 

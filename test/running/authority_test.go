@@ -243,7 +243,7 @@ func TestAuthorityRefuses(t *testing.T) {
 	}
 	for name, tt := range map[string]struct{ code, want string }{
 		"typing error": {string(wrong), "typing error"},
-		"no code":      {"open sesame", "no code"},
+		"no code":      {"open sesame", "not a CA pairing code"},
 	} {
 		if out, exit := join(t, filepath.Join(base, "new"), i.address, tt.code); exit == 0 || !strings.Contains(out, tt.want) {
 			t.Errorf("%s: exit code %d\n%s", name, exit, out)

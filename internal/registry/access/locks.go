@@ -142,7 +142,7 @@ func (r *Guard) Unlocked(ctx context.Context, x Lockable) error {
 		}
 		for _, m := range x.Makers {
 			if s.Find(LockedPrincipal(m), r.core.Clock()) != nil {
-				return errs.E(errs.Denied, "locked: whoever stands behind this API key is locked out")
+				return errs.E(errs.Denied, "locked: the owner of this API key is locked out")
 			}
 		}
 	}

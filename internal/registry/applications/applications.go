@@ -120,7 +120,7 @@ func (r *Service) mayMake(ctx context.Context, tx *store.Tx, h permission.Holder
 			return err
 		}
 		if maker.Key == p.Key {
-			return errs.E(errs.Denied, "an API key cannot stand behind itself")
+			return errs.E(errs.Denied, "an API key cannot own itself")
 		}
 		m = maker.Maker
 	}

@@ -131,7 +131,7 @@ func (r *Service) VerifyOutside(ctx context.Context, cert *x509.Certificate) err
 			return nil
 		}
 		if cert.CheckSignatureFrom(x.Certificate) == nil {
-			refused = errs.Wrap(errs.Unauthenticated, err, "the certificate is not good for a client")
+			refused = errs.Wrap(errs.Unauthenticated, err, "the certificate is not valid for client authentication")
 		}
 	}
 	return refused

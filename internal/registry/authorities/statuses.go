@@ -231,7 +231,7 @@ func (r *Service) askResponder(ctx context.Context, key statusKey, x *certStatus
 	w, err := ocsp.Read(answer, x.by.Certificate, serial, nonce, r.core.Clock())
 	switch {
 	case err != nil:
-		return w, errs.Wrap(errs.Unavailable, err, "the responder's answer is not good")
+		return w, errs.Wrap(errs.Unavailable, err, "the responder's answer is not valid")
 	case w.State == ocsp.Unknown:
 		return w, errs.E(errs.Unavailable, "the responder does not know the certificate")
 	}

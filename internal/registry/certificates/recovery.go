@@ -122,7 +122,7 @@ func mayRecoverAgain(ctx context.Context, tx *store.Tx, p auth.Principal, at Des
 	}
 	policy, err := readRecovery(ctx, tx, p.Org)
 	if err == nil && times >= policy.Times {
-		err = errs.E(errs.Denied, "the certificate has ended, and this device has renewed one after its end %d times, as often as it may; enrol again, with a new token", times)
+		err = errs.E(errs.Denied, "the certificate has expired, and this device has renewed an expired one %d times, as often as it may; enrol again, with a new token", times)
 	}
 	return true, err
 }

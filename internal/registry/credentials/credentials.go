@@ -145,7 +145,7 @@ func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Prin
 	old, oldUntil := "old_hash = NULL, old_scram = NULL", time.Time{}
 	if x.Overlap > 0 {
 		if was.before && now.Before(was.oldUntil) {
-			return errs.E(errs.Conflict, "overlap: the token before this one is good until %s, and there are two at most; retire it first, or rotate without an overlap",
+			return errs.E(errs.Conflict, "overlap: the previous token is valid until %s, and only two can be valid; retire it first, or rotate without an overlap",
 				was.oldUntil.Format(time.RFC3339))
 		}
 		if was.imported {

@@ -252,7 +252,7 @@ func (r *Service) SetDeviceRegisters(ctx context.Context, a core.Actor, org auth
 
 func mayRegister(d records.Device) error {
 	if d.Class != records.ClassGateway {
-		return errs.E(errs.Invalid, "only a gateway can register devices; %q of type %q is none", d.ID, d.Type)
+		return errs.E(errs.Invalid, "only a gateway can register devices; %q of type %q is not a gateway", d.ID, d.Type)
 	}
 	return nil
 }

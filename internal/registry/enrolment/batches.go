@@ -259,7 +259,7 @@ func (r *Service) backed(ctx context.Context, tx *store.Tx, b Batch) (makers []a
 	rights := access.RightsIn(held.Parts)
 	for _, p := range []permission.Permission{permission.DeviceWrite, permission.DeviceCredential} {
 		if limited, _ := rights.Reach(p); limited {
-			return nil, errs.E(errs.Denied, "whoever made this enrolment token may not do so any more; ask for a new one")
+			return nil, errs.E(errs.Denied, "the creator of this enrolment token has lost that permission; ask for a new one")
 		}
 	}
 	return held.Makers, nil

@@ -130,7 +130,7 @@ func (r *Service) SetTypeLimits(ctx context.Context, a core.Actor, org auth.OrgI
 	}
 	for name := range change {
 		if l, ok := quota.Named(name); ok && l.OfOrg() {
-			return Limits{}, errs.E(errs.Invalid, "%s: is of the whole organisation and cannot be set for a device type; an administrator can set it for the organisation", name)
+			return Limits{}, errs.E(errs.Invalid, "%s: applies to the whole organisation and cannot be set for a device type; an administrator can set it for the organisation", name)
 		}
 	}
 	return r.setLimits(ctx, a, core.LimitKey{Org: org, Type: typ}, change)

@@ -177,7 +177,7 @@ func (r *Service) ChangeTeamMembers(ctx context.Context, a core.Actor, org auth.
 				return err
 			}
 			if !slices.Contains(m.Teams, id) && len(m.Teams) >= MaxTeamsOf {
-				return errs.E(errs.Exhausted, "member %q is of %d teams already", core.Clip(person), MaxTeamsOf)
+				return errs.E(errs.Exhausted, "member %q is already in %d teams", core.Clip(person), MaxTeamsOf)
 			}
 			if err := addToTeam(ctx, tx, org, id, person); err != nil {
 				return err

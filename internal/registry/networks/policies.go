@@ -38,7 +38,7 @@ func checkPolicy(field, s string) error {
 	case PolicyEither, PolicyToken, PolicyCertificate, PolicyBoth:
 		return nil
 	case "tls-optional", "optional", "none":
-		return errs.E(errs.Invalid, "%s: %q is not to be had: KeepMQ speaks TLS and nothing else, and lets nobody in without a proof", field, s)
+		return errs.E(errs.Invalid, "%s: %q is not supported: KeepMQ always requires TLS and authentication", field, s)
 	}
 	return errs.E(errs.Invalid, "%s must be %q, %q, %q or %q, is %q", field, PolicyEither, PolicyToken, PolicyCertificate, PolicyBoth, core.Clip(s))
 }

@@ -95,7 +95,7 @@ func (r *Service) AddPasskey(ctx context.Context, a core.Actor, name string, cre
 		const q = `INSERT INTO person_passkey (person, id, name, credential, record, created_at, used_at) VALUES ($1, $2, $3, $4, $5, $6, 0)`
 		_, err = tx.ExecContext(ctx, q, a.Principal.ID, id, name, credential, record, core.Micros(r.core.Now()))
 		if store.IsUnique(err) {
-			return e, errs.E(errs.Conflict, "this passkey is there already")
+			return e, errs.E(errs.Conflict, "this passkey is already registered")
 		}
 		if err != nil {
 			return e, fmt.Errorf("insert passkey: %w", err)

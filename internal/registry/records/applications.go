@@ -104,7 +104,7 @@ func BehindNone(ctx context.Context, tx *store.Tx, maker auth.Principal) error {
 	case err != nil:
 		return fmt.Errorf("look for API keys: %w", err)
 	}
-	return errs.E(errs.Conflict, "it stands behind API key %q, which could do nothing then; set the rights of that yourself first, or delete it", key)
+	return errs.E(errs.Conflict, "it owns API key %q, which would stop working; take the key over with keepmq app set, or delete it", key)
 }
 
 // MaxMakers is how many API keys may stand behind one another, each made with

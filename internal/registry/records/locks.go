@@ -62,7 +62,7 @@ func (l *Lock) Check(now time.Time) error {
 	var bad core.Mistakes
 	bad.Add(core.CheckText("reason", l.Reason, MaxReason))
 	if strings.TrimSpace(l.Reason) == "" {
-		bad.Add(errs.E(errs.Invalid, "reason must say why, for who is locked out"))
+		bad.Add(errs.E(errs.Invalid, "reason must explain the lock"))
 	}
 	if !l.Expires.IsZero() && !l.Expires.After(now) {
 		bad.Add(errs.E(errs.Invalid, "expires must be in the future"))
