@@ -26,7 +26,7 @@ func TestPageOfOneDevice(t *testing.T) {
 	path := "/devices/one?org=" + org + "&type=sensor&id=sensor-1"
 	f.do(t, "GET", path).is(t, 401)
 	f.signIn(t)
-	a := f.do(t, "GET", path).is(t, 200).says(t, "<h1>sensor-1</h1>").says(t, "d:"+org+":sensor:sensor-1").says(t, "never yet")
+	a := f.do(t, "GET", path).is(t, 200).says(t, "<h1>sensor-1</h1>").says(t, "d:"+org+":sensor:sensor-1").says(t, "never connected")
 	checkPage(t, path, a.body)
 	a = f.do(t, "GET", path+"&show=limits").is(t, 200).says(t, `<td class="number">4,242</td><td class="number">100,000</td>`).says(t, "None, since")
 	if strings.Contains(a.body, "org.connections") {

@@ -78,6 +78,14 @@ func (c client) CA() bool { return c.PEM != "" }
 
 func (c client) Address() string { return net.JoinHostPort(c.Host, strconv.Itoa(c.Port)) }
 
+// Domain is what Watson's SDKs build host names from, which cannot be an IP address.
+func (c client) Domain() string {
+	if net.ParseIP(c.Host) != nil {
+		return "localhost" // Host is an address only while no domain is set
+	}
+	return c.Host
+}
+
 // URL is the address as the libraries of Paho have it, MQTTS as others do.
 func (c client) URL() string   { return (&url.URL{Scheme: "ssl", Host: c.Address()}).String() }
 func (c client) MQTTS() string { return (&url.URL{Scheme: "mqtts", Host: c.Address()}).String() }
