@@ -43,7 +43,7 @@ func TestPageOfOneDevice(t *testing.T) {
 	for part, want := range map[string][]string{
 		"":             {"192.0.2.7", "disabled"},
 		"limits":       {"sensor-1&lt;script&gt;"},
-		"activity":     {"sensor-1&#34;&gt;&lt;img", "No rule allows it.", "Connected from 192.0.2.7", "device.disable", "<td data-label=\"Who\">Administrator</td>"},
+		"activity":     {"sensor-1&#34;&gt;&lt;img", "No rule allows it.", "Connected from 192.0.2.7", "device.disable", "<td data-label=\"Who\">Administrator (person)</td>"},
 		"certificates": {"It has none"},
 		"rights":       {"It is not let in"},
 		"diagnostics":  {"not said that it is managed", "Nothing in the last week"},
