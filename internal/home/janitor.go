@@ -67,6 +67,9 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 		if !known {
 			orgs, err := k.cfg.Orgs(ctx)
+			if ctx.Err() != nil {
+				return // stopping is not an error
+			}
 			if known = err == nil; !known {
 				k.cfg.Log.Error("janitor: homes cannot be listed", "err", err)
 				retry.Reset(k.retry)

@@ -3,6 +3,7 @@ package crash
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 // The checker reports what it is there for, and nothing in a good history.
@@ -128,5 +129,30 @@ func TestRetainedChecker(t *testing.T) {
 				t.Errorf("judged %v", err)
 			}
 		})
+	}
+}
+
+// A CONNECT that the server took but never answered restarts the session's expiry.
+func TestUnansweredConnectMayKeepTheSession(t *testing.T) {
+	now := time.Now()
+	c := presenceClock{expiry: 2 * time.Second, seen: now.Add(-time.Minute)}
+	c.cut()
+	c.restarted(now.Add(-time.Second))
+	if got := c.judge(present, now.Add(time.Minute)); got != either {
+		t.Errorf("presence is %d, want either", got)
+	}
+}
+
+// The load is not over while a role has yet to send its last messages.
+func TestQuietWaitsForThePhase(t *testing.T) {
+	r := &role{client: new(client)}
+	w := &world{roles: []*role{r}, life: new(life)}
+	for _, phase := range []int32{draining, last} {
+		if w.life.phase.Store(phase); w.quiet() == nil {
+			t.Errorf("quiet before the role has seen phase %d", phase)
+		}
+		if r.step(w.life); w.quiet() != nil {
+			t.Error(w.quiet())
+		}
 	}
 }

@@ -41,6 +41,7 @@ type life struct {
 	ctx      context.Context // done when the process has ended
 	phase    atomic.Int32
 	stopping atomic.Bool
+	looked   atomic.Bool // the look at retained messages is over
 	acks     atomic.Int64
 	limit    int64
 	reached  chan struct{}
@@ -143,6 +144,7 @@ func (w *world) live(e ending) {
 		return
 	}
 	l, wait := w.begin(e.acks)
+	w.catchUp(l)
 	select {
 	case <-l.exited:
 		w.t.Errorf("life %d: the server ended by itself (%v):\n%s", w.lives, l.err, l.tail())
@@ -171,24 +173,52 @@ func (w *world) live(e ending) {
 	}
 }
 
+// catchUp lets a life last until it has done some work, if too few lives have so far.
+// Lives end by the clock, and on a busy machine most would end before anybody connects.
+func (w *world) catchUp(l *life) {
+	w.t.Helper()
+	if len(w.h.retained) == 0 {
+		return
+	}
+	progress := func() (looks, changes int) {
+		w.h.mu.Lock()
+		defer w.h.mu.Unlock()
+		for _, r := range w.h.retained {
+			changes += len(r.changes)
+		}
+		return w.looks, changes
+	}
+	if looks, changes := progress(); 2*looks >= w.lives && changes >= 2*w.lives {
+		return
+	}
+	w.until(l, patience, func() error {
+		if _, changes := progress(); changes < 2*w.lives || !l.looked.Load() || l.acks.Load() < 100 {
+			return errors.New("the server does no work")
+		}
+		return nil
+	})
+}
+
 // begin starts a server and everybody's part in its life. wait waits for them:
 // after the server's end, or the phase over.
 func (w *world) begin(limit int64) (l *life, wait func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	l = &life{process: w.start(), ctx: ctx, limit: limit, reached: make(chan struct{}), ready: time.Now()}
+	w.life = l
 	var parts sync.WaitGroup
 	for _, r := range w.roles {
 		r.settled.Store(false)
-		if w.all || r.rng.Float64() < r.online {
+		if r.away = !w.all && r.rng.Float64() >= r.online; !r.away {
 			r.onAck = l.acked
 			parts.Go(func() { r.live(l) })
-		} else {
-			r.settled.Store(true)
 		}
 	}
 	if len(w.h.retained) > 0 {
 		looks := w.lives
-		parts.Go(func() { w.look(l, looks) })
+		parts.Go(func() {
+			w.look(l, looks)
+			l.looked.Store(true)
+		})
 	}
 	go func() {
 		<-l.exited
@@ -264,7 +294,8 @@ func (w *world) settle(l *life, wait func()) {
 // quiet returns who waits for an answer, or nil.
 func (w *world) quiet() error {
 	for _, r := range w.roles {
-		if !r.settled.Load() {
+		// A role that has not seen this phase yet may still have messages to send.
+		if !r.away && (r.phase.Load() != w.life.phase.Load() || !r.settled.Load()) {
 			if why := r.waits.Load(); why != nil {
 				return fmt.Errorf("%s waits, %s", r.id, *why)
 			}

@@ -29,6 +29,8 @@ type role struct {
 	changing map[*retained]bool
 	told     bool // it has published its last messages
 
+	away    bool                   // it takes no part in this life
+	phase   atomic.Int32           // in which settled was last set
 	settled atomic.Bool            // nothing of it is under way
 	waits   atomic.Pointer[string] // for what, if not
 }
@@ -102,6 +104,7 @@ func (r *role) step(l *life) {
 		r.say("%d answers to messages, %d to requests; %d acknowledgements unsent; messages unfinished: %s", len(r.out), len(r.asked), len(r.due), r.unfinished())
 	}
 	r.settled.Store(settled)
+	r.phase.Store(phase)
 }
 
 // say notes what the role is waiting for.
@@ -191,16 +194,17 @@ func (r *role) toggle(filter string) {
 type presenceClock struct {
 	expiry time.Duration // zero: it never expires
 	seen   time.Time     // it surely had a connection then
+	last   time.Time     // it may have had one until then: an unanswered CONNECT counts
 	closed time.Time     // it surely had none any more, and the server had noted that; zero: not yet
 }
 
 func (c *presenceClock) alive() { c.seen, c.closed = time.Now(), time.Time{} }
-func (c *presenceClock) cut()   { c.closed = time.Time{} }
+func (c *presenceClock) cut()   { c.last, c.closed = time.Now(), time.Time{} }
 
 // restarted says that the server was ready at that time, without the client,
 // and wrote to its disk later.
 func (c *presenceClock) restarted(ready time.Time) {
-	if c.closed.IsZero() && ready.After(c.seen) {
+	if c.closed.IsZero() && ready.After(c.last) {
 		c.closed = ready
 	}
 }

@@ -33,6 +33,7 @@ type world struct {
 	user        struct{ Username, Password string }
 
 	roles     []*role
+	life      *life  // the latest
 	all       bool   // everybody is online
 	between   func() // between the end of one server and the next
 	lives     int
@@ -49,7 +50,9 @@ type account struct{ client, user, password string }
 func newWorld(t testing.TB, dir string, seed uint64, args ...string) *world {
 	t.Helper()
 	w := &world{t: t, rng: newRand(seed, 0), seed: seed, h: new(history), dir: dir, between: func() {}}
-	w.mqtt, w.https = freePort(t, w.rng), freePort(t, w.rng)
+	for w.mqtt == w.https {
+		w.mqtt, w.https = freePort(t, w.rng), freePort(t, w.rng)
+	}
 	t.Cleanup(func() {
 		for _, p := range w.processes {
 			p.kill()
