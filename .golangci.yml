@@ -1,4 +1,4 @@
-# Run with `make lint`. The versions of the linters are in tools/go.mod.
+# `make test` and `make lint` run this on all code, tests too; see scripts/golangci-lint.
 version: "2"
 run:
   timeout: 15m
@@ -22,6 +22,9 @@ linters:
     rules:
       - path: _test\.go
         linters: [bodyclose] # websocket.Dial closes it
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
 formatters:
   enable:
     - gofmt

@@ -26,32 +26,41 @@ run: build ## start a server, with this machine as its first edge device
 # The packages whose tests run on each of the stores there are.
 ON_STORES = $(shell grep -rl 'dbtest\.Main' --include='*_test.go' internal | xargs -n 1 dirname | sort -u | sed 's|^|./|')
 
-# The packages whose tests run without the race detector: they start hundreds of
-# programs, each of which is slow to start with it.
-PLAIN = ./internal/cli
+# These run without the race detector. They test the program from outside, or read its
+# source, so the detector would watch little but the test itself. Slowest first.
+PLAIN = ./test/crash ./test/security ./test/browser ./test/clients ./test/running ./internal/cli ./test/conformance ./test/soak ./internal/arch
 
-# The slowest ones begin first, so that none is left to run alone at the end; and one more
-# than there are cores (2) runs at a time, because most of them wait for clocks and disks.
-SLOW  = ./test/security ./internal/registry ./test/browser ./test/clients ./internal/audit ./test/crash ./internal/api ./internal/broker ./test/running
-RACED = $(shell $(GO) list $(SLOW) ./... | grep -v '/internal/cli$$' | awk '!seen[$$0]++')
-AT_ONCE = -p 3
+# Slow packages start first, so that none is left to run alone at the end. Three run at a
+# time on two cores, because most of them also wait for clocks and disks.
+SLOW  = ./internal/registry ./internal/audit ./internal/api ./internal/broker ./internal/console ./internal/engine/embedded
+RACED = $(filter-out $(shell $(GO) list $(PLAIN)),$(shell $(GO) list $(SLOW) ./...))
+TEST  = -vet=off -timeout 40m -p 3
+
+# The race detector leaves out Go's cryptographic primitives and SQLite's translated C,
+# which it slows down several times over. It watches all of our own code.
+UNWATCHED = $(foreach p,crypto/internal/fips140/... modernc.org/sqlite/lib,'-gcflags=$(p)=-race=false')
 
 # The packages that do more when they are built with PKCS#11.
 WITH_TOKEN = ./internal/ca/token ./internal/node
 
-.PHONY: test
-test: build ## install what the tests need, then run all of them
+.PHONY: setup-test
+setup-test:
 	@scripts/setup-test
+
+.PHONY: test
+test: export KEEPMQ_TEST_PROGRAM = $(CURDIR)/bin/keepmq
+test: export GORACE = atexit_sleep_ms=0
+test: ## install what the tests need, lint, then run all tests
+	@$(MAKE) --no-print-directory -j 2 build setup-test # compile while downloading
 	@scripts/check-format
-	CGO_ENABLED=1 $(GO) vet -race ./...
-	@echo "All tests, with the race detector, on PostgreSQL:" # make would show each package, and go test does
-	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race -vet=off -timeout 40m $(AT_ONCE) $(RACED)
-	@echo "What keeps state, and the command line, on SQLite:"
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test -vet=off -timeout 40m $(AT_ONCE) $(PLAIN) $(ON_STORES) # not with -race, which makes SQLite, in Go, very slow
-	CGO_ENABLED=1 $(GO) vet -race -tags pkcs11 $(WITH_TOKEN)
-	CGO_ENABLED=1 $(GO) test -race -tags pkcs11 -run Token $(WITH_TOKEN)
-	$(GO) test -vet=off -run Allocate ./internal/broker ./internal/engine/embedded # not with -race, which allocates
-	$(GO) test -vet=off ./test/model # with -race it runs on one core
+	scripts/golangci-lint run ./...
+	CGO_ENABLED=1 $(GO) vet -race $(UNWATCHED) -tags pkcs11 ./...
+	@echo "The packages, with the race detector, on PostgreSQL:"
+	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) $(RACED)
+	CGO_ENABLED=1 $(GO) test -race $(UNWATCHED) $(TEST) -tags pkcs11 -run Token $(WITH_TOKEN)
+	@echo "The whole program, and the packages that keep state, on SQLite:"
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(PLAIN) $(ON_STORES) ./test/model # with -race, the model ran on one core
+	$(GO) test $(TEST) -run Allocate ./internal/broker ./internal/engine/embedded # not with -race, which allocates
 
 .PHONY: lint
 lint: ## staticcheck, golangci-lint and govulncheck

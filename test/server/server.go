@@ -54,19 +54,23 @@ type Welcome struct {
 	Application struct{ Key, Token string }
 }
 
-var asked atomic.Bool // build was called
+var asked atomic.Bool // build has compiled the program, or tried to
 
 var build = sync.OnceValues(func() (string, error) {
-	asked.Store(true)
 	if err := dependOnProduct(); err != nil {
 		return "", err
 	}
+	// make test links the program once for all packages.
+	if file := os.Getenv("KEEPMQ_TEST_PROGRAM"); file != "" {
+		return file, nil
+	}
+	asked.Store(true)
 	dir, err := os.MkdirTemp("", "keepmq-test-")
 	if err != nil {
 		return "", err
 	}
 	file := filepath.Join(dir, "keepmq")
-	cmd := exec.Command("go", "build", "-trimpath", "-o", file, "github.com/keepmq/keepmq/cmd/keepmq")
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", file, "github.com/keepmq/keepmq/cmd/keepmq")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go build: %w\n%s", err, out)
