@@ -164,9 +164,10 @@ func (w *world) drain(client string) (got []string, complaint string) {
 	if !ack.SessionPresent {
 		return nil, ""
 	}
+	due := w.compare(nil)
 	for {
 		var p mqtt.Packet
-		if w.compare(got) == 0 {
+		if len(got) >= due && w.compare(got) == 0 {
 			return got, ""
 		}
 		select {
