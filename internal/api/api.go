@@ -19,6 +19,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -115,10 +116,9 @@ type server struct {
 	authorities Authorities
 	ready       func(context.Context) error
 	log         *slog.Logger
-	openapi     []byte
+	documents   func() (programs, people []byte) // OpenAPI, and the same as a page
 	mux         *http.ServeMux
 	tagged      map[string]bool // paths of what has a tag
-	page        []byte          // the same for people
 
 	certificates func() []servercert.Source
 
@@ -155,7 +155,10 @@ func New(c Config) http.Handler {
 	}
 	mux := http.NewServeMux()
 	s.mux, s.tagged = mux, map[string]bool{}
-	s.routes(mux, humago.NewWithPrefix(mux, base, document(c.Version)))
+	a := humago.NewWithPrefix(mux, base, document(c.Version))
+	s.routes(mux, a)
+	forgetResponses(a.OpenAPI())
+	s.documents = sync.OnceValues(func() ([]byte, []byte) { return s.writeDocuments(c.Version) })
 	return s.wrap(mux)
 }
 

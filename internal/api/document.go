@@ -5,10 +5,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
 
 // subjects say what the operations with each tag are about.
@@ -57,17 +59,26 @@ func operations(item *huma.PathItem) []*huma.Operation {
 	return slices.DeleteFunc(all, func(o *huma.Operation) bool { return o == nil })
 }
 
-// documents returns what programs read of d, and what people do. Nothing else needs to know
-// what answers look like, so d forgets it.
-func documents(d *huma.OpenAPI) (programs, people []byte) {
-	programs, _ = publish(d) // made of our own types: it cannot fail
-	people, _ = reference(d) // the same
+// writeDocuments returns the OpenAPI document and the reference page. That is too slow
+// for every start, so it waits for the first reader. It registers the routes again on a
+// copy, because publish changes schemas that requests are being validated with.
+func (s *server) writeDocuments(version string) (programs, people []byte) {
+	spare := *s
+	spare.mux, spare.tagged = http.NewServeMux(), map[string]bool{}
+	a := humago.NewWithPrefix(spare.mux, base, document(version))
+	spare.routes(spare.mux, a)
+	programs, _ = publish(a.OpenAPI()) // made of our own types: it cannot fail
+	people, _ = reference(a.OpenAPI()) // the same
+	return programs, people
+}
+
+// forgetResponses frees the descriptions of responses, which only the documents need.
+func forgetResponses(d *huma.OpenAPI) {
 	for _, item := range d.Paths {
 		for _, o := range operations(item) {
 			o.Responses = nil
 		}
 	}
-	return programs, people
 }
 
 // publish completes the document and returns it as programs read it.

@@ -27,7 +27,8 @@ func (s *server) caPEM(w http.ResponseWriter, _ *http.Request) {
 
 func (s *server) document(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/openapi+json")
-	_, _ = w.Write(s.openapi)
+	openapi, _ := s.documents()
+	_, _ = w.Write(openapi)
 }
 
 func text(w http.ResponseWriter, s string) {

@@ -147,5 +147,6 @@ func typeOf(d *huma.OpenAPI, s *huma.Schema) string {
 func (s *server) read(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
-	_, _ = w.Write(s.page)
+	_, page := s.documents()
+	_, _ = w.Write(page)
 }

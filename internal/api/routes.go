@@ -106,8 +106,6 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	mux.HandleFunc("GET /readyz", s.readyz)
 
 	mux.HandleFunc("GET "+base+"/{$}", s.read)
-
-	s.openapi, s.page = documents(a.OpenAPI())
 }
 
 // alertRoutes is the routes of alerts and where they are sent.
