@@ -1,7 +1,7 @@
 # `make test` and `make lint` run this on all code, tests too; see scripts/golangci-lint.
 version: "2"
 run:
-  timeout: 15m
+  timeout: 40m
 linters:
   default: none
   enable:
@@ -22,6 +22,15 @@ linters:
     rules:
       - path: _test\.go
         linters: [bodyclose] # websocket.Dial closes it
+      - path: internal/registry/
+        linters: [rowserrcheck] # core.Each checks rows.Err
+      - path: internal/door/(address|guest)\.go
+        text: (before|after|links) is unused # the generic list uses them
+      - path: internal/ca/token/token\.go
+        text: whereOf is unused # the pkcs11 build uses it
+      # Each of these turns an error into an ordinary result on purpose.
+      - path: internal/(api/est|audit/line|cli/import_mosquitto|console/new_device|monitor/monitor|registry/people/external|twin/state)\.go
+        linters: [nilerr]
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

@@ -40,6 +40,9 @@ TEST  = -vet=off -timeout 40m -p 3
 # which it slows down several times over. It watches all of our own code.
 UNWATCHED = $(foreach p,crypto/internal/fips140/... modernc.org/sqlite/lib,'-gcflags=$(p)=-race=false')
 
+# -race turns on cgo. The tag keeps Pebble on the zstd that we ship, instead of compiling one in C.
+TAGS = -tags pebblegozstd
+
 # The packages that do more when they are built with PKCS#11.
 WITH_TOKEN = ./internal/ca/token ./internal/node
 
@@ -54,10 +57,10 @@ test: ## install what the tests need, lint, then run all tests
 	@$(MAKE) --no-print-directory -j 2 build setup-test # compile while downloading
 	@scripts/check-format
 	scripts/golangci-lint run ./...
-	CGO_ENABLED=1 $(GO) vet -race $(UNWATCHED) -tags pkcs11 ./...
+	CGO_ENABLED=1 $(GO) vet -race $(UNWATCHED) $(TAGS),pkcs11 ./...
 	@echo "The packages, with the race detector, on PostgreSQL:"
-	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) $(RACED)
-	CGO_ENABLED=1 $(GO) test -race $(UNWATCHED) $(TEST) -tags pkcs11 -run Token $(WITH_TOKEN)
+	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) $(TAGS) $(RACED)
+	CGO_ENABLED=1 $(GO) test -race $(UNWATCHED) $(TEST) $(TAGS),pkcs11 -run Token $(WITH_TOKEN)
 	@echo "The whole program, and the packages that keep state, on SQLite:"
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(PLAIN) $(ON_STORES) ./test/model # with -race, the model ran on one core
 	$(GO) test $(TEST) -run Allocate ./internal/broker ./internal/engine/embedded # not with -race, which allocates

@@ -58,7 +58,7 @@ type Certificate struct {
 }
 
 func (s *server) enrol(ctx context.Context, actor registry.Actor, in *struct{ Body EnrolRequest }) (*body[Certificate], error) {
-	csr, err := parseCSR(in.Body.CSR)
+	csr, err := ParseCSR(in.Body.CSR)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (s *server) renew(ctx context.Context, actor registry.Actor, in *struct{ Bo
 	if err != nil {
 		return nil, err
 	}
-	csr, err := parseCSR(in.Body.CSR)
+	csr, err := ParseCSR(in.Body.CSR)
 	if err != nil {
 		return nil, err
 	}
@@ -94,8 +94,8 @@ func peerOf(r *http.Request) (*x509.Certificate, error) {
 	return r.TLS.PeerCertificates[0], nil
 }
 
-// parseCSR returns the DER of exactly one certificate request.
-func parseCSR(s string) ([]byte, error) {
+// ParseCSR returns the DER of exactly one certificate request.
+func ParseCSR(s string) ([]byte, error) {
 	b, rest := pem.Decode(userfile.PEM([]byte(s)))
 	if b == nil || b.Type != "CERTIFICATE REQUEST" {
 		return nil, errs.E(errs.Invalid, "csr must be a PEM block CERTIFICATE REQUEST")

@@ -103,7 +103,8 @@ type SignInCode struct {
 
 func (s *server) createSignInCode(ctx context.Context, actor registry.Actor, in *struct{ Body NewSignInCode }) (*body[SignInCode], error) {
 	expires := time.Now().Add(registry.CodeLife)
-	code, err := secret.String{}, error(nil)
+	var code secret.String
+	var err error
 	if in.Body.Purpose == registry.ForCLI {
 		code, err = s.registry.NewAccessCode(ctx, actor)
 	} else {

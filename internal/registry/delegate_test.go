@@ -145,7 +145,7 @@ func TestRefresh(t *testing.T) {
 	ctx := t.Context()
 	app := h.app(t)
 	ann := h.signedIn(t, h.member)
-	first, code := h.approved(t, ann, h.request(app))
+	first, _ := h.approved(t, ann, h.request(app))
 	wantOAuth(t, second(h.Refresh(ctx, app.ClientID(), first.Refresh, permission.All, here, "")), "invalid_scope")
 	next, err := h.Refresh(ctx, app.ClientID(), first.Refresh, 0, here, "192.0.2.4")
 	check(t, err)

@@ -217,7 +217,7 @@ func appendReading(b []byte, since int64, p Point) []byte {
 	case p.Text != "":
 		return appendText(append(b, asText<<1), p.Text)
 	case math.Abs(n) < 1<<50 && n/100 == p.Sum:
-		return binary.AppendVarint(b, int64(n)<<2|asHundredths)
+		return binary.AppendVarint(b, int64(n)<<2+asHundredths)
 	}
 	return binary.AppendUvarint(append(b, asFloat<<1), math.Float64bits(p.Sum))
 }

@@ -87,12 +87,6 @@ func (w *world) clock() time.Time {
 	return w.now
 }
 
-func (w *world) pass(d time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.now = w.now.Add(d)
-}
-
 func start(t *testing.T) *world {
 	t.Helper()
 	ctx, dir := context.Background(), t.TempDir()

@@ -182,7 +182,7 @@ func (w *world) step(s step) {
 	case "crash":
 		w.powerCut()
 	case "pass":
-		w.pass([]time.Duration{1, 4, 6, 20, 70, 400}[pick.of(6)] * time.Second)
+		w.pass(time.Duration([]int{1, 4, 6, 20, 70, 400}[pick.of(6)]) * time.Second)
 	case "change":
 		w.change(w.dir.users[pick.of(3)], pick)
 	case "illegal":
