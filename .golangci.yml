@@ -23,7 +23,7 @@ linters:
       - path: _test\.go
         linters: [bodyclose] # websocket.Dial closes it
       - path: internal/registry/
-        linters: [rowserrcheck] # core.Each checks rows.Err
+        linters: [rowserrcheck, sqlclosecheck] # core.Each checks and closes the rows
       - path: internal/door/(address|guest)\.go
         text: (before|after|links) is unused # the generic list uses them
       - path: internal/ca/token/token\.go
