@@ -170,6 +170,9 @@ func (a *api) call(ctx context.Context, method, path string, in, out any) error 
 	if err != nil {
 		return err
 	}
+	if answer.StatusCode == http.StatusNoContent {
+		return nil
+	}
 	if answer.StatusCode/100 != 2 {
 		return fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, b)
 	}

@@ -104,6 +104,12 @@ func (c *Client) CreateAuthority(ctx context.Context, org string, in CreateAutho
 	return out, err
 }
 
+// CreateBackup: start a backup.
+func (c *Client) CreateBackup(ctx context.Context, in NewBackup) (out BackupJob, err error) {
+	err = c.Do(ctx, "POST", "/backups", in, &out)
+	return out, err
+}
+
 // CreateBatch: make a token with which many devices enrol themselves, and are made by that.
 func (c *Client) CreateBatch(ctx context.Context, org string, in NewBatch) (out Batch, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/enrolments", in, &out)
@@ -516,6 +522,11 @@ func (c *Client) ExportRootKey(ctx context.Context, in RootExport) (out SealedRo
 	return out, err
 }
 
+// ForgetBackupPlace: stop backing up to a place.
+func (c *Client) ForgetBackupPlace(ctx context.Context, in BackupAddress) error {
+	return c.Do(ctx, "POST", "/backups/forget", in, nil)
+}
+
 // ForgotPassword: have a link for a new password sent; the answer does not tell whether there is such a person.
 func (c *Client) ForgotPassword(ctx context.Context, in Forgotten) error {
 	return c.Do(ctx, "POST", "/sign-in/forgotten", in, nil)
@@ -551,6 +562,18 @@ func (c *Client) GetAuditCheckpoint(ctx context.Context, q GetAuditCheckpointQue
 // GetAuditRetention: for how long audit records are kept.
 func (c *Client) GetAuditRetention(ctx context.Context) (out AuditRetention, err error) {
 	err = c.Do(ctx, "GET", "/audit/retention", nil, &out)
+	return out, err
+}
+
+// GetBackupJob: show whether a job is done.
+func (c *Client) GetBackupJob(ctx context.Context, id string) (out BackupJob, err error) {
+	err = c.Do(ctx, "GET", "/backups/jobs/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetBackups: show the places for backups, and their last results.
+func (c *Client) GetBackups(ctx context.Context) (out Backups, err error) {
+	err = c.Do(ctx, "GET", "/backups", nil, &out)
 	return out, err
 }
 
@@ -1557,6 +1580,11 @@ func (c *Client) LogIn(ctx context.Context, in LogIn) (out SignedIn, err error) 
 	return out, err
 }
 
+// NoteBackupDrill: record the result of a drill.
+func (c *Client) NoteBackupDrill(ctx context.Context, in BackupDrill) error {
+	return c.Do(ctx, "POST", "/backups/drills", in, nil)
+}
+
 // PresetLimits: set limits of an organisation, and of its devices, gateways and applications, that go by a name.
 func (c *Client) PresetLimits(ctx context.Context, org string, in LimitPreset) (out ListLimit, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/limits/preset", in, &out)
@@ -1715,6 +1743,12 @@ func (c *Client) RestartOrg(ctx context.Context, org string) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/restart", nil, nil)
 }
 
+// RestoreOrg: start to replace an organisation by its backup.
+func (c *Client) RestoreOrg(ctx context.Context, in BackupRestore) (out BackupJob, err error) {
+	err = c.Do(ctx, "POST", "/backups/restore", in, &out)
+	return out, err
+}
+
 // RetireAppToken: end an API key's token from before the last rotation now.
 func (c *Client) RetireAppToken(ctx context.Context, org string, key string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/apps/"+url.PathEscape(key)+"/token/before", nil, nil)
@@ -1780,6 +1814,16 @@ func (c *Client) RotateUserPassword(ctx context.Context, org string, name string
 func (c *Client) RotateWebhookSecret(ctx context.Context, org string, id string) (out WebhookSecret, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id)+"/secret", nil, &out)
 	return out, err
+}
+
+// SetBackupKey: set the public key for backups.
+func (c *Client) SetBackupKey(ctx context.Context, in BackupKey) error {
+	return c.Do(ctx, "POST", "/backups/key", in, nil)
+}
+
+// SetBackupRetention: set how many backups are kept.
+func (c *Client) SetBackupRetention(ctx context.Context, in BackupRetention) error {
+	return c.Do(ctx, "POST", "/backups/retention", in, nil)
 }
 
 // SetPassword: give the caller a password; other sessions end.
@@ -1962,6 +2006,12 @@ func (c *Client) UpdateUserPassword(ctx context.Context, org string, name string
 // UpdateWebhook: change, disable or enable a webhook.
 func (c *Client) UpdateWebhook(ctx context.Context, org string, id string, in UpdateWebhookRequest) (out Webhook, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id), in, &out)
+	return out, err
+}
+
+// VerifyBackups: start to check every backup.
+func (c *Client) VerifyBackups(ctx context.Context) (out BackupJob, err error) {
+	err = c.Do(ctx, "POST", "/backups/verify", nil, &out)
 	return out, err
 }
 

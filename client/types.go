@@ -192,6 +192,76 @@ type AuthorityText struct {
 	Pem string `json:"pem"`
 }
 
+// BackupAccess is as the API has it.
+type BackupAccess struct {
+	AccessKey string   `json:"access_key,omitzero"`
+	Address   string   `json:"address"`            // An absolute path, s3://BUCKET/PATH or sftp://USER@HOST/PATH.
+	CA        string   `json:"ca,omitzero"`        // S3: the authority of the endpoint, as PEM.
+	Endpoint  string   `json:"endpoint,omitzero"`  // S3: https://HOST[:PORT]. Default: Amazon.
+	HostKeys  []string `json:"host_keys,omitzero"` // SFTP: the server's public keys.
+	Region    string   `json:"region,omitzero"`
+	SecretKey string   `json:"secret_key,omitzero"`
+	SshKey    string   `json:"ssh_key,omitzero"` // SFTP: a private key without a passphrase.
+}
+
+// BackupAddress is as the API has it.
+type BackupAddress struct {
+	Address string `json:"address"`
+}
+
+// BackupDrill is as the API has it.
+type BackupDrill struct {
+	Address string `json:"address"`
+	Error   string `json:"error,omitzero"` // Empty if the drill passed.
+}
+
+// BackupJob is as the API has it.
+type BackupJob struct {
+	Done  bool   `json:"done"`
+	Error string `json:"error,omitzero"`
+	ID    string `json:"id"`
+}
+
+// BackupKey is as the API has it.
+type BackupKey struct {
+	Recipient string `json:"recipient"` // An age public key.
+	Replace   bool   `json:"replace,omitzero"`
+}
+
+// BackupPlace is as the API has it.
+type BackupPlace struct {
+	Address          string      `json:"address"`
+	Backups          []time.Time `json:"backups,omitzero"` // Oldest first.
+	Bytes            int64       `json:"bytes"`            // The data in the last backup.
+	Drill            time.Time   `json:"drill,omitzero"`
+	DrillError       string      `json:"drill_error,omitzero"`
+	Error            string      `json:"error,omitzero"` // Why the last attempt failed.
+	Overdue          string      `json:"overdue,omitzero"`
+	PendingDeletions []string    `json:"pending_deletions,omitzero"` // Deleted organisations that may still be readable here.
+	WrittenBytes     int64       `json:"written_bytes"`              // What the last backup added to the place.
+}
+
+// BackupRestore is as the API has it.
+type BackupRestore struct {
+	At   time.Time         `json:"at,omitzero"` // Default: the latest backup.
+	From BackupAccess      `json:"from"`
+	Keys map[string]string `json:"keys"` // The private keys of two parts: installation, and the organisation's id.
+}
+
+// BackupRetention is as the API has it.
+type BackupRetention struct {
+	Days   int64 `json:"days"`
+	Months int64 `json:"months"`
+	Weeks  int64 `json:"weeks"`
+}
+
+// Backups is as the API has it.
+type Backups struct {
+	Keep      BackupRetention `json:"keep"`
+	Places    []BackupPlace   `json:"places"`
+	Recipient string          `json:"recipient"` // The age public key; empty until one is set.
+}
+
 // Batch is as the API has it.
 type Batch struct {
 	Created     time.Time `json:"created"`
@@ -1213,6 +1283,12 @@ type NewApp struct {
 	Permissions []string  `json:"permissions,omitzero"` // No more than these of the role; absent: all of it.
 	Role        string    `json:"role,omitzero"`        // What it may do at most: a role of the organisation. Absent: that of its service account, or else PD_STANDARD_APP. Nobody gives more rights than they have.
 	Service     string    `json:"service,omitzero"`     // The service account that stands behind it, instead of the caller.
+}
+
+// NewBackup is as the API has it.
+type NewBackup struct {
+	TakeOver bool         `json:"take_over,omitzero"` // Write where another copy of this server wrote.
+	To       BackupAccess `json:"to,omitzero"`        // A place to add. Default: every known place.
 }
 
 // NewBatch is as the API has it.

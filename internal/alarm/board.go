@@ -44,6 +44,9 @@ func (s *Service) board(org auth.OrgID) *board {
 	return b.(*board)
 }
 
+// Reload reads an organisation's rules and alarms again, after a restore.
+func (s *Service) Reload(org auth.OrgID) { s.boards.Store(org, &board{}) }
+
 // judge stores the changes that fn finds. After an error the board starts again from what is stored.
 func (s *Service) judge(ctx context.Context, org auth.OrgID, fn func(*board, time.Time) []change) (err error) {
 	ctx = store.ForOrg(ctx, string(org))

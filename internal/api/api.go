@@ -29,6 +29,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
@@ -89,6 +90,8 @@ type Config struct {
 	// History has the stored readings, and Alarms watches them.
 	History *history.Service
 	Alarms  *alarm.Service
+	// Backups is the backups of the whole server.
+	Backups *backup.Service
 	// Queues lists and empties the queues of sessions.
 	Queues *queue.Service
 	// Restart ends the connections of an organisation and, with reset, deletes what is
@@ -128,6 +131,7 @@ type server struct {
 	limitEvents func(auth.OrgID) []quota.Event
 	history     *history.Service
 	alarms      *alarm.Service
+	backups     *backup.Service
 	promql      *prom.API
 	queues      *queue.Service
 	restart     func(context.Context, auth.OrgID, bool) error
@@ -137,7 +141,7 @@ type server struct {
 // New returns the handler for /api/, /metrics, /healthz and /readyz.
 func New(c Config) http.Handler {
 	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, usageLog: c.UsageLog, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
-		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, history: c.History, alarms: c.Alarms, promql: prom.New(), numbers: c.Metrics}
+		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, history: c.History, alarms: c.Alarms, backups: c.Backups, promql: prom.New(), numbers: c.Metrics}
 	if s.ready == nil {
 		s.ready = func(context.Context) error { return nil }
 	}

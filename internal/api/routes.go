@@ -86,6 +86,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.letterRoutes(a)
 	s.monitorRoutes(a)
 	s.historyRoutes(mux, a)
+	s.backupRoutes(a)
 
 	open(s, a, "/enrol", "enrol", "Exchange an enrolment token and a certificate request for a certificate", s.enrol)
 	open(s, a, "/renew", "renew", "Renew the certificate that the connection presents", s.renew)
@@ -380,4 +381,17 @@ func (s *server) historyRoutes(mux *http.ServeMux, a huma.API) {
 	remove(s, a, "/orgs/{org}/alarm-rules/{name}", "delete-alarm-rule", "Delete an alarm rule, and clear its alarms", s.deleteAlarmRule)
 	get(s, a, "/orgs/{org}/alarms", "list-alarms", "List alarms, standing ones first", s.listAlarms)
 	act(s, a, "/orgs/{org}/alarms/{id}/acknowledge", "acknowledge-alarm", "Acknowledge an alarm", s.acknowledgeAlarm)
+}
+
+// backupRoutes are for the server's administrators.
+func (s *server) backupRoutes(a huma.API) {
+	get(s, a, "/backups", "get-backups", "Show the places for backups, and their last results", s.getBackups)
+	act(s, a, "/backups", "create-backup", "Start a backup", s.createBackup)
+	act(s, a, "/backups/verify", "verify-backups", "Start to check every backup", s.verifyBackups)
+	act(s, a, "/backups/restore", "restore-org", "Start to replace an organisation by its backup", s.restoreOrg)
+	get(s, a, "/backups/jobs/{id}", "get-backup-job", "Show whether a job is done", s.getBackupJob)
+	end(s, a, "/backups/key", "set-backup-key", "Set the public key for backups", s.setBackupKey)
+	end(s, a, "/backups/retention", "set-backup-retention", "Set how many backups are kept", s.setBackupRetention)
+	end(s, a, "/backups/forget", "forget-backup-place", "Stop backing up to a place", s.forgetBackupPlace)
+	end(s, a, "/backups/drills", "note-backup-drill", "Record the result of a drill", s.noteBackupDrill)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/api"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
@@ -96,8 +97,10 @@ func start(t testing.TB) *fixture {
 		past.Run(t.Context()) // which has ended, so it only stops
 		must(t, readings.Close())
 	})
+	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
+	must(t, err)
 	s := httptest.NewUnstartedServer(api.Published(authority, logger, api.New(api.Config{
-		Registry: f.registry, Audit: log, Trace: traces, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
+		Registry: f.registry, Audit: log, Trace: traces, Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }
 		}, Twin: twin.New(twin.Config{DB: db, Registry: f.registry, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: logger}), Manage: managed,

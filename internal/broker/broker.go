@@ -80,6 +80,8 @@ type Config struct {
 	// Gone is told of everybody who does not exist any more; their connections may
 	// still be ending. nil: nobody is told.
 	Gone func(auth.Principal)
+	// Restored returns the value of mqtt.RestoredProperty. nil: clients get none.
+	Restored func(auth.OrgID) string
 }
 
 // preConnect bounds the bytes of a CONNECT, which come from a stranger: a will of

@@ -361,6 +361,9 @@ func (c *conn) capabilities(p *mqtt.Connect, assigned bool) mqtt.Properties {
 			q.AuthData = e.last
 		}
 	}
+	if _, asked := p.Properties.User(mqtt.RestoredProperty); asked && c.b.cfg.Restored != nil {
+		q.UserProperties = []mqtt.UserProperty{{Key: mqtt.RestoredProperty, Value: c.b.cfg.Restored(grant.Ref().Principal.Org)}}
+	}
 	if p.Properties.RequestResponseInfo.Or(false) {
 		if info, ok := c.responseInfo(grant); ok {
 			q.ResponseInfo = mqtt.Some(info)

@@ -86,6 +86,8 @@ type CA struct {
 	good   facts[[serialBits / 8]byte] // what the ledger has as issued, as long as nothing more was revoked
 	fallen atomic.Pointer[func()]      // what WhenFallen was given
 
+	verified func(context.Context, auth.OrgID, *x509.Certificate) // see WhenVerified; may be nil
+
 	public public // what everybody may know
 }
 

@@ -120,6 +120,13 @@ func (c *CA) verify(ctx context.Context, sent []*x509.Certificate, at time.Time)
 	if err != nil {
 		return err
 	}
+	if err = c.prove(a, sent, at); err == nil && c.verified != nil {
+		c.verified(ctx, a.org, sent[0])
+	}
+	return err
+}
+
+func (c *CA) prove(a anchor, sent []*x509.Certificate, at time.Time) error {
 	// What was good once, under the same authority, is good as long as both are in time.
 	pair := pairOf(a.cert, sent[0])
 	if inTime(a.cert, at) && inTime(sent[0], at) && c.proven.has(pair, 0) {
@@ -127,7 +134,7 @@ func (c *CA) verify(ctx context.Context, sent []*x509.Certificate, at time.Time)
 	}
 	trusted := x509.NewCertPool()
 	trusted.AddCert(a.cert)
-	_, err = sent[0].Verify(x509.VerifyOptions{Roots: trusted, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	_, err := sent[0].Verify(x509.VerifyOptions{Roots: trusted, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	if err != nil {
 		return errs.Wrap(errs.Unauthenticated, err, "the certificate is not valid for client authentication")
 	}

@@ -81,8 +81,8 @@ func (c credential) before() string {
 	return "until " + day(*c.Before) + ", used " + c.LastOld.String()
 }
 
-// age writes seconds as days or hours.
-func age(seconds int64) string {
+// ageText writes seconds as days or hours.
+func ageText(seconds int64) string {
 	if seconds >= 48*3600 {
 		return strconv.FormatInt(seconds/86400, 10) + " days"
 	}
@@ -129,7 +129,7 @@ func credentialReport(e *env) *cobra.Command {
 					if c.LastOther != nil {
 						other = c.LastOther.String()
 					}
-					return []string{c.Kind, c.Holder, state(c.Disabled), age(c.Age), never(c.Expires), c.LastUse.String(), other, c.before()}
+					return []string{c.Kind, c.Holder, state(c.Disabled), ageText(c.Age), never(c.Expires), c.LastUse.String(), other, c.before()}
 				})
 		},
 	}

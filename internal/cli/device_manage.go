@@ -90,7 +90,7 @@ func stateName(n *int, names ...string) string {
 	return names[*n]
 }
 
-type place struct {
+type location struct {
 	Longitude float64    `json:"longitude"`
 	Latitude  float64    `json:"latitude"`
 	Elevation *float64   `json:"elevation,omitempty"`
@@ -99,7 +99,7 @@ type place struct {
 }
 
 func deviceLocation(e *env) *cobra.Command {
-	var p place
+	var p location
 	c := &cobra.Command{
 		Use: "location TYPE ID", Short: "Show or set a device's location", Args: args(2, 2),
 		Example: "  keepmq device location pump p-7 --longitude=-0.25 --latitude 51.5",
@@ -115,7 +115,7 @@ func deviceLocation(e *env) *cobra.Command {
 				}
 				method, in = http.MethodPut, p
 			}
-			return one(c.Context(), e, r, method, join(org+"/devices", a...)+"/location", in, func(p place) error {
+			return one(c.Context(), e, r, method, join(org+"/devices", a...)+"/location", in, func(p location) error {
 				at := ""
 				if p.Measured != nil {
 					at = day(*p.Measured)

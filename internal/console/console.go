@@ -22,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/engine"
@@ -44,6 +45,8 @@ type Config struct {
 	// History has the stored readings, and Alarms watches them.
 	History *history.Service
 	Alarms  *alarm.Service
+	// Backups is the backups of the whole server.
+	Backups *backup.Service
 	// UsageLog is what organisations have used. nil: the overview has no numbers.
 	UsageLog *usage.Service
 	// Reached tells how clients reach the broker. nil: at localhost.
@@ -79,6 +82,7 @@ type Config struct {
 type server struct {
 	history  *history.Service
 	alarms   *alarm.Service
+	backups  *backup.Service
 	registry *registry.Registry
 	engine   engine.Engine
 	alerts   *alert.Service
@@ -129,7 +133,7 @@ func newServer(c Config) (*server, error) {
 	if c.Reached == nil {
 		c.Reached = func() Server { return Server{Host: "localhost", MQTTPort: 8883, URL: "https://localhost:8443"} }
 	}
-	return &server{history: c.History, alarms: c.Alarms,
+	return &server{history: c.History, alarms: c.Alarms, backups: c.Backups,
 		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, usageLog: c.UsageLog, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
 		pages: pages, assets: assets, streams: streams{person: map[string]int{}}, writeIn: writeIn,
 		base: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, standings: c.Standings,

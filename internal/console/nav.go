@@ -74,6 +74,7 @@ var navigation = []struct {
 
 // installation lists the pages of the subject "Server", which only administrators see.
 var installation = []navRow{
+	{Words: "Backups", Path: "/backups"},
 	{Words: "Server audit log", Path: "/audit"},
 }
 

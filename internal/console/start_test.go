@@ -23,6 +23,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert/webhook"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/console"
@@ -118,7 +119,9 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	must(t, err)
 	t.Cleanup(func() { must(t, readings.Close()) })
 	past := history.New(history.Config{DB: db, Registry: f.registry, Engine: e, Store: readings, Log: log})
-	h, err := console.NewWith(console.Config{History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
+	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
+	must(t, err)
+	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
 		Bridges:  bridge.New(bridge.Config{Registry: f.registry, Log: log}), // never run, so nothing is dialled
 		Registry: f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: record, Log: log, Stop: f.stop,
 		UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: log, Synced: func() engine.Tally { return engine.Tally{} },

@@ -24,6 +24,7 @@ import (
 	"github.com/keepmq/keepmq/internal/client"
 	"github.com/keepmq/keepmq/internal/edge/sources"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -203,7 +204,7 @@ func (d *device) run(ctx context.Context, c Config) error {
 		sample.sources = sources.Host()
 	}
 	up := newUplink(s, p, uplink{
-		dial: d.dial, topic: d.identity.topic, renewed: renewed, log: log, backoff: backoff{least: leastWait, most: mostWait},
+		dial: d.dial, reset: d.reset, topic: d.identity.topic, renewed: renewed, log: log, backoff: backoff{least: leastWait, most: mostWait},
 	})
 	fresh := &renewer{current: &d.current, renewed: renewed, log: log, renew: func(ctx context.Context, old *tls.Certificate) (*tls.Certificate, error) {
 		if err := d.learn(ctx); err != nil {
@@ -221,12 +222,23 @@ func (d *device) run(ctx context.Context, c Config) error {
 
 // dial connects with mutual TLS, as who the certificate says we are, to the
 // session that has no end.
-func (d *device) dial(ctx context.Context) (*client.Client, error) {
+func (d *device) dial(ctx context.Context) (*client.Client, error) { return d.connect(ctx, false) }
+
+func (d *device) reset(ctx context.Context) error {
+	c, err := d.connect(ctx, true)
+	if err != nil {
+		return err
+	}
+	return c.Close(ctx)
+}
+
+func (d *device) connect(ctx context.Context, clean bool) (*client.Client, error) {
 	cert := d.current.Load()
 	c, err := client.Dial(ctx, client.Config{
 		Address: d.settings.Broker, ClientID: d.identity.ClientID(),
 		TLS:           &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: d.roots.Load(), Certificates: []tls.Certificate{*cert}},
-		SessionExpiry: client.Never, KeepAlive: keepAlive,
+		SessionExpiry: client.Never, KeepAlive: keepAlive, CleanStart: clean,
+		Properties: mqtt.Properties{UserProperties: []mqtt.UserProperty{{Key: mqtt.RestoredProperty}}},
 	})
 	if err == nil {
 		return c, nil

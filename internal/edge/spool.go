@@ -28,7 +28,8 @@ const segmentsAtLeast = 16
 
 const maxSegment = 4 << 20
 
-// A spool keeps readings in order on disk until the server has them.
+// A spool keeps readings in order on disk until the server has them. While there is
+// room it keeps them a week longer, in case the server is restored from a backup.
 //
 // Durability: append returns when its whole batch is synced, and only then can
 // any of it be read; a batch is one interval's readings, so a crash loses at
@@ -45,6 +46,7 @@ type spool struct {
 	wake         chan struct{} // told when there is something new to read
 	protect      atomic.Uint64 // the durable position: see window
 	cursor       cursor        // of the one reader
+	delivered    deliveries    // likewise
 
 	commit sync.Mutex // a committer's own: held by append over its I/O
 	tail   file       // guarded by commit; nil: the next append makes a segment
@@ -80,7 +82,8 @@ func openSpool(d disk, limit int64, log *slog.Logger) (*spool, position, error) 
 		return nil, p, fmt.Errorf("open spool: %w", err)
 	}
 	s.protect.Store(p.Completed)
-	s.release(p.Completed)
+	s.delivered = loadDeliveries(d)
+	s.release(min(p.Completed, s.delivered.expired()))
 	return s, p, nil
 }
 
@@ -195,6 +198,9 @@ func (s *spool) commitBatch(now time.Time, readings []reading) error {
 		return nil
 	}
 	err := s.write(batch)
+	if err != nil && s.release(s.protect.Load()) { // on a full disk, delivered readings go first
+		err = s.write(batch)
+	}
 	if err == nil {
 		s.forget(reported)
 	}
@@ -224,10 +230,10 @@ func (s *spool) makeRoom(size int64) {
 		g := s.segments[i]
 		if g.last > done {
 			s.losses[lossFull] += g.lost
+			s.log.Warn("spool: full, dropped the oldest readings", "readings", g.lost)
 		}
 		s.doomed = append(s.doomed, g)
 		s.segments = slices.Delete(s.segments, i, i+1)
-		s.log.Warn("spool: full, dropped the oldest readings", "readings", g.lost)
 	}
 }
 

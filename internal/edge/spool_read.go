@@ -112,8 +112,8 @@ func (s *spool) cutDamage(g segment, last uint64, offset int64, cause error) err
 }
 
 // release forgets the segments whose readings are all done with. The last one
-// stays: append writes to it.
-func (s *spool) release(completed uint64) {
+// stays: append writes to it. It reports whether there were any.
+func (s *spool) release(completed uint64) bool {
 	var gone []segment
 	s.mu.Lock()
 	for len(s.segments) > 1 && s.segments[0].last <= completed {
@@ -122,6 +122,7 @@ func (s *spool) release(completed uint64) {
 	}
 	s.mu.Unlock()
 	s.remove(gone)
+	return len(gone) > 0
 }
 
 // savePosition makes p durable and then forgets what is done with.
@@ -134,6 +135,7 @@ func (s *spool) savePosition(p position) error {
 		return fmt.Errorf("save spool position: %w", err)
 	}
 	s.protect.Store(p.Completed)
-	s.release(p.Completed)
+	s.markDelivered(p.Completed)
+	s.release(min(p.Completed, s.delivered.expired()))
 	return nil
 }

@@ -22,6 +22,7 @@ type uplink struct {
 	position position // the durable one
 	sent     uint64   // what may have been sent, by this process or the last
 	dial     func(context.Context) (*client.Client, error)
+	reset    func(context.Context) error // starts a clean session
 	topic    func(source string) string
 	renewed  <-chan struct{} // there is a newer certificate: connect again
 	log      *slog.Logger
@@ -47,7 +48,7 @@ func (u *uplink) run(ctx context.Context) {
 			return
 		}
 		if err == nil {
-			continue // to use a new certificate
+			continue // with a new certificate or session
 		}
 		if u.position.Completed != before {
 			u.backoff.reset()
@@ -67,7 +68,7 @@ func (u *uplink) run(ctx context.Context) {
 }
 
 // connected dials and serves one connection. It returns nil if ctx ended or a
-// new certificate asks for a new connection.
+// new certificate or session asks for a new connection.
 func (u *uplink) connected(ctx context.Context) error {
 	c, err := u.dial(ctx)
 	if err != nil {
@@ -76,6 +77,9 @@ func (u *uplink) connected(ctx context.Context) error {
 	defer c.Abort()
 	if q := c.Server().MaximumQoS; q < 2 {
 		return fmt.Errorf("the server offers QoS %d at most, and readings are published with QoS 2", q)
+	}
+	if rewound, err := u.rewind(ctx, c); rewound || err != nil {
+		return err
 	}
 	// Each reading under way waits for at most one answer.
 	f := &flow{uplink: u, c: c, acks: make(chan client.Ack, window), limit: min(window, int(c.Server().ReceiveMaximum))}

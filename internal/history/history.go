@@ -108,6 +108,18 @@ func (s *Service) Created(ctx context.Context, org auth.OrgID) {
 	s.try(ctx, "start recording", s.follow(store.ForOrg(ctx, string(org)), org))
 }
 
+// Paused runs fn while nothing is recorded for org.
+func (s *Service) Paused(ctx context.Context, org auth.OrgID, fn func() error) error {
+	defer s.Created(ctx, org)
+	s.following.Lock()
+	defer s.following.Unlock()
+	if r := s.recorders[org]; r != nil {
+		r.stop()
+		delete(s.recorders, org)
+	}
+	return fn()
+}
+
 func (s *Service) followAll(ctx context.Context) error { return s.follow(store.ForAll(ctx), "") }
 
 // follow brings the recorder of one organisation, or with "" of all, in line with the settings.

@@ -263,3 +263,18 @@ func flag(v bool, bit byte) byte {
 	}
 	return 0
 }
+
+// RestoredProperty is a user property of KeepMQ. A client that sends it in CONNECT gets
+// it in CONNACK with two numbers: one that identifies the last restore of its
+// organisation, and the age of that backup in seconds. Without a restore both are 0.
+const RestoredProperty = "keepmq-restored"
+
+// User returns the value of the first user property with a name.
+func (p *Properties) User(name string) (string, bool) {
+	for _, u := range p.UserProperties {
+		if u.Key == name {
+			return u.Value, true
+		}
+	}
+	return "", false
+}

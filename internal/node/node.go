@@ -27,6 +27,7 @@ import (
 	"github.com/keepmq/keepmq/internal/api"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/ca"
@@ -39,6 +40,7 @@ import (
 	"github.com/keepmq/keepmq/internal/door"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/home"
@@ -99,6 +101,7 @@ type Node struct {
 	history  *history.Service
 	alarms   *alarm.Service
 	queues   *queue.Service
+	backups  *backup.Service
 	post     *letter.Post // nil: this server sends no e-mail
 	limitLog *quota.Log
 	https    *http.Server
@@ -131,16 +134,7 @@ func Open(ctx context.Context, c config.Config, version string, log *slog.Logger
 			err = errors.Join(err, n.Close())
 		}
 	}()
-	if n.folder, err = openFolder(c.Data); err != nil {
-		return nil, err
-	}
-	if err := n.folder.checkRole(false); err != nil {
-		return nil, err
-	}
-	if err := n.openState(ctx); err != nil {
-		return nil, err
-	}
-	if err := n.openCertificates(ctx); err != nil {
+	if err := n.openOffline(ctx); err != nil {
 		return nil, err
 	}
 	if err := n.renewCertificate(ctx); err != nil {
@@ -181,6 +175,23 @@ func Open(ctx context.Context, c config.Config, version string, log *slog.Logger
 		n.first, err = n.registry.Reissue(ctx)
 	}
 	return n, err
+}
+
+// openOffline loads all that is stored. It needs no network, except to reach PostgreSQL.
+func (n *Node) openOffline(ctx context.Context) (err error) {
+	if n.folder, err = openFolder(n.config.Data); err != nil {
+		return err
+	}
+	if !n.folder.lacks(restoreMark) {
+		return errs.E(errs.Invalid, "data folder %s: a restore was interrupted; run keepmq restore again", n.folder.path)
+	}
+	if err := n.folder.checkRole(false); err != nil {
+		return err
+	}
+	if err := n.openState(ctx); err != nil {
+		return err
+	}
+	return n.openCertificates(ctx)
 }
 
 // maxConnections is how many clients may be connected: eight of ten files, so
@@ -251,6 +262,9 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	if err := n.openHistory(); err != nil {
 		return err
 	}
+	if err := n.openBackups(ctx); err != nil {
+		return err
+	}
 	n.folder.reserve.Fill()
 	_ = n.saveAuditTail(ctx) // tendFolder tries again, and logs why not
 	return n.announceDamage(ctx)
@@ -286,6 +300,7 @@ func (n *Node) openFaces(version string) (err error) {
 		Notice:           monitor.Notice,
 		Failed:           n.noteFailed,
 		Answered:         n.answered(),
+		Restored:         n.lastRestore,
 		Gone:             n.monitor.Forget,
 		MaxConnections:   n.maxConnections(),
 		ConnectTimeout:   m.ConnectTimeout,
@@ -308,14 +323,14 @@ func (n *Node) openFaces(version string) (err error) {
 	if err != nil {
 		return err
 	}
-	pages, err := console.New(console.Config{History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
+	pages, err := console.New(console.Config{Backups: n.backups, History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents})
 	if err != nil {
 		return err
 	}
 	mux := http.NewServeMux()
 	metrics, count := n.metrics(version)
-	rest := api.New(api.Config{Registry: n.registry, Queues: n.queues, History: n.history, Alarms: n.alarms, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
+	rest := api.New(api.Config{Registry: n.registry, Backups: n.backups, Queues: n.queues, History: n.history, Alarms: n.alarms, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Restart: n.broker.Restart, Certificates: n.certificates.Sources, Metrics: metrics})
 	mux.Handle("/api/", count(rest))
 	mux.Handle("/metrics", rest)
@@ -445,6 +460,7 @@ func (n *Node) Run(ctx context.Context) error {
 		part("lost passwords", func() error { n.registry.AnswerForgotten(ctx); return nil })
 	}
 	part("data folder", func() error { n.tendFolder(ctx); return nil })
+	part("backups", func() error { n.backups.Run(ctx); return nil })
 	part("queue warnings", func() error { n.queues.Warn(ctx); return nil })
 	part("queue policy", func() error { n.queues.FollowPolicy(ctx); return nil })
 	part("audit", func() error { n.keepAudit(ctx); return nil })

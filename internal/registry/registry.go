@@ -217,3 +217,8 @@ func (r *Registry) Changes(ctx context.Context) iter.Seq2[auth.Change, error] {
 func (r *Registry) Atomically(ctx context.Context, a Actor, org auth.OrgID, edit func(context.Context) error) error {
 	return r.core.Atomically(ctx, a, org, edit)
 }
+
+// Restored makes the rows of an organisation take effect after a restore replaced them.
+func (r *Registry) Restored(org auth.OrgID) {
+	r.core.Announce(core.Effect{Org: org, Everyone: true, Limits: &core.LimitKey{Org: org}, Locks: true, Gates: true, Authorities: true, Names: true, Certificates: true})
+}

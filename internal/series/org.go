@@ -104,15 +104,23 @@ func (o *org) load(ctx context.Context) error {
 		return nil
 	}
 	sealer, err := o.s.options.Sealer(ctx, o.id)
-	if err != nil {
-		return err
+	if err == nil {
+		err = o.read(sealer)
 	}
+	if err == nil {
+		o.sealer = sealer
+	}
+	return err
+}
+
+// read replaces what is in memory by what is stored.
+func (o *org) read(sealer Sealer) error {
 	it, err := o.s.db.NewIter(&pebble.IterOptions{LowerBound: key(o.id, 0), UpperBound: key(o.id, keyBlock)})
 	if err != nil {
 		return err
 	}
-	o.sources, o.channels = map[string]map[string]*channel{}, 0
-	o.account(-int(o.unflushed.Load())) // of an earlier attempt
+	o.sources, o.channels, o.position, o.horizon = map[string]map[string]*channel{}, 0, 0, 0
+	o.account(-int(o.unflushed.Load()))
 	byID := map[int64]*channel{}
 	for it.First(); it.Valid() && err == nil; it.Next() {
 		var d decoder
@@ -138,10 +146,7 @@ func (o *org) load(ctx context.Context) error {
 		}
 		err = d.err
 	}
-	if err = errors.Join(err, it.Close()); err == nil {
-		o.sealer = sealer
-	}
-	return err
+	return errors.Join(err, it.Close())
 }
 
 func (o *org) add(c *channel) {

@@ -28,6 +28,7 @@ type desk struct {
 	home string
 	org  string   // that commands go to
 	args []string // of the server
+	env  []string // of commands
 }
 
 func newDesk(t *testing.T, dir string, args ...string) *desk {
@@ -57,7 +58,8 @@ func (d *desk) keepmq(want string, args ...string) {
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "login.json"), login, 0o600)); err != nil {
 		d.t.Fatal(err)
 	}
-	c.Env = []string{"XDG_CONFIG_HOME=" + d.home, "KEEPMQ_CA=" + d.s.CAFile, "KEEPMQ_ORG=" + d.org}
+	c.Dir = d.home
+	c.Env = append([]string{"XDG_CONFIG_HOME=" + d.home, "KEEPMQ_CA=" + d.s.CAFile, "KEEPMQ_ORG=" + d.org}, d.env...)
 	if out, err := c.CombinedOutput(); !regexp.MustCompile(want).Match(out) {
 		d.t.Fatalf("keepmq %v: %v, want %q in:\n%s", args, err, want, out)
 	}

@@ -270,8 +270,8 @@ func TestSessionTakeoverBetweenPrincipals(t *testing.T) {
 	if code := d.publish("iot-2/evt/x/fmt/json", "{}", false); code.IsError() {
 		t.Fatal(code)
 	}
-	if got := first.ping(); len(got) != 1 {
-		t.Errorf("the owner received %d messages, want 1", len(got))
+	if _, ok := first.next().(*mqtt.Publish); !ok { // a PINGRESP could overtake a stored message
+		t.Error("the owner did not receive the message")
 	}
 	if !ack.Code.IsError() && len(intruder.ping()) != 0 {
 		t.Error("the other received a message")

@@ -123,6 +123,9 @@ func (c *claim) run(l *loop) {
 // be claimed on a full disk, and when there are too many: how else would its
 // queue become shorter.
 func (c *claim) refusal(l *loop, s *session, keeps bool) error {
+	if c.o.importing.Load() {
+		return errImporting()
+	}
 	if !keeps {
 		return nil
 	}

@@ -161,6 +161,12 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	if e.warn = o.Warn; e.warn == nil {
 		e.warn = func(engine.Queue, engine.Warning) {}
 	}
+	if o.Damaged == nil {
+		o.Damaged = func(r damage.Report) error {
+			e.log.Error("the message store was damaged: " + r.String())
+			return nil
+		}
+	}
 	if o.Aside == "" {
 		o.Aside = e.fs.PathJoin(o.Dir, damage.Folder)
 	}
@@ -170,7 +176,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		return nil, fmt.Errorf("open message store in %s: %w", o.Dir, err)
 	}
 	e.loop = newLoop(e)
-	if err := e.load(ctx); err != nil {
+	if err := e.load(ctx, nil); err != nil {
 		return nil, errors.Join(fmt.Errorf("open message store in %s: %w", o.Dir, err), e.closeStore())
 	}
 	e.loop.start()

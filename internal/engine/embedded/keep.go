@@ -15,6 +15,9 @@ func (p *publication) run(l *loop) {
 	case l.failed() != nil:
 		p.refuse(l, l.failed())
 		return
+	case p.o.importing.Load():
+		p.refuse(l, errImporting())
+		return
 	case p.from != nil && !p.from.held():
 		// Whoever sent it was taken over or dropped in the meantime.
 		p.refuse(l, engine.ErrLost)

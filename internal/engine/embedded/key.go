@@ -16,6 +16,7 @@ const keyVersion = 1
 // The kinds of keys. The values are stored: never renumber them.
 const (
 	keyMeta     byte = 'a' // name: what concerns the whole store
+	keyImport   byte = 'b' // org, 0: an Import is under way
 	keyCursor   byte = 'c' // org, session: where its queue begins and ends
 	keyGarbage  byte = 'g' // org, session: its queue is still to be removed
 	keyGaps     byte = 'h' // org, session, offset of a pack
@@ -34,8 +35,9 @@ const (
 
 // orgKinds are the kinds of keys that belong to an organisation.
 var orgKinds = [...]byte{
-	keyCursor, keyGarbage, keyGaps, keyReceived, keyMessage, keyRefs, keySession,
+	keyImport, keyCursor, keyGaps, keyReceived, keyMessage, keyRefs, keySession,
 	keyQueue, keyRetained, keySub, keyTotals, keyClosed, keyWill,
+	keyGarbage, // last: during an Import, the sweeper must not find it before its queue
 }
 
 func metaKey(name string) []byte {

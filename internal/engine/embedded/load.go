@@ -12,7 +12,8 @@ import (
 
 // load reads what must be in memory: sessions, subscriptions, packet
 // identifiers and where queues begin and end. Queues stay where they are.
-func (e *Engine) load(ctx context.Context) error {
+// It loads one organisation or, with nil, all.
+func (e *Engine) load(ctx context.Context, only *org) error {
 	l := e.loop
 	steps := []struct {
 		kind byte
@@ -28,11 +29,18 @@ func (e *Engine) load(ctx context.Context) error {
 		{keyClosed, l.loadClosed},
 	}
 	for _, s := range steps {
-		if err := e.each(ctx, s.kind, s.load); err != nil {
+		prefix := kindKey(nil, s.kind)
+		if only != nil {
+			prefix = orgKey(nil, s.kind, only.id)
+		}
+		if err := eachIn(ctx, e.db, prefix, s.load); err != nil {
 			return err
 		}
 	}
 	e.orgs.Range(func(_, v any) bool {
+		if only != nil && only != v {
+			return true
+		}
 		for _, s := range v.(*org).numbered {
 			l.resume(s)
 		}
@@ -42,9 +50,12 @@ func (e *Engine) load(ctx context.Context) error {
 }
 
 // each calls fn with every key and value of a kind.
-func (e *Engine) each(ctx context.Context, kind byte, fn func(k parsedKey, v []byte) error) (err error) {
-	prefix := kindKey(nil, kind)
-	it, err := e.db.NewIterWithContext(ctx, &pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
+func (e *Engine) each(ctx context.Context, kind byte, fn func(k parsedKey, v []byte) error) error {
+	return eachIn(ctx, e.db, kindKey(nil, kind), fn)
+}
+
+func eachIn(ctx context.Context, from pebble.Reader, prefix []byte, fn func(k parsedKey, v []byte) error) (err error) {
+	it, err := from.NewIterWithContext(ctx, &pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
 	if err != nil {
 		return err
 	}
@@ -80,6 +91,8 @@ func (l *loop) loadTotals(k parsedKey, v []byte) error {
 	t, err := parseTotals(v)
 	o.retainedCount.Store(t.count)
 	o.retainedBytes.Store(t.bytes)
+	o.retained.Lock()
+	defer o.retained.Unlock()
 	o.retained.count, o.retained.bytes = t.count, t.bytes
 	return err
 }

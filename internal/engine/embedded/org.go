@@ -16,10 +16,11 @@ type org struct {
 	e  *Engine
 	id auth.OrgID
 
-	tree   topic.Tree[interest]
-	sealer atomic.Pointer[Sealer]
-	drops  atomic.Int64 // how often all of it was dropped
-	limits atomic.Pointer[quota.Limits]
+	tree      topic.Tree[interest]
+	sealer    atomic.Pointer[Sealer]
+	drops     atomic.Int64 // how often all of it was dropped
+	importing atomic.Bool  // nothing may be claimed or kept
+	limits    atomic.Pointer[quota.Limits]
 	totals
 
 	// Of the loop.

@@ -41,9 +41,7 @@ func (e *Engine) finishRepair(ctx context.Context, plan *salvage.Plan, report fu
 		for _, org := range slices.Compact(orgs) {
 			found.Losses = append(found.Losses, damage.Loss{Org: string(org), What: r.missing[org].describe(org == anyOrg)})
 		}
-		if report == nil {
-			e.log.Error("the message store was damaged: " + found.String())
-		} else if err := report(found); err != nil {
+		if err := report(found); err != nil {
 			return err
 		}
 	}

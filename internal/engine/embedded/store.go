@@ -59,7 +59,7 @@ func (e *Engine) openStore(ctx context.Context, o Options) (err error) {
 		return errors.Join(openError(err), e.lock.Close())
 	}
 	if err = errors.Join(e.health.failure(), e.beginEpoch()); err == nil {
-		err = e.finishRepair(ctx, plan, o.Damaged)
+		err = errors.Join(e.undoImports(ctx, o.Damaged), e.finishRepair(ctx, plan, o.Damaged))
 	}
 	g.Arm()
 	if err != nil {

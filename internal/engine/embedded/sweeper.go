@@ -207,7 +207,7 @@ func (c *sweep) run(l *loop) {
 		f := &c.found[i]
 		l.building.delete(f.expiry)
 		v, ok := l.e.orgs.Load(f.key.org)
-		if !ok {
+		if !ok || v.(*org).importing.Load() { // then readers skip what has expired
 			continue
 		}
 		o := v.(*org)

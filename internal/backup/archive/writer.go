@@ -1,0 +1,202 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"filippo.io/age"
+	"github.com/klauspost/compress/s2"
+)
+
+const (
+	minChunk  = 256 << 10
+	meanChunk = 1 << 20 // beyond minChunk
+	maxChunk  = 4 << 20
+	slice     = 64 << 10 // of a chunk, between two calls of Pace
+
+	keyPurpose = "backup key"
+)
+
+// A Ring holds the secrets of the server that writes.
+type Ring interface {
+	MAC(purpose string, parts ...[]byte) []byte
+	Seal(purpose string, plaintext []byte) ([]byte, error)
+	Open(purpose string, sealed []byte) ([]byte, error)
+}
+
+// A Writer writes one backup. Chunks that are there already, also from an
+// interrupted backup, are not written again.
+type Writer struct {
+	Archive
+	Ring      Ring
+	Recipient string // the operator's public key
+	Time      time.Time
+	Pace      func() // is called often, and may pause
+	Written   int64  // bytes of new chunks
+
+	index  Index
+	plain  []byte
+	sealed bytes.Buffer
+	packer *s2.Writer
+}
+
+// ParseRecipient reads an age public key.
+func ParseRecipient(text string) (age.Recipient, error) {
+	all, err := age.ParseRecipients(strings.NewReader(text))
+	if err != nil || len(all) != 1 {
+		return nil, errors.New("the key must be one age public key, which starts with age1")
+	}
+	return all[0], nil
+}
+
+// WritePart writes the streams of a part. about is stored with them.
+func (w *Writer) WritePart(ctx context.Context, name string, about any, streams map[string]Records) error {
+	key, to, err := w.keyOf(ctx, name)
+	if err != nil {
+		return err
+	}
+	stored, err := w.List(ctx, path.Join("data", name))
+	if err != nil {
+		return err
+	}
+	slices.Sort(stored)
+	part, m := Part{Key: key}, Manifest{Time: w.Time, Part: name, Streams: map[string][]Chunk{}}
+	for stream, records := range streams {
+		err := w.split(ctx, records, func(hash []byte) error {
+			c := Chunk{hex.EncodeToString(w.Ring.MAC("backup chunk", []byte(key), hash)[:16]), hash}
+			m.Streams[stream], part.Chunks = append(m.Streams[stream], c), append(part.Chunks, c.Name)
+			_, there := slices.BinarySearch(stored, c.Name)
+			_, damaged := slices.BinarySearch(stored, c.Name+suspect)
+			if there && !damaged {
+				return nil
+			}
+			object := path.Join("data", name, c.Name)
+			if err := w.putChunk(ctx, object, to); err != nil || !damaged {
+				return err
+			}
+			return w.Delete(ctx, object+suspect)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if m.About, err = json.Marshal(about); err != nil {
+		return err
+	}
+	text, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	if w.index.Parts == nil {
+		w.index.Parts = map[string]Part{}
+	}
+	part.Manifest, err = encrypt(to, text)
+	w.index.Parts[name] = part
+	return err
+}
+
+// split collects records in w.plain, and calls chunk at each boundary.
+func (w *Writer) split(ctx context.Context, records Records, chunk func(hash []byte) error) error {
+	h := sha256.New()
+	cut := func() error {
+		err := errors.Join(ctx.Err(), chunk(h.Sum(nil)))
+		w.index.Bytes += int64(len(w.plain))
+		w.plain = w.plain[:0]
+		h.Reset()
+		return err
+	}
+	err := records(func(key, value []byte) error {
+		start := len(w.plain)
+		w.plain = appendRecord(w.plain, key, value)
+		record := w.plain[start:]
+		h.Write(record)
+		w.Pace()
+		if len(w.plain) >= maxChunk || len(w.plain) >= minChunk && int(crc32.ChecksumIEEE(record)%meanChunk) < len(record) {
+			return cut()
+		}
+		return nil
+	})
+	if err != nil || len(w.plain) == 0 {
+		return err
+	}
+	return cut()
+}
+
+func (w *Writer) putChunk(ctx context.Context, name string, to age.Recipient) error {
+	w.sealed.Reset()
+	sum := sha256.New()
+	sum.Write([]byte(name + "\x00"))
+	sealer, err := age.Encrypt(io.MultiWriter(&w.sealed, sum), to)
+	if err != nil {
+		return err
+	}
+	if w.packer == nil {
+		w.packer = s2.NewWriter(nil, s2.WriterConcurrency(1), s2.WriterBlockSize(slice))
+	}
+	w.packer.Reset(sealer)
+	for piece := range slices.Chunk(w.plain, slice) {
+		_, _ = w.packer.Write(piece) // Close reports it
+		w.Pace()
+	}
+	if err := errors.Join(w.packer.Close(), sealer.Close()); err != nil {
+		return err
+	}
+	w.Written += int64(w.sealed.Len())
+	return w.Put(ctx, name, sum.Sum(w.sealed.Bytes()))
+}
+
+// keyOf returns the part's key for the operator's present key, and makes one if there is none.
+func (w *Writer) keyOf(ctx context.Context, part string) (name string, public age.Recipient, err error) {
+	dir, purpose := path.Join("keys", part), keyPurpose+" "+part+" "+w.Recipient
+	names, err := w.List(ctx, dir)
+	if err != nil {
+		return "", nil, err
+	}
+	slices.Sort(names)
+	var k partKey
+	for _, name := range names {
+		if err := w.getJSON(ctx, path.Join(dir, name), &k); errors.Is(err, ErrDamaged) || errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return "", nil, err
+		}
+		if text, err := w.Ring.Open(purpose+name+string(checksum(name, k.Private)), k.Public); err == nil {
+			public, err = ParseRecipient(string(text))
+			return name, public, err
+		}
+	}
+	operator, err := ParseRecipient(w.Recipient)
+	if err != nil {
+		return "", nil, err
+	}
+	pair, err := age.GenerateX25519Identity()
+	if err != nil {
+		return "", nil, err
+	}
+	text := []byte(pair.Recipient().String())
+	name = hex.EncodeToString(w.Ring.MAC(keyPurpose, text)[:16])
+	if k.Private, err = encrypt(operator, []byte(pair.String())); err == nil {
+		k.Public, err = w.Ring.Seal(purpose+name+string(checksum(name, k.Private)), text)
+	}
+	if err != nil {
+		return "", nil, err
+	}
+	return name, pair.Recipient(), w.putJSON(ctx, path.Join(dir, name), k)
+}
+
+// Commit writes the index, and returns it. Only then does the backup exist.
+func (w *Writer) Commit(ctx context.Context) (Index, error) {
+	w.index.Version, w.index.Time = version, w.Time
+	return w.index, w.putJSON(ctx, indexName(w.Time), w.index)
+}

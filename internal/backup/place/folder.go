@@ -1,0 +1,88 @@
+package place
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+)
+
+// partial is the name of the object that is being written.
+const partial = "partial"
+
+type folder struct{ *os.Root }
+
+func openFolder(dir string) (Place, error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, fmt.Errorf("%w; mount the disk or create the folder", err)
+	}
+	return folder{root}, nil
+}
+
+func (d folder) Put(_ context.Context, name string, data []byte) error {
+	if err := d.MkdirAll(path.Dir(name), 0o700); err != nil {
+		return err
+	}
+	f, err := d.OpenFile(partial, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		_ = d.Remove(partial)
+		return err
+	}
+	if err := d.Rename(partial, name); err != nil {
+		return err
+	}
+	return d.syncAbove(name)
+}
+
+func (d folder) syncAbove(name string) error {
+	for name != "." {
+		name = path.Dir(name)
+		f, err := d.Open(name)
+		if err == nil {
+			err = errors.Join(f.Sync(), f.Close())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d folder) Get(_ context.Context, name string) ([]byte, error) {
+	f, err := d.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return readObject(f)
+}
+
+func (d folder) List(_ context.Context, dir string) ([]string, error) {
+	f, err := d.Open(dir)
+	if err != nil {
+		return nil, unlessMissing(err)
+	}
+	defer f.Close()
+	return f.Readdirnames(0)
+}
+
+func (d folder) Delete(_ context.Context, name string) error {
+	if err := d.Remove(name); err != nil {
+		return unlessMissing(err)
+	}
+	return d.syncAbove(name)
+}
+
+func unlessMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

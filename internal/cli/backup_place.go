@@ -1,0 +1,129 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/url"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"filippo.io/age"
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/backup"
+	"github.com/keepmq/keepmq/internal/backup/archive"
+	"github.com/keepmq/keepmq/internal/backup/place"
+	"github.com/keepmq/keepmq/internal/userfile"
+)
+
+const placeHelp = `A place is a folder, s3://BUCKET/PATH or sftp://USER@HOST/PATH.
+S3 takes AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY from the environment, and if
+needed AWS_ENDPOINT_URL, AWS_REGION and AWS_CA_BUNDLE. SFTP takes --ssh-key.`
+
+// placeFlags name a place for backups.
+type placeFlags struct{ address, sshKey, knownHosts string }
+
+func (p *placeFlags) register(c *cobra.Command, name, help string) {
+	c.Flags().StringVar(&p.address, name, "", help)
+	c.Flags().StringVar(&p.sshKey, "ssh-key", "", "SFTP: file with a private key that has no passphrase")
+	c.Flags().StringVar(&p.knownHosts, "known-hosts", "~/.ssh/known_hosts", "SFTP: file with the host's public key")
+}
+
+// access collects the credentials for the place.
+func (p *placeFlags) access() (a place.Access, err error) {
+	if !strings.Contains(p.address, "://") {
+		if a.Address, err = userfile.Path(p.address); err == nil {
+			a.Address, err = filepath.Abs(a.Address)
+		}
+		return a, err
+	}
+	u, err := url.Parse(strings.TrimSuffix(p.address, "/"))
+	if err != nil {
+		return a, errors.New("the place is not a valid URL") // which may hold a password
+	}
+	var file []byte
+	switch u.Scheme {
+	case "s3":
+		if name := os.Getenv("AWS_CA_BUNDLE"); name != "" {
+			file, err = userfile.ReadPEM(name)
+		}
+		a = place.Access{Endpoint: first(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")), Region: first(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+			AccessKey: os.Getenv("AWS_ACCESS_KEY_ID"), SecretKey: os.Getenv("AWS_SECRET_ACCESS_KEY"), CA: string(file)}
+	case "sftp":
+		if p.sshKey == "" {
+			return a, hint("make one just for backups with ssh-keygen, because the server stores it", "SFTP needs --ssh-key")
+		}
+		if me, err := user.Current(); err == nil && u.User == nil {
+			u.User = url.User(me.Username)
+		}
+		if file, err = userfile.ReadText(p.sshKey); err != nil {
+			return a, err
+		}
+		a.SSHKey = string(file)
+		if p.knownHosts, err = userfile.Path(p.knownHosts); err == nil {
+			a.HostKeys, err = place.KnownKeys(p.knownHosts, u)
+		}
+	}
+	a.Address = u.String()
+	return a, err
+}
+
+// open connects to the place from this machine.
+func (p *placeFlags) open(ctx context.Context, use func(archive.Archive) error) error {
+	a, err := p.access()
+	if err != nil {
+		return err
+	}
+	in, err := place.Open(ctx, a)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	return use(archive.Archive{Place: in})
+}
+
+// sourceFlags name a backup, and the key that opens it.
+type sourceFlags struct {
+	placeFlags
+	identity, at string
+
+	keys []age.Identity // set by parse
+	time time.Time
+}
+
+func (s *sourceFlags) register(c *cobra.Command, help string) {
+	s.placeFlags.register(c, "from", help)
+	c.Flags().StringVar(&s.identity, "identity", backupKeyFile, "file with the private key")
+	c.Flags().StringVar(&s.at, "at", "", "take the last backup up to this time (default: the latest)")
+}
+
+func (s *sourceFlags) parse() error {
+	const advice = "give the file that keepmq backup key wrote, with --identity"
+	text, err := userfile.ReadText(s.identity)
+	if err != nil {
+		return hint(advice, "%v", err)
+	}
+	var keys []byte
+	for line := range bytes.Lines(text) {
+		keys = append(append(keys, bytes.ToUpper(bytes.TrimSpace(line))...), '\n')
+	}
+	if s.keys, err = age.ParseIdentities(bytes.NewReader(keys)); err != nil {
+		return hint(advice, "%s is not an age private key", s.identity)
+	}
+	if s.at != "" {
+		s.time, err = parseTime(s.at, time.Now())
+	}
+	return err
+}
+
+func (s *sourceFlags) unlock(ctx context.Context, in archive.Archive) (*backup.Source, error) {
+	b, err := in.At(ctx, s.time)
+	if err != nil {
+		return nil, err
+	}
+	return backup.Unlock(ctx, b, s.keys)
+}

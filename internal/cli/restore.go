@@ -1,0 +1,158 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/backup"
+	"github.com/keepmq/keepmq/internal/backup/archive"
+	"github.com/keepmq/keepmq/internal/config"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/node"
+)
+
+func restoreCommand(e *env) *cobra.Command {
+	var from sourceFlags
+	var data, file string
+	var yes bool
+	c := &cobra.Command{
+		Use: "restore --from PLACE", Short: "Restore a server, or one organisation, from a backup", Args: args(0, 0),
+		Long: "With --data, restore into a new data folder; that needs no server.\n" +
+			"With only --org, replace that organisation in the running server.\n\n" + placeHelp,
+		Example: "  keepmq restore --from /mnt/usb --identity key.txt --data new-data\n  keepmq restore --from /mnt/usb --identity key.txt --org acme --at 2026-05-01",
+		RunE: func(c *cobra.Command, _ []string) error {
+			ctx, oneOrg := c.Context(), c.Flags().Changed("org") // never $KEEPMQ_ORG
+			if from.address == "" || data == "" && !oneOrg {
+				return usage(c, "give --from, and --data for a new server or --org for one organisation of the running server")
+			}
+			if err := from.parse(); err != nil {
+				return err
+			}
+			return from.open(ctx, func(in archive.Archive) error {
+				src, err := from.unlock(ctx, in)
+				if err == nil && oneOrg {
+					err = src.Only(e.org)
+				}
+				if err == nil && data == "" {
+					err = e.restoreOrg(ctx, &from, src, yes)
+				} else if err == nil {
+					err = e.restoreFolder(ctx, src, data, file)
+				}
+				if err != nil {
+					return err
+				}
+				return e.result(map[string]any{"backup": src.Time, "organisations": src.Orgs()}, func() error { return e.restored(src, data, file) })
+			})
+		},
+	}
+	from.register(c, "the place with the backups")
+	c.Flags().StringVar(&data, "data", "", "the new data folder")
+	c.Flags().StringVar(&file, "config", "", "configuration file that names an empty PostgreSQL database (default: SQLite)")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask before replacing an organisation")
+	return c
+}
+
+func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Source, yes bool) error {
+	a, err := from.access()
+	if err == nil && !yes {
+		err = e.confirmed(fmt.Sprintf("Replace organisation %s by its backup of %s? All that it has stored since is lost.", src.Orgs()[0], day(src.Time)), "nothing was restored")
+	}
+	if err != nil {
+		return err
+	}
+	return e.backupJob(ctx, "/backups/restore", map[string]any{"from": a, "at": src.Time, "keys": src.Keys()})
+}
+
+func (e *env) restoreFolder(ctx context.Context, src *backup.Source, data, file string) error {
+	c, err := config.Load(file)
+	if c.Data = data; err == nil {
+		err = c.Validate()
+	}
+	if err != nil {
+		return mistakes(err)
+	}
+	return node.Restore(ctx, c, src, logger(e.errw, c.Log))
+}
+
+func (e *env) restored(src *backup.Source, data, file string) error {
+	fmt.Fprintf(e.out, "Restored the backup of %s.\nWhat you revoked or removed after that time is back: revoke it again.\n", day(src.Time))
+	if data == "" {
+		return nil
+	}
+	if len(src.Deleted) > 0 {
+		fmt.Fprintln(e.out, "Left out, because they were deleted:", printable(strings.Join(src.Deleted, ", ")))
+	}
+	if file != "" {
+		data += " --config " + file
+	}
+	return e.facts("Start it", "keepmq serve --data "+data, "Resume backups", "keepmq backup create --take-over")
+}
+
+func backupDrill(e *env) *cobra.Command {
+	var from sourceFlags
+	var dir string
+	c := &cobra.Command{
+		Use: "drill", Short: "Restore the last backup aside, start it and check it", Args: args(0, 0),
+		Long: "Restore a backup into a temporary folder on this machine, start the copy without a\n" +
+			"network, check it, and delete it. The server records the result.\n\n" + placeHelp,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := from.parse(); err != nil {
+				return err
+			}
+			r, status, err := e.backups(c.Context())
+			places := status.Places
+			if from.address != "" {
+				a, invalid := from.access()
+				if !slices.ContainsFunc(places, func(p client.BackupPlace) bool { return p.Address == a.Address }) {
+					r = nil
+				}
+				places, err = []client.BackupPlace{{Address: a.Address}}, invalid
+			}
+			if err != nil {
+				return err
+			}
+			if len(places) == 0 {
+				return hint("run: keepmq backup create --to PLACE", "there are no backups")
+			}
+			for _, p := range places {
+				from.address = p.Address
+				err = errors.Join(err, from.open(c.Context(), func(in archive.Archive) error { return e.drill(c.Context(), r, &from, in, dir) }))
+			}
+			return err
+		},
+	}
+	from.register(c, "the place to try (default: every place of the server)")
+	c.Flags().StringVar(&dir, "dir", "", "folder with room for the copy (default: the temporary folder)")
+	return c
+}
+
+// drill tries one place, and tells the result to r unless that is nil.
+func (e *env) drill(ctx context.Context, r *remote, from *sourceFlags, in archive.Archive, dir string) error {
+	var found node.DrillReport
+	src, err := from.unlock(ctx, in)
+	if err == nil {
+		found, err = node.Drill(ctx, dir, src)
+	}
+	outcome := map[string]string{"address": from.address}
+	if err != nil {
+		outcome["error"] = fmt.Sprintf("%.900s", err)
+		err = fmt.Errorf("the drill of %s failed: %s", from.address, outcome["error"])
+	} else {
+		err = e.result(map[string]any{"address": from.address, "found": found}, func() error {
+			return e.facts("Drill passed", from.address, "Backup", day(found.Backup), "Organisations", fmt.Sprint(found.Orgs), "Devices", fmt.Sprint(found.Devices),
+				"Audit entries", fmt.Sprint(found.Audit), "Queued messages", fmt.Sprint(found.Queued), "Retained messages", fmt.Sprint(found.Retained))
+		})
+	}
+	if r == nil {
+		e.note("The result is not recorded: you are not signed in to a server that uses this place.")
+		return err
+	}
+	return errors.Join(err, errs.While("record the result", r.call(ctx, http.MethodPost, "/backups/drills", outcome, nil)))
+}

@@ -1,0 +1,13 @@
+// An administrator looks at one good place for backups, and one whose drill failed.
+import { params, report } from "../clients/lib.mjs";
+import { browser, context, open, signIn, shot } from "./browser.mjs";
+
+const page = await open(await context({ colorScheme: "light" }));
+await signIn(page, params.signIn);
+await page.goto(new URL("/backups", params.console).href);
+report("states", await page.locator("table .badge").allTextContents());
+report("reason", await page.getByText("<b>a chunk is damaged").count());
+await shot(page, "backups");
+await page.setViewportSize({ width: 360, height: 800 });
+report("too wide", await page.evaluate(() => document.documentElement.scrollWidth > innerWidth));
+await browser.close();
