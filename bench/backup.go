@@ -119,7 +119,7 @@ func (k backups) latency(ctx context.Context, b *bench, r *Result) error {
 		measure := func(name string) error {
 			m, err := l.steady(steadyRate, b.seconds, b.watch(r.Name, k.Broker, n))
 			if err == nil {
-				r.add(name, k.Peer.Name(), percentile(m.latency, 0.99).Seconds()*1000)
+				r.add(name, k.Peer.Name(), float64(percentile(m.latency, 0.99))/float64(time.Millisecond))
 			}
 			return err
 		}
