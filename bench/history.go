@@ -77,7 +77,7 @@ func measureHistory(ctx context.Context, r *Result, name string, to recorder, p 
 	if err := sendWalks(ctx, to, historyDevices, 1, 1, yearMinutes, time.Minute); err != nil {
 		return err
 	}
-	if err := pause(ctx, 20*time.Second); err != nil { // both merge files in the background
+	if err := pause(ctx, 50*time.Second); err != nil { // both merge files in the background
 		return err
 	}
 	for range 5 {

@@ -57,6 +57,7 @@ func (s *Service) Run(ctx context.Context) {
 	defer memory.Stop()
 	defer follow.Stop()
 	defer expire.Stop()
+	unflushed, changed := s.Store.Unflushed(), time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -64,7 +65,12 @@ func (s *Service) Run(ctx context.Context) {
 		case <-follow.C:
 			s.try(ctx, "start recording", s.followAll(ctx))
 		case <-memory.C:
-			if s.Store.Unflushed() > series.FlushAt {
+			if n := s.Store.Unflushed(); n != unflushed {
+				unflushed, changed = n, time.Now()
+			}
+			// A lull, as after an import, is a cheap time to free memory and the journal's space.
+			if unflushed > series.FlushAt || unflushed > series.FlushAt/8 && time.Since(changed) > 15*time.Second {
+				changed = time.Now()
 				s.try(ctx, "flush readings", s.tend(ctx, false))
 			}
 		case <-expire.C:

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -67,7 +68,7 @@ func Open(o Options) (*Store, error) {
 	guard := pebblefs.New(o.FS, s.fail, func() bool { return false })
 	s.witness = salvage.NewWitness(guard, o.Dir, orgOfKey)
 	options := &pebble.Options{FS: s.witness, FormatMajorVersion: pebble.FormatWALSyncChunks, MemTableSize: 8 << 20, MemTableStopWritesThreshold: 4,
-		CacheSize: 16 << 20, Logger: logger{s}}
+		CacheSize: 16 << 20, FlushDelayDeleteRange: time.Second, Logger: logger{s}}
 	options.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone }) // values are sealed
 	err := repair(o)
 	if err == nil {
