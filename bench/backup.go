@@ -14,7 +14,7 @@ import (
 	"filippo.io/age"
 )
 
-// backupRow backs up and restores two amounts of queued messages, and measures latency beside the larger.
+// backupRow backs up and restores two amounts of queued messages, and measures latency beside a backup.
 func backupRow(ctx context.Context, b *bench, r *Result) error {
 	return b.each(ctx, r, onlyOurs, func(p Peer) error {
 		return b.fresh(ctx, p, "", func(broker *Broker) error {
@@ -25,18 +25,18 @@ func backupRow(ctx context.Context, b *bench, r *Result) error {
 			k := backups{broker, broker.proc.cmd.Dir}
 			err = errors.Join(os.WriteFile(filepath.Join(k.dir, "key.txt"), []byte(key.String()), 0o600),
 				k.api.post(ctx, "/backups/key", map[string]string{"recipient": key.Recipient().String()}, nil))
-			for _, step := range [][2]int{{0, 100}, {100, 1000}} {
+			for _, step := range []func() error{
+				func() error { return k.queue(ctx, 0, 100) },
+				func() error { return k.speed(ctx, r, "100 MiB") },
+				func() error { return k.latency(ctx, b, r) },
+				func() error { return k.queue(ctx, 100, 1000) },
+				func() error { return k.speed(ctx, r, "1000 MiB") },
+			} {
 				if err == nil {
-					err = k.queue(ctx, step[0], step[1])
-				}
-				if err == nil {
-					err = k.speed(ctx, r, fmt.Sprint(step[1], " MiB"))
+					err = step()
 				}
 			}
-			if err != nil {
-				return err
-			}
-			return k.latency(ctx, b, r)
+			return err
 		})
 	})
 }
@@ -75,7 +75,7 @@ func (k backups) full(ctx context.Context, meanwhile func() error) error {
 		ID, Error string
 		Done      bool
 	}
-	err := errors.Join(os.RemoveAll(usb), os.Mkdir(usb, 0o700),
+	err := errors.Join(os.RemoveAll(usb), os.Mkdir(usb, 0o700), exec.CommandContext(ctx, "sync", "-f", usb).Run(),
 		k.api.post(ctx, "/backups", map[string]any{"to": map[string]string{"address": usb}, "take_over": true}, &job), meanwhile())
 	for err == nil && !job.Done {
 		err = errors.Join(pause(ctx, 100*time.Millisecond), k.api.call(ctx, http.MethodGet, "/backups/jobs/"+job.ID, nil, &job))

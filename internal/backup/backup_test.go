@@ -11,7 +11,7 @@ import (
 
 func TestOverdue(t *testing.T) {
 	now := time.Now()
-	ago := func(hours time.Duration) time.Time { return now.Add(-hours * time.Hour) }
+	ago := func(hours int) time.Time { return now.Add(-time.Duration(hours) * time.Hour) }
 	for _, c := range []struct {
 		p    Place
 		want string

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
+	"time"
 )
 
 // partial is the name of the object that is being written.
@@ -30,7 +32,12 @@ func (d folder) Put(_ context.Context, name string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
+	for piece := range slices.Chunk(data, 128<<10) { // one large write would keep a core from the broker
+		if _, err = f.Write(piece); err != nil {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		_ = d.Remove(partial)
 		return err

@@ -72,6 +72,7 @@ type lockedRange struct {
 	lock   records.Lock
 }
 
+// NewLockSet indexes locks by their target.
 func NewLockSet(all []records.Lock) *lockSet {
 	s := &lockSet{byTarget: map[string][]records.Lock{}}
 	for _, l := range all {

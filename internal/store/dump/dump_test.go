@@ -21,7 +21,9 @@ func TestTablesCanBeRestored(t *testing.T) {
 	}
 	earlier := map[string]*table{}
 	for _, x := range schema {
-		if len(x.key) == 0 || slices.ContainsFunc(x.types, func(s string) bool { return !slices.Contains([]string{"TEXT", "BIGINT", "INTEGER", "BYTEA", "BOOLEAN"}, s) }) {
+		if len(x.key) == 0 || slices.ContainsFunc(x.types, func(s string) bool {
+			return !slices.Contains([]string{"TEXT", "BIGINT", "INTEGER", "BYTEA", "BOOLEAN"}, s)
+		}) {
 			t.Errorf("%s has the key %v and the types %v", x.name, x.key, x.types)
 		}
 		for _, name := range x.parents {
