@@ -22,7 +22,7 @@ func (c *Client) AcknowledgeAlarm(ctx context.Context, org string, id string, in
 	return out, err
 }
 
-// AskSupport: ask an organisation to let the caller, its operator, look in.
+// AskSupport: request support access to an organisation.
 func (c *Client) AskSupport(ctx context.Context, org string, in NewSupport) (out Support, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/support", in, &out)
 	return out, err
@@ -33,7 +33,7 @@ func (c *Client) CancelDeviceJob(ctx context.Context, org string, id string) err
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/device-jobs/"+url.PathEscape(id)+"/cancel", nil, nil)
 }
 
-// CancelRequest: ask devices no more; what they have begun they go on with.
+// CancelRequest: cancel a request; devices finish what they have started.
 func (c *Client) CancelRequest(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/requests/"+url.PathEscape(id)+"/cancel", nil, nil)
 }
@@ -49,7 +49,7 @@ func (c *Client) ClearQueue(ctx context.Context, org string, id string) (out Cle
 	return out, err
 }
 
-// CompleteOrgServerCertificate: take the certificate made of a request into use.
+// CompleteOrgServerCertificate: install the certificate for a signing request.
 func (c *Client) CompleteOrgServerCertificate(ctx context.Context, org string, id string, in CompleteOrgServerCertificateRequest) (out OrgServerCertificate, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/server-certificates/"+url.PathEscape(id), in, &out)
 	return out, err
@@ -61,7 +61,7 @@ func (c *Client) ConfirmEmail(ctx context.Context, in Code) (out Me, err error) 
 	return out, err
 }
 
-// ConfirmSecondFactor: have an authenticator count, with a code of it.
+// ConfirmSecondFactor: confirm an authenticator with one of its codes.
 func (c *Client) ConfirmSecondFactor(ctx context.Context, id string, in Code) (out RecoveryCodes, err error) {
 	err = c.Do(ctx, "POST", "/me/second-factors/"+url.PathEscape(id)+"/confirm", in, &out)
 	return out, err
@@ -98,7 +98,7 @@ func (c *Client) CreateApp(ctx context.Context, org string, in NewApp) (out AppW
 	return out, err
 }
 
-// CreateAuthority: upload a certificate authority; it lets nobody in before it is proved.
+// CreateAuthority: upload a certificate authority; it is trusted after proof of possession.
 func (c *Client) CreateAuthority(ctx context.Context, org string, in CreateAuthorityRequest) (out Authority, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/authorities", in, &out)
 	return out, err
@@ -110,13 +110,13 @@ func (c *Client) CreateBackup(ctx context.Context, in NewBackup) (out BackupJob,
 	return out, err
 }
 
-// CreateBatch: make a token with which many devices enrol themselves, and are made by that.
+// CreateBatch: create a batch token that registers and enrols devices.
 func (c *Client) CreateBatch(ctx context.Context, org string, in NewBatch) (out Batch, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/enrolments", in, &out)
 	return out, err
 }
 
-// CreateBridge: make a bridge; it never may do more than the caller.
+// CreateBridge: create a bridge with at most the caller's permissions.
 func (c *Client) CreateBridge(ctx context.Context, org string, in NewBridge) (out Bridge, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/bridges", in, &out)
 	return out, err
@@ -128,13 +128,13 @@ func (c *Client) CreateDevice(ctx context.Context, org string, in NewDevice) (ou
 	return out, err
 }
 
-// CreateDeviceJob: do one thing with many devices; it goes on when the caller leaves.
+// CreateDeviceJob: start a background job on many devices.
 func (c *Client) CreateDeviceJob(ctx context.Context, org string, in NewDeviceJob) (out DeviceJob, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/device-jobs", in, &out)
 	return out, err
 }
 
-// CreateEnrolment: make a one-time token with which a device gets its certificate.
+// CreateEnrolment: create a one-time enrolment token for a device.
 func (c *Client) CreateEnrolment(ctx context.Context, org string, typ string, id string, in NewEnrolment) (out Enrolment, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/enrolments", in, &out)
 	return out, err
@@ -158,7 +158,7 @@ func (c *Client) CreateIssuer(ctx context.Context, org string, in NewIssuer) (ou
 	return out, err
 }
 
-// CreateLock: lock somebody or something out, and end what they have open.
+// CreateLock: create a lock, and disconnect those it matches.
 func (c *Client) CreateLock(ctx context.Context, org string, in NewLock) (out Lock, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/locks", in, &out)
 	return out, err
@@ -188,7 +188,7 @@ func (c *Client) CreateOrgServerCertificate(ctx context.Context, org string, in 
 	return out, err
 }
 
-// CreateRequest: ask managed devices to do something: all, or none if one cannot.
+// CreateRequest: send a management request; it is refused unless every device supports it.
 func (c *Client) CreateRequest(ctx context.Context, org string, in NewRequest) (out Request, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/requests", in, &out)
 	return out, err
@@ -206,7 +206,7 @@ func (c *Client) CreateSignInCode(ctx context.Context, in NewSignInCode) (out Si
 	return out, err
 }
 
-// CreateTrace: see for a while what passes between chosen clients and the server.
+// CreateTrace: trace the packets of chosen clients.
 func (c *Client) CreateTrace(ctx context.Context, org string, in TraceChoice) (out Trace, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/traces", in, &out)
 	return out, err
@@ -230,7 +230,7 @@ func (c *Client) CreateWebhook(ctx context.Context, org string, in CreateWebhook
 	return out, err
 }
 
-// DeleteActionBundle: delete a bundle of actions; what devices were asked goes on.
+// DeleteActionBundle: delete a bundle of actions; running requests continue.
 func (c *Client) DeleteActionBundle(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/action-bundles/"+url.PathEscape(id), nil, nil)
 }
@@ -250,7 +250,7 @@ func (c *Client) DeleteAuthority(ctx context.Context, org string, id string) err
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/authorities/"+url.PathEscape(id), nil, nil)
 }
 
-// DeleteBridge: remove a bridge, and what waits for it here.
+// DeleteBridge: delete a bridge and its queue.
 func (c *Client) DeleteBridge(ctx context.Context, org string, name string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/bridges/"+url.PathEscape(name), nil, nil)
 }
@@ -270,7 +270,7 @@ func (c *Client) DeleteInvitation(ctx context.Context, org string, id string) er
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/invitations/"+url.PathEscape(id), nil, nil)
 }
 
-// DeleteIssuer: accept the tokens of an identity provider no more.
+// DeleteIssuer: delete an identity provider.
 func (c *Client) DeleteIssuer(ctx context.Context, org string, name string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/issuers/"+url.PathEscape(name), nil, nil)
 }
@@ -280,12 +280,12 @@ func (c *Client) DeleteLock(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/locks/"+url.PathEscape(id), nil, nil)
 }
 
-// DeleteLockOfAll: let in to the installation again what was locked out.
+// DeleteLockOfAll: delete a lock of the installation.
 func (c *Client) DeleteLockOfAll(ctx context.Context, id string) error {
 	return c.Do(ctx, "DELETE", "/locks/"+url.PathEscape(id), nil, nil)
 }
 
-// DeleteMonitor: let a program read the installation's metrics no more.
+// DeleteMonitor: revoke a metrics token.
 func (c *Client) DeleteMonitor(ctx context.Context, name string) error {
 	return c.Do(ctx, "DELETE", "/monitors/"+url.PathEscape(name), nil, nil)
 }
@@ -295,7 +295,7 @@ func (c *Client) DeleteOrg(ctx context.Context, org string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org), nil, nil)
 }
 
-// DeleteOrgServerCertificate: show a certificate no more, and forget its key.
+// DeleteOrgServerCertificate: delete a server certificate and its key.
 func (c *Client) DeleteOrgServerCertificate(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/server-certificates/"+url.PathEscape(id), nil, nil)
 }
@@ -353,7 +353,7 @@ func (c *Client) DeleteSession(ctx context.Context, id string) error {
 	return c.Do(ctx, "DELETE", "/me/sessions/"+url.PathEscape(id), nil, nil)
 }
 
-// DeleteSignInApp: delete such an application, and end all that it does in anybody's name.
+// DeleteSignInApp: delete an OAuth application and revoke its access.
 func (c *Client) DeleteSignInApp(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/sign-in-apps/"+url.PathEscape(id), nil, nil)
 }
@@ -378,22 +378,22 @@ func (c *Client) DeleteUser(ctx context.Context, org string, name string) error 
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/users/"+url.PathEscape(name), nil, nil)
 }
 
-// DeleteWebhook: delete a webhook, and what was to be sent to it.
+// DeleteWebhook: delete a webhook and its pending deliveries.
 func (c *Client) DeleteWebhook(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id), nil, nil)
 }
 
-// Disown: say that one did not do what a notice tells of, with the code of its link: it signs out everywhere, and sends a link for a new password.
+// Disown: report activity as someone else's; this ends all sessions and sends a reset link.
 func (c *Client) Disown(ctx context.Context, in Disown) error {
 	return c.Do(ctx, "POST", "/sign-in/disown", in, nil)
 }
 
-// EndBatch: have nobody enrol with such a token any more; who has stays.
+// EndBatch: revoke a batch token; enrolled devices stay.
 func (c *Client) EndBatch(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/enrolments/"+url.PathEscape(id), nil, nil)
 }
 
-// EndSupport: have the operator look in no more, or refuse it.
+// EndSupport: end or refuse support access.
 func (c *Client) EndSupport(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/support/"+url.PathEscape(id), nil, nil)
 }
@@ -417,7 +417,7 @@ type ExplainQuery struct {
 	Client string // Its client identifier; absent: one that it may have.
 }
 
-// Explain: whether somebody may do something with a topic, and by which rule.
+// Explain: check a topic permission, and show the deciding rule.
 func (c *Client) Explain(ctx context.Context, org string, q ExplainQuery) (out Explanation, err error) {
 	v := url.Values{}
 	if q.Who != "" {
@@ -447,10 +447,10 @@ type ExportAuditQuery struct {
 	From           time.Time // Not earlier than this.
 	Until          time.Time // Earlier than this.
 	Format         string    // Lines of JSON, or CSV that is safe to be opened in a spreadsheet; both can be verified.
-	CheckpointSize []int64   // Prove that the export goes on from a checkpoint that was kept and is of so many records. Only an export that leaves out records needs it.
+	CheckpointSize []int64   // Prove that the export extends a saved checkpoint of this size. Only an export that leaves out records needs it.
 }
 
-// ExportAudit: the audit record, of one organisation or everybody, with what proves it, for verification elsewhere.
+// ExportAudit: export the audit log with proofs for offline verification.
 func (c *Client) ExportAudit(ctx context.Context, q ExportAuditQuery) (io.ReadCloser, error) {
 	v := url.Values{}
 	if q.Org != "" {
@@ -516,7 +516,7 @@ func (c *Client) ExportReadings(ctx context.Context, org string, q ExportReading
 	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/readings/export"+"?"+v.Encode())
 }
 
-// ExportRootKey: get the key of the root, sealed for its owner.
+// ExportRootKey: export the encrypted root key.
 func (c *Client) ExportRootKey(ctx context.Context, in RootExport) (out SealedRoot, err error) {
 	err = c.Do(ctx, "POST", "/server/authorities/root-key", in, &out)
 	return out, err
@@ -527,7 +527,7 @@ func (c *Client) ForgetBackupPlace(ctx context.Context, in BackupAddress) error 
 	return c.Do(ctx, "POST", "/backups/forget", in, nil)
 }
 
-// ForgotPassword: have a link for a new password sent; the answer does not tell whether there is such a person.
+// ForgotPassword: send a password reset link; the response does not reveal whether the account exists.
 func (c *Client) ForgotPassword(ctx context.Context, in Forgotten) error {
 	return c.Do(ctx, "POST", "/sign-in/forgotten", in, nil)
 }
@@ -583,7 +583,7 @@ func (c *Client) GetBridge(ctx context.Context, org string, name string) (out Br
 	return out, err
 }
 
-// GetDelivery: show what was sent to a webhook, and what it answered each time.
+// GetDelivery: show a delivery and the response to each attempt.
 func (c *Client) GetDelivery(ctx context.Context, org string, id string, delivery string) (out Sent, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id)+"/deliveries/"+url.PathEscape(delivery), nil, &out)
 	return out, err
@@ -595,19 +595,19 @@ func (c *Client) GetDevice(ctx context.Context, org string, typ string, id strin
 	return out, err
 }
 
-// GetDeviceConnection: whether a device is connected, and what happened to its connections lately.
+// GetDeviceConnection: show a device's connection state and recent connections.
 func (c *Client) GetDeviceConnection(ctx context.Context, org string, typ string, id string) (out Connection, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/connection", nil, &out)
 	return out, err
 }
 
-// GetDeviceDiagnostics: what a device, or somebody for it, has noted in the last seven days, latest first.
+// GetDeviceDiagnostics: list a device's log of the last seven days, newest first.
 func (c *Client) GetDeviceDiagnostics(ctx context.Context, org string, typ string, id string) (out Diagnostics, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/diagnostics", nil, &out)
 	return out, err
 }
 
-// GetDeviceJob: show how far a job has come, and with which devices it could not do it.
+// GetDeviceJob: show a job's progress and failures.
 func (c *Client) GetDeviceJob(ctx context.Context, org string, id string) (out DeviceJob, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/device-jobs/"+url.PathEscape(id), nil, &out)
 	return out, err
@@ -688,19 +688,19 @@ func (c *Client) GetRecording(ctx context.Context, org string) (out Recording, e
 	return out, err
 }
 
-// GetRecovery: whether devices renew a certificate that has ended.
+// GetRecovery: show whether devices may renew an expired certificate.
 func (c *Client) GetRecovery(ctx context.Context, org string) (out Recovery, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/recovery", nil, &out)
 	return out, err
 }
 
-// GetRefusal: why something was refused, from the number in the refusal.
+// GetRefusal: explain a refusal by its reference number.
 func (c *Client) GetRefusal(ctx context.Context, org string, id string) (out Refusal, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/refusals/"+url.PathEscape(id), nil, &out)
 	return out, err
 }
 
-// GetRenewals: how the devices of the whole installation stand with their certificates.
+// GetRenewals: summarise the device certificates of the whole installation.
 func (c *Client) GetRenewals(ctx context.Context) (out Renewals, err error) {
 	err = c.Do(ctx, "GET", "/server/renewals", nil, &out)
 	return out, err
@@ -742,12 +742,12 @@ func (c *Client) GetUser(ctx context.Context, org string, name string) (out User
 	return out, err
 }
 
-// GiveServerName: give an organisation a host name; only an administrator knows whose it is.
+// GiveServerName: assign a host name to an organisation; administrators only.
 func (c *Client) GiveServerName(ctx context.Context, org string, name string) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/server-names/"+url.PathEscape(name), nil, nil)
 }
 
-// GrantSupport: let the operator look in for the time asked for.
+// GrantSupport: grant support access for the requested time.
 func (c *Client) GrantSupport(ctx context.Context, org string, id string, in GrantSupport) (out Support, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/support/"+url.PathEscape(id)+"/grant", in, &out)
 	return out, err
@@ -758,7 +758,7 @@ func (c *Client) ImportReadings(ctx context.Context, org string, in ReadingImpor
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings", in, nil)
 }
 
-// InstallOwnAuthority: take the certificate made of a request into use.
+// InstallOwnAuthority: install the certificate for a signing request.
 func (c *Client) InstallOwnAuthority(ctx context.Context, in AuthorityText) (out ListOwnAuthority, err error) {
 	err = c.Do(ctx, "PUT", "/server/authorities/request", in, &out)
 	return out, err
@@ -770,7 +770,7 @@ func (c *Client) Join(ctx context.Context, in Join) (out SignedIn, err error) {
 	return out, err
 }
 
-// ListActionBundles: list the actions that the organisation has thought of for its devices.
+// ListActionBundles: list the organisation's custom device actions.
 func (c *Client) ListActionBundles(ctx context.Context, org string) (out ListNamedBundle, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/action-bundles", nil, &out)
 	return out, err
@@ -801,7 +801,7 @@ func (c *Client) ListAlarms(ctx context.Context, org string, q ListAlarmsQuery) 
 	return out, err
 }
 
-// ListAlertChoices: which alerts the caller is told of by e-mail.
+// ListAlertChoices: show which alerts the caller gets by e-mail.
 func (c *Client) ListAlertChoices(ctx context.Context) (out ListOrgAlertChoice, err error) {
 	err = c.Do(ctx, "GET", "/me/alerts", nil, &out)
 	return out, err
@@ -836,7 +836,7 @@ func (c *Client) ListAllLocks(ctx context.Context) (out ListLock, err error) {
 	return out, err
 }
 
-// ListAppLimits: show what holds for an API key, and what it uses.
+// ListAppLimits: show an API key's limits and usage.
 func (c *Client) ListAppLimits(ctx context.Context, org string, key string) (out ListLimit, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/apps/"+url.PathEscape(key)+"/limits", nil, &out)
 	return out, err
@@ -875,7 +875,7 @@ type ListAuditQuery struct {
 	Until   time.Time // Earlier than this.
 }
 
-// ListAudit: search audit events, newest first; a page can be short and still have a next.
+// ListAudit: search audit events, newest first; a short page may not be the last.
 func (c *Client) ListAudit(ctx context.Context, q ListAuditQuery) (out ListAuditEvent, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -912,7 +912,7 @@ func (c *Client) ListAudit(ctx context.Context, q ListAuditQuery) (out ListAudit
 	return out, err
 }
 
-// ListAuthorities: list the certificate authorities that the organisation has brought.
+// ListAuthorities: list the organisation's own certificate authorities.
 func (c *Client) ListAuthorities(ctx context.Context, org string) (out ListAuthority, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/authorities", nil, &out)
 	return out, err
@@ -924,7 +924,7 @@ type ListBatchDevicesQuery struct {
 	After string // The next of the page before; absent for the first.
 }
 
-// ListBatchDevices: list the devices that enrolled with such a token.
+// ListBatchDevices: list the devices that enrolled with a batch token.
 func (c *Client) ListBatchDevices(ctx context.Context, org string, id string, q ListBatchDevicesQuery) (out ListBatchDevice, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -937,19 +937,19 @@ func (c *Client) ListBatchDevices(ctx context.Context, org string, id string, q 
 	return out, err
 }
 
-// ListBatches: list the tokens with which many devices enrol, latest first.
+// ListBatches: list batch enrolment tokens, newest first.
 func (c *Client) ListBatches(ctx context.Context, org string) (out ListBatch, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/enrolments", nil, &out)
 	return out, err
 }
 
-// ListBridges: list bridges to other brokers, and how they are doing.
+// ListBridges: list bridges and their status.
 func (c *Client) ListBridges(ctx context.Context, org string) (out ListBridge, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/bridges", nil, &out)
 	return out, err
 }
 
-// ListCertificateStandings: how the devices of each type stand with their certificates.
+// ListCertificateStandings: summarise device certificates by type.
 func (c *Client) ListCertificateStandings(ctx context.Context, org string) (out ListCertificateStanding, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/certificate-standings", nil, &out)
 	return out, err
@@ -993,10 +993,10 @@ type ListCredentialsQuery struct {
 	UnusedSeconds        int64  // Only those that were not used for so long.
 	ExpiresWithinSeconds int64  // Only those that end within so long, or have ended.
 	NeverUsed            bool   // Only those that were never used.
-	Two                  bool   // Only where the token before is good, too.
+	Two                  bool   // Only where the previous token is still valid.
 }
 
-// ListCredentials: report on tokens: age, end, last use; a page can be short and still have a next.
+// ListCredentials: report the age, expiry and last use of tokens; a short page may not be the last.
 func (c *Client) ListCredentials(ctx context.Context, org string, q ListCredentialsQuery) (out ListCredential, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -1033,7 +1033,7 @@ type ListDeliveriesQuery struct {
 	After string // The next of the page before; absent for the first.
 }
 
-// ListDeliveries: list what was and is to be sent to a webhook, latest first.
+// ListDeliveries: list a webhook's deliveries, newest first.
 func (c *Client) ListDeliveries(ctx context.Context, org string, id string, q ListDeliveriesQuery) (out ListDelivery, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -1052,7 +1052,7 @@ type ListDeviceJobsQuery struct {
 	After string // The next of the page before; absent for the first.
 }
 
-// ListDeviceJobs: list what is done with many devices, and was in the last 30 days, latest first.
+// ListDeviceJobs: list the bulk jobs of the last 30 days, newest first.
 func (c *Client) ListDeviceJobs(ctx context.Context, org string, q ListDeviceJobsQuery) (out ListDeviceJob, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -1065,13 +1065,13 @@ func (c *Client) ListDeviceJobs(ctx context.Context, org string, q ListDeviceJob
 	return out, err
 }
 
-// ListDeviceLimits: show what holds for a device, and what it uses.
+// ListDeviceLimits: show a device's limits and usage.
 func (c *Client) ListDeviceLimits(ctx context.Context, org string, typ string, id string) (out ListLimit, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/limits", nil, &out)
 	return out, err
 }
 
-// ListDeviceStates: what is known about a device, as each logical interface has it.
+// ListDeviceStates: show a device's state in each logical interface.
 func (c *Client) ListDeviceStates(ctx context.Context, org string, typ string, id string) (out ListDeviceState, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/states", nil, &out)
 	return out, err
@@ -1120,7 +1120,7 @@ type ListEndingCertificatesQuery struct {
 	Late          bool   // Only those that should have been renewed by now.
 }
 
-// ListEndingCertificates: list devices whose newest certificate ends soon or has ended.
+// ListEndingCertificates: list devices whose newest certificate expires soon or has expired.
 func (c *Client) ListEndingCertificates(ctx context.Context, org string, q ListEndingCertificatesQuery) (out ListEndingCertificate, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -1202,7 +1202,7 @@ type ListLettersQuery struct {
 	State string // Only e-mails in this state.
 }
 
-// ListLetters: list the e-mails to people, and what became of them, latest first.
+// ListLetters: list e-mails and their delivery status, newest first.
 func (c *Client) ListLetters(ctx context.Context, q ListLettersQuery) (out ListLetter, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -1286,7 +1286,7 @@ type ListNonCompliantQuery struct {
 	After string // The next of the page before; absent for the first.
 }
 
-// ListNonCompliant: list the devices that lack what their policy asks for.
+// ListNonCompliant: list the devices that do not comply with their policy.
 func (c *Client) ListNonCompliant(ctx context.Context, org string, q ListNonCompliantQuery) (out ListDeviceName, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -1299,7 +1299,7 @@ func (c *Client) ListNonCompliant(ctx context.Context, org string, q ListNonComp
 	return out, err
 }
 
-// ListOrgServerCertificates: list what the server shows to clients that ask for a name of the organisation.
+// ListOrgServerCertificates: list the organisation's server certificates.
 func (c *Client) ListOrgServerCertificates(ctx context.Context, org string) (out OrgServerCertificates, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/server-certificates", nil, &out)
 	return out, err
@@ -1420,7 +1420,7 @@ type ListRequestDevicesQuery struct {
 	After string // The next of the page before; absent for the first.
 }
 
-// ListRequestDevices: list what has become of a request for each device.
+// ListRequestDevices: list a request's status for each device.
 func (c *Client) ListRequestDevices(ctx context.Context, org string, id string, q ListRequestDevicesQuery) (out ListProgress, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -1439,7 +1439,7 @@ type ListRequestsQuery struct {
 	After string // The next of the page before; absent for the first.
 }
 
-// ListRequests: list what devices were asked to do, latest first.
+// ListRequests: list management requests, newest first.
 func (c *Client) ListRequests(ctx context.Context, org string, q ListRequestsQuery) (out ListRequest, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -1464,7 +1464,7 @@ func (c *Client) ListSecondFactors(ctx context.Context) (out Factors, err error)
 	return out, err
 }
 
-// ListServerCertificates: the certificates that the server shows, and those that should be there.
+// ListServerCertificates: list the server's certificates, including missing ones.
 func (c *Client) ListServerCertificates(ctx context.Context) (out ListServerCertificate, err error) {
 	err = c.Do(ctx, "GET", "/server/certificates", nil, &out)
 	return out, err
@@ -1482,7 +1482,7 @@ func (c *Client) ListSessions(ctx context.Context) (out ListSession, err error) 
 	return out, err
 }
 
-// ListSignInApps: list the applications that people sign in to, which then work in their name.
+// ListSignInApps: list the OAuth applications that act for people.
 func (c *Client) ListSignInApps(ctx context.Context, org string) (out ListSignInApp, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/sign-in-apps", nil, &out)
 	return out, err
@@ -1494,7 +1494,7 @@ func (c *Client) ListSignInProviders(ctx context.Context, org string) (out ListS
 	return out, err
 }
 
-// ListSupport: list where the installation's operator asked to look in, or may.
+// ListSupport: list requested and granted support access.
 func (c *Client) ListSupport(ctx context.Context, org string) (out ListSupport, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/support", nil, &out)
 	return out, err
@@ -1543,7 +1543,7 @@ func (c *Client) ListTypes(ctx context.Context, org string, q ListTypesQuery) (o
 	return out, err
 }
 
-// ListUserLimits: show what holds for an MQTT user, and what it uses.
+// ListUserLimits: show an MQTT user's limits and usage.
 func (c *Client) ListUserLimits(ctx context.Context, org string, name string) (out ListLimit, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/users/"+url.PathEscape(name)+"/limits", nil, &out)
 	return out, err
@@ -1585,19 +1585,19 @@ func (c *Client) NoteBackupDrill(ctx context.Context, in BackupDrill) error {
 	return c.Do(ctx, "POST", "/backups/drills", in, nil)
 }
 
-// PresetLimits: set limits of an organisation, and of its devices, gateways and applications, that go by a name.
+// PresetLimits: apply a preset of limits to an organisation and its clients.
 func (c *Client) PresetLimits(ctx context.Context, org string, in LimitPreset) (out ListLimit, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/limits/preset", in, &out)
 	return out, err
 }
 
-// PreviewCompliance: how devices comply with the policies, or would with others.
+// PreviewCompliance: show how devices comply with current or proposed policies.
 func (c *Client) PreviewCompliance(ctx context.Context, org string, in Policies) (out ListCompliance, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/compliance", in, &out)
 	return out, err
 }
 
-// PreviewNetwork: whom other network rules would disconnect now; nothing is changed.
+// PreviewNetwork: preview which clients new network rules would disconnect.
 func (c *Client) PreviewNetwork(ctx context.Context, org string, in Network) (out NetworkCut, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/network/preview", in, &out)
 	return out, err
@@ -1615,13 +1615,13 @@ func (c *Client) PutActionBundle(ctx context.Context, org string, id string, in 
 	return out, err
 }
 
-// PutAlertChoice: choose which alerts of an organisation the caller is told of by e-mail.
+// PutAlertChoice: choose which alerts the caller gets by e-mail.
 func (c *Client) PutAlertChoice(ctx context.Context, org string, in AlertChoice) (out OrgAlertChoice, err error) {
 	err = c.Do(ctx, "PUT", "/me/alerts/"+url.PathEscape(org), in, &out)
 	return out, err
 }
 
-// PutAlertEmails: replace to which e-mail addresses alerts go.
+// PutAlertEmails: replace the e-mail recipients of alerts.
 func (c *Client) PutAlertEmails(ctx context.Context, org string, in AlertEmails) (out AlertEmails, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/alert-emails", in, &out)
 	return out, err
@@ -1633,19 +1633,19 @@ func (c *Client) PutDeviceLocation(ctx context.Context, org string, typ string, 
 	return out, err
 }
 
-// PutNetwork: replace from where clients may connect; who comes from elsewhere is disconnected.
+// PutNetwork: replace the network rules, and disconnect clients that break them.
 func (c *Client) PutNetwork(ctx context.Context, org string, in Network) (out Network, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/network", in, &out)
 	return out, err
 }
 
-// PutRecovery: set for how long after its end, and how often, devices renew a certificate.
+// PutRecovery: set how late and how often devices may renew an expired certificate.
 func (c *Client) PutRecovery(ctx context.Context, org string, in Recovery) (out Recovery, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/recovery", in, &out)
 	return out, err
 }
 
-// PutRole: make or change a role of the organisation's own.
+// PutRole: create or change a custom role.
 func (c *Client) PutRole(ctx context.Context, org string, role string, in NewRole) (out Role, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/roles/"+url.PathEscape(role), in, &out)
 	return out, err
@@ -1657,19 +1657,19 @@ func (c *Client) PutService(ctx context.Context, org string, service string, in 
 	return out, err
 }
 
-// PutSignInApp: make or change such an application; if it may do less then, people sign in to it again.
+// PutSignInApp: create or change an OAuth application; reducing its scope signs its users out.
 func (c *Client) PutSignInApp(ctx context.Context, org string, id string, in SignInAppSettings) (out SignInApp, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/sign-in-apps/"+url.PathEscape(id), in, &out)
 	return out, err
 }
 
-// PutSignInProvider: make or change a provider; if it would let others in, or with other rights, who came through it signs in again.
+// PutSignInProvider: create or change a provider; changing its access signs its users out.
 func (c *Client) PutSignInProvider(ctx context.Context, org string, name string, in SignInSettings) (out SignInProvider, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/sign-in-providers/"+url.PathEscape(name), in, &out)
 	return out, err
 }
 
-// PutTeam: make a team, or change what it gives its members.
+// PutTeam: create a team, or change its permissions.
 func (c *Client) PutTeam(ctx context.Context, org string, team string, in TeamGives) (out Team, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/teams/"+url.PathEscape(team), in, &out)
 	return out, err
@@ -1694,7 +1694,7 @@ func (c *Client) RemoveMember(ctx context.Context, org string, person string) er
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/members/"+url.PathEscape(person), nil, nil)
 }
 
-// RemoveRootKey: destroy the server's copy of the key of the root; its owner proves to have it.
+// RemoveRootKey: destroy the server's copy of the root key, given proof of possession.
 func (c *Client) RemoveRootKey(ctx context.Context, in RootProof) error {
 	return c.Do(ctx, "POST", "/server/authorities/root-key/removal", in, nil)
 }
@@ -1711,7 +1711,7 @@ func (c *Client) RenewRecoveryCodes(ctx context.Context) (out RecoveryCodes, err
 	return out, err
 }
 
-// RequestOwnAuthority: make a request for the owner of the root to sign the next issuing authority.
+// RequestOwnAuthority: create a signing request for the next issuing authority.
 func (c *Client) RequestOwnAuthority(ctx context.Context) (out AuthorityText, err error) {
 	err = c.Do(ctx, "POST", "/server/authorities/request", nil, &out)
 	return out, err
@@ -1723,22 +1723,22 @@ func (c *Client) ResendDelivery(ctx context.Context, org string, id string, deli
 	return out, err
 }
 
-// ResetDeviceState: forget the state of a device in one interface; it begins again.
+// ResetDeviceState: reset a device's state in one interface.
 func (c *Client) ResetDeviceState(ctx context.Context, org string, typ string, id string, interfaceID string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/states/"+url.PathEscape(interfaceID), nil, nil)
 }
 
-// ResetOrg: delete all sessions and retained messages of an organisation, and have its clients connect again.
+// ResetOrg: delete an organisation's sessions and retained messages, and disconnect its clients.
 func (c *Client) ResetOrg(ctx context.Context, org string) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/reset", nil, nil)
 }
 
-// ResetPassword: set a new password with the code of the link that was sent; it signs out everywhere.
+// ResetPassword: reset a password with an e-mailed code, and end all sessions.
 func (c *Client) ResetPassword(ctx context.Context, in Reset) error {
 	return c.Do(ctx, "POST", "/sign-in/reset", in, nil)
 }
 
-// RestartOrg: have every client of an organisation connect again.
+// RestartOrg: make every client of an organisation reconnect.
 func (c *Client) RestartOrg(ctx context.Context, org string) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/restart", nil, nil)
 }
@@ -1749,22 +1749,22 @@ func (c *Client) RestoreOrg(ctx context.Context, in BackupRestore) (out BackupJo
 	return out, err
 }
 
-// RetireAppToken: end an API key's token from before the last rotation now.
+// RetireAppToken: revoke an API key's previous token.
 func (c *Client) RetireAppToken(ctx context.Context, org string, key string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/apps/"+url.PathEscape(key)+"/token/before", nil, nil)
 }
 
-// RetireDeviceToken: end a device's token from before the last rotation now.
+// RetireDeviceToken: revoke a device's previous token.
 func (c *Client) RetireDeviceToken(ctx context.Context, org string, typ string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/token/before", nil, nil)
 }
 
-// RetireOwnAuthority: trust a former root no more; refused as long as a device depends on it.
+// RetireOwnAuthority: retire an old root, unless a device depends on it.
 func (c *Client) RetireOwnAuthority(ctx context.Context, serial string) error {
 	return c.Do(ctx, "DELETE", "/server/authorities/"+url.PathEscape(serial), nil, nil)
 }
 
-// RetireUserPassword: end an MQTT user's password from before the last rotation now.
+// RetireUserPassword: revoke an MQTT user's previous password.
 func (c *Client) RetireUserPassword(ctx context.Context, org string, name string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/users/"+url.PathEscape(name)+"/password/before", nil, nil)
 }
@@ -1774,13 +1774,13 @@ func (c *Client) RevokeCertificate(ctx context.Context, org string, typ string, 
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/certificates/"+url.PathEscape(serial), nil, nil)
 }
 
-// RevokeCertificates: revoke certificates of devices, or count what that would hit.
+// RevokeCertificates: revoke device certificates, or count them in a dry run.
 func (c *Client) RevokeCertificates(ctx context.Context, org string, in RevokeCertificatesRequest) (out Revocation, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/revocations", in, &out)
 	return out, err
 }
 
-// RevokeOwnAuthority: revoke an authority with all that it has signed, or count what that would hit.
+// RevokeOwnAuthority: revoke an authority and its certificates, or count them in a dry run.
 func (c *Client) RevokeOwnAuthority(ctx context.Context, in RevokeOwnAuthorityRequest) (out Fall, err error) {
 	err = c.Do(ctx, "POST", "/server/authorities/revocations", in, &out)
 	return out, err
@@ -1798,7 +1798,7 @@ func (c *Client) RotateDeviceToken(ctx context.Context, org string, typ string, 
 	return out, err
 }
 
-// RotateOwnAuthority: replace the issuing authority, or the root and all below it; the former ones stay good.
+// RotateOwnAuthority: rotate the issuing authority or the root; the old ones stay valid.
 func (c *Client) RotateOwnAuthority(ctx context.Context, in Succession) (out ListOwnAuthority, err error) {
 	err = c.Do(ctx, "POST", "/server/authorities", in, &out)
 	return out, err
@@ -1810,7 +1810,7 @@ func (c *Client) RotateUserPassword(ctx context.Context, org string, name string
 	return out, err
 }
 
-// RotateWebhookSecret: replace a webhook's secret; the former one signs too for a day.
+// RotateWebhookSecret: rotate a webhook's secret; both secrets sign for a day.
 func (c *Client) RotateWebhookSecret(ctx context.Context, org string, id string) (out WebhookSecret, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id)+"/secret", nil, &out)
 	return out, err
@@ -1826,7 +1826,7 @@ func (c *Client) SetBackupRetention(ctx context.Context, in BackupRetention) err
 	return c.Do(ctx, "POST", "/backups/retention", in, nil)
 }
 
-// SetPassword: give the caller a password; other sessions end.
+// SetPassword: set the caller's password and end their other sessions.
 func (c *Client) SetPassword(ctx context.Context, in NewPassword) error {
 	return c.Do(ctx, "POST", "/me/password", in, nil)
 }
@@ -1877,13 +1877,13 @@ func (c *Client) UpdateAuditRetention(ctx context.Context, in AuditRetentionChan
 	return out, err
 }
 
-// UpdateAuthority: change an authority; if it is not active any more, its devices are disconnected.
+// UpdateAuthority: change an authority; deactivating it disconnects its devices.
 func (c *Client) UpdateAuthority(ctx context.Context, org string, id string, in UpdateAuthorityRequest) (out Authority, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/authorities/"+url.PathEscape(id), in, &out)
 	return out, err
 }
 
-// UpdateBridge: stop a bridge, or have it go on; what waits for it is kept.
+// UpdateBridge: pause or resume a bridge; its queue is kept.
 func (c *Client) UpdateBridge(ctx context.Context, org string, name string, in Disable) (out Bridge, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/bridges/"+url.PathEscape(name), in, &out)
 	return out, err
@@ -1907,7 +1907,7 @@ func (c *Client) UpdateGroupDevices(ctx context.Context, org string, group strin
 	return out, err
 }
 
-// UpdateIssuer: change an identity provider; who was let in by it authenticates again.
+// UpdateIssuer: change an identity provider; its clients must authenticate again.
 func (c *Client) UpdateIssuer(ctx context.Context, org string, name string, in IssuerSettings) (out Issuer, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/issuers/"+url.PathEscape(name), in, &out)
 	return out, err
@@ -1937,19 +1937,19 @@ func (c *Client) UpdateMember(ctx context.Context, org string, person string, in
 	return out, err
 }
 
-// UpdateOrg: rename, disable or enable an organisation, or change what a home chooses.
+// UpdateOrg: rename, disable or enable an organisation, or change a home's settings.
 func (c *Client) UpdateOrg(ctx context.Context, org string, in OrgChange) (out Org, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org), in, &out)
 	return out, err
 }
 
-// UpdatePerson: shut a person out of the installation, or let them in again.
+// UpdatePerson: disable or enable a person.
 func (c *Client) UpdatePerson(ctx context.Context, person string, in PersonChange) (out PersonChange, err error) {
 	err = c.Do(ctx, "PATCH", "/people/"+url.PathEscape(person), in, &out)
 	return out, err
 }
 
-// UpdatePolicies: change what devices must present; who has not is disconnected.
+// UpdatePolicies: change the connection policies, and disconnect devices that break them.
 func (c *Client) UpdatePolicies(ctx context.Context, org string, in Policies) (out Policies, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/policies", in, &out)
 	return out, err
@@ -1979,7 +1979,7 @@ func (c *Client) UpdateTeamMembers(ctx context.Context, org string, team string,
 	return out, err
 }
 
-// UpdateType: change how long certificates of a type's devices are good.
+// UpdateType: change the certificate lifetime of a device type.
 func (c *Client) UpdateType(ctx context.Context, org string, typ string, in TypeChange) (out DeviceType, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/types/"+url.PathEscape(typ), in, &out)
 	return out, err

@@ -271,7 +271,7 @@ type Batch struct {
 	Enrolled    int64     `json:"enrolled"`       // How many have.
 	Expires     time.Time `json:"expires"`
 	ID          string    `json:"id"`
-	Maker       string    `json:"maker"` // Who made it, as kind:org:id. When they may not do so any more, nobody enrols with it.
+	Maker       string    `json:"maker"` // Its creator, as kind:org:id. It stops working if they lose that permission.
 	Names       string    `json:"names,omitzero"`
 	Token       string    `json:"token,omitzero"` // Only in the answer to its creation; the server keeps a hash only.
 	Types       []string  `json:"types"`
@@ -336,7 +336,7 @@ type CertificateRequest struct {
 
 // CertificateStanding is as the API has it.
 type CertificateStanding struct {
-	CertificateHours int64  `json:"certificate_hours"` // How long their certificates are good.
+	CertificateHours int64  `json:"certificate_hours"` // The lifetime of their certificates.
 	Ended            int64  `json:"ended"`             // Devices whose last one has ended.
 	Good             int64  `json:"good"`              // Devices that have a good one.
 	Late             int64  `json:"late"`              // Of them: those that should have renewed it by now.
@@ -370,7 +370,7 @@ type Compliance struct {
 	Devices int64  `json:"devices"`
 	Policy  string `json:"policy"`
 	Type    string `json:"type"`
-	Without int64  `json:"without"` // Of them: without a certificate that is good now, though the policy asks for one. They could not connect.
+	Without int64  `json:"without"` // Those that could not connect, because they lack the valid certificate that the policy requires.
 }
 
 // ComplianceReport is as the API has it.
@@ -425,7 +425,7 @@ type CreateWebhookRequest struct {
 type Credential struct {
 	AgeSeconds    int64     `json:"age_seconds"`
 	BeforeLastUse TokenUse  `json:"before_last_use,omitzero"` // Of the token before.
-	BeforeUntil   time.Time `json:"before_until,omitzero"`    // Until when the token before is good, too; absent: there is none.
+	BeforeUntil   time.Time `json:"before_until,omitzero"`    // When the previous token expires; absent: there is none.
 	Disabled      bool      `json:"disabled"`
 	Expires       time.Time `json:"expires,omitzero"` // When the present token ends; absent: never.
 	Holder        string    `json:"holder"`           // Of a device or gateway as type:id, else the API key or the name of the user.
@@ -459,7 +459,7 @@ type Device struct {
 	ID        string         `json:"id"`
 	Info      DeviceInfo     `json:"info"`
 	Metadata  map[string]any `json:"metadata,omitzero"`  // What programs keep about it.
-	Registers bool           `json:"registers,omitzero"` // Of a gateway: a device that it speaks for and that is not there is made, of a type that is there, and attached to it.
+	Registers bool           `json:"registers,omitzero"` // The gateway registers and attaches unknown devices of existing types.
 	Type      string         `json:"type"`
 }
 
@@ -555,7 +555,7 @@ type DeviceState struct {
 
 // DeviceType is as the API has it.
 type DeviceType struct {
-	CertificateHours int64     `json:"certificate_hours,omitzero"` // How long certificates of its devices are good; none: 24 hours.
+	CertificateHours int64     `json:"certificate_hours,omitzero"` // The lifetime of its devices' certificates; none: 24 hours.
 	Class            string    `json:"class"`
 	Created          time.Time `json:"created"`
 	Description      string    `json:"description,omitzero"`
@@ -572,7 +572,7 @@ type DeviceWithToken struct {
 	ID        string         `json:"id"`
 	Info      DeviceInfo     `json:"info"`
 	Metadata  map[string]any `json:"metadata,omitzero"`  // What programs keep about it.
-	Registers bool           `json:"registers,omitzero"` // Of a gateway: a device that it speaks for and that is not there is made, of a type that is there, and attached to it.
+	Registers bool           `json:"registers,omitzero"` // The gateway registers and attaches unknown devices of existing types.
 	Token     string         `json:"token"`              // Shown this once; the server keeps a hash only.
 	Type      string         `json:"type"`
 }
@@ -809,8 +809,8 @@ type Letter struct {
 type Limit struct {
 	About     string `json:"about"`     // What is bounded, and in what unit.
 	AtLimit   string `json:"at_limit"`  // What happens at the limit.
-	Default   any    `json:"default"`   // What holds for everybody in this installation.
-	Effective any    `json:"effective"` // What holds here. What is set for a device type holds as far as it is below what holds for its organisation.
+	Default   any    `json:"default"`   // The installation's limit.
+	Effective any    `json:"effective"` // The effective limit. A device type's limit cannot exceed its organisation's.
 	Name      string `json:"name"`
 	Set       any    `json:"set"`           // What is set here; null: nothing.
 	Used      int64  `json:"used,omitzero"` // How much of it is used now: of what each connection or session has by itself, by the one that has most; of rates, on average of the last minute. Absent where that is not counted.
@@ -1185,7 +1185,7 @@ type LogIn struct {
 // Managed is as the API has it.
 type Managed struct {
 	Active   time.Time `json:"active"`           // When it said something last, up to an hour late.
-	Dormant  time.Time `json:"dormant,omitzero"` // When it is managed no more, unless it says so again. Absent: never.
+	Dormant  time.Time `json:"dormant,omitzero"` // When its managed state expires, unless it renews it. Absent: never.
 	Firmware Firmware  `json:"firmware"`
 	Supports []string  `json:"supports"` // deviceActions, firmwareActions, and ids of action bundles.
 }
@@ -1337,7 +1337,7 @@ type NewDeviceJob struct {
 
 // NewDeviceType is as the API has it.
 type NewDeviceType struct {
-	CertificateHours int64  `json:"certificate_hours,omitzero"` // How long certificates of its devices are good; 0: 24 hours.
+	CertificateHours int64  `json:"certificate_hours,omitzero"` // The lifetime of its devices' certificates; 0: 24 hours.
 	Class            string `json:"class,omitzero"`             // A gateway may act for the devices attached to it.
 	Description      string `json:"description,omitzero"`
 	ID               string `json:"id"`
@@ -1367,7 +1367,7 @@ type NewInvitation struct {
 	Limited    bool     `json:"limited,omitzero"`     // With the devices of groups only.
 	Role       string   `json:"role,omitzero"`        // Nobody gives more rights than they have.
 	Teams      []string `json:"teams,omitzero"`       // Teams that the person will be of. Nobody gives more rights than they have.
-	TtlSeconds int64    `json:"ttl_seconds,omitzero"` // How long it is good for.
+	TtlSeconds int64    `json:"ttl_seconds,omitzero"` // Its lifetime.
 }
 
 // NewIssuer is as the API has it.
@@ -1467,7 +1467,7 @@ type OrgChange struct {
 	Disabled     *bool       `json:"disabled,omitzero"` // Disabled: every connection of the organisation is closed at once.
 	Home         *HomeChange `json:"home,omitzero"`     // For the profile home only.
 	Name         *string     `json:"name,omitzero"`
-	SecondFactor *bool       `json:"second_factor,omitzero"` // Members need a second factor: who has proved none in their session sees nothing of the organisation.
+	SecondFactor *bool       `json:"second_factor,omitzero"` // Members must sign in with a second factor to see the organisation.
 }
 
 // OrgFall is as the API has it.
@@ -1606,7 +1606,7 @@ type Recovery struct {
 
 // RecoveryCodes is as the API has it.
 type RecoveryCodes struct {
-	RecoveryCodes []string `json:"recovery_codes,omitzero"` // Shown this once. Absent: those from before are good.
+	RecoveryCodes []string `json:"recovery_codes,omitzero"` // Shown only once. Absent: the previous ones stay valid.
 }
 
 // Refusal is as the API has it.
@@ -1686,7 +1686,7 @@ type RevokeOwnAuthorityRequest struct {
 
 // Role is as the API has it.
 type Role struct {
-	Builtin     bool     `json:"builtin"` // Every organisation has it, and nobody changes it.
+	Builtin     bool     `json:"builtin"` // Built in, and cannot be changed.
 	Description string   `json:"description,omitzero"`
 	Name        string   `json:"name"`
 	Permissions []string `json:"permissions"`
@@ -1840,7 +1840,7 @@ type SignInSettings struct {
 	Disabled     bool        `json:"disabled,omitzero"`
 	GroupsClaim  string      `json:"groups_claim,omitzero"`  // The claim, of the ID token or else of the user info, that lists somebody's groups; groups unless given.
 	Issuer       string      `json:"issuer"`                 // Its URL, https, as its tokens have it in iss.
-	Roles        []GroupRole `json:"roles"`                  // Which role each group stands for; of several the first that somebody is in counts. Without one nobody comes in.
+	Roles        []GroupRole `json:"roles"`                  // Maps groups to roles. The first match wins; people with no match are refused.
 	Scopes       []string    `json:"scopes,omitzero"`        // Asked for beside openid, as profile or groups.
 	SecondFactor []string    `json:"second_factor,omitzero"` // What of the provider's amr or acr counts as a second factor here, as mfa or hwk. Without any, people prove one here where the organisation asks for it.
 	Secret       string      `json:"secret,omitzero"`        // Of that client; it is sealed and never shown. Absent: as it is.
@@ -1867,7 +1867,7 @@ type Support struct {
 	ID       string    `json:"id"`
 	Messages bool      `json:"messages"` // What devices say may be seen, too.
 	Name     string    `json:"name"`
-	Person   string    `json:"person"` // Who looks in.
+	Person   string    `json:"person"` // The operator who gets access.
 	Reason   string    `json:"reason"`
 	State    string    `json:"state"`
 }
@@ -1971,7 +1971,7 @@ type TracePayload struct {
 
 // TypeChange is as the API has it.
 type TypeChange struct {
-	CertificateHours int64 `json:"certificate_hours"` // How long certificates are good that its devices get from now on; 0: 24 hours.
+	CertificateHours int64 `json:"certificate_hours"` // The lifetime of new device certificates; 0: 24 hours.
 }
 
 // UpdateAlertRequest is as the API has it.

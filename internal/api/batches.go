@@ -24,7 +24,7 @@ type Batch struct {
 	Names       string     `json:"names,omitempty"`
 	Devices     int        `json:"devices" doc:"How many may enrol."`
 	Enrolled    int        `json:"enrolled" doc:"How many have."`
-	Maker       string     `json:"maker" doc:"Who made it, as kind:org:id. When they may not do so any more, nobody enrols with it."`
+	Maker       string     `json:"maker" doc:"Its creator, as kind:org:id. It stops working if they lose that permission."`
 	Created     time.Time  `json:"created"`
 	Expires     time.Time  `json:"expires"`
 	Ended       *time.Time `json:"ended,omitempty" doc:"When somebody ended it."`

@@ -69,7 +69,7 @@ func (s *server) listEnding(ctx context.Context, actor registry.Actor, in *struc
 // CertificateStanding is how the devices of one type stand.
 type CertificateStanding struct {
 	Type  string `json:"type"`
-	Hours int    `json:"certificate_hours" doc:"How long their certificates are good."`
+	Hours int    `json:"certificate_hours" doc:"The lifetime of their certificates."`
 	Good  int64  `json:"good" doc:"Devices that have a good one."`
 	Late  int64  `json:"late" doc:"Of them: those that should have renewed it by now."`
 	Ended int64  `json:"ended" doc:"Devices whose last one has ended."`

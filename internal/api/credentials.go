@@ -115,7 +115,7 @@ type Credential struct {
 	AgeSeconds int64      `json:"age_seconds"`
 	Expires    *time.Time `json:"expires,omitempty" doc:"When the present token ends; absent: never."`
 	LastUse    *TokenUse  `json:"last_use,omitempty" doc:"Of the present token; absent: never."`
-	Before     *time.Time `json:"before_until,omitempty" doc:"Until when the token before is good, too; absent: there is none."`
+	Before     *time.Time `json:"before_until,omitempty" doc:"When the previous token expires; absent: there is none."`
 	LastBefore *TokenUse  `json:"before_last_use,omitempty" doc:"Of the token before."`
 	LastOther  *TokenUse  `json:"other_last_use,omitempty" doc:"With a certificate or an access token instead."`
 }
@@ -142,7 +142,7 @@ func (s *server) listCredentials(ctx context.Context, actor registry.Actor, in *
 	Unused int64  `query:"unused_seconds" minimum:"0" maximum:"3155760000" doc:"Only those that were not used for so long."`
 	Ending int64  `query:"expires_within_seconds" minimum:"0" maximum:"3155760000" doc:"Only those that end within so long, or have ended."`
 	Never  bool   `query:"never_used" doc:"Only those that were never used."`
-	Two    bool   `query:"two" doc:"Only where the token before is good, too."`
+	Two    bool   `query:"two" doc:"Only where the previous token is still valid."`
 }) (*body[list[Credential]], error) {
 	f := registry.CredentialFilter{OlderThan: time.Duration(in.Older) * time.Second, Unused: time.Duration(in.Unused) * time.Second,
 		Ending: time.Duration(in.Ending) * time.Second, Never: in.Never, Two: in.Two}

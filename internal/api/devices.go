@@ -18,7 +18,7 @@ type Device struct {
 	Gateway  string `json:"gateway,omitempty" doc:"The gateway it is attached to, as type:id."`
 	Disabled bool   `json:"disabled"`
 
-	Registers bool `json:"registers,omitempty" doc:"Of a gateway: a device that it speaks for and that is not there is made, of a type that is there, and attached to it."`
+	Registers bool `json:"registers,omitempty" doc:"The gateway registers and attaches unknown devices of existing types."`
 
 	Created time.Time `json:"created"`
 

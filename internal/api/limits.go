@@ -15,9 +15,9 @@ type Limit struct {
 	Name      string `json:"name"`
 	About     string `json:"about" doc:"What is bounded, and in what unit."`
 	AtLimit   string `json:"at_limit" doc:"What happens at the limit."`
-	Default   any    `json:"default" doc:"What holds for everybody in this installation."`
+	Default   any    `json:"default" doc:"The installation's limit."`
 	Set       any    `json:"set" doc:"What is set here; null: nothing."`
-	Effective any    `json:"effective" doc:"What holds here. What is set for a device type holds as far as it is below what holds for its organisation."`
+	Effective any    `json:"effective" doc:"The effective limit. A device type's limit cannot exceed its organisation's."`
 	Used      *int64 `json:"used,omitempty" doc:"How much of it is used now: of what each connection or session has by itself, by the one that has most; of rates, on average of the last minute. Absent where that is not counted."`
 }
 

@@ -26,7 +26,7 @@ type Firmware struct {
 // Managed is a device that has said that it is managed.
 type Managed struct {
 	Supports []string   `json:"supports" doc:"deviceActions, firmwareActions, and ids of action bundles."`
-	Dormant  *time.Time `json:"dormant,omitempty" doc:"When it is managed no more, unless it says so again. Absent: never."`
+	Dormant  *time.Time `json:"dormant,omitempty" doc:"When its managed state expires, unless it renews it. Absent: never."`
 	Active   time.Time  `json:"active" doc:"When it said something last, up to an hour late."`
 	Firmware Firmware   `json:"firmware"`
 }

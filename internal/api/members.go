@@ -108,7 +108,7 @@ type NewInvitation struct {
 	Groups     []string `json:"groups,omitempty" maxItems:"10"`
 	Teams      []string `json:"teams,omitempty" maxItems:"10" doc:"Teams that the person will be of. Nobody gives more rights than they have."`
 	ByMail     *bool    `json:"by_mail,omitempty" doc:"Send the code to the address, and show it to nobody else. Absent: if the server sends e-mail."`
-	TTLSeconds int64    `json:"ttl_seconds,omitempty" minimum:"3600" maximum:"2592000" default:"604800" doc:"How long it is good for."`
+	TTLSeconds int64    `json:"ttl_seconds,omitempty" minimum:"3600" maximum:"2592000" default:"604800" doc:"Its lifetime."`
 }
 
 // InvitationWithCode is a new invitation.

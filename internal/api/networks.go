@@ -81,7 +81,7 @@ type Compliance struct {
 	Type    string `json:"type"`
 	Policy  string `json:"policy" enum:"either,token,certificate,both"`
 	Devices int64  `json:"devices"`
-	Without int64  `json:"without" doc:"Of them: without a certificate that is good now, though the policy asks for one. They could not connect."`
+	Without int64  `json:"without" doc:"Those that could not connect, because they lack the valid certificate that the policy requires."`
 }
 
 func (s *server) compliance(ctx context.Context, actor registry.Actor, in *struct {

@@ -76,7 +76,7 @@ type OrgChange struct {
 
 	Home *HomeChange `json:"home,omitempty" doc:"For the profile home only."`
 
-	SecondFactor *bool `json:"second_factor,omitempty" doc:"Members need a second factor: who has proved none in their session sees nothing of the organisation."`
+	SecondFactor *bool `json:"second_factor,omitempty" doc:"Members must sign in with a second factor to see the organisation."`
 }
 
 // HomeChange is a change of what a home chooses; what is absent stays as it is.

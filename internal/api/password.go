@@ -119,7 +119,7 @@ type Code struct {
 
 // RecoveryCodes are good once each, in place of an authenticator.
 type RecoveryCodes struct {
-	Codes []string `json:"recovery_codes,omitempty" doc:"Shown this once. Absent: those from before are good."`
+	Codes []string `json:"recovery_codes,omitempty" doc:"Shown only once. Absent: the previous ones stay valid."`
 }
 
 func recoveryCodes(all []secret.String) *body[RecoveryCodes] {

@@ -11,7 +11,7 @@ import (
 type Role struct {
 	Name        string   `json:"name"`
 	Description string   `json:"description,omitempty"`
-	Builtin     bool     `json:"builtin" doc:"Every organisation has it, and nobody changes it."`
+	Builtin     bool     `json:"builtin" doc:"Built in, and cannot be changed."`
 	Permissions []string `json:"permissions"`
 }
 

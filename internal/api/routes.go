@@ -12,10 +12,10 @@ import (
 func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	single(s, a, "/me", "get-me", "Who the caller is", s.me)
 	update(s, a, "/me", "update-me", "Change the caller's name or e-mail address", s.updateMe)
-	end(s, a, "/me/password", "set-password", "Give the caller a password; other sessions end", s.setPassword)
+	end(s, a, "/me/password", "set-password", "Set the caller's password and end their other sessions", s.setPassword)
 	get(s, a, "/me/second-factors", "list-second-factors", "List the caller's second factors", s.listFactors)
 	create(s, a, "/me/second-factors", "create-second-factor", "Add an authenticator, to be confirmed", s.createFactor)
-	act(s, a, "/me/second-factors/{id}/confirm", "confirm-second-factor", "Have an authenticator count, with a code of it", s.confirmFactor)
+	act(s, a, "/me/second-factors/{id}/confirm", "confirm-second-factor", "Confirm an authenticator with one of its codes", s.confirmFactor)
 	remove(s, a, "/me/second-factors/{id}", "delete-second-factor", "Delete an authenticator", s.deleteFactor)
 	act(s, a, "/me/recovery-codes", "renew-recovery-codes", "Replace the caller's recovery codes", s.renewRecovery)
 	end(s, a, "/me/verify", "verify-session", "Prove a second factor in this session", s.verifyMe)
@@ -30,26 +30,26 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	get(s, a, "/orgs", "list-orgs", "List organisations", s.listOrgs)
 	create(s, a, "/orgs", "create-org", "Create an organisation", s.createOrg)
 	single(s, a, "/orgs/{org}", "get-org", "Show an organisation", s.getOrg)
-	update(s, a, "/orgs/{org}", "update-org", "Rename, disable or enable an organisation, or change what a home chooses", s.updateOrg)
+	update(s, a, "/orgs/{org}", "update-org", "Rename, disable or enable an organisation, or change a home's settings", s.updateOrg)
 	remove(s, a, "/orgs/{org}", "delete-org", "Delete an organisation and shred its data", s.deleteOrg)
-	end(s, a, "/orgs/{org}/restart", "restart-org", "Have every client of an organisation connect again", s.restartOrg(false))
-	end(s, a, "/orgs/{org}/reset", "reset-org", "Delete all sessions and retained messages of an organisation, and have its clients connect again", s.restartOrg(true))
+	end(s, a, "/orgs/{org}/restart", "restart-org", "Make every client of an organisation reconnect", s.restartOrg(false))
+	end(s, a, "/orgs/{org}/reset", "reset-org", "Delete an organisation's sessions and retained messages, and disconnect its clients", s.restartOrg(true))
 
 	get(s, a, "/orgs/{org}/history", "get-history", "Show what an organisation has used in the last hour, day or month", s.getHistory)
 	get(s, a, "/orgs/{org}/limits", "list-limits", "Show the limits of an organisation, and what it uses", s.listLimits)
 	update(s, a, "/orgs/{org}/limits", "update-limits", "Set or unset limits of an organisation", s.updateLimits)
-	act(s, a, "/orgs/{org}/limits/preset", "preset-limits", "Set limits of an organisation, and of its devices, gateways and applications, that go by a name", s.presetLimits)
+	act(s, a, "/orgs/{org}/limits/preset", "preset-limits", "Apply a preset of limits to an organisation and its clients", s.presetLimits)
 	get(s, a, "/orgs/{org}/kinds/{kind}/limits", "list-kind-limits", "Show the limits of all devices, gateways or applications", s.listKindLimits)
 	update(s, a, "/orgs/{org}/kinds/{kind}/limits", "update-kind-limits", "Set or unset limits of all devices, gateways or applications, below those of their organisation", s.updateKindLimits)
-	get(s, a, "/orgs/{org}/devices/{type}/{id}/limits", "list-device-limits", "Show what holds for a device, and what it uses", s.listDeviceLimits)
-	get(s, a, "/orgs/{org}/apps/{key}/limits", "list-app-limits", "Show what holds for an API key, and what it uses", s.listAppLimits)
-	get(s, a, "/orgs/{org}/users/{name}/limits", "list-user-limits", "Show what holds for an MQTT user, and what it uses", s.listUserLimits)
+	get(s, a, "/orgs/{org}/devices/{type}/{id}/limits", "list-device-limits", "Show a device's limits and usage", s.listDeviceLimits)
+	get(s, a, "/orgs/{org}/apps/{key}/limits", "list-app-limits", "Show an API key's limits and usage", s.listAppLimits)
+	get(s, a, "/orgs/{org}/users/{name}/limits", "list-user-limits", "Show an MQTT user's limits and usage", s.listUserLimits)
 	get(s, a, "/orgs/{org}/limit-events", "list-limit-events", "List who reached which limit, latest first", s.listLimitEvents)
 
 	get(s, a, "/orgs/{org}/types", "list-types", "List device types", s.listTypes)
 	create(s, a, "/orgs/{org}/types", "create-type", "Create a device type", s.createType)
 	single(s, a, "/orgs/{org}/types/{type}", "get-type", "Show a device type", s.getType)
-	update(s, a, "/orgs/{org}/types/{type}", "update-type", "Change how long certificates of a type's devices are good", s.updateType)
+	update(s, a, "/orgs/{org}/types/{type}", "update-type", "Change the certificate lifetime of a device type", s.updateType)
 	remove(s, a, "/orgs/{org}/types/{type}", "delete-type", "Delete a device type that has no devices", s.deleteType)
 	get(s, a, "/orgs/{org}/types/{type}/limits", "list-type-limits", "Show the limits of a device type", s.listTypeLimits)
 	update(s, a, "/orgs/{org}/types/{type}/limits", "update-type-limits", "Set or unset limits of a device type, below those of its organisation", s.updateTypeLimits)
@@ -58,13 +58,13 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	create(s, a, "/orgs/{org}/devices", "create-device", "Create a device; its token is shown once", s.createDevice)
 	single(s, a, "/orgs/{org}/devices/{type}/{id}", "get-device", "Show a device", s.getDevice)
 	update(s, a, "/orgs/{org}/devices/{type}/{id}", "update-device", "Disable, enable, attach or describe a device, or let a gateway register devices", s.updateDevice)
-	get(s, a, "/orgs/{org}/devices/{type}/{id}/connection", "get-device-connection", "Whether a device is connected, and what happened to its connections lately", s.getConnection)
+	get(s, a, "/orgs/{org}/devices/{type}/{id}/connection", "get-device-connection", "Show a device's connection state and recent connections", s.getConnection)
 	remove(s, a, "/orgs/{org}/devices/{type}/{id}", "delete-device", "Delete a device", s.deleteDevice)
 	act(s, a, "/orgs/{org}/devices/{type}/{id}/token", "rotate-device-token", "Replace a device's token", s.rotateDeviceToken)
-	create(s, a, "/orgs/{org}/devices/{type}/{id}/enrolments", "create-enrolment", "Make a one-time token with which a device gets its certificate", s.createEnrolment)
+	create(s, a, "/orgs/{org}/devices/{type}/{id}/enrolments", "create-enrolment", "Create a one-time enrolment token for a device", s.createEnrolment)
 	get(s, a, "/orgs/{org}/devices/{type}/{id}/certificates", "list-certificates", "List a device's certificates", s.listCertificates)
 	remove(s, a, "/orgs/{org}/devices/{type}/{id}/certificates/{serial}", "revoke-certificate", "Revoke one of a device's certificates", s.revokeCertificate)
-	act(s, a, "/orgs/{org}/revocations", "revoke-certificates", "Revoke certificates of devices, or count what that would hit", s.revokeCertificates)
+	act(s, a, "/orgs/{org}/revocations", "revoke-certificates", "Revoke device certificates, or count them in a dry run", s.revokeCertificates)
 
 	get(s, a, "/orgs/{org}/apps", "list-apps", "List API keys", s.listApps)
 	create(s, a, "/orgs/{org}/apps", "create-app", "Create an API key; its token is shown once", s.createApp)
@@ -91,11 +91,11 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	open(s, a, "/enrol", "enrol", "Exchange an enrolment token and a certificate request for a certificate", s.enrol)
 	open(s, a, "/renew", "renew", "Renew the certificate that the connection presents", s.renew)
 
-	get(s, a, "/audit", "list-audit", "Search audit events, newest first; a page can be short and still have a next", s.listAudit)
+	get(s, a, "/audit", "list-audit", "Search audit events, newest first; a short page may not be the last", s.listAudit)
 	get(s, a, "/audit/checkpoint", "get-audit-checkpoint", "The signed state of the audit record", s.checkpoint)
 	single(s, a, "/audit/retention", "get-audit-retention", "For how long audit records are kept", s.auditRetention)
 	update(s, a, "/audit/retention", "update-audit-retention", "Set for how long audit records are kept", s.updateAuditRetention)
-	get(s, a, "/audit/export", "export-audit", "The audit record, of one organisation or everybody, with what proves it, for verification elsewhere", s.exportAudit)
+	get(s, a, "/audit/export", "export-audit", "Export the audit log with proofs for offline verification", s.exportAudit)
 
 	s.estRoutes(mux)
 	s.oauthRoutes(mux)
@@ -114,62 +114,62 @@ func (s *server) alertRoutes(a huma.API) {
 	get(s, a, "/orgs/{org}/alerts", "list-alerts", "List what was unusual, latest first", s.listAlerts)
 	update(s, a, "/orgs/{org}/alerts/{id}", "update-alert", "Acknowledge, resolve or reopen an alert", s.updateAlert)
 	single(s, a, "/orgs/{org}/alert-emails", "get-alert-emails", "To which e-mail addresses alerts go", s.getAlertEmails)
-	replace(s, a, "/orgs/{org}/alert-emails", "put-alert-emails", "Replace to which e-mail addresses alerts go", s.putAlertEmails)
-	get(s, a, "/me/alerts", "list-alert-choices", "Which alerts the caller is told of by e-mail", s.listAlertChoices)
-	replace(s, a, "/me/alerts/{org}", "put-alert-choice", "Choose which alerts of an organisation the caller is told of by e-mail", s.putAlertChoice)
+	replace(s, a, "/orgs/{org}/alert-emails", "put-alert-emails", "Replace the e-mail recipients of alerts", s.putAlertEmails)
+	get(s, a, "/me/alerts", "list-alert-choices", "Show which alerts the caller gets by e-mail", s.listAlertChoices)
+	replace(s, a, "/me/alerts/{org}", "put-alert-choice", "Choose which alerts the caller gets by e-mail", s.putAlertChoice)
 	get(s, a, "/orgs/{org}/webhooks", "list-webhooks", "List the webhooks that alerts are sent to", s.listWebhooks)
 	create(s, a, "/orgs/{org}/webhooks", "create-webhook", "Create a webhook; its secret is shown once", s.createWebhook)
 	update(s, a, "/orgs/{org}/webhooks/{id}", "update-webhook", "Change, disable or enable a webhook", s.updateWebhook)
-	remove(s, a, "/orgs/{org}/webhooks/{id}", "delete-webhook", "Delete a webhook, and what was to be sent to it", s.deleteWebhook)
-	get(s, a, "/orgs/{org}/webhooks/{id}/deliveries", "list-deliveries", "List what was and is to be sent to a webhook, latest first", s.listDeliveries)
-	get(s, a, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}", "get-delivery", "Show what was sent to a webhook, and what it answered each time", s.getDelivery)
+	remove(s, a, "/orgs/{org}/webhooks/{id}", "delete-webhook", "Delete a webhook and its pending deliveries", s.deleteWebhook)
+	get(s, a, "/orgs/{org}/webhooks/{id}/deliveries", "list-deliveries", "List a webhook's deliveries, newest first", s.listDeliveries)
+	get(s, a, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}", "get-delivery", "Show a delivery and the response to each attempt", s.getDelivery)
 	act(s, a, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}/resend", "resend-delivery", "Send the same to a webhook again, now", s.resendDelivery)
 	act(s, a, "/orgs/{org}/webhooks/{id}/test", "test-webhook", "Send a test to a webhook", s.testWebhook)
-	act(s, a, "/orgs/{org}/webhooks/{id}/secret", "rotate-webhook-secret", "Replace a webhook's secret; the former one signs too for a day", s.rotateWebhookSecret)
+	act(s, a, "/orgs/{org}/webhooks/{id}/secret", "rotate-webhook-secret", "Rotate a webhook's secret; both secrets sign for a day", s.rotateWebhookSecret)
 }
 
 // batchRoutes is the routes of tokens with which many devices enrol.
 func (s *server) batchRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/enrolments", "list-batches", "List the tokens with which many devices enrol, latest first", s.listBatches)
-	create(s, a, "/orgs/{org}/enrolments", "create-batch", "Make a token with which many devices enrol themselves, and are made by that", s.createBatch)
-	get(s, a, "/orgs/{org}/enrolments/{id}/devices", "list-batch-devices", "List the devices that enrolled with such a token", s.listBatchDevices)
-	remove(s, a, "/orgs/{org}/enrolments/{id}", "end-batch", "Have nobody enrol with such a token any more; who has stays", s.endBatch)
+	get(s, a, "/orgs/{org}/enrolments", "list-batches", "List batch enrolment tokens, newest first", s.listBatches)
+	create(s, a, "/orgs/{org}/enrolments", "create-batch", "Create a batch token that registers and enrols devices", s.createBatch)
+	get(s, a, "/orgs/{org}/enrolments/{id}/devices", "list-batch-devices", "List the devices that enrolled with a batch token", s.listBatchDevices)
+	remove(s, a, "/orgs/{org}/enrolments/{id}", "end-batch", "Revoke a batch token; enrolled devices stay", s.endBatch)
 }
 
 // bridgeRoutes are the routes of bridges to other brokers.
 func (s *server) bridgeRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/bridges", "list-bridges", "List bridges to other brokers, and how they are doing", s.listBridges)
-	create(s, a, "/orgs/{org}/bridges", "create-bridge", "Make a bridge; it never may do more than the caller", s.createBridge)
+	get(s, a, "/orgs/{org}/bridges", "list-bridges", "List bridges and their status", s.listBridges)
+	create(s, a, "/orgs/{org}/bridges", "create-bridge", "Create a bridge with at most the caller's permissions", s.createBridge)
 	single(s, a, "/orgs/{org}/bridges/{name}", "get-bridge", "Show a bridge", s.getBridge)
-	update(s, a, "/orgs/{org}/bridges/{name}", "update-bridge", "Stop a bridge, or have it go on; what waits for it is kept", s.updateBridge)
-	remove(s, a, "/orgs/{org}/bridges/{name}", "delete-bridge", "Remove a bridge, and what waits for it here", s.deleteBridge)
+	update(s, a, "/orgs/{org}/bridges/{name}", "update-bridge", "Pause or resume a bridge; its queue is kept", s.updateBridge)
+	remove(s, a, "/orgs/{org}/bridges/{name}", "delete-bridge", "Delete a bridge and its queue", s.deleteBridge)
 }
 
 // certificateRoutes are the routes of the certificates of all devices.
 func (s *server) certificateRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/certificates", "list-ending-certificates", "List devices whose newest certificate ends soon or has ended", s.listEnding)
-	get(s, a, "/orgs/{org}/certificate-standings", "list-certificate-standings", "How the devices of each type stand with their certificates", s.certificateStandings)
-	get(s, a, "/server/renewals", "get-renewals", "How the devices of the whole installation stand with their certificates", s.getRenewals)
-	single(s, a, "/orgs/{org}/recovery", "get-recovery", "Whether devices renew a certificate that has ended", s.getRecovery)
-	replace(s, a, "/orgs/{org}/recovery", "put-recovery", "Set for how long after its end, and how often, devices renew a certificate", s.putRecovery)
+	get(s, a, "/orgs/{org}/certificates", "list-ending-certificates", "List devices whose newest certificate expires soon or has expired", s.listEnding)
+	get(s, a, "/orgs/{org}/certificate-standings", "list-certificate-standings", "Summarise device certificates by type", s.certificateStandings)
+	get(s, a, "/server/renewals", "get-renewals", "Summarise the device certificates of the whole installation", s.getRenewals)
+	single(s, a, "/orgs/{org}/recovery", "get-recovery", "Show whether devices may renew an expired certificate", s.getRecovery)
+	replace(s, a, "/orgs/{org}/recovery", "put-recovery", "Set how late and how often devices may renew an expired certificate", s.putRecovery)
 }
 
 // credentialRoutes are the routes of what all tokens have in common.
 func (s *server) credentialRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/credentials", "list-credentials", "Report on tokens: age, end, last use; a page can be short and still have a next", s.listCredentials)
+	get(s, a, "/orgs/{org}/credentials", "list-credentials", "Report the age, expiry and last use of tokens; a short page may not be the last", s.listCredentials)
 	update(s, a, "/orgs/{org}/devices/{type}/{id}/token", "update-device-token", "Set when a device's token ends", s.updateDeviceToken)
-	remove(s, a, "/orgs/{org}/devices/{type}/{id}/token/before", "retire-device-token", "End a device's token from before the last rotation now", s.retireDeviceToken)
+	remove(s, a, "/orgs/{org}/devices/{type}/{id}/token/before", "retire-device-token", "Revoke a device's previous token", s.retireDeviceToken)
 	update(s, a, "/orgs/{org}/apps/{key}/token", "update-app-token", "Set when an API key's token ends", s.updateAppToken)
-	remove(s, a, "/orgs/{org}/apps/{key}/token/before", "retire-app-token", "End an API key's token from before the last rotation now", s.retireAppToken)
+	remove(s, a, "/orgs/{org}/apps/{key}/token/before", "retire-app-token", "Revoke an API key's previous token", s.retireAppToken)
 	update(s, a, "/orgs/{org}/users/{name}/password", "update-user-password", "Set when an MQTT user's password ends", s.updateUserPassword)
-	remove(s, a, "/orgs/{org}/users/{name}/password/before", "retire-user-password", "End an MQTT user's password from before the last rotation now", s.retireUserPassword)
+	remove(s, a, "/orgs/{org}/users/{name}/password/before", "retire-user-password", "Revoke an MQTT user's previous password", s.retireUserPassword)
 }
 
 // jobRoutes is the routes of what is done with many devices.
 func (s *server) jobRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/device-jobs", "list-device-jobs", "List what is done with many devices, and was in the last 30 days, latest first", s.listJobs)
-	create(s, a, "/orgs/{org}/device-jobs", "create-device-job", "Do one thing with many devices; it goes on when the caller leaves", s.createJob)
-	get(s, a, "/orgs/{org}/device-jobs/{id}", "get-device-job", "Show how far a job has come, and with which devices it could not do it", s.getJob)
+	get(s, a, "/orgs/{org}/device-jobs", "list-device-jobs", "List the bulk jobs of the last 30 days, newest first", s.listJobs)
+	create(s, a, "/orgs/{org}/device-jobs", "create-device-job", "Start a background job on many devices", s.createJob)
+	get(s, a, "/orgs/{org}/device-jobs/{id}", "get-device-job", "Show a job's progress and failures", s.getJob)
 	end(s, a, "/orgs/{org}/device-jobs/{id}/cancel", "cancel-device-job", "Do nothing with the devices that are left", s.cancelJob)
 }
 
@@ -190,39 +190,39 @@ func (s *server) estRoutes(mux *http.ServeMux) {
 // letterRoutes is the routes of what people are sent, and of the codes in it.
 func (s *server) letterRoutes(a huma.API) {
 	act(s, a, "/me/email", "confirm-email", "Confirm the caller's e-mail address with the code that was sent there", s.confirmEmail)
-	get(s, a, "/letters", "list-letters", "List the e-mails to people, and what became of them, latest first", s.listLetters)
-	openEnd(s, a, "/sign-in/forgotten", "forgot-password", "Have a link for a new password sent; the answer does not tell whether there is such a person", s.forgotPassword)
-	openEnd(s, a, "/sign-in/reset", "reset-password", "Set a new password with the code of the link that was sent; it signs out everywhere", s.resetPassword)
-	openEnd(s, a, "/sign-in/disown", "disown", "Say that one did not do what a notice tells of, with the code of its link: it signs out everywhere, and sends a link for a new password", s.disown)
+	get(s, a, "/letters", "list-letters", "List e-mails and their delivery status, newest first", s.listLetters)
+	openEnd(s, a, "/sign-in/forgotten", "forgot-password", "Send a password reset link; the response does not reveal whether the account exists", s.forgotPassword)
+	openEnd(s, a, "/sign-in/reset", "reset-password", "Reset a password with an e-mailed code, and end all sessions", s.resetPassword)
+	openEnd(s, a, "/sign-in/disown", "disown", "Report activity as someone else's; this ends all sessions and sends a reset link", s.disown)
 }
 
 // managementRoutes is the routes of what devices report, and of what they are asked to do.
 func (s *server) managementRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/devices/{type}/{id}/states", "list-device-states", "What is known about a device, as each logical interface has it", s.listStates)
-	remove(s, a, "/orgs/{org}/devices/{type}/{id}/states/{interface}", "reset-device-state", "Forget the state of a device in one interface; it begins again", s.resetState)
+	get(s, a, "/orgs/{org}/devices/{type}/{id}/states", "list-device-states", "Show a device's state in each logical interface", s.listStates)
+	remove(s, a, "/orgs/{org}/devices/{type}/{id}/states/{interface}", "reset-device-state", "Reset a device's state in one interface", s.resetState)
 	const device = "/orgs/{org}/devices/{type}/{id}"
 	get(s, a, device+"/management", "get-device-management", "What a managed device supports, and its firmware", s.getManaged)
 	get(s, a, device+"/location", "get-device-location", "Where a device is", s.getLocation)
 	replace(s, a, device+"/location", "put-device-location", "Say where a device is", s.putLocation)
-	get(s, a, device+"/diagnostics", "get-device-diagnostics", "What a device, or somebody for it, has noted in the last seven days, latest first", s.getDiagnostics)
+	get(s, a, device+"/diagnostics", "get-device-diagnostics", "List a device's log of the last seven days, newest first", s.getDiagnostics)
 	remove(s, a, device+"/diagnostics", "clear-device-diagnostics", "Forget what was noted about a device", s.clearDiagnostics)
 
-	get(s, a, "/orgs/{org}/requests", "list-requests", "List what devices were asked to do, latest first", s.listRequests)
-	create(s, a, "/orgs/{org}/requests", "create-request", "Ask managed devices to do something: all, or none if one cannot", s.createRequest)
+	get(s, a, "/orgs/{org}/requests", "list-requests", "List management requests, newest first", s.listRequests)
+	create(s, a, "/orgs/{org}/requests", "create-request", "Send a management request; it is refused unless every device supports it", s.createRequest)
 	get(s, a, "/orgs/{org}/requests/{id}", "get-request", "Show a request to devices", s.getRequest)
-	get(s, a, "/orgs/{org}/requests/{id}/devices", "list-request-devices", "List what has become of a request for each device", s.listProgress)
-	end(s, a, "/orgs/{org}/requests/{id}/cancel", "cancel-request", "Ask devices no more; what they have begun they go on with", s.cancelRequest)
+	get(s, a, "/orgs/{org}/requests/{id}/devices", "list-request-devices", "List a request's status for each device", s.listProgress)
+	end(s, a, "/orgs/{org}/requests/{id}/cancel", "cancel-request", "Cancel a request; devices finish what they have started", s.cancelRequest)
 	remove(s, a, "/orgs/{org}/requests/{id}", "delete-request", "Forget a request", s.deleteRequest)
 
-	get(s, a, "/orgs/{org}/action-bundles", "list-action-bundles", "List the actions that the organisation has thought of for its devices", s.listBundles)
+	get(s, a, "/orgs/{org}/action-bundles", "list-action-bundles", "List the organisation's custom device actions", s.listBundles)
 	replace(s, a, "/orgs/{org}/action-bundles/{id}", "put-action-bundle", "Make or change a bundle of such actions", s.putBundle)
-	remove(s, a, "/orgs/{org}/action-bundles/{id}", "delete-action-bundle", "Delete a bundle of actions; what devices were asked goes on", s.deleteBundle)
+	remove(s, a, "/orgs/{org}/action-bundles/{id}", "delete-action-bundle", "Delete a bundle of actions; running requests continue", s.deleteBundle)
 }
 
 func (s *server) monitorRoutes(a huma.API) {
 	get(s, a, "/monitors", "list-monitors", "List the programs that read the installation's metrics", s.listMonitors)
 	create(s, a, "/monitors", "create-monitor", "Let a program read the installation's metrics; its token is shown once", s.createMonitor)
-	remove(s, a, "/monitors/{name}", "delete-monitor", "Let a program read the installation's metrics no more", s.deleteMonitor)
+	remove(s, a, "/monitors/{name}", "delete-monitor", "Revoke a metrics token", s.deleteMonitor)
 }
 
 // oauthRoutes are the endpoints of OAuth 2.1. They take forms and answer as its
@@ -247,7 +247,7 @@ func (s *server) serviceRoutes(a huma.API) {
 func (s *server) teamRoutes(a huma.API) {
 	get(s, a, "/orgs/{org}/teams", "list-teams", "List teams", s.listTeams)
 	single(s, a, "/orgs/{org}/teams/{team}", "get-team", "Show a team", s.getTeam)
-	replace(s, a, "/orgs/{org}/teams/{team}", "put-team", "Make a team, or change what it gives its members", s.putTeam)
+	replace(s, a, "/orgs/{org}/teams/{team}", "put-team", "Create a team, or change its permissions", s.putTeam)
 	remove(s, a, "/orgs/{org}/teams/{team}", "delete-team", "Delete a team; its members stay in the organisation", s.deleteTeam)
 	get(s, a, "/orgs/{org}/teams/{team}/members", "list-team-members", "List who is of a team", s.listTeamMembers)
 	update(s, a, "/orgs/{org}/teams/{team}/members", "update-team-members", "Take members into a team, and others out", s.updateTeamMembers)
@@ -255,7 +255,7 @@ func (s *server) teamRoutes(a huma.API) {
 
 func (s *server) traceRoutes(a huma.API) {
 	get(s, a, "/orgs/{org}/traces", "list-traces", "List the traces that run or can still be read", s.listTraces)
-	create(s, a, "/orgs/{org}/traces", "create-trace", "See for a while what passes between chosen clients and the server", s.createTrace)
+	create(s, a, "/orgs/{org}/traces", "create-trace", "Trace the packets of chosen clients", s.createTrace)
 	get(s, a, "/orgs/{org}/traces/{id}/events", "read-trace", "Read a trace until it ends: a stream of JSON objects, one a line", s.readTrace)
 	remove(s, a, "/orgs/{org}/traces/{id}", "end-trace", "End a trace before its time", s.endTrace)
 	a.OpenAPI().Paths["/orgs/{org}/traces/{id}/events"].Get.Responses["200"].Content = map[string]*huma.MediaType{
@@ -268,7 +268,7 @@ func (s *server) accessRoutes(a huma.API) {
 	act(s, a, "/orgs/{org}/queues/{id}/clear", "clear-queue", "Drop the messages that wait in a queue", s.clearQueue)
 	remove(s, a, "/orgs/{org}/queues/{id}", "delete-queue", "End a persistent session, with its subscriptions and messages", s.deleteQueue)
 	get(s, a, "/orgs/{org}/roles", "list-roles", "List the roles that can be given", s.listRoles)
-	replace(s, a, "/orgs/{org}/roles/{role}", "put-role", "Make or change a role of the organisation's own", s.putRole)
+	replace(s, a, "/orgs/{org}/roles/{role}", "put-role", "Create or change a custom role", s.putRole)
 	remove(s, a, "/orgs/{org}/roles/{role}", "delete-role", "Delete a role that nobody has", s.deleteRole)
 
 	get(s, a, "/orgs/{org}/members", "list-members", "List the people of an organisation", s.listMembers)
@@ -281,12 +281,12 @@ func (s *server) accessRoutes(a huma.API) {
 	act(s, a, "/me/memberships", "accept-invitation", "Accept an invitation as the caller", s.acceptInvitation)
 	get(s, a, "/me/memberships", "list-memberships", "List the organisations of which the caller is a member", s.listMemberships)
 	open(s, a, "/join", "join", "Accept an invitation as a new person, and get an access token", s.joinOrg)
-	update(s, a, "/people/{person}", "update-person", "Shut a person out of the installation, or let them in again", s.updatePerson)
+	update(s, a, "/people/{person}", "update-person", "Disable or enable a person", s.updatePerson)
 
-	get(s, a, "/orgs/{org}/support", "list-support", "List where the installation's operator asked to look in, or may", s.listSupport)
-	create(s, a, "/orgs/{org}/support", "ask-support", "Ask an organisation to let the caller, its operator, look in", s.askSupport)
-	act(s, a, "/orgs/{org}/support/{id}/grant", "grant-support", "Let the operator look in for the time asked for", s.grantSupport)
-	remove(s, a, "/orgs/{org}/support/{id}", "end-support", "Have the operator look in no more, or refuse it", s.endSupport)
+	get(s, a, "/orgs/{org}/support", "list-support", "List requested and granted support access", s.listSupport)
+	create(s, a, "/orgs/{org}/support", "ask-support", "Request support access to an organisation", s.askSupport)
+	act(s, a, "/orgs/{org}/support/{id}/grant", "grant-support", "Grant support access for the requested time", s.grantSupport)
+	remove(s, a, "/orgs/{org}/support/{id}", "end-support", "End or refuse support access", s.endSupport)
 
 	get(s, a, "/orgs/{org}/groups", "list-groups", "List resource groups", s.listGroups)
 	create(s, a, "/orgs/{org}/groups", "create-group", "Create a resource group", s.createGroup)
@@ -296,48 +296,48 @@ func (s *server) accessRoutes(a huma.API) {
 	update(s, a, "/orgs/{org}/groups/{group}/devices", "update-group-devices", "Put devices into a resource group, and take others out", s.updateGroupDevices)
 
 	get(s, a, "/orgs/{org}/locks", "list-locks", "List who and what is locked out of an organisation", s.listLocks)
-	create(s, a, "/orgs/{org}/locks", "create-lock", "Lock somebody or something out, and end what they have open", s.createLock)
+	create(s, a, "/orgs/{org}/locks", "create-lock", "Create a lock, and disconnect those it matches", s.createLock)
 	remove(s, a, "/orgs/{org}/locks/{id}", "delete-lock", "Let in again what was locked out", s.deleteLock)
 	get(s, a, "/locks", "list-all-locks", "List who and what is locked out of the installation", s.listAllLocks)
 	create(s, a, "/locks", "create-lock-of-all", "Lock a person, an address, an authority or a client identifier out of the installation", s.createLockOfAll)
-	remove(s, a, "/locks/{id}", "delete-lock-of-all", "Let in to the installation again what was locked out", s.deleteLockOfAll)
+	remove(s, a, "/locks/{id}", "delete-lock-of-all", "Delete a lock of the installation", s.deleteLockOfAll)
 
 	get(s, a, "/orgs/{org}/sign-in-providers", "list-sign-in-providers", "List the OpenID Connect providers through which people sign in to the organisation", s.listSignInProviders)
-	replace(s, a, "/orgs/{org}/sign-in-providers/{name}", "put-sign-in-provider", "Make or change a provider; if it would let others in, or with other rights, who came through it signs in again", s.putSignInProvider)
+	replace(s, a, "/orgs/{org}/sign-in-providers/{name}", "put-sign-in-provider", "Create or change a provider; changing its access signs its users out", s.putSignInProvider)
 	remove(s, a, "/orgs/{org}/sign-in-providers/{name}", "delete-sign-in-provider", "Delete a provider; sessions and memberships that came from it end", s.deleteSignInProvider)
-	get(s, a, "/orgs/{org}/sign-in-apps", "list-sign-in-apps", "List the applications that people sign in to, which then work in their name", s.listSignInApps)
-	replace(s, a, "/orgs/{org}/sign-in-apps/{id}", "put-sign-in-app", "Make or change such an application; if it may do less then, people sign in to it again", s.putSignInApp)
-	remove(s, a, "/orgs/{org}/sign-in-apps/{id}", "delete-sign-in-app", "Delete such an application, and end all that it does in anybody's name", s.deleteSignInApp)
-	get(s, a, "/orgs/{org}/server-certificates", "list-org-server-certificates", "List what the server shows to clients that ask for a name of the organisation", s.listOrgServerCertificates)
+	get(s, a, "/orgs/{org}/sign-in-apps", "list-sign-in-apps", "List the OAuth applications that act for people", s.listSignInApps)
+	replace(s, a, "/orgs/{org}/sign-in-apps/{id}", "put-sign-in-app", "Create or change an OAuth application; reducing its scope signs its users out", s.putSignInApp)
+	remove(s, a, "/orgs/{org}/sign-in-apps/{id}", "delete-sign-in-app", "Delete an OAuth application and revoke its access", s.deleteSignInApp)
+	get(s, a, "/orgs/{org}/server-certificates", "list-org-server-certificates", "List the organisation's server certificates", s.listOrgServerCertificates)
 	create(s, a, "/orgs/{org}/server-certificates", "create-org-server-certificate", "Upload a server certificate, or make a request for one to be signed", s.createOrgServerCertificate)
-	replace(s, a, "/orgs/{org}/server-certificates/{id}", "complete-org-server-certificate", "Take the certificate made of a request into use", s.completeOrgServerCertificate)
-	remove(s, a, "/orgs/{org}/server-certificates/{id}", "delete-org-server-certificate", "Show a certificate no more, and forget its key", s.deleteOrgServerCertificate)
-	end(s, a, "/orgs/{org}/server-names/{name}", "give-server-name", "Give an organisation a host name; only an administrator knows whose it is", s.giveServerName)
+	replace(s, a, "/orgs/{org}/server-certificates/{id}", "complete-org-server-certificate", "Install the certificate for a signing request", s.completeOrgServerCertificate)
+	remove(s, a, "/orgs/{org}/server-certificates/{id}", "delete-org-server-certificate", "Delete a server certificate and its key", s.deleteOrgServerCertificate)
+	end(s, a, "/orgs/{org}/server-names/{name}", "give-server-name", "Assign a host name to an organisation; administrators only", s.giveServerName)
 	remove(s, a, "/orgs/{org}/server-names/{name}", "take-server-name", "Take a host name from an organisation", s.takeServerName)
-	get(s, a, "/server/certificates", "list-server-certificates", "The certificates that the server shows, and those that should be there", s.listServerCertificates)
+	get(s, a, "/server/certificates", "list-server-certificates", "List the server's certificates, including missing ones", s.listServerCertificates)
 
 	get(s, a, "/server/authorities", "list-own-authorities", "The roots and issuing authorities of the installation, and who depends on them", s.listOwnAuthorities)
-	act(s, a, "/server/authorities", "rotate-own-authority", "Replace the issuing authority, or the root and all below it; the former ones stay good", s.rotateAuthority)
-	act(s, a, "/server/authorities/revocations", "revoke-own-authority", "Revoke an authority with all that it has signed, or count what that would hit", s.revokeAuthority)
-	act(s, a, "/server/authorities/root-key", "export-root-key", "Get the key of the root, sealed for its owner", s.exportRoot)
-	end(s, a, "/server/authorities/root-key/removal", "remove-root-key", "Destroy the server's copy of the key of the root; its owner proves to have it", s.removeRootKey)
-	act(s, a, "/server/authorities/request", "request-own-authority", "Make a request for the owner of the root to sign the next issuing authority", s.requestAuthority)
-	replace(s, a, "/server/authorities/request", "install-own-authority", "Take the certificate made of a request into use", s.installAuthority)
-	remove(s, a, "/server/authorities/{serial}", "retire-own-authority", "Trust a former root no more; refused as long as a device depends on it", s.retireAuthority)
+	act(s, a, "/server/authorities", "rotate-own-authority", "Rotate the issuing authority or the root; the old ones stay valid", s.rotateAuthority)
+	act(s, a, "/server/authorities/revocations", "revoke-own-authority", "Revoke an authority and its certificates, or count them in a dry run", s.revokeAuthority)
+	act(s, a, "/server/authorities/root-key", "export-root-key", "Export the encrypted root key", s.exportRoot)
+	end(s, a, "/server/authorities/root-key/removal", "remove-root-key", "Destroy the server's copy of the root key, given proof of possession", s.removeRootKey)
+	act(s, a, "/server/authorities/request", "request-own-authority", "Create a signing request for the next issuing authority", s.requestAuthority)
+	replace(s, a, "/server/authorities/request", "install-own-authority", "Install the certificate for a signing request", s.installAuthority)
+	remove(s, a, "/server/authorities/{serial}", "retire-own-authority", "Retire an old root, unless a device depends on it", s.retireAuthority)
 
 	single(s, a, "/orgs/{org}/network", "get-network", "From where clients may connect", s.getNetwork)
-	replace(s, a, "/orgs/{org}/network", "put-network", "Replace from where clients may connect; who comes from elsewhere is disconnected", s.putNetwork)
-	act(s, a, "/orgs/{org}/network/preview", "preview-network", "Whom other network rules would disconnect now; nothing is changed", s.previewNetwork)
+	replace(s, a, "/orgs/{org}/network", "put-network", "Replace the network rules, and disconnect clients that break them", s.putNetwork)
+	act(s, a, "/orgs/{org}/network/preview", "preview-network", "Preview which clients new network rules would disconnect", s.previewNetwork)
 	single(s, a, "/orgs/{org}/policies", "get-policies", "What devices must present to connect", s.getPolicies)
-	update(s, a, "/orgs/{org}/policies", "update-policies", "Change what devices must present; who has not is disconnected", s.updatePolicies)
-	act(s, a, "/orgs/{org}/compliance", "preview-compliance", "How devices comply with the policies, or would with others", s.compliance)
-	get(s, a, "/orgs/{org}/compliance/devices", "list-non-compliant", "List the devices that lack what their policy asks for", s.listNonCompliant)
+	update(s, a, "/orgs/{org}/policies", "update-policies", "Change the connection policies, and disconnect devices that break them", s.updatePolicies)
+	act(s, a, "/orgs/{org}/compliance", "preview-compliance", "Show how devices comply with current or proposed policies", s.compliance)
+	get(s, a, "/orgs/{org}/compliance/devices", "list-non-compliant", "List the devices that do not comply with their policy", s.listNonCompliant)
 	get(s, a, "/orgs/{org}/compliance/refusals", "count-refused-connects", "How many connects the network rules and the policies refused, for each device type", s.refusedConnects)
 
-	get(s, a, "/orgs/{org}/explain", "explain", "Whether somebody may do something with a topic, and by which rule", s.explain)
+	get(s, a, "/orgs/{org}/explain", "explain", "Check a topic permission, and show the deciding rule", s.explain)
 	get(s, a, "/orgs/{org}/readers", "list-readers", "List who may receive a topic", s.listReaders)
 	get(s, a, "/orgs/{org}/refusals", "list-refusals", "List what was refused, latest first", s.listRefusals)
-	get(s, a, "/orgs/{org}/refusals/{id}", "get-refusal", "Why something was refused, from the number in the refusal", s.getRefusal)
+	get(s, a, "/orgs/{org}/refusals/{id}", "get-refusal", "Explain a refusal by its reference number", s.getRefusal)
 
 	s.traceRoutes(a)
 
@@ -351,17 +351,17 @@ func (s *server) accessRoutes(a huma.API) {
 	remove(s, a, "/orgs/{org}/users/{name}", "delete-user", "Delete an MQTT user", s.deleteUser)
 	act(s, a, "/orgs/{org}/users/{name}/password", "rotate-user-password", "Replace an MQTT user's password", s.rotateUserPassword)
 
-	get(s, a, "/orgs/{org}/authorities", "list-authorities", "List the certificate authorities that the organisation has brought", s.listAuthorities)
-	create(s, a, "/orgs/{org}/authorities", "create-authority", "Upload a certificate authority; it lets nobody in before it is proved", s.createAuthority)
+	get(s, a, "/orgs/{org}/authorities", "list-authorities", "List the organisation's own certificate authorities", s.listAuthorities)
+	create(s, a, "/orgs/{org}/authorities", "create-authority", "Upload a certificate authority; it is trusted after proof of possession", s.createAuthority)
 	act(s, a, "/orgs/{org}/authorities/{id}/proof", "prove-authority", "Prove that the organisation holds an authority's key", s.proveAuthority)
-	update(s, a, "/orgs/{org}/authorities/{id}", "update-authority", "Change an authority; if it is not active any more, its devices are disconnected", s.updateAuthority)
+	update(s, a, "/orgs/{org}/authorities/{id}", "update-authority", "Change an authority; deactivating it disconnects its devices", s.updateAuthority)
 	remove(s, a, "/orgs/{org}/authorities/{id}", "delete-authority", "Forget an authority; its devices are disconnected", s.deleteAuthority)
 
 	get(s, a, "/orgs/{org}/issuers", "list-issuers", "List the identity providers whose tokens are accepted", s.listIssuers)
 	create(s, a, "/orgs/{org}/issuers", "create-issuer", "Accept the tokens of an identity provider", s.createIssuer)
 	single(s, a, "/orgs/{org}/issuers/{name}", "get-issuer", "Show an identity provider", s.getIssuer)
-	update(s, a, "/orgs/{org}/issuers/{name}", "update-issuer", "Change an identity provider; who was let in by it authenticates again", s.updateIssuer)
-	remove(s, a, "/orgs/{org}/issuers/{name}", "delete-issuer", "Accept the tokens of an identity provider no more", s.deleteIssuer)
+	update(s, a, "/orgs/{org}/issuers/{name}", "update-issuer", "Change an identity provider; its clients must authenticate again", s.updateIssuer)
+	remove(s, a, "/orgs/{org}/issuers/{name}", "delete-issuer", "Delete an identity provider", s.deleteIssuer)
 }
 
 // historyRoutes are the routes of stored readings and alarms.

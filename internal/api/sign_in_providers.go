@@ -67,7 +67,7 @@ type SignInSettings struct {
 	Secret       string      `json:"secret,omitempty" maxLength:"1000" doc:"Of that client; it is sealed and never shown. Absent: as it is."`
 	Scopes       []string    `json:"scopes,omitempty" maxItems:"20" doc:"Asked for beside openid, as profile or groups."`
 	GroupsClaim  string      `json:"groups_claim,omitempty" maxLength:"200" doc:"The claim, of the ID token or else of the user info, that lists somebody's groups; groups unless given."`
-	Roles        []GroupRole `json:"roles" minItems:"1" maxItems:"50" doc:"Which role each group stands for; of several the first that somebody is in counts. Without one nobody comes in."`
+	Roles        []GroupRole `json:"roles" minItems:"1" maxItems:"50" doc:"Maps groups to roles. The first match wins; people with no match are refused."`
 	SecondFactor []string    `json:"second_factor,omitempty" maxItems:"20" doc:"What of the provider's amr or acr counts as a second factor here, as mfa or hwk. Without any, people prove one here where the organisation asks for it."`
 	Days         int         `json:"days,omitempty" minimum:"1" maximum:"90" default:"30" doc:"For how long after a sign-in a membership, and with it the API keys of its person, holds."`
 	Disabled     bool        `json:"disabled,omitempty"`

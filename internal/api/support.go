@@ -10,7 +10,7 @@ import (
 // Support is that the installation's operator looks into an organisation.
 type Support struct {
 	ID       string     `json:"id"`
-	Person   string     `json:"person" doc:"Who looks in."`
+	Person   string     `json:"person" doc:"The operator who gets access."`
 	Name     string     `json:"name"`
 	Reason   string     `json:"reason"`
 	Messages bool       `json:"messages" doc:"What devices say may be seen, too."`

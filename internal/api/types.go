@@ -15,7 +15,7 @@ type DeviceType struct {
 	Description string    `json:"description,omitempty"`
 	Created     time.Time `json:"created"`
 
-	CertificateHours int `json:"certificate_hours,omitempty" doc:"How long certificates of its devices are good; none: 24 hours."`
+	CertificateHours int `json:"certificate_hours,omitempty" doc:"The lifetime of its devices' certificates; none: 24 hours."`
 }
 
 func deviceType(t registry.DeviceType) DeviceType {
@@ -44,7 +44,7 @@ type NewDeviceType struct {
 	Class       string `json:"class,omitempty" enum:"Device,Gateway" default:"Device" doc:"A gateway may act for the devices attached to it."`
 	Description string `json:"description,omitempty" maxLength:"1000"`
 
-	CertificateHours int `json:"certificate_hours,omitempty" minimum:"0" maximum:"2160" doc:"How long certificates of its devices are good; 0: 24 hours."`
+	CertificateHours int `json:"certificate_hours,omitempty" minimum:"0" maximum:"2160" doc:"The lifetime of its devices' certificates; 0: 24 hours."`
 }
 
 func (s *server) createType(ctx context.Context, actor registry.Actor, in *struct {
@@ -70,7 +70,7 @@ func (s *server) getType(ctx context.Context, actor registry.Actor, in *InType) 
 
 // TypeChange is a change of a device type.
 type TypeChange struct {
-	CertificateHours int `json:"certificate_hours" minimum:"0" maximum:"2160" doc:"How long certificates are good that its devices get from now on; 0: 24 hours."`
+	CertificateHours int `json:"certificate_hours" minimum:"0" maximum:"2160" doc:"The lifetime of new device certificates; 0: 24 hours."`
 }
 
 func (s *server) updateType(ctx context.Context, actor registry.Actor, in *struct {

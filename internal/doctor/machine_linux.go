@@ -82,7 +82,7 @@ func syncing(path string) Finding {
 	slices.Sort(took)
 	middle := took[len(took)/2].Round(10 * time.Microsecond)
 	if middle > slowSync {
-		return warn(about, fmt.Sprintf("the disk takes %v to keep something, and so long everybody waits who publishes with QoS 1", middle), "use an SSD, or one with less to do")
+		return warn(about, fmt.Sprintf("an fsync takes %v, and every stored QoS 1 message waits that long", middle), "use an SSD, or one with less to do")
 	}
 	return good(about, fmt.Sprintf("the disk takes %v to keep something", middle))
 }
@@ -116,7 +116,7 @@ func clock() Finding {
 		return warn("clock", "it is not known whether it is right: "+err.Error(), "")
 	}
 	if state == unix.TIME_ERROR || t.Status&unix.STA_UNSYNC != 0 {
-		return warn("clock", "nothing keeps it right, and certificates are good for hours", "install chrony, or turn systemd-timesyncd on: timedatectl set-ntp true")
+		return warn("clock", "it is not synchronised, and certificates are valid for only hours", "install chrony, or turn systemd-timesyncd on: timedatectl set-ntp true")
 	}
 	return good("clock", "is kept right")
 }
