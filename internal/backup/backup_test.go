@@ -18,7 +18,7 @@ func TestOverdue(t *testing.T) {
 	}{
 		{Place{Added: ago(25)}, ""},
 		{Place{Added: ago(27)}, "no backup"},
-		{Place{Added: ago(99), Backups: []time.Time{ago(27)}}, "no backup"},
+		{Place{Added: ago(99), Backups: []time.Time{ago(27), ago(-9000)}}, "no backup"},
 		{Place{Added: ago(36 * 24), Backups: []time.Time{ago(50), ago(1)}}, "no drill"},
 		{Place{Added: ago(36 * 24), Backups: []time.Time{ago(1)}, Drill: Drill{Time: ago(34 * 24)}}, ""},
 		{Place{Added: ago(1), Drill: Drill{now, "damaged"}}, "failed"},

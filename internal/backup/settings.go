@@ -35,12 +35,15 @@ type Place struct {
 	Pending []string    `json:"-"` // deleted organisations that may still be readable here
 }
 
-// Last returns the time of the last backup, or zero.
+// Last returns the time of the last backup, or zero. It skips those that a wrong
+// clock dated in the future, which would otherwise stop the schedule.
 func (p Place) Last() time.Time {
-	if len(p.Backups) == 0 {
-		return time.Time{}
+	for _, t := range slices.Backward(p.Backups) {
+		if time.Until(t) < time.Hour {
+			return t
+		}
 	}
-	return p.Backups[len(p.Backups)-1]
+	return time.Time{}
 }
 
 // A Drill is the result of a trial restore.
