@@ -117,7 +117,12 @@ func (p *Plan) outdated(m *manifest) bool {
 			return true
 		}
 	}
-	return oldestLog > newest // the log that the newest table was flushed from is gone
+	// A start can also leave a new table below the first log, so the mark must name a log that is gone.
+	text, _ := p.read(markFile) // inspectLogs reports it
+	mark, _ := parseEvidence(text)
+	return oldestLog > newest && slices.ContainsFunc(mark.logs, func(l syncedLog) bool {
+		return l.size > 0 && l.number >= m.firstLog && l.number < newest
+	})
 }
 
 func (p *Plan) writeManifest(m *manifest) error {

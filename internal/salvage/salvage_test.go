@@ -61,6 +61,27 @@ func TestCrashIsNoDamage(t *testing.T) {
 	}
 }
 
+// While it starts, Pebble may begin a compaction's table before it creates the new log.
+func TestCrashWhileStarting(t *testing.T) {
+	fs := vfs.NewMem()
+	db, w := openSmall(t, fs)
+	b := db.NewBatch()
+	must(t, errors.Join(b.Set([]byte("k"), nil, nil), w.Commit(db, b, pebble.Sync), db.Close(), w.Close()))
+	db, w = openSmall(t, fs)
+	must(t, errors.Join(db.Close(), w.Close()))
+	log := w.mark.logs[0].number
+	must(t, errors.Join(fs.Rename("db/"+logName(log), "db/"+logName(log+2)), w.folder.replace(tableName(log+1), []byte("half"))))
+	if p, err := Inspect(fs, "db"); err != nil || len(p.Findings) > 0 {
+		t.Fatal(err, p)
+	}
+	// The same files mean a shortened manifest if that log had data.
+	mark := evidence{logs: []syncedLog{{number: log, size: 100}}}
+	must(t, w.folder.replace(markFile, mark.append(nil)))
+	if _, err := Inspect(fs, "db"); !errors.Is(err, ErrUnrepairable) {
+		t.Fatal(err)
+	}
+}
+
 // Pebble may split a table into slices that share its file.
 func TestSlicedTable(t *testing.T) {
 	fs := vfs.NewMem()
