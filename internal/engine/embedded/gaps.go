@@ -64,9 +64,10 @@ func (l *loop) removePacked(s *session, o engine.Offset, m meta) {
 	if g.all() {
 		s.mu.Lock()
 		delete(s.gaps, g.first)
-		if s.cuts.has(o) { // a reader may still find the pack on disk, and must skip all of it
+		if s.cuts.has(o) || o+1 < g.first+engine.Offset(g.n) { // a reader may still find the pack on disk, and must skip all of it
 			for i := range engine.Offset(g.n) {
 				s.cuts = s.cuts.with(g.first + i)
+				delete(s.removed, g.first+i)
 			}
 		}
 		s.mu.Unlock()
