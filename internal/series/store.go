@@ -69,6 +69,8 @@ func Open(o Options) (*Store, error) {
 	s.witness = salvage.NewWitness(guard, o.Dir, orgOfKey)
 	options := &pebble.Options{FS: s.witness, FormatMajorVersion: pebble.FormatWALSyncChunks, MemTableSize: 8 << 20, MemTableStopWritesThreshold: 4,
 		CacheSize: 16 << 20, FlushDelayDeleteRange: time.Second, Logger: logger{s}}
+	// A flush rewrites the last block of every channel. Small upper levels free the old copies soon.
+	options.L0CompactionThreshold, options.LBaseMaxBytes = 2, 8<<20
 	options.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone }) // values are sealed
 	err := repair(o)
 	if err == nil {
