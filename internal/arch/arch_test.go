@@ -127,11 +127,13 @@ var allowed = map[string]string{
 	"internal/compat/watson":    "std auth ca compat errs latest manage outlet permission presence registry secret twin",
 	"internal/rpc":              "std audit auth ca errs keyring secret store",
 	"internal/edge":             "std client edge/sources errs mqtt secret",
+	"internal/edge/command":     "edge errs secret userfile",
 	"internal/edge/sources":     "",
 	// the whole
 	"internal/node":   "alarm alert alert/mail alert/webhook api audit auth backup bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door engine engine/embedded errs fetch fleet history home keyring latest letter manage monitor oidc outlet presence queue quickstart quota refusal registry reserve rpc salvage secret series servercert span store store/postgres store/sqlite trace twin usage userfile",
+	"cmd/keepmq-edge": "edge/command",
 	"internal/doctor": "config damage errs node",
-	"internal/cli":    "audit backup backup/archive backup/place ca client config devicelist doctor edge errs mosquitto mqtt node reading rpc secret topic userfile",
+	"internal/cli":    "audit backup backup/archive backup/place ca client config devicelist doctor edge edge/command errs mosquitto mqtt node reading rpc secret topic userfile",
 	"cmd/keepmq":      "std cli",
 	"client":          "std",
 	// proof

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/keepmq/keepmq/internal/edge"
 	"github.com/keepmq/keepmq/internal/errs"
 )
 
@@ -50,6 +51,7 @@ func explain(err error) (message, advice string) {
 	var (
 		u       *usageError
 		h       *hintError
+		agent   *edge.Problem
 		remote  *remoteError
 		unknown x509.UnknownAuthorityError
 		name    x509.HostnameError
@@ -62,6 +64,8 @@ func explain(err error) (message, advice string) {
 		return u.message, u.hint
 	case errors.As(err, &h):
 		return message, h.hint
+	case errors.As(err, &agent) && agent.Do != "":
+		return message, agent.Do
 	case errors.As(err, &remote):
 		return message, remoteAdvice(remote)
 	case errors.As(err, &unknown):

@@ -1,0 +1,81 @@
+// Package command holds the commands that run on an edge device. They are all of the
+// program keepmq-edge, and part of "keepmq edge". It must not import the server.
+package command
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/keepmq/keepmq/internal/edge"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/userfile"
+)
+
+// Run is the program keepmq-edge. It returns the exit code: 0 for done, 1 for
+// failed, and 2 for a command that was not understood.
+func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) int {
+	cmd := Agent()
+	cmd.Use, cmd.Version = "keepmq-edge", edge.Version()
+	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	f := cmd.Flags()
+	f.String("server", "", "address of the server, as https://host:port (default: $KEEPMQ_SERVER)")
+	f.String("ca", "", "file with the authorities that signed the server's certificate (default: $KEEPMQ_CA)")
+	f.Bool("token-stdin", false, "read the enrolment token from standard input")
+	code := 2
+	cmd.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
+		code = 1
+		dir := c.Flag("dir")
+		if dir == nil {
+			return nil
+		}
+		path, err := userfile.Path(dir.Value.String())
+		return cmp.Or(err, dir.Value.Set(path))
+	}
+	cmd.SetArgs(args)
+	cmd.SetIn(in)
+	cmd.SetOut(out)
+	cmd.SetErr(errw)
+	err := cmd.ExecuteContext(ctx)
+	if err == nil {
+		return 0
+	}
+	fmt.Fprintln(errw, "keepmq-edge:", err)
+	if p := new(edge.Problem); errors.As(err, &p) && p.Do != "" {
+		fmt.Fprintln(errw, "  "+p.Do)
+	}
+	return code
+}
+
+func dirFlag(cmd *cobra.Command, dir *string) {
+	cmd.Flags().StringVar(dir, "dir", "edge-data", "the agent's folder: key, certificate and readings")
+}
+
+// ask reads a secret at a terminal without echo. asked is false if there is no terminal.
+func ask(cmd *cobra.Command, what string) (s secret.String, asked bool, err error) {
+	f, ok := cmd.InOrStdin().(*os.File)
+	if !ok || !term.IsTerminal(int(f.Fd())) {
+		return s, false, nil
+	}
+	cmd.PrintErr(what + ": ")
+	b, err := term.ReadPassword(int(f.Fd()))
+	cmd.PrintErrln()
+	return secret.New(strings.TrimSpace(string(b))), true, errs.While("read the "+what, err)
+}
+
+func readLine(in io.Reader, what string) (secret.String, error) {
+	line, err := bufio.NewReader(io.LimitReader(userfile.Reader(in), 4096)).ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return secret.String{}, fmt.Errorf("read the %s: %w", what, err)
+	}
+	return secret.New(strings.TrimSpace(line)), nil
+}
