@@ -28,13 +28,18 @@ ON_STORES = $(shell grep -rl 'dbtest\.Main' --include='*_test.go' internal | xar
 
 # These run without the race detector. They test the program from outside, or read its
 # source, so the detector would watch little but the test itself. Slowest first.
-PLAIN = ./test/crash ./test/security ./test/browser ./test/clients ./test/running ./internal/cli ./test/conformance ./test/soak ./internal/arch
+PLAIN = ./test/crash ./test/security ./test/browser ./test/running $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/cli ./internal/arch
 
 # Slow packages start first, so that none is left to run alone at the end. Three run at a
 # time on two cores, because most of them also wait for clocks and disks.
 SLOW  = ./internal/registry ./internal/audit ./internal/api ./internal/broker ./internal/console ./internal/engine/embedded
 RACED = $(filter-out $(shell $(GO) list $(PLAIN)),$(shell $(GO) list $(SLOW) ./...))
 TEST  = -vet=off -timeout 40m -p 3
+
+# These run without it too, though their packages run with it. They count memory, which it
+# distorts, or open hundreds of damaged files, which takes ten times as long with it.
+UNRACED    = 'Allocate|^Test(Damage|InterruptedRepair|CostBeforeConnect)$$'
+UNRACED_IN = $(shell grep -rlE 'func Test(.*Allocate|(Damage|InterruptedRepair|CostBeforeConnect)\b)' internal | xargs -n 1 dirname | sort -u | sed 's|^|./|')
 
 # The race detector leaves out Go's cryptographic primitives and SQLite's translated C,
 # which it slows down several times over. It watches all of our own code.
@@ -56,14 +61,27 @@ test: export GORACE = atexit_sleep_ms=0
 test: ## install what the tests need, lint, then run all tests
 	@$(MAKE) --no-print-directory -j 2 build setup-test # compile while downloading
 	@scripts/check-format
-	scripts/golangci-lint run ./...
-	CGO_ENABLED=1 $(GO) vet -race $(UNWATCHED) $(TAGS),pkcs11 ./...
+	@$(MAKE) --no-print-directory -j 2 test-program test-source
+	@$(MAKE) --no-print-directory test-packages
+
+# The tests of the whole program spend half their time waiting. The linters get that half.
+.PHONY: test-program test-source test-packages
+test-program:
+	@echo "The whole program:"
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(PLAIN)
+
+test-source test-packages: export GOGC = 300
+test-source:
+	nice -n 19 scripts/golangci-lint run ./...
+	CGO_ENABLED=1 nice -n 19 $(GO) vet -race $(UNWATCHED) $(TAGS),pkcs11 ./...
+
+test-packages:
 	@echo "The packages, with the race detector, on PostgreSQL:"
-	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) $(TAGS) $(RACED)
-	CGO_ENABLED=1 $(GO) test -race $(UNWATCHED) $(TEST) $(TAGS),pkcs11 -run Token $(WITH_TOKEN)
-	@echo "The whole program, and the packages that keep state, on SQLite:"
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(PLAIN) $(ON_STORES) ./test/model # with -race, the model ran on one core
-	$(GO) test $(TEST) -run Allocate ./internal/broker ./internal/engine/embedded # not with -race, which allocates
+	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) $(TAGS) -skip $(UNRACED) $(RACED)
+	@CGO_ENABLED=1 $(GO) test -race $(UNWATCHED) $(TEST) $(TAGS),pkcs11 -run Token $(WITH_TOKEN)
+	@echo "The packages that keep state, on SQLite, and the tests that the race detector skipped:"
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(ON_STORES) ./test/model # with -race, the model ran on one core
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -run $(UNRACED) $(UNRACED_IN)
 
 .PHONY: lint
 lint: ## staticcheck, golangci-lint and govulncheck

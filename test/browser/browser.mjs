@@ -8,7 +8,7 @@ const { chromium } = require("playwright-core");
 export const mqtt = require("mqtt");
 
 export const browser = await chromium.launch({
-  executablePath: "/usr/bin/chromium",
+  executablePath: "/usr/bin/chromium-headless-shell",
   args: ["--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
     "--disable-sync", "--disable-dev-shm-usage",
     // Who is trusted: where a certificate is not, there are no passkeys.
@@ -48,11 +48,11 @@ export async function signIn(page, url) {
 
 export const live = (page) => page.locator('#state[data-state="live"]').waitFor();
 
-// shot keeps a picture of a whole page for people to look at. Now and then Chromium never
-// answers when it is asked for one. It is asked again then, and no test fails for want of
+// shot keeps a picture of a whole page if KEEPMQ_SCREENSHOTS names a folder. Now and then
+// Chromium never answers when it is asked for one. It is asked again then, and no test fails for want of
 // a picture: whether the page still works is for the next step to find out.
 export async function shot(page, name) {
-  for (let i = 0; i < 3; i++) {
+  for (let i = 0; params.shots && i < 3; i++) {
     try {
       return await page.screenshot({ path: `${params.shots}/${name}.png`, fullPage: true, timeout: patience / 3 });
     } catch (error) {

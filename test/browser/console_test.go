@@ -25,7 +25,7 @@ const scriptTime = 8 * time.Minute
 // run runs a script against a server and returns the facts that it reports.
 func run(t *testing.T, s *server.Server, script string, params map[string]any) map[string]string {
 	t.Helper()
-	for _, tool := range []string{"node", "/usr/bin/chromium"} {
+	for _, tool := range []string{"node", "/usr/bin/chromium-headless-shell"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Fatalf("%s is missing: run scripts/setup-test", tool)
 		}
@@ -33,12 +33,7 @@ func run(t *testing.T, s *server.Server, script string, params map[string]any) m
 	if _, err := os.Stat("../clients/node_modules/.installed-lock"); err != nil {
 		t.Fatal("the browser driver is not installed: run scripts/setup-test")
 	}
-	shots, err := os.MkdirTemp("", "keepmq-screenshots-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("screenshots are in %s", shots) // they stay there
-	params["console"], params["signIn"], params["port"], params["shots"] = s.ConsoleURL, s.SignInURL, s.MQTTPort, shots
+	params["console"], params["signIn"], params["port"], params["shots"] = s.ConsoleURL, s.SignInURL, s.MQTTPort, os.Getenv("KEEPMQ_SCREENSHOTS")
 	params["time"] = (scriptTime - 10*time.Second).Milliseconds()
 	b, err := json.Marshal(params)
 	if err != nil {

@@ -1,5 +1,5 @@
 // Every page that somebody can come to by links is looked at: on a phone, a tablet and a
-// wide screen, light and dark, with axe-core. The screenshots stay.
+// wide screen, light and dark, with axe-core.
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { params, report } from "../clients/lib.mjs";
