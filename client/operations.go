@@ -22,6 +22,21 @@ func (c *Client) AcknowledgeAlarm(ctx context.Context, org string, id string, in
 	return out, err
 }
 
+// AddIncidentNoteQuery chooses what AddIncidentNote does; what is empty is left out.
+type AddIncidentNoteQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// AddIncidentNote: add an internal note to the timeline.
+func (c *Client) AddIncidentNote(ctx context.Context, id string, q AddIncidentNoteQuery, in IncidentText) (out Incident, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	err = c.Do(ctx, "POST", "/incidents/"+url.PathEscape(id)+"/notes"+"?"+v.Encode(), in, &out)
+	return out, err
+}
+
 // AskSupport: request support access to an organisation.
 func (c *Client) AskSupport(ctx context.Context, org string, in NewSupport) (out Support, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/support", in, &out)
@@ -49,6 +64,21 @@ func (c *Client) ClearQueue(ctx context.Context, org string, id string) (out Cle
 	return out, err
 }
 
+// CloseIncidentQuery chooses what CloseIncident does; what is empty is left out.
+type CloseIncidentQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// CloseIncident: close an incident.
+func (c *Client) CloseIncident(ctx context.Context, id string, q CloseIncidentQuery, in IncidentText) (out Incident, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	err = c.Do(ctx, "POST", "/incidents/"+url.PathEscape(id)+"/close"+"?"+v.Encode(), in, &out)
+	return out, err
+}
+
 // CompleteOrgServerCertificate: install the certificate for a signing request.
 func (c *Client) CompleteOrgServerCertificate(ctx context.Context, org string, id string, in CompleteOrgServerCertificateRequest) (out OrgServerCertificate, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/server-certificates/"+url.PathEscape(id), in, &out)
@@ -64,6 +94,21 @@ func (c *Client) ConfirmEmail(ctx context.Context, in Code) (out Me, err error) 
 // ConfirmSecondFactor: confirm an authenticator with one of its codes.
 func (c *Client) ConfirmSecondFactor(ctx context.Context, id string, in Code) (out RecoveryCodes, err error) {
 	err = c.Do(ctx, "POST", "/me/second-factors/"+url.PathEscape(id)+"/confirm", in, &out)
+	return out, err
+}
+
+// ContainIncidentQuery chooses what ContainIncident does; what is empty is left out.
+type ContainIncidentQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// ContainIncident: plan or take the steps that shut out an incident's credentials.
+func (c *Client) ContainIncident(ctx context.Context, id string, q ContainIncidentQuery, in Measures) (out Containment, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	err = c.Do(ctx, "POST", "/incidents/"+url.PathEscape(id)+"/contain"+"?"+v.Encode(), in, &out)
 	return out, err
 }
 
@@ -436,6 +481,33 @@ func (c *Client) Explain(ctx context.Context, org string, q ExplainQuery) (out E
 	return out, err
 }
 
+// ExplainReachQuery chooses what ExplainReach does; what is empty is left out.
+type ExplainReachQuery struct {
+	Org        string    // The organisation. Without it: across all organisations, for administrators only.
+	Credential string    // A device id, an API key, an MQTT user name, a member's e-mail address or a certificate's serial number.
+	Since      time.Time // Default: 24 hours before the end.
+	Until      time.Time // Default: now.
+}
+
+// ExplainReach: show what a credential and those made with it could do and did.
+func (c *Client) ExplainReach(ctx context.Context, q ExplainReachQuery) (out Reach, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	if q.Credential != "" {
+		v.Set("credential", q.Credential)
+	}
+	if !q.Since.IsZero() {
+		v.Set("since", q.Since.Format(time.RFC3339Nano))
+	}
+	if !q.Until.IsZero() {
+		v.Set("until", q.Until.Format(time.RFC3339Nano))
+	}
+	err = c.Do(ctx, "GET", "/reach"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
 // ExportAuditQuery chooses what ExportAudit does; what is empty is left out.
 type ExportAuditQuery struct {
 	Org            string    // Only this organisation. An administrator of the installation who names none gets what concerns that; of an organisation that is not theirs, what administrators did to it.
@@ -484,6 +556,20 @@ func (c *Client) ExportAudit(ctx context.Context, q ExportAuditQuery) (io.ReadCl
 		v.Set("checkpoint_size", list(q.CheckpointSize))
 	}
 	return c.Open(ctx, "GET", "/audit/export"+"?"+v.Encode())
+}
+
+// ExportIncidentReportQuery chooses what ExportIncidentReport does; what is empty is left out.
+type ExportIncidentReportQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// ExportIncidentReport: download the signed report as a ZIP file.
+func (c *Client) ExportIncidentReport(ctx context.Context, id string, q ExportIncidentReportQuery) (io.ReadCloser, error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	return c.Open(ctx, "GET", "/incidents/"+url.PathEscape(id)+"/report"+"?"+v.Encode())
 }
 
 // ExportReadingsQuery chooses what ExportReadings does; what is empty is left out.
@@ -643,6 +729,36 @@ func (c *Client) GetHistory(ctx context.Context, org string, q GetHistoryQuery) 
 		v.Set("over", q.Over)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/history"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// GetIncidentQuery chooses what GetIncident does; what is empty is left out.
+type GetIncidentQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// GetIncident: show an incident.
+func (c *Client) GetIncident(ctx context.Context, id string, q GetIncidentQuery) (out Incident, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	err = c.Do(ctx, "GET", "/incidents/"+url.PathEscape(id)+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// GetIncidentDossierQuery chooses what GetIncidentDossier does; what is empty is left out.
+type GetIncidentDossierQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// GetIncidentDossier: show an incident's steps, timeline and reach.
+func (c *Client) GetIncidentDossier(ctx context.Context, id string, q GetIncidentDossierQuery) (out Dossier, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	err = c.Do(ctx, "GET", "/incidents/"+url.PathEscape(id)+"/dossier"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 
@@ -1164,6 +1280,21 @@ func (c *Client) ListGroups(ctx context.Context, org string, q ListGroupsQuery) 
 	return out, err
 }
 
+// ListIncidentsQuery chooses what ListIncidents does; what is empty is left out.
+type ListIncidentsQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// ListIncidents: list incidents, open ones first.
+func (c *Client) ListIncidents(ctx context.Context, q ListIncidentsQuery) (out ListIncident, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	err = c.Do(ctx, "GET", "/incidents"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
 // ListInvitations: list the open invitations.
 func (c *Client) ListInvitations(ctx context.Context, org string) (out ListInvitation, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/invitations", nil, &out)
@@ -1585,6 +1716,21 @@ func (c *Client) NoteBackupDrill(ctx context.Context, in BackupDrill) error {
 	return c.Do(ctx, "POST", "/backups/drills", in, nil)
 }
 
+// OpenIncidentQuery chooses what OpenIncident does; what is empty is left out.
+type OpenIncidentQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// OpenIncident: open an incident.
+func (c *Client) OpenIncident(ctx context.Context, q OpenIncidentQuery, in NewIncident) (out Incident, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	err = c.Do(ctx, "POST", "/incidents"+"?"+v.Encode(), in, &out)
+	return out, err
+}
+
 // PresetLimits: apply a preset of limits to an organisation and its clients.
 func (c *Client) PresetLimits(ctx context.Context, org string, in LimitPreset) (out ListLimit, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/limits/preset", in, &out)
@@ -1816,6 +1962,21 @@ func (c *Client) RotateWebhookSecret(ctx context.Context, org string, id string)
 	return out, err
 }
 
+// SendIncidentUpdateQuery chooses what SendIncidentUpdate does; what is empty is left out.
+type SendIncidentUpdateQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// SendIncidentUpdate: send an update to the people affected and to the status page.
+func (c *Client) SendIncidentUpdate(ctx context.Context, id string, q SendIncidentUpdateQuery, in IncidentText) (out Incident, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	err = c.Do(ctx, "POST", "/incidents/"+url.PathEscape(id)+"/updates"+"?"+v.Encode(), in, &out)
+	return out, err
+}
+
 // SetBackupKey: set the public key for backups.
 func (c *Client) SetBackupKey(ctx context.Context, in BackupKey) error {
 	return c.Do(ctx, "POST", "/backups/key", in, nil)
@@ -1850,6 +2011,21 @@ func (c *Client) TakeServerName(ctx context.Context, org string, name string) er
 // TestWebhook: send a test to a webhook.
 func (c *Client) TestWebhook(ctx context.Context, org string, id string) (out Delivery, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id)+"/test", nil, &out)
+	return out, err
+}
+
+// UndoIncidentStepQuery chooses what UndoIncidentStep does; what is empty is left out.
+type UndoIncidentStepQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// UndoIncidentStep: reverse one step of containment.
+func (c *Client) UndoIncidentStep(ctx context.Context, id string, q UndoIncidentStepQuery, in IncidentUndo) (out Step, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	err = c.Do(ctx, "POST", "/incidents/"+url.PathEscape(id)+"/undo"+"?"+v.Encode(), in, &out)
 	return out, err
 }
 
@@ -1904,6 +2080,21 @@ func (c *Client) UpdateDeviceToken(ctx context.Context, org string, typ string, 
 // UpdateGroupDevices: put devices into a resource group, and take others out.
 func (c *Client) UpdateGroupDevices(ctx context.Context, org string, group string, in GroupChange) (out ListDeviceName, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/groups/"+url.PathEscape(group)+"/devices", in, &out)
+	return out, err
+}
+
+// UpdateIncidentQuery chooses what UpdateIncident does; what is empty is left out.
+type UpdateIncidentQuery struct {
+	Org string // The organisation. Without it: across all organisations, for administrators only.
+}
+
+// UpdateIncident: change an incident's lead or the start of its exposure.
+func (c *Client) UpdateIncident(ctx context.Context, id string, q UpdateIncidentQuery, in IncidentChange) (out Incident, err error) {
+	v := url.Values{}
+	if q.Org != "" {
+		v.Set("org", q.Org)
+	}
+	err = c.Do(ctx, "PATCH", "/incidents/"+url.PathEscape(id)+"?"+v.Encode(), in, &out)
 	return out, err
 }
 

@@ -400,6 +400,12 @@ type ConnectionLine struct {
 	Time    time.Time `json:"time"`
 }
 
+// Containment is as the API has it.
+type Containment struct {
+	More  bool   `json:"more,omitzero"` // More steps remain; ask again.
+	Steps []Step `json:"steps"`
+}
+
 // CreateAuthorityRequest is as the API has it.
 type CreateAuthorityRequest struct {
 	Certificate string   `json:"certificate"`   // Of the authority that signs devices itself: PEM, or DER in base64.
@@ -435,6 +441,16 @@ type Credential struct {
 	Name          string    `json:"name,omitzero"`           // Of an API key, for people.
 	OtherLastUse  TokenUse  `json:"other_last_use,omitzero"` // With a certificate or an access token instead.
 	Version       int64     `json:"version"`                 // Counts the tokens it was given.
+}
+
+// Deed is as the API has it.
+type Deed struct {
+	Action  string    `json:"action"` // publish, subscribe, request (what is a permission) or change (what is an audit action).
+	Address string    `json:"address"`
+	Count   int64     `json:"count,omitzero"` // Of changes only.
+	First   time.Time `json:"first"`
+	Last    time.Time `json:"last"` // For a topic, when the last connection that used it ended.
+	What    string    `json:"what"`
 }
 
 // Delivery is as the API has it.
@@ -593,6 +609,14 @@ type Disown struct {
 	Link string `json:"link"` // The code at the end of the link in the notice. Good once.
 }
 
+// Dossier is as the API has it.
+type Dossier struct {
+	Incident Incident `json:"incident"`
+	Reach    Reach    `json:"reach"`
+	Steps    []Step   `json:"steps"`
+	Timeline []Moment `json:"timeline"`
+}
+
 // EndingCertificate is as the API has it.
 type EndingCertificate struct {
 	Asked      time.Time `json:"asked,omitzero"` // When that was.
@@ -632,6 +656,17 @@ type Explanation struct {
 	Rule    string `json:"rule,omitzero"`   // The rule that decides: the last one that matches. Absent: none does, and so the answer is no.
 	Source  string `json:"source,omitzero"` // Where the rule comes from.
 	Topic   string `json:"topic,omitzero"`  // The organisation's, which the one that the client names stands for.
+}
+
+// Exposure is as the API has it.
+type Exposure struct {
+	Could      []Right   `json:"could,omitzero"`
+	Credential string    `json:"credential"`
+	Did        []Deed    `json:"did,omitzero"`
+	MadeBy     string    `json:"made_by,omitzero"`
+	MadeWith   string    `json:"made_with,omitzero"` // The audit action.
+	Since      time.Time `json:"since"`
+	Sources    []Origin  `json:"sources,omitzero"`
 }
 
 // Factor is as the API has it.
@@ -731,6 +766,38 @@ type Home struct {
 type HomeChange struct {
 	Anonymous *bool `json:"anonymous,omitzero"` // Clients without a name may watch, and publish nothing.
 	V0        *bool `json:"v0,omitzero"`        // The topics of version 0 too.
+}
+
+// Incident is as the API has it.
+type Incident struct {
+	Closed     time.Time `json:"closed,omitzero"`
+	Credential string    `json:"credential"`
+	ID         string    `json:"id"`
+	Lead       string    `json:"lead"` // Who is reminded to send updates.
+	LeadName   string    `json:"lead_name"`
+	Opened     time.Time `json:"opened"`
+	Org        string    `json:"org,omitzero"`
+	Since      time.Time `json:"since"`       // From when on the credential counts as exposed.
+	StatusPage string    `json:"status_page"` // Shows the title and the updates to anyone who has the link.
+	Title      string    `json:"title"`
+	UpdateDue  bool      `json:"update_due"`
+	Updated    time.Time `json:"updated"` // When the last update was sent.
+}
+
+// IncidentChange is as the API has it.
+type IncidentChange struct {
+	Lead  *string    `json:"lead,omitzero"` // A member's e-mail address or id.
+	Since *time.Time `json:"since,omitzero"`
+}
+
+// IncidentText is as the API has it.
+type IncidentText struct {
+	Text string `json:"text,omitzero"`
+}
+
+// IncidentUndo is as the API has it.
+type IncidentUndo struct {
+	Step int64 `json:"step,omitzero"` // Default: the last one.
 }
 
 // Invitation is as the API has it.
@@ -969,6 +1036,12 @@ type ListGroup struct {
 type ListHistoryPart struct {
 	Items []HistoryPart `json:"items"`         // In the order of their names, or of time.
 	Next  string        `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
+// ListIncident is as the API has it.
+type ListIncident struct {
+	Items []Incident `json:"items"`         // In the order of their names, or of time.
+	Next  string     `json:"next,omitzero"` // For after, to get the next page; absent on the last.
 }
 
 // ListInvitation is as the API has it.
@@ -1212,6 +1285,14 @@ type MeChange struct {
 	Present *string `json:"present,omitzero"` // The present password, if there is one: it takes it to change the address.
 }
 
+// Measures is as the API has it.
+type Measures struct {
+	DryRun   bool     `json:"dry_run,omitzero"`   // Only return the plan.
+	LockOnly bool     `json:"lock_only,omitzero"` // Lock and disable, but revoke nothing.
+	Replace  bool     `json:"replace,omitzero"`   // Issue a replacement for the incident's credential, then lift its lock.
+	Spare    []string `json:"spare,omitzero"`     // Credentials to leave alone, as the plan names them.
+}
+
 // Member is as the API has it.
 type Member struct {
 	Created      time.Time `json:"created"`
@@ -1235,6 +1316,15 @@ type MemberChange struct {
 	Groups   []string   `json:"groups,omitzero"`   // All resource groups, instead of the present ones.
 	Limited  *bool      `json:"limited,omitzero"`  // With the devices of groups only.
 	Role     *string    `json:"role,omitzero"`     // Nobody gives more rights than they have, nor takes them from who has more.
+}
+
+// Moment is as the API has it.
+type Moment struct {
+	Address string    `json:"address,omitzero"`
+	Kind    string    `json:"kind"` // The audit action, or the kind of an incident's entry.
+	Text    string    `json:"text"`
+	Time    time.Time `json:"time"`
+	Who     string    `json:"who"`
 }
 
 // Monitor is as the API has it.
@@ -1359,6 +1449,13 @@ type NewGroup struct {
 	ID          string `json:"id"` // Letters, digits, dot, underscore and hyphen.
 }
 
+// NewIncident is as the API has it.
+type NewIncident struct {
+	Credential string    `json:"credential"`
+	Since      time.Time `json:"since,omitzero"` // When the exposure began. Default: 24 hours ago.
+	Title      string    `json:"title"`          // Shown on the status page.
+}
+
 // NewInvitation is as the API has it.
 type NewInvitation struct {
 	ByMail     bool     `json:"by_mail,omitzero"` // Send the code to the address, and show it to nobody else. Absent: if the server sends e-mail.
@@ -1477,6 +1574,18 @@ type OrgFall struct {
 	Org          string `json:"org"`
 }
 
+// OrgReach is as the API has it.
+type OrgReach struct {
+	Changes     int64      `json:"changes"`
+	Connections int64      `json:"connections"`
+	Credentials []Exposure `json:"credentials,omitzero"` // The credential, then those made with it.
+	Derived     int64      `json:"derived"`              // How many credentials were made with it, directly or not.
+	Gaps        []string   `json:"gaps,omitzero"`        // What the answer is missing, and why.
+	Org         string     `json:"org"`                  // Empty for the installation itself.
+	Timeline    []Moment   `json:"timeline,omitzero"`    // Audit records by or about these credentials.
+	Withheld    bool       `json:"withheld,omitzero"`    // Only the totals are shown; the details belong to the organisation.
+}
+
 // OrgServerCertificate is as the API has it.
 type OrgServerCertificate struct {
 	Changed time.Time `json:"changed"`
@@ -1496,6 +1605,18 @@ type OrgServerCertificates struct {
 	Names []string               `json:"names"` // Under which clients may ask for the organisation.
 }
 
+// Origin is as the API has it.
+type Origin struct {
+	Address     string    `json:"address"`
+	Connections int64     `json:"connections"` // MQTT connections; 0 if it only made HTTP requests.
+	First       time.Time `json:"first"`
+	Last        time.Time `json:"last"`
+	Open        int64     `json:"open"`
+	Proof       string    `json:"proof,omitzero"`
+	Received    int64     `json:"received"`
+	Sent        int64     `json:"sent"` // Messages, over the whole life of the connections that have ended.
+}
+
 // OwnAuthority is as the API has it.
 type OwnAuthority struct {
 	Begins  time.Time `json:"begins"`
@@ -1512,6 +1633,12 @@ type OwnAuthority struct {
 // Password is as the API has it.
 type Password struct {
 	Password string `json:"password"` // Shown this once; the server keeps a hash only.
+}
+
+// Period is as the API has it.
+type Period struct {
+	From  time.Time `json:"from"`
+	Until time.Time `json:"until"`
 }
 
 // PersonChange is as the API has it.
@@ -1560,6 +1687,14 @@ type Queue struct {
 	Percent      int64     `json:"percent"`   // How full it is, by the nearer of client.queue and client.queue_bytes.
 	Policy       string    `json:"policy"`    // What happens when it is full.
 	Principal    string    `json:"principal"` // Who owns the session, as kind:org:id.
+}
+
+// Reach is as the API has it.
+type Reach struct {
+	Credential string     `json:"credential"`
+	Orgs       []OrgReach `json:"orgs"`
+	Since      time.Time  `json:"since"`
+	Until      time.Time  `json:"until"`
 }
 
 // Reader is as the API has it.
@@ -1682,6 +1817,15 @@ type RevokeOwnAuthorityRequest struct {
 	Preview bool   `json:"preview,omitzero"` // Only count it.
 	Reason  string `json:"reason"`
 	Serial  string `json:"serial,omitzero"` // Of an issuing authority, or of one of an organisation.
+}
+
+// Right is as the API has it.
+type Right struct {
+	Action string   `json:"action"`          // receive or publish for a topic filter, use for a permission.
+	Except []string `json:"except,omitzero"` // Topic filters that deny rules took out again.
+	Groups []string `json:"groups,omitzero"` // The resource groups that a permission was limited to.
+	What   string   `json:"what"`
+	When   []Period `json:"when"`
 }
 
 // Role is as the API has it.
@@ -1850,6 +1994,18 @@ type SignInSettings struct {
 type SignedIn struct {
 	Me    Me     `json:"me"`
 	Token string `json:"token"` // For Authorization: Bearer. Shown this once.
+}
+
+// Step is as the API has it.
+type Step struct {
+	Action     string `json:"action"`
+	Credential string `json:"credential"`
+	Error      string `json:"error,omitzero"`
+	Number     int64  `json:"number,omitzero"` // Given when the step is taken.
+	Secret     string `json:"secret,omitzero"` // A new token or enrolment token. It is shown once.
+	State      string `json:"state"`
+	Text       string `json:"text"`
+	Undo       string `json:"undo,omitzero"` // What undoing it does. Empty if it cannot be undone.
 }
 
 // Succession is as the API has it.

@@ -10,6 +10,7 @@ type About struct {
 
 // rules is every rule, those that matter most first.
 var rules = []About{
+	{"incident.update", "Security incident", High, "Follow its status page. keepmq explain reach shows what the credential reached here."},
 	{"storage.damaged", "A damaged file lost stored data", High,
 		"Send again what matters from that period. The server's operator sees the details with keepmq doctor."},
 	{"backup.overdue", "A backup or a drill is overdue", High, "The server's administrator sees the details with keepmq backup list."},
@@ -43,6 +44,7 @@ var rules = []About{
 		"Its receiver says that the address is gone. Correct the address and enable the webhook, or delete it."},
 	{"webhook.failed", "A webhook does not take alerts", Medium,
 		"Check the receiver, then resend the failed deliveries from the webhook's page."},
+	{"incident.reminder", "An incident is waiting for an update", Low, "Its lead should send an update or close it, on the page Incidents."},
 	{"alarm.low", "Alarm", Low, "Check the device, and acknowledge the alarm on the page Alarms."},
 	{"history.input", "Readings could not be recorded as sent", Low, "Correct what the device sends. Its messages were still delivered."},
 	{"limit.reached", "A limit was reached", Low,

@@ -41,6 +41,7 @@ const (
 	maxDeliveries = 2000
 	maxPerHour    = 200 // deliveries of an organisation; alerts beyond are only kept
 	maxText       = 300
+	maxUpdate     = 4500 // has room for the whole of an incident's update
 	keep          = 90 * 24 * time.Hour
 )
 
@@ -132,7 +133,11 @@ func (s *Service) Raise(ctx context.Context, a Alert) error {
 
 // raiseIn is Raise within a transaction.
 func (s *Service) raiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
-	a.Subject, a.Summary = clip.Printable(a.Subject, maxText), clip.Printable(a.Summary, maxText)
+	most := maxText
+	if a.Rule == incidentUpdate {
+		most = maxUpdate
+	}
+	a.Subject, a.Summary = clip.Printable(a.Subject, maxText), clip.Printable(a.Summary, most)
 	now := s.Now().UTC()
 	same, err := count(ctx, tx, a, now)
 	if err != nil || same {

@@ -83,17 +83,24 @@ type personID string
 
 func (p *personID) scan(row scanner) error { return row.Scan((*string)(p)) }
 
+// incidentUpdate is the rule whose alerts always reach the owners in full.
+const incidentUpdate = "incident.update"
+
 // enqueueOwners e-mails an alert about a broken webhook to the organisation's owners,
 // since that webhook may be the only place where alerts go. It skips owners who get
-// this alert anyway, or were told the same within a day.
+// this alert anyway, or were told the same within a day. Updates on incidents go to all owners.
 func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now time.Time) error {
-	if s.Mail == nil || !aboutWebhook(a.Rule) {
+	if s.Mail == nil || !aboutWebhook(a.Rule) && a.Rule != incidentUpdate {
 		return nil
+	}
+	since := now.Add(-day)
+	if a.Rule == incidentUpdate {
+		since = now
 	}
 	const q = `SELECT person FROM member WHERE org = $1 AND role = $2 AND person NOT IN (
 		SELECT d.target FROM alert_delivery d JOIN alert a ON a.org = d.org AND a.id = d.alert
 		WHERE d.org = $1 AND a.rule = $3 AND a.subject = $4 AND d.created_at > $5)`
-	owners, err := collect[personID](ctx, tx, q, a.Org, permission.Owner, a.Rule, a.Subject, now.Add(-day).UnixMicro())
+	owners, err := collect[personID](ctx, tx, q, a.Org, permission.Owner, a.Rule, a.Subject, since.UnixMicro())
 	if err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ import (
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/history/prom"
+	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/presence"
 	"github.com/keepmq/keepmq/internal/queue"
@@ -87,6 +88,8 @@ type Config struct {
 	Certificates func() []servercert.Source
 	// LimitEvents returns who reached which limit, latest first. nil func: nobody.
 	LimitEvents func(auth.OrgID) []quota.Event
+	// Incidents investigates and contains stolen credentials.
+	Incidents *incident.Service
 	// History has the stored readings, and Alarms watches them.
 	History *history.Service
 	Alarms  *alarm.Service
@@ -130,6 +133,7 @@ type server struct {
 	clientUsage func(context.Context, auth.Principal) (map[quota.Limit]int64, error)
 	limitEvents func(auth.OrgID) []quota.Event
 	history     *history.Service
+	incidents   *incident.Service
 	alarms      *alarm.Service
 	backups     *backup.Service
 	promql      *prom.API
@@ -141,7 +145,7 @@ type server struct {
 // New returns the handler for /api/, /metrics, /healthz and /readyz.
 func New(c Config) http.Handler {
 	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, usageLog: c.UsageLog, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
-		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, history: c.History, alarms: c.Alarms, backups: c.Backups, promql: prom.New(), numbers: c.Metrics}
+		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, history: c.History, alarms: c.Alarms, incidents: c.Incidents, backups: c.Backups, promql: prom.New(), numbers: c.Metrics}
 	if s.ready == nil {
 		s.ready = func(context.Context) error { return nil }
 	}

@@ -105,19 +105,24 @@ func (s *server) exportAudit(ctx context.Context, actor registry.Actor, in *stru
 		return nil, err
 	}
 	what := audit.Export{Scope: scope, Filter: in.filter(), Kind: in.Format, Sizes: in.Sizes}
+	return s.streamed(contentTypes[in.Format], func(ctx context.Context, w io.Writer) error { return s.audit.Export(ctx, w, what) }), nil
+}
+
+// streamed answers with a file of any length, and aborts the response if write fails midway.
+func (s *server) streamed(contentType string, write func(context.Context, io.Writer) error) *huma.StreamResponse {
 	return &huma.StreamResponse{Body: func(ctx huma.Context) {
 		r, w := humago.Unwrap(ctx)
-		out := &lasting{w: w, rc: http.NewResponseController(w), kind: contentTypes[in.Format]}
-		err := s.audit.Export(r.Context(), out, what)
+		out := &lasting{w: w, rc: http.NewResponseController(w), kind: contentType}
+		err := write(r.Context(), out)
 		switch {
 		case err == nil:
 		case !out.begun:
 			s.problem(r.Context(), err).write(w)
 		default:
-			s.log.ErrorContext(r.Context(), "audit export cut", "request", requestID(r.Context()), "err", err)
+			s.log.ErrorContext(r.Context(), "download cut", "request", requestID(r.Context()), "err", err)
 			panic(http.ErrAbortHandler)
 		}
-	}}, nil
+	}}
 }
 
 var contentTypes = map[string]string{audit.JSONLines: "application/x-ndjson", audit.CSV: "text/csv; charset=utf-8"}

@@ -86,6 +86,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.letterRoutes(a)
 	s.monitorRoutes(a)
 	s.historyRoutes(mux, a)
+	s.incidentRoutes(a)
 	s.backupRoutes(a)
 
 	open(s, a, "/enrol", "enrol", "Exchange an enrolment token and a certificate request for a certificate", s.enrol)
@@ -362,6 +363,22 @@ func (s *server) accessRoutes(a huma.API) {
 	single(s, a, "/orgs/{org}/issuers/{name}", "get-issuer", "Show an identity provider", s.getIssuer)
 	update(s, a, "/orgs/{org}/issuers/{name}", "update-issuer", "Change an identity provider; its clients must authenticate again", s.updateIssuer)
 	remove(s, a, "/orgs/{org}/issuers/{name}", "delete-issuer", "Delete an identity provider", s.deleteIssuer)
+}
+
+// incidentRoutes are the routes of reach and incidents.
+func (s *server) incidentRoutes(a huma.API) {
+	get(s, a, "/reach", "explain-reach", "Show what a credential and those made with it could do and did", s.explainReach)
+	get(s, a, "/incidents", "list-incidents", "List incidents, open ones first", s.listIncidents)
+	create(s, a, "/incidents", "open-incident", "Open an incident", s.openIncident)
+	single(s, a, "/incidents/{id}", "get-incident", "Show an incident", s.getIncident)
+	update(s, a, "/incidents/{id}", "update-incident", "Change an incident's lead or the start of its exposure", s.updateIncident)
+	get(s, a, "/incidents/{id}/dossier", "get-incident-dossier", "Show an incident's steps, timeline and reach", s.getDossier)
+	act(s, a, "/incidents/{id}/contain", "contain-incident", "Plan or take the steps that shut out an incident's credentials", s.containIncident)
+	act(s, a, "/incidents/{id}/undo", "undo-incident-step", "Reverse one step of containment", s.undoIncidentStep)
+	act(s, a, "/incidents/{id}/updates", "send-incident-update", "Send an update to the people affected and to the status page", s.sendIncidentUpdate)
+	act(s, a, "/incidents/{id}/notes", "add-incident-note", "Add an internal note to the timeline", s.addIncidentNote)
+	act(s, a, "/incidents/{id}/close", "close-incident", "Close an incident", s.closeIncident)
+	get(s, a, "/incidents/{id}/report", "export-incident-report", "Download the signed report as a ZIP file", s.incidentReport)
 }
 
 // historyRoutes are the routes of stored readings and alarms.

@@ -14,6 +14,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
@@ -26,11 +27,13 @@ import (
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
+	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/presence"
 	"github.com/keepmq/keepmq/internal/queue"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/reach"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/store"
@@ -101,6 +104,7 @@ func start(t testing.TB) *fixture {
 	must(t, err)
 	s := httptest.NewUnstartedServer(api.Published(authority, logger, api.New(api.Config{
 		Registry: f.registry, Audit: log, Trace: traces, Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
+		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &reach.Service{Registry: f.registry, Now: time.Now}}),
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }
 		}, Twin: twin.New(twin.Config{DB: db, Registry: f.registry, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: logger}), Manage: managed,

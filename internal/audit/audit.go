@@ -53,7 +53,7 @@ func Append(ctx context.Context, tx *store.Tx, e Event) error {
 	if err := appendEvent(ctx, tx, e, time.Now(), rand.Text()); err != nil {
 		return fmt.Errorf("append audit event: %w", err)
 	}
-	return nil
+	return runAlong(ctx, tx, e)
 }
 
 // Done reports whether something is on the record that was done by the request with

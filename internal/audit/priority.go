@@ -11,7 +11,7 @@ import (
 func priority(action string) store.Priority {
 	noun, verb, _ := strings.Cut(action, ".")
 	switch noun {
-	case "lock", "signin", "signout", "session", "password", "queue":
+	case "lock", "signin", "signout", "session", "password", "queue", "incident":
 		return store.Urgent
 	}
 	switch verb {

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 	"unique"
@@ -287,6 +288,15 @@ func (g *Grant) isNamed(f topic.Filter) bool {
 	}
 	levels := strings.Split(f.String(), "/")
 	return len(levels) > g.named && levels[g.named] != "+" && levels[g.named] != "#"
+}
+
+// Rules returns the rules of an action in order, with the organisation's topics.
+func (g *Grant) Rules(a Action) []Rule {
+	rules := slices.Clone(g.rules[a].list)
+	for i := 0; g.own != nil && i < len(rules); i++ {
+		rules[i] = g.own.specific(rules[i])
+	}
+	return rules
 }
 
 // A Decision is what a grant says about one topic, and the rule by which.

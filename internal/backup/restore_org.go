@@ -82,7 +82,8 @@ func (s *Service) restoreOrg(ctx context.Context, a registry.Actor, src *Source,
 			}
 			begun = true
 			s.Registry.Restored(org)
-			return s.Series.Import(ctx, org, history)
+			// A backup from an older release has no history of rights.
+			return errors.Join(s.Registry.RecordRights(ctx), s.Series.Import(ctx, org, history))
 		})
 	})
 	if begun {

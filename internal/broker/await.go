@@ -121,6 +121,7 @@ func (b *Broker) await(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	b.tellUse(grant, auth.Subscribe, f.String())
 	s := newSink()
 	sess, err := b.claimAwait(r.Context(), grant, limits, f, s)
 	if err != nil {

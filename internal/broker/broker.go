@@ -57,6 +57,7 @@ type Config struct {
 	Refused          func(Refused)    // told of every refused CONNECT that the Verifier was not asked about, or let in; nil: nobody
 	Connected        func(Connect)    // told of every client that connected, and of takeovers; nil: nobody
 	Disconnected     func(Disconnect) // told of every end of such a client's connection; nil: nobody
+	Used             func(Use)        // told when a client first uses a topic or filter; nil: nobody
 	MaxConnections   int              // open at one time; a million
 	ConnectTimeout   time.Duration    // how long a client may take, in all, until CONNECT has come; 10 s
 	QueueTimeout     time.Duration    // how long a connection may wait for a turn to be served; 30 s
@@ -100,6 +101,7 @@ type Broker struct {
 	door    *door.Door          // what connections come through
 	poll    func() *poll.Poller // made when it is needed; nil: every connection has a goroutine
 	changes atomic.Uint64       // changes of grants seen so far
+	round   atomic.Uint32       // counts calls of Retell
 
 	observed     atomic.Int32  // how many observers there are
 	watchedSoFar atomic.Uint64 // connections that were observed

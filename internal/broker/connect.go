@@ -281,6 +281,7 @@ func (c *conn) begin(p *mqtt.Connect, assigned bool) error {
 	}
 	for _, s := range claimed.Subscriptions {
 		c.subs.put(s)
+		c.tellSubscribed(s.Filter.String())
 	}
 	grant := c.grant.Load()
 	if err := c.adopt(); err != nil {

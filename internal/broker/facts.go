@@ -100,6 +100,8 @@ func (c *conn) tellDisconnected(e ending) {
 	c.out.mu.Lock()
 	written := c.out.messages
 	c.out.mu.Unlock()
+	c.turn.Lock() // see Retell
+	defer c.turn.Unlock()
 	c.b.cfg.Disconnected(Disconnect{Connect: c.fact(false), By: e.by(), Code: e.code, Reason: e.msg, Err: e.err,
 		Read: Carried{c.published, c.received.Load()}, Written: Carried{written, c.written.Load()}})
 }

@@ -253,6 +253,7 @@ func (b *Broker) postAs(w http.ResponseWriter, r *http.Request, grant *auth.Gran
 	if err != nil {
 		return err
 	}
+	b.tellUse(grant, auth.Publish, n.String())
 	done := make(chan error, 1)
 	b.cfg.Engine.Publish(r.Context(), m, func(err error) { done <- err })
 	handed()

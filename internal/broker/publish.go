@@ -29,6 +29,7 @@ type known struct {
 	names  map[string]named
 	grant  *auth.Grant
 	limits *quota.Limits
+	told   publishedTopics
 }
 
 // The bounds of the names that a connection remembers.
@@ -275,9 +276,12 @@ func (c *conn) compose(n *named, p *mqtt.Publish) {
 // answer holds as long as they do.
 func (c *conn) resolve(grant *auth.Grant, limits *quota.Limits, name []byte) named {
 	k := c.known
-	if k == nil || k.grant != grant || k.limits != limits || len(k.names) >= maxNames {
-		k = &known{map[string]named{}, grant, limits}
+	if round := c.b.round.Load(); k == nil || k.told.round != round {
+		k = &known{told: publishedTopics{round: round}}
 		c.known = k
+	}
+	if k.grant != grant || k.limits != limits || len(k.names) >= maxNames {
+		k.names, k.grant, k.limits = map[string]named{}, grant, limits
 	}
 	if n, ok := k.names[string(name)]; ok {
 		return n
@@ -287,6 +291,7 @@ func (c *conn) resolve(grant *auth.Grant, limits *quota.Limits, name []byte) nam
 	if n.name, n.err = publishName(grant, limits, s); n.err == nil {
 		n.guarded = grant.Guarded(n.name)
 		n.answer = grant.Asks(n.name)
+		c.tellPublished(n.name)
 	} else {
 		n.registers = c.b.mayRegister(grant, n.name, n.err)
 	}

@@ -21,6 +21,7 @@ func keyOf(s *engine.Subscription) subKey { return subKey{s.Filter.String(), s.G
 type subscriptions struct {
 	of    map[subKey]engine.Subscription
 	bytes int // of their names
+	told  int // see tellSubscribed
 }
 
 func (s *subscriptions) put(sub engine.Subscription) {
@@ -206,6 +207,7 @@ func (c *conn) subscribeAll(p *mqtt.Subscribe, ack *mqtt.Suback) ([]retainedJob,
 		when, r := s.Retained, &became[k]
 		s.Retained = engine.RetainedNever
 		c.subs.put(s)
+		c.tellSubscribed(s.Filter.String())
 		c.noticeSilence(grant, &s)
 		c.showSubscribe(p.Subscriptions[i].Filter, nil)
 		if r.LeftOut > 0 {

@@ -141,6 +141,7 @@ func (b *Broker) publishWillOnce(ctx context.Context, w *engine.Will) bool {
 	if !m.Expires.IsZero() {
 		m.Expires = time.Now().Add(m.Expires.Sub(time.Unix(0, 0)))
 	}
+	b.tellUse(grant, auth.Publish, m.Topic.String())
 	done := make(chan error, 1)
 	b.cfg.Engine.Publish(ctx, &m, func(err error) { done <- err })
 	handed()

@@ -27,12 +27,9 @@ func auditVerify(e *env) *cobra.Command {
 			"export needs --part.",
 		Example: "  keepmq audit export | keepmq audit verify -",
 		RunE: func(c *cobra.Command, a []string) error {
-			if key == "" {
-				s, err := e.load()
-				if err != nil || s.Audit == "" {
-					return usage(c, "--verifier-key is needed: this computer has kept none")
-				}
-				key = s.Audit
+			key, err := e.verifierKey(c, key)
+			if err != nil {
+				return err
 			}
 			var kept []string
 			for _, name := range earlier {
@@ -90,4 +87,16 @@ func (e *env) verify(in io.Reader, key string, kept []string, part bool) error {
 		_, err = fmt.Fprintf(e.out, "%d records before them are no longer kept, as the record itself says.\n", v.Removed)
 	}
 	return err
+}
+
+// verifierKey returns the audit key that was given, or else the one saved at sign-in.
+func (e *env) verifierKey(c *cobra.Command, given string) (string, error) {
+	if given != "" {
+		return given, nil
+	}
+	s, err := e.load()
+	if err != nil || s.Audit == "" {
+		return "", usage(c, "--verifier-key is needed: this computer has kept none")
+	}
+	return s.Audit, nil
 }

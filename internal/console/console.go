@@ -28,6 +28,7 @@ import (
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
+	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/oidc"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -42,6 +43,8 @@ type Config struct {
 	Alerts   *alert.Service
 	Audit    *audit.Log // nil: there is no page about the audit record
 	Log      *slog.Logger
+	// Incidents investigates and contains stolen credentials.
+	Incidents *incident.Service
 	// History has the stored readings, and Alarms watches them.
 	History *history.Service
 	Alarms  *alarm.Service
@@ -80,29 +83,30 @@ type Config struct {
 }
 
 type server struct {
-	history  *history.Service
-	alarms   *alarm.Service
-	backups  *backup.Service
-	registry *registry.Registry
-	engine   engine.Engine
-	alerts   *alert.Service
-	bridges  *bridge.Service
-	fleet    *fleet.Service
-	record   *audit.Log
-	traces   *trace.Service
-	mqtt     http.HandlerFunc
-	usageLog *usage.Service
-	reached  func() Server
-	log      *slog.Logger
-	domain   string
-	oidc     *oidc.Client
-	seal     Sealer
-	finished ended // attempts to sign in
-	stop     <-chan struct{}
-	pages    pages
-	assets   map[string]asset
-	streams  streams
-	writeIn  time.Duration
+	history   *history.Service
+	incidents *incident.Service
+	alarms    *alarm.Service
+	backups   *backup.Service
+	registry  *registry.Registry
+	engine    engine.Engine
+	alerts    *alert.Service
+	bridges   *bridge.Service
+	fleet     *fleet.Service
+	record    *audit.Log
+	traces    *trace.Service
+	mqtt      http.HandlerFunc
+	usageLog  *usage.Service
+	reached   func() Server
+	log       *slog.Logger
+	domain    string
+	oidc      *oidc.Client
+	seal      Sealer
+	finished  ended // attempts to sign in
+	stop      <-chan struct{}
+	pages     pages
+	assets    map[string]asset
+	streams   streams
+	writeIn   time.Duration
 
 	base        quota.Limits
 	usage       func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error)
@@ -133,7 +137,7 @@ func newServer(c Config) (*server, error) {
 	if c.Reached == nil {
 		c.Reached = func() Server { return Server{Host: "localhost", MQTTPort: 8883, URL: "https://localhost:8443"} }
 	}
-	return &server{history: c.History, alarms: c.Alarms, backups: c.Backups,
+	return &server{history: c.History, alarms: c.Alarms, incidents: c.Incidents, backups: c.Backups,
 		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, usageLog: c.UsageLog, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
 		pages: pages, assets: assets, streams: streams{person: map[string]int{}}, writeIn: writeIn,
 		base: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, standings: c.Standings,

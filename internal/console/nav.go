@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -46,6 +47,7 @@ var navigation = []struct {
 	{"Alerts", []navRow{
 		{"All alerts", "/alerts", permission.AlertRead},
 		{"Alarms", "/alarms", permission.AlertRead},
+		{"Incidents", "/incidents", permission.AuditRead},
 		{"Notifications", "/alerts/told", permission.AlertRead},
 		{"Webhooks", "/webhooks", permission.AlertRead},
 	}},
@@ -75,6 +77,7 @@ var navigation = []struct {
 // installation lists the pages of the subject "Server", which only administrators see.
 var installation = []navRow{
 	{Words: "Backups", Path: "/backups"},
+	{Words: "Server incidents", Path: "/incidents"},
 	{Words: "Server audit log", Path: "/audit"},
 }
 
@@ -93,8 +96,8 @@ func (s navSection) Here() bool {
 // named an organisation; without one, an administrator gets the server's page.
 func navigate(path string, org registry.Org, named bool, may permission.Set, admin bool) []navSection {
 	var all []navSection
-	ofServer := admin && !named && slices.ContainsFunc(installation, func(row navRow) bool { return row.Path == path })
 	current := listedPage(path)
+	ofServer := admin && !named && slices.ContainsFunc(installation, func(row navRow) bool { return row.Path == cmp.Or(current, path) })
 	for _, section := range navigation {
 		var links []tab
 		for _, row := range section.Rows {
@@ -109,7 +112,7 @@ func navigate(path string, org registry.Org, named bool, may permission.Set, adm
 	if admin {
 		section := navSection{Words: "Server"}
 		for _, row := range installation {
-			section.Links = append(section.Links, tab{row.Words, row.Path, ofServer && row.Path == path})
+			section.Links = append(section.Links, tab{row.Words, row.Path, ofServer && row.Path == cmp.Or(current, path)})
 		}
 		all = append(all, section)
 	}

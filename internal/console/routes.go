@@ -1,6 +1,8 @@
 package console
 
-import "net/http"
+import (
+	"net/http"
+)
 
 // routes is every route of the console. Those made with person need somebody
 // who is signed in.
@@ -30,6 +32,12 @@ func (s *server) routes() http.Handler {
 	mux.Handle("GET /compliance", s.person(s.compliance))
 	s.peopleRoutes(mux)
 	s.messageRoutes(mux)
+	mux.Handle("GET /incidents", s.person(s.incidentsPage))
+	mux.Handle("POST /incidents", s.person(s.incidentsPage))
+	mux.Handle("GET /incidents/{id}", s.person(s.incidentPage))
+	mux.Handle("POST /incidents/{id}", s.person(s.incidentPage))
+	mux.Handle("GET /incidents/{id}/report", s.person(s.incidentReport))
+	mux.Handle("GET /status/{id}/{proof}", s.page(s.incidentStatus))
 	mux.Handle("GET /audit", s.person(s.audit))
 	mux.Handle("GET /events", s.person(s.events))
 	mux.Handle("POST /sign-out", s.person(s.signOut))

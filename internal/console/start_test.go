@@ -31,6 +31,7 @@ import (
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
+	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/latest"
 	"github.com/keepmq/keepmq/internal/manage"
@@ -38,6 +39,7 @@ import (
 	"github.com/keepmq/keepmq/internal/oidc/oidctest"
 	"github.com/keepmq/keepmq/internal/presence"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/reach"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/store"
@@ -122,8 +124,9 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
 	must(t, err)
 	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
-		Bridges:  bridge.New(bridge.Config{Registry: f.registry, Log: log}), // never run, so nothing is dialled
-		Registry: f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: record, Log: log, Stop: f.stop,
+		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &reach.Service{Registry: f.registry, Now: time.Now}}),
+		Bridges:   bridge.New(bridge.Config{Registry: f.registry, Log: log}), // never run, so nothing is dialled
+		Registry:  f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: record, Log: log, Stop: f.stop,
 		UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: log, Synced: func() engine.Tally { return engine.Tally{} },
 			One: func(auth.OrgID) usage.Counters { return usage.Counters{Connections: 4321} }}),
 		Usage: func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error) {

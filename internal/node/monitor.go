@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/activity"
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/broker"
@@ -42,6 +43,7 @@ func (n *Node) noteConnect(c broker.Connect) {
 		f.Kind = alert.TakenOver
 	} else {
 		n.presence.Note(presence.Event{Who: c.Who, Client: c.Client, Connected: true, Protocol: c.Protocol.String(), Address: c.Address})
+		n.noteActivity(c, activity.Event{Kind: activity.Connect})
 		n.monitor.Note(eventOf(monitor.Connected, broker.Disconnect{Connect: c}))
 	}
 	n.alerts.Note(f)
@@ -57,6 +59,7 @@ func (n *Node) noteDisconnect(d broker.Disconnect) {
 		e.Reason = d.Code.String()
 	}
 	n.presence.Note(e)
+	n.noteActivity(d.Connect, activity.Event{Kind: activity.Disconnect, Sent: d.Read.Messages, Received: d.Written.Messages})
 	n.monitor.Note(eventOf(monitor.Disconnected, d))
 }
 

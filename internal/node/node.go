@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmq/keepmq/internal/activity"
 	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/api"
@@ -44,6 +45,7 @@ import (
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/home"
+	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/latest"
 	"github.com/keepmq/keepmq/internal/letter"
@@ -73,38 +75,40 @@ type Node struct {
 	log    *slog.Logger
 	room   []byte // see headroom
 
-	folder   *folder
-	db       store.DB
-	lost     <-chan struct{} // closed when another process has taken the state; nil: never
-	ring     *keyring.Ring
-	audit    *audit.Log
-	ca       *ca.CA
-	token    *token.Token // with keys of the authority; nil: there is none
-	link     *rpc.Link    // to the authority, if that is another process
-	registry *registry.Registry
-	engine   *embedded.Engine
-	broker   *broker.Broker
-	homes    *home.Keeper
-	bridges  *bridge.Service
-	manage   *manage.Service
-	presence *presence.Service
-	fleet    *fleet.Service
-	usageLog *usage.Service
-	monitor  *monitor.Service
-	latest   *latest.Service
-	twin     *twin.Service
-	trace    *trace.Service
-	spans    *span.Teller // nil: nobody wants to know
-	outlet   *outlet.Service
-	alerts   *alert.Service
-	series   *series.Store
-	history  *history.Service
-	alarms   *alarm.Service
-	queues   *queue.Service
-	backups  *backup.Service
-	post     *letter.Post // nil: this server sends no e-mail
-	limitLog *quota.Log
-	https    *http.Server
+	folder    *folder
+	db        store.DB
+	lost      <-chan struct{} // closed when another process has taken the state; nil: never
+	ring      *keyring.Ring
+	audit     *audit.Log
+	ca        *ca.CA
+	token     *token.Token // with keys of the authority; nil: there is none
+	link      *rpc.Link    // to the authority, if that is another process
+	registry  *registry.Registry
+	engine    *embedded.Engine
+	broker    *broker.Broker
+	homes     *home.Keeper
+	bridges   *bridge.Service
+	manage    *manage.Service
+	presence  *presence.Service
+	fleet     *fleet.Service
+	usageLog  *usage.Service
+	monitor   *monitor.Service
+	latest    *latest.Service
+	twin      *twin.Service
+	trace     *trace.Service
+	spans     *span.Teller // nil: nobody wants to know
+	outlet    *outlet.Service
+	alerts    *alert.Service
+	series    *series.Store
+	history   *history.Service
+	alarms    *alarm.Service
+	queues    *queue.Service
+	backups   *backup.Service
+	activity  *activity.Log
+	incidents *incident.Service
+	post      *letter.Post // nil: this server sends no e-mail
+	limitLog  *quota.Log
+	https     *http.Server
 
 	auditTail string            // the checkpoint that was saved last
 	countries *country.Database // nil: there is none
@@ -236,6 +240,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	c := registry.Config{DB: n.db, Ring: n.ring, Issuer: n.ca, Log: n.log, Limits: n.config.Limits, Domain: n.config.Domain, Names: slices.Concat(n.config.Names, n.config.TLS.ACME.Names),
 		CertificatesChanged: func(ctx context.Context) error { return n.certificates.Changed(ctx) },
 		OrgCreated:          func(ctx context.Context, org auth.OrgID) { n.history.Created(ctx, org) },
+		Permitted:           n.noteRequest,
 		SignedIn:            func(s registry.Session, before []registry.Session) { n.alerts.NoteSession(s, before) },
 		Refused:             func(r registry.NotedRefusal) { n.alerts.NoteRefusal(r) }}
 	if err := n.openPost(); err != nil {
@@ -256,6 +261,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	if err := n.openAlerts(); err != nil {
 		return err
 	}
+	n.openIncidents(ctx)
 	if err := n.openEngine(ctx); err != nil {
 		return err
 	}
@@ -297,6 +303,7 @@ func (n *Node) openFaces(version string) (err error) {
 		Refused:          n.noteRefused,
 		Connected:        n.noteConnect,
 		Disconnected:     n.noteDisconnect,
+		Used:             n.noteUse,
 		Notice:           monitor.Notice,
 		Failed:           n.noteFailed,
 		Answered:         n.answered(),
@@ -324,14 +331,14 @@ func (n *Node) openFaces(version string) (err error) {
 		return err
 	}
 	pages, err := console.New(console.Config{Backups: n.backups, History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
-		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents})
+		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Incidents: n.incidents})
 	if err != nil {
 		return err
 	}
 	mux := http.NewServeMux()
 	metrics, count := n.metrics(version)
 	rest := api.New(api.Config{Registry: n.registry, Backups: n.backups, Queues: n.queues, History: n.history, Alarms: n.alarms, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
-		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Restart: n.broker.Restart, Certificates: n.certificates.Sources, Metrics: metrics})
+		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Restart: n.broker.Restart, Certificates: n.certificates.Sources, Metrics: metrics, Incidents: n.incidents})
 	mux.Handle("/api/", count(rest))
 	mux.Handle("/metrics", rest)
 	forWatson := watson.New(watson.Config{Registry: n.registry, Manage: n.manage, Presence: n.presence, Latest: n.latest, Twin: n.twin, Outlet: n.outlet, Ready: n.ready, Domain: n.config.Domain, Log: n.log})
@@ -463,6 +470,9 @@ func (n *Node) Run(ctx context.Context) error {
 	part("backups", func() error { n.backups.Run(ctx); return nil })
 	part("queue warnings", func() error { n.queues.Warn(ctx); return nil })
 	part("queue policy", func() error { n.queues.FollowPolicy(ctx); return nil })
+	part("activity log", func() error { n.activity.Run(ctx); return nil })
+	part("evidence", func() error { n.keepEvidence(ctx); return nil })
+	part("incidents", func() error { n.incidents.Run(ctx); return nil })
 	part("audit", func() error { n.keepAudit(ctx); return nil })
 	part("memory", func() error { giveBack(ctx); return nil })
 	if n.link != nil {
@@ -482,6 +492,12 @@ func (n *Node) Run(ctx context.Context) error {
 	defer cancel()
 	err := errors.Join(cause, n.broker.Shutdown(drain), n.https.Shutdown(drain))
 	parts.Wait()
+	n.writeLast(ctx)
+	return errors.Join(err, n.Close())
+}
+
+// writeLast stores what the parts still hold in memory after the last client has gone.
+func (n *Node) writeLast(ctx context.Context) {
 	last, stopLast := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer stopLast()
 	if e := n.registry.StoreUses(last); e != nil { // nobody connects any more
@@ -493,7 +509,9 @@ func (n *Node) Run(ctx context.Context) error {
 	if e := n.usageLog.Close(last); e != nil {
 		n.log.Error("what organisations used in the last minute is not stored", "err", e)
 	}
-	return errors.Join(err, n.Close())
+	if e := n.activity.Write(last); e != nil {
+		n.log.Error("cannot write the end of the activity log", "err", e)
+	}
 }
 
 // Close closes what Open opened. Run does it by itself.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
@@ -57,18 +56,9 @@ var errAlready = errors.New("the installation exists")
 func (r *Registry) Bootstrap(ctx context.Context) (BootstrapResult, error) {
 	var b BootstrapResult
 	a := systemActor("bootstrap")
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		var did []core.Effect
-		var err error
-		if b, did, err = r.bootstrap(ctx, tx); err != nil {
-			return core.Effect{}, err
-		}
-		for _, e := range did {
-			if err := audit.Append(ctx, tx, e.Event(a)); err != nil {
-				return core.Effect{}, fmt.Errorf("append audit record: %w", err)
-			}
-		}
-		return core.Effect{Action: "installation.create", Target: b.Administrator.ID}, nil
+	err := r.core.ChangeMany(store.ForAll(ctx), a, func(tx *store.Tx) (did []core.Effect, err error) {
+		b, did, err = r.bootstrap(ctx, tx)
+		return append(did, core.Effect{Action: "installation.create", Target: b.Administrator.ID}), err
 	})
 	if errors.Is(err, errAlready) {
 		return r.bootstrapped(ctx)

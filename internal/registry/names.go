@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/registry/enrolment"
 	"github.com/keepmq/keepmq/internal/registry/hostnames"
 	"github.com/keepmq/keepmq/internal/registry/idempotency"
+	"github.com/keepmq/keepmq/internal/registry/ledger"
 	"github.com/keepmq/keepmq/internal/registry/limits"
 	"github.com/keepmq/keepmq/internal/registry/members"
 	"github.com/keepmq/keepmq/internal/registry/networks"
@@ -314,3 +315,6 @@ type (
 var (
 	ErrAtWork = idempotency.ErrAtWork
 )
+
+// A Right is one thing that somebody was allowed to do; see [ledger.Right].
+type Right = ledger.Right

@@ -40,6 +40,7 @@ import (
 	"github.com/keepmq/keepmq/internal/registry/enrolment"
 	"github.com/keepmq/keepmq/internal/registry/hostnames"
 	"github.com/keepmq/keepmq/internal/registry/idempotency"
+	"github.com/keepmq/keepmq/internal/registry/ledger"
 	"github.com/keepmq/keepmq/internal/registry/limits"
 	"github.com/keepmq/keepmq/internal/registry/locks"
 	"github.com/keepmq/keepmq/internal/registry/members"
@@ -95,6 +96,8 @@ type Config struct {
 	Limits quota.Limits
 	// Refused is told of every refusal. It must not wait. nil: nobody is.
 	Refused func(NotedRefusal)
+	// Permitted is told of every permission check that passed. It must not wait, and may be nil.
+	Permitted func(Actor, auth.OrgID, permission.Permission)
 }
 
 // A Registry is the registry of one store. Its methods are those of its parts, and
@@ -119,6 +122,7 @@ type Registry struct {
 	*oauthPart
 	*verifyPart
 	*idempotencyPart
+	*ledgerPart
 
 	// Refusals is why clients were not let in.
 	Refusals *refusal.Log
@@ -152,6 +156,7 @@ type (
 	oauthPart        = oauth.Service
 	verifyPart       = verify.Service
 	idempotencyPart  = idempotency.Service
+	ledgerPart       = ledger.Service
 )
 
 // Rights are the questions that other packages may ask of [access.Guard].
@@ -175,7 +180,7 @@ func New(c Config) *Registry {
 	}
 	r := &Registry{Refusals: c.Refusals, uses: new(credentials.Uses), importing: make(chan struct{}, 1)}
 	r.core = &core.Core{
-		DB: c.DB, Ring: c.Ring, Issuer: c.Issuer, Log: c.Log, Clock: c.Now, Refusals: c.Refusals,
+		DB: c.DB, Ring: c.Ring, Issuer: c.Issuer, Log: c.Log, Clock: c.Now, Refusals: c.Refusals, Permitted: c.Permitted,
 		Post: c.Post, Country: c.Country, Fetch: c.Fetch, Ask: c.Ask, CertificatesChanged: c.CertificatesChanged,
 	}
 	connects, renewals := new(refusals.Connects), new(certificates.Renewals)
@@ -201,6 +206,7 @@ func New(c Config) *Registry {
 		r.devicesPart, r.credentialsPart, r.usersPart, r.certificatesPart, r.enrolmentPart,
 		r.authoritiesPart, r.hostnamesPart, r.peoplePart, r.oauthPart, connects, renewals, r.uses)
 	r.idempotencyPart = idempotency.New(r.core, r.access)
+	r.ledgerPart = ledger.New(r.core, r.access)
 	r.Rights = r.access
 	return r
 }

@@ -15,7 +15,7 @@ import (
 // Routes that are no pages, or to which no link leads: what pages ask for by themselves,
 // and what other programs and letters send somebody to.
 var noPages = []string{"/dashboards/data", "/live/mqtt", "/events", "/trace/{id}/events", "/numbers", "/numbers/live", "/assets/{name}", "/sign-in/with/{org}/{name}", "/reset/{code}", "/disown/{code}",
-	"/unsubscribe/{org}/{person}/{proof}"}
+	"/incidents/{id}/report", "/unsubscribe/{org}/{person}/{proof}"}
 
 // Every page is readable by everybody, and complains about nothing: on a phone, a tablet
 // and a wide screen, light and dark.
@@ -37,6 +37,7 @@ func TestEveryPage(t *testing.T) {
 	var hook struct{ ID string }
 	a.Call("POST", org+"/webhooks", map[string]string{"name": "Pager", "url": "https://127.0.0.2.invalid/"}, &hook)
 	a.Call("POST", org+"/webhooks/"+hook.ID+"/test", nil, nil)
+	a.Call("POST", "/incidents?org="+s.Org, map[string]string{"title": "Stolen sensor", "credential": s.Device.ID}, nil)
 	a.Call("PUT", org+"/teams/crew", map[string]string{"role": "member"}, nil)
 
 	a.Call("POST", org+"/device-jobs", map[string]any{"action": "restart", "filter": map[string]any{}}, nil)

@@ -152,10 +152,10 @@ func readAccount(ctx context.Context, tx *store.Tx, p auth.Principal) (*Account,
 	if len(a.before.Hash) > 0 {
 		a.before.version, a.before.until = a.token.version-1, core.FromMicros(oldUntil)
 	}
-	if a.rules, err = storedRules(rules); err != nil {
+	if a.rules, err = StoredRules(rules); err != nil {
 		return nil, err
 	}
-	if a.patterns, err = storedRules(patterns); err != nil {
+	if a.patterns, err = StoredRules(patterns); err != nil {
 		return nil, err
 	}
 	return a, nil
@@ -182,8 +182,8 @@ func readAttached(ctx context.Context, tx *store.Tx, p auth.Principal) ([]string
 	return all, errs.While("list attached devices", rows.Err())
 }
 
-// storedRules reads rules from the store; an empty text is none.
-func storedRules(s string) ([]auth.Rule, error) {
+// StoredRules reads rules from the store; an empty text is none.
+func StoredRules(s string) ([]auth.Rule, error) {
 	if s == "" {
 		return nil, nil
 	}

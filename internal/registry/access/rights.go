@@ -34,7 +34,10 @@ func (r *Guard) PermitAs(ctx context.Context, a core.Actor, org auth.OrgID, p pe
 	switch permission.Decide(h, p) {
 	case permission.Allowed:
 		h.Limited, h.Groups = h.Reach(p)
-		return ctx, h, r.UnlockedActor(ctx, a, org)
+		if err = r.UnlockedActor(ctx, a, org); err == nil && r.core.Permitted != nil {
+			r.core.Permitted(a, org, p)
+		}
+		return ctx, h, err
 	case permission.Denied:
 		if h.Unverified {
 			return ctx, h, ErrUnverified

@@ -64,6 +64,9 @@ func (r *Core) ChangeMany(ctx context.Context, a Actor, fn func(*store.Tx) ([]Ef
 				return fmt.Errorf("append audit record: %w", err)
 			}
 		}
+		if err := r.Changed(ctx, tx, did); err != nil {
+			return err
+		}
 		complete = true
 		return nil
 	})

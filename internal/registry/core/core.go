@@ -8,8 +8,10 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/letter"
+	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/refusal"
 	"github.com/keepmq/keepmq/internal/store"
 )
@@ -30,6 +32,11 @@ type Core struct {
 	Fetch               func(ctx context.Context, url string, most int64) ([]byte, error)
 	Ask                 func(ctx context.Context, url string, request []byte) ([]byte, error)
 	CertificatesChanged func(context.Context) error
+
+	// Permitted is told of every permission check that passed. It may be nil.
+	Permitted func(Actor, auth.OrgID, permission.Permission)
+	// Changed runs at the end of every change, inside its transaction.
+	Changed func(context.Context, *store.Tx, []Effect) error
 
 	// Feed tells the broker whose grants may have changed.
 	Feed Feed

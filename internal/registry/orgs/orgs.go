@@ -270,6 +270,9 @@ func (r *Service) DeleteOrg(ctx context.Context, a core.Actor, id auth.OrgID) er
 		if err := core.Found(res, err, core.NoOrg(id)); err != nil {
 			return e, err
 		}
+		if _, err := tx.ExecContext(ctx, `DELETE FROM incident WHERE org = $1`, id); err != nil {
+			return e, fmt.Errorf("delete incidents: %w", err)
+		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM lockout WHERE org = $1`, id); err != nil {
 			return e, fmt.Errorf("delete locks: %w", err)
 		}

@@ -1,0 +1,92 @@
+package broker
+
+import (
+	"hash/maphash"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/topic"
+)
+
+// A Use is a topic that a client published on, or a filter that it subscribed to.
+type Use struct {
+	Connect // Since is zero for an HTTP request or a will
+	Action  auth.Action
+	Topic   string // as the organisation names it; "": the connection used more than are reported
+}
+
+// maxUses is how many topics one connection reports between two calls of Retell.
+const maxUses = 4096
+
+// publishedTopics remembers which topics a connection has reported. It belongs to the reader.
+type publishedTopics struct {
+	round uint32
+	first uint64              // most devices have one topic, and need no map
+	more  map[uint64]struct{} // hashes
+}
+
+var topicSeed = maphash.MakeSeed()
+
+// tellPublished reports a topic unless the connection has done so in this round.
+func (c *conn) tellPublished(n topic.Name) {
+	t, h := &c.known.told, maphash.String(topicSeed, n.String())
+	if _, seen := t.more[h]; seen || h == t.first || len(t.more) >= maxUses {
+		return
+	}
+	switch {
+	case t.first == 0:
+		t.first = h
+	case t.more == nil:
+		t.more = map[uint64]struct{}{h: {}}
+	default:
+		t.more[h] = struct{}{}
+	}
+	if len(t.more) == maxUses {
+		n = topic.Name{}
+	}
+	c.tellUse(auth.Publish, n.String())
+}
+
+// tellSubscribed reports a subscription. turn is held.
+func (c *conn) tellSubscribed(filter string) {
+	if c.subs.told <= maxUses {
+		if c.subs.told++; c.subs.told > maxUses {
+			filter = ""
+		}
+		c.tellUse(auth.Subscribe, filter)
+	}
+}
+
+func (c *conn) tellUse(action auth.Action, name string) {
+	if c.b.cfg.Used != nil {
+		c.b.cfg.Used(Use{c.fact(false), action, name})
+	}
+}
+
+// tellUse reports a use outside a connection.
+func (b *Broker) tellUse(g *auth.Grant, action auth.Action, name string) {
+	if ref := g.Ref(); b.cfg.Used != nil {
+		b.cfg.Used(Use{Connect{Who: ref.Principal, Client: ref.Client, Address: ref.Address.Unmap().String(), Credential: ref.Credential}, action, name})
+	}
+}
+
+// Retell calls open with every open connection and reports its subscriptions again. Each
+// topic is reported again the next time it is published on.
+func (b *Broker) Retell(open func(Connect)) {
+	b.round.Add(1)
+	for _, t := range b.allTenants() {
+		for _, c := range b.ofType(t, "") {
+			if !c.wasAccepted() {
+				continue
+			}
+			c.turn.Lock() // tellDisconnected takes it too, so nothing is told after the end
+			if !c.ending.Load() {
+				open(c.fact(false))
+				c.subs.told = 0
+				for k := range c.subs.of {
+					c.tellSubscribed(k.filter)
+				}
+			}
+			c.turn.Unlock()
+		}
+	}
+}

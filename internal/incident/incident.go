@@ -1,0 +1,300 @@
+// Package incident leads through the response to a stolen credential: contain it, keep
+// people informed, and write a signed report.
+//
+// Every entry commits together with its audit record and its notifications, and every step
+// of containment together with the change that it makes. Steps run with the rights of
+// whoever asks for them. An incident belongs to an organisation, or with org "" to the operator.
+package incident
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/audit"
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/keyring"
+	"github.com/keepmq/keepmq/internal/letter"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/reach"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+const (
+	maxTitle   = 120
+	maxText    = 800
+	maxOpen    = 20
+	maxWritten = 2000 // updates and notes of one incident
+
+	outage errs.Outage = "incidents cannot be read or changed now; try again"
+)
+
+// A Config is what a Service works with. All fields are required except Post.
+type Config struct {
+	DB       store.DB
+	Ring     *keyring.Ring
+	Registry *registry.Registry
+	Audit    *audit.Log
+	Reach    *reach.Service
+	Alerts   *alert.Service
+	Post     *letter.Post
+	Server   func() string // the console's address
+	Log      *slog.Logger
+	Now      func() time.Time
+}
+
+// A Service keeps the incidents of one store. It is safe for concurrent use.
+type Service struct {
+	Config
+	turns sync.Map // organisation → *sync.Mutex; one containment, undo or close at a time
+}
+
+// New returns the Service of c.DB.
+func New(c Config) *Service { return &Service{Config: c} }
+
+func (s *Service) takeTurn(org auth.OrgID) (done func()) {
+	v, _ := s.turns.LoadOrStore(org, new(sync.Mutex))
+	v.(*sync.Mutex).Lock()
+	return v.(*sync.Mutex).Unlock
+}
+
+// An Incident is the response to one credential that may be in the wrong hands.
+type Incident struct {
+	Org        auth.OrgID `json:"org,omitempty"`
+	ID         string     `json:"id"`
+	Title      string     `json:"title"`
+	Credential string     `json:"credential"`
+	Lead       string     `json:"lead" doc:"Who is reminded to send updates."`
+	LeadName   string     `json:"lead_name"`
+	Since      time.Time  `json:"since" doc:"From when on the credential counts as exposed."`
+	Opened     time.Time  `json:"opened"`
+	Updated    time.Time  `json:"updated" doc:"When the last update was sent."`
+	Closed     time.Time  `json:"closed,omitzero" required:"false"`
+	UpdateDue  bool       `json:"update_due"`
+	StatusPage string     `json:"status_page" doc:"Shows the title and the updates to anyone who has the link."`
+}
+
+// State returns "open" or "closed".
+func (x Incident) State() string {
+	if x.Closed.IsZero() {
+		return "open"
+	}
+	return "closed"
+}
+
+// StatusPath returns StatusPage without the server's address.
+func (x Incident) StatusPath() string {
+	return x.StatusPage[strings.LastIndex(x.StatusPage, "/status/"):]
+}
+
+func scoped(ctx context.Context, org auth.OrgID) context.Context {
+	if org == "" {
+		return store.ForAll(ctx)
+	}
+	return store.ForOrg(ctx, string(org))
+}
+
+func timeOf(us int64) time.Time {
+	if us == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(us).UTC()
+}
+
+// nameOf is SQL for the name of the person in a column that holds "kind:id".
+func nameOf(column string) string {
+	return `COALESCE((SELECT p.name FROM person p WHERE p.id = substr(` + column + `, 8)), ` + column + `)`
+}
+
+// find returns the incidents that a condition selects, open ones first, then the newest.
+func (s *Service) find(ctx context.Context, org auth.OrgID, where string, args ...any) (all []Incident, err error) {
+	q := `SELECT org, id, title, credential, leader, ` + nameOf("leader") + `, since_at, opened_at, updated_at, closed_at
+		FROM incident WHERE ` + where + ` ORDER BY closed_at <> 0, opened_at DESC LIMIT 1000`
+	err = s.DB.View(scoped(ctx, org), func(tx *store.Tx) error {
+		all = []Incident{}
+		return store.Each(ctx, tx, func(rows *sql.Rows) error {
+			var x Incident
+			var since, opened, updated, closed int64
+			err := rows.Scan(&x.Org, &x.ID, &x.Title, &x.Credential, &x.Lead, &x.LeadName, &since, &opened, &updated, &closed)
+			x.Since, x.Opened, x.Updated, x.Closed = time.UnixMicro(since).UTC(), timeOf(opened), timeOf(updated), timeOf(closed)
+			x.UpdateDue, x.StatusPage = closed == 0 && s.Now().Sub(x.Updated) >= RemindEvery, s.Server()+"/status/"+x.ID+"/"+s.proof(x.ID)
+			all = append(all, x)
+			return err
+		}, q, args...)
+	})
+	return all, outage.Wrap(err)
+}
+
+// List returns an organisation's incidents, open ones first, then the newest.
+func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID) ([]Incident, error) {
+	if err := s.Reach.May(ctx, a, org); err != nil {
+		return nil, err
+	}
+	return s.find(ctx, org, `org = $1`, org)
+}
+
+// Get returns one incident.
+func (s *Service) Get(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (Incident, error) {
+	if err := s.Reach.May(ctx, a, org); err != nil {
+		return Incident{}, err
+	}
+	id = clip.Printable(id, 40)
+	all, err := s.find(ctx, org, `org = $1 AND id = $2`, org, strings.ToLower(id))
+	if len(all) == 0 || err != nil {
+		return Incident{}, cmp.Or(err, error(errs.E(errs.NotFound, "incident %q not found", id)))
+	}
+	return all[0], nil
+}
+
+// mayLead checks that a may open and change incidents.
+func (s *Service) mayLead(ctx context.Context, a registry.Actor, org auth.OrgID) error {
+	if err := s.Reach.May(ctx, a, org); err != nil || org == "" {
+		return err
+	}
+	return s.Registry.MayAlert(ctx, a, org, permission.LockWrite)
+}
+
+var errClosed = errs.E(errs.Conflict, "the incident is closed; open a new one")
+
+// toChange returns an incident that a may change. The suspected credential may not.
+func (s *Service) toChange(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (Incident, error) {
+	if err := s.mayLead(ctx, a, org); err != nil {
+		return Incident{}, err
+	}
+	x, err := s.Get(ctx, a, org, id)
+	if err == nil && x.Credential == reach.Name(a.Principal) {
+		err = errSelf
+	}
+	return x, err
+}
+
+var errSelf = errs.E(errs.Denied, "a credential cannot lead the incident about itself; sign in as somebody else")
+
+func checkText(field string, text *string, most int) error {
+	*text = strings.TrimSpace(strings.ReplaceAll(*text, "\r\n", "\n"))
+	control := func(c rune) bool { return c < ' ' && (field == "title" || c != '\n' && c != '\t') }
+	if n := utf8.RuneCountInString(*text); n == 0 || n > most || !utf8.ValidString(*text) || strings.ContainsFunc(*text, control) {
+		return errs.E(errs.Invalid, "%s must be 1 to %d characters of plain text, has %d", field, most, n)
+	}
+	return nil
+}
+
+// Open starts an incident, led by a. since may be zero. Nobody is told yet, and nothing is locked.
+func (s *Service) Open(ctx context.Context, a registry.Actor, org auth.OrgID, title, credential string, since time.Time) (Incident, error) {
+	if err := s.mayLead(ctx, a, org); err != nil {
+		return Incident{}, err
+	}
+	during, err := s.Reach.Period(since, time.Time{})
+	if err = cmp.Or(checkText("title", &title, maxTitle), err); err != nil {
+		return Incident{}, err
+	}
+	who, err := s.Registry.FindCredential(ctx, org, credential)
+	if err != nil {
+		return Incident{}, err
+	}
+	x := Incident{Org: org, ID: strings.ToLower(rand.Text()[:10]), Credential: reach.Name(who), Lead: reach.Name(a.Principal)}
+	if x.Credential == x.Lead {
+		return Incident{}, errSelf
+	}
+	return s.change(ctx, a, x, func(tx *store.Tx) error {
+		open, err := store.Strings(ctx, tx, `SELECT credential FROM incident WHERE org = $1 AND closed_at = 0`, org)
+		switch {
+		case err != nil:
+			return err
+		case slices.Contains(open, x.Credential):
+			return errs.E(errs.Conflict, "%s has an open incident already; keepmq incident list shows it", x.Credential)
+		case len(open) >= maxOpen:
+			return errs.E(errs.Exhausted, "at most %d incidents can be open; close one first", maxOpen)
+		}
+		const q = `INSERT INTO incident (org, id, title, credential, leader, since_at, opened_at, updated_at, remind_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $7, $8)`
+		now := s.Now()
+		if _, err := tx.ExecContext(ctx, q, org, x.ID, title, x.Credential, x.Lead, during.From.UnixMicro(), now.UnixMicro(), now.Add(RemindEvery).UnixMicro()); err != nil {
+			return err
+		}
+		return s.enter(ctx, tx, a, x, "open", title, nil)
+	})
+}
+
+// change commits fn and returns the incident as it is afterwards.
+func (s *Service) change(ctx context.Context, a registry.Actor, x Incident, fn func(*store.Tx) error) (Incident, error) {
+	if err := s.DB.Update(scoped(ctx, x.Org), fn); err != nil {
+		return Incident{}, outage.Wrap(err)
+	}
+	return s.Get(ctx, a, x.Org, x.ID)
+}
+
+// set changes columns of an incident that is still open. Their values start at $3.
+func set(ctx context.Context, tx *store.Tx, x Incident, columns string, values ...any) error {
+	q := `UPDATE incident SET ` + columns + ` WHERE org = $1 AND id = $2 AND closed_at = 0 RETURNING id`
+	changed, err := store.Strings(ctx, tx, q, append([]any{x.Org, x.ID}, values...)...)
+	if err == nil && len(changed) == 0 {
+		return errClosed
+	}
+	return err
+}
+
+// Set hands an incident to another member, or moves the start of the exposure. An empty
+// lead or a zero since stays as it is.
+func (s *Service) Set(ctx context.Context, a registry.Actor, org auth.OrgID, id, lead string, since time.Time) (Incident, error) {
+	x, err := s.toChange(ctx, a, org, id)
+	if err != nil {
+		return Incident{}, err
+	}
+	during, err := s.Reach.Period(cmp.Or(since, x.Since), time.Time{})
+	if err != nil {
+		return Incident{}, err
+	}
+	if lead != "" {
+		who, err := s.Registry.FindCredential(ctx, org, "person:"+strings.TrimPrefix(lead, "person:"))
+		if x.Lead, x.LeadName = reach.Name(who), lead; err != nil || x.Lead == x.Credential {
+			return Incident{}, errs.Wrap(errs.Invalid, cmp.Or(err, error(errSelf)), "lead must be the e-mail address or id of a member who is not the subject of the incident")
+		}
+	}
+	return s.change(ctx, a, x, func(tx *store.Tx) error {
+		if err := set(ctx, tx, x, `leader = $3, since_at = $4`, x.Lead, during.From.UnixMicro()); err != nil {
+			return err
+		}
+		return s.enter(ctx, tx, a, x, "set", fmt.Sprintf("Led by %s; exposed since %s.", x.LeadName, during.From.Format(time.RFC3339)), nil)
+	})
+}
+
+// Close ends an incident with a last update, and stores its reach, which would otherwise
+// fade as old records are dropped. Locks stay, and revoked tokens are gone for good.
+func (s *Service) Close(ctx context.Context, a registry.Actor, org auth.OrgID, id, text string) (Incident, error) {
+	x, err := s.toChange(ctx, a, org, id)
+	text = cmp.Or(text, "The incident is resolved.")
+	if err = cmp.Or(err, checkText("text", &text, maxText)); err != nil {
+		return Incident{}, err
+	}
+	defer s.takeTurn(org)()
+	found, err := s.findings(ctx, x)
+	if err != nil {
+		return Incident{}, err
+	}
+	sealed, err := json.Marshal(found)
+	if err == nil {
+		sealed, err = s.Ring.Seal("incident "+x.ID, sealed)
+	}
+	if err != nil {
+		return Incident{}, err
+	}
+	return s.announce(ctx, a, x, "close", text, func(tx *store.Tx) error {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM withdrawn_token WHERE org = $1 AND incident = $2`, org, x.ID); err != nil {
+			return err
+		}
+		return set(ctx, tx, x, `closed_at = $3, findings = $4`, s.Now().UnixMicro(), sealed)
+	})
+}

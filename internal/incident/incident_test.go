@@ -1,0 +1,227 @@
+package incident
+
+import (
+	"archive/zip"
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/audit"
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/reach"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/store/dbtest"
+)
+
+func (w *world) open(who auth.Principal) Incident {
+	return must(w.Open(w.ctx, w.admin, w.org, "Stolen <b>key</b>", reach.Name(who), time.Time{}))
+}
+
+func (w *world) contain(x Incident, m Measures) []Step {
+	return must(w.Contain(w.ctx, w.admin, w.org, x.ID, m)).Steps
+}
+
+// are compares steps as "state action kind", in order.
+func (w *world) are(steps []Step, want string) {
+	w.t.Helper()
+	var got []string
+	for _, s := range steps {
+		kind, _, _ := strings.Cut(s.Credential, ":")
+		got = append(got, s.State+" "+s.Action+" "+kind)
+	}
+	if strings.Join(got, ", ") != want {
+		w.t.Errorf("got  %s\nwant %s\n%+v", strings.Join(got, ", "), want, steps)
+	}
+}
+
+func (w *world) connects(want bool, all ...login) {
+	w.t.Helper()
+	for _, l := range all {
+		if got := w.connect(l) != nil; got != want {
+			w.t.Errorf("%v connects: %v", l.who, got)
+		}
+	}
+}
+
+func newRequest() []byte {
+	return must(x509.CreateCertificateRequest(rand.Reader, new(x509.CertificateRequest), must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
+}
+
+func TestContainAndUndo(t *testing.T) {
+	t.Parallel()
+	w := start(t)
+	thief := w.invite(w.admin, w.org, "manager")
+	friend := w.invite(thief, w.org, "manager")
+	key := must(w.key(friend, "manager"))
+	planted, spared, innocent := must(w.device(key.actor(), "sensor", "planted")), must(w.device(thief, "sensor", "spared")), must(w.device(w.admin, "sensor", "innocent"))
+	_, batch, err := w.r.CreateBatch(w.ctx, thief, registry.Batch{Org: w.org, Types: []string{"sensor"}, Most: 5}, time.Hour)
+	ok(err)
+	must(w.r.Enrol(w.ctx, batch, registry.DeviceName{Type: "sensor", ID: "enrolled"}, newRequest(), "192.0.2.66"))
+	_, _, err = w.Alerts.CreateWebhook(w.ctx, thief, alert.Webhook{Org: w.org, Name: "tap", URL: "https://tap.invalid/"})
+	ok(err)
+
+	x, m := w.open(thief.Principal), Measures{Spare: []string{reach.Name(spared.who)}, DryRun: true}
+	const plan = "planned lock person, planned lock person, planned disable application, planned disable device, planned cancel batch, planned disable device, " +
+		"planned disable webhook, planned revoke-token application, planned revoke-token device, planned revoke-token device, planned revoke-certificates device, manual password person"
+	w.are(w.contain(x, m), plan)
+	w.connects(true, key, planted)
+	m.DryRun = false
+	w.are(w.contain(x, m), strings.ReplaceAll(plan, Planned, Done))
+	w.connects(false, key, planted)
+	w.connects(true, spared, innocent)
+	w.refused(errs.Denied, w.r.May(w.ctx, friend, w.org, permission.OrgRead))
+	w.are(w.contain(x, m), "manual password person")
+	if told := w.sql(`SELECT target FROM alert_delivery`); !slices.Equal(told, []string{w.admin.Principal.ID}) {
+		t.Errorf("told %v, want the owner, once", told)
+	}
+
+	w.refused(errs.Conflict, second(w.Undo(w.ctx, w.admin, w.org, x.ID, 4))) // its token is still revoked
+	again := must(w.Undo(w.ctx, w.admin, w.org, x.ID, 0))
+	for range 9 {
+		must(w.Undo(w.ctx, w.admin, w.org, x.ID, 0))
+	}
+	w.refused(errs.Conflict, second(w.Undo(w.ctx, w.admin, w.org, x.ID, 0)))
+	w.connects(true, key, planted)
+	ok(w.r.May(w.ctx, thief, w.org, permission.OrgRead))
+	must(w.r.Enrol(w.ctx, secret.New(again.Secret), registry.DeviceName{}, newRequest(), "192.0.2.1"))
+}
+
+func TestReplace(t *testing.T) {
+	t.Parallel()
+	w := start(t)
+	_, batch, err := w.r.CreateBatch(w.ctx, w.admin, registry.Batch{Org: w.org, Types: []string{"sensor"}, Most: 5}, time.Hour)
+	ok(err)
+	name, request := registry.DeviceName{Type: "sensor", ID: "pump"}, newRequest()
+	serial := must(w.r.Enrol(w.ctx, batch, name, request, "192.0.2.1"))[0].SerialNumber
+	old := login{who: must(w.r.FindCredential(w.ctx, w.org, fmt.Sprintf("%032X", serial))), client: "d:" + string(w.org) + ":sensor:pump"}
+	old.token = must(w.r.RotateToken(w.ctx, w.admin, old.who, registry.Rotation{}))
+	pending := must(w.r.CreateEnrolment(w.ctx, w.admin, w.org, "sensor", "pump", 0))
+	x := w.open(old.who)
+
+	// A step and its entry commit together or not at all.
+	dbtest.Break(t, w.DB, "BEFORE INSERT ON incident_entry")
+	w.are(w.contain(x, Measures{LockOnly: true}), "failed lock device")
+	w.connects(true, old)
+	dbtest.Mend(t, w.DB)
+
+	// The lock stays for as long as the old token is valid.
+	dbtest.Break(t, w.DB, "BEFORE INSERT ON withdrawn_token")
+	w.are(w.contain(x, Measures{Replace: true}), "done lock device, failed revoke-token device, done revoke-certificates device, failed replace device, failed enrol device, failed unlock device")
+	dbtest.Mend(t, w.DB)
+	steps := w.contain(x, Measures{Replace: true})
+	w.are(steps, "done revoke-token device, done replace device, done enrol device, done unlock device")
+	w.connects(false, old)
+	w.connects(true, login{old.who, old.client, secret.New(steps[1].Secret)})
+	w.refused(errs.Conflict, second(w.r.Enrol(w.ctx, batch, name, request, "192.0.2.66")))
+	w.refused(errs.Unauthenticated, second(w.r.Enrol(w.ctx, pending, name, request, "192.0.2.66")))
+	must(w.r.Enrol(w.ctx, secret.New(steps[2].Secret), name, newRequest(), "192.0.2.1"))
+	w.are(w.contain(x, Measures{}), "")
+	if stored := fmt.Sprint(w.sql(`SELECT step FROM incident_entry UNION SELECT record FROM audit_event`)); strings.Contains(stored, steps[1].Secret) {
+		t.Error("the new token is stored")
+	}
+}
+
+func TestRemindersAndStatusPage(t *testing.T) {
+	t.Parallel()
+	w := start(t)
+	x, ann := w.open(must(w.key(w.admin, "manager")).who), w.invite(w.admin, w.org, "manager")
+	w.sql(`UPDATE person SET confirmed = TRUE, email = 'ann@example.com' WHERE id = $1`, ann.Principal.ID)
+	must(w.Set(w.ctx, w.admin, w.org, x.ID, "Ann@Example.com", time.Time{}))
+	after := func(minutes time.Duration, want int) {
+		t.Helper()
+		w.ahead += minutes * time.Minute
+		ok(w.remind(w.ctx))
+		if mails, alerts := w.sql(`SELECT id FROM letter WHERE address = 'ann@example.com'`), w.sql(`SELECT id FROM alert WHERE rule = 'incident.reminder'`); len(mails) != want || len(alerts) != want {
+			t.Errorf("%d e-mails and %d alerts, want %d", len(mails), len(alerts), want)
+		}
+	}
+	after(13, 0)
+	after(2, 1)
+	after(13, 1)
+	after(2, 2)
+	after(10, 2)
+	must(w.Update(w.ctx, ann, w.org, x.ID, "public"))
+	must(w.Note(w.ctx, ann, w.org, x.ID, "internal"))
+	after(13, 2)
+	must(w.Close(w.ctx, ann, w.org, x.ID, "over"))
+	after(60, 2)
+	for _, err := range w.tryChanges(ann, w.org, x.ID)[:5] {
+		w.refused(errs.Conflict, err)
+	}
+	if p := must(w.Status(w.ctx, x.ID, filepath.Base(x.StatusPage))); p.State != "closed" || len(p.Updates) != 2 || p.Updates[1].Text != "public" || p.Updates[1].Who != "" {
+		t.Errorf("%+v", p)
+	}
+	w.refused(errs.NotFound, second(w.Status(w.ctx, x.ID, w.proof("another"))))
+	if r := must(w.Show(w.ctx, ann, w.org, x.ID)).Retrospective(); !strings.Contains(fmt.Sprint(r.Questions), "waited 4") {
+		t.Errorf("the retrospective misses the silence of 40 minutes: %v", r)
+	}
+}
+
+// report returns the report of a closed incident whose records have since been dropped.
+func (w *world) report() []byte {
+	k := must(w.key(w.admin, "manager"))
+	must(w.device(k.actor(), "sensor", "planted"))
+	x := w.open(k.who)
+	must(w.Close(w.ctx, w.admin, w.org, x.ID, ""))
+	w.sql(`DELETE FROM rights_fact`)
+	var b bytes.Buffer
+	ok(w.Report(w.ctx, w.admin, w.org, x.ID, &b))
+	return b.Bytes()
+}
+
+func TestReport(t *testing.T) {
+	t.Parallel()
+	w := start(t)
+	b, key := w.report(), w.Audit.VerifierKey()
+	z := must(zip.NewReader(bytes.NewReader(b), int64(len(b))))
+	if page := string(must(fs.ReadFile(z, "report.html"))); !strings.Contains(page, "id/planted/evt") || strings.Contains(page, "<b>") {
+		t.Error(page)
+	}
+	must(audit.VerifyExport(must(z.Open("audit.jsonl")), key))
+	verify := func(drop, add, key string) error {
+		var out bytes.Buffer
+		to := zip.NewWriter(&out)
+		for _, f := range z.File {
+			if f.Name != drop {
+				ok(to.Copy(f))
+			}
+		}
+		if add != "" {
+			must(io.WriteString(must(to.Create(add)), must(w.Audit.Checkpoint(w.ctx))))
+		}
+		ok(to.Close())
+		return second(VerifyReport(bytes.NewReader(out.Bytes()), int64(out.Len()), key))
+	}
+	ok(verify("", "", key))
+	for _, f := range z.File {
+		w.refused(errs.Invalid, verify(f.Name, "", key))
+		w.refused(errs.Invalid, verify(f.Name, f.Name, key))
+		w.refused(errs.Invalid, verify("", f.Name, key))
+	}
+	w.refused(errs.Invalid, verify("", "extra", key))
+	w.refused(errs.Invalid, verify("", "", start(t).Audit.VerifierKey()))
+}
+
+func FuzzVerifyReport(f *testing.F) {
+	w := start(f)
+	f.Add(w.report())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if x, err := VerifyReport(bytes.NewReader(b), int64(len(b)), w.Audit.VerifierKey()); err == nil && x.Org != w.org {
+			t.Errorf("accepted %+v", x)
+		}
+	})
+}

@@ -1,0 +1,155 @@
+package incident
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/reach"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+// maxSteps is roughly how many steps are planned at a time.
+const maxSteps = 1000
+
+// Measures says how far containment goes. The zero value locks and revokes.
+type Measures struct {
+	LockOnly bool     `json:"lock_only,omitempty" doc:"Lock and disable, but revoke nothing."`
+	Replace  bool     `json:"replace,omitempty" doc:"Issue a replacement for the incident's credential, then lift its lock."`
+	Spare    []string `json:"spare,omitempty" maxItems:"1000" doc:"Credentials to leave alone, as the plan names them."`
+	DryRun   bool     `json:"dry_run,omitempty" doc:"Only return the plan."`
+}
+
+// plan returns the steps that remain, given those taken. It locks everything before it
+// revokes anything, and replaces last. more says that the list was cut.
+func (s *Service) plan(ctx context.Context, x Incident, m Measures, taken []Step) (all []Step, more bool, err error) {
+	lineages, err := s.Reach.Follow(ctx, x.Org, x.Credential, s.exposed(x))
+	if err != nil {
+		return nil, false, err
+	}
+	exposed := lineages[0].Credentials
+	for _, name := range m.Spare {
+		if !slices.ContainsFunc(exposed, func(e reach.Exposure) bool { return e.Credential == name }) {
+			return nil, false, errs.E(errs.Invalid, "spare: %q is not part of this incident; name it as the plan does", clip.Printable(name, 100))
+		}
+	}
+	done := map[[2]string]bool{}
+	for _, step := range taken {
+		done[[2]string{step.Action, step.Credential}] = step.State != Undone
+	}
+	err = s.DB.View(scoped(ctx, x.Org), func(tx *store.Tx) error {
+		all = nil
+		for i, e := range exposed {
+			if more = len(all) >= maxSteps; more {
+				break
+			}
+			if slices.Contains(m.Spare, e.Credential) || done[[2]string{unlock, e.Credential}] {
+				continue
+			}
+			st, err := s.standing(ctx, tx, x.Org, e.Credential)
+			if err != nil {
+				return err
+			}
+			st.certified = done[[2]string{revokeCertificates, e.Credential}]
+			for _, action := range st.actions(m, i == 0) {
+				// A lock or a switch can be lifted by hand, so their present state decides.
+				if !done[[2]string{action, e.Credential}] || action == lock || action == disable {
+					all = append(all, newStep(action, e.Credential))
+				}
+			}
+		}
+		return nil
+	})
+	for _, l := range lineages[1:] {
+		if l.Derived > 0 {
+			all = append(all, newStep(delegate, "org:"+string(l.Org)))
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Step) int { return actions[a.Action].order - actions[b.Action].order })
+	return all, more, outage.Wrap(err)
+}
+
+// A standing is the present state of a credential.
+type standing struct {
+	kind                    string
+	everywhere              bool // the incident is the operator's
+	exists, enabled, locked bool
+	certificates, certified bool // it has valid certificates; it had some that this incident revoked
+	outside                 bool // something that KeepMQ did not issue lets it in too
+}
+
+// enabledWhere selects whether a thing is enabled, given its organisation and id.
+var enabledWhere = map[string]string{
+	"device":      `NOT disabled FROM device WHERE org = $1 AND type = $2 AND id = $3`,
+	"application": `NOT disabled FROM application WHERE org = $1 AND key = $2`,
+	"user":        `NOT disabled FROM mqtt_user WHERE org = $1 AND name = $2`,
+	"person":      `NOT disabled FROM person WHERE id = $2 AND ($1 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $1 AND person = $2))`,
+	"bridge":      `NOT disabled FROM bridge WHERE org = $1 AND name = $2`,
+	"webhook":     `NOT disabled FROM webhook WHERE org = $1 AND id = $2`,
+	"authority":   `active FROM client_authority WHERE org = $1 AND id = $2`,
+	"batch":       `ended_at = 0 FROM enrolment_batch WHERE org = $1 AND id = $2`,
+	"invitation":  `TRUE FROM invitation WHERE org = $1 AND id = $2`,
+}
+
+func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, credential string) (standing, error) {
+	kind, id, _ := strings.Cut(credential, ":")
+	st := standing{kind: kind, everywhere: org == "", exists: true}
+	if enabledWhere[kind] == "" {
+		return st, nil
+	}
+	typ, device, args := "", "", []any{org, id}
+	if kind == "device" {
+		typ, device, _ = strings.Cut(id, ":")
+		args = []any{org, typ, device}
+	}
+	switch err := tx.QueryRowContext(ctx, `SELECT `+enabledWhere[kind], args...).Scan(&st.enabled); {
+	case errors.Is(err, sql.ErrNoRows):
+		return standing{}, nil
+	case err != nil:
+		return st, err
+	}
+	const q = `SELECT EXISTS (SELECT 1 FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3),
+		EXISTS (SELECT 1 FROM issuer WHERE org = $1) OR EXISTS (SELECT 1 FROM client_certificate WHERE org = $1 AND type = $2 AND device = $3),
+		EXISTS (SELECT 1 FROM lockout WHERE org = $1 AND target IN ($4, $5) AND reason = $6)`
+	err := tx.QueryRowContext(ctx, q, org, typ, device, credential, "gateway:"+id, lockReason).Scan(&st.certificates, &st.outside, &st.locked)
+	return st, err
+}
+
+// actions decides what to do with one credential. Derived ones are disabled, not locked,
+// because there may be more of them than an organisation can have locks.
+func (st standing) actions(m Measures, root bool) (all []string) {
+	add := func(action string, when bool) {
+		if when && st.exists {
+			all = append(all, action)
+		}
+	}
+	switch st.kind {
+	case "person":
+		add(lock, !st.locked)
+		add(disable, st.everywhere && st.enabled)
+		add(password, root)
+	case "device", "application", "user":
+		add(lock, root && !st.locked)
+		add(disable, !root && st.enabled)
+		add(revokeToken, !m.LockOnly)
+		add(revokeCertificates, !m.LockOnly && st.certificates)
+		renew := root && m.Replace
+		add(replace, renew)
+		add(enrol, renew && (st.certificates || st.certified))
+		add(unlock, renew && !st.outside)
+		add(outside, root && st.outside)
+	case "bridge", "webhook", "authority":
+		add(disable, st.enabled)
+	case "batch", "invitation":
+		add(cancel, st.enabled && !m.LockOnly)
+		add(review, st.enabled && m.LockOnly)
+	default:
+		add(review, true)
+	}
+	return all
+}

@@ -1,0 +1,216 @@
+package incident
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/period"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/reach"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/topic"
+)
+
+var seeds = flag.Uint64("reach.seeds", 2, "how many random histories to compare with brute force")
+
+func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
+
+// A history changes rights at random.
+type history struct {
+	*world
+	*rand.Rand
+	logins  map[string]login // by a name for the test
+	keys    []login
+	ann     registry.Actor
+	changes []func() error
+}
+
+var someDevices = []string{"sensor:a", "sensor:b", "hub:g"}
+
+func (h *history) rarely() bool { return h.IntN(4) == 0 }
+
+func (h *history) soon() time.Time {
+	return pick(h.Rand, time.Time{}, h.Now().Add(time.Duration(h.IntN(8))*time.Hour+30*time.Minute))
+}
+
+func (h *history) fleetChanges() {
+	r, ctx, org := h.r, h.ctx, h.org
+	name := func() registry.DeviceName {
+		typ, id, _ := strings.Cut(pick(h.Rand, someDevices...), ":")
+		return registry.DeviceName{Type: typ, ID: id}
+	}
+	create := func() error {
+		for _, d := range someDevices {
+			typ, id, _ := strings.Cut(d, ":")
+			if l, err := h.device(root, typ, id); err == nil {
+				h.logins[d] = l
+			}
+		}
+		return second(r.CreateGroup(ctx, root, registry.Group{Org: org, ID: "g"}))
+	}
+	role := func() string { return pick(h.Rand, "custom", "manager", "PD_ANALYST_USER", "PD_DEVICE_APP") }
+	groups := func() []string {
+		return pick(h.Rand, nil, []string{"g"}, []string{"gw_def_res_grp:" + string(org) + ":hub:g"})
+	}
+	must(r.CreateDeviceType(ctx, root, registry.DeviceType{Org: org, ID: "hub", Class: registry.ClassGateway}))
+	ok(create())
+	h.ann = h.invite(h.admin, org, "manager")
+	first := must(h.key(h.ann, "manager"))
+	h.keys = []login{first, must(h.key(first.actor(), "PD_STANDARD_APP")), must(h.key(h.admin, "PD_STANDARD_APP"))}
+	for i, k := range h.keys {
+		h.logins[fmt.Sprint("key", i)] = k
+	}
+	h.changes = append(h.changes, create, create,
+		func() error { d := name(); return r.DeleteDevice(ctx, root, org, d.Type, d.ID) },
+		func() error { d := name(); return r.SetDeviceDisabled(ctx, root, org, d.Type, d.ID, h.rarely()) },
+		func() error {
+			return r.SetDeviceGateway(ctx, root, org, "sensor", pick(h.Rand, "a", "b"), pick(h.Rand, "", "hub:g", "hub:g"))
+		},
+		func() error { return r.ChangeGroupDevices(ctx, root, org, "g", []registry.DeviceName{name()}, nil) },
+		func() error { return r.ChangeGroupDevices(ctx, root, org, "g", nil, []registry.DeviceName{name()}) },
+		func() error { return r.DeleteGroup(ctx, root, org, "g") },
+		func() error {
+			return second(r.PutRole(ctx, root, registry.Role{Org: org, Name: "custom", Set: permission.Set(h.Uint64()) & permission.All}))
+		},
+		func() error {
+			return r.SetApplicationDisabled(ctx, root, org, pick(h.Rand, h.keys...).who.ID, h.rarely())
+		},
+		func() error {
+			g := groups()
+			return r.SetApplicationRights(ctx, root, registry.Application{Org: org, Key: pick(h.Rand, h.keys...).who.ID, Role: role(), Limited: g != nil, Groups: g})
+		},
+		func() error {
+			g := groups()
+			return second(r.SetMember(ctx, root, org, h.ann.Principal.ID, registry.MemberChange{Role: new(role()), Limited: new(g != nil), Groups: &g, Expires: new(h.soon())}))
+		},
+		func() error {
+			_, err := r.PutTeam(ctx, root, registry.Team{Org: org, ID: "crew", Role: role()})
+			return cmp.Or(err, r.ChangeTeamMembers(ctx, root, org, "crew", []string{h.ann.Principal.ID}, nil))
+		},
+		func() error { return r.DeleteTeam(ctx, root, org, "crew") },
+		func() error { return r.SetPersonDisabled(ctx, root, h.ann.Principal.ID, h.rarely()) },
+		func() error {
+			target := pick(h.Rand, "device:sensor:a", "gateway:hub:g", reach.Name(first.who), reach.Name(h.ann.Principal))
+			l := pick(h.Rand, registry.Lock{Org: org, Kind: "principal", Target: target}, registry.Lock{Org: org, Kind: "type", Target: "sensor"},
+				registry.Lock{Kind: "principal", Target: reach.Name(h.ann.Principal)})
+			l.Reason, l.Expires = "test", h.soon()
+			return second(r.CreateLock(ctx, root, l))
+		},
+		func() error {
+			for _, l := range append(must(r.Locks(ctx, root, org)), must(r.Locks(ctx, root, ""))...) {
+				ok(r.DeleteLock(ctx, root, l.Org, l.ID))
+			}
+			return nil
+		})
+}
+
+func (h *history) userChanges() {
+	r, ctx := h.r, h.ctx
+	org := must(r.CreateOrg(ctx, root, registry.Org{Profile: "plain"})).ID
+	u, token, err := r.CreateUser(ctx, root, registry.User{Org: org, Name: "lamp"})
+	ok(err)
+	h.logins["lamp"] = login{u.Principal(), "lamp", token}
+	rules := func() (all []registry.Rule) {
+		for range h.IntN(6) {
+			all = append(all, registry.Rule{Action: pick(h.Rand, "publish", "receive"), Filter: pick(h.Rand, "#", "a/#", "+/b", "a/+", "a/b", "%u/#", "+/%c"), Deny: h.IntN(3) == 0})
+		}
+		return all
+	}
+	h.changes = append(h.changes,
+		func() error { return r.SetUserRules(ctx, root, org, "lamp", rules()) },
+		func() error { return r.SetOrgRules(ctx, root, org, rules()) },
+		func() error { return r.SetUserDisabled(ctx, root, org, "lamp", h.rarely()) },
+		func() error { return r.SetOrgDisabled(ctx, root, org, h.rarely()) })
+}
+
+// An attempt is what the live system answered at one moment.
+type attempt struct {
+	at           time.Time
+	action, what string
+	allowed      bool
+}
+
+// tryAll asks the code that guards the broker and the API about every client, topic and permission.
+func (h *history) tryAll(into map[auth.Principal][]attempt) {
+	topics := []string{"a", "a/b", "a/c", "x/b", "lamp/1", "a/lamp"}
+	for _, d := range someDevices {
+		for _, rest := range []string{"evt/e/fmt/json", "cmd/c/fmt/json", "mon"} {
+			topics = append(topics, "iot-2/type/"+strings.Replace(d, ":", "/id/", 1)+"/"+rest)
+		}
+	}
+	at := h.Now().Add(time.Minute)
+	for _, l := range h.logins {
+		g := h.connect(l)
+		for _, name := range topics {
+			for _, action := range []auth.Action{auth.Publish, auth.Receive} {
+				into[l.who] = append(into[l.who], attempt{at, action.String(), name, g != nil && g.Allow(action, must(topic.ParseName(name))) == nil})
+			}
+		}
+	}
+	for _, a := range []registry.Actor{h.ann, h.keys[0].actor(), h.keys[1].actor()} {
+		who, p := a.Principal, pick(h.Rand, permission.DeviceRead, permission.DeviceWrite, permission.AuditRead, permission.EventReceive)
+		who.Org = h.org
+		into[who] = append(into[who], attempt{at, "use", p.String(), h.r.May(h.ctx, a, h.org, p) == nil})
+	}
+}
+
+func (a attempt) allowedBy(r registry.Right) bool {
+	matches := func(filter string) bool { return must(topic.ParseFilter(filter)).Match(must(topic.ParseName(a.what))) }
+	return r.Action == a.action && slices.ContainsFunc(r.When, func(p period.Period) bool { return !a.at.Before(p.From) && a.at.Before(p.Until) }) &&
+		matches(r.What) && !slices.ContainsFunc(r.Except, matches)
+}
+
+func TestRightsMatchBruteForce(t *testing.T) {
+	t.Parallel()
+	for seed := range *seeds {
+		h := &history{world: start(t), Rand: rand.New(rand.NewPCG(seed, 1)), logins: map[string]login{}}
+		h.fleetChanges()
+		h.userChanges()
+		attempts, began := map[auth.Principal][]attempt{}, h.Now()
+		for range 60 {
+			for range 3 {
+				if err := pick(h.Rand, h.changes...)(); err != nil && errs.CodeOf(err) == errs.Unavailable {
+					t.Fatal(err) // other errors are ordinary refusals
+				}
+			}
+			h.tryAll(attempts)
+			h.ahead += time.Hour
+		}
+		allowed := map[auth.Kind]bool{}
+		for _, since := range []time.Time{began, began.Add(time.Duration(h.IntN(59)) * time.Hour)} {
+			for who, all := range attempts {
+				could := must(h.Reach.Explain(h.ctx, root, who.Org, reach.Name(who), since, time.Time{})).Orgs[0].Credentials[0].Could
+				for _, a := range all {
+					allowed[who.Kind] = allowed[who.Kind] || a.allowed
+					if got := slices.ContainsFunc(could, a.allowedBy); got != (a.allowed && a.at.After(since)) {
+						t.Fatalf("seed %d: reach says %v for %v %+v", seed, got, who, a)
+					}
+				}
+			}
+		}
+		if seed == 0 && slices.Contains(slices.Collect(maps.Values(allowed)), false) {
+			t.Errorf("some kinds of clients were never allowed anything: %v", allowed)
+		}
+	}
+}
+
+func TestRightsFromBeforeTheLedger(t *testing.T) {
+	t.Parallel()
+	w := start(t)
+	w.sql(`DELETE FROM rights_fact`)
+	w.ahead = time.Hour
+	ok(w.r.RecordRights(w.ctx))
+	o := must(w.Reach.Explain(w.ctx, w.admin, w.org, "sensor-1", time.Time{}, time.Time{})).Orgs[0]
+	if len(o.Credentials[0].Could) == 0 || len(o.Gaps) != 2 || !strings.HasPrefix(o.Gaps[0], "Rights before") {
+		t.Errorf("%+v", o)
+	}
+}

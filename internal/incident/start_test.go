@@ -1,0 +1,135 @@
+package incident
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/activity"
+	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/alert/mail"
+	"github.com/keepmq/keepmq/internal/alert/webhook"
+	"github.com/keepmq/keepmq/internal/audit"
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/ca"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/keyring"
+	"github.com/keepmq/keepmq/internal/letter"
+	"github.com/keepmq/keepmq/internal/reach"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/store/dbtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
+
+var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+
+// A world is an installation with its first organisation, and a clock that can be moved ahead.
+type world struct {
+	*Service
+	t     testing.TB
+	ctx   context.Context
+	r     *registry.Registry
+	org   auth.OrgID
+	admin registry.Actor
+	ahead time.Duration
+}
+
+// must returns v. An error panics, which fails the test with the caller's line in the trace.
+func must[T any](v T, err error) T {
+	ok(err)
+	return v
+}
+
+func ok(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func start(t testing.TB) *world {
+	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
+	w := &world{t: t, ctx: ctx}
+	now := func() time.Time { return time.Now().Add(w.ahead) }
+	db := dbtest.Open(t, dir)
+	ring := must(keyring.Open(ctx, dir, db))
+	record := must(audit.Open(ctx, db, ring))
+	w.r = registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log, Now: now})
+	first := must(w.r.Bootstrap(ctx))
+	w.org, w.admin = first.Org.ID, registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}
+	url := func() string { return "https://keepmq.example" }
+	sender := must(mail.New(mail.Config{Server: "127.0.0.1:1", From: "keepmq@example.com"})) // never run, so mail only queues
+	w.Service = New(Config{DB: db, Ring: ring, Registry: w.r, Audit: record, Log: log, Now: now, Server: url,
+		Post:   letter.New(letter.Config{DB: db, Ring: ring, Mail: sender, Server: url, Log: log, Now: now}),
+		Alerts: alert.New(alert.Config{DB: db, Ring: ring, Registry: w.r, Webhooks: webhook.New(webhook.Guard{}, nil), Mail: sender, Server: url, Log: log, Now: now}),
+		Reach:  &reach.Service{Registry: w.r, Audit: record, Now: now, Activity: activity.New(activity.Config{DB: db, Ring: ring, Log: log, Now: now})}})
+	return w
+}
+
+// sql runs a statement and returns its one column.
+func (w *world) sql(q string, args ...any) (all []string) {
+	ok(w.DB.Update(store.ForAll(w.ctx), func(tx *store.Tx) (err error) {
+		all, err = store.Strings(w.ctx, tx, q, args...)
+		return err
+	}))
+	return all
+}
+
+// invite makes a new member of org.
+func (w *world) invite(by registry.Actor, org auth.OrgID, role string) registry.Actor {
+	_, code, err := w.r.Invite(w.ctx, by, registry.Invitation{Org: org, Email: strings.ToLower(rand.Text()) + "@example.com", Role: role}, 0)
+	ok(err)
+	_, a, err := w.r.Enter(w.ctx, code, "Ann", "cli", "192.0.2.1", "test")
+	ok(err)
+	return a
+}
+
+// A login is what a client connects with.
+type login struct {
+	who    auth.Principal
+	client string
+	token  secret.String
+}
+
+func (l login) actor() registry.Actor { return registry.Actor{Principal: l.who, Address: "192.0.2.66"} }
+
+func (w *world) key(by registry.Actor, role string) (login, error) {
+	app, token, err := w.r.CreateApplication(w.ctx, by, registry.Application{Org: w.org, Name: "key", Role: role})
+	return login{app.Principal(), "a:" + string(w.org) + ":x", token}, err
+}
+
+func (w *world) device(by registry.Actor, typ, id string) (login, error) {
+	d, token, err := w.r.CreateDevice(w.ctx, by, registry.Device{Org: w.org, Type: typ, ID: id})
+	return login{d.Principal(), fmt.Sprintf("%.1s:%s:%s:%s", d.Principal().Kind, w.org, typ, id), token}, err
+}
+
+// connect returns the grant that the broker would get, or nil.
+func (w *world) connect(l login) *auth.Grant {
+	user := "use-token-auth"
+	switch l.who.Kind {
+	case auth.Application:
+		user = l.who.ID
+	case auth.User:
+		user = string(l.who.Org) + "/" + l.who.ID
+	}
+	g, _ := w.r.Verify(w.ctx, auth.Credentials{ClientID: l.client, HasUsername: true, Username: user, HasPassword: true, Password: l.token,
+		Remote: netip.MustParseAddrPort("192.0.2.66:1")})
+	return g
+}
+
+func (w *world) refused(code errs.Code, err error) {
+	w.t.Helper()
+	if err == nil || errs.CodeOf(err) != code {
+		w.t.Errorf("got %v, want %v", err, code)
+	}
+}
+
+func second[T any](_ T, err error) error { return err }

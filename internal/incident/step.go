@@ -1,0 +1,181 @@
+package incident
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/reach"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/secret"
+)
+
+// The states of a step.
+const (
+	Planned = "planned"
+	Manual  = "manual" // KeepMQ cannot take it
+	Done    = "done"
+	Failed  = "failed"
+	Undone  = "undone"
+)
+
+// A Step is one action of containment on one credential.
+type Step struct {
+	Number     int    `json:"number,omitempty" doc:"Given when the step is taken."`
+	Action     string `json:"action"`
+	Credential string `json:"credential"`
+	State      string `json:"state" enum:"planned,manual,done,failed,undone"`
+	Text       string `json:"text"`
+	Undo       string `json:"undo,omitempty" doc:"What undoing it does. Empty if it cannot be undone."`
+	Error      string `json:"error,omitempty"`
+	Secret     string `json:"secret,omitempty" doc:"A new token or enrolment token. It is shown once."`
+}
+
+// SecretName says what kind of token Secret is.
+func (s Step) SecretName() string {
+	if s.Action == replace {
+		return "New token"
+	}
+	return "Enrolment token"
+}
+
+// The actions. The names are stored.
+const (
+	lock               = "lock"
+	disable            = "disable"
+	cancel             = "cancel"
+	revokeToken        = "revoke-token"
+	revokeCertificates = "revoke-certificates"
+	replace            = "replace"
+	enrol              = "enrol"
+	unlock             = "unlock"
+	password           = "password"
+	outside            = "outside"
+	delegate           = "delegate"
+	review             = "review"
+
+	enable       = "enable" // these two only undo others
+	restoreToken = "restore-token"
+)
+
+// The order of steps.
+const (
+	locking = iota
+	revoking
+	replacing
+	byHand
+)
+
+var actions = map[string]struct {
+	order               int
+	text, inverse, undo string
+}{
+	lock:               {locking, "Lock %s and end its connections", unlock, "lifts the lock"},
+	disable:            {locking, "Disable %s", enable, "enables it"},
+	cancel:             {locking, "Cancel %s", "", ""},
+	revokeToken:        {revoking, "Revoke the token of %s", restoreToken, "makes the old token valid again"},
+	revokeCertificates: {revoking, "Revoke the certificates of %s for good", enrol, "issues an enrolment token"},
+	replace:            {replacing, "Issue a new token for %s", revokeToken, "revokes it"},
+	enrol:              {replacing, "Issue an enrolment token for %s, valid for 7 days", revokeToken, "revokes the new tokens"},
+	unlock:             {replacing, "Lift the lock on %s", lock, "locks it again"},
+	password:           {byHand, "Have %s set a new password and end their other sessions", "", ""},
+	outside:            {byHand, "Revoke %s at your own CA or token issuer before you lift its lock", "", ""},
+	delegate:           {byHand, "Have the owners of %s open an incident: credentials were made there", "", ""},
+	review:             {byHand, "Review %s, and delete it if it is not yours", "", ""},
+}
+
+func newStep(action, credential string) Step {
+	x := actions[action]
+	step := Step{Action: action, Credential: credential, State: Planned, Text: fmt.Sprintf(x.text, credential), Undo: x.undo}
+	if x.order == byHand {
+		step.State = Manual
+	}
+	return step
+}
+
+// lockReason is told to whoever is locked out, so it does not give away the incident's title.
+const lockReason = "suspended during an incident"
+
+// take makes the one audited change that an action stands for, and returns its secret, if any.
+func (s *Service) take(ctx context.Context, a registry.Actor, x Incident, action, credential string) (token secret.String, err error) {
+	r := s.Registry
+	kind, id, _ := strings.Cut(credential, ":")
+	who, _ := reach.Principal(x.Org, credential)
+	typ, device := who.TypeAndID()
+	if credential == reach.Name(a.Principal) {
+		return token, errSelf
+	}
+	switch action {
+	case lock, unlock:
+		err = s.setLocked(ctx, a, who, action == lock)
+	case disable, enable:
+		err = s.setDisabled(ctx, a, x.Org, kind, id, action == disable)
+	case cancel:
+		if kind == "batch" {
+			return token, r.EndBatch(ctx, a, x.Org, id)
+		}
+		err = r.Uninvite(ctx, a, x.Org, id)
+	case revokeToken:
+		err = r.WithdrawToken(ctx, a, who, x.ID)
+	case restoreToken:
+		err = r.RestoreToken(ctx, a, who, x.ID)
+	case revokeCertificates:
+		v := registry.Revocation{Reason: "key-compromise"}
+		v.Org, v.Type, v.Device = x.Org, typ, device
+		_, err = r.Revoke(ctx, a, v)
+	case replace:
+		return r.RotateToken(ctx, a, who, registry.Rotation{})
+	case enrol:
+		return r.CreateEnrolment(ctx, a, x.Org, typ, device, 7*24*time.Hour)
+	}
+	return token, err
+}
+
+func (s *Service) setLocked(ctx context.Context, a registry.Actor, who auth.Principal, locked bool) error {
+	if who.Kind == auth.Device { // a lock must name a gateway as such
+		typ, id := who.TypeAndID()
+		d, err := s.Registry.Device(ctx, a, who.Org, typ, id)
+		if err != nil {
+			return err
+		}
+		who = d.Principal()
+	}
+	target := who.Kind.String() + ":" + who.ID
+	if locked {
+		_, err := s.Registry.CreateLock(ctx, a, registry.Lock{Org: who.Org, Kind: registry.LockPrincipal, Target: target, Reason: lockReason})
+		return err
+	}
+	all, err := s.Registry.Locks(ctx, a, who.Org)
+	for _, l := range all {
+		if l.Target == target && l.Reason == lockReason {
+			return s.Registry.DeleteLock(ctx, a, who.Org, l.ID)
+		}
+	}
+	return cmp.Or(err, error(errs.E(errs.NotFound, "%s is not locked", target)))
+}
+
+func (s *Service) setDisabled(ctx context.Context, a registry.Actor, org auth.OrgID, kind, id string, disabled bool) (err error) {
+	switch r := s.Registry; kind {
+	case "device":
+		typ, device, _ := strings.Cut(id, ":")
+		err = r.SetDeviceDisabled(ctx, a, org, typ, device, disabled)
+	case "application":
+		err = r.SetApplicationDisabled(ctx, a, org, id, disabled)
+	case "user":
+		err = r.SetUserDisabled(ctx, a, org, id, disabled)
+	case "person":
+		err = r.SetPersonDisabled(ctx, a, id, disabled)
+	case "bridge":
+		err = r.SetBridgeDisabled(ctx, a, org, id, disabled)
+	case "authority":
+		_, err = r.UpdateAuthority(ctx, a, org, id, registry.AuthorityChange{Active: new(!disabled)})
+	case "webhook":
+		_, err = s.Alerts.UpdateWebhook(ctx, a, org, id, alert.WebhookChange{Disabled: &disabled})
+	}
+	return err
+}

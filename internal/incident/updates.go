@@ -1,0 +1,169 @@
+package incident
+
+import (
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/letter"
+	"github.com/keepmq/keepmq/internal/reach"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+// RemindEvery is how long an open incident may go without an update.
+const RemindEvery = 15 * time.Minute
+
+// Update sends a text to the people affected, and puts it on the status page.
+func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, id, text string) (Incident, error) {
+	x, err := s.toChange(ctx, a, org, id)
+	if err = cmp.Or(err, checkText("text", &text, maxText)); err != nil {
+		return Incident{}, err
+	}
+	return s.announce(ctx, a, x, "update", text, nil)
+}
+
+// announce makes a public entry and alerts each organisation that the credential reached.
+// also, if not nil, runs last in the same transaction.
+func (s *Service) announce(ctx context.Context, a registry.Actor, x Incident, kind, text string, also func(*store.Tx) error) (Incident, error) {
+	orgs := []auth.OrgID{x.Org}
+	if x.Org == "" {
+		all, err := s.Reach.Follow(ctx, "", x.Credential, s.exposed(x))
+		if err != nil {
+			return Incident{}, err
+		}
+		orgs = nil
+		for _, l := range all[1:] {
+			orgs = append(orgs, l.Org)
+		}
+	}
+	return s.change(ctx, a, x, func(tx *store.Tx) error {
+		now := s.Now()
+		if err := set(ctx, tx, x, `updated_at = $3, remind_at = $4`, now.UnixMicro(), now.Add(RemindEvery).UnixMicro()); err != nil {
+			return err
+		}
+		if err := s.enter(ctx, tx, a, x, kind, text, nil); err != nil {
+			return err
+		}
+		for _, org := range orgs {
+			news := alert.Alert{Org: org, Rule: "incident.update", Subject: "incident:" + x.ID,
+				Summary: fmt.Sprintf("%s (%s): %s Status page: %s", x.Title, x.Credential, strings.Join(strings.Fields(text), " "), x.StatusPage)}
+			err := s.raise(ctx, tx, news)
+			if err == nil && kind == "close" {
+				err = s.Alerts.Follow(ctx, tx, news, alert.Resolved)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if err := s.Alerts.Follow(ctx, tx, reminder(x), alert.Resolved); err != nil || also == nil {
+			return err
+		}
+		return also(tx)
+	})
+}
+
+// raise replaces the previous alert of the same kind, which would otherwise swallow this one.
+func (s *Service) raise(ctx context.Context, tx *store.Tx, a alert.Alert) error {
+	if err := s.Alerts.Follow(ctx, tx, a, alert.Resolved); err != nil {
+		return err
+	}
+	return s.Alerts.Follow(ctx, tx, a, alert.Open)
+}
+
+func reminder(x Incident) alert.Alert {
+	return alert.Alert{Org: x.Org, Rule: "incident.reminder", Subject: "incident:" + x.ID,
+		Summary: fmt.Sprintf("%s: the incident %q has had no update since %s UTC.", x.LeadName, x.Title, x.Updated.Format("2006-01-02 15:04"))}
+}
+
+// Run sends reminders until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	tick := time.NewTicker(20 * time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if err := s.remind(ctx); err != nil && ctx.Err() == nil {
+			s.Log.Error("cannot send incident reminders; retrying", "err", err)
+		}
+	}
+}
+
+// remind tells the lead of each incident whose update is due, by e-mail and by an alert.
+func (s *Service) remind(ctx context.Context) error {
+	next := s.Now().Add(RemindEvery)
+	due, failed := s.find(ctx, "", `closed_at = 0 AND remind_at <= $1`, s.Now().UnixMicro())
+	for _, x := range due {
+		err := s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+			if err := set(ctx, tx, x, `remind_at = $3`, next.UnixMicro()); err != nil {
+				return err
+			}
+			if x.Org == "" { // the installation has no alerts
+				s.Log.Warn("an incident is waiting for an update", "incident", x.ID)
+			} else if err := s.raise(ctx, tx, reminder(x)); err != nil {
+				return err
+			}
+			person := strings.TrimPrefix(x.Lead, "person:")
+			const q = `SELECT email FROM person WHERE id = $1 AND confirmed AND NOT disabled
+				AND (admin AND $2 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $2 AND person = $1))`
+			to, err := store.Strings(ctx, tx, q, person, x.Org)
+			if err != nil || s.Post == nil || len(to) == 0 {
+				return err
+			}
+			_, err = s.Post.Queue(ctx, tx, letter.Letter{Org: string(x.Org), Person: person, Kind: "incident reminder", To: to[0], Until: next, Content: letter.Content{
+				Subject: "An incident is waiting for your update",
+				Text:    []string{"You lead this incident. Tell the people affected where it stands, even if nothing has changed."},
+				Facts:   []letter.Fact{{Name: "Incident", Value: letter.Said(x.Title)}, {Name: "Last update", Value: x.Updated.Format("2006-01-02 15:04 UTC")}},
+				Button:  "Send an update", Link: "/incidents/" + x.ID + "?org=" + string(x.Org)}})
+			return err
+		})
+		if !errors.Is(err, errClosed) {
+			failed = errors.Join(failed, err)
+		}
+	}
+	return failed
+}
+
+// proof is the part of a status page's link that cannot be guessed.
+func (s *Service) proof(id string) string {
+	return hex.EncodeToString(s.Ring.MAC("incident/status/1", []byte(id))[:16])
+}
+
+// A Status is what anyone with the link may know of an incident.
+type Status struct {
+	Title, State string
+	Opened       time.Time
+	Updates      []reach.Moment // newest first, without their authors
+}
+
+// Status returns the status page of an incident.
+func (s *Service) Status(ctx context.Context, id, proof string) (Status, error) {
+	none := errs.E(errs.NotFound, "there is no such status page; check the link")
+	if !hmac.Equal([]byte(proof), []byte(s.proof(id))) {
+		return Status{}, none
+	}
+	all, err := s.find(ctx, "", `id = $1`, id)
+	if err != nil || len(all) != 1 {
+		return Status{}, cmp.Or(err, error(none))
+	}
+	page := Status{Title: all[0].Title, State: all[0].State(), Opened: all[0].Opened}
+	entries, _, err := s.entries(ctx, all[0])
+	for _, m := range slices.Backward(entries) {
+		if m.Kind == "update" || m.Kind == "close" {
+			page.Updates = append(page.Updates, reach.Moment{Time: m.Time, Text: m.Text})
+		}
+	}
+	return page, err
+}

@@ -1,0 +1,89 @@
+package node
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/activity"
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/incident"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/quickstart"
+	"github.com/keepmq/keepmq/internal/reach"
+	"github.com/keepmq/keepmq/internal/registry"
+)
+
+// openIncidents builds what investigates and contains stolen credentials.
+func (n *Node) openIncidents(ctx context.Context) {
+	n.activity = activity.New(activity.Config{DB: n.db, Ring: n.ring, Log: n.log, Now: time.Now})
+	n.incidents = incident.New(incident.Config{DB: n.db, Ring: n.ring, Registry: n.registry, Audit: n.audit, Alerts: n.alerts, Post: n.post, Server: n.URL, Log: n.log, Now: time.Now,
+		Reach: &reach.Service{Registry: n.registry, Audit: n.audit, Activity: n.activity, Now: time.Now}})
+	n.recordRights(ctx)
+}
+
+// recordRights only logs a failure, since the server must start on a full disk too.
+func (n *Node) recordRights(ctx context.Context) {
+	if err := n.registry.RecordRights(ctx); err != nil && ctx.Err() == nil {
+		n.log.Error("cannot update the history of rights; retrying in a day", "err", err)
+	}
+}
+
+// keepEvidence does the daily upkeep of the records behind reach, until ctx ends.
+func (n *Node) keepEvidence(ctx context.Context) {
+	tick := time.NewTicker(activity.Repeat)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		told := 0
+		n.broker.Retell(func(c broker.Connect) {
+			n.noteActivity(c, activity.Event{Kind: activity.Connect})
+			if told++; told%10_000 == 0 { // a large fleet would overflow the log's memory
+				_ = n.activity.Write(ctx) // its Run retries, and logs why
+			}
+		})
+		n.recordRights(ctx)
+	}
+}
+
+// noteActivity records an event of a connection.
+func (n *Node) noteActivity(c broker.Connect, e activity.Event) {
+	if c.Who.Org == quickstart.Org || c.Who.Kind == auth.Anonymous {
+		return
+	}
+	e.Who, e.Client, e.Address, e.Proof = c.Who, c.Client, c.Address, c.Credential
+	// Of "cert:serial:authority:key", the serial number is enough.
+	if _, rest, ok := strings.Cut(e.Proof, "cert:"); ok {
+		serial, _, _ := strings.Cut(rest, ":")
+		e.Proof = e.Proof[:len(e.Proof)-len(rest)+len(serial)]
+	}
+	if !c.Since.IsZero() {
+		e.Since = c.Since.UnixMicro()
+	}
+	n.activity.Note(e)
+}
+
+func (n *Node) noteUse(u broker.Use) {
+	e := activity.Event{Kind: activity.Publish, What: u.Topic}
+	if u.Action == auth.Subscribe {
+		e.Kind = activity.Subscribe
+	}
+	n.noteActivity(u.Connect, e)
+}
+
+// noteRequest records that a person or an API key used a permission.
+func (n *Node) noteRequest(a registry.Actor, org auth.OrgID, p permission.Permission) {
+	if a.Principal.Kind == auth.System || a.Address == "" {
+		return
+	}
+	e := activity.Event{Kind: activity.Request, Who: a.Principal, Address: reach.Host(a.Address), What: p.String()}
+	if e.Who.Org = org; a.Session != "" {
+		e.Proof = "session:" + a.Session
+	}
+	n.activity.Note(e)
+}

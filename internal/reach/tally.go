@@ -1,0 +1,119 @@
+package reach
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/activity"
+	"github.com/keepmq/keepmq/internal/period"
+)
+
+// A tally adds the events of the activity log to a lineage. It holds a connection until it
+// ends, because only then is it known whether it reached into the period.
+type tally struct {
+	*Lineage
+	from, until int64
+	open        map[connKey]*connection
+}
+
+type connKey struct {
+	credential int
+	since      int64
+	client     string
+}
+
+type connection struct {
+	address, proof string
+	sent, received uint64
+	used           []use
+}
+
+type use struct {
+	action, what string
+	at           int64
+}
+
+var actions = map[activity.Kind]string{activity.Publish: "publish", activity.Subscribe: "subscribe", activity.Request: "request"}
+
+func newTally(l *Lineage, during period.Period) *tally {
+	return &tally{l, during.From.UnixMicro(), during.Until.UnixMicro(), map[connKey]*connection{}}
+}
+
+func timeOf(us int64) time.Time { return time.UnixMicro(us).UTC() }
+
+func (t *tally) add(e *activity.Event) {
+	switch {
+	case e.Kind == activity.Restart:
+		if len(t.open) > 0 && e.At >= t.from {
+			t.gap("The server crashed some time before %s. Its last seconds and the message counts of its open connections are missing.", timeOf(e.At).Format(time.RFC3339))
+		}
+		t.endAll(e.At, false)
+		return
+	case e.Kind == activity.Lost && e.At >= t.from:
+		t.gap("Events up to %s could not be stored.", timeOf(e.At).Truncate(time.Hour).Add(time.Hour).Format(time.RFC3339))
+		return
+	case !t.targets[e.Who.ID]:
+		return
+	}
+	i, ours := t.index[Name(e.Who)]
+	if !ours {
+		return
+	}
+	k := connKey{i, e.Since, e.Client}
+	c := t.open[k]
+	if c == nil {
+		k.client, c = strings.Clone(k.client), &connection{address: strings.Clone(e.Address), proof: strings.Clone(e.Proof)}
+		t.open[k] = c
+	}
+	if action, ok := actions[e.Kind]; ok && e.At < t.until {
+		c.used = append(c.used, use{action, strings.Clone(e.What), e.At})
+	}
+	if e.Kind == activity.Disconnect || e.Since == 0 {
+		c.sent, c.received = e.Sent, e.Received
+		t.end(k, e.At, false)
+	}
+}
+
+func (t *tally) endAll(at int64, open bool) {
+	for k := range t.open {
+		t.end(k, at, open)
+	}
+}
+
+// end counts a connection or a request if it overlaps the time of its credential's exposure.
+func (t *tally) end(k connKey, at int64, open bool) {
+	c := t.open[k]
+	delete(t.open, k)
+	first, last, latest := timeOf(cmp.Or(k.since, at)), timeOf(at), timeOf(at)
+	if k.since == 0 { // it stands for all equal requests of its minute
+		latest = last.Truncate(time.Minute).Add(time.Minute - time.Microsecond)
+	}
+	if latest.Before(t.Credentials[k.credential].Since) || first.UnixMicro() >= t.until {
+		return
+	}
+	key := deedKey{credential: k.credential, what: c.proof, address: c.address}
+	o := t.origins[key]
+	if o == nil {
+		o = &Origin{Address: c.address, Proof: c.proof, First: first}
+		if k.credential < maxDetailed && len(t.origins) < maxListed {
+			t.origins[key] = o
+		}
+	}
+	o.First, o.Last = period.Earlier(o.First, first), period.Later(o.Last, last)
+	o.Sent, o.Received = o.Sent+int64(c.sent), o.Received+int64(c.received)
+	if k.since != 0 {
+		o.Connections++
+		t.Connections++
+	}
+	if open {
+		o.Open++
+	}
+	for _, u := range c.used {
+		if u.what == "" {
+			t.gap("%s used more topics on one connection than are recorded.", t.Credentials[k.credential].Credential)
+		} else {
+			t.did(deedKey{k.credential, u.action, u.what, c.address}, timeOf(u.at), last)
+		}
+	}
+}

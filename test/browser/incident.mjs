@@ -1,0 +1,40 @@
+// An owner goes through an incident, and a stranger reads its status page.
+import { params, report } from "../clients/lib.mjs";
+import { browser, context, open, signIn, shot } from "./browser.mjs";
+
+const page = await open(await context({ colorScheme: "light" }));
+const press = (name, role = "button") => Promise.all([page.waitForNavigation(), page.getByRole(role, { name }).click()]);
+await signIn(page, params.signIn);
+await page.goto(new URL(`/incidents?org=${params.org}`, params.console).href);
+await page.fill("[name=credential]", params.stolen);
+await press("Show its reach");
+report("credentials", await page.locator(".exposure").count());
+report("request", await page.locator('td[data-label="What"]', { hasText: "device:write" }).count());
+await page.locator(".exposure summary").first().click();
+await shot(page, "incident-reach");
+await page.fill("[name=title]", "Leaked key");
+await press("Open an incident");
+await press("Revoke and replace", "link");
+report("planned", await page.locator("#plan li").count());
+await shot(page, "incident-plan");
+await press("Take these steps");
+report("secrets", await page.locator(".secret code").count());
+await page.locator("#taken summary").last().click();
+await press("Undo the step");
+report("undone", await page.locator("#taken td", { hasText: "undone" }).count());
+for (const [text, button] of [["<b>Replaced</b>", "Send update"], ["internal", "Add note"]]) {
+  await page.fill("[name=text]", text);
+  await press(button);
+}
+await shot(page, "incident-contained");
+await page.locator("summary", { hasText: "Close" }).click();
+await press("Close the incident");
+const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "signed report" }).click()]);
+report("report", await download.failure());
+
+const stranger = await open(await context({ viewport: { width: 390, height: 800 } }));
+await stranger.goto(await page.getByRole("link", { name: "status page" }).evaluate((a) => a.href));
+report("status", await stranger.locator(".written").allTextContents());
+await shot(stranger, "incident-status");
+report("complaints", [...page.complaints, ...stranger.complaints]);
+await browser.close();
