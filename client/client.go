@@ -137,15 +137,20 @@ func (c *Client) send(ctx context.Context, method, path, key string, body []byte
 	if err != nil {
 		return nil, fmt.Errorf("make request: %w", err)
 	}
-	req.Header.Set("User-Agent", "keepmq-client")
-	if c.Agent != "" {
-		req.Header.Set("User-Agent", c.Agent)
-	}
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	if key != "" {
 		req.Header.Set("Idempotency-Key", key)
+	}
+	return c.authorised(req)
+}
+
+// authorised sends a request with the credentials.
+func (c *Client) authorised(req *http.Request) (*http.Response, error) {
+	req.Header.Set("User-Agent", "keepmq-client")
+	if c.Agent != "" {
+		req.Header.Set("User-Agent", c.Agent)
 	}
 	switch {
 	case c.Key != "":

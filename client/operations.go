@@ -22,6 +22,11 @@ func (c *Client) AcknowledgeAlarm(ctx context.Context, org string, id string, in
 	return out, err
 }
 
+// AddArtifactRoot: add the next TUF root.
+func (c *Client) AddArtifactRoot(ctx context.Context, org string, in ArtifactRoot) error {
+	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifact-roots", in, nil)
+}
+
 // AddIncidentNoteQuery chooses what AddIncidentNote does; what is empty is left out.
 type AddIncidentNoteQuery struct {
 	Org string // The organisation. Without it: across all organisations, for administrators only.
@@ -112,6 +117,12 @@ func (c *Client) ContainIncident(ctx context.Context, id string, q ContainIncide
 	return out, err
 }
 
+// ControlRollout: pause, resume, roll back or cancel a rollout.
+func (c *Client) ControlRollout(ctx context.Context, org string, id string, in RolloutControl) (out Rollout, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/rollouts/"+url.PathEscape(id)+"/control", in, &out)
+	return out, err
+}
+
 // CountRefusedConnectsQuery chooses what CountRefusedConnects does; what is empty is left out.
 type CountRefusedConnectsQuery struct {
 	From  time.Time // Not earlier than the hour of this; 7 days ago unless given. 90 days are kept.
@@ -140,6 +151,12 @@ func (c *Client) CreateAlarmRule(ctx context.Context, org string, in AlarmRule) 
 // CreateApp: create an API key; its token is shown once.
 func (c *Client) CreateApp(ctx context.Context, org string, in NewApp) (out AppWithToken, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/apps", in, &out)
+	return out, err
+}
+
+// CreateArtifactKey: create the next online signing key.
+func (c *Client) CreateArtifactKey(ctx context.Context, org string) (out ArtifactKey, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifact-keys", nil, &out)
 	return out, err
 }
 
@@ -176,6 +193,12 @@ func (c *Client) CreateDevice(ctx context.Context, org string, in NewDevice) (ou
 // CreateDeviceJob: start a background job on many devices.
 func (c *Client) CreateDeviceJob(ctx context.Context, org string, in NewDeviceJob) (out DeviceJob, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/device-jobs", in, &out)
+	return out, err
+}
+
+// CreateDownloadToken: create a download token, which is shown once.
+func (c *Client) CreateDownloadToken(ctx context.Context, org string, in TokenTerms) (out NewDownloadToken, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifact-tokens", in, &out)
 	return out, err
 }
 
@@ -290,6 +313,16 @@ func (c *Client) DeleteApp(ctx context.Context, org string, key string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/apps/"+url.PathEscape(key), nil, nil)
 }
 
+// DeleteArtifact: delete a version.
+func (c *Client) DeleteArtifact(ctx context.Context, org string, name string, version string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/artifacts/"+url.PathEscape(name)+"/"+url.PathEscape(version), nil, nil)
+}
+
+// DeleteArtifactRoots: delete all TUF roots, to start again.
+func (c *Client) DeleteArtifactRoots(ctx context.Context, org string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/artifact-roots", nil, nil)
+}
+
 // DeleteAuthority: forget an authority; its devices are disconnected.
 func (c *Client) DeleteAuthority(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/authorities/"+url.PathEscape(id), nil, nil)
@@ -303,6 +336,11 @@ func (c *Client) DeleteBridge(ctx context.Context, org string, name string) erro
 // DeleteDevice: delete a device.
 func (c *Client) DeleteDevice(ctx context.Context, org string, typ string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id), nil, nil)
+}
+
+// DeleteDownloadToken: revoke a download token.
+func (c *Client) DeleteDownloadToken(ctx context.Context, org string, id string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/artifact-tokens/"+url.PathEscape(id), nil, nil)
 }
 
 // DeleteGroup: delete a resource group; its devices stay.
@@ -431,6 +469,11 @@ func (c *Client) DeleteWebhook(ctx context.Context, org string, id string) error
 // Disown: report activity as someone else's; this ends all sessions and sends a reset link.
 func (c *Client) Disown(ctx context.Context, in Disown) error {
 	return c.Do(ctx, "POST", "/sign-in/disown", in, nil)
+}
+
+// DownloadArtifact: download a version; a PUT of the file with ?sha256= pushes one.
+func (c *Client) DownloadArtifact(ctx context.Context, org string, name string, version string) (io.ReadCloser, error) {
+	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifacts/"+url.PathEscape(name)+"/"+url.PathEscape(version)+"/content")
 }
 
 // EndBatch: revoke a batch token; enrolled devices stay.
@@ -627,6 +670,18 @@ func (c *Client) GetAlertEmails(ctx context.Context, org string) (out AlertEmail
 // GetApp: show an API key.
 func (c *Client) GetApp(ctx context.Context, org string, key string) (out App, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/apps/"+url.PathEscape(key), nil, &out)
+	return out, err
+}
+
+// GetArtifact: show a version, or the latest.
+func (c *Client) GetArtifact(ctx context.Context, org string, name string, version string) (out Artifact, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifacts/"+url.PathEscape(name)+"/"+url.PathEscape(version), nil, &out)
+	return out, err
+}
+
+// GetArtifactProof: show the signed TUF metadata.
+func (c *Client) GetArtifactProof(ctx context.Context, org string) (out ArtifactProof, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-proof", nil, &out)
 	return out, err
 }
 
@@ -828,6 +883,12 @@ func (c *Client) GetRequest(ctx context.Context, org string, id string) (out Req
 	return out, err
 }
 
+// GetRollout: show the progress of a rollout.
+func (c *Client) GetRollout(ctx context.Context, org string, id string) (out Rollout, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/rollouts/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
 // GetRules: show the rules for every plain MQTT user.
 func (c *Client) GetRules(ctx context.Context, org string) (out Rules, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/rules", nil, &out)
@@ -974,6 +1035,27 @@ func (c *Client) ListApps(ctx context.Context, org string, q ListAppsQuery) (out
 		v.Set("after", q.After)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/apps"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListArtifactRetention: list the retention rules.
+func (c *Client) ListArtifactRetention(ctx context.Context, org string) (out ListRetentionRule, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-retention", nil, &out)
+	return out, err
+}
+
+// ListArtifactsQuery chooses what ListArtifacts does; what is empty is left out.
+type ListArtifactsQuery struct {
+	Name string // Only the versions of this name.
+}
+
+// ListArtifacts: list the versions of artifacts.
+func (c *Client) ListArtifacts(ctx context.Context, org string, q ListArtifactsQuery) (out ListArtifact, err error) {
+	v := url.Values{}
+	if q.Name != "" {
+		v.Set("name", q.Name)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifacts"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 
@@ -1225,6 +1307,39 @@ func (c *Client) ListDevices(ctx context.Context, org string, q ListDevicesQuery
 		v.Set("disabled", q.Disabled)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListDownloadTokens: list download tokens.
+func (c *Client) ListDownloadTokens(ctx context.Context, org string) (out ListDownloadToken, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-tokens", nil, &out)
+	return out, err
+}
+
+// ListDownloadsQuery chooses what ListDownloads does; what is empty is left out.
+type ListDownloadsQuery struct {
+	Limit   int64  // How many at most.
+	After   string // The next of the page before; absent for the first.
+	Name    string // Only of this artifact.
+	Version string // Only of this version.
+}
+
+// ListDownloads: list downloads, newest first.
+func (c *Client) ListDownloads(ctx context.Context, org string, q ListDownloadsQuery) (out ListDownload, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	if q.Name != "" {
+		v.Set("name", q.Name)
+	}
+	if q.Version != "" {
+		v.Set("version", q.Version)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-downloads"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 
@@ -1589,6 +1704,44 @@ func (c *Client) ListRoles(ctx context.Context, org string) (out ListRole, err e
 	return out, err
 }
 
+// ListRolloutDevicesQuery chooses what ListRolloutDevices does; what is empty is left out.
+type ListRolloutDevicesQuery struct {
+	Limit int64  // How many at most.
+	After string // The next of the page before; absent for the first.
+	State string // Only devices in this state; problems selects those with a reason.
+}
+
+// ListRolloutDevices: list the devices of a rollout.
+func (c *Client) ListRolloutDevices(ctx context.Context, org string, id string, q ListRolloutDevicesQuery) (out ListRolloutDevice, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	if q.State != "" {
+		v.Set("state", q.State)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/rollouts/"+url.PathEscape(id)+"/devices"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListRolloutsQuery chooses what ListRollouts does; what is empty is left out.
+type ListRolloutsQuery struct {
+	Limit int64 // How many at most.
+}
+
+// ListRollouts: list rollouts, open ones first.
+func (c *Client) ListRollouts(ctx context.Context, org string, q ListRolloutsQuery) (out ListRollout, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/rollouts"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
 // ListSecondFactors: list the caller's second factors.
 func (c *Client) ListSecondFactors(ctx context.Context) (out Factors, err error) {
 	err = c.Do(ctx, "GET", "/me/second-factors", nil, &out)
@@ -1821,6 +1974,12 @@ func (c *Client) PutTeam(ctx context.Context, org string, team string, in TeamGi
 	return out, err
 }
 
+// QuarantineArtifact: stop the downloads and rollouts of a version.
+func (c *Client) QuarantineArtifact(ctx context.Context, org string, name string, version string, in Quarantine) (out Artifact, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifacts/"+url.PathEscape(name)+"/"+url.PathEscape(version)+"/quarantine", in, &out)
+	return out, err
+}
+
 // ReadTraceQuery chooses what ReadTrace does; what is empty is left out.
 type ReadTraceQuery struct {
 	After int64 // Begin behind the event of this number.
@@ -1833,6 +1992,12 @@ func (c *Client) ReadTrace(ctx context.Context, org string, id string, q ReadTra
 		v.Set("after", strconv.FormatInt(q.After, 10))
 	}
 	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/traces/"+url.PathEscape(id)+"/events"+"?"+v.Encode())
+}
+
+// ReleaseArtifact: end a quarantine.
+func (c *Client) ReleaseArtifact(ctx context.Context, org string, name string, version string) (out Artifact, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifacts/"+url.PathEscape(name)+"/"+url.PathEscape(version)+"/release", nil, &out)
+	return out, err
 }
 
 // RemoveMember: remove a member, or leave.
@@ -1977,6 +2142,11 @@ func (c *Client) SendIncidentUpdate(ctx context.Context, id string, q SendIncide
 	return out, err
 }
 
+// SetArtifactRetention: set which versions of a name are kept.
+func (c *Client) SetArtifactRetention(ctx context.Context, org string, in RetentionRule) error {
+	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifact-retention", in, nil)
+}
+
 // SetBackupKey: set the public key for backups.
 func (c *Client) SetBackupKey(ctx context.Context, in BackupKey) error {
 	return c.Do(ctx, "POST", "/backups/key", in, nil)
@@ -2001,6 +2171,12 @@ func (c *Client) SignIn(ctx context.Context, in SignIn) (out SignedIn, err error
 // SignOut: end the caller's access token.
 func (c *Client) SignOut(ctx context.Context) error {
 	return c.Do(ctx, "POST", "/sign-out", nil, nil)
+}
+
+// StartRollout: start a rollout.
+func (c *Client) StartRollout(ctx context.Context, org string, in Plan) (out Rollout, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/rollouts", in, &out)
+	return out, err
 }
 
 // TakeServerName: take a host name from an organisation.

@@ -127,6 +127,37 @@ type AppWithToken struct {
 	Token       string    `json:"token"`                // Shown this once; the server keeps a hash only.
 }
 
+// Artifact is as the API has it.
+type Artifact struct {
+	Downloads int64     `json:"downloads"`
+	Name      string    `json:"name"`
+	Pushed    time.Time `json:"pushed"`
+	PushedBy  string    `json:"pushed_by"`
+	Reason    string    `json:"reason,omitzero"` // Why it is quarantined.
+	SHA256    string    `json:"sha256"`
+	Size      int64     `json:"size"`
+	State     string    `json:"state"`
+	Version   string    `json:"version"`
+}
+
+// ArtifactKey is as the API has it.
+type ArtifactKey struct {
+	Public []byte `json:"public"` // Ed25519.
+}
+
+// ArtifactProof is as the API has it.
+type ArtifactProof struct {
+	Roots     []string `json:"roots"`
+	Snapshot  string   `json:"snapshot"`
+	Targets   string   `json:"targets"`
+	Timestamp string   `json:"timestamp"`
+}
+
+// ArtifactRoot is as the API has it.
+type ArtifactRoot struct {
+	Root string `json:"root"`
+}
+
 // Attempt is as the API has it.
 type Attempt struct {
 	Error        string    `json:"error,omitzero"`
@@ -422,6 +453,7 @@ type CreateMonitorRequest struct {
 
 // CreateWebhookRequest is as the API has it.
 type CreateWebhookRequest struct {
+	Events   string `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
 	Name     string `json:"name"`
 	Severity string `json:"severity,omitzero"` // Send only alerts that matter as much, or more.
 	URL      string `json:"url"`               // https:// only, on the public internet.
@@ -615,6 +647,31 @@ type Dossier struct {
 	Reach    Reach    `json:"reach"`
 	Steps    []Step   `json:"steps"`
 	Timeline []Moment `json:"timeline"`
+}
+
+// Download is as the API has it.
+type Download struct {
+	Address   string    `json:"address"`
+	Bytes     int64     `json:"bytes"`    // Sent, or being sent.
+	Complete  bool      `json:"complete"` // The server has sent the whole file.
+	ID        string    `json:"id"`
+	Name      string    `json:"name"`
+	Requests  int64     `json:"requests"`
+	Started   time.Time `json:"started"`
+	UserAgent string    `json:"user_agent"`
+	Version   string    `json:"version"`
+	Who       string    `json:"who"` // A device, person, API key or token.
+}
+
+// DownloadToken is as the API has it.
+type DownloadToken struct {
+	Created      time.Time `json:"created"`
+	Downloads    int64     `json:"downloads"`
+	Expires      time.Time `json:"expires,omitzero"` // Default: never.
+	ID           string    `json:"id"`
+	Label        string    `json:"label,omitzero"`         // Who or what it is for.
+	MaxDownloads int64     `json:"max_downloads,omitzero"` // Default: any number.
+	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
 }
 
 // EndingCertificate is as the API has it.
@@ -924,6 +981,12 @@ type ListApp struct {
 	Next  string `json:"next,omitzero"` // For after, to get the next page; absent on the last.
 }
 
+// ListArtifact is as the API has it.
+type ListArtifact struct {
+	Items []Artifact `json:"items"`         // In the order of their names, or of time.
+	Next  string     `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
 // ListAuditEvent is as the API has it.
 type ListAuditEvent struct {
 	Items []AuditEvent `json:"items"`         // In the order of their names, or of time.
@@ -1018,6 +1081,18 @@ type ListDeviceState struct {
 type ListDeviceType struct {
 	Items []DeviceType `json:"items"`         // In the order of their names, or of time.
 	Next  string       `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
+// ListDownload is as the API has it.
+type ListDownload struct {
+	Items []Download `json:"items"`         // In the order of their names, or of time.
+	Next  string     `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
+// ListDownloadToken is as the API has it.
+type ListDownloadToken struct {
+	Items []DownloadToken `json:"items"`         // In the order of their names, or of time.
+	Next  string          `json:"next,omitzero"` // For after, to get the next page; absent on the last.
 }
 
 // ListEndingCertificate is as the API has it.
@@ -1152,10 +1227,28 @@ type ListRequest struct {
 	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
 }
 
+// ListRetentionRule is as the API has it.
+type ListRetentionRule struct {
+	Items []RetentionRule `json:"items"`         // In the order of their names, or of time.
+	Next  string          `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
 // ListRole is as the API has it.
 type ListRole struct {
 	Items []Role `json:"items"`         // In the order of their names, or of time.
 	Next  string `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
+// ListRollout is as the API has it.
+type ListRollout struct {
+	Items []Rollout `json:"items"`         // In the order of their names, or of time.
+	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
+// ListRolloutDevice is as the API has it.
+type ListRolloutDevice struct {
+	Items []RolloutDevice `json:"items"`         // In the order of their names, or of time.
+	Next  string          `json:"next,omitzero"` // For after, to get the next page; absent on the last.
 }
 
 // ListServerCertificate is as the API has it.
@@ -1433,6 +1526,18 @@ type NewDeviceType struct {
 	ID               string `json:"id"`
 }
 
+// NewDownloadToken is as the API has it.
+type NewDownloadToken struct {
+	Created      time.Time `json:"created"`
+	Downloads    int64     `json:"downloads"`
+	Expires      time.Time `json:"expires,omitzero"` // Default: never.
+	ID           string    `json:"id"`
+	Label        string    `json:"label,omitzero"`         // Who or what it is for.
+	MaxDownloads int64     `json:"max_downloads,omitzero"` // Default: any number.
+	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
+	Token        string    `json:"token"`                  // Shown only this once.
+}
+
 // NewEnrolment is as the API has it.
 type NewEnrolment struct {
 	TtlSeconds int64 `json:"ttl_seconds,omitzero"` // Seconds from now.
@@ -1655,6 +1760,26 @@ type Place struct {
 	Measured  time.Time `json:"measured,omitzero"`  // Absent: now.
 }
 
+// Plan is as the API has it.
+type Plan struct {
+	All         bool     `json:"all,omitzero"`          // Every device.
+	Artifact    string   `json:"artifact"`              // NAME@VERSION.
+	Devices     []string `json:"devices,omitzero"`      // These devices, as TYPE:ID.
+	Fallback    string   `json:"fallback,omitzero"`     // The version to go back to where a device's earlier one is not stored.
+	Grace       string   `json:"grace,omitzero"`        // How long an updated device may be disconnected. Default: 2m.
+	Groups      []string `json:"groups,omitzero"`       // Devices in any of these resource groups.
+	MaxFailures string   `json:"max_failures,omitzero"` // A count, or a percentage of the phases so far. Default: 0.
+	OnFailure   string   `json:"on_failure,omitzero"`   // back or halt. Default: back.
+	Parallel    int64    `json:"parallel,omitzero"`     // How many devices update at a time. Default: 500.
+	Phases      string   `json:"phases,omitzero"`       // Rising counts or percentages. Default: 1%,10%,100%.
+	Reconnects  int64    `json:"reconnects,omitzero"`   // How often it may reconnect during the soak. Default: 3.
+	Soak        string   `json:"soak,omitzero"`         // How long an updated device must stay healthy. Default: 10m.
+	Timeout     string   `json:"timeout,omitzero"`      // How long a device may take to download, and again to install. Default: 1h.
+	Type        string   `json:"type,omitzero"`         // Devices of this type.
+	Via         string   `json:"via,omitzero"`          // https, hawkbit or watson. Default: whichever the device speaks.
+	Window      string   `json:"window,omitzero"`       // When updates may start, such as Mon-Fri 22:00-04:00 Europe/Berlin.
+}
+
 // Policies is as the API has it.
 type Policies struct {
 	Default *string           `json:"default,omitzero"` // For devices of all types that have none of their own: either, token, certificate or both. In a change, absent: as it is.
@@ -1673,6 +1798,11 @@ type Progress struct {
 // ProveAuthorityRequest is as the API has it.
 type ProveAuthorityRequest struct {
 	Certificate string `json:"certificate"` // Signed by the authority, with the code as its common name: PEM, or DER in base64.
+}
+
+// Quarantine is as the API has it.
+type Quarantine struct {
+	Reason string `json:"reason,omitzero"` // Clients that ask for the file are told.
 }
 
 // Queue is as the API has it.
@@ -1793,6 +1923,13 @@ type Reset struct {
 	Password string `json:"password"`      // At least 10 characters, and none of those that are tried first.
 }
 
+// RetentionRule is as the API has it.
+type RetentionRule struct {
+	Days     int64  `json:"days,omitzero"` // Keep those pushed within this many days.
+	Name     string `json:"name"`
+	Versions int64  `json:"versions,omitzero"` // Keep this many of the newest.
+}
+
 // Revocation is as the API has it.
 type Revocation struct {
 	Certificates int64 `json:"certificates"`
@@ -1834,6 +1971,41 @@ type Role struct {
 	Description string   `json:"description,omitzero"`
 	Name        string   `json:"name"`
 	Permissions []string `json:"permissions"`
+}
+
+// Rollout is as the API has it.
+type Rollout struct {
+	Changed      time.Time        `json:"changed"`
+	Devices      map[string]int64 `json:"devices"` // How many devices are in each state.
+	ID           string           `json:"id"`
+	Phase        int64            `json:"phase"`         // From 1.
+	PhaseDevices []int64          `json:"phase_devices"` // How many devices are updated by the end of each phase.
+	Plan         Plan             `json:"plan"`
+	Reason       string           `json:"reason,omitzero"` // Why it stopped.
+	Started      time.Time        `json:"started"`
+	StartedBy    string           `json:"started_by"`
+	State        string           `json:"state"`
+	Total        int64            `json:"total"`
+	WaitsFor     string           `json:"waits_for,omitzero"` // What a running rollout waits for.
+}
+
+// RolloutControl is as the API has it.
+type RolloutControl struct {
+	Do         string `json:"do"`
+	Now        bool   `json:"now,omitzero"`         // With back: ignore the maintenance window.
+	SkipFailed bool   `json:"skip_failed,omitzero"` // With resume: leave the failed devices out, instead of trying them again.
+}
+
+// RolloutDevice is as the API has it.
+type RolloutDevice struct {
+	Changed  time.Time `json:"changed,omitzero"`
+	ID       string    `json:"id"`
+	Phase    int64     `json:"phase,omitzero"`    // In which it started.
+	Previous string    `json:"previous,omitzero"` // The version it would go back to.
+	Reason   string    `json:"reason,omitzero"`   // What went wrong.
+	State    string    `json:"state"`
+	Type     string    `json:"type"`
+	Via      string    `json:"via,omitzero"`
 }
 
 // RootExport is as the API has it.
@@ -2062,6 +2234,14 @@ type TokenEnd struct {
 	Expires *time.Time `json:"expires"` // When it ends, and connections made with it; null: never.
 }
 
+// TokenTerms is as the API has it.
+type TokenTerms struct {
+	Expires      time.Time `json:"expires,omitzero"`       // Default: never.
+	Label        string    `json:"label,omitzero"`         // Who or what it is for.
+	MaxDownloads int64     `json:"max_downloads,omitzero"` // Default: any number.
+	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
+}
+
 // TokenUse is as the API has it.
 type TokenUse struct {
 	Address string    `json:"address,omitzero"`
@@ -2147,6 +2327,7 @@ type UpdateAuthorityRequest struct {
 // UpdateWebhookRequest is as the API has it.
 type UpdateWebhookRequest struct {
 	Disabled *bool   `json:"disabled,omitzero"`
+	Events   *string `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
 	Name     *string `json:"name,omitzero"`
 	Severity *string `json:"severity,omitzero"`
 	URL      *string `json:"url,omitzero"`
@@ -2189,6 +2370,7 @@ type UserWithPassword struct {
 type Webhook struct {
 	Created  time.Time `json:"created"`
 	Disabled bool      `json:"disabled"`
+	Events   string    `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
 	ID       string    `json:"id"`
 	Name     string    `json:"name"`
 	Secret   string    `json:"secret,omitzero"` // With what messages are signed (Standard Webhooks). Only in the answer to its creation or replacement.

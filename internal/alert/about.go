@@ -14,6 +14,8 @@ var rules = []About{
 	{"storage.damaged", "A damaged file lost stored data", High,
 		"Send again what matters from that period. The server's operator sees the details with keepmq doctor."},
 	{"backup.overdue", "A backup or a drill is overdue", High, "The server's administrator sees the details with keepmq backup list."},
+	{"artifact.damaged", "A stored artifact is damaged", High, "Push the same file again with keepmq artifact push."},
+	{"rollout.stopped", "A rollout stopped", High, "keepmq rollout status shows which devices failed, and why."},
 	{"alarm.high", "Alarm", High, "Check the device, and acknowledge the alarm on the page Alarms."},
 	{"queue.full", "A queue is almost full", High,
 		"Connect its client or empty the queue. To keep it from blocking publishers: keepmq limit set client.queue_full=drop_oldest"},

@@ -204,7 +204,7 @@ type data struct {
 // enqueue stores what is to be sent for a: to each webhook, and to each address.
 func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, now time.Time) error {
 	var lately int64
-	const hour = `SELECT COUNT(*) FROM alert_delivery WHERE org = $1 AND created_at > $2`
+	const hour = `SELECT COUNT(*) FROM alert_delivery WHERE org = $1 AND created_at > $2 AND alert NOT LIKE '` + eventMark + `%'`
 	if err := tx.QueryRowContext(ctx, hour, a.Org, now.Add(-time.Hour).UnixMicro()).Scan(&lately); err != nil {
 		return fmt.Errorf("count deliveries: %w", err)
 	}

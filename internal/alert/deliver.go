@@ -76,7 +76,7 @@ func insertDelivery(ctx context.Context, tx *store.Tx, d Delivery) (Delivery, er
 		return d, err
 	}
 	d.State, d.Next = Waiting, d.Created
-	if err := prune(ctx, tx, "alert_delivery", d.Org, maxDeliveries); err != nil {
+	if err := pruneDeliveries(ctx, tx, d); err != nil {
 		return d, err
 	}
 	const q = `INSERT INTO alert_delivery (org, id, kind, target, alert, body, state, attempts, next_at, created_at) VALUES ($1, $2, $3, $4, $5, $6, $7, 0, $8, $8)`
@@ -162,7 +162,7 @@ func (s *Service) tidy(ctx context.Context, now time.Time) error {
 // at one time, and returns for how many it did.
 func (s *Service) deliverDue(ctx context.Context) (int, error) {
 	const q = `SELECT ` + deliveryColumns + ` FROM (
-			SELECT ` + deliveryColumns + `, ROW_NUMBER() OVER (PARTITION BY org ORDER BY next_at, id) AS place
+			SELECT ` + deliveryColumns + `, ROW_NUMBER() OVER (PARTITION BY org ORDER BY alert LIKE '` + eventMark + `%', next_at, id) AS place
 			FROM alert_delivery WHERE state = 'waiting' AND next_at <= $1 AND NOT EXISTS (
 				SELECT 1 FROM webhook h WHERE h.org = alert_delivery.org AND h.id = alert_delivery.target AND h.paused_until > $1)) AS due
 		WHERE place <= $2 ORDER BY next_at LIMIT $3`

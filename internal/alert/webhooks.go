@@ -36,6 +36,7 @@ type Webhook struct {
 	Name     string
 	URL      string
 	Severity Severity // the least of the alerts that are sent; empty: Low
+	Events   string   // comma-separated patterns of the events that are sent too
 	Disabled bool
 	Created  time.Time
 
@@ -43,11 +44,11 @@ type Webhook struct {
 	formerUntil    time.Time
 }
 
-const webhookColumns = `org, id, name, url, secret, former, former_until, disabled, created_at, severity`
+const webhookColumns = `org, id, name, url, secret, former, former_until, disabled, created_at, severity, events`
 
 func (h *Webhook) scan(row scanner) error {
 	var created, until int64
-	err := row.Scan(&h.Org, &h.ID, &h.Name, &h.URL, &h.sealed, &h.former, &until, &h.Disabled, &created, &h.Severity)
+	err := row.Scan(&h.Org, &h.ID, &h.Name, &h.URL, &h.sealed, &h.former, &until, &h.Disabled, &created, &h.Severity, &h.Events)
 	h.Created, h.formerUntil = stored(created), stored(until)
 	return err
 }
@@ -63,7 +64,7 @@ func (s *Service) checkWebhook(h Webhook) error {
 	if ranks[h.Severity] == 0 {
 		return errs.E(errs.Invalid, "severity must be %q, %q or %q", Low, Medium, High)
 	}
-	return s.Webhooks.CheckURL(h.URL)
+	return cmp.Or(checkEvents(h.Events), s.Webhooks.CheckURL(h.URL))
 }
 
 // sealedFor binds a sealed secret to its webhook.
@@ -118,7 +119,7 @@ func (s *Service) CreateWebhook(ctx context.Context, a registry.Actor, h Webhook
 		return Webhook{}, none, err
 	}
 	h.Created = s.Now().UTC().Truncate(time.Microsecond)
-	err = s.change(ctx, a, h.Org, "webhook.create", h.ID, map[string]any{"name": h.Name, "url": h.URL, "severity": string(h.Severity)}, func(tx *store.Tx) error {
+	err = s.change(ctx, a, h.Org, "webhook.create", h.ID, map[string]any{"name": h.Name, "url": h.URL, "severity": string(h.Severity), "events": h.Events}, func(tx *store.Tx) error {
 		var n int
 		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM webhook WHERE org = $1`, h.Org).Scan(&n); err != nil {
 			return fmt.Errorf("count webhooks: %w", err)
@@ -126,8 +127,8 @@ func (s *Service) CreateWebhook(ctx context.Context, a registry.Actor, h Webhook
 		if n >= maxWebhooks {
 			return errs.E(errs.Exhausted, "an organisation may have %d webhooks; delete one first", maxWebhooks)
 		}
-		const q = `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at, severity) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-		_, err := tx.ExecContext(ctx, q, h.Org, h.ID, h.Name, h.URL, h.sealed, h.Disabled, h.Created.UnixMicro(), string(h.Severity))
+		const q = `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at, severity, events) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
+		_, err := tx.ExecContext(ctx, q, h.Org, h.ID, h.Name, h.URL, h.sealed, h.Disabled, h.Created.UnixMicro(), string(h.Severity), h.Events)
 		return err
 	})
 	if err != nil {
@@ -172,6 +173,7 @@ type WebhookChange struct {
 	Name, URL *string
 	Severity  *Severity
 	Disabled  *bool
+	Events    *string
 }
 
 // UpdateWebhook changes a webhook.
@@ -194,6 +196,9 @@ func (s *Service) UpdateWebhook(ctx context.Context, a registry.Actor, org auth.
 		if c.Severity != nil {
 			h.Severity = *c.Severity
 		}
+		if c.Events != nil {
+			h.Events, detail["events"] = *c.Events, *c.Events
+		}
 		if c.Disabled != nil {
 			h.Disabled = *c.Disabled
 		}
@@ -201,7 +206,7 @@ func (s *Service) UpdateWebhook(ctx context.Context, a registry.Actor, org auth.
 			return err
 		}
 		detail["name"], detail["url"], detail["severity"], detail["disabled"] = h.Name, h.URL, string(h.Severity), h.Disabled
-		_, err = tx.ExecContext(ctx, `UPDATE webhook SET name = $3, url = $4, disabled = $5, severity = $6, paused_until = 0 WHERE org = $1 AND id = $2`, org, id, h.Name, h.URL, h.Disabled, string(h.Severity))
+		_, err = tx.ExecContext(ctx, `UPDATE webhook SET name = $3, url = $4, disabled = $5, severity = $6, events = $7, paused_until = 0 WHERE org = $1 AND id = $2`, org, id, h.Name, h.URL, h.Disabled, string(h.Severity), h.Events)
 		return err
 	})
 	return h, err

@@ -97,13 +97,14 @@ type Webhook struct {
 	Name     string    `json:"name"`
 	URL      string    `json:"url"`
 	Severity string    `json:"severity" enum:"low,medium,high" doc:"Alerts that matter less are not sent."`
+	Events   string    `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
 	Disabled bool      `json:"disabled"`
 	Created  time.Time `json:"created"`
 	Secret   string    `json:"secret,omitempty" doc:"With what messages are signed (Standard Webhooks). Only in the answer to its creation or replacement."`
 }
 
 func webhookOf(h alert.Webhook) Webhook {
-	return Webhook{ID: h.ID, Name: h.Name, URL: h.URL, Severity: string(h.Severity), Disabled: h.Disabled, Created: utc(h.Created)}
+	return Webhook{ID: h.ID, Name: h.Name, URL: h.URL, Severity: string(h.Severity), Events: h.Events, Disabled: h.Disabled, Created: utc(h.Created)}
 }
 
 func (s *server) listWebhooks(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Webhook]], error) {
@@ -121,9 +122,10 @@ func (s *server) createWebhook(ctx context.Context, actor registry.Actor, in *st
 		URL  string `json:"url" minLength:"1" maxLength:"1000" doc:"https:// only, on the public internet."`
 
 		Severity string `json:"severity,omitempty" enum:"low,medium,high" default:"low" doc:"Send only alerts that matter as much, or more."`
+		Events   string `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
 	}
 }) (*body[Webhook], error) {
-	h, plain, err := s.alerts.CreateWebhook(ctx, actor, alert.Webhook{Org: in.org(), Name: in.Body.Name, URL: in.Body.URL, Severity: alert.Severity(in.Body.Severity)})
+	h, plain, err := s.alerts.CreateWebhook(ctx, actor, alert.Webhook{Org: in.org(), Name: in.Body.Name, URL: in.Body.URL, Severity: alert.Severity(in.Body.Severity), Events: in.Body.Events})
 	if err != nil {
 		return nil, err
 	}
@@ -140,6 +142,7 @@ func (s *server) updateWebhook(ctx context.Context, actor registry.Actor, in *st
 		URL      *string         `json:"url,omitempty" minLength:"1" maxLength:"1000"`
 		Severity *alert.Severity `json:"severity,omitempty" enum:"low,medium,high"`
 		Disabled *bool           `json:"disabled,omitempty"`
+		Events   *string         `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
 	}
 }) (*body[Webhook], error) {
 	h, err := s.alerts.UpdateWebhook(ctx, actor, in.org(), in.ID, alert.WebhookChange(in.Body))

@@ -27,6 +27,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/artifact"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup"
@@ -40,6 +41,7 @@ import (
 	"github.com/keepmq/keepmq/internal/queue"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/rollout"
 	"github.com/keepmq/keepmq/internal/servercert"
 	"github.com/keepmq/keepmq/internal/trace"
 	"github.com/keepmq/keepmq/internal/twin"
@@ -93,6 +95,9 @@ type Config struct {
 	// History has the stored readings, and Alarms watches them.
 	History *history.Service
 	Alarms  *alarm.Service
+	// Artifacts has firmware and other files, and Rollouts brings them to devices.
+	Artifacts *artifact.Service
+	Rollouts  *rollout.Service
 	// Backups is the backups of the whole server.
 	Backups *backup.Service
 	// Queues lists and empties the queues of sessions.
@@ -134,6 +139,8 @@ type server struct {
 	limitEvents func(auth.OrgID) []quota.Event
 	history     *history.Service
 	incidents   *incident.Service
+	artifacts   *artifact.Service
+	rollouts    *rollout.Service
 	alarms      *alarm.Service
 	backups     *backup.Service
 	promql      *prom.API
@@ -145,7 +152,7 @@ type server struct {
 // New returns the handler for /api/, /metrics, /healthz and /readyz.
 func New(c Config) http.Handler {
 	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, usageLog: c.UsageLog, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
-		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, history: c.History, alarms: c.Alarms, incidents: c.Incidents, backups: c.Backups, promql: prom.New(), numbers: c.Metrics}
+		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, history: c.History, alarms: c.Alarms, artifacts: c.Artifacts, rollouts: c.Rollouts, incidents: c.Incidents, backups: c.Backups, promql: prom.New(), numbers: c.Metrics}
 	if s.ready == nil {
 		s.ready = func(context.Context) error { return nil }
 	}

@@ -105,6 +105,7 @@ func register[I, O any](s *server, a huma.API, method, path, id, summary string,
 func tag(path string) string {
 	for _, p := range []struct{ prefix, tag string }{
 		{"/orgs/{org}/recording", "history"}, {"/orgs/{org}/channels", "history"}, {"/orgs/{org}/readings", "history"}, {"/orgs/{org}/alarm", "alarms"}, {"/orgs/{org}/queues", "limits"},
+		{"/orgs/{org}/artifact", "artifacts"}, {"/orgs/{org}/rollouts", "rollouts"},
 		{"/orgs/{org}/revocations", "certificates"}, {"/orgs/{org}/authorities", "certificates"},
 		{"/orgs/{org}/types", "device types"}, {"/orgs/{org}/devices", "devices"}, {"/orgs/{org}/enrolments", "certificates"}, {"/orgs/{org}/requests", "device management"}, {"/orgs/{org}/action-bundles", "device management"}, {"/orgs/{org}/certificates", "certificates"}, {"/orgs/{org}/recovery", "certificates"}, {"/orgs/{org}/apps", "API keys"},
 		{"/orgs/{org}/users", "MQTT users"}, {"/orgs/{org}/credentials", "credentials"}, {"/orgs/{org}/teams", "teams"}, {"/orgs/{org}/services", "service accounts"}, {"/orgs/{org}/limit", "limits"},

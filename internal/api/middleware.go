@@ -53,10 +53,10 @@ func (s *server) wrap(mux *http.ServeMux) http.Handler {
 			newProblem(r.Context(), http.StatusRequestURITooLong, fmt.Sprintf("path and query must have at most %d bytes", maxURL)).write(o)
 			return
 		}
-		if r.Body != nil {
+		h, pattern := mux.Handler(r)
+		if r.Body != nil && pattern != pushRoute {
 			r.Body = http.MaxBytesReader(o, r.Body, maxBody)
 		}
-		h, pattern := mux.Handler(r)
 		if pattern == "" {
 			unrouted(o, r, h)
 			return

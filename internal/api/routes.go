@@ -88,16 +88,12 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.historyRoutes(mux, a)
 	s.incidentRoutes(a)
 	s.backupRoutes(a)
+	s.artifactRoutes(mux, a)
 
 	open(s, a, "/enrol", "enrol", "Exchange an enrolment token and a certificate request for a certificate", s.enrol)
 	open(s, a, "/renew", "renew", "Renew the certificate that the connection presents", s.renew)
 
-	get(s, a, "/audit", "list-audit", "Search audit events, newest first; a short page may not be the last", s.listAudit)
-	get(s, a, "/audit/checkpoint", "get-audit-checkpoint", "The signed state of the audit record", s.checkpoint)
-	single(s, a, "/audit/retention", "get-audit-retention", "For how long audit records are kept", s.auditRetention)
-	update(s, a, "/audit/retention", "update-audit-retention", "Set for how long audit records are kept", s.updateAuditRetention)
-	get(s, a, "/audit/export", "export-audit", "Export the audit log with proofs for offline verification", s.exportAudit)
-
+	s.auditRoutes(a)
 	s.estRoutes(mux)
 	s.oauthRoutes(mux)
 	mux.HandleFunc("GET "+base+"/ca.pem", s.caPEM)
@@ -108,6 +104,15 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	mux.HandleFunc("GET /readyz", s.readyz)
 
 	mux.HandleFunc("GET "+base+"/{$}", s.read)
+}
+
+// auditRoutes are the routes of the audit log.
+func (s *server) auditRoutes(a huma.API) {
+	get(s, a, "/audit", "list-audit", "Search audit events, newest first; a short page may not be the last", s.listAudit)
+	get(s, a, "/audit/checkpoint", "get-audit-checkpoint", "The signed state of the audit record", s.checkpoint)
+	single(s, a, "/audit/retention", "get-audit-retention", "For how long audit records are kept", s.auditRetention)
+	update(s, a, "/audit/retention", "update-audit-retention", "Set for how long audit records are kept", s.updateAuditRetention)
+	get(s, a, "/audit/export", "export-audit", "Export the audit log with proofs for offline verification", s.exportAudit)
 }
 
 // alertRoutes is the routes of alerts and where they are sent.
@@ -398,6 +403,33 @@ func (s *server) historyRoutes(mux *http.ServeMux, a huma.API) {
 	remove(s, a, "/orgs/{org}/alarm-rules/{name}", "delete-alarm-rule", "Delete an alarm rule, and clear its alarms", s.deleteAlarmRule)
 	get(s, a, "/orgs/{org}/alarms", "list-alarms", "List alarms, standing ones first", s.listAlarms)
 	act(s, a, "/orgs/{org}/alarms/{id}/acknowledge", "acknowledge-alarm", "Acknowledge an alarm", s.acknowledgeAlarm)
+}
+
+// artifactRoutes are the routes of artifacts and their rollouts.
+func (s *server) artifactRoutes(mux *http.ServeMux, a huma.API) {
+	get(s, a, "/orgs/{org}/artifacts", "list-artifacts", "List the versions of artifacts", s.listArtifacts)
+	get(s, a, "/orgs/{org}/artifacts/{name}/{version}", "get-artifact", "Show a version, or the latest", s.getArtifact)
+	remove(s, a, "/orgs/{org}/artifacts/{name}/{version}", "delete-artifact", "Delete a version", s.deleteArtifact)
+	mux.HandleFunc(pushRoute, s.pushArtifact)
+	get(s, a, "/orgs/{org}/artifacts/{name}/{version}/content", "download-artifact", "Download a version; a PUT of the file with ?sha256= pushes one", s.downloadArtifact)
+	act(s, a, "/orgs/{org}/artifacts/{name}/{version}/quarantine", "quarantine-artifact", "Stop the downloads and rollouts of a version", s.quarantineArtifact)
+	act(s, a, "/orgs/{org}/artifacts/{name}/{version}/release", "release-artifact", "End a quarantine", s.releaseArtifact)
+	get(s, a, "/orgs/{org}/artifact-downloads", "list-downloads", "List downloads, newest first", s.listDownloads)
+	get(s, a, "/orgs/{org}/artifact-retention", "list-artifact-retention", "List the retention rules", s.listArtifactRetention)
+	end(s, a, "/orgs/{org}/artifact-retention", "set-artifact-retention", "Set which versions of a name are kept", s.setArtifactRetention)
+	get(s, a, "/orgs/{org}/artifact-tokens", "list-download-tokens", "List download tokens", s.listDownloadTokens)
+	create(s, a, "/orgs/{org}/artifact-tokens", "create-download-token", "Create a download token, which is shown once", s.createDownloadToken)
+	remove(s, a, "/orgs/{org}/artifact-tokens/{id}", "delete-download-token", "Revoke a download token", s.deleteDownloadToken)
+	get(s, a, "/orgs/{org}/artifact-proof", "get-artifact-proof", "Show the signed TUF metadata", s.getArtifactProof)
+	create(s, a, "/orgs/{org}/artifact-keys", "create-artifact-key", "Create the next online signing key", s.createArtifactKey)
+	end(s, a, "/orgs/{org}/artifact-roots", "add-artifact-root", "Add the next TUF root", s.addArtifactRoot)
+	remove(s, a, "/orgs/{org}/artifact-roots", "delete-artifact-roots", "Delete all TUF roots, to start again", s.deleteArtifactRoots)
+
+	get(s, a, "/orgs/{org}/rollouts", "list-rollouts", "List rollouts, open ones first", s.listRollouts)
+	create(s, a, "/orgs/{org}/rollouts", "start-rollout", "Start a rollout", s.startRollout)
+	get(s, a, "/orgs/{org}/rollouts/{id}", "get-rollout", "Show the progress of a rollout", s.getRollout)
+	act(s, a, "/orgs/{org}/rollouts/{id}/control", "control-rollout", "Pause, resume, roll back or cancel a rollout", s.controlRollout)
+	get(s, a, "/orgs/{org}/rollouts/{id}/devices", "list-rollout-devices", "List the devices of a rollout", s.listRolloutDevices)
 }
 
 // backupRoutes are for the server's administrators.

@@ -20,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/alert/webhook"
 	"github.com/keepmq/keepmq/internal/api"
+	"github.com/keepmq/keepmq/internal/artifact"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup"
@@ -35,6 +36,7 @@ import (
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/reach"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/rollout"
 	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/store/dbtest"
@@ -104,6 +106,7 @@ func start(t testing.TB) *fixture {
 	must(t, err)
 	s := httptest.NewUnstartedServer(api.Published(authority, logger, api.New(api.Config{
 		Registry: f.registry, Audit: log, Trace: traces, Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
+		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Registry: f.registry}),
 		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &reach.Service{Registry: f.registry, Now: time.Now}}),
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }

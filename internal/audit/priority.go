@@ -15,7 +15,7 @@ func priority(action string) store.Priority {
 		return store.Urgent
 	}
 	switch verb {
-	case "delete", "remove", "revoke", "disable", "rotate", "detach", "end", "reset", "unpair", "expire", "retire":
+	case "delete", "remove", "revoke", "disable", "rotate", "detach", "end", "reset", "unpair", "expire", "retire", "quarantine":
 		return store.Urgent
 	}
 	return store.Ordinary

@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/artifact/blob"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -26,10 +27,11 @@ import (
 
 // The streams of a part.
 const (
-	streamState    = "state"
-	streamFiles    = "files"
-	streamMessages = "messages"
-	streamHistory  = "history"
+	streamState     = "state"
+	streamFiles     = "files"
+	streamMessages  = "messages"
+	streamHistory   = "history"
+	streamArtifacts = "artifacts"
 )
 
 const (
@@ -53,6 +55,7 @@ type Stores struct {
 	Ring   *keyring.Ring
 	Engine *embedded.Engine
 	Series *series.Store
+	Blobs  *blob.Store
 }
 
 // A Config is what a Service works with. All fields are required.

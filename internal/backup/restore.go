@@ -53,12 +53,15 @@ func (src *Source) insert(ctx context.Context, tx *store.Tx, schema dump.Schema)
 	return balanced(found)
 }
 
-// Finish restores messages and history into the new stores around the result of
+// Finish restores messages, history and artifacts into the new stores around the result of
 // LoadState, and records the restore there.
 func (src *Source) Finish(ctx context.Context, into Stores) error {
 	for _, org := range src.Orgs() {
 		p := src.parts[string(org)]
 		err := into.Engine.Import(ctx, org, p.Stream(ctx, streamMessages), func() error { return into.Series.Import(ctx, org, p.Stream(ctx, streamHistory)) })
+		if err == nil {
+			err = into.Blobs.Import(ctx, org, p.Stream(ctx, streamArtifacts))
+		}
 		if err != nil {
 			return err
 		}

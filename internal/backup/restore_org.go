@@ -17,7 +17,8 @@ import (
 
 // current lists the tables that a restore into a running server leaves alone: keys,
 // what shuts somebody out, what must happen only once, and what was used.
-var current = []string{"data_key", "ca_org_authority", "lockout", "revoked_token", "support_access", "letter", "kept_answer", "usage_day"}
+var current = []string{"data_key", "ca_org_authority", "lockout", "revoked_token", "support_access", "letter", "kept_answer", "usage_day",
+	"artifact_signer", "artifact_root", "artifact_token", "artifact_download"}
 
 // RestoreOrg starts to replace one organisation by its copy in the backup of a
 // time. keys come from Source.Keys, and are not stored.
@@ -72,6 +73,10 @@ func (s *Service) restoreOrg(ctx context.Context, a registry.Actor, src *Source,
 	}
 	history, err := spool.Keep(p.Stream(ctx, streamHistory))
 	if err != nil {
+		return err
+	}
+	defer s.Blobs.Hold()()
+	if err := s.Blobs.Import(ctx, org, p.Stream(ctx, streamArtifacts)); err != nil { // it only adds files
 		return err
 	}
 	ctx, begun := context.WithoutCancel(ctx), false // a graceful stop waits for the end

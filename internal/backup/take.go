@@ -91,6 +91,7 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 			return err
 		}
 	}
+	defer s.Blobs.Hold()()
 	n := &snapshot{state: map[string]archive.Records{}, about: map[string]about{}}
 	defer n.close()
 	if n.spool, err = archive.NewSpool(s.Dir); err != nil {
@@ -106,6 +107,7 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 			streams[streamFiles] = readFiles(s.Dir, s.Skip)
 		} else {
 			streams[streamMessages], streams[streamHistory] = n.messages.Export(ctx, org), n.history.Export(org)
+			streams[streamArtifacts] = s.Blobs.Export(ctx, org)
 		}
 		if err := w.WritePart(ctx, part, n.about[part], streams); err != nil {
 			return err

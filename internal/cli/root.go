@@ -14,6 +14,7 @@ func root(e *env) *cobra.Command {
 	cmd.Example = "  keepmq serve\n  keepmq type create sensor\n  keepmq device create sensor hall-1"
 	subject(cmd, "Getting started", serveCommand(e), loginCommand(e), consoleCommand(e), edgeCommand(e))
 	subject(cmd, "Devices", deviceCommand(e), typeCommand(e), groupCommand(e), jobCommand(e), firmwareCommand(e), requestCommand(e), bundleCommand(e))
+	subject(cmd, "Updates", artifactCommand(e), rolloutCommand(e))
 	subject(cmd, "Messages", pubCommand(e), subCommand(e), historyCommand(e), queueCommand(e), bridgeCommand(e))
 	subject(cmd, "Client access", appCommand(e), userCommand(e), serviceCommand(e), credentialCommand(e), issuerCommand(e), policyCommand(e), networkCommand(e), lockCommand(e))
 	subject(cmd, "Certificates", certCommand(e), enrolmentCommand(e), authorityCommand(e), caCommand(e), serverCertificateCommand(e))

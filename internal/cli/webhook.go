@@ -25,7 +25,7 @@ type webhook struct {
 }
 
 func webhookCreate(e *env) *cobra.Command {
-	var name, severity string
+	var name, severity, events string
 	c := &cobra.Command{
 		Use: "create URL", Short: "Create a webhook; its secret is shown once", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
@@ -39,13 +39,14 @@ func webhookCreate(e *env) *cobra.Command {
 					name = u.Hostname()
 				}
 			}
-			return one(c.Context(), e, r, http.MethodPost, org+"/webhooks", map[string]any{"name": name, "url": a[0], "severity": severity}, func(h webhook) error {
+			return one(c.Context(), e, r, http.MethodPost, org+"/webhooks", map[string]any{"name": name, "url": a[0], "severity": severity, "events": events}, func(h webhook) error {
 				return e.facts("Webhook", h.ID, "Name", h.Name, "URL", h.URL, "Secret", h.Secret)
 			})
 		},
 	}
 	c.Flags().StringVar(&name, "name", "", "the display name (default: the host)")
 	c.Flags().StringVar(&severity, "severity", "low", "minimum severity: low, medium or high")
+	c.Flags().StringVar(&events, "events", "", "events to send too, such as artifact.pushed,rollout.*")
 	return c
 }
 

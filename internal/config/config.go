@@ -64,6 +64,8 @@ type Config struct {
 	Bridges Bridges `yaml:"bridges"`
 	SignIn  SignIn  `yaml:"sign_in"`
 	Traces  Traces  `yaml:"traces"`
+
+	Artifacts Artifacts `yaml:"artifacts"`
 }
 
 // The stores that there are.
@@ -306,6 +308,7 @@ func (c Config) Validate() error {
 	c.SignIn.validate(fail)
 	c.Bridges.validate(fail)
 	c.Traces.validate(fail)
+	c.Artifacts.validate(fail)
 	if c.Audit.KeepDays != 0 {
 		between("audit.keep_days", int64(c.Audit.KeepDays), 30, 36500)
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/artifact"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup"
@@ -32,6 +33,7 @@ import (
 	"github.com/keepmq/keepmq/internal/oidc"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/rollout"
 	"github.com/keepmq/keepmq/internal/trace"
 	"github.com/keepmq/keepmq/internal/usage"
 )
@@ -48,6 +50,9 @@ type Config struct {
 	// History has the stored readings, and Alarms watches them.
 	History *history.Service
 	Alarms  *alarm.Service
+	// Artifacts has firmware and other files, and Rollouts brings them to devices.
+	Artifacts *artifact.Service
+	Rollouts  *rollout.Service
 	// Backups is the backups of the whole server.
 	Backups *backup.Service
 	// UsageLog is what organisations have used. nil: the overview has no numbers.
@@ -85,6 +90,8 @@ type Config struct {
 type server struct {
 	history   *history.Service
 	incidents *incident.Service
+	artifacts *artifact.Service
+	rollouts  *rollout.Service
 	alarms    *alarm.Service
 	backups   *backup.Service
 	registry  *registry.Registry
@@ -137,7 +144,7 @@ func newServer(c Config) (*server, error) {
 	if c.Reached == nil {
 		c.Reached = func() Server { return Server{Host: "localhost", MQTTPort: 8883, URL: "https://localhost:8443"} }
 	}
-	return &server{history: c.History, alarms: c.Alarms, incidents: c.Incidents, backups: c.Backups,
+	return &server{history: c.History, alarms: c.Alarms, artifacts: c.Artifacts, rollouts: c.Rollouts, incidents: c.Incidents, backups: c.Backups,
 		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, usageLog: c.UsageLog, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
 		pages: pages, assets: assets, streams: streams{person: map[string]int{}}, writeIn: writeIn,
 		base: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, standings: c.Standings,

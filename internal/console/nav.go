@@ -18,8 +18,8 @@ type navRow struct {
 // lacks lists the pages that a profile has no use for.
 var lacks = map[string][]string{
 	registry.ProfileIoT2:  {"/users", "/users/rules"},
-	registry.ProfilePlain: {"/devices", "/devices/types", "/devices/jobs", "/groups"},
-	registry.ProfileHome:  {"/devices", "/devices/types", "/devices/jobs", "/groups", "/users/rules"},
+	registry.ProfilePlain: {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts"},
+	registry.ProfileHome:  {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/users/rules"},
 }
 
 // navigation groups an organisation's pages by subject. The sidebar shows the subjects;
@@ -34,8 +34,10 @@ var navigation = []struct {
 		{"Types", "/devices/types", permission.TypeRead},
 		{"Groups", "/groups", permission.GroupRead},
 		{"Jobs", "/devices/jobs", permission.DeviceRead},
+		{"Rollouts", "/rollouts", permission.DeviceRead},
 		{"MQTT users", "/users", permission.UserRead},
 		{"Shared rules", "/users/rules", permission.RuleRead},
+		{"Artifacts", "/artifacts", permission.ArtifactRead},
 		{"Connect", "/connect", permission.OrgRead},
 	}},
 	{"Messages", []navRow{

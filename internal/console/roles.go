@@ -17,6 +17,7 @@ var subjects = []struct {
 }{
 	{"Devices", permission.Of(permission.TypeRead, permission.TypeWrite, permission.DeviceRead, permission.DeviceWrite, permission.DeviceCredential,
 		permission.DeviceManage, permission.GroupRead, permission.GroupWrite, permission.CredentialRead)},
+	{"Artifacts", permission.Of(permission.ArtifactRead, permission.ArtifactWrite)},
 	{"Messages", permission.Of(permission.EventPublish, permission.EventReceive, permission.CommandPublish, permission.CommandReceive, permission.MonitorReceive)},
 	{"Applications and MQTT users", permission.Of(permission.ApplicationRead, permission.ApplicationWrite, permission.UserRead, permission.UserWrite,
 		permission.RuleRead, permission.RuleWrite, permission.IssuerRead, permission.IssuerWrite, permission.BridgeRead, permission.BridgeWrite)},

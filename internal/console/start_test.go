@@ -21,6 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/alert/webhook"
+	"github.com/keepmq/keepmq/internal/artifact"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup"
@@ -41,6 +42,7 @@ import (
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/reach"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/rollout"
 	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/store/dbtest"
@@ -124,6 +126,7 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
 	must(t, err)
 	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
+		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Registry: f.registry}),
 		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &reach.Service{Registry: f.registry, Now: time.Now}}),
 		Bridges:   bridge.New(bridge.Config{Registry: f.registry, Log: log}), // never run, so nothing is dialled
 		Registry:  f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: record, Log: log, Stop: f.stop,

@@ -47,6 +47,7 @@ type webhookPage struct {
 	Name       input
 	URL        input
 	Severity   input
+	Events     input
 }
 
 // Badge is how the state of a delivery is shown.
@@ -101,6 +102,7 @@ func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor regis
 	}
 	p.Name = input{Name: "name", Label: "Name", Value: cmp.Or(typed.Name, p.Webhook.Name), Max: 100}
 	p.URL = input{Name: "url", Label: "URL", Type: "url", Value: cmp.Or(typed.URL, p.Webhook.URL), Max: 1000, Hint: "It begins with https:// and is on the public internet, or where the server's operator allows."}
+	p.Events = refill(r, input{Name: "events", Label: "Events too", Hint: "Such as artifact.pushed,rollout.*", Value: p.Webhook.Events, Max: 500, Optional: true})[0]
 	p.Severity = input{Name: "severity", Label: "What is sent there", Value: string(cmp.Or(typed.Severity, p.Webhook.Severity)), Choices: severityChoices}
 	s.render(w, r, p.status(), "webhook.html", p)
 	return nil
@@ -151,7 +153,7 @@ func (s *server) changeWebhook(w http.ResponseWriter, r *http.Request, actor reg
 	case "save":
 		h := typedWebhook(r, org)
 		h.ID = id
-		p.Webhook, err = h, set(alert.WebhookChange{Name: &h.Name, URL: &h.URL, Severity: &h.Severity})
+		p.Webhook, err = h, set(alert.WebhookChange{Name: &h.Name, URL: &h.URL, Severity: &h.Severity, Events: new(posted(r, "events"))})
 	case "disable":
 		err = set(alert.WebhookChange{Disabled: &yes})
 	case "enable":

@@ -16,6 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,10 @@ type Config struct {
 	Log      *slog.Logger
 	// Enrolled is told who the device is, before it first connects; may be nil.
 	Enrolled func(Identity)
+	// Update, if set, runs beside the agent, with the address of its updates and a client
+	// that has its certificate. Connected must be set with it, and is told of each connection.
+	Update    func(ctx context.Context, base string, client func() *http.Client)
+	Connected func()
 }
 
 func (c Config) validate() error {
@@ -213,6 +218,7 @@ func (d *device) run(ctx context.Context, c Config) error {
 		return renew(ctx, d.home, d.server, old)
 	}}
 	var all sync.WaitGroup
+	d.startUpdates(ctx, c, up, &all)
 	all.Go(func() { sample.run(ctx) })
 	all.Go(func() { up.run(ctx) })
 	all.Go(func() { fresh.run(ctx) })

@@ -1,6 +1,8 @@
 package manage
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/clip"
@@ -18,6 +20,20 @@ type Firmware struct {
 	Updated      *time.Time `json:"updatedDateTime,omitempty"`
 }
 
+// GrantQuery ends a firmware URI that needs a secret for each device. See Config.Grant.
+const GrantQuery = "?keepmq-grant="
+
+// granted returns the parameters of x as its device gets them.
+func (s *Service) granted(x due) []Parameter {
+	all := slices.Clone(x.parameters)
+	for i, p := range all {
+		if s.Grant != nil && p.Name == "uri" && strings.HasSuffix(p.Value, GrantQuery) {
+			all[i].Value += s.Grant(x.device, x.request)
+		}
+	}
+	return all
+}
+
 const unknown = -1
 
 func (f Firmware) state() int  { return orUnknown(f.State) }
@@ -32,6 +48,7 @@ func orUnknown(n *int) int {
 
 // merge takes over what g says.
 func (f *Firmware) merge(g Firmware, now time.Time) {
+	g.URI, _, _ = strings.Cut(g.URI, GrantQuery) // devices echo it
 	for _, x := range []struct{ to, from *string }{{&f.Version, &g.Version}, {&f.Name, &g.Name}, {&f.URI, &g.URI}, {&f.Verifier, &g.Verifier}} {
 		if *x.from != "" {
 			*x.to = clip.Bytes(*x.from, maxParameter)

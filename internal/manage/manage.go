@@ -28,13 +28,16 @@ import (
 	"github.com/keepmq/keepmq/internal/store"
 )
 
-// A Config is what a Service works with. All fields are required except Now.
+// A Config is what a Service works with. All fields are required except Now and Grant.
 type Config struct {
 	DB       store.DB
 	Registry *registry.Registry // decides who may do what
 	Engine   engine.Engine      // carries what devices are told
 	Log      *slog.Logger
 	Now      func() time.Time // nil: time.Now
+	// Grant returns the secret that lets d download during a request. It is appended to a
+	// firmware URI that ends in GrantQuery when that is sent, and is never stored.
+	Grant func(d Name, request string) string
 }
 
 // A Service is the device management of one store. Its methods may be called from

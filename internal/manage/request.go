@@ -79,39 +79,46 @@ func (s *Service) Initiate(ctx context.Context, a registry.Actor, org auth.OrgID
 	if err := n.check(); err != nil {
 		return Request{}, err
 	}
-	r := Request{Org: org, Action: n.Action, Maker: a.Principal.String(), Created: s.now(), Devices: len(n.Devices), Running: len(n.Devices)}
-	r.Expires = r.Created.Add(n.Timeout)
-	if r.ID, err = newID(); err != nil {
-		return Request{}, err
-	}
+	var r Request
 	err = s.DB.Update(ctx, func(tx *store.Tx) (err error) {
-		if err := reach.Devices(ctx, tx, n.Devices); err != nil {
-			return err
+		if err = reach.Devices(ctx, tx, n.Devices); err == nil {
+			r, err = s.InitiateIn(ctx, tx, a, org, n)
 		}
-		if r.Parameters, err = completed(ctx, tx, org, n.Action, n.Parameters); err != nil {
-			return err
-		}
-		if err := s.supported(ctx, tx, org, n); err != nil {
-			return err
-		}
-		ended, err := s.free(ctx, tx, org, n)
-		if err != nil {
-			return err
-		}
-		if err := s.insert(ctx, tx, r, n.Devices); err != nil {
-			return err
-		}
-		tx.OnCommit(s.kick)
-		detail := map[string]any{"action": r.Action, "devices": len(n.Devices), "first": n.Devices[0].Type + ":" + n.Devices[0].ID}
-		if len(ended) > 0 {
-			detail["overrides"] = strings.Join(ended, " ")
-		}
-		return a.Record(ctx, tx, org, "request.create", r.ID, detail)
+		return err
 	})
 	if err != nil {
 		return Request{}, outage.Wrap(err)
 	}
 	return r, nil
+}
+
+// InitiateIn is Initiate within a transaction, for a request that the caller has
+// checked and authorised.
+func (s *Service) InitiateIn(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, n NewRequest) (r Request, err error) {
+	r = Request{Org: org, Action: n.Action, Maker: a.Principal.String(), Created: s.now(), Devices: len(n.Devices), Running: len(n.Devices)}
+	r.Expires = r.Created.Add(n.Timeout)
+	if r.ID, err = newID(); err != nil {
+		return r, err
+	}
+	if r.Parameters, err = completed(ctx, tx, org, n.Action, n.Parameters); err != nil {
+		return r, err
+	}
+	if err := s.supported(ctx, tx, org, n); err != nil {
+		return r, err
+	}
+	ended, err := s.free(ctx, tx, org, n)
+	if err != nil {
+		return r, err
+	}
+	if err := s.insert(ctx, tx, r, n.Devices); err != nil {
+		return r, err
+	}
+	tx.OnCommit(s.kick)
+	detail := map[string]any{"action": r.Action, "devices": len(n.Devices), "first": n.Devices[0].Type + ":" + n.Devices[0].ID}
+	if len(ended) > 0 {
+		detail["overrides"] = strings.Join(ended, " ")
+	}
+	return r, a.Record(ctx, tx, org, "request.create", r.ID, detail)
 }
 
 // among returns a condition for the devices, and args with them.

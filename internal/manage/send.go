@@ -133,7 +133,7 @@ func (s *Service) sendAll(ctx context.Context, all []due) error {
 	}
 	results := make(chan result, len(all))
 	for i, x := range all {
-		about, body, err := orderFor(x.action, x.parameters, x.stage, x.id)
+		about, body, err := orderFor(x.action, s.granted(x), x.stage, x.id)
 		if err == nil {
 			// Whoever is away for longer hears it again when it says that it is managed.
 			err = s.send(ctx, x.device, about, body, 1, s.Now().Add(patience), func(err error) { results <- result{i, err} })

@@ -12,10 +12,10 @@ import (
 )
 
 // notCopied is what a backup takes from a snapshot, or a restored server makes for itself.
-var notCopied = []string{sqliteFile + "*", messagesFolder, historyFolder, auditTailFile, storeMark, "format", "lock", "reserve", "damaged", "edge", "*.new", "lost+found"}
+var notCopied = []string{sqliteFile + "*", messagesFolder, historyFolder, artifactsFolder, auditTailFile, storeMark, "format", "lock", "reserve", "damaged", "edge", "*.new", "lost+found"}
 
 func (n *Node) stores() backup.Stores {
-	return backup.Stores{DB: n.db, Ring: n.ring, Engine: n.engine, Series: n.series}
+	return backup.Stores{DB: n.db, Ring: n.ring, Engine: n.engine, Series: n.series, Blobs: n.blobs}
 }
 
 func (n *Node) openBackups(ctx context.Context) (err error) {
@@ -28,6 +28,8 @@ func (n *Node) openBackups(ctx context.Context) (err error) {
 func (n *Node) replacing(ctx context.Context, org auth.OrgID, replace func() error) error {
 	return n.history.Paused(ctx, org, func() error {
 		defer n.alarms.Reload(org)
+		defer n.artifacts.Reload(org)
+		defer n.rollouts.Wake()
 		return replace()
 	})
 }

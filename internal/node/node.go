@@ -26,6 +26,8 @@ import (
 	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/api"
+	"github.com/keepmq/keepmq/internal/artifact"
+	"github.com/keepmq/keepmq/internal/artifact/blob"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup"
@@ -51,11 +53,13 @@ import (
 	"github.com/keepmq/keepmq/internal/letter"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/monitor"
+	"github.com/keepmq/keepmq/internal/ota"
 	"github.com/keepmq/keepmq/internal/outlet"
 	"github.com/keepmq/keepmq/internal/presence"
 	"github.com/keepmq/keepmq/internal/queue"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/rollout"
 	"github.com/keepmq/keepmq/internal/rpc"
 	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/servercert"
@@ -109,6 +113,10 @@ type Node struct {
 	post      *letter.Post // nil: this server sends no e-mail
 	limitLog  *quota.Log
 	https     *http.Server
+
+	blobs     *blob.Store
+	artifacts *artifact.Service
+	rollouts  *rollout.Service
 
 	auditTail string            // the checkpoint that was saved last
 	countries *country.Database // nil: there is none
@@ -268,6 +276,9 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	if err := n.openHistory(); err != nil {
 		return err
 	}
+	if err := n.openBlobs(ctx); err != nil {
+		return err
+	}
 	if err := n.openBackups(ctx); err != nil {
 		return err
 	}
@@ -285,6 +296,7 @@ func (n *Node) openFaces(version string) (err error) {
 		Carried: func() iter.Seq2[auth.OrgID, int64] { return n.broker.Carried() }})
 	n.usageLog = usage.New(usage.Config{DB: n.db, Registry: n.registry, Log: n.log, All: n.counted, One: n.countedOf, Synced: func() engine.Tally { return n.engine.Synced() }})
 	n.openMonitor()
+	n.openUpdates()
 	n.latest = latest.New(latest.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Ring: n.ring, Log: n.log})
 	n.fleet = fleet.New(fleet.Config{DB: n.db, Registry: n.registry, Presence: n.presence, Manage: n.manage, Latest: n.latest, Log: n.log})
 	n.twin = twin.New(twin.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Ring: n.ring, Log: n.log})
@@ -331,14 +343,14 @@ func (n *Node) openFaces(version string) (err error) {
 		return err
 	}
 	pages, err := console.New(console.Config{Backups: n.backups, History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
-		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Incidents: n.incidents})
+		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Incidents: n.incidents, Artifacts: n.artifacts, Rollouts: n.rollouts})
 	if err != nil {
 		return err
 	}
 	mux := http.NewServeMux()
 	metrics, count := n.metrics(version)
 	rest := api.New(api.Config{Registry: n.registry, Backups: n.backups, Queues: n.queues, History: n.history, Alarms: n.alarms, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
-		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Restart: n.broker.Restart, Certificates: n.certificates.Sources, Metrics: metrics, Incidents: n.incidents})
+		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Restart: n.broker.Restart, Certificates: n.certificates.Sources, Metrics: metrics, Incidents: n.incidents, Artifacts: n.artifacts, Rollouts: n.rollouts})
 	mux.Handle("/api/", count(rest))
 	mux.Handle("/metrics", rest)
 	forWatson := watson.New(watson.Config{Registry: n.registry, Manage: n.manage, Presence: n.presence, Latest: n.latest, Twin: n.twin, Outlet: n.outlet, Ready: n.ready, Domain: n.config.Domain, Log: n.log})
@@ -348,6 +360,9 @@ func (n *Node) openFaces(version string) (err error) {
 	mux.Handle("/cloudmqtt/", forCloudMQTT)
 	mux.Handle("/api/instances", forCloudMQTT)
 	mux.Handle("/api/instances/", forCloudMQTT)
+	updates := ota.New(ota.Config{Registry: n.registry, Artifacts: n.artifacts, Rollouts: n.rollouts, Log: n.log})
+	mux.Handle("/ota/", updates)
+	mux.Handle("/hawkbit/", updates)
 	mux.Handle("/oauth/", rest)
 	mux.Handle("/.well-known/est/", rest)
 	mux.Handle("/.well-known/oauth-authorization-server", rest)
@@ -445,6 +460,8 @@ func (n *Node) Run(ctx context.Context) error {
 	part("server certificates", func() error { n.certificates.Run(ctx); return nil })
 	part("janitor", func() error { n.homes.Run(ctx); return nil })
 	part("device management", func() error { n.manage.Run(ctx); return nil })
+	part("artifacts", func() error { n.artifacts.Run(ctx); return nil })
+	part("rollouts", func() error { n.rollouts.Run(ctx); return nil })
 	part("bridges", func() error { n.bridges.Run(ctx); return nil })
 	part("presence", func() error { n.presence.Run(ctx); return nil })
 	part("usage", func() error { n.usageLog.Run(ctx); return nil })

@@ -38,7 +38,7 @@ func Restore(ctx context.Context, c config.Config, src *backup.Source, log *slog
 		return err
 	}
 	if err = errors.Join(f.write(restoreMark, nil, 0o600), f.empty()); err == nil {
-		err = restoreInto(ctx, f, c.Store, src, log)
+		err = restoreInto(ctx, f, c, src, log)
 	}
 	if err != nil {
 		if failed := f.empty(); failed != nil {
@@ -69,11 +69,11 @@ func (f *folder) empty() error {
 	return err
 }
 
-func restoreInto(ctx context.Context, f *folder, c config.Store, src *backup.Source, log *slog.Logger) (err error) {
+func restoreInto(ctx context.Context, f *folder, c config.Config, src *backup.Source, log *slog.Logger) (err error) {
 	var server store.DB
 	file := f.join(sqliteFile)
-	if c.Driver == config.Postgres {
-		if server, err = openEmpty(ctx, c); err != nil {
+	if c.Store.Driver == config.Postgres {
+		if server, err = openEmpty(ctx, c.Store); err != nil {
 			return err
 		}
 		defer server.Close()
@@ -90,7 +90,7 @@ func restoreInto(ctx context.Context, f *folder, c config.Store, src *backup.Sou
 	if err != nil {
 		return err
 	}
-	n := &Node{folder: f, db: state, log: log}
+	n := &Node{config: c, folder: f, db: state, log: log}
 	defer func() {
 		n.folder = nil // the caller closes it
 		err = errors.Join(err, n.Close())
@@ -101,7 +101,7 @@ func restoreInto(ctx context.Context, f *folder, c config.Store, src *backup.Sou
 	if n.engine, err = embedded.Open(ctx, embedded.Options{Dir: f.join(messagesFolder), Log: log, Sealer: n.sealer}); err != nil {
 		return err
 	}
-	if err := n.openHistory(); err != nil {
+	if err := errors.Join(n.openHistory(), n.openBlobs(ctx)); err != nil {
 		return err
 	}
 	if err := src.Finish(ctx, n.stores()); err != nil || server == nil {

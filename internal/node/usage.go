@@ -23,6 +23,10 @@ func (n *Node) usage(ctx context.Context, org auth.OrgID, typ string) (map[quota
 	if err != nil {
 		return nil, err
 	}
+	stored, err := n.artifacts.Bytes(ctx, org)
+	if err != nil {
+		return nil, err
+	}
 	return map[quota.Limit]int64{
 		quota.OrgConnections:   u.Connections,
 		quota.OrgMessageRate:   u.Rate.Messages,
@@ -34,6 +38,7 @@ func (n *Node) usage(ctx context.Context, org auth.OrgID, typ string) (map[quota
 		quota.OrgRetained:      kept.Retained,
 		quota.OrgRetainedBytes: kept.RetainedBytes,
 		quota.OrgWillBytes:     u.WillBytes,
+		quota.OrgArtifactBytes: stored,
 	}, nil
 }
 

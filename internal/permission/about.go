@@ -45,6 +45,8 @@ var about = [count]string{
 	BridgeWrite:      "make and remove bridges, which pass messages on to other brokers",
 	Trace:            "trace clients: see their packets and what is decided about them, but no payloads",
 	TracePayload:     "see the payloads of the messages of traced clients",
+	ArtifactRead:     "download artifacts, and see download tokens and the download log",
+	ArtifactWrite:    "push, quarantine and delete artifacts, and manage download tokens",
 }
 
 // About says what the permissions in s are, for people who give them away.

@@ -62,6 +62,8 @@ const (
 	BridgeWrite                        // make and remove them
 	Trace                              // see what passes between clients and the server, but no payloads
 	TracePayload                       // see the payloads too
+	ArtifactRead                       // download artifacts, and see who did
+	ArtifactWrite                      // push, quarantine and delete them
 	count
 )
 
@@ -80,6 +82,7 @@ var names = [count]string{
 	CredentialRead: "credential:read", DeviceManage: "device:manage",
 	BridgeRead: "bridge:read", BridgeWrite: "bridge:write",
 	Trace: "trace", TracePayload: "trace:payload",
+	ArtifactRead: "artifact:read", ArtifactWrite: "artifact:write",
 }
 
 func (p Permission) String() string {

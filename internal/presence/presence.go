@@ -65,6 +65,7 @@ type Config struct {
 // from any goroutine.
 type Service struct {
 	Config
+	writing sync.Mutex // keeps two calls of Write in order
 	mu      sync.Mutex // guards pending
 	pending map[key]*news
 
@@ -205,6 +206,8 @@ func (s *Service) Close(ctx context.Context) error {
 
 // Write writes what was noted. What cannot be written stays noted.
 func (s *Service) Write(ctx context.Context) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
 	s.mu.Lock()
 	all := s.pending
 	s.pending = make(map[key]*news, min(len(all), atOnce))

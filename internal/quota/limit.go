@@ -49,6 +49,7 @@ const (
 	OrgRetained
 	OrgRetainedBytes
 	OrgWillBytes
+	OrgArtifactBytes
 	OrgRequestRate
 
 	count
@@ -154,6 +155,9 @@ var table = [count]struct {
 	OrgWillBytes: {"org.will_bytes", 256 * mib, kib, 100_000 * gib,
 		"bytes of wills that wait for the end of their delay",
 		"a CONNECT with a will that would wait is refused: 0x97 Quota exceeded"},
+	OrgArtifactBytes: {"org.artifact_bytes", 50 * gib, 1, 100_000 * gib,
+		"bytes of stored artifacts",
+		"a push is refused: 409 Conflict"},
 	OrgRequestRate: {"org.request_rate", 1000, 1, 1_000_000,
 		"requests a second to the APIs for managing it, in bursts of two seconds' worth",
 		"the request is refused: HTTP 429, with the time after which to try again"},

@@ -41,6 +41,8 @@ func TestEveryPage(t *testing.T) {
 	a.Call("PUT", org+"/teams/crew", map[string]string{"role": "member"}, nil)
 
 	a.Call("POST", org+"/device-jobs", map[string]any{"action": "restart", "filter": map[string]any{}}, nil)
+	a.Push(s.Org, "firmware", "1.0", []byte("image"))
+	a.Call("POST", org+"/rollouts", map[string]any{"artifact": "firmware", "all": true}, nil)
 
 	all := consolePages(t)
 	pages := []string{"/?org=" + plain.ID, "/devices/many?do=lock&all=yes&org=" + s.Org}

@@ -1,6 +1,7 @@
 // A managed device and a managed gateway of the older SDK of the Watson IoT Platform
 // go through everything that they can be asked. Each message of device management is
 // noted in the order in which the client saw it.
+import { createHash } from "node:crypto";
 import { createRequire } from "node:module";
 import { event, params, Queue, report } from "./lib.mjs";
 
@@ -132,6 +133,27 @@ tests.rest = async () => {
     const gone = await mgmt.getDeviceManagementRequest(reqId).then(() => 200, (e) => (e.response ?? e).status);
     report(name, [now.status, all.results.map((r) => r.id === reqId), one.action, status.results.length, managed.supports.deviceActions, gone]);
   }
+};
+
+// A device that downloads what rollouts send it, and cannot install an image that says "bad".
+tests.rollout = async () => {
+  const device = make(sdk.IotfManagedDevice, params.device);
+  let image;
+  device.on("firmwareDownload", async (firmware) => {
+    device.changeState(1);
+    image = await (await fetch(firmware.uri)).text();
+    const forged = await fetch(firmware.uri + "x");
+    report("download", [firmware.version, image, createHash("sha256").update(image).digest("hex") === firmware.verifier, forged.status]);
+    report("link", firmware.uri);
+    device.changeState(2);
+  });
+  device.on("firmwareUpdate", () => {
+    device.changeUpdateState(1);
+    setImmediate(() => { device.changeState(0); device.changeUpdateState(image === "bad" ? 5 : 0); });
+  });
+  await open(device);
+  device.manage(3600, true, true);
+  await event(process.stdin.resume(), "data");
 };
 
 await tests[params.test]();

@@ -54,23 +54,30 @@ func (d *desk) useRemote(address string, flags ...string) {
 	d.keepmq("was deleted", append([]string{"restore", "--from", address, "--org", "plain1", "--data", "new"}, flags...)...)
 }
 
-func TestBackupToS3(t *testing.T) {
+// minio starts an S3 server that has a bucket named "bucket".
+func (d *desk) minio() (s3 *minio.Client, address, cert string) {
+	t, ctx := d.t, context.Background()
 	program, err := exec.LookPath("../../bin/test/minio/bin/minio")
 	if err != nil {
 		t.Skip("MinIO is missing; scripts/setup-test installs it")
 	}
-	d, ctx := newBackupDesk(t), context.Background()
-	address, cert := fmt.Sprint("127.0.0.1:", d.freePort()), filepath.Join(d.home, "public.crt")
+	address, cert = fmt.Sprint("127.0.0.1:", d.freePort()), filepath.Join(d.home, "public.crt")
 	d.must(exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=s3", "-addext", "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", d.home+"/private.key").Run())
 	c := exec.Command(program, "server", "--quiet", "--address", address, "--certs-dir", d.home, t.TempDir())
 	c.Env = []string{"HOME=" + d.home, "MINIO_ROOT_USER=tester", "MINIO_ROOT_PASSWORD=not-a-secret", "MINIO_BROWSER=off", "MINIO_UPDATE=off"}
 	d.daemon(c)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(d.read("public.crt")))
-	s3, err := minio.New(address, &minio.Options{Secure: true, Creds: credentials.NewStaticV4("tester", "not-a-secret", ""),
+	s3, err = minio.New(address, &minio.Options{Secure: true, Creds: credentials.NewStaticV4("tester", "not-a-secret", ""),
 		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}}})
 	d.must(err)
 	d.await("MinIO answers", func() bool { return s3.MakeBucket(ctx, "bucket", minio.MakeBucketOptions{}) == nil })
+	return s3, address, cert
+}
+
+func TestBackupToS3(t *testing.T) {
+	d, ctx := newBackupDesk(t), context.Background()
+	s3, address, cert := d.minio()
 	d.must(s3.EnableVersioning(ctx, "bucket"))
 
 	d.env = []string{"AWS_ACCESS_KEY_ID=tester", "AWS_SECRET_ACCESS_KEY=wrong"}

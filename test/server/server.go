@@ -7,6 +7,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -24,6 +25,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 // StartTime is how long a start may take on a busy machine.
@@ -242,6 +245,16 @@ func (s *Server) SignIn() *API {
 	a.Call(http.MethodPost, "/sign-in", map[string]string{"code": s.LoginCode}, &in)
 	a.token = in.Token
 	return a
+}
+
+// Push stores content as a version of an artifact.
+func (a *API) Push(org, name, version string, content []byte) {
+	a.s.t.Helper()
+	c := client.Client{Server: fmt.Sprint("https://localhost:", a.s.HTTPSPort), Token: a.token, HTTP: a.client}
+	x := client.Artifact{Name: name, Version: version, Size: int64(len(content)), SHA256: fmt.Sprintf("%x", sha256.Sum256(content))}
+	if _, err := c.PushArtifact(context.Background(), org, x, bytes.NewReader(content)); err != nil {
+		a.s.t.Fatalf("push %s@%s: %v", name, version, err)
+	}
 }
 
 // Token returns the access token.

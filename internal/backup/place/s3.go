@@ -22,6 +22,15 @@ type bucket struct {
 	name, prefix string
 }
 
+// S3Client returns a client for the endpoint of a, for objects too large for a Place.
+func S3Client(a Access) (*minio.Client, error) {
+	p, err := openS3(a, "", "")
+	if err != nil {
+		return nil, err
+	}
+	return p.(bucket).client, nil
+}
+
 func openS3(a Access, name, prefix string) (Place, error) {
 	endpoint, err := url.Parse(cmp.Or(a.Endpoint, "https://s3.amazonaws.com"))
 	if err != nil || endpoint.Scheme != "https" {

@@ -46,6 +46,7 @@ The token is read from standard input (--token-stdin), from a file
 	f.DurationVar(&c.Interval, "interval", 2*time.Second, "time between two readings of this machine's own sensors")
 	f.Int64Var(&c.Spool, "spool", edge.DefaultSpool>>20, "how many MiB of readings are kept while the server is away")
 	f.BoolVar(&untilEOF, "until-eof", false, "stop when standard input ends, as it does when the program that started this one is gone")
+	updateFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		ctx, stop := context.WithCancel(cmd.Context())
 		defer stop()
@@ -64,7 +65,7 @@ The token is read from standard input (--token-stdin), from a file
 		c.Enrolled = func(id edge.Identity) {
 			fmt.Fprintf(cmd.OutOrStdout(), "This is %s. Its sensors are read every %v; Ctrl-C stops.\n", id.ClientID(), c.Interval)
 		}
-		if err := edge.Run(ctx, c); ctx.Err() == nil {
+		if err := runUpdating(ctx, cmd, c); ctx.Err() == nil {
 			return err
 		}
 		return nil //nolint:nilerr // an interrupted start is a stop like any other

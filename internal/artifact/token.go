@@ -1,0 +1,148 @@
+package artifact
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"net/netip"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+const maxTokens = 1000 // of an organisation
+
+// TokenTerms are the limits of a download token.
+type TokenTerms struct {
+	Label        string    `json:"label,omitempty" doc:"Who or what it is for."`
+	Names        string    `json:"names,omitempty" doc:"Comma-separated patterns, such as firmware or pump-*@2.*. Default: all."`
+	MaxDownloads int64     `json:"max_downloads,omitempty" doc:"Default: any number."`
+	Expires      time.Time `json:"expires,omitzero" doc:"Default: never."`
+}
+
+// A DownloadToken lets somebody without an account download artifacts.
+type DownloadToken struct {
+	ID string `json:"id"`
+	TokenTerms
+	Downloads int64     `json:"downloads"`
+	Created   time.Time `json:"created"`
+}
+
+const selectTokens = `SELECT id, label, names, max_downloads, expires_at, downloads, created_at FROM artifact_token WHERE org = $1 `
+
+func (t *DownloadToken) fields() []any {
+	return []any{&t.ID, &t.Label, &t.Names, &t.MaxDownloads, store.Time(&t.Expires), &t.Downloads, store.Time(&t.Created)}
+}
+
+func (t TokenTerms) patterns() []string {
+	return strings.Fields(strings.ReplaceAll(cmp.Or(t.Names, "*"), ",", " "))
+}
+
+func (t TokenTerms) check(now time.Time) error {
+	for _, p := range t.patterns() {
+		name, version := Split(strings.ReplaceAll(p, "*", "x"))
+		if CheckName("", name) != nil || CheckName("", version) != nil {
+			return errs.E(errs.Invalid, "names: %.70q must be NAME or NAME@VERSION, with * for any characters", p)
+		}
+	}
+	switch {
+	case t.MaxDownloads < 0:
+		return errs.E(errs.Invalid, "downloads must be 1 or more, or left out")
+	case !t.Expires.IsZero() && (!t.Expires.After(now) || t.Expires.Year() > 9000):
+		return errs.E(errs.Invalid, "the token must expire in the future and before the year 9000, not at %s", t.Expires.UTC().Format(time.RFC3339))
+	}
+	return cmp.Or(checkLine("label", t.Label, 100), checkLine("names", t.Names, 1000))
+}
+
+// Covers refuses a version that the token is not for. Latest passes only where all
+// versions do.
+func (t TokenTerms) Covers(name, version string) error {
+	if slices.ContainsFunc(t.patterns(), func(p string) bool {
+		names, versions, _ := strings.Cut(p, "@")
+		sameName, _ := path.Match(names, name)
+		sameVersion, _ := path.Match(versions, version)
+		return sameName && (versions == "" || versions == "*" || sameVersion && version != Latest)
+	}) {
+		return nil
+	}
+	return errs.E(errs.Denied, "this token is only for %s", t.Names)
+}
+
+func (s *Service) hash(org auth.OrgID, token secret.String) []byte {
+	return s.Ring.MAC("artifact token", []byte(org), []byte(token.Reveal()))
+}
+
+// CreateToken makes a token. Only its hash is stored.
+func (s *Service) CreateToken(ctx context.Context, a registry.Actor, org auth.OrgID, terms TokenTerms) (DownloadToken, secret.String, error) {
+	t := DownloadToken{ID: strings.ToLower(rand.Text()[:10]), TokenTerms: terms, Created: s.Now().UTC()}
+	if err := cmp.Or(s.May(ctx, a, org, permission.ArtifactRead), terms.check(t.Created)); err != nil {
+		return t, secret.String{}, err
+	}
+	token := secret.New("kmqdl_" + rand.Text())
+	return t, token, s.change(ctx, a, org, func(tx *store.Tx) error {
+		var n int
+		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM artifact_token WHERE org = $1`, org).Scan(&n); err != nil || n >= maxTokens {
+			return cmp.Or(err, errs.E(errs.Conflict, "an organisation may have %d download tokens; delete old ones", maxTokens))
+		}
+		_, err := tx.ExecContext(ctx, `INSERT INTO artifact_token (org, id, hash, label, names, max_downloads, expires_at, created_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`,
+			org, t.ID, s.hash(org, token), t.Label, t.Names, t.MaxDownloads, max(t.Expires.UnixMicro(), 0), t.Created.UnixMicro())
+		return cmp.Or(err, a.Record(ctx, tx, org, "artifact_token.create", t.ID, map[string]any{"label": t.Label, "names": t.Names, "downloads": t.MaxDownloads, "expires": t.Expires}))
+	})
+}
+
+// Tokens lists the tokens, newest first.
+func (s *Service) Tokens(ctx context.Context, a registry.Actor, org auth.OrgID) (all []DownloadToken, err error) {
+	if err := s.May(ctx, a, org, permission.ArtifactRead); err != nil {
+		return nil, err
+	}
+	err = s.view(ctx, org, func(tx *store.Tx) error {
+		all, err = store.Collect(ctx, tx, (*DownloadToken).fields, selectTokens+`ORDER BY created_at DESC`, org)
+		return err
+	})
+	return all, err
+}
+
+// DeleteToken revokes a token, which also ends its running downloads.
+func (s *Service) DeleteToken(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+	return s.change(ctx, a, org, func(tx *store.Tx) error {
+		gone, err := store.Column[string](ctx, tx, `DELETE FROM artifact_token WHERE org = $1 AND id = $2 RETURNING id`, org, strings.ToLower(clip.Line(id, 40)))
+		if len(gone) == 0 {
+			return cmp.Or(err, errs.E(errs.NotFound, "download token %.10q not found; keepmq artifact token list shows the IDs", id))
+		}
+		return a.Record(ctx, tx, org, "artifact_token.delete", gone[0], nil)
+	})
+}
+
+// Authenticate returns a token that is valid now. Serve checks whether it is used up.
+func (s *Service) Authenticate(ctx context.Context, org auth.OrgID, token secret.String, from netip.Addr) (t DownloadToken, err error) {
+	var found []DownloadToken
+	err = s.view(ctx, org, func(tx *store.Tx) error {
+		found, err = store.Collect(ctx, tx, (*DownloadToken).fields, selectTokens+`AND hash = $2`, org, s.hash(org, token))
+		return err
+	})
+	if len(found) == 0 {
+		return t, cmp.Or(err, errs.E(errs.Unauthenticated, "the download token is wrong or was deleted"))
+	}
+	if t = found[0]; !t.Expires.IsZero() && !s.Now().Before(t.Expires) {
+		return t, errs.E(errs.Denied, "the download token expired at %s; ask for a new one", t.Expires.Format(time.RFC3339))
+	}
+	return t, s.Registry.AdmitLink(ctx, auth.Principal{Org: org, Kind: auth.Anonymous}, from)
+}
+
+// spend counts one download against a token.
+func spend(ctx context.Context, tx *store.Tx, org auth.OrgID, t DownloadToken) error {
+	const q = `UPDATE artifact_token SET downloads = downloads + 1 WHERE org = $1 AND id = $2 AND (max_downloads = 0 OR downloads < max_downloads) RETURNING id`
+	if spent, err := store.Column[string](ctx, tx, q, org, t.ID); len(spent) == 0 {
+		return cmp.Or(err, errs.E(errs.Denied, "the download token is used up (%d of %[1]d downloads); ask for a new one", t.MaxDownloads))
+	}
+	return nil
+}

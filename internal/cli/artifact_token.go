@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
+)
+
+func artifactToken(e *env) *cobra.Command {
+	return group("token", "Tokens that allow downloads without an account", artifactTokenCreate(e), artifactTokenList(e),
+		alias("revoke", deletion(e, "download token", "delete ID", "Revoke a token, and end its downloads", "artifact-tokens")))
+}
+
+// parseUntil reads a last day, a time, or how long from now.
+func parseUntil(text string, now time.Time) (time.Time, error) {
+	if last, err := time.ParseInLocation(time.DateOnly, text, now.Location()); err == nil {
+		return last.AddDate(0, 0, 1).Add(-time.Second), nil
+	}
+	if life := seconds(0); life.Set(text) == nil {
+		return now.Add(time.Duration(life) * time.Second), nil
+	}
+	return parseTime(text, now)
+}
+
+func tokenLimits(used, most int64, expires time.Time) (downloads, until string) {
+	downloads, until = fmt.Sprint(used, " of ", most), day(expires)
+	if most == 0 {
+		downloads = fmt.Sprint(used, ", no limit")
+	}
+	if expires.IsZero() {
+		until = "never"
+	}
+	return downloads, until
+}
+
+func artifactTokenCreate(e *env) *cobra.Command {
+	var in client.TokenTerms
+	var until string
+	var names []string
+	c := &cobra.Command{
+		Use: "create [LABEL]", Short: "Create a token; it is shown once", Args: args(0, 1),
+		Example: "  keepmq artifact token create --downloads 100 --until 2027-06-30\n  keepmq artifact token create \"Acme Ltd\" --names 'pump-*@2.*' --until 30d",
+		RunE: e.withOrg(func(c orgCall, a []string) (err error) {
+			in.Label, in.Names = first(a...), strings.Join(names, ",")
+			if c.Flags().Changed("downloads") && in.MaxDownloads < 1 || c.Flags().Changed("names") && in.Names == "" {
+				return usage(c.Command, "--downloads must be 1 or more, and --names not empty; leave them out for no limit")
+			}
+			if c.Flags().Changed("until") {
+				if in.Expires, err = parseUntil(until, time.Now()); err != nil {
+					return usage(c.Command, "--until must be a date such as 2027-06-30, a time such as 2027-06-30T12:00:00Z, or a duration such as 30d")
+				}
+			}
+			return one(c.Context(), e, c.remote, http.MethodPost, c.path+"/artifact-tokens", in, func(t client.NewDownloadToken) error {
+				downloads, expires := tokenLimits(0, t.MaxDownloads, t.Expires)
+				return e.facts("ID", t.ID, "Token", t.Token, "Names", first(t.Names, "all"), "Downloads", downloads, "Expires", expires,
+					"URL", c.remote.server+"/ota/"+c.org+"/files/NAME/VERSION?token="+t.Token)
+			})
+		}),
+	}
+	c.Flags().Int64Var(&in.MaxDownloads, "downloads", 0, "allow this many downloads (default: any number)")
+	c.Flags().StringVar(&until, "until", "", "the last day, a time, or a duration such as 30d (default: no end)")
+	c.Flags().StringSliceVar(&names, "names", nil, "allow only these, as NAME or NAME@VERSION with * for any characters")
+	return c
+}
+
+func artifactTokenList(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List the tokens", Args: args(0, 0),
+		RunE: e.withOrg(func(c orgCall, _ []string) error {
+			return showAll(c.Context(), e, c.remote, c.path+"/artifact-tokens", []string{"ID", "LABEL", "NAMES", "DOWNLOADS", "EXPIRES"}, func(t client.DownloadToken) []string {
+				downloads, expires := tokenLimits(t.Downloads, t.MaxDownloads, t.Expires)
+				return []string{t.ID, t.Label, first(t.Names, "all"), downloads, expires}
+			})
+		}),
+	}
+}

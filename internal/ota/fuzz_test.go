@@ -1,0 +1,21 @@
+package ota
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/errs"
+)
+
+func FuzzResults(f *testing.F) {
+	f.Add("\ufeff" + `{"version":"1","status":"Failure","reason":"no"}`)
+	f.Add(`{"status":{"execution":"closed","result":{"finished":"failure"},"details":["no"]}}`)
+	f.Fuzz(func(t *testing.T, body string) {
+		if x, err := parseReport(strings.NewReader(body)); err == nil && x.Version == "" || err != nil && errs.CodeOf(err) != errs.Invalid {
+			t.Errorf("report: %+v, %v", x, err)
+		}
+		if _, final, err := parseFeedback(strings.NewReader(body)); err != nil && (final || errs.CodeOf(err) != errs.Invalid) {
+			t.Errorf("feedback: %v, %v", final, err)
+		}
+	})
+}

@@ -1,0 +1,40 @@
+// An operator pushes a file, hands out a link, starts a rollout, and watches a device fail.
+import { params, report } from "../clients/lib.mjs";
+import { browser, context, open, signIn, shot } from "./browser.mjs";
+
+const at = (path) => new URL(path, params.console).href;
+const page = await open(await context({ colorScheme: "light" }));
+const press = (name) => page.getByRole("button", { name, exact: true }).click();
+await signIn(page, params.signIn);
+
+await page.goto(at("/artifacts"));
+await page.fill("[name=name]", "firmware");
+await page.fill("[name=version]", "2.4.0");
+await page.setInputFiles("[name=file]", { name: "firmware.bin", mimeType: "application/octet-stream", buffer: Buffer.alloc(50_000) });
+await press("Push");
+await page.waitForSelector("#versions");
+await page.fill("[name=downloads]", "1");
+await press("Create token");
+const link = (await page.textContent(".secret code")).replace("NAME/VERSION", "firmware/2.4.0");
+report("downloads", [(await fetch(link)).status, (await fetch(link)).status]);
+await shot(page, "artifacts");
+
+await page.goto(at("/rollouts"));
+await page.fill("[name=type]", "sensor");
+await page.selectOption("[name=on_failure]", "halt");
+await shot(page, "rollouts");
+await press("Start rollout");
+await page.waitForSelector("#rollout");
+const update = at(`/ota/${params.org}/update/firmware`);
+const headers = { Authorization: "Basic " + btoa("sensor:sensor-1:" + params.token) };
+await fetch(update + "?version=2.3.0", { headers });
+await fetch(update, { method: "POST", headers, body: JSON.stringify({ version: "2.4.0", status: "failure", reason: "<b>the partition is too small" }) });
+await page.getByRole("cell", { name: "<b>the partition is too small" }).waitFor();
+report("devices", await page.locator("table .badge").allTextContents());
+await shot(page, "rollout");
+await page.setViewportSize({ width: 360, height: 800 });
+await shot(page, "rollout-phone");
+await press("Resume without failed devices");
+await page.getByRole("cell", { name: "Skipped" }).waitFor();
+report("resumed", await page.locator("table .badge").allTextContents());
+await browser.close();

@@ -1,0 +1,193 @@
+package clients
+
+import (
+	"crypto/ed25519"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/theupdateframework/go-tuf/v2/metadata/config"
+	"github.com/theupdateframework/go-tuf/v2/metadata/updater"
+
+	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/artifact/tuf"
+)
+
+// rollOut pushes a version of "firmware", starts its rollout, and returns the path of that.
+func (o *org) rollOut(t *testing.T, version, fallback string, image []byte) string {
+	t.Helper()
+	o.api.Push(o.id, "firmware", version, image)
+	var r keepmq.Rollout
+	o.call(t, http.MethodPost, o.path("/rollouts"), keepmq.Plan{Artifact: "firmware", All: true, Soak: "0s", Fallback: fallback}, &r)
+	return o.path("/rollouts/" + r.ID)
+}
+
+func (o *org) awaitRollout(t *testing.T, path, state, reason string) {
+	t.Helper()
+	eventually(t, func() error {
+		var r keepmq.Rollout
+		if o.call(t, http.MethodGet, path, nil, &r); r.State != state || !strings.Contains(r.Reason, reason) {
+			return fmt.Errorf("the rollout is %s (%s) with %v", r.State, r.Reason, r.Devices)
+		}
+		return nil
+	})
+}
+
+func succeeds(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRolloutToWatsonSDK(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	o := s.org(t, "iot-2")
+	account := o.sensors(t, "one")[0]
+	o.api.Push(o.id, "firmware", "1", []byte("old"))
+	path := o.rollOut(t, "2", "1", []byte("new")) // while the device is offline
+	d := node(t, s, map[string]any{"test": "rollout", "device": account}, "-r", "./point.cjs", "manage.mjs")
+	same(t, "download", compact(t, d.next("download")), `["2","new",true,403]`)
+	var link string
+	succeeds(t, json.Unmarshal(d.next("link"), &link))
+	o.awaitRollout(t, path, "done", "")
+
+	res, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: s.TLS(), DisableKeepAlives: true}}).Get(link)
+	succeeds(t, err)
+	defer res.Body.Close()
+	same(t, "a used link", res.StatusCode, "403")
+	for _, stored := range []string{"/requests", "/devices/sensor/one/management"} {
+		var text json.RawMessage
+		if o.call(t, http.MethodGet, o.path(stored), nil, &text); strings.Contains(string(text), link[len(link)-20:]) {
+			t.Errorf("%s holds the link's secret", stored)
+		}
+	}
+
+	o.call(t, http.MethodPost, path+"/control", keepmq.RolloutControl{Do: "back"}, nil)
+	same(t, "way back", compact(t, d.next("download")), `["1","old",true,403]`)
+	o.awaitRollout(t, path, "rolled_back", "")
+	o.awaitRollout(t, o.rollOut(t, "3", "", []byte("bad")), "rolled_back", "not one for this device")
+}
+
+// makeSWU writes update.swu, which installs the file "installed" in /tmp.
+const makeSWU = `set -e
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=vendor -keyout key.pem -out cert.pem \
+	-addext keyUsage=digitalSignature -addext extendedKeyUsage=emailProtection
+head -c 300000 /dev/urandom | tee expected >payload
+echo "software = { version = \"2\"; hardware-compatibility = [\"1\"];
+	files = ({ filename = \"payload\"; path = \"/tmp/installed\"; sha256 = \"$(sha256sum <payload | cut -c-64)\"; }); }" >sw-description
+openssl cms -sign -in sw-description -out sw-description.sig -signer cert.pem -inkey key.pem -outform DER -nosmimecap -binary
+printf '%s\n' sw-description sw-description.sig payload | cpio -o -H crc >update.swu
+cp "$1" ca.pem
+echo "globals: {}; suricatta: { cafile = \"ca.pem\"; };" >swupdate.cfg`
+
+func TestRolloutToSWUpdate(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	// SWUpdate's sockets have fixed names in /tmp, so it gets dir as its own /tmp.
+	isolated := func(args ...string) *exec.Cmd {
+		return exec.Command("unshare", append([]string{"-rm", "sh", "-c", `mount --bind "$0" /tmp && exec "$@"`, dir}, args...)...)
+	}
+	if out, err := isolated("true").CombinedOutput(); err != nil {
+		t.Skipf("SWUpdate needs a mount namespace: %v %s", err, out)
+	}
+	s := start(t)
+	o := s.org(t, "iot-2")
+	account := o.sensors(t, "one")[0]
+	build := exec.Command("bash", "-c", makeSWU, "bash", s.CAFile)
+	build.Dir, build.Stderr = dir, t.Output()
+	succeeds(t, build.Run())
+	image, err := os.ReadFile(filepath.Join(dir, "update.swu"))
+	succeeds(t, err)
+	boot := func(more string) (stop func()) {
+		c := isolated("stdbuf", "-oL", "swupdate", "-l", "2", "-f", "swupdate.cfg", "-k", "cert.pem", "-H", "board:1", "-B", "none", "-p", "touch reboot",
+			"-u", fmt.Sprintf("-u https://localhost:%d/hawkbit -t %s -i sensor:one -k %s%s", s.HTTPSPort, o.id, account.Password, more))
+		c.Dir, c.Stdout, c.Stderr, c.SysProcAttr = dir, t.Output(), t.Output(), &syscall.SysProcAttr{Setpgid: true}
+		c.Env = []string{"PATH=" + os.Getenv("PATH")}
+		succeeds(t, c.Start())
+		stop = sync.OnceFunc(func() {
+			_ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL)
+			_ = c.Wait()
+		})
+		t.Cleanup(stop)
+		return stop
+	}
+
+	path := o.rollOut(t, "2", "", image)
+	stop := boot("")
+	eventually(t, func() error { _, err := os.Stat(filepath.Join(dir, "reboot")); return err })
+	succeeds(t, exec.Command("cmp", dir+"/expected", dir+"/installed").Run())
+	stop()
+	stop = boot(" -c 2") // as after a good reboot
+	o.awaitRollout(t, path, "done", "")
+	stop()
+
+	image[len(image)-2000]++
+	path = o.rollOut(t, "3", "", image)
+	boot("")
+	o.awaitRollout(t, path, "rolled_back", "device one: ")
+}
+
+type withToken struct {
+	*http.Transport
+	token string
+}
+
+func (w withToken) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+w.token)
+	return w.Transport.RoundTrip(r)
+}
+
+// go-tuf's updater knows only the first root, and follows new versions, new keys and a quarantine.
+func TestTUFClient(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	o := s.org(t, "plain")
+	var keys []ed25519.PrivateKey
+	rotate := func() string {
+		var online keepmq.ArtifactKey
+		o.call(t, http.MethodPost, o.path("/artifact-keys"), nil, &online)
+		_, key, _ := ed25519.GenerateKey(nil)
+		keys = append([]ed25519.PrivateKey{key}, keys...)
+		root, err := tuf.NewRoot(int64(len(keys)), time.Now().AddDate(1, 0, 0), online.Public, keys...)
+		succeeds(t, err)
+		o.call(t, http.MethodPost, o.path("/artifact-roots"), keepmq.ArtifactRoot{Root: root}, nil)
+		return root
+	}
+	var token keepmq.NewDownloadToken
+	o.call(t, http.MethodPost, o.path("/artifact-tokens"), struct{}{}, &token)
+	base := fmt.Sprintf("https://localhost:%d/ota/%s", s.HTTPSPort, o.id)
+	c, err := config.New(base+"/tuf", []byte(rotate()))
+	succeeds(t, err)
+	c.LocalMetadataDir, c.LocalTargetsDir, c.RemoteTargetsURL = dir, dir, base+"/files"
+	succeeds(t, c.SetDefaultFetcherHTTPClient(&http.Client{Transport: withToken{&http.Transport{TLSClientConfig: s.TLS(), DisableKeepAlives: true}, token.Token}}))
+	fetch := func(target string) string {
+		u, err := updater.New(c)
+		succeeds(t, err)
+		succeeds(t, u.Refresh())
+		info, err := u.GetTargetInfo(target)
+		if err != nil {
+			return "unsigned"
+		}
+		_, content, err := u.DownloadTarget(info, "", "")
+		succeeds(t, err)
+		return string(content)
+	}
+	o.api.Push(o.id, "firmware", "1.0+a", []byte("one"))
+	same(t, "the first version", fetch("firmware/1.0+a"), "one")
+	rotate()
+	o.api.Push(o.id, "firmware", "2", []byte("two"))
+	same(t, "after new keys", fetch("firmware/2"), "two")
+	o.call(t, http.MethodPost, o.path("/artifacts/firmware/2/quarantine"), struct{}{}, nil)
+	same(t, "quarantined", fetch("firmware/2"), "unsigned")
+}
