@@ -19,6 +19,12 @@ build: ## build bin/keepmq
 build-pkcs11: ## the same, with signing keys in PKCS#11 tokens; needs a C compiler
 	@CGO_ENABLED=1 $(GO) build -tags pkcs11 -buildvcs=auto -ldflags '-s -w' -o bin/keepmq ./cmd/keepmq
 
+.PHONY: edge
+edge: ## build the edge agent alone: bin/keepmq-edge-arm, -arm64 and -amd64
+	@for arch in arm arm64 amd64; do \
+		GOOS=linux GOARCH=$$arch GOARM=6 $(GO) build -buildvcs=auto -ldflags '-s -w' -o bin/keepmq-edge-$$arch ./cmd/keepmq-edge || exit; \
+	done
+
 .PHONY: run
 run: build ## start a server, with this machine as its first edge device
 	@./bin/keepmq serve --data $(DATA) --edge

@@ -42,6 +42,12 @@ func (c *Client) AddIncidentNote(ctx context.Context, id string, q AddIncidentNo
 	return out, err
 }
 
+// ApproveTunnel: consent to a tunnel.
+func (c *Client) ApproveTunnel(ctx context.Context, org string, id string) (out Tunnel, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/tunnels/"+url.PathEscape(id)+"/approve", nil, &out)
+	return out, err
+}
+
 // AskSupport: request support access to an organisation.
 func (c *Client) AskSupport(ctx context.Context, org string, in NewSupport) (out Support, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/support", in, &out)
@@ -82,6 +88,11 @@ func (c *Client) CloseIncident(ctx context.Context, id string, q CloseIncidentQu
 	}
 	err = c.Do(ctx, "POST", "/incidents/"+url.PathEscape(id)+"/close"+"?"+v.Encode(), in, &out)
 	return out, err
+}
+
+// CloseTunnel: close a tunnel, or deny a request.
+func (c *Client) CloseTunnel(ctx context.Context, org string, id string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/tunnels/"+url.PathEscape(id), nil, nil)
 }
 
 // CompleteOrgServerCertificate: install the certificate for a signing request.
@@ -202,6 +213,12 @@ func (c *Client) CreateDownloadToken(ctx context.Context, org string, in TokenTe
 	return out, err
 }
 
+// CreateEdgeVersion: check a configuration, and send it to the device.
+func (c *Client) CreateEdgeVersion(ctx context.Context, org string, device string, in EdgeConfiguration) (out EdgeVersion, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/versions", in, &out)
+	return out, err
+}
+
 // CreateEnrolment: create a one-time enrolment token for a device.
 func (c *Client) CreateEnrolment(ctx context.Context, org string, typ string, id string, in NewEnrolment) (out Enrolment, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/enrolments", in, &out)
@@ -277,6 +294,12 @@ func (c *Client) CreateSignInCode(ctx context.Context, in NewSignInCode) (out Si
 // CreateTrace: trace the packets of chosen clients.
 func (c *Client) CreateTrace(ctx context.Context, org string, in TraceChoice) (out Trace, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/traces", in, &out)
+	return out, err
+}
+
+// CreateTunnel: request a tunnel through an edge device.
+func (c *Client) CreateTunnel(ctx context.Context, org string, in TunnelRequest) (out Tunnel, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/tunnels", in, &out)
 	return out, err
 }
 
@@ -464,6 +487,12 @@ func (c *Client) DeleteUser(ctx context.Context, org string, name string) error 
 // DeleteWebhook: delete a webhook and its pending deliveries.
 func (c *Client) DeleteWebhook(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id), nil, nil)
+}
+
+// DiscoverEdgeSources: have a device find what it can read.
+func (c *Client) DiscoverEdgeSources(ctx context.Context, org string, device string, in EdgeSearch) (out EdgeConfiguration, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/discover", in, &out)
+	return out, err
 }
 
 // Disown: report activity as someone else's; this ends all sessions and sends a reset link.
@@ -766,6 +795,27 @@ func (c *Client) GetDeviceManagement(ctx context.Context, org string, typ string
 	return out, err
 }
 
+// GetEdgeDeviceQuery chooses what GetEdgeDevice does; what is empty is left out.
+type GetEdgeDeviceQuery struct {
+	Values bool // The current values too.
+}
+
+// GetEdgeDevice: show what an edge device runs, and its problems.
+func (c *Client) GetEdgeDevice(ctx context.Context, org string, device string, q GetEdgeDeviceQuery) (out EdgeDevice, err error) {
+	v := url.Values{}
+	if q.Values {
+		v.Set("values", "true")
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// GetEdgeVersion: show a version of a device's configuration.
+func (c *Client) GetEdgeVersion(ctx context.Context, org string, device string, number string) (out EdgeVersion, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/versions/"+url.PathEscape(number), nil, &out)
+	return out, err
+}
+
 // GetGroup: show a resource group.
 func (c *Client) GetGroup(ctx context.Context, org string, group string) (out Group, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/groups/"+url.PathEscape(group), nil, &out)
@@ -904,6 +954,18 @@ func (c *Client) GetService(ctx context.Context, org string, service string) (ou
 // GetTeam: show a team.
 func (c *Client) GetTeam(ctx context.Context, org string, team string) (out Team, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/teams/"+url.PathEscape(team), nil, &out)
+	return out, err
+}
+
+// GetTunnel: show a tunnel.
+func (c *Client) GetTunnel(ctx context.Context, org string, id string) (out Tunnel, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/tunnels/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetTunnelPolicy: show the rules for tunnels.
+func (c *Client) GetTunnelPolicy(ctx context.Context, org string) (out TunnelPolicy, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/tunnel-policy", nil, &out)
 	return out, err
 }
 
@@ -1340,6 +1402,31 @@ func (c *Client) ListDownloads(ctx context.Context, org string, q ListDownloadsQ
 		v.Set("version", q.Version)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-downloads"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListEdgeDevicesQuery chooses what ListEdgeDevices does; what is empty is left out.
+type ListEdgeDevicesQuery struct {
+	Limit int64  // How many at most.
+	After string // The next of the page before; absent for the first.
+}
+
+// ListEdgeDevices: list edge devices.
+func (c *Client) ListEdgeDevices(ctx context.Context, org string, q ListEdgeDevicesQuery) (out ListEdgeDevice, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListEdgeVersions: list the versions of a device's configuration.
+func (c *Client) ListEdgeVersions(ctx context.Context, org string, device string) (out ListEdgeVersion, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/versions", nil, &out)
 	return out, err
 }
 
@@ -1802,6 +1889,12 @@ func (c *Client) ListTraces(ctx context.Context, org string) (out ListTrace, err
 	return out, err
 }
 
+// ListTunnels: list current and recent tunnels.
+func (c *Client) ListTunnels(ctx context.Context, org string) (out ListTunnel, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/tunnels", nil, &out)
+	return out, err
+}
+
 // ListTypeLimits: show the limits of a device type.
 func (c *Client) ListTypeLimits(ctx context.Context, org string, typ string) (out ListLimit, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/types/"+url.PathEscape(typ)+"/limits", nil, &out)
@@ -1971,6 +2064,12 @@ func (c *Client) PutSignInProvider(ctx context.Context, org string, name string,
 // PutTeam: create a team, or change its permissions.
 func (c *Client) PutTeam(ctx context.Context, org string, team string, in TeamGives) (out Team, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/teams/"+url.PathEscape(team), in, &out)
+	return out, err
+}
+
+// PutTunnelPolicy: set the rules for tunnels, and close those that break them.
+func (c *Client) PutTunnelPolicy(ctx context.Context, org string, in TunnelPolicy) (out TunnelPolicy, err error) {
+	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/tunnel-policy", in, &out)
 	return out, err
 }
 

@@ -674,6 +674,91 @@ type DownloadToken struct {
 	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
 }
 
+// EdgeConfiguration is as the API has it.
+type EdgeConfiguration struct {
+	Comment string `json:"comment,omitzero"`
+	Text    string `json:"text"` // YAML, at most 256 KiB.
+}
+
+// EdgeDevice is as the API has it.
+type EdgeDevice struct {
+	Agent    string        `json:"agent,omitzero"`    // Its version and platform.
+	Allow    []string      `json:"allow,omitzero"`    // The targets that the device lets tunnels reach.
+	Device   string        `json:"device"`            // TYPE:ID.
+	Gaps     []EdgeGap     `json:"gaps,omitzero"`     // The last 20.
+	Online   bool          `json:"online"`            // If not, the rest is from its last report.
+	Problems []EdgeProblem `json:"problems,omitzero"` // At most 100.
+	Progress string        `json:"progress"`          // Of the wanted version.
+	Reason   string        `json:"reason,omitzero"`   // Why it was rolled back.
+	Reported time.Time     `json:"reported,omitzero"`
+	Running  int64         `json:"running"`         // The version it runs; 0: none.
+	Uplink   EdgeUplink    `json:"uplink,omitzero"` // Only of one device that is online.
+	Values   []EdgeValue   `json:"values,omitzero"` // Likewise, if asked for; needs event:receive.
+	Wanted   int64         `json:"wanted"`          // The version it should run; 0: none.
+}
+
+// EdgeGap is as the API has it.
+type EdgeGap struct {
+	From     time.Time `json:"from"`
+	Readings int64     `json:"readings"`
+	Reason   string    `json:"reason"`
+	To       time.Time `json:"to"`
+}
+
+// EdgeProblem is as the API has it.
+type EdgeProblem struct {
+	Place   string    `json:"place"`          // The address, register, node or topic.
+	Point   string    `json:"point,omitzero"` // Absent if the whole source fails.
+	Problem string    `json:"problem"`
+	Since   time.Time `json:"since"`
+	Source  string    `json:"source"`
+}
+
+// EdgeSearch is as the API has it.
+type EdgeSearch struct {
+	Addresses     []string `json:"addresses,omitzero"` // Addresses of sources, or hosts and networks to search for them. Default: the device and its USB serial ports.
+	Baud          int64    `json:"baud,omitzero"`
+	CAFile        string   `json:"ca_file,omitzero"`
+	ListenSeconds int64    `json:"listen_seconds,omitzero"` // How long to listen to an MQTT broker. Default: 10.
+	Parity        string   `json:"parity,omitzero"`
+	PasswordFile  string   `json:"password_file,omitzero"`
+	Registers     string   `json:"registers,omitzero"` // Modbus addresses. Default: 0-199.
+	Security      string   `json:"security,omitzero"`  // For OPC UA. Default: the best on offer.
+	StopBits      int64    `json:"stop_bits,omitzero"`
+	Units         string   `json:"units,omitzero"` // Modbus units, as in 1-10. Default: 1.
+	Username      string   `json:"username,omitzero"`
+}
+
+// EdgeUplink is as the API has it.
+type EdgeUplink struct {
+	Connected  bool      `json:"connected"`
+	Error      string    `json:"error,omitzero"`
+	Since      time.Time `json:"since"`
+	SpoolBytes int64     `json:"spool_bytes"`
+	SpoolLimit int64     `json:"spool_limit"`
+	Waiting    int64     `json:"waiting"` // Readings that the server does not have yet.
+}
+
+// EdgeValue is as the API has it.
+type EdgeValue struct {
+	Bad     bool      `json:"bad,omitzero"` // The value is stale, or was not recorded; a problem says why.
+	Channel string    `json:"channel"`
+	Time    time.Time `json:"time"`
+	Unit    string    `json:"unit,omitzero"`
+	Value   string    `json:"value"`
+}
+
+// EdgeVersion is as the API has it.
+type EdgeVersion struct {
+	Comment   string    `json:"comment,omitzero"`
+	Created   time.Time `json:"created"`
+	CreatedBy string    `json:"created_by"`
+	Number    int64     `json:"number"`
+	Outcome   string    `json:"outcome,omitzero"` // Absent until the device has tried it.
+	Reason    string    `json:"reason,omitzero"`  // Why it was rolled back.
+	Text      string    `json:"text,omitzero"`    // YAML. Lists leave it out.
+}
+
 // EndingCertificate is as the API has it.
 type EndingCertificate struct {
 	Asked      time.Time `json:"asked,omitzero"` // When that was.
@@ -1095,6 +1180,18 @@ type ListDownloadToken struct {
 	Next  string          `json:"next,omitzero"` // For after, to get the next page; absent on the last.
 }
 
+// ListEdgeDevice is as the API has it.
+type ListEdgeDevice struct {
+	Items []EdgeDevice `json:"items"`         // In the order of their names, or of time.
+	Next  string       `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
+// ListEdgeVersion is as the API has it.
+type ListEdgeVersion struct {
+	Items []EdgeVersion `json:"items"`         // In the order of their names, or of time.
+	Next  string        `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
 // ListEndingCertificate is as the API has it.
 type ListEndingCertificate struct {
 	Items []EndingCertificate `json:"items"`         // In the order of their names, or of time.
@@ -1297,6 +1394,12 @@ type ListTeam struct {
 type ListTrace struct {
 	Items []Trace `json:"items"`         // In the order of their names, or of time.
 	Next  string  `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+}
+
+// ListTunnel is as the API has it.
+type ListTunnel struct {
+	Items []Tunnel `json:"items"`         // In the order of their names, or of time.
+	Next  string   `json:"next,omitzero"` // For after, to get the next page; absent on the last.
 }
 
 // ListUser is as the API has it.
@@ -2303,6 +2406,37 @@ type TracePayload struct {
 	Bytes []byte `json:"bytes,omitzero"` // The first 4,096.
 	Shown bool   `json:"shown"`          // Whether its bytes may be seen.
 	Size  int64  `json:"size"`
+}
+
+// Tunnel is as the API has it.
+type Tunnel struct {
+	ApprovedBy  string    `json:"approved_by,omitzero"`
+	Device      string    `json:"device"`
+	Ending      string    `json:"ending,omitzero"` // Why it closed.
+	Ends        time.Time `json:"ends"`            // When it closed, or will if nothing else happens.
+	ID          string    `json:"id"`
+	Reason      string    `json:"reason,omitzero"`
+	Requested   time.Time `json:"requested"`
+	RequestedBy string    `json:"requested_by"` // As kind:org:id.
+	Requester   string    `json:"requester"`    // The same, by name.
+	Seconds     int64     `json:"seconds"`
+	State       string    `json:"state"`
+	Target      string    `json:"target"`
+}
+
+// TunnelPolicy is as the API has it.
+type TunnelPolicy struct {
+	Consent    bool  `json:"consent"`     // Each tunnel needs the approval of someone with org:write.
+	MaxSeconds int64 `json:"max_seconds"` // The longest life of a tunnel.
+}
+
+// TunnelRequest is as the API has it.
+type TunnelRequest struct {
+	Certificate string `json:"certificate"` // PEM of a new self-signed certificate. The device admits its key alone, once.
+	Device      string `json:"device"`      // ID or TYPE:ID.
+	Reason      string `json:"reason,omitzero"`
+	Seconds     int64  `json:"seconds,omitzero"` // The time limit. Default: an hour, or the policy's if that is less.
+	Target      string `json:"target"`           // HOST:PORT, as the device sees it.
 }
 
 // TypeChange is as the API has it.

@@ -32,6 +32,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/bridge"
+	"github.com/keepmq/keepmq/internal/edgehub"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/history/prom"
@@ -92,6 +93,8 @@ type Config struct {
 	LimitEvents func(auth.OrgID) []quota.Event
 	// Incidents investigates and contains stolen credentials.
 	Incidents *incident.Service
+	// Edge is the edge agents and their tunnels.
+	Edge *edgehub.Service
 	// History has the stored readings, and Alarms watches them.
 	History *history.Service
 	Alarms  *alarm.Service
@@ -137,6 +140,7 @@ type server struct {
 	usage       func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error)
 	clientUsage func(context.Context, auth.Principal) (map[quota.Limit]int64, error)
 	limitEvents func(auth.OrgID) []quota.Event
+	edge        *edgehub.Service
 	history     *history.Service
 	incidents   *incident.Service
 	artifacts   *artifact.Service
@@ -152,7 +156,7 @@ type server struct {
 // New returns the handler for /api/, /metrics, /healthz and /readyz.
 func New(c Config) http.Handler {
 	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, usageLog: c.UsageLog, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
-		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, history: c.History, alarms: c.Alarms, artifacts: c.Artifacts, rollouts: c.Rollouts, incidents: c.Incidents, backups: c.Backups, promql: prom.New(), numbers: c.Metrics}
+		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, edge: c.Edge, history: c.History, alarms: c.Alarms, artifacts: c.Artifacts, rollouts: c.Rollouts, incidents: c.Incidents, backups: c.Backups, promql: prom.New(), numbers: c.Metrics}
 	if s.ready == nil {
 		s.ready = func(context.Context) error { return nil }
 	}

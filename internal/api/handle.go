@@ -63,7 +63,7 @@ type nothing struct{}
 func register[I, O any](s *server, a huma.API, method, path, id, summary string, status int, secured bool, h handler[I, O]) {
 	op := huma.Operation{
 		OperationID: id, Method: method, Path: path, Summary: summary, DefaultStatus: status,
-		MaxBodyBytes: maxBody, BodyReadTimeout: maxTime, Tags: []string{tag(path)},
+		MaxBodyBytes: bodyLimit(path), BodyReadTimeout: maxTime, Tags: []string{tag(path)},
 		Errors: []int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound,
 			http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType,
 			http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusServiceUnavailable},
@@ -107,6 +107,7 @@ func tag(path string) string {
 		{"/orgs/{org}/recording", "history"}, {"/orgs/{org}/channels", "history"}, {"/orgs/{org}/readings", "history"}, {"/orgs/{org}/alarm", "alarms"}, {"/orgs/{org}/queues", "limits"},
 		{"/orgs/{org}/artifact", "artifacts"}, {"/orgs/{org}/rollouts", "rollouts"},
 		{"/orgs/{org}/revocations", "certificates"}, {"/orgs/{org}/authorities", "certificates"},
+		{"/orgs/{org}/edge", "edge"}, {"/orgs/{org}/tunnel", "edge"},
 		{"/orgs/{org}/types", "device types"}, {"/orgs/{org}/devices", "devices"}, {"/orgs/{org}/enrolments", "certificates"}, {"/orgs/{org}/requests", "device management"}, {"/orgs/{org}/action-bundles", "device management"}, {"/orgs/{org}/certificates", "certificates"}, {"/orgs/{org}/recovery", "certificates"}, {"/orgs/{org}/apps", "API keys"},
 		{"/orgs/{org}/users", "MQTT users"}, {"/orgs/{org}/credentials", "credentials"}, {"/orgs/{org}/teams", "teams"}, {"/orgs/{org}/services", "service accounts"}, {"/orgs/{org}/limit", "limits"},
 		{"/orgs/{org}/network", "networks and policies"}, {"/orgs/{org}/policies", "networks and policies"},

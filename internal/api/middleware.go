@@ -55,7 +55,7 @@ func (s *server) wrap(mux *http.ServeMux) http.Handler {
 		}
 		h, pattern := mux.Handler(r)
 		if r.Body != nil && pattern != pushRoute {
-			r.Body = http.MaxBytesReader(o, r.Body, maxBody)
+			r.Body = http.MaxBytesReader(o, r.Body, bodyLimit(pattern))
 		}
 		if pattern == "" {
 			unrouted(o, r, h)

@@ -5,6 +5,8 @@ import (
 	"reflect"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/keepmq/keepmq/internal/edge/link"
 )
 
 // routes is every route of the API. Operations of get, create, update, act, end
@@ -86,6 +88,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.letterRoutes(a)
 	s.monitorRoutes(a)
 	s.historyRoutes(mux, a)
+	s.edgeRoutes(mux, a)
 	s.incidentRoutes(a)
 	s.backupRoutes(a)
 	s.artifactRoutes(mux, a)
@@ -384,6 +387,26 @@ func (s *server) incidentRoutes(a huma.API) {
 	act(s, a, "/incidents/{id}/notes", "add-incident-note", "Add an internal note to the timeline", s.addIncidentNote)
 	act(s, a, "/incidents/{id}/close", "close-incident", "Close an incident", s.closeIncident)
 	get(s, a, "/incidents/{id}/report", "export-incident-report", "Download the signed report as a ZIP file", s.incidentReport)
+}
+
+// edgeRoutes are the routes of edge agents and of tunnels through them.
+func (s *server) edgeRoutes(mux *http.ServeMux, a huma.API) {
+	get(s, a, "/orgs/{org}/edge", "list-edge-devices", "List edge devices", s.listEdgeDevices)
+	get(s, a, "/orgs/{org}/edge/{device}", "get-edge-device", "Show what an edge device runs, and its problems", s.getEdgeDevice)
+	get(s, a, edgeVersions, "list-edge-versions", "List the versions of a device's configuration", s.listEdgeVersions)
+	create(s, a, edgeVersions, "create-edge-version", "Check a configuration, and send it to the device", s.createEdgeVersion)
+	get(s, a, edgeVersions+"/{number}", "get-edge-version", "Show a version of a device's configuration", s.getEdgeVersion)
+	act(s, a, "/orgs/{org}/edge/{device}/discover", "discover-edge-sources", "Have a device find what it can read", s.discoverEdgeSources)
+	mux.HandleFunc("GET "+link.Path, s.edgeLink)
+
+	get(s, a, "/orgs/{org}/tunnels", "list-tunnels", "List current and recent tunnels", s.listTunnels)
+	create(s, a, "/orgs/{org}/tunnels", "create-tunnel", "Request a tunnel through an edge device", s.createTunnel)
+	get(s, a, "/orgs/{org}/tunnels/{id}", "get-tunnel", "Show a tunnel", s.getTunnel)
+	act(s, a, "/orgs/{org}/tunnels/{id}/approve", "approve-tunnel", "Consent to a tunnel", s.approveTunnel)
+	remove(s, a, "/orgs/{org}/tunnels/{id}", "close-tunnel", "Close a tunnel, or deny a request", s.closeTunnel)
+	mux.HandleFunc("GET "+base+"/orgs/{org}/tunnels/{id}/stream", s.tunnelStream)
+	single(s, a, "/orgs/{org}/tunnel-policy", "get-tunnel-policy", "Show the rules for tunnels", s.getTunnelPolicy)
+	replace(s, a, "/orgs/{org}/tunnel-policy", "put-tunnel-policy", "Set the rules for tunnels, and close those that break them", s.putTunnelPolicy)
 }
 
 // historyRoutes are the routes of stored readings and alarms.

@@ -25,6 +25,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/ca"
+	"github.com/keepmq/keepmq/internal/edgehub"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
@@ -106,6 +107,7 @@ func start(t testing.TB) *fixture {
 	must(t, err)
 	s := httptest.NewUnstartedServer(api.Published(authority, logger, api.New(api.Config{
 		Registry: f.registry, Audit: log, Trace: traces, Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
+		Edge:      edgehub.New(edgehub.Config{DB: db, Registry: f.registry}),
 		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Registry: f.registry}),
 		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &reach.Service{Registry: f.registry, Now: time.Now}}),
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {

@@ -1,14 +1,125 @@
 package cli
 
 import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/edge/command"
+	edgelink "github.com/keepmq/keepmq/internal/edge/link"
 )
 
-// edgeCommand runs the agent on a device.
-func edgeCommand(*env) *cobra.Command {
-	cmd := command.Agent()
-	cmd.Args = args(0, 0)
+// edgeCommand runs the agent on a device. The commands below it manage agents.
+func edgeCommand(e *env) *cobra.Command {
+	cmd, check, password := command.Agent(), command.Check(), command.Password()
+	cmd.Args, check.Args, password.Args = args(0, 0), args(1, 1), args(0, 0)
+	cmd.AddCommand(check, password, command.Discover(e.discoverFrom), edgeConfigure(e), edgeRollback(e), edgeVersions(e), edgeShow(e),
+		edgeList(e), edgeStatus(e), edgeConnect(e), tunnelCommand(e))
 	return cmd
+}
+
+// onEdge returns the server, and the path of an edge device on it.
+func (e *env) onEdge(ctx context.Context, device string) (*remote, string, error) {
+	r, org, err := e.inOrg(ctx)
+	return r, join(org+"/edge", device), err
+}
+
+func (e *env) discoverFrom(ctx context.Context, device string, q edgelink.EdgeSearch) (string, error) {
+	var found client.EdgeConfiguration
+	r, path, err := e.onEdge(ctx, device)
+	if err == nil {
+		err = r.call(ctx, http.MethodPost, path+"/discover", q, &found)
+	}
+	lines := strings.Split(found.Text, "\n")
+	for i := range lines {
+		lines[i] = printable(lines[i])
+	}
+	return strings.Join(lines, "\n"), err
+}
+
+func edgeList(e *env) *cobra.Command {
+	var p page
+	c := &cobra.Command{
+		Use: "list", Short: "List the edge devices", Args: args(0, 0),
+		RunE: func(c *cobra.Command, _ []string) error {
+			r, org, err := e.inOrg(c.Context())
+			if err != nil {
+				return err
+			}
+			return show(c.Context(), e, r, org+"/edge", &p, []string{"DEVICE", "AGENT", "SHOULD RUN", "RUNS", "PROBLEMS"}, func(x client.EdgeDevice) []string {
+				return []string{x.Device, agentState(x), wantedVersion(x), edgeVersion(x.Running), strconv.Itoa(len(x.Problems))}
+			})
+		},
+	}
+	p.flags(c)
+	return c
+}
+
+func agentState(x client.EdgeDevice) string {
+	switch {
+	case x.Online:
+		return "online"
+	case x.Reported.IsZero():
+		return "never connected"
+	}
+	return "offline, last report " + day(x.Reported)
+}
+
+func edgeVersion(n int64) string {
+	if n == 0 {
+		return "no configuration"
+	}
+	return fmt.Sprint("version ", n)
+}
+
+func wantedVersion(x client.EdgeDevice) string {
+	return edgeVersion(x.Wanted) + map[string]string{"pending": " (pending)", "trial": " (on trial)", "rolled-back": " (rolled back)"}[x.Progress]
+}
+
+func edgeStatus(e *env) *cobra.Command {
+	var values bool
+	c := &cobra.Command{
+		Use: "status DEVICE", Short: "Show what a device runs, its problems and its backlog", Args: args(1, 1),
+		RunE: func(c *cobra.Command, a []string) error {
+			r, path, err := e.onEdge(c.Context(), a[0])
+			if err != nil {
+				return err
+			}
+			return one(c.Context(), e, r, http.MethodGet, fmt.Sprint(path, "?values=", values), nil, e.printEdge)
+		},
+	}
+	c.Flags().BoolVar(&values, "values", false, "show the current values too")
+	return c
+}
+
+func (e *env) printEdge(x client.EdgeDevice) error {
+	facts := []string{"Device", x.Device, "Agent", agentState(x), "Program", x.Agent, "Should run", wantedVersion(x), "Reason", x.Reason, "Runs", edgeVersion(x.Running)}
+	if u := x.Uplink; x.Online {
+		facts = append(facts, "Spool", fmt.Sprintf("%d readings waiting, %.1f of %d MiB used", u.Waiting, float64(u.SpoolBytes)/(1<<20), u.SpoolLimit>>20), "Cannot publish", u.Error)
+	}
+	facts = append(facts, "Remote access", first(strings.Join(x.Allow, ", "), "off"))
+	for _, g := range x.Gaps {
+		facts = append(facts, "Gap", fmt.Sprintf("%s to %s, %d readings lost: %s", day(g.From), day(g.To), g.Readings, g.Reason))
+	}
+	for _, p := range x.Problems {
+		facts = append(facts, "Problem", fmt.Sprintf("%s (%s): %s", strings.TrimSuffix(p.Source+"."+p.Point, "."), p.Place, p.Problem))
+	}
+	if err := e.facts(facts...); err != nil || len(x.Values) == 0 {
+		return err
+	}
+	var rows [][]string
+	for _, v := range x.Values {
+		if v.Value = strings.TrimSpace(v.Value + " " + v.Unit); v.Bad {
+			v.Value += " (bad)"
+		}
+		rows = append(rows, []string{v.Channel, v.Value, v.Time.Local().Format(time.DateTime)})
+	}
+	fmt.Fprintln(e.out)
+	return e.table([]string{"CHANNEL", "VALUE", "READ"}, rows)
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/ca"
+	"github.com/keepmq/keepmq/internal/edgehub"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
@@ -47,6 +48,8 @@ type Config struct {
 	Log      *slog.Logger
 	// Incidents investigates and contains stolen credentials.
 	Incidents *incident.Service
+	// Edge is the edge agents and their tunnels.
+	Edge *edgehub.Service
 	// History has the stored readings, and Alarms watches them.
 	History *history.Service
 	Alarms  *alarm.Service
@@ -88,6 +91,7 @@ type Config struct {
 }
 
 type server struct {
+	edge      *edgehub.Service
 	history   *history.Service
 	incidents *incident.Service
 	artifacts *artifact.Service
@@ -144,7 +148,7 @@ func newServer(c Config) (*server, error) {
 	if c.Reached == nil {
 		c.Reached = func() Server { return Server{Host: "localhost", MQTTPort: 8883, URL: "https://localhost:8443"} }
 	}
-	return &server{history: c.History, alarms: c.Alarms, artifacts: c.Artifacts, rollouts: c.Rollouts, incidents: c.Incidents, backups: c.Backups,
+	return &server{edge: c.Edge, history: c.History, alarms: c.Alarms, artifacts: c.Artifacts, rollouts: c.Rollouts, incidents: c.Incidents, backups: c.Backups,
 		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, usageLog: c.UsageLog, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
 		pages: pages, assets: assets, streams: streams{person: map[string]int{}}, writeIn: writeIn,
 		base: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, standings: c.Standings,

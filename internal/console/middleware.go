@@ -40,7 +40,9 @@ func (s *server) protect(next http.Handler) http.Handler {
 		if ownHost(r.Host) {
 			h.Set("Strict-Transport-Security", "max-age=31536000")
 		}
-		if r.Body != nil && r.URL.Path != uploadPath {
+		if r.Body != nil && r.URL.Path == "/edge" {
+			r.Body = http.MaxBytesReader(w, r.Body, maxEdgeForm)
+		} else if r.Body != nil && r.URL.Path != uploadPath {
 			r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 		}
 		next.ServeHTTP(w, r)

@@ -18,8 +18,8 @@ type navRow struct {
 // lacks lists the pages that a profile has no use for.
 var lacks = map[string][]string{
 	registry.ProfileIoT2:  {"/users", "/users/rules"},
-	registry.ProfilePlain: {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts"},
-	registry.ProfileHome:  {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/users/rules"},
+	registry.ProfilePlain: {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/tunnels"},
+	registry.ProfileHome:  {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/tunnels", "/users/rules"},
 }
 
 // navigation groups an organisation's pages by subject. The sidebar shows the subjects;
@@ -35,6 +35,8 @@ var navigation = []struct {
 		{"Groups", "/groups", permission.GroupRead},
 		{"Jobs", "/devices/jobs", permission.DeviceRead},
 		{"Rollouts", "/rollouts", permission.DeviceRead},
+		{"Edge", "/edge", permission.DeviceRead},
+		{"Remote access", "/tunnels", permission.DeviceRead},
 		{"MQTT users", "/users", permission.UserRead},
 		{"Shared rules", "/users/rules", permission.RuleRead},
 		{"Artifacts", "/artifacts", permission.ArtifactRead},

@@ -16,7 +16,7 @@ var subjects = []struct {
 	Set   permission.Set
 }{
 	{"Devices", permission.Of(permission.TypeRead, permission.TypeWrite, permission.DeviceRead, permission.DeviceWrite, permission.DeviceCredential,
-		permission.DeviceManage, permission.GroupRead, permission.GroupWrite, permission.CredentialRead)},
+		permission.DeviceManage, permission.DeviceConnect, permission.GroupRead, permission.GroupWrite, permission.CredentialRead)},
 	{"Artifacts", permission.Of(permission.ArtifactRead, permission.ArtifactWrite)},
 	{"Messages", permission.Of(permission.EventPublish, permission.EventReceive, permission.CommandPublish, permission.CommandReceive, permission.MonitorReceive)},
 	{"Applications and MQTT users", permission.Of(permission.ApplicationRead, permission.ApplicationWrite, permission.UserRead, permission.UserWrite,

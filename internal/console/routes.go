@@ -132,6 +132,10 @@ func (s *server) peopleRoutes(mux *http.ServeMux) {
 // fleetRoutes are the routes about devices, API keys and MQTT users.
 func (s *server) fleetRoutes(mux *http.ServeMux) {
 	mux.Handle("GET /devices", s.person(s.devices))
+	mux.Handle("GET /edge", s.person(s.edgePage))
+	mux.Handle("POST /edge", s.person(s.configureEdge))
+	mux.Handle("GET /tunnels", s.person(s.tunnelsPage))
+	mux.Handle("POST /tunnels", s.person(s.changeTunnels))
 	mux.Handle("GET /devices/new", s.person(s.newDevice))
 	mux.Handle("POST /devices/new", s.person(s.makeDevice))
 	mux.Handle("GET /devices/types", s.person(s.types))

@@ -28,6 +28,7 @@ import (
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/console"
+	"github.com/keepmq/keepmq/internal/edgehub"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/fleet"
@@ -126,6 +127,7 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
 	must(t, err)
 	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
+		Edge:      edgehub.New(edgehub.Config{DB: db, Registry: f.registry}),
 		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Registry: f.registry}),
 		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &reach.Service{Registry: f.registry, Now: time.Now}}),
 		Bridges:   bridge.New(bridge.Config{Registry: f.registry, Log: log}), // never run, so nothing is dialled

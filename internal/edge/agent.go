@@ -2,10 +2,11 @@
 // sensors, and brings the readings to the server.
 //
 // What it promises: the device's key is made on the device and never leaves
-// it. A reading that was kept on disk reaches the server once, in order and
+// it. A reading that was kept on disk reaches the server once and
 // with its original time, however often the connection, the process or the
 // power fails; what could not be kept is counted, and the count is reported as
-// a reading of the source "dropped". There is no connection without TLS.
+// a reading of the source "dropped". Readings arrive in order, unless the
+// configuration lets live ones overtake a backlog. Every connection to the server has TLS.
 package edge
 
 import (
@@ -24,6 +25,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/client"
 	"github.com/keepmq/keepmq/internal/edge/sources"
+	"github.com/keepmq/keepmq/internal/edge/tunnel"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/secret"
@@ -53,6 +55,12 @@ type Config struct {
 	Spool    int64         // bytes; 0: DefaultSpool
 	Sources  []sources.Source
 	Log      *slog.Logger
+	// Allow is what tunnels may reach; see tunnel.ParseAllowList. The server cannot change it.
+	Allow []string
+	// Page is the address of the local page; "": nothing listens.
+	Page string
+	// NoRemoteConfig refuses new configurations and searches from the server.
+	NoRemoteConfig bool
 	// Enrolled is told who the device is, before it first connects; may be nil.
 	Enrolled func(Identity)
 	// Update, if set, runs beside the agent, with the address of its updates and a client
@@ -71,6 +79,9 @@ func (c Config) validate() error {
 	}
 	if c.Spool < minSpool {
 		bad = append(bad, fmt.Errorf("the spool has %d bytes and needs %d at least", c.Spool, minSpool))
+	}
+	if _, err := tunnel.ParseAllowList(c.Allow); err != nil {
+		bad = append(bad, err)
 	}
 	if err := errors.Join(bad...); err != nil {
 		return errs.Wrap(errs.Invalid, err, "the agent cannot start")
@@ -190,7 +201,7 @@ func (d *device) certificate(ctx context.Context, key *ecdsa.PrivateKey, c Confi
 	return nil, &Problem{"this device is not enrolled, and there is no enrolment token", askForToken + " and pipe it in with --token-stdin", nil}
 }
 
-// run joins the sampler, the uplink and the renewer until ctx ends.
+// run joins the sampler, the station, the uplink and the renewer until ctx ends.
 func (d *device) run(ctx context.Context, c Config) error {
 	store, err := openFolder(filepath.Join(c.Dir, "spool"))
 	if err != nil {
@@ -208,7 +219,13 @@ func (d *device) run(ctx context.Context, c Config) error {
 	if sample.sources == nil {
 		sample.sources = sources.Host()
 	}
+	st, err := d.openStation(ctx, c, s, log)
+	if err != nil {
+		return err
+	}
+	sample.sources = st.watchHost(sample.sources)
 	up := newUplink(s, p, uplink{
+		liveFirst: st.supervisor.liveFirst.Load, note: st.noteUplink,
 		dial: d.dial, reset: d.reset, topic: d.identity.topic, renewed: renewed, log: log, backoff: backoff{least: leastWait, most: mostWait},
 	})
 	fresh := &renewer{current: &d.current, renewed: renewed, log: log, renew: func(ctx context.Context, old *tls.Certificate) (*tls.Certificate, error) {
@@ -220,6 +237,7 @@ func (d *device) run(ctx context.Context, c Config) error {
 	var all sync.WaitGroup
 	d.startUpdates(ctx, c, up, &all)
 	all.Go(func() { sample.run(ctx) })
+	all.Go(func() { st.run(ctx) })
 	all.Go(func() { up.run(ctx) })
 	all.Go(func() { fresh.run(ctx) })
 	all.Wait()

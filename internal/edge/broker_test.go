@@ -43,6 +43,7 @@ type testBroker struct {
 	refuse     func(payload string) mqtt.ReasonCode // nil: nothing is refused
 	loseAt     int                                  // the connection before which the session is lost
 	receiveMax uint16
+	liveFirst  bool          // of the uplinks that start starts
 	changed    chan struct{} // closed and replaced at each change
 }
 
@@ -267,7 +268,8 @@ func (b *testBroker) seen() (delivered, topics []string) {
 func (b *testBroker) start(s *spool, p position) (stop func() *uplink) {
 	u := newUplink(s, p, uplink{
 		dial: b.dial, topic: func(source string) string { return "iot-2/evt/" + source + "/fmt/json" },
-		renewed: make(chan struct{}), log: quiet(), backoff: backoff{least: time.Millisecond, most: 2 * time.Millisecond},
+		liveFirst: func() bool { return b.liveFirst },
+		renewed:   make(chan struct{}), log: quiet(), backoff: backoff{least: time.Millisecond, most: 2 * time.Millisecond},
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup

@@ -38,6 +38,9 @@ type flow struct {
 	all   []underway // in order
 	next  uint64     // the first reading that is not under way
 	dirty bool       // all says more than the durable position
+
+	turned bool // this connection has begun a turn
+	live   bool // the last one was for new readings
 }
 
 // resume puts the readings under way that an earlier connection left so. Those
@@ -158,7 +161,7 @@ func (f *flow) reject(u *underway, code mqtt.ReasonCode, reason string) {
 
 // current returns the position that all that is under way adds up to.
 func (f *flow) current() position {
-	p := position{Completed: f.position.Completed}
+	p := position{Completed: f.position.Completed, Turn: f.position.Turn}
 	rest := f.all
 	// What is not below next may have readings before it that wait for fill.
 	for len(rest) > 0 && rest[0].stage == completed && rest[0].seq < f.next {
@@ -214,6 +217,9 @@ func (f *flow) settle() error {
 // number is beyond the window behind the durable position.
 func (f *flow) fill(ctx context.Context) error {
 	for {
+		if err := f.takeTurn(); err != nil {
+			return err
+		}
 		if err := f.skip(); err != nil {
 			return err
 		}
@@ -221,12 +227,13 @@ func (f *flow) fill(ctx context.Context) error {
 		if room <= 0 {
 			return nil
 		}
-		recs, err := f.spool.read(f.next, f.position.Completed+window, room)
+		recs, err := f.spool.read(f.next, f.position.reach(), min(room, backlogTurn))
 		if err != nil {
 			return err
 		}
 		if len(recs) == 0 {
-			if f.current().Completed == f.position.Completed || f.spool.nextSeq() <= f.position.Completed+window+1 {
+			if f.current().Completed == f.position.Completed || f.spool.nextSeq() <= f.position.Completed+window+1 ||
+				f.position.reach() < f.position.Completed+window {
 				return nil // nothing waits beyond the window: the disk is spared
 			}
 			if err := f.settle(); err != nil { // moves the window on
@@ -261,6 +268,9 @@ func (f *flow) skip() error {
 	first, ok, err := f.spool.after(max(f.next-1, f.current().Completed))
 	if err != nil || !ok || first <= f.position.Completed+window {
 		return err
+	}
+	if t := f.position.Turn; t != nil && first > t.Until {
+		return nil
 	}
 	f.next, f.dirty = first, true
 	f.all = append(f.all, underway{first - 1, completed})

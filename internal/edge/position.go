@@ -14,22 +14,27 @@ import (
 
 // A position says how far the uplink has come. All readings up to Completed
 // are done with. The server has taken those in Received, which are above it,
-// and has not been told yet that it may forget their packet ids.
+// and has not been told yet that it may forget their packet ids. During a
+// turn, that holds only for the turn's own readings.
 type position struct {
 	Version   int      `json:"version"`
 	Completed uint64   `json:"completed"`
 	Received  []uint64 `json:"received"`
+	Turn      *turn    `json:"turn,omitempty"`
 }
 
 const (
 	positionFile    = "position"
 	positionVersion = 1
+	turnVersion     = 2 // with a turn: an agent that knows none would skip the backlog
 	maxPosition     = 64 << 10
 )
 
 // encode returns two lines: the position and the checksum of that line.
 func (p position) encode() ([]byte, error) {
-	p.Version = positionVersion
+	if p.Version = positionVersion; p.Turn != nil {
+		p.Version = turnVersion
+	}
 	line, err := json.Marshal(p)
 	if err != nil {
 		return nil, err
@@ -46,7 +51,7 @@ func decodePosition(b []byte) (position, error) {
 	if err := json.Unmarshal([]byte(line), &p); err != nil {
 		return position{}, err
 	}
-	if p.Version != positionVersion {
+	if p.Turn == nil && p.Version != positionVersion || p.Turn != nil && p.Version != turnVersion {
 		return position{}, fmt.Errorf("version %d is not known to this program", p.Version)
 	}
 	slices.Sort(p.Received)

@@ -79,7 +79,7 @@ func (u *uplink) rewind(ctx context.Context, c *client.Client) (rewound bool, er
 	case n != 2:
 		return false, nil
 	case len(v.Marks) == 0:
-		return false, u.spool.saveDeliveries(deliveries{restore, []mark{{time.Now(), u.position.Completed}}})
+		return false, u.spool.saveDeliveries(deliveries{restore, []mark{{time.Now(), u.position.floor()}}})
 	case restore == v.Restore || restore == 0:
 		return false, nil
 	}
@@ -92,11 +92,11 @@ func (u *uplink) rewind(ctx context.Context, c *client.Client) (rewound bool, er
 	if err := u.reset(ctx); err != nil {
 		return true, err
 	}
-	p := position{Completed: min(v.Marks[len(v.Marks)-1].Completed, u.position.Completed)}
+	p := position{Completed: min(v.Marks[len(v.Marks)-1].Completed, u.position.floor())}
 	if err := u.spool.savePosition(p); err != nil {
 		return true, err
 	}
-	u.log.Warn("uplink: the server was restored from a backup; sending readings again", "readings", u.position.Completed-p.Completed)
+	u.log.Warn("uplink: the server was restored from a backup; sending readings again", "readings", u.position.floor()-p.Completed)
 	u.position, u.sent, v.Restore = p, p.Completed, restore
 	return true, u.spool.saveDeliveries(v)
 }

@@ -20,7 +20,6 @@ type segment struct {
 	first uint64 // no record has a lower number; names the file
 	last  uint64 // of the last record; first-1 if there is none
 	size  int64  // what is durable and valid; the file may be longer
-	lost  uint64 // readings gone with the segment if it is dropped
 }
 
 func (s segment) name() string { return fmt.Sprintf("%020d%s", s.first, segmentSuffix) }
@@ -31,7 +30,6 @@ func (s segment) empty() bool { return s.last < s.first }
 func (s *segment) add(r record, size int) {
 	s.last = r.seq
 	s.size += int64(size)
-	s.lost += weight(r)
 }
 
 // weight is how many readings are lost with r: an event that reports a loss

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/errs"
 )
 
@@ -26,7 +27,7 @@ const window = 256
 // oldest one is dropped as a whole.
 const segmentsAtLeast = 16
 
-const maxSegment = 4 << 20
+const maxSegment = 1 << 20
 
 // A spool keeps readings in order on disk until the server has them. While there is
 // room it keeps them a week longer, in case the server is restored from a backup.
@@ -43,10 +44,11 @@ type spool struct {
 	limit        int64
 	segmentLimit int64
 	log          *slog.Logger
-	wake         chan struct{} // told when there is something new to read
-	protect      atomic.Uint64 // the durable position: see window
-	cursor       cursor        // of the one reader
-	delivered    deliveries    // likewise
+	wake         chan struct{}            // told when there is something new to read
+	protect      atomic.Pointer[position] // the durable position: see window
+	gap          func(link.EdgeGap)       // told of each loss; may be nil
+	cursors      [2]cursor                // of the one reader: new readings and backlog, the last used first
+	delivered    deliveries               // likewise
 
 	commit sync.Mutex // a committer's own: held by append over its I/O
 	tail   file       // guarded by commit; nil: the next append makes a segment
@@ -78,12 +80,15 @@ func openSpool(d disk, limit int64, log *slog.Logger) (*spool, position, error) 
 	if n := len(p.Received); n > 0 {
 		s.next = p.Received[n-1] + 1
 	}
+	if p.Turn != nil {
+		s.next = max(s.next, p.Turn.Head+1)
+	}
 	if err := s.recover(); err != nil {
 		return nil, p, fmt.Errorf("open spool: %w", err)
 	}
-	s.protect.Store(p.Completed)
+	s.protect.Store(&p)
 	s.delivered = loadDeliveries(d)
-	s.release(min(p.Completed, s.delivered.expired()))
+	s.release(min(p.floor(), s.delivered.expired()))
 	return s, p, nil
 }
 
@@ -162,9 +167,17 @@ const (
 
 // lose counts readings that are gone. The count is a reading of the next append.
 func (s *spool) lose(reason string, n uint64) {
+	now := time.Now().UTC()
+	s.count(link.EdgeGap{From: now, To: now, Readings: int64(n), Reason: reason}, n)
+}
+
+func (s *spool) count(gap link.EdgeGap, n uint64) {
+	if s.gap != nil {
+		s.gap(gap)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.losses[reason] += n
+	s.losses[gap.Reason] += n
 }
 
 // append makes the readings durable, together with an event for each reason
@@ -198,7 +211,7 @@ func (s *spool) commitBatch(now time.Time, readings []reading) error {
 		return nil
 	}
 	err := s.write(batch)
-	if err != nil && s.release(s.protect.Load()) { // on a full disk, delivered readings go first
+	if err != nil && s.release(s.protect.Load().floor()) { // on a full disk, delivered readings go first
 		err = s.write(batch)
 	}
 	if err == nil {
@@ -217,24 +230,39 @@ func (s *spool) commitBatch(now time.Time, readings []reading) error {
 	return nil
 }
 
-// makeRoom drops the oldest segments until size bytes fit.
+// makeRoom drops segments until size bytes fit, and counts what is lost with them.
 func (s *spool) makeRoom(size int64) {
+	for {
+		g, p, ok := s.evict(size)
+		if !ok {
+			return
+		}
+		if p.owes(g.first, g.last) > 0 {
+			s.account(g, p)
+		}
+	}
+}
+
+// evict drops one segment if size bytes do not fit: a delivered one, or else the oldest.
+// Readings that may be under way and the last segment stay, even a little above the limit.
+func (s *spool) evict(size int64) (g segment, p position, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.bytes()+size > s.limit {
-		done := s.protect.Load()
-		i := slices.IndexFunc(s.segments, func(g segment) bool { return g.first > done+window || g.last <= done })
-		if i < 0 || i >= len(s.segments)-1 {
-			return // only what may be under way, and the segment being written: a little above the limit
-		}
-		g := s.segments[i]
-		if g.last > done {
-			s.losses[lossFull] += g.lost
-			s.log.Warn("spool: full, dropped the oldest readings", "readings", g.lost)
-		}
-		s.doomed = append(s.doomed, g)
-		s.segments = slices.Delete(s.segments, i, i+1)
+	if s.bytes()+size <= s.limit || len(s.segments) == 0 {
+		return g, p, false
 	}
+	p = *s.protect.Load()
+	closed := s.segments[:len(s.segments)-1]
+	i := slices.IndexFunc(closed, func(g segment) bool { return p.owes(g.first, g.last) == 0 })
+	if i < 0 {
+		i = slices.IndexFunc(closed, func(g segment) bool { return min(g.last, p.reach()) < max(g.first, p.Completed+1) })
+	}
+	if i < 0 {
+		return g, p, false
+	}
+	g = s.segments[i]
+	s.doomed, s.segments = append(s.doomed, g), slices.Delete(s.segments, i, i+1)
+	return g, p, true
 }
 
 func (s *spool) bytes() (n int64) {

@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// cursor remembers where the last read ended.
+// cursor remembers where a record begins.
 type cursor struct {
 	segment uint64
 	offset  int64
@@ -23,11 +23,7 @@ func (s *spool) read(from, upTo uint64, max int) ([]record, error) {
 		if !ok || g.first > upTo {
 			return nil, nil
 		}
-		offset := int64(len(segmentMagic))
-		if s.cursor.segment == g.first && s.cursor.seq <= from {
-			offset = s.cursor.offset
-		}
-		got, offset, err := readSegment(s.disk, g, offset, from, upTo, max)
+		got, offset, err := readSegment(s.disk, g, s.seek(g, from), from, upTo, max)
 		last := from - 1
 		if len(got) > 0 {
 			last = got[len(got)-1].seq
@@ -45,10 +41,25 @@ func (s *spool) read(from, upTo uint64, max int) ([]record, error) {
 			return nil, nil // those that are left are above upTo
 		}
 		if len(got) > 0 {
-			s.cursor = cursor{g.first, offset, last + 1}
+			// It points at the last record, which is read again if after has only looked at it.
+			r := got[len(got)-1]
+			s.cursors[0] = cursor{g.first, offset - int64(recordHead+recordFixed+len(r.source)+len(r.payload)), last}
 			return got, nil
 		}
 	}
+}
+
+// seek returns where in g to look for from. It moves the closest cursor, or else the
+// one that has rested longer, to the front.
+func (s *spool) seek(g segment, from uint64) int64 {
+	fits := func(c cursor) bool { return c.segment == g.first && c.seq <= from }
+	if a, b := s.cursors[0], s.cursors[1]; !fits(a) || fits(b) && b.seq > a.seq {
+		s.cursors = [2]cursor{b, a}
+	}
+	if fits(s.cursors[0]) {
+		return s.cursors[0].offset
+	}
+	return int64(len(segmentMagic))
 }
 
 // nextSeq returns the number of the next reading.
@@ -95,7 +106,7 @@ func (s *spool) cutDamage(g segment, last uint64, offset int64, cause error) err
 		return nil
 	}
 	h := &s.segments[i]
-	s.losses[lossDamaged] += h.last - last
+	defer s.lose(lossDamaged, h.last-last) // once the lock is free
 	s.log.Error("spool: damaged on disk", "segment", g.name(), "readings", h.last-last, "err", cause)
 	h.last, h.size = last, offset
 	g = *h
@@ -134,8 +145,8 @@ func (s *spool) savePosition(p position) error {
 	if err := writeAtomic(s.disk, positionFile, b); err != nil {
 		return fmt.Errorf("save spool position: %w", err)
 	}
-	s.protect.Store(p.Completed)
-	s.markDelivered(p.Completed)
-	s.release(min(p.Completed, s.delivered.expired()))
+	s.protect.Store(&p)
+	s.markDelivered(p.floor())
+	s.release(min(p.floor(), s.delivered.expired()))
 	return nil
 }

@@ -12,8 +12,9 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
-// An uplink brings the spool's readings to the server: in order, none lost,
-// none twice. It publishes with QoS 2 in a persistent session. The packet id
+// An uplink brings the spool's readings to the server: none lost, none twice, and
+// in order unless liveFirst says otherwise (see turn.go).
+// It publishes with QoS 2 in a persistent session. The packet id
 // follows from the reading's number, so that after a restart both sides mean
 // the same reading, and a reading that the server has taken (PUBREC) is so
 // recorded on disk before the server is told to forget its packet id (PUBREL).
@@ -27,6 +28,9 @@ type uplink struct {
 	renewed  <-chan struct{} // there is a newer certificate: connect again
 	log      *slog.Logger
 	backoff  backoff
+
+	liveFirst func() bool // nil: never
+	note      func(error) // told nil on connecting, and why a connection failed; may be nil
 }
 
 // packetID is never 0, and differs for any two readings within the window.
@@ -34,7 +38,13 @@ func packetID(seq uint64) uint16 { return uint16((seq-1)%mqtt.MaxPacketID + 1) }
 
 func newUplink(s *spool, p position, u uplink) *uplink {
 	u.spool, u.position = s, p
-	u.sent = min(p.Completed+window, s.nextSeq()-1)
+	if u.liveFirst == nil {
+		u.liveFirst = func() bool { return false }
+	}
+	if u.note == nil {
+		u.note = func(error) {}
+	}
+	u.sent = min(p.reach(), s.nextSeq()-1)
 	return &u
 }
 
@@ -50,6 +60,8 @@ func (u *uplink) run(ctx context.Context) {
 		if err == nil {
 			continue // with a new certificate or session
 		}
+		u.note(err)
+		_ = u.fence() // on a full disk, the next failure tries again
 		if u.position.Completed != before {
 			u.backoff.reset()
 			told = ""
@@ -87,6 +99,7 @@ func (u *uplink) connected(ctx context.Context) error {
 		return err
 	}
 	u.log.Info("uplink: connected", "client", c.Server().ClientID, "session_present", c.Server().SessionPresent)
+	u.note(nil)
 	err = f.serve(ctx)
 	if err == nil {
 		// The answers that have come need not come again.

@@ -69,6 +69,7 @@ func (n *Node) runEdge(ctx context.Context) error {
 		"--ca", n.TrustFile("localhost"),
 		"--dir", n.folder.join("edge"),
 		"--interval", n.config.Edge.Interval.String(),
+		"--no-remote-config", // or members of its organisation could probe the server's network
 		"--token-stdin", "--until-eof")
 	in, err := cmd.StdinPipe()
 	if err != nil {

@@ -41,6 +41,8 @@ import (
 	"github.com/keepmq/keepmq/internal/console"
 	"github.com/keepmq/keepmq/internal/country"
 	"github.com/keepmq/keepmq/internal/door"
+	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edgehub"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -104,6 +106,7 @@ type Node struct {
 	outlet    *outlet.Service
 	alerts    *alert.Service
 	series    *series.Store
+	edges     *edgehub.Service
 	history   *history.Service
 	alarms    *alarm.Service
 	queues    *queue.Service
@@ -297,6 +300,7 @@ func (n *Node) openFaces(version string) (err error) {
 	n.usageLog = usage.New(usage.Config{DB: n.db, Registry: n.registry, Log: n.log, All: n.counted, One: n.countedOf, Synced: func() engine.Tally { return n.engine.Synced() }})
 	n.openMonitor()
 	n.openUpdates()
+	n.edges = edgehub.New(edgehub.Config{DB: n.db, Registry: n.registry, Alerts: n.alerts, Log: n.log, MaxAgents: maxHTTPS() / 2})
 	n.latest = latest.New(latest.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Ring: n.ring, Log: n.log})
 	n.fleet = fleet.New(fleet.Config{DB: n.db, Registry: n.registry, Presence: n.presence, Manage: n.manage, Latest: n.latest, Log: n.log})
 	n.twin = twin.New(twin.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Ring: n.ring, Log: n.log})
@@ -342,16 +346,18 @@ func (n *Node) openFaces(version string) (err error) {
 	if err != nil {
 		return err
 	}
-	pages, err := console.New(console.Config{Backups: n.backups, History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
+	pages, err := console.New(console.Config{Edge: n.edges, Backups: n.backups, History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Incidents: n.incidents, Artifacts: n.artifacts, Rollouts: n.rollouts})
 	if err != nil {
 		return err
 	}
 	mux := http.NewServeMux()
 	metrics, count := n.metrics(version)
-	rest := api.New(api.Config{Registry: n.registry, Backups: n.backups, Queues: n.queues, History: n.history, Alarms: n.alarms, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
+	rest := api.New(api.Config{Edge: n.edges, Registry: n.registry, Backups: n.backups, Queues: n.queues, History: n.history, Alarms: n.alarms, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Restart: n.broker.Restart, Certificates: n.certificates.Sources, Metrics: metrics, Incidents: n.incidents, Artifacts: n.artifacts, Rollouts: n.rollouts})
 	mux.Handle("/api/", count(rest))
+	mux.Handle(link.Path, rest) // these two last for hours, and would spoil the request times
+	mux.Handle("/api/v1/orgs/{org}/tunnels/{id}/stream", rest)
 	mux.Handle("/metrics", rest)
 	forWatson := watson.New(watson.Config{Registry: n.registry, Manage: n.manage, Presence: n.presence, Latest: n.latest, Twin: n.twin, Outlet: n.outlet, Ready: n.ready, Domain: n.config.Domain, Log: n.log})
 	mux.Handle("/api/v0002", count(forWatson))
@@ -462,6 +468,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("device management", func() error { n.manage.Run(ctx); return nil })
 	part("artifacts", func() error { n.artifacts.Run(ctx); return nil })
 	part("rollouts", func() error { n.rollouts.Run(ctx); return nil })
+	part("edge agents", func() error { n.edges.Run(ctx); return nil })
 	part("bridges", func() error { n.bridges.Run(ctx); return nil })
 	part("presence", func() error { n.presence.Run(ctx); return nil })
 	part("usage", func() error { n.usageLog.Run(ctx); return nil })

@@ -64,6 +64,7 @@ const (
 	TracePayload                       // see the payloads too
 	ArtifactRead                       // download artifacts, and see who did
 	ArtifactWrite                      // push, quarantine and delete them
+	DeviceConnect                      // open tunnels through edge devices
 	count
 )
 
@@ -79,7 +80,7 @@ var names = [count]string{
 	Explain: "explain", SupportWrite: "support:write",
 	EventPublish: "event:publish", EventReceive: "event:receive", CommandPublish: "command:publish",
 	CommandReceive: "command:receive", MonitorReceive: "monitor:receive",
-	CredentialRead: "credential:read", DeviceManage: "device:manage",
+	CredentialRead: "credential:read", DeviceManage: "device:manage", DeviceConnect: "device:connect",
 	BridgeRead: "bridge:read", BridgeWrite: "bridge:write",
 	Trace: "trace", TracePayload: "trace:payload",
 	ArtifactRead: "artifact:read", ArtifactWrite: "artifact:write",

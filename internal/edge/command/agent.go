@@ -26,14 +26,15 @@ func Agent() *cobra.Command {
 	var untilEOF bool
 	cmd := &cobra.Command{
 		Use:   "edge",
-		Short: "Read this machine's own sensors and publish them, as a device",
-		Long: `Read this machine's own sensors and publish them, as a device.
+		Short: "Run the edge agent, which reads sensors and machines",
+		Long: `Run the edge agent. It publishes this machine's own sensors, and the Modbus,
+OPC UA and MQTT sources that keepmq edge configure gives it.
 
 The first start enrols the device with a one-time token (keepmq device enrol
 TYPE ID makes one): the device makes a key, which never leaves its folder, and
-gets a certificate that it renews by itself. Later starts need no token and no
-flags but --dir. Readings are kept on disk while the server is away, and arrive
-in order, with their own times, none twice.
+gets a certificate that it renews by itself. Later starts need no token, --server,
+--broker or --ca. Readings are kept on disk while the server is away, and arrive
+with their own times, none twice.
 
 The token is read from standard input (--token-stdin), from a file
 (--token-file), from $KEEPMQ_ENROLMENT_TOKEN, or asked for.`,
@@ -45,6 +46,9 @@ The token is read from standard input (--token-stdin), from a file
 	f.StringVar(&tokenFile, "token-file", "", "file that holds the enrolment token")
 	f.DurationVar(&c.Interval, "interval", 2*time.Second, "time between two readings of this machine's own sensors")
 	f.Int64Var(&c.Spool, "spool", edge.DefaultSpool>>20, "how many MiB of readings are kept while the server is away")
+	f.StringSliceVar(&c.Allow, "allow", nil, "let tunnels reach these targets, as in 192.168.1.20:22,10.0.0.0/24:80-89 (default: none)")
+	f.StringVar(&c.Page, "page", "", "serve the local page with HTTPS on this address, as in :8444 (default: nothing listens)")
+	f.BoolVar(&c.NoRemoteConfig, "no-remote-config", false, "refuse new configurations and searches from the server")
 	f.BoolVar(&untilEOF, "until-eof", false, "stop when standard input ends, as it does when the program that started this one is gone")
 	updateFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {

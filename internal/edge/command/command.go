@@ -26,6 +26,7 @@ import (
 func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) int {
 	cmd := Agent()
 	cmd.Use, cmd.Version = "keepmq-edge", edge.Version()
+	cmd.AddCommand(Check(), Discover(nil), Password())
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	f := cmd.Flags()
 	f.String("server", "", "address of the server, as https://host:port (default: $KEEPMQ_SERVER)")

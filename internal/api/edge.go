@@ -1,0 +1,101 @@
+package api
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/edgehub"
+	"github.com/keepmq/keepmq/internal/registry"
+)
+
+// edgeVersions is the one route whose body may be larger than maxBody.
+const edgeVersions = "/orgs/{org}/edge/{device}/versions"
+
+// bodyLimit returns how many bytes a request to a route may have.
+func bodyLimit(route string) int64 {
+	if strings.HasSuffix(route, edgeVersions) {
+		return 4 * plan.MaxSize // with room for JSON's escapes
+	}
+	return maxBody
+}
+
+// InEdge names an edge device.
+type InEdge struct {
+	InOrg
+	Device string `path:"device" maxLength:"200" doc:"ID or TYPE:ID."`
+}
+
+// EdgeConfiguration is a configuration of an edge device.
+type EdgeConfiguration struct {
+	Text    string `json:"text" doc:"YAML, at most 256 KiB."`
+	Comment string `json:"comment,omitempty" maxLength:"200"`
+}
+
+func (s *server) listEdgeDevices(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InPage
+}) (*body[list[edgehub.EdgeDevice]], error) {
+	all, next, err := s.edge.List(ctx, actor, in.org(), in.After, in.Limit)
+	return &body[list[edgehub.EdgeDevice]]{list[edgehub.EdgeDevice]{all, next}}, err
+}
+
+func (s *server) getEdgeDevice(ctx context.Context, actor registry.Actor, in *struct {
+	InEdge
+	Values bool `query:"values" doc:"The current values too."`
+}) (*body[edgehub.EdgeDevice], error) {
+	x, err := s.edge.Status(ctx, actor, in.org(), in.Device, in.Values)
+	return &body[edgehub.EdgeDevice]{x}, err
+}
+
+func (s *server) createEdgeVersion(ctx context.Context, actor registry.Actor, in *struct {
+	InEdge
+	Body EdgeConfiguration
+}) (*body[edgehub.EdgeVersion], error) {
+	v, err := s.edge.Configure(ctx, actor, in.org(), in.Device, in.Body.Text, in.Body.Comment)
+	v.Text = ""
+	return &body[edgehub.EdgeVersion]{v}, err
+}
+
+func (s *server) listEdgeVersions(ctx context.Context, actor registry.Actor, in *InEdge) (*body[list[edgehub.EdgeVersion]], error) {
+	all, err := s.edge.Versions(ctx, actor, in.org(), in.Device)
+	return &body[list[edgehub.EdgeVersion]]{list[edgehub.EdgeVersion]{Items: all}}, err
+}
+
+func (s *server) getEdgeVersion(ctx context.Context, actor registry.Actor, in *struct {
+	InEdge
+	Number string `path:"number" maxLength:"20" doc:"The version's number, or latest."`
+}) (*body[edgehub.EdgeVersion], error) {
+	n, _ := strconv.ParseInt(in.Number, 10, 32)
+	if n == 0 && in.Number != "latest" {
+		n = -1 // not found, for who may ask
+	}
+	v, err := s.edge.Version(ctx, actor, in.org(), in.Device, n)
+	return &body[edgehub.EdgeVersion]{v}, err
+}
+
+func (s *server) discoverEdgeSources(ctx context.Context, actor registry.Actor, in *struct {
+	InEdge
+	Body link.EdgeSearch
+}) (*body[EdgeConfiguration], error) {
+	text, err := s.edge.Discover(ctx, actor, in.org(), in.Device, in.Body)
+	return &body[EdgeConfiguration]{EdgeConfiguration{Text: text}}, err
+}
+
+// edgeLink is the WebSocket that agents connect to.
+func (s *server) edgeLink(w http.ResponseWriter, r *http.Request) {
+	c := auth.Credentials{ClientID: r.URL.Query().Get("client")}
+	c.Remote, _ = netip.ParseAddrPort(r.RemoteAddr)
+	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+		c.Certificate, c.ServerName = r.TLS.PeerCertificates[0], r.TLS.ServerName
+	}
+	if err := s.edge.Attach(r.Context(), c, func() (net.Conn, error) { return link.Accept(w, r) }); err != nil {
+		s.problem(r.Context(), err).write(w)
+	}
+}

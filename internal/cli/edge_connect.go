@@ -1,0 +1,157 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
+	edgelink "github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edge/tunnel"
+)
+
+// A visit is one run of "edge connect".
+type visit struct {
+	*env
+	r        *remote
+	path     string // of the tunnel
+	tunnel   client.Tunnel
+	listener *net.TCPListener // nil: standard input and output
+}
+
+func edgeConnect(e *env) *cobra.Command {
+	var reason string
+	var limit seconds
+	var port uint16
+	var stdio bool
+	c := &cobra.Command{
+		Use: "connect DEVICE HOST:PORT", Short: "Open a tunnel to SSH, a web page or VNC behind a device", Args: args(2, 2),
+		Example: "  keepmq edge connect pump-7 192.168.1.20:80 --port 8080 --for 30m\n" +
+			"  ssh -o ProxyCommand='keepmq edge connect pump-7 %h:%p --stdio' admin@192.168.1.20",
+		RunE: func(c *cobra.Command, a []string) (err error) {
+			if stdio && (port != 0 || e.tokenStdin) {
+				return usage(c, "--stdio goes with neither --port nor --token-stdin")
+			}
+			v := visit{env: e}
+			if !stdio {
+				if v.listener, err = tunnel.Listen(port); err != nil {
+					return hint("choose another --port, or none", "%w", err)
+				}
+				defer v.listener.Close()
+			}
+			return v.run(c.Context(), map[string]any{"device": a[0], "target": a[1], "reason": reason, "seconds": limit})
+		},
+	}
+	f := c.Flags()
+	f.Var(&limit, "for", "the time limit (default: 1h)")
+	f.StringVar(&reason, "reason", "", "why you need access, for the owner and the audit log")
+	f.Uint16Var(&port, "port", 0, "the port on 127.0.0.1 (default: a free one)")
+	f.BoolVar(&stdio, "stdio", false, "use standard input and output instead of a port")
+	return c
+}
+
+func (v *visit) run(ctx context.Context, request map[string]any) error {
+	own, err := tunnel.NewCertificate()
+	if err != nil {
+		return err
+	}
+	request["certificate"] = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[0]}))
+	if v.r, v.path, err = v.inOrg(ctx); err != nil {
+		return err
+	}
+	if err := v.r.call(ctx, http.MethodPost, v.path+"/tunnels", request, &v.tunnel); err != nil {
+		return err
+	}
+	v.path = join(v.path+"/tunnels", v.tunnel.ID)
+	if err := v.awaitConsent(ctx); err != nil {
+		return err
+	}
+	req, err := v.r.request(ctx, http.MethodGet, v.path+"/stream", nil)
+	if err != nil {
+		return err
+	}
+	conn, err := edgelink.Dial(ctx, v.r.http, req.URL.String(), req.Header)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	entrance, err := tunnel.Enter(ctx, conn, own)
+	switch {
+	case err != nil:
+		return v.whyClosed(ctx, err)
+	case v.listener == nil:
+		err = v.pipe(entrance)
+	default:
+		v.announce()
+		entrance.Forward(ctx, v.listener, func(err error) { v.note("%v", err) })
+	}
+	if ctx.Err() == nil && entrance.Closed() {
+		return v.whyClosed(ctx, errors.New("the tunnel has closed"))
+	}
+	return err
+}
+
+func (v *visit) awaitConsent(ctx context.Context) error {
+	if v.tunnel.State == "waiting" {
+		v.note("Waiting for an owner's consent, in the console or with: keepmq edge tunnel approve %s", v.tunnel.ID)
+	}
+	for v.tunnel.State == "waiting" {
+		time.Sleep(edgePoll)
+		if err := v.r.call(ctx, http.MethodGet, v.path, nil, &v.tunnel); err != nil {
+			_ = v.r.call(context.WithoutCancel(ctx), http.MethodDelete, v.path, nil, nil) // or it expires
+			return err
+		}
+	}
+	if v.tunnel.State == "closed" {
+		return fmt.Errorf("there is no consent: %s", printable(v.tunnel.Ending))
+	}
+	return nil
+}
+
+func (v *visit) announce() {
+	t, at := v.tunnel, v.listener.Addr().(*net.TCPAddr)
+	ends := time.Now().Add(time.Duration(t.Seconds) * time.Second)
+	if v.json {
+		_ = json.NewEncoder(v.out).Encode(map[string]any{"id": t.ID, "address": at.String(), "ends": ends.UTC()})
+	}
+	_ = v.done("%s leads to %s behind %s until %s. Ctrl-C closes it.", at, t.Target, t.Device, day(ends))
+	_, port, _ := net.SplitHostPort(t.Target)
+	if use, ok := map[string]string{"22": "ssh -p %d USER@127.0.0.1", "80": "http://127.0.0.1:%d", "443": "https://127.0.0.1:%d", "5900": "vncviewer 127.0.0.1::%d"}[port]; ok {
+		_ = v.done("  "+use, at.Port)
+	}
+}
+
+func (v *visit) pipe(entrance *tunnel.Entrance) error {
+	c, err := entrance.Dial()
+	if err != nil {
+		return err
+	}
+	go func() { // reading standard input cannot be interrupted, so this ends with the program
+		_, _ = io.Copy(c, v.in)
+		c.Close()
+	}()
+	_, err = io.Copy(v.out, c)
+	return err
+}
+
+// whyClosed asks the server for the reason, which it stores just after closing.
+func (v *visit) whyClosed(ctx context.Context, otherwise error) error {
+	for range 20 {
+		if err := v.r.call(ctx, http.MethodGet, v.path, nil, &v.tunnel); err != nil {
+			return fmt.Errorf("the tunnel has closed: %w", err)
+		}
+		if v.tunnel.State == "closed" {
+			return fmt.Errorf("the tunnel has closed: %s", printable(v.tunnel.Ending))
+		}
+		time.Sleep(edgePoll)
+	}
+	return otherwise
+}

@@ -1,0 +1,111 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/edgehub"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/registry"
+)
+
+const edgePerPage = 50
+
+// maxEdgeForm holds a configuration whose every byte is escaped.
+const maxEdgeForm = 4 * plan.MaxSize
+
+const exampleConfiguration = `sources:
+  - name: pump
+    address: modbus://192.168.1.10:502
+    points:
+      - {name: pressure, holding: 0, scale: 0.1, unit: bar}
+`
+
+// An edgePage lists the edge devices, or shows one.
+type edgePage struct {
+	frame
+	said
+	Devices []edgehub.EdgeDevice
+	Pages   pager
+
+	Device   edgehub.EdgeDevice
+	Versions []edgehub.EdgeVersion
+	Texts    []edgehub.EdgeVersion // the wanted and the running one, if they differ
+	Form     []input
+}
+
+func (s *server) edgePage(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+	p := edgePage{said: newSaid(r)}
+	if r.FormValue("device") != "" {
+		return s.showEdgeDevice(w, r, actor, p)
+	}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	var next string
+	if p.Devices, next, err = s.edge.List(r.Context(), actor, p.Org.ID, r.FormValue("after"), edgePerPage); err != nil {
+		return err
+	}
+	p.Pages = pageAfter(r, next)
+	s.render(w, r, p.status(), "edge.html", p)
+	return nil
+}
+
+func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor, p edgePage) (err error) {
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	ctx, org, name := r.Context(), p.Org.ID, r.FormValue("device")
+	p.Device, err = s.edge.Status(ctx, actor, org, name, p.May("event:receive"))
+	if errs.CodeOf(err) == errs.NotFound { // that permission may cover only other devices
+		p.Device, err = s.edge.Status(ctx, actor, org, name, false)
+	}
+	if err == nil {
+		p.Versions, err = s.edge.Versions(ctx, actor, org, name)
+	}
+	if err != nil {
+		return err
+	}
+	edit, _ := strconv.ParseInt(r.FormValue("version"), 10, 32)
+	edit = cmp.Or(edit, p.Device.Wanted)
+	editor := input{Name: "text", Label: "YAML", Type: "area", Value: exampleConfiguration, Hint: "An example. keepmq edge discover writes one for your machines."}
+	for _, v := range p.Versions {
+		compared := p.Device.Wanted != p.Device.Running && (v.Number == p.Device.Wanted || v.Number == p.Device.Running)
+		if !compared && v.Number != edit {
+			continue
+		}
+		if v, err = s.edge.Version(ctx, actor, org, name, v.Number); err != nil {
+			return err
+		}
+		if compared {
+			p.Texts = append(p.Texts, v)
+		}
+		if v.Number == edit {
+			editor.Value, editor.Hint = v.Text, fmt.Sprintf("From version %d.", edit)
+		}
+	}
+	editor.Value = cmp.Or(r.PostFormValue("text"), editor.Value)
+	p.Form = []input{editor, {Name: "comment", Label: "Comment", Max: 200, Optional: true, Value: r.PostFormValue("comment")}}
+	s.render(w, r, p.status(), "edge.html", p)
+	return nil
+}
+
+func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	name := r.PostFormValue("device")
+	if _, err := s.edge.Configure(r.Context(), actor, org.ID, name, r.PostFormValue("text"), r.PostFormValue("comment")); err != nil {
+		var p edgePage
+		if err := p.refused(err); err != nil {
+			return err
+		}
+		return s.showEdgeDevice(w, r, actor, p)
+	}
+	http.Redirect(w, r, pageOf("/edge", org.ID, "device", name, "done", "saved"), http.StatusSeeOther)
+	return nil
+}

@@ -1,0 +1,215 @@
+// Package plan parses and checks the configuration of an edge device: what it reads,
+// and how. The command line, the server and the agent all use this one parser.
+package plan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/userfile"
+)
+
+// Limits of a configuration.
+const (
+	MaxSize    = 256 << 10
+	MaxSources = 64
+	MaxPoints  = 1900 // the history keeps 2,000 channels of a device, the machine's own included
+
+	maxNodes    = 60_000
+	maxMistakes = 10 // that one error lists
+)
+
+// A Plan is a checked configuration, with all defaults filled in.
+type Plan struct {
+	Host    bool          `yaml:"host"`    // read the machine's own sensors too
+	Backlog string        `yaml:"backlog"` // "live-first" or "in-order"
+	Trial   time.Duration `yaml:"trial"`   // how long a new version has to prove itself
+	Sources []Source      `yaml:"sources"`
+}
+
+// LiveFirst reports whether new readings overtake those that waited on disk.
+func (p Plan) LiveFirst() bool { return p.Backlog == "live-first" }
+
+// Parse reads a configuration in YAML. Its error lists the first ten mistakes.
+func Parse(text string) (Plan, error) {
+	if len(text) > MaxSize {
+		return Plan{}, errs.E(errs.Invalid, "the configuration is larger than %d KiB; use count for rows of registers", MaxSize>>10)
+	}
+	p := Plan{Host: true, Backlog: "live-first", Trial: time.Minute}
+	text = Clean(text)
+	if tree := new(yaml.Node); yaml.Unmarshal([]byte(text), tree) == nil && !modest(tree, 0, new(maxNodes)) {
+		return p, errs.E(errs.Invalid, "the configuration has too many keys or levels; a device may have %d points, each an item of a list", MaxPoints)
+	}
+	d := yaml.NewDecoder(strings.NewReader(text))
+	d.KnownFields(true)
+	var m mistakes
+	var wrong *yaml.TypeError
+	switch err := d.Decode(&p); {
+	case errors.Is(err, io.EOF):
+		m.add(`it is empty; to read no sources, write "sources: []"`)
+	case errors.As(err, &wrong):
+		for _, e := range wrong.Errors {
+			m.add("%s", reword(e))
+		}
+	case err != nil:
+		m.add("%s", strings.TrimPrefix(err.Error(), "yaml: "))
+	case !errors.Is(d.Decode(new(yaml.Node)), io.EOF):
+		m.add("it has more than one YAML document; remove the line ---")
+	default:
+		p.check(&m)
+	}
+	return p, m.err()
+}
+
+// modest reports whether a tree, with its aliases expanded, is cheap to decode. The
+// decoder compares each key of a mapping with every other.
+func modest(n *yaml.Node, depth int, budget *int) bool {
+	if *budget--; *budget < 0 || depth > 16 || n.Kind == yaml.MappingNode && len(n.Content) > 2*24 {
+		return false
+	}
+	return !slices.ContainsFunc(cmp.Or(n.Alias, n).Content, func(c *yaml.Node) bool { return !modest(c, depth+1, budget) })
+}
+
+var indent = regexp.MustCompile(`(?m)^ *\t[ \t]*`)
+
+// Clean undoes what editors do to a file: byte order marks, CRLF and indenting with tabs.
+func Clean(text string) string {
+	text = strings.ReplaceAll(string(userfile.Text([]byte(text))), "\r\n", "\n")
+	return indent.ReplaceAllStringFunc(text, func(s string) string { return strings.ReplaceAll(s, "\t", "  ") })
+}
+
+var (
+	unknownKey = regexp.MustCompile(`field (.*) not found in type plan\.(Plan|Source|Point)$`)
+	wrongType  = regexp.MustCompile(`cannot unmarshal !!\w+ ?(.*) into (\S+)$`)
+)
+
+// reword takes Go's type names out of a message of the YAML decoder.
+func reword(message string) string {
+	if m := unknownKey.FindStringSubmatch(message); m != nil {
+		var keys []string
+		for f := range reflect.TypeOf(map[string]any{"Plan": Plan{}, "Source": Source{}, "Point": Point{}}[m[2]]).Fields() {
+			if key := f.Tag.Get("yaml"); key != "-" {
+				keys = append(keys, key)
+			}
+		}
+		return strings.Replace(message, m[0], fmt.Sprintf("unknown key %.40q (known: %s)", m[1], strings.Join(keys, ", ")), 1)
+	}
+	if m := wrongType.FindStringSubmatch(message); m != nil {
+		want := map[string]string{"time.Duration": "a time such as 500ms or 10s", "float64": "a number such as 0.1", "bool": "true or false",
+			"string": "text", "[]plan.Source": "a list", "[]plan.Point": "a list"}[m[2]]
+		return strings.Replace(message, m[0], cmp.Or(m[1], "this")+" must be "+cmp.Or(want, "keys with values"), 1)
+	}
+	return message
+}
+
+// An Int is a whole number, decimal or with 0x. Manuals pad addresses with zeros,
+// which YAML would read as octal.
+type Int int
+
+// UnmarshalYAML implements yaml.Unmarshaler.
+func (i *Int) UnmarshalYAML(n *yaml.Node) error {
+	digits, isHex := strings.CutPrefix(strings.ToLower(n.Value), "0x")
+	base := 10
+	if isHex {
+		base = 16
+	}
+	v, err := strconv.ParseInt(digits, base, 32)
+	if err != nil {
+		return &yaml.TypeError{Errors: []string{fmt.Sprintf("line %d: %.20q must be a whole number", n.Line, n.Value)}}
+	}
+	*i = Int(v)
+	return nil
+}
+
+// reserved are the sources that the agent has of its own.
+var reserved = []string{"cpu", "load", "memory", "disk", "diskio", "network", "temperature", "dropped"}
+
+func (p *Plan) check(m *mistakes) {
+	m.choice("backlog", &p.Backlog, "live-first", "in-order")
+	within(m, "trial", p.Trial, time.Second, time.Hour)
+	within(m, "the number of sources", len(p.Sources), 0, MaxSources)
+	room := MaxPoints
+	for i := range min(len(p.Sources), MaxSources) {
+		s := &p.Sources[i]
+		m.where = fmt.Sprintf("source %.40s: ", cmp.Or(s.Name, strconv.Itoa(i+1)))
+		m.name(s.Name, 36, reserved)
+		s.check(m)
+		for _, other := range p.Sources[:i] {
+			if other.Name == s.Name {
+				m.add("two sources have this name")
+			}
+			if other.Target == s.Target && (other.Protocol != s.Protocol || other.Line != s.Line) {
+				m.add("shares its address with %.40s, and needs the same protocol, baud, parity and stop_bits", other.Name)
+			}
+		}
+		if s.Protocol != "" {
+			s.checkPoints(m, room)
+			room -= len(s.Points)
+		}
+	}
+}
+
+// mistakes collects what is wrong, each with the source and point it is about.
+type mistakes struct {
+	where string
+	list  []string
+	more  int
+}
+
+func (m *mistakes) add(format string, a ...any) {
+	if len(m.list) == maxMistakes {
+		m.more++
+		return
+	}
+	m.list = append(m.list, clip.Printable(m.where+fmt.Sprintf(format, a...), 400))
+}
+
+func (m *mistakes) err() error {
+	if m.list == nil {
+		return nil
+	}
+	text := strings.Join(m.list, " | ")
+	if m.more > 0 {
+		text += fmt.Sprintf(" | and %d more", m.more)
+	}
+	return errs.E(errs.Invalid, "the configuration is not valid: %s", text)
+}
+
+// choice sets *v to the choice that it names in any case, or to the first if it is empty.
+func (m *mistakes) choice(key string, v *string, choices ...string) {
+	i := slices.IndexFunc(choices, func(c string) bool { return *v == "" || strings.EqualFold(c, *v) })
+	if i < 0 {
+		m.add("%s is %.40q, and must be one of %s", key, *v, strings.Join(choices, ", "))
+	}
+	*v = choices[max(i, 0)]
+}
+
+var namePattern = regexp.MustCompile(`^\w[\w.-]*$`)
+
+func (m *mistakes) name(name string, most int, taken []string) {
+	if !namePattern.MatchString(name) || len(name) > most {
+		m.add("name must be 1 to %d letters a-z, digits, _, - or .", most)
+	} else if slices.Contains(taken, name) {
+		m.add("the agent uses this name itself; choose another")
+	}
+}
+
+func within[T cmp.Ordered](m *mistakes, key string, v, least, most T) bool {
+	ok := v >= least && v <= most
+	if !ok {
+		m.add("%s is %v, and must be from %v to %v", key, v, least, most)
+	}
+	return ok
+}

@@ -1,0 +1,87 @@
+package plan
+
+import (
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/errs"
+)
+
+const clean = "sources:\n  - name: a\n    address: modbus://plc\n    points:\n      - {name: p, holding: 10, type: float32, order: CDAB, count: 2}\n"
+
+func TestVariants(t *testing.T) {
+	want, err := Parse(clean)
+	if err != nil || want.Sources[0].Target != "plc:502" || want.Sources[0].Points[1].Place() != "holding 12" {
+		t.Fatalf("%+v, %v", want, err)
+	}
+	for _, r := range [][2]string{{"sources", "\uFEFFsources"}, {"sources", "---\nsources"}, {"\n", "\r\n"}, {"  ", "\t"}, {"10", "0010"}, {"10", "0x0A"},
+		{"CDAB", "cdab"}, {"float", "FLOAT"}, {"modbus", "Modbus"}} {
+		if got, err := Parse(strings.ReplaceAll(clean, r[0], r[1])); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%q: %+v, %v", r, got, err)
+		}
+	}
+}
+
+var wrong = [][3]string{
+	{clean, "", "it is empty"},
+	{clean, clean + "---\n" + clean, "more than one"},
+	{clean, clean + clean[9:], "two sources"},
+	{clean, "{" + strings.Repeat("a,", 100) + "}", "too many keys"},
+	{clean, "sources: &a [*a]", "levels"},
+	{"holding", "register", `line 5: unknown key "register" (known: name,`},
+	{"10", "65533", "source a, point p: holding is 65533, and must be from 0 to 65532"},
+	{"10", "1.5", "whole number"},
+	{"10", "10, coil: 1", "exactly one"},
+	{"10", "10, scale: '0,1'", "such as 0.1"},
+	{"10", "10, scale: .nan", "finite"},
+	{"10", "10, min: 2, max: 1", "min is above max"},
+	{"count: 2", "count: 2000000000", "1900 points"},
+	{"CDAB", "big", "ABCD, CDAB, BADC, DCBA"},
+	{"name: p", "name: time", "uses this name"},
+	{"name: a", "name: a/#", "name must be"},
+	{"plc", "plc\n    interval: 5", "such as 500ms"},
+	{"plc", "plc\n    baud: 9600", "only for serial"},
+	{"modbus://plc", "/dev/watchdog", "address must be"},
+	{"modbus://plc", "/dev/serial/../mem", "address must be"},
+	{"modbus://", "mqtt://", "needs TLS"},
+	{"modbus://", "mqtts://me:secret@", "must not hold"},
+	{"modbus://plc", "mqtts://plc\n    username: u\n    password_file: ../key.pem", "without a path"},
+	{"modbus://", "opc.tcp://", "fingerprint must be"},
+	{"modbus://plc", "opc.tcp://plc\n    security: none\n    username: u", "need security"},
+}
+
+func TestMistakes(t *testing.T) {
+	for _, c := range wrong {
+		if _, err := Parse(strings.Replace(clean, c[0], c[1], 1)); errs.CodeOf(err) != errs.Invalid || !strings.Contains(err.Error(), c[2]) {
+			t.Errorf("%q: %v, want %q", c[1], err, c[2])
+		}
+	}
+}
+
+func TestTheManualsExample(t *testing.T) {
+	b, err := os.ReadFile("../../../docs/edge-sources.md")
+	_, text, _ := strings.Cut(string(b), "```yaml\n")
+	text, _, _ = strings.Cut(text, "```")
+	if _, bad := Parse(text); bad != nil {
+		t.Error(err, bad)
+	}
+}
+
+func FuzzPlan(f *testing.F) {
+	f.Add(clean)
+	for _, c := range wrong {
+		f.Add(strings.Replace(clean, c[0], c[1], 1))
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		p, err := Parse(text)
+		for _, s := range p.Sources {
+			for _, x := range s.Points {
+				if err == nil && (s.Interval <= 0 || s.Modbus() == (x.Table == 0) || x.Register < 0 || x.Register+x.Width() > 1<<16) {
+					t.Errorf("accepted %+v", s)
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,149 @@
+// Package plant reads the sources of a configuration. Each runs by itself, so one that
+// fails delays no other. The package scales and checks their values, and remembers the
+// last value and problem of each point.
+package plant
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edge/localmqtt"
+	"github.com/keepmq/keepmq/internal/edge/modbus"
+	"github.com/keepmq/keepmq/internal/edge/opcua"
+	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/userfile"
+)
+
+// Files is what sources need from the agent's folder.
+type Files struct {
+	Secret   func(name string) ([]byte, error)
+	Identity func() (tls.Certificate, error) // for OPC UA
+}
+
+// A Keep stores values that one source gave at one time.
+type Keep func(source string, at time.Time, fields map[string]any)
+
+// A Plant is the sources of one configuration.
+type Plant struct {
+	boards []*board
+	buses  map[string]*modbus.Bus
+}
+
+// New prepares the sources of p.
+func New(p plan.Plan, files Files, keep Keep, log *slog.Logger) *Plant {
+	x := &Plant{buses: map[string]*modbus.Bus{}}
+	for _, s := range p.Sources {
+		b := &board{source: s, keep: keep, log: log.With("source", s.Name), points: make([]point, len(s.Points))}
+		b.read = func(ctx context.Context, report plan.Report) error {
+			password, roots, err := files.load(s) // each time, so that a corrected file counts
+			if err != nil {
+				return err
+			}
+			if s.Protocol == plan.MQTT {
+				return (&localmqtt.Broker{Source: s, Password: password, Roots: roots}).Run(ctx, report)
+			}
+			return (&opcua.Server{Source: s, Password: password, Identity: files.Identity}).Run(ctx, report)
+		}
+		if s.Modbus() {
+			x.buses[s.Target] = cmp.Or(x.buses[s.Target], modbus.NewBus(s))
+			b.read = (&modbus.Poller{Bus: x.buses[s.Target], Source: s}).Run
+		}
+		x.boards = append(x.boards, b)
+	}
+	return x
+}
+
+// Check reports a file that p needs and the device lacks.
+func (f Files) Check(p plan.Plan) error {
+	for _, s := range p.Sources {
+		if _, _, err := f.load(s); err != nil {
+			return fmt.Errorf("source %s: %w", s.Name, err)
+		}
+	}
+	return nil
+}
+
+func (f Files) load(s plan.Source) (password secret.String, roots *x509.CertPool, err error) {
+	var b []byte
+	if s.PasswordFile != "" {
+		if b, err = f.Secret(s.PasswordFile); err != nil {
+			return password, nil, err
+		}
+		password = secret.New(strings.TrimRight(string(userfile.Text(b)), "\r\n"))
+	}
+	if s.CAFile != "" {
+		roots = x509.NewCertPool()
+		if b, err = f.Secret(s.CAFile); err == nil && !roots.AppendCertsFromPEM(userfile.PEM(b)) {
+			err = fmt.Errorf("ca_file %s holds no certificate", s.CAFile)
+		}
+	}
+	return password, roots, err
+}
+
+// Run reads until ctx ends.
+func (p *Plant) Run(ctx context.Context) {
+	var all sync.WaitGroup
+	for _, b := range p.boards {
+		all.Go(func() { b.run(ctx) })
+	}
+	all.Wait()
+	for _, bus := range p.buses {
+		bus.Close()
+	}
+}
+
+// Health returns, by the name of each source, why it gives no values, or "" if it works.
+func (p *Plant) Health() map[string]string {
+	all := map[string]string{}
+	for _, b := range p.boards {
+		all[b.source.Name] = b.health()
+	}
+	return all
+}
+
+// Starting reports whether a source has neither answered nor failed yet.
+func (p *Plant) Starting() bool {
+	return slices.ContainsFunc(p.boards, func(b *board) bool { return b.health() == starting })
+}
+
+// Problems returns what cannot be read. Each failing source gets its share of the list.
+func (p *Plant) Problems() (all []link.EdgeProblem) {
+	var each [][]link.EdgeProblem
+	for _, b := range p.boards {
+		if some := b.problems(); some != nil {
+			each = append(each, some)
+		}
+	}
+	for _, some := range each {
+		all = append(all, some[:min(len(some), link.MaxProblems/len(each))]...)
+	}
+	return all
+}
+
+// Values returns the last value of each point that has had one.
+func (p *Plant) Values() (all []link.EdgeValue) {
+	for _, b := range p.boards {
+		all = b.values(all)
+	}
+	return all
+}
+
+// guarded turns a driver's panic into an error.
+func guarded(f func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the driver failed: %v", p)
+		}
+	}()
+	return f()
+}

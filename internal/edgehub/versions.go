@@ -1,0 +1,130 @@
+package edgehub
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"database/sql"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+const keptVersions = 50 // of a device, and its last applied one
+
+// An EdgeVersion is one version of a device's configuration. Its text never changes.
+type EdgeVersion struct {
+	Number    int64     `json:"number"`
+	Comment   string    `json:"comment,omitempty"`
+	CreatedBy string    `json:"created_by"`
+	Created   time.Time `json:"created"`
+	Outcome   string    `json:"outcome,omitempty" enum:"applied,rolled-back" doc:"Absent until the device has tried it."`
+	Reason    string    `json:"reason,omitempty" doc:"Why it was rolled back."`
+	Text      string    `json:"text,omitempty" doc:"YAML. Lists leave it out."`
+}
+
+const selectVersions = `SELECT number, comment, created_by, created_at, outcome, reason, `
+
+func scanVersion(rows *sql.Rows) (v EdgeVersion, err error) {
+	var created int64
+	err = rows.Scan(&v.Number, &v.Comment, &v.CreatedBy, &created, &v.Outcome, &v.Reason, &v.Text)
+	v.Created = time.UnixMicro(created).UTC()
+	return v, err
+}
+
+// Configure checks a configuration and makes it the version that the device should run.
+// If the newest version has the same text and is applied, it returns that one.
+func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgID, name, text, comment string) (v EdgeVersion, err error) {
+	ctx, d, err := s.find(ctx, a, org, name, permission.DeviceManage)
+	if err != nil {
+		return v, err
+	}
+	if !oneLine(comment) {
+		return v, errs.E(errs.Invalid, "the comment must be one line of at most %d characters", maxLine)
+	}
+	text = plan.Clean(text)
+	if _, err := plan.Parse(text); err != nil {
+		return v, err
+	}
+	err = s.DB.Update(ctx, func(tx *store.Tx) error {
+		last, err := collect(ctx, tx, scanVersion, selectVersions+`content FROM edge_version WHERE`+ofDevice+`ORDER BY number DESC LIMIT 1`, d.args()...)
+		if err != nil {
+			return err
+		}
+		if len(last) > 0 && last[0].Text == text && last[0].Outcome == Applied {
+			v = last[0]
+			return nil
+		}
+		v = EdgeVersion{Comment: comment, Created: time.Now().UTC(), Text: text}
+		if v.CreatedBy, err = nameOf(ctx, tx, a); err != nil {
+			return err
+		}
+		if err := insertVersion(ctx, tx, d, &v); err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, org, "edge.configure", d.String(),
+			map[string]any{"version": v.Number, "comment": comment, "sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(text)))})
+	})
+	if agent, offline := s.agentOf(d); offline == nil {
+		poke(agent.wake)
+	}
+	return v, err
+}
+
+func insertVersion(ctx context.Context, tx *store.Tx, d device, v *EdgeVersion) error {
+	id := rand.Text()
+	err := tx.QueryRowContext(ctx, `INSERT INTO edge_device (org, type, device, wanted, wanted_id) VALUES ($1, $2, $3, 1, $4)
+		ON CONFLICT (org, type, device) DO UPDATE SET wanted = edge_device.wanted + 1, wanted_id = $4 RETURNING wanted`, d.args(id)...).Scan(&v.Number)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `INSERT INTO edge_version (org, type, device, number, id, comment, created_by, created_at, content)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`, d.args(v.Number, id, v.Comment, v.CreatedBy, v.Created.UnixMicro(), v.Text)...)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `DELETE FROM edge_version WHERE`+ofDevice+`AND number <= $4
+		AND number <> (SELECT COALESCE(MAX(number), 0) FROM edge_version WHERE`+ofDevice+`AND outcome = 'applied')`, d.args(v.Number-keptVersions)...)
+	return err
+}
+
+// nameOf returns how people know an actor: by name, or as an API key.
+func nameOf(ctx context.Context, tx *store.Tx, a registry.Actor) (name string, err error) {
+	if a.Principal.Kind == auth.Person {
+		err = tx.QueryRowContext(ctx, `SELECT name FROM person WHERE id = $1`, a.Principal.ID).Scan(&name)
+	}
+	return cmp.Or(name, a.Principal.ID), err
+}
+
+// Versions lists a device's versions without their texts, newest first.
+func (s *Service) Versions(ctx context.Context, a registry.Actor, org auth.OrgID, name string) ([]EdgeVersion, error) {
+	ctx, d, err := s.find(ctx, a, org, name, permission.DeviceRead)
+	if err != nil {
+		return nil, err
+	}
+	return view(ctx, s.DB, scanVersion, selectVersions+`'' FROM edge_version WHERE`+ofDevice+`ORDER BY number DESC`, d.args()...)
+}
+
+// Version returns one version or, for 0, the newest.
+func (s *Service) Version(ctx context.Context, a registry.Actor, org auth.OrgID, name string, number int64) (EdgeVersion, error) {
+	ctx, d, err := s.find(ctx, a, org, name, permission.DeviceRead)
+	if err != nil {
+		return EdgeVersion{}, err
+	}
+	return s.version(ctx, d, number)
+}
+
+func (s *Service) version(ctx context.Context, d device, number int64) (EdgeVersion, error) {
+	all, err := view(ctx, s.DB, scanVersion, selectVersions+`content FROM edge_version WHERE`+ofDevice+`AND (number = $4 OR $4 = 0) ORDER BY number DESC LIMIT 1`, d.args(number)...)
+	if err != nil || len(all) == 0 {
+		return EdgeVersion{}, cmp.Or(err, errs.E(errs.NotFound, "%s has no such version; keepmq edge versions lists them", d))
+	}
+	return all[0], nil
+}
