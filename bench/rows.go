@@ -120,6 +120,7 @@ func allRows() []row {
 		row{"durable-200", "QoS 1 from 200 to sessions that are away", durable(200)},
 		row{"durable-512", "QoS 1 from 512 to sessions that are away", durable(512)},
 		row{"lone", "QoS 1, one at a time, to a session that is away", lone},
+		row{"search", "search among a million devices", search},
 		row{"engine", "the engine alone, 512 wait; floor: a bare file", engineAlone},
 		row{"drain", "a queue collected by one session", drain},
 		row{"idle", "idle TLS connections", idle},

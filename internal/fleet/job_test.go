@@ -47,7 +47,7 @@ type world struct {
 	record *audit.Log
 }
 
-func newWorld(t *testing.T, devices int) *world {
+func newWorld(t testing.TB, devices int) *world {
 	t.Helper()
 	ctx, dir := t.Context(), t.TempDir()
 	db := dbtest.Open(t, dir)

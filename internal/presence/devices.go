@@ -1,6 +1,7 @@
 package presence
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,43 +14,35 @@ import (
 
 // Devices lists devices and gateways that are connected or, without connected, that were
 // and are not any more: by type and id, behind the one named after. A page costs the same
-// however many there are, unless prefix is given without typ: then the rest of an index is
-// looked through for it.
+// however many there are: it reads one range of an index for each type that has a match.
 func (s *Service) Devices(ctx context.Context, a registry.Actor, org auth.OrgID, connected bool, typ, prefix string, after registry.DeviceName, limit int) (all []State, err error) {
 	ctx, reach, err := s.Registry.Reach(ctx, a, org, permission.DeviceRead)
 	if err != nil {
 		return nil, err
 	}
-	// One range of the index: of two lower bounds it would use either.
-	where, args := `(c.type, c.device) > ($3, $4)`, []any{org, connected, after.Type, after.ID}
-	if typ != "" {
-		if after.Type > typ {
-			return nil, nil
+	limit = min(max(limit, 1), 1000)
+	end := prefix + "~" // sorts behind everything that an id may contain
+	const match = ` FROM client_state c WHERE c.org = $1 AND c.connected = $2 AND c.device <> '' AND c.device >= $3 AND c.device < $4`
+	err = s.DB.View(ctx, func(tx *store.Tx) error {
+		all = nil
+		types, err := store.Strings(ctx, tx, `SELECT id FROM device_type t WHERE org = $1 AND id >= $5 AND id <= $6
+			AND (SELECT c.device`+match+` AND c.type = t.id ORDER BY c.device LIMIT 1) IS NOT NULL ORDER BY id`,
+			org, connected, prefix, end, max(typ, after.Type), cmp.Or(typ, "~"))
+		for i := 0; i < len(types) && len(all) < limit && err == nil; i++ {
+			from := prefix
+			if types[i] == after.Type {
+				from = max(from, after.ID+"!") // sorts before everything that an id may contain
+			}
+			reached, args := reach.Where("d", []any{org, connected, from, end, types[i], limit - len(all)})
+			var some []State
+			some, err = list(ctx, tx, `SELECT `+stateColumns+match+` AND c.type = $5
+				AND c.uid = (SELECT d.uid FROM device d WHERE d.org = c.org AND d.type = c.type AND d.id = c.device AND `+reached+`)
+				ORDER BY c.device LIMIT $6`, args...)
+			all = append(all, some...)
 		}
-		where, args[2] = `c.type = $3 AND c.device > $4`, typ
-		if after.Type < typ {
-			args[3] = ""
-		}
-	}
-	if prefix != "" {
-		if typ != "" && after.ID < prefix {
-			where, args[3] = `c.type = $3 AND c.device >= $4`, prefix
-		} else {
-			args = append(args, prefix)
-			where += ` AND c.device || '' >= $5`
-		}
-		args = append(args, prefix+"~") // which sorts behind everything that an id may contain
-		where += fmt.Sprintf(` AND c.device < $%d`, len(args))
-	}
-	reached, args := reach.Where("d", args)
-	args = append(args, min(max(limit, 1), 1000))
-	q := `SELECT ` + stateColumns + ` FROM client_state c WHERE c.org = $1 AND c.connected = $2 AND c.device <> '' AND ` + where + `
-		AND EXISTS (SELECT 1 FROM device d WHERE d.org = c.org AND d.type = c.type AND d.id = c.device AND d.uid = c.uid AND ` + reached + `)
-		ORDER BY c.type, c.device LIMIT ` + fmt.Sprintf("$%d", len(args))
-	return all, outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
-		all, err = list(ctx, tx, q, args...)
 		return err
-	}))
+	})
+	return all, outage.Wrap(err)
 }
 
 // Of returns the states of those devices that were ever connected.
