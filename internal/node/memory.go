@@ -45,8 +45,8 @@ const (
 	worthwhile = 16 << 20 // what may be won
 )
 
-// giveBack gives memory back to the system in quiet times, until ctx ends.
-func giveBack(ctx context.Context) {
+// giveBack gives memory back to the system in quiet times, until ctx ends. It calls pack first.
+func giveBack(ctx context.Context, pack func()) {
 	t := time.NewTicker(quietEvery)
 	defer t.Stop()
 	var q quiet
@@ -64,6 +64,7 @@ func giveBack(ctx context.Context) {
 			preferLarge(growsAt(), growth, q.looks == 0)
 		}
 		if give {
+			pack()
 			debug.FreeOSMemory()
 			q.done = readHeap().allocs
 		}

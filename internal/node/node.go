@@ -498,7 +498,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("evidence", func() error { n.keepEvidence(ctx); return nil })
 	part("incidents", func() error { n.incidents.Run(ctx); return nil })
 	part("audit", func() error { n.keepAudit(ctx); return nil })
-	part("memory", func() error { giveBack(ctx); return nil })
+	part("memory", func() error { giveBack(ctx, n.engine.Pack); return nil })
 	if n.link != nil {
 		part("certificate authority", func() error { n.link.Run(ctx); return nil })
 	}

@@ -13,15 +13,16 @@ import (
 // lock and never wait: they see the tree as some Update left it. An Update
 // copies the path it changes and nothing else. The zero Tree is empty and ready.
 type Tree[V any] struct {
-	mu   sync.Mutex // held by the writer
-	root atomic.Pointer[root[V]]
+	mu     sync.Mutex // held by the writer
+	root   atomic.Pointer[root[V]]
+	len    atomic.Int64
+	packed atomic.Uint64 // the generation of the last Pack
 }
 
 // A root is one state of a tree. It never changes.
 type root[V any] struct {
 	seed       maphash.Seed
 	kids       *kids[V]
-	len        int
 	generation uint64
 }
 
@@ -53,12 +54,7 @@ func levelAt(s string, pos int) string {
 }
 
 // Len returns the number of filters.
-func (t *Tree[V]) Len() int {
-	if r := t.root.Load(); r != nil {
-		return r.len
-	}
-	return 0
-}
+func (t *Tree[V]) Len() int { return int(t.len.Load()) }
 
 // Generation returns a number that is greater after every Update that changed
 // something. What Match finds may be kept until it changes, if it was asked
@@ -106,11 +102,11 @@ func (t *Tree[V]) Update(f Filter, fn func(old V, ok bool) (value V, keep bool))
 	case keep:
 		changed = s.put(next.seed, value)
 		if !ok {
-			next.len++
+			t.len.Add(1)
 		}
 	case ok:
 		changed = (&node[V]{label: s.node.label, kids: s.node.kids}).tidy()
-		next.len--
+		t.len.Add(-1)
 	default:
 		return
 	}
@@ -128,7 +124,7 @@ type spot[V any] struct {
 }
 
 func (r *root[V]) find(f string) spot[V] {
-	s := spot[V]{rest: f}
+	s := spot[V]{rest: f, path: make([]*node[V], 0, 8)}
 	for k := r.kids; ; k = s.node.kids {
 		s.node = k.get(r.seed, levelAt(s.rest, 0))
 		if s.node == nil {

@@ -120,8 +120,8 @@ func TestTreeModel(t *testing.T) {
 		for f := range model {
 			remove(&tree, f)
 		}
-		if r := tree.root.Load(); r != nil && (r.len != 0 || r.kids != nil) {
-			t.Fatalf("an emptied tree has %d filters and children %v", r.len, r.kids)
+		if r := tree.root.Load(); r != nil && (tree.Len() != 0 || r.kids != nil) {
+			t.Fatalf("an emptied tree has %d filters and children %v", tree.Len(), r.kids)
 		}
 	})
 }
@@ -261,8 +261,8 @@ func TestTreeWide(t *testing.T) {
 	for f := range tree.All {
 		remove(&tree, f)
 	}
-	if r := tree.root.Load(); r.kids != nil || r.len != 0 {
-		t.Errorf("an emptied tree has %d filters", r.len)
+	if r := tree.root.Load(); r.kids != nil || tree.Len() != 0 {
+		t.Errorf("an emptied tree has %d filters", tree.Len())
 	}
 }
 
@@ -296,8 +296,8 @@ func TestTreeDeep(t *testing.T) {
 	for f := range tree.All {
 		remove(&tree, f)
 	}
-	if r := tree.root.Load(); r.kids != nil || r.len != 0 {
-		t.Errorf("an emptied tree has %d filters", r.len)
+	if r := tree.root.Load(); r.kids != nil || tree.Len() != 0 {
+		t.Errorf("an emptied tree has %d filters", tree.Len())
 	}
 }
 

@@ -128,7 +128,7 @@ func (o *org) join(s *sub, name string, old *sub) {
 		o.groups[full] = g
 		g.members.Store(&[]*member{})
 	}
-	s.group = g
+	s.subscriber = &subscriber{s.s, g}
 	members := without(*g.members.Load(), func(m *member) bool { return m.sub == old })
 	members = append(members, &member{s, s.ids()})
 	g.members.Store(&members)

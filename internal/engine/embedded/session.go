@@ -12,6 +12,7 @@ import (
 // A session is what is known of a session in memory. Its queue is on disk; only
 // the most recent entries of a session that keeps up are here too.
 type session struct {
+	alone      subscriber
 	id         engine.SessionID
 	o          *org
 	number     uint64
@@ -76,7 +77,9 @@ const (
 )
 
 func newSession(o *org, id engine.SessionID, number uint64, persistent bool) *session {
-	return &session{id: id, o: o, number: number, persistent: persistent, deadline: -1, cursor: cursor{next: 1, low: 1}, low: 1}
+	s := &session{id: id, o: o, number: number, persistent: persistent, deadline: -1, cursor: cursor{next: 1, low: 1}, low: 1}
+	s.alone.s = s
+	return s
 }
 
 // limit sets what the queue may hold.

@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -68,6 +69,9 @@ func (c *subscribe) run(l *loop) {
 	if err := c.room(); err != nil {
 		c.result <- err
 		return
+	}
+	if s.subs.many == nil {
+		s.subs.few = slices.Grow(s.subs.few, max(0, min(len(c.subs), fewSubs)-len(s.subs.few)))
 	}
 	for i := range c.subs {
 		in := c.subs[i]
@@ -183,5 +187,12 @@ func (c *unsubscribe) run(l *loop) {
 		l.wait(c)
 	} else {
 		c.result <- nil
+	}
+}
+
+// Pack moves the subscription trees into compact memory. Call it when the server is quiet.
+func (e *Engine) Pack() {
+	for _, o := range e.orgs.Range {
+		o.(*org).tree.Pack()
 	}
 }

@@ -11,17 +11,23 @@ import (
 // A sub is a subscription in effect. It does not change, and there may be
 // millions of them: what few have is elsewhere.
 type sub struct {
-	s       *session
+	*subscriber
 	filter  topic.Filter
-	group   *group // nil: it is not shared
 	id      uint32
 	qos     byte
 	noLocal bool
 	rap     bool // retain as published
 }
 
+// A subscriber is a session in one group. Subscriptions that are not shared point to the
+// one inside their session, which keeps a sub at 32 bytes.
+type subscriber struct {
+	s     *session
+	group *group // nil: it is not shared
+}
+
 func newSub(s *session, in engine.Subscription) *sub {
-	return &sub{s: s, filter: in.Filter, id: in.ID, qos: in.QoS, noLocal: in.NoLocal, rap: in.RetainAsPublished}
+	return &sub{subscriber: &s.alone, filter: in.Filter, id: in.ID, qos: in.QoS, noLocal: in.NoLocal, rap: in.RetainAsPublished}
 }
 
 // subscription returns what was asked for.
