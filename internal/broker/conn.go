@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -98,6 +99,7 @@ type scratch struct {
 	pub     mqtt.Publish
 	ack     mqtt.Ack
 	message engine.Message
+	records bytes.Buffer // lent to TLS while a polled connection is read
 }
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}

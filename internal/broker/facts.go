@@ -79,12 +79,9 @@ func (l load) bytes() int64    { return int64(l & (1<<loadBytes - 1)) }
 
 func (c *conn) fact(takeover bool) Connect {
 	f := Connect{Who: c.id.Owner, Client: c.client(), Address: c.peer.remote.Addr().Unmap().String(), Protocol: c.version,
-		WebSocket: c.transport() == "websocket", Takeover: takeover}
+		WebSocket: c.transport() == "websocket", Takeover: takeover, Certificate: c.peer.subject}
 	if g := c.grant.Load(); g != nil {
 		f.Credential = g.Ref().Credential
-	}
-	if c.peer.cert != nil {
-		f.Certificate = c.peer.cert.Subject.CommonName
 	}
 	if c.since != 0 {
 		f.Since = time.Unix(0, c.since)

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/poll"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/tlstrim"
 )
 
 // harden returns base with what the broker insists on: TLS 1.2 or better, and
@@ -70,12 +71,13 @@ func noCertificates(s tls.ConnectionState) error {
 type peer struct {
 	net.Conn // TLS
 	b        *Broker
-	raw      net.Conn   // below TLS
-	wire     *poll.Conn // raw, if it can be polled
-	batch    *batcher   // between TLS and raw; nil if another server did the handshake
-	front    []byte     // read while sniffing, and to be read again
-	cert     *x509.Certificate
-	name     string // server name the client asked for
+	raw      net.Conn          // below TLS
+	wire     *poll.Conn        // raw, if it can be polled
+	batch    *batcher          // between TLS and raw; nil if another server did the handshake
+	front    []byte            // read while sniffing, and to be read again
+	cert     *x509.Certificate // until shed
+	subject  string            // its common name
+	name     string            // server name the client asked for
 	remote   netip.AddrPort
 	guest    *door.Guest
 	deadline time.Time // for CONNECT
@@ -98,6 +100,14 @@ func (p *peer) Read(dst []byte) (int, error) {
 		return n, nil
 	}
 	return p.Conn.Read(dst)
+}
+
+// shed frees what only the handshake and CONNECT needed. The reader calls it.
+func (p *peer) shed() {
+	if t, ok := p.Conn.(*tls.Conn); ok {
+		tlstrim.Conn(t)
+	}
+	p.cert = nil
 }
 
 // Close says goodbye in TLS and closes.
@@ -273,7 +283,7 @@ func (b *Broker) handshake(g *door.Guest) (*peer, error) {
 		// TLS lets good and unknown certificates pass, and cannot tell us which it was.
 		switch err := b.verify(st); {
 		case err == nil:
-			p.cert = st.PeerCertificates[0]
+			p.cert, p.subject = st.PeerCertificates[0], st.PeerCertificates[0].Subject.CommonName
 		case errors.Is(err, auth.ErrUnknownAuthority):
 			p.unknown = true
 		default:

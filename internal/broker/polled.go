@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"crypto/tls"
 	"errors"
 	"net"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/poll"
+	"github.com/keepmq/keepmq/internal/tlstrim"
 )
 
 // A connection that speaks MQTT over TLS and nothing between them is polled from soon
@@ -70,6 +72,7 @@ func (c *conn) poll() bool {
 	}
 	c.b.wg.Add(1) // for finish; the caller still counts
 	c.in.owned()
+	c.peer.shed()
 	scratches.Put(c.work)
 	c.work = nil
 	if err := c.wire.Start(c); err != nil {
@@ -88,7 +91,10 @@ func (c *conn) Ready(w *poll.Worker) bool {
 	if c.out.stuck.Load() {
 		c.block() // an answer of TLS itself would wait for the client to read
 	}
+	secured := c.peer.Conn.(*tls.Conn)
+	tlstrim.Lend(secured, &c.work.records)
 	err := c.read()
+	tlstrim.Reclaim(secured, &c.work.records)
 	scratches.Put(c.work)
 	c.worker, c.work = nil, nil
 	if errors.Is(err, poll.ErrAgain) {

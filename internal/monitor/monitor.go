@@ -23,6 +23,9 @@ import (
 const (
 	maxWaiting = 50_000 // events that wait before all but the last of each client are left out
 	maxFailed  = 1000   // waiting events of refused clients, which anybody can cause
+	// pause lets events gather between two rounds, so that they share a commit, and a device
+	// that connects and leaves costs one retained message.
+	pause      = 25 * time.Millisecond
 	retryAfter = 5 * time.Second
 )
 
@@ -161,6 +164,10 @@ func (s *Service) Run(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
 		}
 	}
 }

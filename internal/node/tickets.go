@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/tlstrim"
 )
 
 // tickets seals and opens the TLS session tickets of one port.
@@ -20,6 +22,7 @@ type tickets struct {
 }
 
 func (k *tickets) wrap(s tls.ConnectionState, state *tls.SessionState) ([]byte, error) {
+	tlstrim.Ticket(state) // we know the authorities ourselves
 	return k.of(s).EncryptTicket(s, state)
 }
 
