@@ -64,7 +64,7 @@ func (c *Client) CancelRequest(ctx context.Context, org string, id string) error
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/requests/"+url.PathEscape(id)+"/cancel", nil, nil)
 }
 
-// ClearDeviceDiagnostics: forget what was noted about a device.
+// ClearDeviceDiagnostics: clear a device's diagnostics.
 func (c *Client) ClearDeviceDiagnostics(ctx context.Context, org string, typ string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/diagnostics", nil, nil)
 }
@@ -381,7 +381,7 @@ func (c *Client) DeleteIssuer(ctx context.Context, org string, name string) erro
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/issuers/"+url.PathEscape(name), nil, nil)
 }
 
-// DeleteLock: let in again what was locked out.
+// DeleteLock: delete a lock.
 func (c *Client) DeleteLock(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/locks/"+url.PathEscape(id), nil, nil)
 }
@@ -1053,7 +1053,7 @@ type ListAlertsQuery struct {
 	State string // Only alerts in this state.
 }
 
-// ListAlerts: list what was unusual, latest first.
+// ListAlerts: list alerts, newest first.
 func (c *Client) ListAlerts(ctx context.Context, org string, q ListAlertsQuery) (out ListAlert, err error) {
 	v := url.Values{}
 	if q.Limit != 0 {
@@ -1069,7 +1069,7 @@ func (c *Client) ListAlerts(ctx context.Context, org string, q ListAlertsQuery) 
 	return out, err
 }
 
-// ListAllLocks: list who and what is locked out of the installation.
+// ListAllLocks: list the installation's locks.
 func (c *Client) ListAllLocks(ctx context.Context) (out ListLock, err error) {
 	err = c.Do(ctx, "GET", "/locks", nil, &out)
 	return out, err
@@ -1576,7 +1576,7 @@ func (c *Client) ListLimits(ctx context.Context, org string) (out ListLimit, err
 	return out, err
 }
 
-// ListLocks: list who and what is locked out of an organisation.
+// ListLocks: list an organisation's locks.
 func (c *Client) ListLocks(ctx context.Context, org string) (out ListLock, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/locks", nil, &out)
 	return out, err
@@ -1734,7 +1734,7 @@ type ListRefusalsQuery struct {
 	Limit int64  // How many at most.
 }
 
-// ListRefusals: list what was refused, latest first.
+// ListRefusals: list refusals, newest first.
 func (c *Client) ListRefusals(ctx context.Context, org string, q ListRefusalsQuery) (out ListRefusal, err error) {
 	v := url.Values{}
 	if q.Who != "" {
@@ -2379,7 +2379,7 @@ func (c *Client) UpdateIssuer(ctx context.Context, org string, name string, in I
 	return out, err
 }
 
-// UpdateKindLimits: set or unset limits of all devices, gateways or applications, below those of their organisation.
+// UpdateKindLimits: set or unset lower limits for all devices, gateways or applications.
 func (c *Client) UpdateKindLimits(ctx context.Context, org string, kind string, in map[string]any) (out ListLimit, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/kinds/"+url.PathEscape(kind)+"/limits", in, &out)
 	return out, err
@@ -2451,7 +2451,7 @@ func (c *Client) UpdateType(ctx context.Context, org string, typ string, in Type
 	return out, err
 }
 
-// UpdateTypeLimits: set or unset limits of a device type, below those of its organisation.
+// UpdateTypeLimits: set or unset lower limits for a device type.
 func (c *Client) UpdateTypeLimits(ctx context.Context, org string, typ string, in map[string]any) (out ListLimit, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/types/"+url.PathEscape(typ)+"/limits", in, &out)
 	return out, err

@@ -20,7 +20,7 @@ func (s *Service) WatchCertificates(ctx context.Context) {
 	for {
 		next, err := s.raiseLate(ctx, since)
 		if err != nil && ctx.Err() == nil {
-			s.Log.Error("certificates that end could not be looked for; this is tried again", "err", err)
+			s.Log.Error("cannot check for expiring certificates; retrying", "err", err)
 		}
 		since = next
 		select {

@@ -49,7 +49,7 @@ func (c *Choice) scan(row scanner) error {
 // Choices returns what a, a person, chose for each organisation they belong to.
 func (s *Service) Choices(ctx context.Context, a registry.Actor) ([]Choice, error) {
 	if !a.Self() {
-		return nil, errs.E(errs.Denied, "only a person is told by e-mail")
+		return nil, errs.E(errs.Denied, "only people can get e-mail")
 	}
 	member, err := s.Registry.Memberships(ctx, a)
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *Service) Choices(ctx context.Context, a registry.Actor) ([]Choice, erro
 // Choose has a, a person, told of the alerts of an organisation as c says.
 func (s *Service) Choose(ctx context.Context, a registry.Actor, c Choice) error {
 	if !a.Self() {
-		return errs.E(errs.Denied, "only a person is told by e-mail")
+		return errs.E(errs.Denied, "only people can get e-mail")
 	}
 	if ranks[c.Severity] == 0 {
 		return errs.E(errs.Invalid, "severity must be %q, %q or %q", Low, Medium, High)
@@ -212,7 +212,7 @@ func (s *Service) sendPerson(ctx context.Context, d Delivery) error {
 		return err
 	}
 	if len(wanted) == 0 {
-		return errs.E(errs.NotFound, "they chose to be told no more")
+		return errs.E(errs.NotFound, "the recipient has unsubscribed")
 	}
 	to, org, err := s.Registry.AlertReader(ctx, d.Org, d.Target)
 	if err != nil {

@@ -147,7 +147,7 @@ func (s *Service) Watch(ctx context.Context, traffic func() iter.Seq2[auth.Princ
 				}
 			}
 			if n := s.facts.lost.Swap(0); n > 0 {
-				s.Log.Warn("too much happened to look for what is unusual in all of it", "left_out", n)
+				s.Log.Warn("too many events: some were not checked for unusual activity", "left_out", n)
 			}
 		}
 	}
@@ -202,7 +202,7 @@ func (s *Service) signedIn(ctx context.Context, in signedIn) {
 		return err
 	})
 	if err != nil && ctx.Err() == nil {
-		s.Log.Error("a sign-in cannot be looked at", "err", err)
+		s.Log.Error("cannot check a sign-in for unusual activity", "err", err)
 	}
 	for _, a := range all {
 		for _, m := range orgs {

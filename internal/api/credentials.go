@@ -149,7 +149,7 @@ func (s *server) listCredentials(ctx context.Context, actor registry.Actor, in *
 	if in.Kind != "" {
 		who, err := registry.ParseWho(in.Kind + ":x")
 		if err != nil {
-			return nil, errs.E(errs.Invalid, "kind: there is none called %q", in.Kind)
+			return nil, errs.E(errs.Invalid, "kind: unknown value %q", in.Kind)
 		}
 		f.Kind = who.Kind
 	}

@@ -17,7 +17,7 @@ import (
 var subjects = map[string]string{
 	"API keys":              "The credentials of programs, and what each may do.",
 	"MQTT users":            "Who connects to an organisation with the profile plain or home.",
-	"alerts":                "Unusual activity, and who is told of it.",
+	"alerts":                "Alerts and their recipients.",
 	"audit":                 "The record of every change, and what proves that it is whole.",
 	"bridges":               "Connections that pass messages on between an organisation and another broker.",
 	"certificates":          "The certificates of devices and servers, and the authorities that sign them.",

@@ -89,7 +89,7 @@ func (s *server) renew(ctx context.Context, actor registry.Actor, in *struct{ Bo
 // the client has its key; that it is good, the registry checks.
 func peerOf(r *http.Request) (*x509.Certificate, error) {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
-		return nil, errs.E(errs.Unauthenticated, "the connection must present the certificate that is to be renewed")
+		return nil, errs.E(errs.Unauthenticated, "present the certificate that you want to renew")
 	}
 	return r.TLS.PeerCertificates[0], nil
 }

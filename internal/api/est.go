@@ -87,7 +87,7 @@ func (s *server) estAttributes(w http.ResponseWriter, _ *http.Request) error {
 func (s *server) estEnrol(w http.ResponseWriter, r *http.Request) error {
 	user, token, ok := r.BasicAuth()
 	if !ok || token == "" || len(token) > 512 {
-		return errs.E(errs.Unauthenticated, "send the enrolment token as the password of HTTP Basic; with that of a batch the user name is TYPE/ID")
+		return errs.E(errs.Unauthenticated, "send the enrolment token as the HTTP Basic password; for a batch token, the user name is TYPE/ID")
 	}
 	var name registry.DeviceName
 	if typ, id, ok := strings.Cut(user, "/"); ok {
@@ -119,7 +119,7 @@ func (s *server) estRenew(w http.ResponseWriter, r *http.Request) error {
 	}
 	// RFC 7030, section 4.2.2: the names stay. One that asks for none gets its own.
 	if len(csr.Subject.Names) > 0 && !bytes.Equal(csr.RawSubject, peer.RawSubject) {
-		return errs.E(errs.Invalid, "the subject of the request must be that of the certificate, or empty")
+		return errs.E(errs.Invalid, "the request's subject must match the certificate's, or be empty")
 	}
 	chain, err := s.registry.RenewCertificate(r.Context(), peer, der, address(r))
 	if err != nil {

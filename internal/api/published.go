@@ -65,8 +65,8 @@ func (p *published) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case errs.CodeOf(err) == errs.NotFound:
 		newProblem(ctx, http.StatusNotFound, "there is nothing here about an authority of this server").write(w)
 	default:
-		p.log.ErrorContext(ctx, "what is published of an authority cannot be told", "authority", serial, "err", err)
-		newProblem(ctx, http.StatusServiceUnavailable, "this cannot be told now; try again").write(w)
+		p.log.ErrorContext(ctx, "cannot read an authority's published data", "authority", serial, "err", err)
+		newProblem(ctx, http.StatusServiceUnavailable, "this is unavailable now; try again").write(w)
 	}
 }
 
@@ -116,7 +116,7 @@ func (p *published) status(ctx context.Context, w http.ResponseWriter, r *http.R
 	if request, ok := statusRequest(w, r, rest); ok {
 		var err error
 		if s, err = p.OCSP(ctx, serial, request); err != nil {
-			p.log.ErrorContext(ctx, "the status of a certificate cannot be told", "authority", serial, "err", err)
+			p.log.ErrorContext(ctx, "cannot read a certificate's status", "authority", serial, "err", err)
 		}
 	}
 	w.Header().Set("Content-Type", "application/ocsp-response")

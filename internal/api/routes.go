@@ -42,7 +42,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	update(s, a, "/orgs/{org}/limits", "update-limits", "Set or unset limits of an organisation", s.updateLimits)
 	act(s, a, "/orgs/{org}/limits/preset", "preset-limits", "Apply a preset of limits to an organisation and its clients", s.presetLimits)
 	get(s, a, "/orgs/{org}/kinds/{kind}/limits", "list-kind-limits", "Show the limits of all devices, gateways or applications", s.listKindLimits)
-	update(s, a, "/orgs/{org}/kinds/{kind}/limits", "update-kind-limits", "Set or unset limits of all devices, gateways or applications, below those of their organisation", s.updateKindLimits)
+	update(s, a, "/orgs/{org}/kinds/{kind}/limits", "update-kind-limits", "Set or unset lower limits for all devices, gateways or applications", s.updateKindLimits)
 	get(s, a, "/orgs/{org}/devices/{type}/{id}/limits", "list-device-limits", "Show a device's limits and usage", s.listDeviceLimits)
 	get(s, a, "/orgs/{org}/apps/{key}/limits", "list-app-limits", "Show an API key's limits and usage", s.listAppLimits)
 	get(s, a, "/orgs/{org}/users/{name}/limits", "list-user-limits", "Show an MQTT user's limits and usage", s.listUserLimits)
@@ -54,7 +54,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	update(s, a, "/orgs/{org}/types/{type}", "update-type", "Change the certificate lifetime of a device type", s.updateType)
 	remove(s, a, "/orgs/{org}/types/{type}", "delete-type", "Delete a device type that has no devices", s.deleteType)
 	get(s, a, "/orgs/{org}/types/{type}/limits", "list-type-limits", "Show the limits of a device type", s.listTypeLimits)
-	update(s, a, "/orgs/{org}/types/{type}/limits", "update-type-limits", "Set or unset limits of a device type, below those of its organisation", s.updateTypeLimits)
+	update(s, a, "/orgs/{org}/types/{type}/limits", "update-type-limits", "Set or unset lower limits for a device type", s.updateTypeLimits)
 
 	get(s, a, "/orgs/{org}/devices", "list-devices", "List devices", s.listDevices)
 	create(s, a, "/orgs/{org}/devices", "create-device", "Create a device; its token is shown once", s.createDevice)
@@ -120,7 +120,7 @@ func (s *server) auditRoutes(a huma.API) {
 
 // alertRoutes is the routes of alerts and where they are sent.
 func (s *server) alertRoutes(a huma.API) {
-	get(s, a, "/orgs/{org}/alerts", "list-alerts", "List what was unusual, latest first", s.listAlerts)
+	get(s, a, "/orgs/{org}/alerts", "list-alerts", "List alerts, newest first", s.listAlerts)
 	update(s, a, "/orgs/{org}/alerts/{id}", "update-alert", "Acknowledge, resolve or reopen an alert", s.updateAlert)
 	single(s, a, "/orgs/{org}/alert-emails", "get-alert-emails", "To which e-mail addresses alerts go", s.getAlertEmails)
 	replace(s, a, "/orgs/{org}/alert-emails", "put-alert-emails", "Replace the e-mail recipients of alerts", s.putAlertEmails)
@@ -214,7 +214,7 @@ func (s *server) managementRoutes(a huma.API) {
 	get(s, a, device+"/location", "get-device-location", "Where a device is", s.getLocation)
 	replace(s, a, device+"/location", "put-device-location", "Say where a device is", s.putLocation)
 	get(s, a, device+"/diagnostics", "get-device-diagnostics", "List a device's log of the last seven days, newest first", s.getDiagnostics)
-	remove(s, a, device+"/diagnostics", "clear-device-diagnostics", "Forget what was noted about a device", s.clearDiagnostics)
+	remove(s, a, device+"/diagnostics", "clear-device-diagnostics", "Clear a device's diagnostics", s.clearDiagnostics)
 
 	get(s, a, "/orgs/{org}/requests", "list-requests", "List management requests, newest first", s.listRequests)
 	create(s, a, "/orgs/{org}/requests", "create-request", "Send a management request; it is refused unless every device supports it", s.createRequest)
@@ -304,10 +304,10 @@ func (s *server) accessRoutes(a huma.API) {
 	get(s, a, "/orgs/{org}/groups/{group}/devices", "list-group-devices", "List the devices in a resource group", s.listGroupDevices)
 	update(s, a, "/orgs/{org}/groups/{group}/devices", "update-group-devices", "Put devices into a resource group, and take others out", s.updateGroupDevices)
 
-	get(s, a, "/orgs/{org}/locks", "list-locks", "List who and what is locked out of an organisation", s.listLocks)
+	get(s, a, "/orgs/{org}/locks", "list-locks", "List an organisation's locks", s.listLocks)
 	create(s, a, "/orgs/{org}/locks", "create-lock", "Create a lock, and disconnect those it matches", s.createLock)
-	remove(s, a, "/orgs/{org}/locks/{id}", "delete-lock", "Let in again what was locked out", s.deleteLock)
-	get(s, a, "/locks", "list-all-locks", "List who and what is locked out of the installation", s.listAllLocks)
+	remove(s, a, "/orgs/{org}/locks/{id}", "delete-lock", "Delete a lock", s.deleteLock)
+	get(s, a, "/locks", "list-all-locks", "List the installation's locks", s.listAllLocks)
 	create(s, a, "/locks", "create-lock-of-all", "Lock a person, an address, an authority or a client identifier out of the installation", s.createLockOfAll)
 	remove(s, a, "/locks/{id}", "delete-lock-of-all", "Delete a lock of the installation", s.deleteLockOfAll)
 
@@ -345,7 +345,7 @@ func (s *server) accessRoutes(a huma.API) {
 
 	get(s, a, "/orgs/{org}/explain", "explain", "Check a topic permission, and show the deciding rule", s.explain)
 	get(s, a, "/orgs/{org}/readers", "list-readers", "List who may receive a topic", s.listReaders)
-	get(s, a, "/orgs/{org}/refusals", "list-refusals", "List what was refused, latest first", s.listRefusals)
+	get(s, a, "/orgs/{org}/refusals", "list-refusals", "List refusals, newest first", s.listRefusals)
 	get(s, a, "/orgs/{org}/refusals/{id}", "get-refusal", "Explain a refusal by its reference number", s.getRefusal)
 
 	s.traceRoutes(a)

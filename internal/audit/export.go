@@ -165,11 +165,11 @@ func (l *Log) snapshot(ctx context.Context, s Scope) (*snapshot, error) {
 // goOn proves that the record goes on from earlier checkpoints.
 func (s *snapshot) goOn(ctx context.Context, sizes []int64) error {
 	if len(sizes) > maxContinues {
-		return errs.E(errs.Invalid, "an export goes on from at most %d checkpoints, not from %d", maxContinues, len(sizes))
+		return errs.E(errs.Invalid, "an export can extend at most %d checkpoints, not %d", maxContinues, len(sizes))
 	}
 	for _, n := range sizes {
 		if n < 0 || n > s.tree.N {
-			return errs.E(errs.Invalid, "there are %d records, so that there is no checkpoint of %d", s.tree.N, n)
+			return errs.E(errs.Invalid, "the log has %d records, so no checkpoint has %d", s.tree.N, n)
 		}
 		if s.head.whole() || n == 0 || n == s.tree.N {
 			continue
@@ -182,7 +182,7 @@ func (s *snapshot) goOn(ctx context.Context, sizes []int64) error {
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("prove that the record goes on from %d: %w", n, err)
+			return fmt.Errorf("prove that the log extends %d records: %w", n, err)
 		}
 	}
 	return nil

@@ -111,7 +111,7 @@ func parseRecord(text []byte, seq int64) (Record, error) {
 	case r.Format != firstFormat && r.Format != recordFormat:
 		return Record{}, errs.E(errs.Invalid, "record %d has format %d, which this program does not know; use a newer KeepMQ", seq, r.Format)
 	case r.Seq != seq:
-		return Record{}, tampered("record %d stands in the place of record %d", r.Seq, seq)
+		return Record{}, tampered("found record %d where record %d belongs", r.Seq, seq)
 	case r.Format == firstFormat && (r.Number != 0 || r.Salt != ""), r.Number < 0:
 		return Record{}, tampered("record %d cannot be read", seq)
 	}

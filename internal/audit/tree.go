@@ -138,7 +138,7 @@ func (c *verification) compare() error {
 		return nil
 	}
 	if h != c.tree.hash() {
-		return tampered("the first %d records are not those of the checkpoint", c.tree.size)
+		return tampered("the first %d records do not match the checkpoint", c.tree.size)
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (c *verification) end() error {
 	}
 	removed, err := c.numbers.end()
 	if err == nil && removed != c.removed {
-		err = tampered("the texts of %d records are not there, and by the record %d were removed", c.removed, removed)
+		err = tampered("%d records are missing, but the log says that %d were pruned", c.removed, removed)
 	}
 	return err
 }

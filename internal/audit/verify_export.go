@@ -196,11 +196,11 @@ func (p *proving) goesOn(n int64, h tlog.Hash) error {
 			continue
 		}
 		if tlog.CheckTree(c.Proof, p.tree.N, p.tree.Hash, n, h) != nil {
-			return tampered("the first %d records are not those of the checkpoint", n)
+			return tampered("the first %d records do not match the checkpoint", n)
 		}
 		return nil
 	}
-	return errs.E(errs.Invalid, "the export does not prove that it goes on from a checkpoint of %d records; export it with that checkpoint, or the whole record", n)
+	return errs.E(errs.Invalid, "the export does not prove that it extends a checkpoint of %d records; export it with that checkpoint, or the whole record", n)
 }
 
 // add checks one record: that it is what stands at its place in the tree.
@@ -211,10 +211,10 @@ func (p *proving) add(text []byte) (*Record, error) {
 		return nil, tampered("the line after record %d cannot be read", p.last)
 	}
 	if l.Leaf <= p.last || l.Leaf >= p.tree.N {
-		return nil, tampered("record %d stands behind record %d of %d", l.Leaf, p.last, p.tree.N)
+		return nil, tampered("record %d follows record %d of %d", l.Leaf, p.last, p.tree.N)
 	}
 	if tlog.CheckRecord(l.Proof, p.tree.N, p.tree.Hash, l.Leaf, tlog.RecordHash(l.Record)) != nil {
-		return nil, tampered("record %d is not that of the checkpoint", l.Leaf)
+		return nil, tampered("record %d does not match the checkpoint", l.Leaf)
 	}
 	p.last = l.Leaf
 	r, err := parseRecord(l.Record, l.Leaf)

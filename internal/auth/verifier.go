@@ -46,7 +46,7 @@ type Credentials struct {
 }
 
 // ErrUnknownAuthority says that no authority trusted here has signed a client certificate.
-var ErrUnknownAuthority = errs.E(errs.Unauthenticated, "the certificate is of an authority that is not known here")
+var ErrUnknownAuthority = errs.E(errs.Unauthenticated, "the certificate comes from an unknown authority")
 
 // An Exchange is a client that is proving who it is, in as many steps as its
 // method takes: few, and each bounded. It is not for use by two at a time, holds

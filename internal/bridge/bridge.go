@@ -108,7 +108,7 @@ func (s *Service) Run(ctx context.Context) {
 		s.mu.Unlock()
 		for org := range orgs {
 			if err := s.settle(ctx, &parts, org); err != nil && ctx.Err() == nil {
-				s.cfg.Log.Error("bridges could not be listed; this is tried again", "org", string(org), "err", err)
+				s.cfg.Log.Error("cannot list bridges; retrying", "org", string(org), "err", err)
 				s.mu.Lock()
 				s.changed[org] = true
 				s.mu.Unlock()

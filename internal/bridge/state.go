@@ -110,7 +110,7 @@ func explain(err error) string {
 	case errors.As(err, &alert):
 		return side + "TLS: " + alert.Error()
 	case errors.As(err, &dns):
-		return side + "its host name is not known"
+		return side + "its host name does not resolve"
 	case errs.CodeOf(err) != errs.Internal && errs.Message(err) != "":
 		return side + clip.Printable(errs.Message(err), maxQuoted)
 	case errors.Is(err, syscall.ECONNREFUSED):

@@ -113,7 +113,7 @@ func (c *conn) decodeAuth(body []byte) (*mqtt.Auth, error) {
 		return nil, protocolError(mqtt.ProtocolError, "auth: no authentication method was agreed on in CONNECT [MQTT-4.12.0-7]")
 	}
 	if method, ok := p.Properties.AuthMethod.Get(); !ok || method != c.enhanced.method {
-		return nil, protocolError(mqtt.ProtocolError, "auth: the method must be that of CONNECT [MQTT-4.12.0-5]")
+		return nil, protocolError(mqtt.ProtocolError, "auth: the method must match the one in CONNECT [MQTT-4.12.0-5]")
 	}
 	return p, nil
 }

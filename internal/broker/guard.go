@@ -18,7 +18,7 @@ type Guard interface {
 	Admit(ctx context.Context, m *engine.Message) (handed func(), err error)
 }
 
-var errUnguarded = errs.E(errs.Denied, "messages on this topic cannot be looked at")
+var errUnguarded = errs.E(errs.Denied, "messages on this topic cannot be checked")
 
 // check asks the Guard about m, where permission is asked.
 func (b *Broker) check(ctx context.Context, m *engine.Message) error {

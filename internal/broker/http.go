@@ -209,7 +209,7 @@ func (b *Broker) authenticatePost(w http.ResponseWriter, r *http.Request, creds 
 	}
 	w.Header().Del("Connection")
 	if org, _, hosted := strings.Cut(r.Host, ".messaging."); hosted && org != string(grant.Principal().Org) {
-		return nil, 0, errs.E(errs.Unauthenticated, "the host is that of another organisation")
+		return nil, 0, errs.E(errs.Unauthenticated, "the host belongs to another organisation")
 	}
 	return grant, seen, nil
 }

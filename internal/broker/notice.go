@@ -64,6 +64,6 @@ func isNoticed(err error) bool { return errors.As(err, new(noticed)) }
 // may subscribe for every device, and receives what is for its own. turn is held.
 func (c *conn) noticeSilence(grant *auth.Grant, s *engine.Subscription) {
 	if c.id.Owner.Kind == auth.Gateway && !grant.ReceivesAll(s.Filter) {
-		c.notice(auth.Subscribe, s.Filter.String(), errs.E(errs.Denied, "the device is not there, or does not belong to this gateway"))
+		c.notice(auth.Subscribe, s.Filter.String(), errs.E(errs.Denied, "the device does not exist, or does not belong to this gateway"))
 	}
 }

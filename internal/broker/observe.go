@@ -303,7 +303,7 @@ func (e ending) words() string {
 	case errors.Is(e.err, io.EOF), errors.Is(e.err, io.ErrUnexpectedEOF):
 		return "the client closed the connection without a DISCONNECT"
 	case e.quiet:
-		return "the connection broke, or the client does not read any more"
+		return "the connection broke, or the client stopped reading"
 	case errors.Is(e.err, engine.ErrDropped):
 		return "the client does not exist any more"
 	}

@@ -169,7 +169,7 @@ func (c *conn) resolveAlias(p *mqtt.Publish) error {
 	}
 	name, ok := c.aliases[p.TopicAlias]
 	if !ok {
-		return protocolError(mqtt.ProtocolError, "topic alias: stands for nothing on this connection (3.3.2.3.4)")
+		return protocolError(mqtt.ProtocolError, "topic alias: not defined on this connection (3.3.2.3.4)")
 	}
 	p.Topic = append(p.Topic, name...)
 	return nil

@@ -63,7 +63,7 @@ func (c *CA) falls(ctx context.Context, tx *store.Tx, s *state, serial string) (
 		case err != nil:
 			return f, err
 		case profile == roleRoot:
-			return f, errs.E(errs.Conflict, "nobody asks whether a root is revoked; replace it (keepmq ca rotate --root), revoke what is below it, and retire it")
+			return f, errs.E(errs.Conflict, "clients do not check a root for revocation; replace it (keepmq ca rotate --root), revoke the authorities below it, and retire it")
 		}
 	}
 	// A copy has none for a moment, between what was revoked and what is new.
@@ -115,7 +115,7 @@ func (c *CA) revokeAuthority(ctx context.Context, by audit.Event, serial string,
 			return err
 		}
 		if f.Replaced && s.rootAway {
-			return errs.E(errs.Conflict, "nothing could be signed any more: the key of the root is not here. Have its owner sign the next issuing authority first: keepmq ca request")
+			return errs.E(errs.Conflict, "this would leave no authority to sign with, and the root key is offline. Have its owner sign the next issuing authority first: keepmq ca request")
 		}
 		authority, rest := reason, reason
 		if reason == 1 {

@@ -94,7 +94,7 @@ func changeOne(ctx context.Context, tx *store.Tx, query string, args ...any) err
 	}
 	n, err := res.RowsAffected()
 	if err == nil && n != 1 {
-		err = errs.E(errs.Conflict, "the certificate is not there to be changed any more")
+		err = errs.E(errs.Conflict, "the certificate has been removed from the ledger")
 	}
 	return err
 }

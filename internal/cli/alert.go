@@ -10,7 +10,7 @@ import (
 
 func alertCommand(e *env) *cobra.Command {
 	return group("alert", "Alerts about unusual activity", alertList(e),
-		alertState(e, "ack", "acknowledged", "Acknowledge an alert: somebody looks at it"),
+		alertState(e, "ack", "acknowledged", "Acknowledge an alert"),
 		alertState(e, "resolve", "resolved", "Say that an alert is dealt with"), alertEmails(e))
 }
 
@@ -78,7 +78,7 @@ func alertEmails(e *env) *cobra.Command {
 			}
 			return one(c.Context(), e, r, method, org+"/alert-emails", in, func(l emails) error {
 				if len(l.Emails) == 0 {
-					e.note("alerts of this organisation go to no e-mail address of its own")
+					e.note("this organisation has no e-mail addresses for alerts")
 				}
 				rows := make([][]string, 0, len(l.Emails))
 				for _, address := range l.Emails {

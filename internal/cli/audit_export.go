@@ -123,7 +123,7 @@ func (r *remote) stream(ctx context.Context, path string, w io.Writer) error {
 		return refusal(r.server, res, b)
 	}
 	if _, err := io.Copy(w, res.Body); err != nil {
-		return hint("what was written is not complete; try again", "read the answer of %s: %w", r.server, err)
+		return hint("the download is incomplete; try again", "read the answer of %s: %w", r.server, err)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func auditVerify(e *env) *cobra.Command {
 	}
 	c.Flags().StringVar(&key, "verifier-key", "", "the key that signs checkpoints, from audit checkpoint")
 	c.Flags().StringArrayVar(&earlier, "checkpoint", nil, "a file with a checkpoint that was kept before; repeatable")
-	c.Flags().BoolVar(&part, "part", false, "the export was chosen by a filter: check only what is in it")
+	c.Flags().BoolVar(&part, "part", false, "accept a filtered export, and check only the records in it")
 	return c
 }
 
@@ -77,7 +77,7 @@ func (e *env) verify(in io.Reader, key string, kept []string, part bool) error {
 		what = "of organisation " + printable(string(v.Org))
 	}
 	if v.Part {
-		_, err = fmt.Fprintf(e.out, "Verified: %d records %s, none changed. They were chosen by a filter: whether others are missing cannot be told.\n", v.Records, what)
+		_, err = fmt.Fprintf(e.out, "Verified: %d records %s, none changed. The export is filtered, so it cannot show whether others are missing.\n", v.Records, what)
 		return err
 	}
 	if _, err = fmt.Fprintf(e.out, "Verified: %d records %s, none changed, removed, inserted or reordered.\n", v.Records, what); err == nil && v.Withheld > 0 {

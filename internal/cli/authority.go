@@ -168,7 +168,7 @@ func authorityUpdate(e *env) *cobra.Command {
 		},
 	}
 	f.add(c)
-	c.Flags().BoolVar(&active, "active", true, "whether its devices are let in")
+	c.Flags().BoolVar(&active, "active", true, "whether its devices may connect")
 	return c
 }
 

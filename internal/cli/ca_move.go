@@ -86,7 +86,7 @@ func caPeerRemove(e *env) *cobra.Command {
 			if err := node.RemovePeer(c.Context(), data, a[0]); err != nil {
 				return err
 			}
-			return e.done("Server %s gets no answer any more.", a[0])
+			return e.done("Unpaired server %s.", a[0])
 		},
 	}
 	cmd.Flags().StringVar(&data, "data", config.Default().Data, "data folder of the certificate authority")

@@ -52,8 +52,8 @@ func certRevoke(e *env) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&serial, "serial", "", "this certificate, by its serial number")
-	f.StringVar(&typ, "type", "", "those of devices of this type")
-	f.StringVar(&device, "device", "", "those of this device of the type")
+	f.StringVar(&typ, "type", "", "certificates of this device type")
+	f.StringVar(&device, "device", "", "certificates of this device; needs --type")
 	f.StringVar(&authority, "authority", "", "those that this authority issued")
 	f.BoolVar(&all, "all", false, "all of the organisation")
 	f.StringVar(&reason, "reason", "", "the reason")

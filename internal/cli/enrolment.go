@@ -113,7 +113,7 @@ func enrolmentEnd(e *env) *cobra.Command {
 			if err := r.call(c.Context(), http.MethodDelete, join(org+"/enrolments", a[0]), nil, nil); err != nil {
 				return err
 			}
-			return e.done("Nobody enrols with %s any more.", a[0])
+			return e.done("Ended the enrolment token %s.", a[0])
 		},
 	}
 }

@@ -99,7 +99,7 @@ func issuerShow(e *env) *cobra.Command {
 func issuerUpdate(e *env) *cobra.Command {
 	var f issuerFlags
 	c := &cobra.Command{
-		Use: "set NAME", Aliases: []string{"update"}, Short: "Change an identity provider; clients that it let in have to authenticate again", Args: args(1, 1),
+		Use: "set NAME", Aliases: []string{"update"}, Short: "Change an identity provider; its clients must authenticate again", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			in, err := f.body()
 			if err != nil {

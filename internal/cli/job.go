@@ -70,7 +70,7 @@ func jobCreate(e *env) *cobra.Command {
 			found := filter.typ+filter.prefix+filter.gateway+filter.group+filter.state != ""
 			switch {
 			case len(a) > 1 && (found || all):
-				return usage(c, "name devices, or say which are to be found, not both")
+				return usage(c, "give device names or a filter, not both")
 			case len(a) > 1:
 				var devices []map[string]string
 				for _, name := range a[1:] {
@@ -82,7 +82,7 @@ func jobCreate(e *env) *cobra.Command {
 				}
 				in["devices"] = devices
 			case !found && !all:
-				return usage(c, "name devices, say which are to be found, or give --all for all that there are")
+				return usage(c, "give device names, a filter, or --all")
 			default:
 				in["filter"] = given(map[string]string{"type": filter.typ, "prefix": filter.prefix, "gateway": filter.gateway, "group": filter.group, "state": filter.state})
 			}
@@ -102,9 +102,9 @@ func jobCreate(e *env) *cobra.Command {
 	f.StringVar(&filter.prefix, "prefix", "", "devices whose id has this prefix")
 	f.StringVar(&filter.gateway, "gateway", "", "devices behind this gateway, given as TYPE:ID")
 	f.StringVar(&filter.group, "group", "", "devices in this resource group")
-	f.StringVar(&filter.state, "state", "", "devices that are connected, away (not any more) or disabled")
+	f.StringVar(&filter.state, "state", "", "only devices that are connected, away or disabled")
 	f.StringVar(&into, "into", "", "the resource group that they are put into")
-	f.StringVar(&reason, "reason", "", "why they are locked out; they are told")
+	f.StringVar(&reason, "reason", "", "the reason, which locked clients see")
 	f.DurationVar(&life, "for", 0, "how long they are locked out, for example 24h (default: until the lock is deleted)")
 	return c
 }

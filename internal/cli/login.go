@@ -52,11 +52,11 @@ func loginCommand(e *env) *cobra.Command {
 			return e.login(c, code, broker, name)
 		},
 	}
-	c.Flags().StringVar(&code, "code", "", "the one-time code (it ends up in your shell's history, but is good only once)")
+	c.Flags().StringVar(&code, "code", "", "the one-time code (it ends up in your shell's history, but works only once)")
 	c.Flags().StringVar(&broker, "broker", "", "the MQTT address, as host:port (default: port 8883 of the server)")
 	c.Flags().BoolVar(&browser, "browser", false, "have the sign-in approved in a browser where you are signed in, here or on another computer")
 	c.Flags().StringVar(&email, "email", "", "sign in with this address and your password, instead of a code; the password, and the code of a second factor, are asked for or come on standard input, one on each line")
-	c.Flags().StringVar(&name, "join", "", "your name: the code is that of an invitation, and you are new here")
+	c.Flags().StringVar(&name, "join", "", "your name, if the code is an invitation and you have no account yet")
 	c.Flags().BoolVar(&fresh, "new-code", false, "make a code for signing in on another computer")
 	return c
 }

@@ -10,11 +10,11 @@ func orgRestart(e *env, reset bool) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use: "restart [ORG]", Short: "Force every client of an organisation to reconnect", Args: args(0, 1),
-		Long: "Ends every connection of the organisation, as if the server was started again. Clients that connect again\nby themselves find their sessions as they were, with what was sent meanwhile.",
+		Long: "Closes every connection of the organisation, as a server restart would. Clients that reconnect\nfind their sessions, with the messages sent in the meantime.",
 	}
 	if reset {
 		c.Use, c.Short = "reset [ORG]", "Delete all sessions and retained messages of an organisation"
-		c.Long = "Ends every connection of the organisation, and deletes what is kept for its clients: sessions with their\nsubscriptions and the messages that wait in them, and retained messages. Users, devices, keys and rules stay."
+		c.Long = "Closes every connection of the organisation, and deletes its sessions, subscriptions, queued messages\nand retained messages. Users, devices, keys and rules stay."
 	}
 	c.RunE = func(c *cobra.Command, a []string) error {
 		r, _, id, err := e.namedOrg(c.Context(), a)

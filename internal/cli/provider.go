@@ -100,7 +100,7 @@ func providerSet(e *env) *cobra.Command {
 	f.BoolVar(&stdinSecret, "secret-stdin", false, "read the client's secret from standard input")
 	f.StringSliceVar(&scopes, "scope", nil, "a scope to request besides openid; repeatable")
 	f.StringVar(&claim, "groups-claim", "", "the claim that lists groups (default: groups)")
-	f.StringArrayVar(&roles, "role", nil, "which role a group stands for; repeatable")
+	f.StringArrayVar(&roles, "role", nil, "map a group to a role; repeatable")
 	f.StringSliceVar(&factors, "second-factor", nil, "what of its amr or acr counts as a second factor here")
 	f.IntVar(&days, "days", 30, "for how long after a sign-in a membership holds")
 	f.BoolVar(&disabled, "disabled", false, "disable the provider")

@@ -50,7 +50,7 @@ func pubCommand(e *env) *cobra.Command {
 		},
 	}
 	l.flags(c)
-	c.Flags().StringVarP(&file, "file", "f", "", "publish what is in this file; - is standard input")
+	c.Flags().StringVarP(&file, "file", "f", "", "publish this file's content; - is standard input")
 	c.Flags().BoolVarP(&retain, "retain", "r", false, "let the server keep the message for those who subscribe later")
 	return c
 }

@@ -171,7 +171,7 @@ func serverName(e *env, give bool) *cobra.Command {
 			}
 			method, said := http.MethodPost, "%s is a name of organisation %s."
 			if !give {
-				method, said = http.MethodDelete, "%s is no name of organisation %s any more."
+				method, said = http.MethodDelete, "Removed the name %s from organisation %s."
 			}
 			if err := r.call(c.Context(), method, org+join("/server-names", a[1]), nil, nil); err != nil {
 				return err

@@ -193,7 +193,7 @@ func (s *server) deviceDecided(w http.ResponseWriter, r *http.Request, actor reg
 	p, status := devicePageData{Person: me.Name, Done: "It was refused. Nobody was signed in."}, http.StatusOK
 	yes := r.PostFormValue("answer") == "yes"
 	if yes {
-		p.Done = "The command line is signed in. You can close this page, and go on there."
+		p.Done = "The command line is signed in. You can close this page."
 	}
 	if err := s.registry.DecideSignIn(actor, r.PostFormValue("code"), yes); err != nil {
 		p.Done, p.Wrong, status = "", errs.Message(err), http.StatusNotFound

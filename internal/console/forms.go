@@ -29,18 +29,18 @@ var done = map[string]string{
 	"needed":    "Everybody needs a second factor now",
 	"free":      "A second factor is optional now",
 
-	"key-disabled": "It is disabled: its connections have ended, and nobody is let in with it",
+	"key-disabled": "It is disabled: its connections are closed, and it cannot be used",
 	"key-enabled":  "It is enabled again",
 
 	"device-disabled": "It is disabled: its connection has ended, and it cannot reconnect",
 	"device-enabled":  "It can connect again",
 	"locked":          "It is locked out",
 	"unlocked":        "It can connect again",
-	"revoked":         "The certificate is revoked: nobody is let in with it any more",
+	"revoked":         "The certificate is revoked",
 	"asked":           "The request is sent; its progress appears below",
 	"cleared":         "The diagnostics are cleared",
-	"authority":       "It is here. Devices are let in with its certificates when you have proved that you hold its key",
-	"proved":          "Proved: its devices are let in",
+	"authority":       "Added. Its devices can connect once you have proved that you hold its key",
+	"proved":          "Proved: its devices can connect",
 	"kept":            "From now on the latest event of each name is kept",
 }
 

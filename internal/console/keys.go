@@ -202,9 +202,9 @@ func (p keyPage) Changes() (all []confirm) {
 	}
 	add(confirm{Ask: "New token", Text: "It gets another token, which is shown once. Connections made with the old one end when that stops working.", Do: "Create a new token", Action: "rotate", Inputs: []input{overlapInput}})
 	if p.Disabled {
-		add(confirm{Ask: "Enable", Text: "Whoever has its token is let in again.", Do: "Enable it", Action: "enable"})
+		add(confirm{Ask: "Enable", Text: "Its token will work again.", Do: "Enable it", Action: "enable"})
 	} else {
-		add(confirm{Ask: "Disable", Text: "Its connections end at once, and those of keys that were made with it; nobody is let in with them until you enable it again.", Do: "Disable it", Action: "disable"})
+		add(confirm{Ask: "Disable", Text: "This key and those made with it are disconnected at once, and refused until you enable it again.", Do: "Disable it", Action: "disable"})
 	}
 	add(confirm{Ask: "Delete", Text: "Its connections end at once, and its token stops working. This cannot be undone.", Do: "Delete it", Action: "delete"})
 	return all

@@ -37,7 +37,7 @@ type limitRow struct {
 func (s *server) limits(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
 	ctx := r.Context()
 	if s.usage == nil || s.limitEvents == nil {
-		return errs.E(errs.NotFound, "This server does not count what is used.")
+		return errs.E(errs.NotFound, "This server does not record usage.")
 	}
 	p := limitsPage{said: what}
 	if p.frame, err = s.frame(r, actor); err != nil {

@@ -24,7 +24,7 @@ type deed struct {
 
 var deeds = []deed{
 	{fleet.Disable, "Disable", "Their connections end at once, and they cannot reconnect until somebody enables them again.", "Disabling devices", true},
-	{fleet.Enable, "Enable", "They are let in again, with the tokens and certificates that they have.", "Enabling devices", false},
+	{fleet.Enable, "Enable", "They can connect again with their existing tokens and certificates.", "Enabling devices", false},
 	{fleet.Lock, "Lock out", "Their connections end at once, and they cannot reconnect until the lock ends.", "Locking devices out", true},
 	{fleet.Group, "Put into a group", "People and keys limited to the group gain access to them.", "Putting devices into a group", false},
 	{fleet.Restart, "Restart", "They are asked to restart, if they are managed: now, or when they connect next.", "Restarting devices", false},
@@ -133,7 +133,7 @@ func (s *server) showMany(w http.ResponseWriter, r *http.Request, actor registry
 			}
 		}
 		if len(groups) == 0 {
-			in.Hint = "There is none yet: make one on the page Groups first."
+			in.Hint = "There are no groups yet. Create one on the Groups page."
 		}
 		p.Inputs = []input{in}
 	}

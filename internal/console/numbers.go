@@ -121,7 +121,7 @@ type past struct {
 // numbers returns what an organisation used in the last hour, day or month.
 func (s *server) numbers(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
 	if s.usageLog == nil {
-		return errs.E(errs.NotFound, "This server does not count what is used.")
+		return errs.E(errs.NotFound, "This server does not record usage.")
 	}
 	org, err := s.org(r, actor, r.URL.Query().Get("org"))
 	if err != nil {
@@ -166,7 +166,7 @@ func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor regis
 		return err
 	}
 	if s.usageLog == nil {
-		return errs.E(errs.NotFound, "This server does not count what is used.")
+		return errs.E(errs.NotFound, "This server does not record usage.")
 	}
 	if _, err := s.usageLog.Present(r.Context(), actor, org.ID); err != nil {
 		return err

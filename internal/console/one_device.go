@@ -247,7 +247,7 @@ func (s *server) deviceDiagnostics(r *http.Request, actor registry.Actor, p *dev
 // deviceLimits is what it uses of its limits, and which it reached.
 func (s *server) deviceLimits(r *http.Request, actor registry.Actor, p *devicePage) error {
 	if s.clientUsage == nil || s.limitEvents == nil {
-		return errs.E(errs.NotFound, "This server does not count what is used.")
+		return errs.E(errs.NotFound, "This server does not record usage.")
 	}
 	ctx, who := r.Context(), p.Device.Principal()
 	set, err := s.registry.ClientLimits(ctx, actor, who)

@@ -113,7 +113,7 @@ func clock() Finding {
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
 	if err != nil {
-		return warn("clock", "it is not known whether it is right: "+err.Error(), "")
+		return warn("clock", "cannot check it: "+err.Error(), "")
 	}
 	if state == unix.TIME_ERROR || t.Status&unix.STA_UNSYNC != 0 {
 		return warn("clock", "it is not synchronised, and certificates are valid for only hours", "install chrony, or turn systemd-timesyncd on: timedatectl set-ntp true")

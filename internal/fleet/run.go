@@ -30,7 +30,7 @@ func (s *Service) Run(ctx context.Context) {
 		}
 		wait := lookAt
 		if err := s.work(ctx); err != nil && ctx.Err() == nil {
-			s.Log.Error("what is to be done with many devices does not go on; trying again", "err", err)
+			s.Log.Error("a device job is stuck; retrying", "err", err)
 			wait = retry
 		}
 		next.Reset(wait)

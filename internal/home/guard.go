@@ -101,7 +101,7 @@ func (k *Keeper) take(ctx context.Context, org auth.OrgID) (free func(), err err
 	case turn <- struct{}{}:
 		return func() { <-turn }, nil
 	case <-ctx.Done():
-		return nil, errs.Wrap(errs.Unavailable, ctx.Err(), "the message could not be looked at in time")
+		return nil, errs.Wrap(errs.Unavailable, ctx.Err(), "checking the message timed out")
 	}
 }
 
@@ -180,7 +180,7 @@ func (k *Keeper) retained(ctx context.Context, org auth.OrgID, name string) (fou
 	}
 	for m, err := range k.cfg.Engine.Retained(ctx, org, f) {
 		if err != nil {
-			return nil, errs.Wrap(errs.Unavailable, fmt.Errorf("read retained message: %w", err), "the message could not be looked at now; try again")
+			return nil, errs.Wrap(errs.Unavailable, fmt.Errorf("read retained message: %w", err), "the message cannot be checked now; try again")
 		}
 		found = m
 	}

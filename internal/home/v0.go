@@ -60,7 +60,7 @@ func (k *Keeper) unclaimed(ctx context.Context, prefix, id string, m *engine.Mes
 	}
 	for other, err := range k.cfg.Engine.Retained(ctx, m.Org, f) {
 		if err != nil {
-			return errs.Wrap(errs.Unavailable, fmt.Errorf("read announcements: %w", err), "the message could not be looked at now; try again")
+			return errs.Wrap(errs.Unavailable, fmt.Errorf("read announcements: %w", err), "the message cannot be checked now; try again")
 		}
 		at := strings.TrimPrefix(other.Topic.String(), prefix+announce)
 		// Most are of others and say nothing of id: they need not be understood.

@@ -164,7 +164,7 @@ func (s *Service) Run(ctx context.Context) {
 
 func (s *Service) try(ctx context.Context, what string, do func(context.Context) error) {
 	if err := do(ctx); err != nil && ctx.Err() == nil {
-		s.Log.Error("could not "+what+"; this is tried again", "err", err)
+		s.Log.Error("could not "+what+"; retrying", "err", err)
 	}
 }
 

@@ -204,7 +204,7 @@ func (p *Post) attempt(ctx context.Context, l Sent) error {
 		l.State = Failed
 		if final := code == errs.NotFound || code == errs.Invalid; !final && next.Before(l.Until) {
 			l.State, ended = Waiting, 0
-			p.Log.Warn("a letter was not sent; it is tried again", "letter", l.ID, "kind", l.Kind, "attempt", l.Attempts+1, "err", err)
+			p.Log.Warn("cannot send an e-mail; retrying", "letter", l.ID, "kind", l.Kind, "attempt", l.Attempts+1, "err", err)
 		} else {
 			p.Log.Error("a letter is given up", "letter", l.ID, "kind", l.Kind, "attempt", l.Attempts+1, "err", err)
 		}

@@ -78,7 +78,7 @@ func decode(payload []byte) (said, error) {
 		if json.Unmarshal(payload, &only) == nil {
 			x = said{ReqID: only.ReqID}
 		}
-		err = errs.Wrap(errs.Invalid, err, "the message is not what is expected on this topic")
+		err = errs.Wrap(errs.Invalid, err, "the message has the wrong format for this topic")
 	}
 	if len(x.ReqID) > 256 || !bytes.HasPrefix(x.ReqID, []byte(`"`)) || len(x.ReqID) == len(`""`) {
 		x.ReqID = nil // nobody can be answered by that

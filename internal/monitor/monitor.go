@@ -139,7 +139,7 @@ func (s *Service) Run(ctx context.Context) {
 			break
 		}
 		if ctx.Err() == nil {
-			s.cfg.Log.Error("applications are not told yet who is not connected any more; this is tried again", "err", err)
+			s.cfg.Log.Error("cannot publish the disconnects from before the start; retrying", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -159,7 +159,7 @@ func (s *Service) Run(ctx context.Context) {
 			e := &all[i]
 			at, ok := last[e.about()]
 			if err := s.tell(ctx, e, ok && at == i); err != nil && ctx.Err() == nil {
-				s.cfg.Log.Info("applications are not told of a client", "org", e.Who.Org, "client", e.Client, "err", err)
+				s.cfg.Log.Info("cannot publish a connection event", "org", e.Who.Org, "client", e.Client, "err", err)
 			}
 			if ctx.Err() != nil {
 				return

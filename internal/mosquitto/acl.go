@@ -78,7 +78,7 @@ func (i *Import) acl(file, text string) {
 		case "topic":
 			a, why := parseAccess(rest, false)
 			if !named {
-				i.leaveAt(at, "%q is for clients without a name, which are not let in here", clip.Ellipsis(a.filter, maxQuoted))
+				i.leaveAt(at, "%q applies to anonymous clients, which KeepMQ refuses", clip.Ellipsis(a.filter, maxQuoted))
 			} else if why != "" {
 				i.leaveAt(at, "user %q: %q: %s", clip.Ellipsis(user, maxQuoted), clip.Ellipsis(a.filter, maxQuoted), why)
 				refused[user] = refused[user] || a.deny

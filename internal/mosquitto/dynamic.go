@@ -70,7 +70,7 @@ func dynamic(file, text string) (Import, error) {
 	}
 	i := Import{Rules: []Rule{{"publish", "#", !f.Default.Send}, {"receive", "#", !f.Default.Receive}, {"subscribe", "#", !f.Default.Subscribe}}}
 	if f.Anonymous != "" {
-		i.leave("group %q is for clients without a name, which are not let in here", clip.Ellipsis(f.Anonymous, maxQuoted))
+		i.leave("group %q applies to anonymous clients, which KeepMQ refuses", clip.Ellipsis(f.Anonymous, maxQuoted))
 	}
 	roles := map[string]role{}
 	for _, r := range f.Roles {

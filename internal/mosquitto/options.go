@@ -6,8 +6,8 @@ import (
 
 // lost are the options that have no counterpart here, with what to do about each.
 var lost = map[string]string{
-	"allow_anonymous":          "clients without a name are not let in",
-	"listener_allow_anonymous": "clients without a name are not let in",
+	"allow_anonymous":          "KeepMQ refuses anonymous clients",
+	"listener_allow_anonymous": "KeepMQ refuses anonymous clients",
 	"psk_file":                 "there are no pre-shared keys; give clients certificates or passwords",
 	"use_identity_as_username": "a certificate is a device's here; see docs/enrolment.md",
 	"use_subject_as_username":  "a certificate is a device's here; see docs/enrolment.md",

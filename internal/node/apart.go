@@ -162,7 +162,7 @@ func (a *Authority) Close() error {
 func openLedger(ctx context.Context, data string) (*sqlite.DB, error) {
 	f := folder{path: data}
 	if _, err := os.Stat(f.join(roleMark)); err != nil {
-		return nil, errs.Wrap(errs.NotFound, err, fmt.Sprintf("data folder %s: there is no certificate authority of its own; start it first: keepmq serve --roles ca", data))
+		return nil, errs.Wrap(errs.NotFound, err, fmt.Sprintf("data folder %s: it holds no separate certificate authority; start one first: keepmq serve --roles ca", data))
 	}
 	return sqlite.Open(ctx, f.join(sqliteFile))
 }

@@ -21,7 +21,7 @@ func (n *Node) openAuthority(ctx context.Context) error {
 		n.link, n.ca = link, copied
 		return nil
 	case err == nil:
-		return errors.Join(link.Close(), errs.E(errs.Conflict, "the certificate authority of this data folder is a process of its own, at %s; start with --roles server", link.Address()))
+		return errors.Join(link.Close(), errs.E(errs.Conflict, "the certificate authority of this data folder runs as a separate process at %s; start with --roles server", link.Address()))
 	case errs.CodeOf(err) != errs.NotFound:
 		return err
 	case apart:

@@ -70,7 +70,7 @@ var numbers = []number{
 			d := m.broker.Door
 			return []uint64{d.RefusedFull, d.RefusedAddress, d.Evicted, d.QueueTimeout, d.Busy, m.broker.HandshakeFailed, m.broker.NotMQTT}
 		}),
-	counter("connects_total", "Clients that were let in.", func(m moment) uint64 { return m.broker.Connects }),
+	counter("connects_total", "Accepted MQTT connections.", func(m moment) uint64 { return m.broker.Connects }),
 	counters("connects_refused_total", "Clients that were refused.", "reason", codes[:], func(m moment) []uint64 { return m.broker.Refused[:] }),
 	counter("takeovers_total", "Connections that ended because the same client came again.", func(m moment) uint64 { return m.broker.Takeovers }),
 	counters("messages_received_total", "Messages from clients.", "qos", qualities[:], func(m moment) []uint64 { return m.broker.MessagesIn[:] }),
@@ -79,7 +79,7 @@ var numbers = []number{
 	counter("sent_bytes_total", "Bytes of MQTT to clients.", func(m moment) uint64 { return m.broker.BytesOut }),
 	counters("publishes_refused_total", "Messages that were not taken.", "reason", codes[:], func(m moment) []uint64 { return m.broker.PublishRefused[:] }),
 	counter("subscribes_refused_total", "Topic filters that were refused.", func(m moment) uint64 { return m.broker.SubscribeRefused }),
-	counters("messages_dropped_total", "Messages that a subscriber did not get: with QoS 0 and too slow, too large for it, not allowed any more, expired.", "reason",
+	counters("messages_dropped_total", "Messages not delivered to a subscriber: QoS 0 to a slow reader, too large, forbidden or expired.", "reason",
 		[]string{"slow", "large", "denied", "expired"}, func(m moment) []uint64 {
 			return []uint64{m.broker.DroppedSlow, m.broker.DroppedLarge, m.broker.DroppedDenied, m.broker.DroppedExpired}
 		}),

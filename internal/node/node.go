@@ -528,7 +528,7 @@ func (n *Node) writeLast(ctx context.Context) {
 		n.log.Error("when tokens were last used is not stored", "err", e)
 	}
 	if e := n.presence.Close(last); e != nil {
-		n.log.Error("who was disconnected last, and what was used, is not stored", "err", e)
+		n.log.Error("cannot store the last disconnects and usage", "err", e)
 	}
 	if e := n.usageLog.Close(last); e != nil {
 		n.log.Error("what organisations used in the last minute is not stored", "err", e)

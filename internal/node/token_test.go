@@ -47,12 +47,12 @@ func TestTokenNode(t *testing.T) {
 	if err := start(); err != nil {
 		t.Errorf("start without the token: %v", err)
 	}
-	if !strings.Contains(log.String(), "is not there") {
+	if !strings.Contains(log.String(), "cannot find the PKCS#11 token") {
 		t.Errorf("nobody is told that the token is away:\n%s", log.String())
 	}
 	// A new installation cannot begin without it, and says why.
 	c.Data = filepath.Join(dir, "another")
-	if err := start(); errs.CodeOf(err) != errs.Unavailable || !strings.Contains(errs.Message(err), "is not there") {
+	if err := start(); errs.CodeOf(err) != errs.Unavailable || !strings.Contains(errs.Message(err), "cannot find the PKCS#11 token") {
 		t.Errorf("first start without the token: %v", err)
 	}
 	hsm.PutBack(t)

@@ -203,7 +203,7 @@ func (c *Client) groups(ctx context.Context, p Provider, there *oidc.Provider, t
 		return x, unreachable(err)
 	}
 	if info.Subject != x.Subject {
-		return x, errs.E(errs.Denied, "the provider speaks of somebody else")
+		return x, errs.E(errs.Denied, "the provider returned a different user")
 	}
 	claims := map[string]any{}
 	if err := info.Claims(&claims); err != nil {

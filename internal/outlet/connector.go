@@ -137,7 +137,7 @@ func (c *Connector) check(*Service) error {
 		return errs.E(errs.Invalid, "timezone must be a name as Europe/Berlin")
 	}
 	if c.Service == "" {
-		return errs.E(errs.Invalid, "serviceId must be that of a service")
+		return errs.E(errs.Invalid, "serviceId must name a service")
 	}
 	if len(c.Destinations) > maxWithin || len(c.Rules) > maxWithin {
 		return errs.E(errs.Exhausted, "a connector can have %d destinations and %[1]d rules", maxWithin)
@@ -183,7 +183,7 @@ func (r *Rule) check(c *Connector) error {
 		r.Event = "*"
 	}
 	if !plain(r.Event, 200) || strings.ContainsAny(r.Event, "/+#") {
-		return errs.E(errs.Invalid, "eventId must be the name of an event, as it stands in topics, or *")
+		return errs.E(errs.Invalid, "eventId must be an event name as used in topics, or *")
 	}
 	return nil
 }
@@ -348,7 +348,7 @@ func (s *Service) CreateConnector(ctx context.Context, a registry.Actor, org aut
 		err = errs.E(errs.Invalid, "there is no service %q", x.Service[:min(len(x.Service), 100)])
 	}
 	if err == nil && x.Kind != "" && x.Kind != KindOf(r.Kind) {
-		err = errs.E(errs.Invalid, "the type must be %s, as that of the service", KindOf(r.Kind))
+		err = errs.E(errs.Invalid, "the type must be %s, to match the service", KindOf(r.Kind))
 	}
 	if err == nil {
 		x.Kind = r.Kind

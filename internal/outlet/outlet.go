@@ -77,7 +77,7 @@ func (s *Service) Run(ctx context.Context) {
 	defer look.Stop()
 	for {
 		if err := s.settle(ctx, &workers); err != nil && ctx.Err() == nil {
-			s.Log.Error("could not find out which outlets there are; this is tried again", "err", err)
+			s.Log.Error("cannot list actions and connectors; retrying", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -85,7 +85,7 @@ func (s *Service) Run(ctx context.Context) {
 		case <-look.C:
 		case done := <-s.wake:
 			if err := s.settle(ctx, &workers); err != nil && ctx.Err() == nil {
-				s.Log.Error("an outlet that was changed is not what it shall be yet; this is tried again", "err", err)
+				s.Log.Error("cannot apply a change to an action or connector; retrying", "err", err)
 			}
 			close(done)
 		}
@@ -146,4 +146,4 @@ func (s *Service) settle(ctx context.Context, workers *sync.WaitGroup) error {
 }
 
 // outage is what callers see when the store fails.
-const outage errs.Outage = "actions and connectors cannot be told or changed now; try again"
+const outage errs.Outage = "actions and connectors are unavailable now; try again"

@@ -227,7 +227,7 @@ func (w *worker) run() {
 			w.bring(direct)
 			entries, err := w.session.Read(w.own, after, make([]engine.Entry, 0, atOnce))
 			if err != nil && w.own.Err() == nil {
-				w.s.Log.Error("an outlet cannot read what waits for it; this is tried again", "org", string(w.name.org), "outlet", w.name.id, "err", err)
+				w.s.Log.Error("an action or connector cannot read its queue; retrying", "org", string(w.name.org), "outlet", w.name.id, "err", err)
 				w.pause(lastTry)
 				continue
 			}

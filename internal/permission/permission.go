@@ -34,7 +34,7 @@ const (
 	RuleWrite                          // change them
 	IssuerRead                         // see the identity providers whose tokens are accepted
 	IssuerWrite                        // change them
-	LimitRead                          // see limits and what is used of them
+	LimitRead                          // see limits and usage
 	LimitWrite                         // lower the limits of device types
 	GroupRead                          // see resource groups
 	GroupWrite                         // change them and who is limited to them
@@ -44,7 +44,7 @@ const (
 	RoleWrite                          // change roles of the organisation's own
 	AuditRead                          // read and export the audit record
 	LockRead                           // see locks
-	LockWrite                          // lock somebody out, and let in again
+	LockWrite                          // create and delete locks
 	NetworkRead                        // see network rules and connection policies
 	NetworkWrite                       // change them
 	AlertRead                          // see alerts and where they are sent

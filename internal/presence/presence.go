@@ -184,7 +184,7 @@ func (s *Service) Run(ctx context.Context) {
 
 func (s *Service) try(ctx context.Context, what string, do func(context.Context) error) {
 	if err := do(ctx); err != nil && ctx.Err() == nil {
-		s.Log.Error("could not "+what+"; this is tried again", "err", err)
+		s.Log.Error("could not "+what+"; retrying", "err", err)
 	}
 }
 
@@ -328,4 +328,4 @@ func (s *Service) forget(ctx context.Context) error {
 }
 
 // outage is what callers see when the store fails.
-const outage errs.Outage = "who is connected cannot be told now; try again"
+const outage errs.Outage = "connection states are unavailable now; try again"

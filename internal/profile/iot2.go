@@ -243,7 +243,7 @@ func scale(spec *auth.Spec) error {
 		return err
 	}
 	if c.Kind != auth.Application || c.Org != spec.Principal.Org {
-		return errs.E(errs.Denied, "the client id is not that of an application of the organisation")
+		return errs.E(errs.Denied, "the client id does not name an application of the organisation")
 	}
 	if c.Scalable {
 		spec.Shared = "A/" + c.App

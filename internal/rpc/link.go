@@ -86,7 +86,7 @@ func Join(ctx context.Context, db store.DB, ring *keyring.Ring, address string, 
 func mayJoin(ctx context.Context, db store.DB) error {
 	own, linked, err := authorityOf(ctx, db)
 	if err == nil && own && !linked {
-		return errs.E(errs.Conflict, "this data folder has a certificate authority already; make it a process of its own with: keepmq ca move")
+		return errs.E(errs.Conflict, "this data folder has a certificate authority already; move it to a separate process with: keepmq ca move")
 	}
 	return err
 }

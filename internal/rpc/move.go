@@ -25,7 +25,7 @@ func Move(ctx context.Context, from, to ca.Place, address string) error {
 	case err != nil:
 		return err
 	case linked:
-		return errs.E(errs.Conflict, "the certificate authority is a process of its own already")
+		return errs.E(errs.Conflict, "the certificate authority already runs as a separate process")
 	case !own:
 		return errs.E(errs.NotFound, "there is no certificate authority yet; use keepmq ca join before the first start")
 	}

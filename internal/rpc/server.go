@@ -110,7 +110,7 @@ func (s *Server) Handler() http.Handler {
 			})(r.Context(), body)
 		}
 		if err != nil {
-			s.log.Warn("somebody was not paired with the certificate authority", "address", r.RemoteAddr, "err", err)
+			s.log.Warn("pairing with the certificate authority failed", "address", r.RemoteAddr, "err", err)
 		} else {
 			s.log.Info("paired", "peer", nameOf(peerOf(r.TLS)), "address", r.RemoteAddr)
 		}

@@ -166,7 +166,7 @@ func (s *Service) reserve(t *running) error {
 	}
 	if len(s.traces) >= maxAll {
 		if oldest == nil {
-			return errs.E(errs.Exhausted, "%d traces run on this server, which is the most; try again when one has ended", maxAll)
+			return errs.E(errs.Exhausted, "the server already runs the maximum of %d traces; try again when one has ended", maxAll)
 		}
 		delete(s.traces, oldest.ID)
 	}
@@ -188,7 +188,7 @@ func (s *Service) record(ctx context.Context, a registry.Actor, t *Trace, action
 	err := s.DB.Update(ctx, func(tx *store.Tx) error {
 		return a.Record(ctx, tx, t.Org, action, t.ID, detail)
 	})
-	return errs.Outage("traces cannot be put on the audit record now, and so there is none; try again").Wrap(err)
+	return errs.Outage("cannot start a trace, because the audit log is unavailable; try again").Wrap(err)
 }
 
 // List returns the traces of org that can be read, the latest first.

@@ -192,7 +192,7 @@ func (f *feed) tell(ctx context.Context, all []notice) error {
 			case err := <-results:
 				*sent--
 				if err != nil {
-					f.s.Log.Info("an application is not told of a device state", "org", string(f.org), "err", err)
+					f.s.Log.Info("cannot publish a device state", "org", string(f.org), "err", err)
 				}
 			case <-ctx.Done():
 				return ctx.Err()

@@ -240,7 +240,7 @@ func (f *feed) run(ctx context.Context) {
 		switch {
 		case err != nil && (ctx.Err() != nil || f.IsLost()):
 		case err != nil:
-			f.s.Log.Error("device states do not follow events now; this is tried again", "org", string(f.org), "err", err)
+			f.s.Log.Error("cannot update device states; retrying", "org", string(f.org), "err", err)
 			retry.Reset(retryAfter)
 		case more:
 			f.Wake()

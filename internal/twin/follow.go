@@ -25,7 +25,7 @@ func (s *Service) Run(ctx context.Context) {
 	defer look.Stop()
 	for {
 		if err := s.follow(ctx, &feeds); err != nil && ctx.Err() == nil {
-			s.Log.Error("could not find out which configurations are active; this is tried again", "err", err)
+			s.Log.Error("cannot list the active configurations; retrying", "err", err)
 		}
 		var done chan struct{}
 		select {
@@ -36,7 +36,7 @@ func (s *Service) Run(ctx context.Context) {
 		}
 		if done != nil {
 			if err := s.follow(ctx, &feeds); err != nil && ctx.Err() == nil {
-				s.Log.Error("what was activated does not hold yet; this is tried again", "err", err)
+				s.Log.Error("cannot apply an activated configuration; retrying", "err", err)
 			}
 			close(done)
 		}

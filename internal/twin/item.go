@@ -127,10 +127,10 @@ func (i *Item) checkEvents() error {
 	seen := map[string]bool{}
 	for _, e := range i.Events {
 		if !plain(e.ID, 200) || e.ID == "" || strings.ContainsAny(e.ID, "/+#") {
-			return errs.E(errs.Invalid, "eventId must be the name of an event, as it stands in topics")
+			return errs.E(errs.Invalid, "eventId must be an event name as used in topics")
 		}
 		if seen[e.ID] {
-			return errs.E(errs.Conflict, "event %q is there already", e.ID)
+			return errs.E(errs.Conflict, "event %q already exists", e.ID)
 		}
 		seen[e.ID] = true
 	}

@@ -107,7 +107,7 @@ func (v *view) next(b *jsonata.Budget, before State, event string, values map[st
 		return before, false, fmt.Errorf("the state is nested more than %d deep", maxDepth)
 	}
 	if n*v.form.weight > maxFits {
-		return before, false, errors.New("the state has too many values for a schema of so many parts")
+		return before, false, errors.New("the state has too many values for a schema of this size")
 	}
 	was, err := json.Marshal(before.Values)
 	if err != nil {

@@ -35,7 +35,7 @@ func compile(text string) (*schema, error) {
 		return nil, errs.Wrap(errs.Invalid, err, "a schema must be a JSON object")
 	}
 	if t, ok := s.document["type"]; ok && t != "object" {
-		return nil, errs.E(errs.Invalid, "the schema must be that of an object")
+		return nil, errs.E(errs.Invalid, "the schema must describe an object")
 	}
 	delete(s.document, "id")
 	delete(s.document, "$id")

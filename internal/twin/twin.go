@@ -96,7 +96,7 @@ func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, 
 }
 
 // outage is what callers see when the store fails.
-const outage errs.Outage = "the states of devices cannot be told or changed now; try again"
+const outage errs.Outage = "device states are unavailable now; try again"
 
 // found turns "no row was changed" into missing.
 func found(what string, res sql.Result, err, missing error) error {

@@ -83,7 +83,7 @@ func (s *Service) Run(ctx context.Context) {
 		case <-t.C:
 		}
 		if err := s.write(ctx, next.Add(-step)); err != nil && ctx.Err() == nil {
-			s.Log.Error("what organisations have used is not written; this is tried again", "err", err)
+			s.Log.Error("cannot store usage; retrying", "err", err)
 		}
 		s.forget()
 	}
@@ -158,4 +158,4 @@ func (s *Service) put(ctx context.Context, at time.Time, some map[auth.OrgID]Poi
 }
 
 // outage is what callers see when the store fails.
-const outage errs.Outage = "what was used cannot be told now; try again"
+const outage errs.Outage = "usage is unavailable now; try again"

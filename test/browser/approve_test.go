@@ -104,7 +104,7 @@ func TestApprove(t *testing.T) {
 		"refused":          `"access_denied"`,
 		"allowed":          `"devices: 200"`,
 		"code":             `"` + waiting.UserCode + `"`,
-		"done":             `"The command line is signed in. You can close this page, and go on there."`,
+		"done":             `"The command line is signed in. You can close this page."`,
 		"a second time":    `"Nothing waits under this code: it is wrong, too old, or was used. Begin again where it is shown."`,
 		"report":           `"In total00"`,
 	})

@@ -33,7 +33,7 @@ func TestAuthorityMoves(t *testing.T) {
 	move("host:port", i.ca, "nowhere")
 	move("already exists", i.data, i.address)
 	move("", i.ca, i.address)
-	move("of its own already", filepath.Join(dir, "again"), i.address)
+	move("already runs as a separate process", filepath.Join(dir, "again"), i.address)
 
 	i.startAuthority()
 	i.startServer()

@@ -30,9 +30,9 @@ var (
 	ErrSignature = errors.New("the token's signature is wrong")
 	ErrClaims    = errors.New("the token's claims are not well formed")
 	ErrIssuer    = errors.New("the token is from another issuer")
-	ErrAudience  = errors.New("the token is for somebody else")
+	ErrAudience  = errors.New("the token has the wrong audience")
 	ErrExpired   = errors.New("the token has expired")
-	ErrEarly     = errors.New("the token is not good yet")
+	ErrEarly     = errors.New("the token is not valid yet")
 	ErrSubject   = errors.New("the token names nobody")
 )
 

@@ -26,7 +26,7 @@ var (
 	errBinding   = errors.New("channel binding is not offered")
 	errName      = errors.New("the name is not well formed")
 	errForm      = errors.New("the message is not well formed")
-	errMandatory = errors.New("the message asks for an extension that is not known")
+	errMandatory = errors.New("the message requires an unknown extension")
 )
 
 // header reads the GS2 header (RFC 5801, 4): the channel binding flag and the

@@ -208,7 +208,7 @@ func (t *Token) signIn(c *connection) error {
 	}
 	switch {
 	case found == 0:
-		return errs.E(errs.Unavailable, "the token %q with the keys of the certificate authority is not there", t.config.Label)
+		return errs.E(errs.Unavailable, "cannot find the PKCS#11 token %q that holds the certificate authority's keys", t.config.Label)
 	case found > 1:
 		return errs.E(errs.Unavailable, "ca.pkcs11.token: %d tokens have the name %q", found, t.config.Label)
 	}

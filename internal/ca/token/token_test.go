@@ -148,8 +148,8 @@ func TestTokenWrongPIN(t *testing.T) {
 func TestTokenRefusals(t *testing.T) {
 	tokentest.New(t)
 	for want, change := range map[string]func(*token.Config){
-		"cannot be loaded": func(c *token.Config) { c.Module = "/nowhere.so" },
-		"is not there":     func(c *token.Config) { c.Label = "another" },
+		"cannot be loaded":              func(c *token.Config) { c.Module = "/nowhere.so" },
+		"cannot find the PKCS#11 token": func(c *token.Config) { c.Label = "another" },
 	} {
 		_, _, err := open(t, change).Make(t.Context(), "40000000000000000000000000000001")
 		if errs.CodeOf(err) != errs.Unavailable || !strings.Contains(errs.Message(err), want) {

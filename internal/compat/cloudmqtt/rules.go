@@ -106,7 +106,7 @@ func (s *server) listRules(ctx context.Context, c *compat.Call) (any, error) {
 			add("topic", &u.Name, u.Rules)
 		}
 		if len(items) > maxListed {
-			return nil, errs.E(errs.Invalid, "there are more than %d rules; ask for those of single users", maxListed)
+			return nil, errs.E(errs.Invalid, "there are more than %d rules; request them user by user", maxListed)
 		}
 		if next == "" {
 			return map[string]any{"items": items}, nil

@@ -77,7 +77,7 @@ func checkKind(typ *string) error {
 // checkSame refuses another kind than there is.
 func checkSame(typ *string, kind string) error {
 	if typ != nil && *typ != outlet.KindOf(kind) {
-		return errs.E(errs.Invalid, "the type must be %s, as that of the service", outlet.KindOf(kind))
+		return errs.E(errs.Invalid, "the type must be %s, to match the service", outlet.KindOf(kind))
 	}
 	return nil
 }

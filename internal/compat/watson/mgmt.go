@@ -229,7 +229,7 @@ func (s *server) updateBundle(ctx context.Context, c *compat.Call) (any, error) 
 		return nil, err
 	}
 	if b.ID != "" && b.ID != c.Path("bundle") {
-		return nil, errs.E(errs.Invalid, "bundleId is not that of the path")
+		return nil, errs.E(errs.Invalid, "bundleId does not match the path")
 	}
 	b.ID = c.Path("bundle")
 	return s.Manage.PutBundle(ctx, c.Actor, c.Org, b, true)

@@ -195,7 +195,7 @@ func readID(c *compat.Call) (string, error) {
 		return "", err
 	}
 	if in.ID == "" {
-		return "", errs.E(errs.Invalid, "id must be that of an interface")
+		return "", errs.E(errs.Invalid, "id must name an interface")
 	}
 	return in.ID, nil
 }

@@ -32,7 +32,7 @@ func (h *health) fail(cause error) {
 		err := errs.Wrap(errs.Unavailable, fmt.Errorf("%w: %w", engine.ErrFailed, cause),
 			"the message store has failed; nothing can be kept until the server is restarted")
 		h.err.Store(&err)
-		h.log.Error("the message store has failed: nothing is kept or acknowledged any more; "+
+		h.log.Error("the message store has failed and stopped accepting messages; "+
 			"look after the disk, then restart", "err", cause)
 		close(h.down)
 	})

@@ -134,7 +134,7 @@ func (l *loop) find(k parsedKey) (*session, error) {
 	if s := o.numbered[k.number]; s != nil {
 		return s, nil
 	}
-	return nil, fmt.Errorf("%w: its session is not there", errRecord)
+	return nil, fmt.Errorf("%w: its session is missing", errRecord)
 }
 
 func (l *loop) loadCursor(k parsedKey, v []byte) error {

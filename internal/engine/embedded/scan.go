@@ -217,7 +217,7 @@ func (c *scan) retained(name string, found *keptMessage) (m keptMessage, err err
 		return *found, nil
 	}
 	if o.sealer.Load() == nil {
-		return m, errors.New("the organisation's key is not known any more")
+		return m, errors.New("the organisation's key has been deleted")
 	}
 	full, err := o.unseal(context.Background(), r.message, r.sealed)
 	if err != nil {

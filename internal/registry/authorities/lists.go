@@ -37,7 +37,7 @@ const (
 )
 
 // errNoList says that nobody can tell whether a certificate is revoked.
-var errNoList = errors.New("the revocation list of the authority cannot be had, or has ended")
+var errNoList = errors.New("the authority's revocation list is unavailable or has expired")
 
 type listKey struct {
 	org           auth.OrgID

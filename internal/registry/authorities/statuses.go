@@ -89,7 +89,7 @@ func (s *statuses) know(ctx context.Context, r *Service, by *ClientAuthority, of
 		return nil
 	}
 	if err := r.askStatus(ctx, key, x); err != nil {
-		r.core.Log.WarnContext(ctx, "the status of a certificate is not known", "org", string(by.Org), "client", of.String(), "authority", by.ID, "url", core.Clip(url), "err", err)
+		r.core.Log.WarnContext(ctx, "the status of a certificate is unknown", "org", string(by.Org), "client", of.String(), "authority", by.ID, "url", core.Clip(url), "err", err)
 	}
 	return nil
 }

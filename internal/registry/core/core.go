@@ -74,7 +74,7 @@ func (r *Core) Announce(e Effect) {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		if err := r.CertificatesChanged(ctx); err != nil {
-			r.Log.Error("changed server certificates are not in use yet; this is tried again", "err", err)
+			r.Log.Error("cannot load the changed server certificates; retrying", "err", err)
 		}
 	}
 }

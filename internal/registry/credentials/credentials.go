@@ -170,7 +170,7 @@ func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Prin
 }
 
 // errOneToken says that there is nothing to retire.
-var errOneToken = errs.E(errs.Conflict, "there is no token from before any more")
+var errOneToken = errs.E(errs.Conflict, "there is no previous token to retire")
 
 // RetireToken ends the token from before a rotation, and connections made with it,
 // before the overlap is over.

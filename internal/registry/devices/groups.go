@@ -179,7 +179,7 @@ func (r *Service) changeGroup(ctx context.Context, a core.Actor, org auth.OrgID,
 		return err
 	}
 	if _, _, ok := records.GatewayOf(org, id); ok {
-		return errs.E(errs.Invalid, "resource group %q is that of a gateway: attach devices to the gateway, or detach them", core.Clip(id))
+		return errs.E(errs.Invalid, "resource group %q belongs to a gateway: attach devices to the gateway, or detach them", core.Clip(id))
 	}
 	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
 		e := core.Effect{Org: org, Action: action, Target: id}

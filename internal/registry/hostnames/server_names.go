@@ -31,7 +31,7 @@ func (r *Service) GiveServerName(ctx context.Context, a core.Actor, org auth.Org
 		return err
 	}
 	if r.ownName(name) {
-		return errs.E(errs.Invalid, "name: %q is the installation's own, or that of an organisation by its id", name)
+		return errs.E(errs.Invalid, "name: %q is reserved for the installation or for an organisation's id", name)
 	}
 	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
 		e := core.Effect{Org: org, Action: "server-name.give", Target: name, Certificates: true, Names: true}

@@ -106,7 +106,7 @@ func (r *Service) BeginRepeatable(ctx context.Context, a core.Actor, q Repeatabl
 			return err
 		}
 		if done {
-			return errs.E(errs.Conflict, "this was carried out, and its answer was lost when the server stopped; what was made is there, and can get a new token or password")
+			return errs.E(errs.Conflict, "the request succeeded, but its answer was lost when the server stopped; what it created exists, and can get a new token or password")
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE kept_answer SET request = $2, begun_at = $3 WHERE id = $1`, id, a.RequestID, core.Micros(now))
 		return errs.While("keep request", err)
@@ -131,7 +131,7 @@ func (r *Service) openAnswer(a core.Actor, h permission.Holder, sealed []byte) (
 		less = less || !h.Rights.Covers(had)
 	}
 	if less {
-		return nil, errs.E(errs.Denied, "this was carried out when you had more rights than now; its answer is not told again")
+		return nil, errs.E(errs.Denied, "the request succeeded when you had more rights than now, so its answer is not repeated")
 	}
 	return k.Answer, nil
 }

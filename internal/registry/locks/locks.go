@@ -41,7 +41,7 @@ func (r *Service) CreateLock(ctx context.Context, a core.Actor, l records.Lock) 
 		return records.Lock{}, err
 	}
 	if a.Principal.Kind != auth.System && access.NewLockSet([]records.Lock{l}).Find(access.LockedActor(a, l.Org), l.Created) != nil {
-		return records.Lock{}, errs.E(errs.Invalid, "this would lock out yourself; have somebody else do it, from somewhere else")
+		return records.Lock{}, errs.E(errs.Invalid, "this lock would apply to yourself; ask another member at another address to create it")
 	}
 	l.Maker = a.Principal.String()
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
@@ -244,7 +244,7 @@ func (r *Service) EndLocks(ctx context.Context) {
 			now := r.core.Now()
 			if err := TellEndedLocks(ctx, r, since, now); err != nil {
 				if ctx.Err() == nil {
-					r.core.Log.Error("locks that ended could not be looked for; this is tried again", "err", err)
+					r.core.Log.Error("cannot check for expired locks; retrying", "err", err)
 				}
 				continue
 			}

@@ -108,7 +108,7 @@ func (r *Service) DeleteRole(ctx context.Context, a core.Actor, org auth.OrgID, 
 			return e, fmt.Errorf("count who has a role: %w", err)
 		}
 		if n > 0 {
-			return e, errs.E(errs.Conflict, "role %q is that of %d members, teams, service accounts, API keys or invitations; give them another first", core.Clip(name), n)
+			return e, errs.E(errs.Conflict, "role %q is used by %d members, teams, service accounts, API keys or invitations; give them another first", core.Clip(name), n)
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM role WHERE org = $1 AND name = $2`, org, name)
 		return e, core.Found(res, err, records.NoRole(name))

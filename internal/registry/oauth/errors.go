@@ -26,7 +26,7 @@ var (
 	errTooFast     = errs.Wrap(errs.Exhausted, oauthCode("slow_down"), "you ask too often")
 	errNotApproved = errs.Wrap(errs.Denied, oauthCode("access_denied"), "it was refused")
 	errOldDevice   = errs.Wrap(errs.Denied, oauthCode("expired_token"), "the code is unknown, was used or is too old; begin again")
-	errGrant       = errs.Wrap(errs.Denied, oauthCode("invalid_grant"), "the code or refresh token is wrong, was used, or has ended")
+	errGrant       = errs.Wrap(errs.Denied, oauthCode("invalid_grant"), "the code or refresh token is wrong, used or expired")
 	errClient      = errs.Wrap(errs.Unauthenticated, oauthCode("invalid_client"), "there is no such client")
 )
 

@@ -194,7 +194,7 @@ func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, p
 		return nil, err
 	}
 	if role == "" {
-		return errs.E(errs.Denied, "none of your groups at the provider stands for a role in this organisation"), nil
+		return errs.E(errs.Denied, "none of your groups at the provider maps to a role in this organisation"), nil
 	}
 	return nil, nil
 }

@@ -79,7 +79,7 @@ func (r *Service) AnswerForgotten(ctx context.Context) {
 		case <-tick.C:
 		}
 		if err := AnswerAsks(ctx, r); err != nil && ctx.Err() == nil {
-			r.core.Log.ErrorContext(ctx, "links for lost passwords cannot be made; this is tried again", "err", err)
+			r.core.Log.ErrorContext(ctx, "cannot create password reset links; retrying", "err", err)
 		}
 	}
 }
@@ -154,10 +154,10 @@ func (r *Service) sendReset(ctx context.Context, tx *store.Tx, person, email, ad
 	}
 	_, err = r.core.Post.Queue(ctx, tx, letter.Letter{Person: person, Kind: LetterPassword, To: email, Until: until, Content: letter.Content{
 		Subject: "A new password",
-		Text:    []string{"Somebody asked for a new password for your account. The link is good once, until " + until.Format("15:04") + " UTC."},
+		Text:    []string{"We received a request to reset your password. The link works once, until " + until.Format("15:04") + " UTC."},
 		Facts:   []letter.Fact{{Name: "Asked from", Value: network(address)}},
 		Button:  "Set a new password", Link: "/reset/" + code.Reveal(),
-		After: []string{"If it was not you, there is nothing to do: your password stays as it is."}}})
+		After: []string{"If you did not ask for this, ignore this message. Your password has not changed."}}})
 	return err
 }
 

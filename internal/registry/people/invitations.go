@@ -180,11 +180,11 @@ func (r *Service) mailInvitation(ctx context.Context, tx *store.Tx, i Invitation
 	}
 	return r.core.Post.Queue(ctx, tx, letter.Letter{Org: string(i.Org), Kind: LetterInvitation, To: i.Email, Until: i.Expires, Content: letter.Content{
 		Subject: "You are invited to an organisation at KeepMQ",
-		Text:    []string{"You are invited to an organisation at this server, which connects devices."},
+		Text:    []string{"You are invited to join an organisation on this KeepMQ server."},
 		Facts: []letter.Fact{{Name: "Organisation", Value: letter.Said(o.Name) + " (" + string(o.ID) + ")"}, {Name: "Invited by", Value: by},
 			{Name: "Role", Value: letter.Said(i.Role)}, {Name: "Good until", Value: i.Expires.Format("2006-01-02 15:04") + " UTC"}},
 		Button: "See the invitation", Link: "/join/" + code.Reveal(),
-		After: []string{"If you do not know who this is, there is nothing to do."}}})
+		After: []string{"If you do not know the sender, ignore this message."}}})
 }
 
 // An Invited is what whoever has the code of an invitation may see of it.

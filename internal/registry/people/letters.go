@@ -134,7 +134,7 @@ func Tell(ctx context.Context, r *Service, tx *store.Tx, p records.Person, a cor
 	}
 	_, err = r.core.Post.Queue(ctx, tx, letter.Letter{Person: p.ID, Kind: LetterNotice, To: to, Until: r.core.Now().Add(disownLife), Content: letter.Content{
 		Subject: n.Subject, Text: []string{n.Text}, Facts: facts,
-		After:  []string{"If it was you, there is nothing to do. If it was not, say so within three days: it signs you out everywhere, and sends you a link for a new password."},
+		After:  []string{"If this was not you, report it within three days. That signs you out everywhere and sends you a password reset link."},
 		Button: "It was not me", Link: "/disown/" + link.Reveal()}})
 	return err
 }

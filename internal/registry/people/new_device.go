@@ -62,10 +62,10 @@ func (r *Service) sendDeviceCode(ctx context.Context, tx *store.Tx, p records.Pe
 	}
 	_, err = r.core.Post.Queue(ctx, tx, letter.Letter{Person: p.ID, Kind: LetterDevice, To: p.Email, Until: r.core.Now().Add(DeviceCodeLife), Content: letter.Content{
 		Subject: "Your code for signing in",
-		Text:    []string{"Somebody signs in as you from a network, or with a program, that is new for your account. If it is you, type this code there, within half an hour:"},
+		Text:    []string{"Someone is signing in to your account from a new network or program. If it is you, enter this code within half an hour:"},
 		Facts:   []letter.Fact{{Name: "From", Value: network(a.Address)}, {Name: "With", Value: letter.Said(userAgent)}},
 		Code:    code.Reveal(), Button: "It is not me", Link: "/disown/" + link.Reveal(),
-		After: []string{"If it is not you, somebody knows your password. Tell nobody the code, and say so: it sends you a link for a new password."}}})
+		After: []string{"If it is not you, someone knows your password. Do not share the code. Report it with the link in this message, and we will send you a password reset."}}})
 	return err
 }
 

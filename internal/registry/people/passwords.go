@@ -186,7 +186,7 @@ func NoteDevice(ctx context.Context, r *Service, tx *store.Tx, p records.Person,
 	}
 	r.core.Log.InfoContext(ctx, "sign-in from a new network or program", "client", p.ID, "address", a.Address)
 	return Tell(ctx, r, tx, p, a, Notice{Subject: "New sign-in to your account", program: userAgent,
-		Text: "Somebody signed in as you from a network, or with a program, that is new for your account."})
+		Text: "Someone signed in to your account from a new network or program."})
 }
 
 // countKnown returns how many networks and programs of a person are known, and how

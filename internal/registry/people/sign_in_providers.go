@@ -114,7 +114,7 @@ func (p *SignInProvider) check() error {
 		bad.Add(errs.E(errs.Invalid, "days must be 1 to %d, is %d", maxMembershipDays, p.Days))
 	}
 	if len(p.Roles) == 0 || len(p.Roles) > maxProviderRoles {
-		bad.Add(errs.E(errs.Invalid, "roles must say for 1 to %d groups which role they stand for, not for %d", maxProviderRoles, len(p.Roles)))
+		bad.Add(errs.E(errs.Invalid, "roles must map 1 to %d groups to roles, not %d", maxProviderRoles, len(p.Roles)))
 	}
 	for _, g := range p.Roles {
 		if g.Group == "" {

@@ -40,7 +40,7 @@ func (r *Service) TryMail(ctx context.Context, a core.Actor) (to string, err err
 			return e, errs.E(errs.Conflict, "your e-mail address is missing or not confirmed; see the page Your account")
 		}
 		_, err = r.core.Post.Queue(ctx, tx, letter.Letter{Person: p.ID, Kind: LetterTest, To: to, Until: r.core.Now().Add(time.Hour), Content: letter.Content{
-			Subject: "KeepMQ can send e-mail", Text: []string{"This is a test that you asked for. There is nothing to do."}}})
+			Subject: "KeepMQ can send e-mail", Text: []string{"This is the test message you asked for."}}})
 		return e, err
 	})
 	return to, err

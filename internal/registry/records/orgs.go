@@ -84,7 +84,7 @@ func (o Org) CheckHome() error {
 	case o.Profile != ProfileHome && o.Home != HomeOptions{}:
 		return errs.E(errs.Invalid, "anonymous, prefix and v0 are for organisations with profile %q", ProfileHome)
 	case o.Home.Prefix && o.Home.Anonymous:
-		return errs.E(errs.Invalid, "an organisation whose topics have its prefix cannot let in anonymous clients")
+		return errs.E(errs.Invalid, "an organisation with prefixed topics cannot accept anonymous clients")
 	}
 	return nil
 }

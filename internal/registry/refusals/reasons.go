@@ -14,7 +14,7 @@ var ErrNobody = errors.New("nobody has this name")
 var ErrWrong = errors.New("wrong token")
 
 // ErrVoucher says that an enrolment token does not let its bearer connect.
-var ErrVoucher = errors.New("the enrolment token is not good")
+var ErrVoucher = errors.New("the enrolment token is not valid")
 
 // Why a token is refused, beside what jwt says. These go to the log only.
 var (
@@ -28,15 +28,15 @@ var (
 	ErrClientID    = errors.New("the client id and the user name do not go together")
 	ErrNoProof     = errors.New("neither a password nor a certificate was presented")
 	ErrUnknownCert = errors.New("the certificate is from an unknown authority, and there is no password")
-	ErrServerName  = errors.New("the server name is that of another organisation")
+	ErrServerName  = errors.New("the server name belongs to another organisation")
 	ErrOtherName   = errors.New("the certificate is another's")
 	ErrPassword    = errors.New("a password is required")
 	ErrStrayCert   = errors.New("a certificate does not go with this user name")
-	ErrNoClientKey = errors.New("the user name is none of ours")
+	ErrNoClientKey = errors.New("the user name has an unknown format")
 )
 
 // ErrNotAnonymous is why somebody without a name is not let in.
-var ErrNotAnonymous = errors.New("nobody is let in without a name")
+var ErrNotAnonymous = errors.New("anonymous clients are not allowed")
 
 // ErrNetwork refuses where a client comes from.
 var ErrNetwork = errs.E(errs.Denied, "the organisation's network rules do not allow connections from this address")

@@ -119,7 +119,7 @@ func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) 
 		e.Reason = map[bool]string{true: "allowed by ", false: "refused by "}[d.Allowed] + e.Source
 	}
 	if n, err := topic.ParseName(e.Topic); err == nil && q.Action == auth.Publish && d.Allowed && g.Guarded(n) {
-		e.Reason += "; what a message says is looked at, too, so that nobody takes another's device"
+		e.Reason += "; the payload is checked too, so that nobody can claim another user's device"
 	}
 	return e, nil
 }

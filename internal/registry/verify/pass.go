@@ -96,7 +96,7 @@ func (p *passes) take(claimed auth.Principal, token secret.String, now time.Time
 // the connection ends with that, and may what the person may.
 func (r *Service) LivePass(ctx context.Context, a core.Actor, org auth.OrgID) (secret.String, error) {
 	if !a.Self() || a.Session == "" {
-		return secret.String{}, errs.E(errs.Denied, "only a person who is signed in connects so")
+		return secret.String{}, errs.E(errs.Denied, "only a signed-in person can connect this way")
 	}
 	if _, err := r.orgs.Org(ctx, a, org); err != nil {
 		return secret.String{}, err

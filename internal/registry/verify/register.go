@@ -25,7 +25,7 @@ const MaxRegistered = 300
 func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) error {
 	typ, id, ok := profile.DeviceIn(inTopic)
 	if !ok {
-		return errs.E(errs.Denied, "no device stands in this topic")
+		return errs.E(errs.Denied, "the topic names no device")
 	}
 	// As it is now, not as it was when it connected.
 	if _, err := r.renew(ctx, ref); err != nil {
