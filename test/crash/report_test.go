@@ -303,34 +303,3 @@ func TestNoByteLeft(t *testing.T) {
 		t.Errorf("after a restart on the full disk: %+v\n%s", ack, d.s.Log())
 	}
 }
-
-// testdata/format1.tar.gz is the folder of a server at commit 4794031 that ran twice
-// and was killed. Each run queued 20 numbered messages for the client "idle".
-func TestFormat1(t *testing.T) {
-	dir := t.TempDir()
-	run(t, "tar", "--no-same-owner", "-xzf", "testdata/format1.tar.gz", "-C", dir)
-	password, err := os.ReadFile(filepath.Join(dir, "password"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &desk{world: &world{t: t, dir: filepath.Join(dir, "data")}}
-	d.user.Username, d.user.Password = "plain1/someone", strings.TrimSpace(string(password))
-	for range 2 {
-		d.start()
-		c, _ := d.raw(d.someone("idle"), mqtt.V5, false, mqtt.SessionNeverExpires)
-		for i := 1; i <= 40; i++ {
-			if p, ok := c.next().(*mqtt.Publish); !ok || string(p.Payload) != fmt.Sprint(i) {
-				t.Fatalf("message %d: %+v", i, p)
-			}
-		}
-		c.write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "kept"}}})
-		if !c.gets("kept") {
-			t.Error("the retained message is gone")
-		}
-		d.s.Kill()
-		c.close()
-		if strings.Contains(d.s.Log(), "level=ERROR") {
-			t.Error(d.s.Log())
-		}
-	}
-}

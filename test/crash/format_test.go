@@ -1,0 +1,60 @@
+package crash
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/test/server"
+)
+
+// unpack returns a desk for the folder of an earlier release. Each has 40 numbered messages
+// queued for the client "idle" and a retained one. Its server was killed while that client
+// was connected, so the session does not expire with the age of the file.
+func unpack(t *testing.T, name string) *desk {
+	dir := t.TempDir()
+	run(t, "tar", "--no-same-owner", "-xzf", "testdata/"+name+".tar.gz", "-C", dir)
+	d := &desk{world: &world{t: t, dir: filepath.Join(dir, "data")}, home: dir}
+	password, err := os.ReadFile(filepath.Join(dir, "password"))
+	d.must(err)
+	d.user.Username, d.user.Password = "plain1/someone", strings.TrimSpace(string(password))
+	return d
+}
+
+// Commit 4794031 wrote this folder in two runs.
+func TestFormat1(t *testing.T) { unpack(t, "format1").hasOldMessages() }
+
+// Commit e15a13c wrote this folder, and a backup of it.
+func TestFormat2(t *testing.T) {
+	d := unpack(t, "format2")
+	d.hasOldMessages()
+	d.dir += "-restored"
+	run(t, server.Program(t), "restore", "--from", d.home+"/backup", "--identity", d.home+"/key.txt", "--data", d.dir)
+	d.hasOldMessages()
+}
+
+func (d *desk) hasOldMessages() {
+	t := d.t
+	for range 2 {
+		d.start()
+		c, _ := d.raw(d.someone("idle"), mqtt.V5, false, mqtt.SessionNeverExpires)
+		for i := 1; i <= 40; i++ {
+			if p, ok := c.next().(*mqtt.Publish); !ok || string(p.Payload) != fmt.Sprint(i) {
+				t.Fatalf("message %d: %+v", i, p)
+			}
+		}
+		c.write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "kept"}}})
+		if !c.gets("kept") {
+			t.Error("the retained message is gone")
+		}
+		d.s.Kill()
+		c.close()
+		// The restored server misses its backup disk.
+		if log := d.s.Log(); strings.Count(log, "level=ERROR") > strings.Count(log, "mount the disk") {
+			t.Error(d.s.Log())
+		}
+	}
+}
