@@ -79,6 +79,7 @@ test-program:
 test-source test-packages: export GOGC = 300
 test-source:
 	nice -n 19 scripts/golangci-lint run ./...
+	cd deploy/packager && nice -n 19 ../../scripts/golangci-lint run
 	CGO_ENABLED=1 nice -n 19 $(GO) vet -race $(UNWATCHED) $(TAGS),pkcs11 ./...
 
 test-packages:
@@ -88,6 +89,10 @@ test-packages:
 	@echo "The packages that keep state, on SQLite, and the tests that the race detector skipped:"
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(ON_STORES) ./test/model # with -race, the model ran on one core
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -run $(UNRACED) $(UNRACED_IN)
+
+.PHONY: packages
+packages: ## build deb, rpm, OCI image, Helm chart, SBOMs and checksums into dist/
+	@scripts/packages
 
 .PHONY: lint
 lint: ## staticcheck, golangci-lint and govulncheck
@@ -112,4 +117,4 @@ bench: build ## measure beside Mosquitto on this machine, and print ratios
 
 .PHONY: clean
 clean: ## remove what was built; data folders stay
-	rm -rf bin test/clients/node_modules
+	rm -rf bin dist test/clients/node_modules

@@ -167,6 +167,7 @@ var allowed = map[string]string{
 	"test/clients":     "test/server",
 	"test/browser":     "std test/server",
 	"test/soak":        "client mqtt secret test/server",
+	"test/packages":    "test/server",
 	"test/security":    "mqtt test/server",
 	"test/crash":       "client errs mqtt secret test/server",
 	"test/conformance": "mqtt test/server",

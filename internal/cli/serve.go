@@ -18,7 +18,7 @@ import (
 // serveCommand starts the server.
 func serveCommand(e *env) *cobra.Command {
 	var file string
-	var check, rescue bool
+	var check, rescue, service bool
 	c := config.Default()
 	cmd := &cobra.Command{
 		Use:   "serve",
@@ -37,8 +37,9 @@ win. The keys, with their defaults:
 	}
 	f := cmd.Flags()
 	f.StringVar(&file, "config", "", "configuration file (YAML)")
-	f.BoolVar(&check, "check", false, "check the configuration, and whether its database and its token can be reached, report every mistake, and end")
-	f.BoolVar(&rescue, "rescue", false, "let the first administrator in again: forget their password and second factors, and print new links")
+	f.BoolVar(&check, "check", false, "check the configuration, its database and its PKCS#11 token, then exit")
+	f.BoolVar(&rescue, "rescue", false, "reset the first administrator's password and second factors, and print new links")
+	f.BoolVar(&service, "service", false, "for systemd and containers: print no secrets, and keep them for keepmq welcome")
 	f.StringVar(&c.Data, "data", c.Data, "data folder")
 	f.StringVar(&c.MQTT.Listen, "mqtt", c.MQTT.Listen, "address:port for MQTT, WebSocket and HTTPS messaging")
 	f.StringVar(&c.HTTPS.Listen, "https", c.HTTPS.Listen, "address:port for the console and the API")
@@ -72,7 +73,7 @@ win. The keys, with their defaults:
 		if loaded.Only(config.RoleCA) {
 			return serveCA(cmd.Context(), e, loaded)
 		}
-		return serve(cmd.Context(), e, loaded, rescue)
+		return serve(cmd.Context(), e, loaded, rescue, service)
 	}
 	return cmd
 }
@@ -106,7 +107,7 @@ func checkConfig(ctx context.Context, e *env, c config.Config) error {
 	return nil
 }
 
-func serve(ctx context.Context, e *env, c config.Config, rescue bool) error {
+func serve(ctx context.Context, e *env, c config.Config, rescue, service bool) error {
 	n, err := node.Open(ctx, c, version(), logger(e.errw, c.Log))
 	if err != nil {
 		return err
@@ -116,7 +117,9 @@ func serve(ctx context.Context, e *env, c config.Config, rescue bool) error {
 			return errors.Join(err, n.Close())
 		}
 	}
-	if err := newWelcome(n).print(e); err != nil {
+	if service {
+		announceService(n, logger(e.errw, c.Log))
+	} else if err := newWelcome(n).print(e); err != nil {
 		return errors.Join(err, n.Close())
 	}
 	return n.Run(ctx)
@@ -136,6 +139,7 @@ func serveCA(ctx context.Context, e *env, c config.Config) error {
 	if err != nil {
 		return errors.Join(err, a.Close())
 	}
+	notifyReady(fmt.Sprintf("Certificate authority on port %d.", a.Port()), logger(e.errw, c.Log))
 	return a.Run(ctx)
 }
 

@@ -30,6 +30,7 @@ type welcome struct {
 	listening  string
 	deviceHost string
 	edge       bool
+	service    bool // it is read later, from another folder
 	public     bool // the system's authorities vouch for the server
 }
 
@@ -86,13 +87,18 @@ func (w welcome) text() string {
 	host := strings.TrimPrefix(w.ConsoleURL, "https://")
 	host, _, _ = net.SplitHostPort(strings.TrimSuffix(host, "/"))
 	file, program := relative(w.CAFile), shell(self())
+	running, once := "KeepMQ is running. Stop it with Ctrl-C.", "The secrets below are shown only once."
+	if w.service {
+		file, program = w.CAFile, "keepmq"
+		running, once = "KeepMQ last started with these addresses.", "The secrets below are kept until the next start. Other users need a copy of the CA file."
+	}
 	loginCA, ca, advice := " --ca "+shell(file), "--cafile "+shell(file), " (trust the CA file first, or accept the browser's warning)"
 	if w.public {
 		file, loginCA, ca, advice = "none needed: clients use their system's authorities", "", "--tls-use-os-certs", ""
 	}
 
 	line("")
-	line("KeepMQ is running. Stop it with Ctrl-C.")
+	line("%s", running)
 	line("")
 	line("  Console    %s", w.ConsoleURL)
 	line("  MQTT       %s:%d  (TLS; WebSocket and HTTPS on the same port)", host, w.MQTTPort)
@@ -108,7 +114,7 @@ func (w welcome) text() string {
 		return b.String()
 	}
 	line("")
-	line("The secrets below are shown only once.")
+	line("%s", once)
 	if w.SignInURL != "" {
 		line("")
 		line("Sign in to the console, within 24 hours%s:", advice)

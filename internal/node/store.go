@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"syscall"
 
 	"github.com/keepmq/keepmq/internal/config"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -114,7 +115,12 @@ func readSecret(key, file string) (secret.String, error) {
 	if !info.Mode().IsRegular() {
 		return secret.String{}, errs.E(errs.Invalid, "%s: %s is not a file", key, file)
 	}
-	if info.Mode().Perm()&0o077 != 0 {
+	closed := fs.FileMode(0o077)
+	// Kubernetes mounts secrets as root's, readable by the pod's group.
+	if s, ok := info.Sys().(*syscall.Stat_t); ok && s.Uid == 0 && s.Gid != 0 && int(s.Gid) == os.Getegid() {
+		closed = 0o037
+	}
+	if info.Mode().Perm()&closed != 0 {
 		return secret.String{}, errs.E(errs.Invalid, "%s: others may read or write %s (mode %04o); run: chmod 600 %s", key, file, info.Mode().Perm(), file)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxSecretFile+1))

@@ -91,7 +91,7 @@ func dependOnProduct() error {
 		return fmt.Errorf("go env GOMOD: %w", err)
 	}
 	root := filepath.Dir(strings.TrimSpace(string(out)))
-	for _, part := range []string{"go.mod", "cmd", "internal", "test"} {
+	for _, part := range []string{"go.mod", "cmd", "deploy", "internal", "test"} {
 		err := filepath.WalkDir(filepath.Join(root, part), func(file string, d fs.DirEntry, err error) error {
 			if err != nil {
 				return err

@@ -1,0 +1,22 @@
+# deploy/packager sets the variables. Paths are relative to the repository.
+name: keepmq
+version: ${VERSION}
+arch: ${ARCH}
+maintainer: The KeepMQ authors
+description: Self-hosted, multi-tenant MQTT cloud for IoT fleets
+homepage: https://github.com/keepmq/keepmq
+license: Apache-2.0
+section: net
+depends: [systemd]
+recommends: [ca-certificates, tzdata]
+rpm: {buildhost: keepmq}
+scripts:
+  postinstall: deploy/linux/postinstall
+  preremove: deploy/linux/preremove
+contents:
+  - {src: "${PROGRAM}", dst: /usr/bin/keepmq, expand: true, file_info: {mode: 0755}}
+  - {src: deploy/linux/keepmq.yaml, dst: /etc/keepmq/keepmq.yaml, type: config|noreplace, file_info: {mode: 0644}}
+  - {src: deploy/linux/sysusers.conf, dst: /usr/lib/sysusers.d/keepmq.conf, file_info: {mode: 0644}}
+  - {src: deploy/systemd/keepmq.service, dst: /usr/lib/systemd/system/keepmq.service, file_info: {mode: 0644}}
+  - {src: LICENSE, dst: /usr/share/doc/keepmq/copyright, file_info: {mode: 0644}}
+  - {src: docs/*.md, dst: /usr/share/doc/keepmq/, file_info: {mode: 0644}}
