@@ -80,7 +80,7 @@ var allowed = map[string]string{
 	"internal/period":         "",
 	"internal/activity":       "auth errs keyring store",
 	"internal/reach":          "activity audit auth errs period permission registry",
-	"internal/incident":       "alert audit auth clip errs keyring letter period permission reach registry secret store",
+	"internal/incident":       "alert artifact audit auth clip errs keyring letter period permission reach registry secret store",
 	"internal/artifact":       "alert artifact/blob artifact/tuf auth clip errs keyring permission quota registry secret store",
 	"internal/artifact/blob":  "auth errs keyring",
 	"internal/artifact/tuf":   "",

@@ -21,6 +21,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/artifact"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/clip"
@@ -44,16 +45,17 @@ const (
 
 // A Config is what a Service works with. All fields are required except Post.
 type Config struct {
-	DB       store.DB
-	Ring     *keyring.Ring
-	Registry *registry.Registry
-	Audit    *audit.Log
-	Reach    *reach.Service
-	Alerts   *alert.Service
-	Post     *letter.Post
-	Server   func() string // the console's address
-	Log      *slog.Logger
-	Now      func() time.Time
+	DB        store.DB
+	Ring      *keyring.Ring
+	Registry  *registry.Registry
+	Audit     *audit.Log
+	Reach     *reach.Service
+	Alerts    *alert.Service
+	Artifacts *artifact.Service
+	Post      *letter.Post
+	Server    func() string // the console's address
+	Log       *slog.Logger
+	Now       func() time.Time
 }
 
 // A Service keeps the incidents of one store. It is safe for concurrent use.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/artifact"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -73,10 +74,12 @@ func TestContainAndUndo(t *testing.T) {
 	must(w.r.Enrol(w.ctx, batch, registry.DeviceName{Type: "sensor", ID: "enrolled"}, newRequest(), "192.0.2.66"))
 	_, _, err = w.Alerts.CreateWebhook(w.ctx, thief, alert.Webhook{Org: w.org, Name: "tap", URL: "https://tap.invalid/"})
 	ok(err)
+	_, _, err = w.Artifacts.CreateToken(w.ctx, thief, w.org, artifact.TokenTerms{})
+	ok(err)
 
 	x, m := w.open(thief.Principal), Measures{Spare: []string{reach.Name(spared.who)}, DryRun: true}
 	const plan = "planned lock person, planned lock person, planned disable application, planned disable device, planned cancel batch, planned disable device, " +
-		"planned disable webhook, planned revoke-token application, planned revoke-token device, planned revoke-token device, planned revoke-certificates device, manual password person"
+		"planned disable webhook, planned cancel download-token, planned revoke-token application, planned revoke-token device, planned revoke-token device, planned revoke-certificates device, manual password person"
 	w.are(w.contain(x, m), plan)
 	w.connects(true, key, planted)
 	m.DryRun = false

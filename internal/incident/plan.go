@@ -85,15 +85,16 @@ type standing struct {
 
 // enabledWhere selects whether a thing is enabled, given its organisation and id.
 var enabledWhere = map[string]string{
-	"device":      `NOT disabled FROM device WHERE org = $1 AND type = $2 AND id = $3`,
-	"application": `NOT disabled FROM application WHERE org = $1 AND key = $2`,
-	"user":        `NOT disabled FROM mqtt_user WHERE org = $1 AND name = $2`,
-	"person":      `NOT disabled FROM person WHERE id = $2 AND ($1 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $1 AND person = $2))`,
-	"bridge":      `NOT disabled FROM bridge WHERE org = $1 AND name = $2`,
-	"webhook":     `NOT disabled FROM webhook WHERE org = $1 AND id = $2`,
-	"authority":   `active FROM client_authority WHERE org = $1 AND id = $2`,
-	"batch":       `ended_at = 0 FROM enrolment_batch WHERE org = $1 AND id = $2`,
-	"invitation":  `TRUE FROM invitation WHERE org = $1 AND id = $2`,
+	"device":         `NOT disabled FROM device WHERE org = $1 AND type = $2 AND id = $3`,
+	"application":    `NOT disabled FROM application WHERE org = $1 AND key = $2`,
+	"user":           `NOT disabled FROM mqtt_user WHERE org = $1 AND name = $2`,
+	"person":         `NOT disabled FROM person WHERE id = $2 AND ($1 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $1 AND person = $2))`,
+	"bridge":         `NOT disabled FROM bridge WHERE org = $1 AND name = $2`,
+	"webhook":        `NOT disabled FROM webhook WHERE org = $1 AND id = $2`,
+	"authority":      `active FROM client_authority WHERE org = $1 AND id = $2`,
+	"batch":          `ended_at = 0 FROM enrolment_batch WHERE org = $1 AND id = $2`,
+	"download-token": `TRUE FROM artifact_token WHERE org = $1 AND id = $2`,
+	"invitation":     `TRUE FROM invitation WHERE org = $1 AND id = $2`,
 }
 
 func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, credential string) (standing, error) {
@@ -145,7 +146,7 @@ func (st standing) actions(m Measures, root bool) (all []string) {
 		add(outside, root && st.outside)
 	case "bridge", "webhook", "authority":
 		add(disable, st.enabled)
-	case "batch", "invitation":
+	case "batch", "invitation", "download-token":
 		add(cancel, st.enabled && !m.LockOnly)
 		add(review, st.enabled && m.LockOnly)
 	default:

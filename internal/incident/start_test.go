@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/alert/mail"
 	"github.com/keepmq/keepmq/internal/alert/webhook"
+	"github.com/keepmq/keepmq/internal/artifact"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/ca"
@@ -68,9 +69,10 @@ func start(t testing.TB) *world {
 	url := func() string { return "https://keepmq.example" }
 	sender := must(mail.New(mail.Config{Server: "127.0.0.1:1", From: "keepmq@example.com"})) // never run, so mail only queues
 	w.Service = New(Config{DB: db, Ring: ring, Registry: w.r, Audit: record, Log: log, Now: now, Server: url,
-		Post:   letter.New(letter.Config{DB: db, Ring: ring, Mail: sender, Server: url, Log: log, Now: now}),
-		Alerts: alert.New(alert.Config{DB: db, Ring: ring, Registry: w.r, Webhooks: webhook.New(webhook.Guard{}, nil), Mail: sender, Server: url, Log: log, Now: now}),
-		Reach:  &reach.Service{Registry: w.r, Audit: record, Now: now, Activity: activity.New(activity.Config{DB: db, Ring: ring, Log: log, Now: now})}})
+		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: w.r, Log: log}),
+		Post:      letter.New(letter.Config{DB: db, Ring: ring, Mail: sender, Server: url, Log: log, Now: now}),
+		Alerts:    alert.New(alert.Config{DB: db, Ring: ring, Registry: w.r, Webhooks: webhook.New(webhook.Guard{}, nil), Mail: sender, Server: url, Log: log, Now: now}),
+		Reach:     &reach.Service{Registry: w.r, Audit: record, Now: now, Activity: activity.New(activity.Config{DB: db, Ring: ring, Log: log, Now: now})}})
 	return w
 }
 

@@ -116,10 +116,14 @@ func (s *Service) take(ctx context.Context, a registry.Actor, x Incident, action
 	case disable, enable:
 		err = s.setDisabled(ctx, a, x.Org, kind, id, action == disable)
 	case cancel:
-		if kind == "batch" {
-			return token, r.EndBatch(ctx, a, x.Org, id)
+		switch kind {
+		case "batch":
+			err = r.EndBatch(ctx, a, x.Org, id)
+		case "invitation":
+			err = r.Uninvite(ctx, a, x.Org, id)
+		default:
+			err = s.Artifacts.DeleteToken(ctx, a, x.Org, id)
 		}
-		err = r.Uninvite(ctx, a, x.Org, id)
 	case revokeToken:
 		err = r.WithdrawToken(ctx, a, who, x.ID)
 	case restoreToken:

@@ -272,7 +272,6 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	if err := n.openAlerts(); err != nil {
 		return err
 	}
-	n.openIncidents(ctx)
 	if err := n.openEngine(ctx); err != nil {
 		return err
 	}
@@ -285,6 +284,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	if err := n.openBackups(ctx); err != nil {
 		return err
 	}
+	n.openIncidents(ctx)
 	n.folder.reserve.Fill()
 	_ = n.saveAuditTail(ctx) // tendFolder tries again, and logs why not
 	return n.announceDamage(ctx)
