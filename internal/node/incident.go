@@ -16,11 +16,10 @@ import (
 )
 
 // openIncidents builds what investigates and contains stolen credentials.
-func (n *Node) openIncidents(ctx context.Context) {
+func (n *Node) openIncidents() {
 	n.activity = activity.New(activity.Config{DB: n.db, Ring: n.ring, Log: n.log, Now: time.Now})
 	n.incidents = incident.New(incident.Config{DB: n.db, Ring: n.ring, Registry: n.registry, Audit: n.audit, Alerts: n.alerts, Artifacts: n.artifacts, Post: n.post, Server: n.URL, Log: n.log, Now: time.Now,
 		Reach: &reach.Service{Registry: n.registry, Audit: n.audit, Activity: n.activity, Now: time.Now}})
-	n.recordRights(ctx)
 }
 
 // recordRights only logs a failure, since the server must start on a full disk too.

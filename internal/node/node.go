@@ -284,7 +284,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	if err := n.openBackups(ctx); err != nil {
 		return err
 	}
-	n.openIncidents(ctx)
+	n.recordRights(ctx)
 	n.folder.reserve.Fill()
 	_ = n.saveAuditTail(ctx) // tendFolder tries again, and logs why not
 	return n.announceDamage(ctx)
@@ -300,6 +300,7 @@ func (n *Node) openFaces(version string) (err error) {
 	n.usageLog = usage.New(usage.Config{DB: n.db, Registry: n.registry, Log: n.log, All: n.counted, One: n.countedOf, Synced: func() engine.Tally { return n.engine.Synced() }})
 	n.openMonitor()
 	n.openUpdates()
+	n.openIncidents()
 	n.edges = edgehub.New(edgehub.Config{DB: n.db, Registry: n.registry, Alerts: n.alerts, Log: n.log, MaxAgents: maxHTTPS() / 2})
 	n.latest = latest.New(latest.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Ring: n.ring, Log: n.log})
 	n.fleet = fleet.New(fleet.Config{DB: n.db, Registry: n.registry, Presence: n.presence, Manage: n.manage, Latest: n.latest, Log: n.log})

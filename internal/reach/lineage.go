@@ -25,7 +25,7 @@ var mints = map[string]string{
 	"issuer.create": "issuer", "issuer.update": "issuer", "sign-in-app.create": "sign-in-app", "monitor.create": "monitor",
 	"sign-in-provider.create": "sign-in-provider", "sign-in-provider.update": "sign-in-provider",
 	"bridge.create": "bridge", "webhook.create": "webhook", "webhook.update": "webhook",
-	"artifact_token.create": "download-token", "artifact.push": "artifact", "rollout.start": "rollout",
+	"artifact_token.create": "download-token", "artifact.push": "artifact", "rollout.running": "rollout",
 	"action.create": "action", "action.update": "action", "connector.create": "connector", "connector.update": "connector",
 }
 
