@@ -37,7 +37,7 @@ func (s *Service) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-s.wake:
-		case <-time.After(wait):
+		case <-time.After(max(wait, min(30*time.Since(began), 10*time.Second))): // a large rollout may idle for weeks
 		}
 		select {
 		case <-ctx.Done():
