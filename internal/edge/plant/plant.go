@@ -1,5 +1,5 @@
 // Package plant reads the sources of a configuration. Each runs by itself, so one that
-// fails delays no other. The package scales and checks their values, and remembers the
+// fails stops no other. The package scales and checks their values, and remembers the
 // last value and problem of each point.
 package plant
 
