@@ -15,8 +15,10 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/store"
-	"github.com/keepmq/keepmq/internal/store/sqlite"
+	"github.com/keepmq/keepmq/internal/store/dbtest"
 )
+
+func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
 func is(t testing.TB, err, want error) {
 	t.Helper()
@@ -30,12 +32,10 @@ func filled(t testing.TB) (s *Store, f Ref, content []byte, db store.DB) {
 	ctx, dir, content := t.Context(), t.TempDir(), make([]byte, 2*segment+1)
 	_, _ = rand.Read(content)
 	f = Ref{"plain1", fmt.Sprintf("%x", sha256.Sum256(content)), int64(len(content))}
-	db, err := sqlite.Open(ctx, dir+"/state")
-	is(t, err, nil)
-	t.Cleanup(func() { _ = db.Close() })
+	db = dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
 	is(t, err, nil)
-	is(t, db.Update(ctx, func(tx *store.Tx) error { return ring.Create(ctx, tx, f.Org) }), nil)
+	is(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return ring.Create(ctx, tx, f.Org) }), nil)
 	s, err = Open(dir+"/files", ring)
 	is(t, err, nil)
 	is(t, s.Put(ctx, f, bytes.NewReader(content), func() error { return s.Sweep(ctx, nothing) }), ErrBusy)
@@ -82,7 +82,7 @@ func TestStore(t *testing.T) {
 	if s.Import(ctx, "other1", s.Export(ctx, f.Org)) == nil {
 		t.Error("one organisation's backup wrote another's file")
 	}
-	is(t, db.Update(ctx, func(tx *store.Tx) error { return s.ring.Delete(ctx, tx, f.Org) }), nil)
+	is(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return s.ring.Delete(ctx, tx, f.Org) }), nil)
 	if check(t, s, f, content, 0) == nil {
 		t.Error("the file is readable without its organisation's key")
 	}
