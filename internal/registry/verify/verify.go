@@ -3,6 +3,7 @@ package verify
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -61,7 +62,11 @@ func (r *Service) refuseTo(ctx context.Context, p auth.Principal, action string,
 		r.core.Log.InfoContext(ctx, "client refused", "org", string(p.Org), "client", p.String(), "err", reason)
 		return numbered(reason, note(), reason)
 	}
-	r.core.Log.ErrorContext(ctx, "client refused: it could not be checked", "org", string(p.Org), "client", p.String(), "err", reason)
+	level := slog.LevelError
+	if errors.Is(ctx.Err(), context.Canceled) { // the client left, or the server is stopping
+		level = slog.LevelInfo
+	}
+	r.core.Log.Log(ctx, level, "client refused: it could not be checked", "org", string(p.Org), "client", p.String(), "err", reason)
 	note()
 	return errs.Wrap(errs.Unavailable, reason, "credentials cannot be checked now; try again")
 }
