@@ -69,11 +69,11 @@ func (r Reach) Tables(x Exposure, zone *time.Location, most int) []Table {
 
 	from := Table{Title: "Where it was used", Head: []string{"Address", "With", "Connections", "Sent", "Received", "First", "Last"}}
 	for _, o := range x.Sources {
-		last := at(o.Last)
+		last, more := at(o.Last), ""
 		if o.Open > 0 {
-			last = "still connected"
+			last, more = "still connected", "+" // messages are counted when a connection ends
 		}
-		from.Rows = append(from.Rows, []string{o.Address, cmp.Or(o.Proof, "API"), fmt.Sprint(o.Connections), fmt.Sprint(o.Sent), fmt.Sprint(o.Received), at(o.First), last})
+		from.Rows = append(from.Rows, []string{o.Address, cmp.Or(o.Proof, "API"), fmt.Sprint(o.Connections), fmt.Sprint(o.Sent, more), fmt.Sprint(o.Received, more), at(o.First), last})
 	}
 	did := Table{Title: "What it did", Head: []string{"Action", "What", "From", "First", "Last"}}
 	for _, d := range x.Did {
