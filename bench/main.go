@@ -68,7 +68,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	b := &bench{stdout: stdout, stderr: stderr}
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	names := f.String("rows", "", "comma-separated beginnings of row names; empty: all of "+strings.Join(rowNames(allRows()), ", "))
+	names := f.String("rows", "", "comma-separated beginnings of row names, or whole names with a final dot; empty: all of "+strings.Join(rowNames(allRows()), ", "))
 	peers := f.String("peers", "keepmq,mosquitto,mochi,nats,floor", "comma-separated; the ratios compare the first with each other")
 	f.IntVar(&b.rounds, "rounds", 3, "rounds of each row, the peers in turn")
 	f.DurationVar(&b.seconds, "seconds", 2500*time.Millisecond, "length of a round, as in 2.5s")
@@ -200,7 +200,7 @@ func chooseRows(list string) ([]row, error) {
 	}
 	var chosen []row
 	for _, r := range all {
-		if slices.ContainsFunc(strings.Split(list, ","), func(n string) bool { return n != "" && strings.HasPrefix(r.name, n) }) {
+		if slices.ContainsFunc(strings.Split(list, ","), func(n string) bool { return n != "" && strings.HasPrefix(r.name+".", n) }) {
 			chosen = append(chosen, r)
 		}
 	}

@@ -11,14 +11,15 @@ import (
 
 // These calls never wait. Go's scheduler need not know of them: it would take the
 // processor away from those that last a while, as a write does that the system
-// carries through to the receiver.
+// carries through to the receiver. recvfrom and sendto skip the file layer that read
+// and write pass through.
 
 func sysRead(fd int, b []byte) (int, error) {
-	return result(syscall.RawSyscall(unix.SYS_READ, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b))))
+	return result(syscall.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0))
 }
 
 func sysWrite(fd int, b []byte) (int, error) {
-	return result(syscall.RawSyscall(unix.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b))))
+	return result(syscall.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), unix.MSG_NOSIGNAL, 0, 0))
 }
 
 // sysEvents takes the events that are there.
