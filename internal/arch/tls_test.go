@@ -11,8 +11,7 @@ import (
 )
 
 // listeners are the only files that may open a listening socket. What they
-// return is a TLS listener, except for the user's own end of a tunnel: that is on the
-// loopback address, and carries whatever the target speaks.
+// return is a TLS listener.
 var listeners = map[string]bool{"internal/node/listen.go": true, "internal/edge/panel/panel.go": true, "internal/edge/tunnel/user.go": true}
 
 // plaintext are names that open a listener, or weaken TLS.

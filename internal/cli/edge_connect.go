@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,7 +25,8 @@ type visit struct {
 	r        *remote
 	path     string // of the tunnel
 	tunnel   client.Tunnel
-	listener *net.TCPListener // nil: standard input and output
+	listener *tunnel.Port // nil: standard input and output
+	caFile   string       // has the listener's certificate
 }
 
 func edgeConnect(e *env) *cobra.Command {
@@ -46,6 +48,15 @@ func edgeConnect(e *env) *cobra.Command {
 					return hint("choose another --port, or none", "%w", err)
 				}
 				defer v.listener.Close()
+				f, err := os.CreateTemp("", "keepmq-tunnel-*.pem")
+				if err != nil {
+					return err
+				}
+				v.caFile = f.Name()
+				defer os.Remove(v.caFile)
+				if err := errors.Join(pem.Encode(f, &pem.Block{Type: "CERTIFICATE", Bytes: v.listener.Certificate}), f.Close()); err != nil {
+					return err
+				}
 			}
 			return v.run(c.Context(), map[string]any{"device": a[0], "target": a[1], "reason": reason, "seconds": limit})
 		},
@@ -53,7 +64,7 @@ func edgeConnect(e *env) *cobra.Command {
 	f := c.Flags()
 	f.Var(&limit, "for", "the time limit (default: 1h)")
 	f.StringVar(&reason, "reason", "", "why you need access, for the owner and the audit log")
-	f.Uint16Var(&port, "port", 0, "the port on 127.0.0.1 (default: a free one)")
+	f.Uint16Var(&port, "port", 0, "the TLS port on 127.0.0.1 (default: a free one)")
 	f.BoolVar(&stdio, "stdio", false, "use standard input and output instead of a port")
 	return c
 }
@@ -120,13 +131,18 @@ func (v *visit) announce() {
 	t, at := v.tunnel, v.listener.Addr().(*net.TCPAddr)
 	ends := time.Now().Add(time.Duration(t.Seconds) * time.Second)
 	if v.json {
-		_ = json.NewEncoder(v.out).Encode(map[string]any{"id": t.ID, "address": at.String(), "ends": ends.UTC()})
+		_ = json.NewEncoder(v.out).Encode(map[string]any{"id": t.ID, "address": at.String(), "ca_file": v.caFile, "ends": ends.UTC()})
 	}
 	_ = v.done("%s leads to %s behind %s until %s. Ctrl-C closes it.", at, t.Target, t.Device, day(ends))
-	_, port, _ := net.SplitHostPort(t.Target)
-	if use, ok := map[string]string{"22": "ssh -p %d USER@127.0.0.1", "80": "http://127.0.0.1:%d", "443": "https://127.0.0.1:%d", "5900": "vncviewer 127.0.0.1::%d"}[port]; ok {
-		_ = v.done("  "+use, at.Port)
+	_ = v.done("The port speaks TLS with the certificate %s", v.caFile)
+	host, port, _ := net.SplitHostPort(t.Target)
+	if port == "22" {
+		proxy := fmt.Sprintf("openssl s_client -quiet -verify_quiet -verify_return_error -CAfile %s -connect %s", shell(v.caFile), at)
+		_ = v.done("  ssh -o ProxyCommand=%s %s", shell(proxy), shell("USER@"+host))
+		return
 	}
+	_ = v.done("  An HTTP page:       https://%s", at)
+	_ = v.done("  VNC, HTTPS, others: socat TCP-LISTEN:5901,bind=127.0.0.1,fork,reuseaddr OPENSSL:%s,cafile=%s", at, shell(v.caFile))
 }
 
 func (v *visit) pipe(entrance *tunnel.Entrance) error {

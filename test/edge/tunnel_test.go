@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -39,7 +41,11 @@ func (s *site) echo(open *atomic.Int32) string {
 // through connects to an echo behind the tunnel that p holds.
 func (s *site) through(p *process) net.Conn {
 	s.Helper()
-	c, err := net.Dial("tcp", p.says(`(\S+) leads to`))
+	cert, err := os.ReadFile(p.says(`certificate (\S+)\n`))
+	s.must(err)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(cert)
+	c, err := tls.Dial("tcp", p.says(`(\S+) leads to`), &tls.Config{RootCAs: roots})
 	s.must(err)
 	s.Cleanup(func() { c.Close() })
 	s.must(c.SetDeadline(time.Now().Add(patience)))
@@ -73,7 +79,13 @@ func TestTunnel(t *testing.T) {
 		t.Error("the echo differs")
 	}
 	user := s.keepmq("edge", "connect", "pump-7", panel, "--reason", "ticket 12")
-	s.start("", "curl", "-sS", "-H", "Connection: close", "http://"+user.says(`(\S+) leads to`)+"/[1-40]").ends(0, "^(the panel){40}$")
+	s.start("", "curl", "-sS", "-H", "Connection: close", "--cacert", user.says(`certificate (\S+)\n`), "https://"+user.says(`(\S+) leads to`)+"/[1-40]").ends(0, "^(the panel){40}$")
+	if out, err := exec.Command("curl", "-s", "http://"+user.says(`(\S+) leads to`)).Output(); err == nil {
+		t.Errorf("the port answers without TLS: %s", out)
+	}
+	s.start("GET / HTTP/1.0\r\n\r\n", "socat", "-t", "60", "-", user.says(`(OPENSSL:\S+)\n`)).ends(0, "the panel")
+	s.start("GET / HTTP/1.0\r\n\r\n", "openssl", "s_client", "-quiet", "-verify_quiet", "-verify_return_error",
+		"-CAfile", user.says(`certificate (\S+)\n`), "-connect", user.says(`(\S+) leads to`)).ends(0, "the panel")
 	if s.listens(agent) || !s.listens(user) {
 		t.Error("only the user's end may listen")
 	}

@@ -33,12 +33,12 @@ const (
 )
 
 // NewCertificate returns a key and a certificate for one end of one tunnel.
-func NewCertificate() (tls.Certificate, error) {
+func NewCertificate(addresses ...net.IP) (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	t := &x509.Certificate{Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, NotBefore: time.Now(), NotAfter: time.Now().Add(MaxTime)}
+	t := &x509.Certificate{Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, IPAddresses: addresses, NotBefore: time.Now(), NotAfter: time.Now().Add(MaxTime)}
 	der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
 }
@@ -118,7 +118,7 @@ func forward(ctx context.Context, s net.Conn, target string) {
 }
 
 // splice copies in both directions, and passes on when one side has finished writing.
-func splice(ctx context.Context, stream net.Conn, c *net.TCPConn) {
+func splice(ctx context.Context, stream net.Conn, c halfCloser) {
 	defer context.AfterFunc(ctx, func() { c.Close(); link.Abort(stream) })()
 	var back sync.WaitGroup
 	back.Go(func() {
@@ -129,4 +129,10 @@ func splice(ctx context.Context, stream net.Conn, c *net.TCPConn) {
 	_, _ = io.Copy(stream, c)
 	stream.Close()
 	back.Wait()
+}
+
+// A halfCloser is a TCP or TLS connection.
+type halfCloser interface {
+	net.Conn
+	CloseWrite() error
 }

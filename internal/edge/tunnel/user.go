@@ -4,8 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/yamux"
 
@@ -54,7 +56,7 @@ func (e *Entrance) Dial() (net.Conn, error) {
 
 // Forward connects everyone who connects to ln with the target, until the tunnel or
 // ctx ends. It tells failed of each connection that it could not make.
-func (e *Entrance) Forward(ctx context.Context, ln *net.TCPListener, failed func(error)) {
+func (e *Entrance) Forward(ctx context.Context, ln *Port, failed func(error)) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -67,13 +69,18 @@ func (e *Entrance) Forward(ctx context.Context, ln *net.TCPListener, failed func
 		ln.Close()
 	})
 	for {
-		c, err := ln.AcceptTCP()
+		c, err := ln.Accept()
 		if err != nil {
 			return
 		}
 		all.Go(func() {
 			defer c.Close()
-			if s, err := e.Dial(); err != nil {
+			c := c.(*tls.Conn)
+			greeting, cancel := context.WithTimeout(ctx, 10*time.Second)
+			defer cancel()
+			if err := c.HandshakeContext(greeting); err != nil {
+				failed(fmt.Errorf("a local client did not complete TLS: %w", err))
+			} else if s, err := e.Dial(); err != nil {
 				failed(err)
 			} else {
 				splice(ctx, s, c)
@@ -82,8 +89,20 @@ func (e *Entrance) Forward(ctx context.Context, ln *net.TCPListener, failed func
 	}
 }
 
-// Listen opens the port that the user's own programs connect to; 0 picks a free one.
-// They speak the target's protocol, not TLS, so it is always on the loopback address.
-func Listen(port uint16) (*net.TCPListener, error) {
-	return net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: int(port)})
+// A Port is where the user's own programs connect to a tunnel. Like every listener of
+// KeepMQ it speaks TLS; inside that is the target's protocol.
+type Port struct {
+	net.Listener
+	Certificate []byte // self-signed, in DER
+}
+
+// Listen opens a Port on the loopback address; 0 picks a free number.
+func Listen(port uint16) (*Port, error) {
+	address := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: int(port)}
+	own, err := NewCertificate(address.IP)
+	if err != nil {
+		return nil, err
+	}
+	ln, err := tls.Listen("tcp", address.String(), &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}})
+	return &Port{ln, own.Certificate[0]}, err
 }
