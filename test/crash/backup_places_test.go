@@ -12,8 +12,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/keepmq/keepmq/test/server"
 )
 
 // daemon runs a program until stop is called, or the test ends.
@@ -27,13 +28,6 @@ func (d *desk) daemon(c *exec.Cmd) (stop func()) {
 	}
 	d.t.Cleanup(stop)
 	return stop
-}
-
-func (d *desk) freePort() int {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	d.must(err)
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
 }
 
 func (d *desk) read(name string) string {
@@ -61,7 +55,7 @@ func (d *desk) minio() (s3 *minio.Client, address, cert string) {
 	if err != nil {
 		t.Skip("MinIO is missing; scripts/setup-test installs it")
 	}
-	address, cert = fmt.Sprint("127.0.0.1:", d.freePort()), filepath.Join(d.home, "public.crt")
+	address, cert = fmt.Sprint("127.0.0.1:", server.FreePort(d.t)), filepath.Join(d.home, "public.crt")
 	d.must(exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=s3", "-addext", "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", d.home+"/private.key").Run())
 	c := exec.Command(program, "server", "--quiet", "--address", address, "--certs-dir", d.home, t.TempDir())
 	c.Env = []string{"HOME=" + d.home, "MINIO_ROOT_USER=tester", "MINIO_ROOT_PASSWORD=not-a-secret", "MINIO_BROWSER=off", "MINIO_UPDATE=off"}
@@ -102,7 +96,7 @@ func TestBackupToSFTP(t *testing.T) {
 		d.must(exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(d.home, name)).Run())
 	}
 	_ = os.MkdirAll("/run/sshd", 0o755) // sshd needs it only as root
-	port := d.freePort()
+	port := server.FreePort(d.t)
 	address := fmt.Sprint("127.0.0.1:", port)
 	d.daemon(exec.Command(sshd, "-D", "-e", "-f", d.file("sshd_config", fmt.Sprintf(
 		"ListenAddress %s\nHostKey %[2]s/host\nAuthorizedKeysFile %[2]s/user.pub\nAuthenticationMethods publickey\nStrictModes no\nPidFile none\nSubsystem sftp internal-sftp\nForceCommand internal-sftp\n", address, d.home))))

@@ -26,10 +26,7 @@ import (
 // freeAddress returns an address of this machine where nobody listens.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer ln.Close()
-	return ln.Addr().String()
+	return fmt.Sprint("127.0.0.1:", server.FreePort(t))
 }
 
 func portOf(address string) string {
