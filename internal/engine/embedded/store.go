@@ -86,8 +86,8 @@ func (e *Engine) storeOptions() *pebble.Options {
 		FS:                          e.witness,
 		Lock:                        e.lock,
 		CacheSize:                   e.limits.Cache,
-		MemTableSize:                32 << 20,
-		MemTableStopWritesThreshold: 4,
+		MemTableSize:                8 << 20, // two stay allocated; larger ones are no faster
+		MemTableStopWritesThreshold: 16,
 		FormatMajorVersion:          pebbleFormat,
 		Logger:                      pebbleLogger{e.health},
 		EventListener: &pebble.EventListener{
