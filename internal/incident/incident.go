@@ -212,7 +212,7 @@ func (s *Service) Open(ctx context.Context, a registry.Actor, org auth.OrgID, ti
 		return Incident{}, errSelf
 	}
 	return s.change(ctx, a, x, func(tx *store.Tx) error {
-		open, err := store.Strings(ctx, tx, `SELECT credential FROM incident WHERE org = $1 AND closed_at = 0`, org)
+		open, err := store.Column[string](ctx, tx, `SELECT credential FROM incident WHERE org = $1 AND closed_at = 0`, org)
 		switch {
 		case err != nil:
 			return err
@@ -241,7 +241,7 @@ func (s *Service) change(ctx context.Context, a registry.Actor, x Incident, fn f
 // set changes columns of an incident that is still open. Their values start at $3.
 func set(ctx context.Context, tx *store.Tx, x Incident, columns string, values ...any) error {
 	q := `UPDATE incident SET ` + columns + ` WHERE org = $1 AND id = $2 AND closed_at = 0 RETURNING id`
-	changed, err := store.Strings(ctx, tx, q, append([]any{x.Org, x.ID}, values...)...)
+	changed, err := store.Column[string](ctx, tx, q, append([]any{x.Org, x.ID}, values...)...)
 	if err == nil && len(changed) == 0 {
 		return errClosed
 	}

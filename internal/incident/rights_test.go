@@ -66,6 +66,10 @@ func (h *history) fleetChanges() {
 	h.ann = h.invite(h.admin, org, "manager")
 	first := must(h.key(h.ann, "manager"))
 	h.keys = []login{first, must(h.key(first.actor(), "PD_STANDARD_APP")), must(h.key(h.admin, "PD_STANDARD_APP"))}
+	must(r.PutService(ctx, root, registry.Service{Org: org, ID: "robot", Role: "manager"}))
+	app, token, err := r.CreateApplication(ctx, h.admin, registry.Application{Org: org, Name: "key", Role: "manager", Maker: auth.Principal{Org: org, Kind: auth.Service, ID: "robot"}})
+	ok(err)
+	h.keys = append(h.keys, login{app.Principal(), first.client, token})
 	for i, k := range h.keys {
 		h.logins[fmt.Sprint("key", i)] = k
 	}
@@ -96,6 +100,11 @@ func (h *history) fleetChanges() {
 			_, err := r.PutTeam(ctx, root, registry.Team{Org: org, ID: "crew", Role: role()})
 			return cmp.Or(err, r.ChangeTeamMembers(ctx, root, org, "crew", []string{h.ann.Principal.ID}, nil))
 		},
+		func() error {
+			g := groups()
+			return second(r.PutService(ctx, root, registry.Service{Org: org, ID: "robot", Role: role(), Limited: g != nil, Groups: g}))
+		},
+		func() error { return r.SetServiceDisabled(ctx, root, org, "robot", h.rarely()) },
 		func() error { return r.DeleteTeam(ctx, root, org, "crew") },
 		func() error { return r.SetPersonDisabled(ctx, root, h.ann.Principal.ID, h.rarely()) },
 		func() error {

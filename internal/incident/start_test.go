@@ -79,7 +79,7 @@ func start(t testing.TB) *world {
 // sql runs a statement and returns its one column.
 func (w *world) sql(q string, args ...any) (all []string) {
 	ok(w.DB.Update(store.ForAll(w.ctx), func(tx *store.Tx) (err error) {
-		all, err = store.Strings(w.ctx, tx, q, args...)
+		all, err = store.Column[string](w.ctx, tx, q, args...)
 		return err
 	}))
 	return all

@@ -118,7 +118,7 @@ func (s *Service) remind(ctx context.Context) error {
 			person := strings.TrimPrefix(x.Lead, "person:")
 			const q = `SELECT email FROM person WHERE id = $1 AND confirmed AND NOT disabled
 				AND (admin AND $2 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $2 AND person = $1))`
-			to, err := store.Strings(ctx, tx, q, person, x.Org)
+			to, err := store.Column[string](ctx, tx, q, person, x.Org)
 			if err != nil || s.Post == nil || len(to) == 0 {
 				return err
 			}

@@ -25,7 +25,7 @@ func (s *Service) Devices(ctx context.Context, a registry.Actor, org auth.OrgID,
 	const match = ` FROM client_state c WHERE c.org = $1 AND c.connected = $2 AND c.device <> '' AND c.device >= $3 AND c.device < $4`
 	err = s.DB.View(ctx, func(tx *store.Tx) error {
 		all = nil
-		types, err := store.Strings(ctx, tx, `SELECT id FROM device_type t WHERE org = $1 AND id >= $5 AND id <= $6
+		types, err := store.Column[string](ctx, tx, `SELECT id FROM device_type t WHERE org = $1 AND id >= $5 AND id <= $6
 			AND (SELECT c.device`+match+` AND c.type = t.id ORDER BY c.device LIMIT 1) IS NOT NULL ORDER BY id`,
 			org, connected, prefix, end, max(typ, after.Type), cmp.Or(typ, "~"))
 		for i := 0; i < len(types) && len(all) < limit && err == nil; i++ {

@@ -20,10 +20,10 @@ func Each(ctx context.Context, tx *Tx, do func(*sql.Rows) error, query string, a
 	return rows.Err()
 }
 
-// Strings returns the result of a query for one text column.
-func Strings(ctx context.Context, tx *Tx, query string, args ...any) (all []string, err error) {
+// Column returns the values of a query with one column.
+func Column[T any](ctx context.Context, tx *Tx, query string, args ...any) (all []T, err error) {
 	err = Each(ctx, tx, func(rows *sql.Rows) error {
-		all = append(all, "")
+		all = append(all, *new(T))
 		return rows.Scan(&all[len(all)-1])
 	}, query, args...)
 	return all, err

@@ -5,9 +5,12 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
+	"maps"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry/access"
 	"github.com/keepmq/keepmq/internal/registry/core"
 	"github.com/keepmq/keepmq/internal/registry/records"
@@ -27,7 +30,7 @@ type value struct {
 	Role      string   `json:"role,omitempty"`
 	Clients   []string `json:"clients,omitempty"`
 	Parts     []part   `json:"parts,omitempty"`
-	Makers    []string `json:"makers,omitempty"` // a lock on one of these locks the key too
+	Maker     string   `json:"maker,omitempty"` // of an API key, which can do no more than its maker
 }
 
 // A part is a permission.Rights with the permissions by name.
@@ -45,6 +48,14 @@ const (
 	groupRows = `type || ':' || device, group_id, '{}' FROM resource_group_device WHERE org = $1`
 	lockRows  = `id, kind || ' ' || target, '{"until":' || expires_at || '}' FROM lockout WHERE org = $1 AND kind IN ('principal', 'type')`
 )
+
+// namesOf lists the facts of the kinds that are read one at a time.
+var namesOf = map[string]string{
+	userFact:        `SELECT name FROM mqtt_user WHERE org = $1`,
+	applicationFact: `SELECT key FROM application WHERE org = $1`,
+	serviceFact:     `SELECT id FROM service_account WHERE org = $1`,
+	personFact:      `SELECT person FROM member WHERE org = $1 UNION SELECT person FROM support_access WHERE org = $1`,
+}
 
 // facts runs a query for name, parent and value.
 func facts(ctx context.Context, tx *store.Tx, q string, args ...any) (map[key]string, error) {
@@ -64,6 +75,16 @@ func facts(ctx context.Context, tx *store.Tx, q string, args ...any) (map[key]st
 
 // current returns the facts of a scope as the registry's tables have them.
 func (w writer) current(ctx context.Context, s scope) (map[key]string, error) {
+	if q, ok := namesOf[s.kind]; ok && s.name == "" {
+		names, err := store.Column[string](ctx, w.tx, q, s.org)
+		all := map[key]string{}
+		for i := 0; i < len(names) && err == nil; i++ {
+			var one map[key]string
+			one, err = w.current(ctx, scope{org: s.org, kind: s.kind, name: names[i]})
+			maps.Copy(all, one)
+		}
+		return all, err
+	}
 	typ, id, _ := strings.Cut(s.name, ":")
 	var v value
 	var err error
@@ -98,26 +119,40 @@ func (w writer) current(ctx context.Context, s scope) (map[key]string, error) {
 	return map[key]string{{name: s.name}: string(text)}, err
 }
 
-// holder returns the fact about an API key or a person.
+// holder returns the fact about a person, a service account or an API key.
 func (w writer) holder(ctx context.Context, s scope) (v value, err error) {
-	var m access.Membership
-	if s.kind == personFact {
+	held := make(permission.Held, 1)
+	switch s.kind {
+	case personFact:
+		var m access.Membership
 		if m, err = w.access.Membership(ctx, w.tx, s.org, s.name); err == nil && !m.Holds {
 			err = sql.ErrNoRows
 		}
-	} else {
+		held, v.Until = access.RightsIn(m.Parts), core.Expiry(m.Until)
+	case serviceFact:
+		var account records.Service
+		if account, err = records.ReadService(ctx, w.tx, s.org, s.name); err == nil {
+			held[0], err = account.Rights(ctx, w.tx)
+		}
+		v.Disabled = account.Disabled
+	default:
 		var app records.Application
 		if app, err = records.ReadApplication(ctx, w.tx, s.org, s.name); err == nil {
-			m, err = w.access.KeyHolds(ctx, w.tx, app, records.MaxMakers)
+			held[0], err = app.Own(ctx, w.tx)
 		}
-		v.Disabled = app.Disabled
+		if v.Disabled = app.Disabled; app.Maker.Kind != auth.System {
+			v.Maker = app.Maker.Kind.String() + ":" + app.Maker.ID
+		}
 	}
-	v.Until = core.Expiry(m.Until)
-	for _, p := range m.Parts {
-		v.Parts = append(v.Parts, part{p.Rights.Set.String(), p.Rights.Limited, p.Rights.Groups})
-	}
-	for _, p := range m.Makers {
-		v.Makers = append(v.Makers, p.Kind.String()+":"+p.ID)
+	for _, r := range held {
+		v.Parts = append(v.Parts, part{r.Set.String(), r.Limited, r.Groups})
 	}
 	return v, err
+}
+
+func (v value) rights() (held permission.Held) {
+	for _, p := range v.Parts {
+		held = append(held, permission.Rights{Set: permission.Stored(p.Set), Limited: p.Limited, Groups: p.Groups})
+	}
+	return held
 }

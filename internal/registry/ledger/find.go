@@ -49,7 +49,7 @@ func (r *Service) FindCredential(ctx context.Context, org auth.OrgID, text strin
 		found = nil
 		for k, q := range queries {
 			if kind == "" || kind == k {
-				some, err := store.Strings(ctx, tx, q, org, name)
+				some, err := store.Column[string](ctx, tx, q, org, name)
 				if err != nil {
 					return err
 				}
@@ -78,7 +78,7 @@ func (r *Service) PastOrgs(ctx context.Context, person string, since time.Time) 
 	const q = `SELECT id FROM org o WHERE EXISTS (SELECT 1 FROM rights_fact f
 		WHERE f.org = o.id AND kind = 'person' AND f.name = $1 AND (ended_at = 0 OR ended_at > $2)) ORDER BY id`
 	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		orgs, err = store.Strings(ctx, tx, q, person, core.Micros(since))
+		orgs, err = store.Column[string](ctx, tx, q, person, core.Micros(since))
 		return err
 	})
 	return orgs, err

@@ -8,6 +8,8 @@ package ledger
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
@@ -27,6 +29,7 @@ const (
 	groupFact       = "group"  // name: a device; parent: a group that it is in
 	userFact        = "user"
 	applicationFact = "application"
+	serviceFact     = "service"
 	personFact      = "person"
 	lockFact        = "lock" // parent: the kind of lock, a space, and its target
 )
@@ -67,9 +70,19 @@ func stale(e core.Effect) (all []scope) {
 	if e.Locks {
 		all = append(all, scope{org: e.Org, kind: lockFact})
 	}
+	// Affected often names every key and member. Checking them all would slow a revocation.
+	noun, _, _ := strings.Cut(e.Action, ".")
+	switch noun {
+	case applicationFact, serviceFact:
+		return append(all, scope{org: e.Org, kind: noun, name: e.Target})
+	case "member":
+		return append(all, scope{org: e.Org, kind: personFact, name: e.Target})
+	}
+	gateway := auth.Principal{Org: e.Org, Kind: auth.Gateway, ID: e.Target} // has a group of its own
+	if e.Action == "role.update" || e.Action == "group.delete" || e.Action == "device.delete" && slices.Contains(e.Affected, gateway) {
+		all = append(all, scope{org: e.Org, kind: applicationFact}, scope{org: e.Org, kind: serviceFact}, scope{org: e.Org, kind: personFact})
+	}
 	switch e.Action {
-	case "application.create":
-		all = append(all, scope{org: e.Org, kind: applicationFact, name: e.Target})
 	case "group.devices":
 		return append(all, scope{org: e.Org, kind: groupFact, parent: e.Target})
 	case "group.delete":
@@ -83,8 +96,14 @@ func stale(e core.Effect) (all []scope) {
 			all = append(all, scope{org: p.Org, kind: orgFact})
 		case auth.Device, auth.Gateway:
 			all = append(all, scope{org: p.Org, kind: deviceFact, name: p.ID})
-		case auth.User, auth.Application, auth.Person:
-			all = append(all, scope{org: p.Org, kind: p.Kind.String(), name: p.ID})
+		case auth.Application:
+			if noun == "bridge" { // has a key of its own
+				all = append(all, scope{org: p.Org, kind: applicationFact, name: p.ID})
+			}
+		case auth.User, auth.Person:
+			if noun != "device" {
+				all = append(all, scope{org: p.Org, kind: p.Kind.String(), name: p.ID})
+			}
 		}
 	}
 	return all
@@ -126,7 +145,7 @@ func (r *Service) RecordRights(ctx context.Context) error {
 		if _, err := tx.ExecContext(ctx, `DELETE FROM rights_fact WHERE ended_at <> 0 AND ended_at < $1`, core.Micros(now.Add(-Keep))); err != nil {
 			return err
 		}
-		if orgs, err = store.Strings(ctx, tx, `SELECT id FROM org`); err != nil {
+		if orgs, err = store.Column[string](ctx, tx, `SELECT id FROM org`); err != nil {
 			return err
 		}
 		return writer{r, tx, now}.sync(ctx, scope{kind: lockFact})

@@ -127,9 +127,6 @@ func (x *replay) run() {
 			who.Kind = auth.Gateway
 		}
 		when := f.when.Without(x.locked(who.Kind.String() + ":" + who.ID))
-		for _, maker := range f.Makers {
-			when = when.Without(x.locked(maker))
-		}
 		for _, org := range x.facts(scope{org: p.Org, kind: orgFact}) {
 			// People can still manage a disabled organisation.
 			if both := when.Intersect(org.when); len(both) > 0 && !f.Disabled && (!org.Disabled || p.Kind == auth.Person) {
@@ -165,7 +162,25 @@ func (x *replay) state(who auth.Principal, org, v value, when period.Set) {
 			x.topics(org, id, when)
 		}
 	default:
-		x.holder(org, id, v.Parts, when)
+		x.within(v.rights(), v.Maker, records.MaxMakers, when, func(held permission.Held, when period.Set) { x.holder(org, id, held, when) })
+	}
+}
+
+// within calls use with what was left of an API key's rights after those of its maker, and of
+// that one's maker, for each time in which none of them changed. depth keys may follow.
+func (x *replay) within(held permission.Held, maker string, depth int, when period.Set, use func(permission.Held, period.Set)) {
+	if len(when) == 0 || len(held) == 0 || depth == 0 && strings.HasPrefix(maker, applicationFact) {
+		return
+	}
+	if maker == "" {
+		use(held, when)
+		return
+	}
+	kind, name, _ := strings.Cut(maker, ":")
+	for _, f := range x.facts(scope{org: x.who.Org, kind: kind, name: name}) {
+		if !f.Disabled {
+			x.within(f.rights().Within(held[0]), f.Maker, depth-1, when.Intersect(f.when).Without(x.locked(maker)), use)
+		}
 	}
 }
 
@@ -176,13 +191,12 @@ func (x *replay) rules(v value) []auth.Rule {
 }
 
 // holder adds the rights of an API key or a person.
-func (x *replay) holder(org value, id profile.Identity, parts []part, when period.Set) {
-	for _, p := range parts {
-		rights := permission.Rights{Set: permission.Stored(p.Set), Limited: p.Limited, Groups: p.Groups}
+func (x *replay) holder(org value, id profile.Identity, held permission.Held, when period.Set) {
+	for _, rights := range held {
 		id.Parts = append(id.Parts, profile.Part{Rights: rights})
 		var groups []string
-		if p.Limited {
-			if groups = p.Groups; len(groups) == 0 {
+		if rights.Limited {
+			if groups = rights.Groups; len(groups) == 0 {
 				groups = []string{"(none)"}
 			}
 		}

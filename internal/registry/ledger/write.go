@@ -65,17 +65,13 @@ func (w writer) sync(ctx context.Context, scopes ...scope) error {
 const startFact = "start"
 
 // all records an organisation that is new to the ledger. Of a known one it checks the
-// API keys and people only, since only their rights depend on the release.
+// holders of roles only, since only their rights depend on the release.
 func (w writer) all(ctx context.Context, org auth.OrgID) error {
 	started, err := w.holding(ctx, scope{org: org, kind: startFact})
 	if err != nil {
 		return err
 	}
-	var scopes []scope
-	lists := map[string]string{
-		applicationFact: `SELECT key FROM application WHERE org = $1`,
-		personFact:      `SELECT person FROM member WHERE org = $1 UNION SELECT person FROM support_access WHERE org = $1`,
-	}
+	scopes := []scope{{org: org, kind: applicationFact}, {org: org, kind: serviceFact}, {org: org, kind: personFact}}
 	if len(started) == 0 {
 		if _, err := w.tx.ExecContext(ctx, `DELETE FROM rights_fact WHERE org = $1`, org); err != nil {
 			return err
@@ -87,17 +83,7 @@ func (w writer) all(ctx context.Context, org auth.OrgID) error {
 				return err
 			}
 		}
-		scopes = []scope{{org: org, kind: orgFact}, {org: org, kind: lockFact}}
-		lists[userFact] = `SELECT name FROM mqtt_user WHERE org = $1`
-	}
-	for kind, q := range lists {
-		names, err := store.Strings(ctx, w.tx, q, org)
-		if err != nil {
-			return err
-		}
-		for _, name := range names {
-			scopes = append(scopes, scope{org: org, kind: kind, name: name})
-		}
+		scopes = append(scopes, scope{org: org, kind: orgFact}, scope{org: org, kind: lockFact}, scope{org: org, kind: userFact})
 	}
 	return w.sync(ctx, scopes...)
 }
