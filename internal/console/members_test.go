@@ -134,7 +134,7 @@ func TestRoles(t *testing.T) {
 	f.post(t, path, url.Values{"org": {org}, "permission": {"device:read", "none"}}).is(t, 422).says(t, "no permission")
 	f.post(t, path, url.Values{"org": {org}}).is(t, 422).says(t, "at least one")
 	f.post(t, path, url.Values{"org": {org}, "permission": {"device:read"}}).is(t, http.StatusSeeOther)
-	f.post(t, path, url.Values{"org": {org}, "do": {"delete"}}).is(t, 422).says(t, "is that of 1 members")
+	f.post(t, path, url.Values{"org": {org}, "do": {"delete"}}).is(t, 422).says(t, "is used by 1 members")
 	must(t, f.registry.RemoveMember(context.Background(), f.admin, f.first.Org.ID, ann))
 	f.post(t, path, url.Values{"org": {org}, "do": {"delete"}}).is(t, http.StatusSeeOther)
 	f.do(t, "GET", path+"?org="+org).is(t, 404)

@@ -144,9 +144,9 @@ func TestRemindersAndStatusPage(t *testing.T) {
 	x, ann := w.open(must(w.key(w.admin, "manager")).who), w.invite(w.admin, w.org, "manager")
 	w.sql(`UPDATE person SET confirmed = TRUE, email = 'ann@example.com' WHERE id = $1`, ann.Principal.ID)
 	must(w.Set(w.ctx, w.admin, w.org, x.ID, "Ann@Example.com", time.Time{}))
-	after := func(minutes time.Duration, want int) {
+	after := func(minutes, want int) {
 		t.Helper()
-		w.ahead += minutes * time.Minute
+		w.ahead += time.Duration(minutes) * time.Minute
 		ok(w.remind(w.ctx))
 		if mails, alerts := w.sql(`SELECT id FROM letter WHERE address = 'ann@example.com'`), w.sql(`SELECT id FROM alert WHERE rule = 'incident.reminder'`); len(mails) != want || len(alerts) != want {
 			t.Errorf("%d e-mails and %d alerts, want %d", len(mails), len(alerts), want)

@@ -138,7 +138,7 @@ pattern read sensors/%c/t
 	b.add("acl_file " + b.path("acl") + "\nallow_anonymous true\n")
 	b.start()
 	said := s.moves(t, b, "ann", "bob", "eve")
-	for _, left := range []string{"allow_anonymous true", `"news/#" is for clients without a name`, `user "gone"`} {
+	for _, left := range []string{"allow_anonymous true", `"news/#" applies to anonymous clients`, `user "gone"`} {
 		if !strings.Contains(said, left) {
 			t.Errorf("it does not say what is left out: %s\n%s", left, said)
 		}
