@@ -14,7 +14,7 @@ import (
 
 // TestLatency reports how long a person waits for the console, while devices are quiet and
 // while they send a thousand messages a second, which the open page shows. With -v:
-// docs/benchmarks.md has what it said.
+// Run it with -v to see the figures.
 func TestLatency(t *testing.T) {
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
 	api := s.SignIn()
