@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	maxDevices = 20_000 // of a rollout; more would make one transaction delay revocations
+	maxDevices = 10_000 // of a rollout; more would make one transaction delay revocations
 	maxNamed   = 200    // groups and devices in a plan
 	maxOpen    = 20     // rollouts of an organisation
 	keepEnded  = 200
