@@ -58,6 +58,7 @@ var allowed = map[string]string{
 	"internal/engine":                "std auth mqtt quota topic",
 	"internal/engine/embedded":       "auth damage engine errs mqtt pebblefs quota salvage topic",
 	"internal/engine/enginetest":     "std auth engine errs mqtt quota topic",
+	"internal/wire":                  "auth engine errs quota",
 	// domain
 	"internal/audit":          "auth errs keyring secret store",
 	"internal/ca":             "std audit auth ca/ocsp errs keyring store userfile",
@@ -71,7 +72,7 @@ var allowed = map[string]string{
 	"internal/alert/mail":     "errs secret",
 	"internal/letter":         "alert/mail errs store",
 	"internal/alert":          "alert/mail alert/webhook audit auth clip damage errs keyring letter permission registry secret store",
-	"internal/backup":         "alert artifact/blob auth backup/archive backup/place engine/embedded errs keyring registry series store store/dump store/sqlite",
+	"internal/backup":         "alert artifact/blob auth backup/archive backup/place engine errs keyring registry series store store/dump store/sqlite",
 	"internal/backup/archive": "backup/place",
 	"internal/backup/place":   "errs",
 	"internal/store/dump":     "store",

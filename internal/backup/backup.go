@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/artifact/blob"
 	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/engine/embedded"
+	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -53,7 +53,7 @@ type about struct {
 type Stores struct {
 	DB     store.DB
 	Ring   *keyring.Ring
-	Engine *embedded.Engine
+	Engine engine.Backups
 	Series *series.Store
 	Blobs  *blob.Store
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup/archive"
-	"github.com/keepmq/keepmq/internal/engine/embedded"
+	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/series"
@@ -41,7 +41,7 @@ func pacer() func() {
 // transaction must not stay open for a slow upload.
 type snapshot struct {
 	time     time.Time
-	messages *embedded.Snapshot
+	messages engine.Snapshot
 	history  *series.Snapshot
 	spool    *archive.Spool
 	state    map[string]archive.Records

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/engine"
 )
 
 // maxHold is how long Snapshot may keep everybody waiting.
@@ -23,7 +24,7 @@ type Snapshot struct {
 // Snapshot takes a snapshot, and hands out no later message until resume is called.
 // Meanwhile the caller takes snapshots of whatever stores its place in a queue, so
 // that none of them is ahead. resume reports whether it came in time.
-func (e *Engine) Snapshot() (s *Snapshot, resume func() bool, err error) {
+func (e *Engine) Snapshot() (s engine.Snapshot, resume func() bool, err error) {
 	if err := e.health.failure(); err != nil {
 		return nil, nil, err
 	}
