@@ -1,0 +1,194 @@
+// Package group replicates one state machine with Raft.
+//
+// The leader computes each change and proposes the result; followers only apply it.
+// Propose returns nil once a majority has synced the change and this node has applied
+// it. The package opens no sockets and does not decide who is a member.
+//
+// Three goroutines run a group: the loop owns Raft and the log (loop.go), the applier
+// feeds the state machine (apply.go), and a third runs Config.Lead (leader.go).
+package group
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/keepmq/keepmq/internal/cluster/raftlog"
+)
+
+const (
+	tick           = 50 * time.Millisecond
+	heartbeatTicks = 2
+	electionTicks  = 20 // a follower waits one to two times this long
+	election       = electionTicks * tick
+	// lease is how long a leader trusts a majority's answer. It is shorter than
+	// election, for which that majority refuses to vote for anyone else.
+	lease = 800 * time.Millisecond
+	// retry is the pause after a failed write, usually to a full disk.
+	retry = 500 * time.Millisecond
+)
+
+// A Machine is the replicated state, stored in one folder.
+type Machine interface {
+	// Apply makes a change, unless the state already includes that index.
+	Apply(index uint64, change []byte) error
+	// Sync makes all applied changes durable. It may run beside Apply.
+	Sync() error
+	// Checkpoint copies the state into the new folder dir. It may run beside Apply.
+	Checkpoint(dir string) error
+	Close() error
+}
+
+// Config describes one node's replica of a group. All fields are required.
+type Config struct {
+	Node uint64
+	Dir  string
+	Log  *slog.Logger
+	// Open opens the state in dir, which may be empty.
+	Open func(dir string) (Machine, error)
+	// Send queues a message without blocking, and reports false if it was dropped.
+	Send func(*pb.Message) bool
+	// SendSnapshot connects write to ReceiveSnapshot on the node that m is for.
+	SendSnapshot func(ctx context.Context, m *pb.Message, write func(io.Writer) error) error
+	// Lead runs while this node leads, and must return soon after ctx ends. If it
+	// returns early, another node takes over.
+	Lead func(ctx context.Context, l *Leader) error
+}
+
+// Status is one replica's view of its group.
+type Status struct {
+	Leader           uint64 // 0: unknown
+	Term             uint64
+	Commit, Applied  uint64
+	Voters, Learners []uint64
+	Current          []uint64 // on the leader: the followers that keep up
+	Problem          string   // why this replica cannot write or lead
+}
+
+// A Group is one node's replica of a group.
+type Group struct {
+	cfg   Config
+	began time.Time
+	calls chan func() // run by the loop
+	life  context.Context
+	stop  context.CancelCauseFunc
+	tasks sync.WaitGroup
+
+	// Owned by the loop.
+	raft       *raft.RawNode
+	memory     *raft.MemoryStorage
+	log        *raftlog.Log
+	stored     raftlog.Contents // without Entries, which are in memory
+	conf       *pb.ConfState
+	ticks      uint64
+	compacted  time.Time
+	compacting bool
+
+	inUse     sync.RWMutex // held for reading by users of machine other than the applier
+	machine   Machine
+	receiving sync.Mutex // one incoming snapshot at a time
+	wake      chan struct{}
+	backlog   atomic.Int64 // bytes that wait for the applier
+	confirmed atomic.Int64 // when the last heartbeat that a majority answered was sent, since began
+	proposals atomic.Uint64
+
+	mu        sync.Mutex // guards the fields below
+	status    Status
+	problemAt time.Time
+	view      context.Context // ends when the leader or the term changes
+	endView   context.CancelFunc
+	queue     []task
+	applied   point
+	leader    *Leader
+}
+
+// Run runs the group until ctx ends or the replica proves unusable, then closes it.
+// A leader first hands over to another node.
+func (g *Group) Run(ctx context.Context) error {
+	g.tasks.Go(g.loop)
+	g.tasks.Go(g.applyAll)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(g.life, cancel)()
+	g.leadWhenElected(ctx)
+	err := context.Cause(g.life)
+	g.stop(nil)
+	g.tasks.Wait()
+	return errors.Join(err, g.Close())
+}
+
+// Close closes a group that was never run.
+func (g *Group) Close() error {
+	g.stop(nil)
+	return errors.Join(g.log.Close(), g.machine.Close())
+}
+
+// Status returns the replica's status, and a context that ends when its Leader or Term changes.
+func (g *Group) Status() (Status, context.Context) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := g.status
+	s.Applied = g.applied.index
+	if time.Since(g.problemAt) > 10*election { // a lasting problem is reported again and again
+		s.Problem = ""
+	}
+	return s, g.view
+}
+
+func (g *Group) report(what string, err error) {
+	problem := what + ": " + err.Error()
+	if s, _ := g.Status(); s.Problem != problem {
+		g.cfg.Log.Error(what, "err", err)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.status.Problem, g.problemAt = problem, time.Now()
+}
+
+// insist repeats write until it succeeds, and reports false if the group stopped first.
+// A node that cannot write does not lead.
+func (g *Group) insist(what string, write func() error) bool {
+	for {
+		err := write()
+		if err == nil {
+			return true
+		}
+		g.report(what, err)
+		g.depose()
+		if !sleep(g.life, retry) {
+			return false
+		}
+	}
+}
+
+// offer has the loop run fn, unless it is too far behind.
+func (g *Group) offer(fn func()) {
+	select {
+	case g.calls <- fn:
+	default:
+	}
+}
+
+// call has the loop run fn, unless ctx ends first.
+func (g *Group) call(ctx context.Context, fn func()) {
+	select {
+	case g.calls <- fn:
+	case <-ctx.Done():
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

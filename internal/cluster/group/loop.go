@@ -1,0 +1,233 @@
+package group
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+	"os"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+	"google.golang.org/protobuf/proto"
+)
+
+// maxBacklog is how many bytes may wait for the applier before a follower stops accepting entries.
+const maxBacklog = 128 << 20
+
+// ErrForgot says that this replica lacks entries that it once confirmed.
+var ErrForgot = errors.New("this node has lost changes that it had confirmed; its disk is damaged or its data folder is an old copy")
+
+// Step hands the group a message from another node. It may drop it; Raft retries.
+func (g *Group) Step(m *pb.Message) {
+	switch m.GetType() {
+	case pb.MsgSnap, pb.MsgProp: // snapshots come through ReceiveSnapshot
+		return
+	case pb.MsgApp:
+		if g.backlog.Load() > maxBacklog {
+			return
+		}
+	case pb.MsgPreVote, pb.MsgVote:
+		// Before a restart, this node may have confirmed a lease that still runs.
+		// A vote with a context is one that the leader itself asked for.
+		if time.Since(g.began) < lease && len(m.Context) == 0 {
+			return
+		}
+	}
+	g.offer(func() {
+		if last, _ := g.memory.LastIndex(); m.GetType() == pb.MsgHeartbeat && m.GetCommit() > last {
+			g.stop(ErrForgot)
+			return
+		}
+		_ = g.raft.Step(m) // refuses only messages from former members
+	})
+}
+
+func (g *Group) loop() {
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	g.rewriteLog()
+	for g.drain() {
+		select {
+		case <-g.life.Done():
+		case <-ticker.C:
+			g.tick()
+		case fn := <-g.calls:
+			fn()
+			for range len(g.calls) { // one sync serves them all
+				(<-g.calls)()
+			}
+		}
+	}
+}
+
+// drain does all that Raft asks for, and reports false once the group has stopped.
+func (g *Group) drain() bool {
+	for g.life.Err() == nil && g.raft.HasReady() {
+		g.handle(g.raft.Ready())
+	}
+	return g.life.Err() == nil
+}
+
+func (g *Group) tick() {
+	g.raft.Tick()
+	g.ticks++
+	switch leads := g.raft.BasicStatus().RaftState == raft.StateLeader; {
+	case leads && g.ticks%heartbeatTicks == 0:
+		g.raft.ReadIndex(binary.BigEndian.AppendUint64(nil, uint64(time.Since(g.began))))
+	case !leads && g.ticks == 1 && slices.Equal(g.conf.GetVoters(), []uint64{g.cfg.Node}):
+		_ = g.raft.Campaign() // there is nobody to wait for
+	}
+	g.publish()
+	g.compactIfDue()
+}
+
+func (g *Group) handle(rd raft.Ready) {
+	if rd.SoftState != nil {
+		g.publish()
+	}
+	for _, s := range rd.ReadStates {
+		g.confirmed.Store(int64(binary.BigEndian.Uint64(s.RequestCtx)))
+	}
+	// A leader's entries may reach the followers while it syncs them itself (Raft
+	// thesis, 10.2.1). Every other message is a promise, and waits for the sync.
+	for _, m := range rd.Messages {
+		if m.GetType() == pb.MsgApp {
+			g.send(m)
+		}
+	}
+	if !g.persist(rd) {
+		return
+	}
+	g.commit(rd.CommittedEntries)
+	for _, m := range rd.Messages {
+		if m.GetType() != pb.MsgApp {
+			g.send(m)
+		}
+	}
+	g.raft.Advance(rd)
+}
+
+func (g *Group) send(m *pb.Message) {
+	if m.GetType() == pb.MsgSnap {
+		g.tasks.Go(func() { g.sendSnapshot(m) })
+	} else if !g.cfg.Send(m) {
+		g.raft.ReportUnreachable(m.GetTo())
+	}
+}
+
+// persist writes what rd needs on disk, and reports false if the group stopped first.
+func (g *Group) persist(rd raft.Ready) bool {
+	if !raft.IsEmptyHardState(rd.HardState) {
+		g.stored.State = rd.HardState
+	}
+	if !raft.IsEmptySnap(rd.Snapshot) {
+		return g.install(rd)
+	}
+	_ = g.memory.Append(rd.Entries) // never fails
+	// A node that forgot a committed change of members could wait for a majority that is gone.
+	changesMembers := slices.ContainsFunc(rd.CommittedEntries, func(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal })
+	return !rd.MustSync && !changesMembers || g.log.Append(g.stored.State, rd.Entries) == nil || g.rewriteLog()
+}
+
+// install switches to the snapshot that ReceiveSnapshot has unpacked.
+func (g *Group) install(rd raft.Ready) bool {
+	base := rd.Snapshot.GetMetadata()
+	from, to := stateDir(g.cfg.Dir, g.stored.Generation), stateDir(g.cfg.Dir, base.GetIndex())
+	if err := errors.Join(os.Rename(g.incoming(), to), syncPath(g.cfg.Dir), g.memory.ApplySnapshot(rd.Snapshot), g.memory.Append(rd.Entries)); err != nil {
+		g.stop(err)
+		return false
+	}
+	g.stored.Base, g.stored.Generation, g.conf = base, base.GetIndex(), base.GetConfState()
+	if !g.rewriteLog() { // commit point: the next start opens the new folder
+		return false
+	}
+	g.enqueue(task{point: pointOf(base), from: from, to: to})
+	return true
+}
+
+func (g *Group) rewriteLog() bool {
+	c := g.stored
+	c.Entries = g.entriesAfter(c.Base.GetIndex())
+	return g.insist("cannot write the replication log", func() error { return g.log.Rewrite(c) })
+}
+
+// entriesAfter returns the entries that follow index, which must still be in memory.
+func (g *Group) entriesAfter(index uint64) (entries []*pb.Entry) {
+	if last, _ := g.memory.LastIndex(); last > index {
+		entries, _ = g.memory.Entries(index+1, last+1, math.MaxUint64)
+	}
+	return entries
+}
+
+func (g *Group) commit(entries []*pb.Entry) {
+	for _, e := range entries {
+		data := e.Data
+		if e.GetType() == pb.EntryConfChange {
+			var change pb.ConfChange
+			if err := proto.Unmarshal(data, &change); err != nil {
+				g.stop(err)
+				return
+			}
+			g.conf, data = g.raft.ApplyConfChange(&change), nil
+		}
+		g.enqueue(task{point: point{e.GetIndex(), e.GetTerm(), g.conf}, data: data})
+	}
+}
+
+// publish updates what Status returns.
+func (g *Group) publish() {
+	s := g.raft.BasicStatus()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	next := Status{Leader: s.Lead, Term: s.GetTerm(), Commit: s.GetCommit(), Voters: g.conf.GetVoters(), Learners: g.conf.GetLearners(), Problem: g.status.Problem}
+	if s.RaftState == raft.StateLeader {
+		g.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+			// It keeps up if it has what was committed a tick ago.
+			if id != g.cfg.Node && p.State == tracker.StateReplicate && p.Match >= g.status.Commit {
+				next.Current = append(next.Current, id)
+			}
+		})
+	}
+	if next.Leader != g.status.Leader || next.Term != g.status.Term {
+		g.endView()
+		g.view, g.endView = context.WithCancel(g.life)
+	}
+	g.status = next
+}
+
+// Reconcile moves the group's members one step towards want, if this node leads. A new
+// member votes only after it has caught up, so adding one never delays a commit.
+func (g *Group) Reconcile(want []uint64) {
+	s, _ := g.Status()
+	if s.Leader != g.cfg.Node {
+		return
+	}
+	propose := func(t pb.ConfChangeType, id uint64) {
+		g.offer(func() {
+			if slices.Equal(s.Voters, g.conf.GetVoters()) { // otherwise s is out of date
+				_ = g.raft.ProposeConfChange(&pb.ConfChange{Type: &t, NodeId: &id}) // the next call retries
+			}
+		})
+	}
+	have := slices.Concat(s.Voters, s.Learners)
+	for _, id := range have {
+		if !slices.Contains(want, id) && id != g.cfg.Node {
+			propose(pb.ConfChangeRemoveNode, id)
+			return
+		}
+	}
+	for _, id := range want {
+		switch {
+		case !slices.Contains(have, id):
+			propose(pb.ConfChangeAddLearnerNode, id)
+			return
+		case slices.Contains(s.Learners, id) && slices.Contains(s.Current, id):
+			propose(pb.ConfChangeAddNode, id)
+			return
+		}
+	}
+}

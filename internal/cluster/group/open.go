@@ -1,0 +1,148 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/keepmq/keepmq/internal/cluster/raftlog"
+)
+
+const logFile = "log"
+
+func stateDir(dir string, generation uint64) string {
+	return filepath.Join(dir, fmt.Sprint("state-", generation))
+}
+
+// Create creates an empty replica in dir, which a leader will fill.
+func Create(dir string) error {
+	return writeLog(dir, raftlog.Contents{Base: point{conf: &pb.ConfState{}}.metadata()})
+}
+
+// Found creates a group in dir with node as its only member. fill puts the
+// initial state into the folder that it is given.
+func Found(dir string, node uint64, fill func(dir string) error) error {
+	if err := os.MkdirAll(stateDir(dir, 1), 0o700); err != nil {
+		return err
+	}
+	if err := fill(stateDir(dir, 1)); err != nil {
+		return err
+	}
+	// The log starts after index 1, so every new member needs a snapshot.
+	base := point{1, 1, &pb.ConfState{Voters: []uint64{node}}}.metadata()
+	return writeLog(dir, raftlog.Contents{Base: base, Generation: 1, State: &pb.HardState{Term: base.Term, Commit: base.Index}})
+}
+
+// Recover makes node the only member of the stopped groups in dirs. Changes that
+// had not reached this node are lost.
+func Recover(dirs []string, node uint64) error {
+	all := make([]raftlog.Contents, len(dirs))
+	for i, dir := range dirs {
+		c, err := raftlog.Read(vfs.Default, filepath.Join(dir, logFile))
+		if err != nil {
+			return err
+		}
+		if c.Generation == 0 {
+			return fmt.Errorf("%s: this node never received the group's data; recover from another node", dir)
+		}
+		c.Base.ConfState = &pb.ConfState{Voters: []uint64{node}}
+		for _, e := range c.Entries {
+			if e.GetType() != pb.EntryNormal {
+				e.Type, e.Data = nil, nil
+			}
+		}
+		// A state from a snapshot can be ahead of the log, and would skip new changes.
+		if ahead := snapshotReach(stateDir(dir, c.Generation)); ahead > c.Base.GetIndex()+uint64(len(c.Entries)) {
+			return fmt.Errorf("%s: this node was still catching up; recover from another node", dir)
+		}
+		all[i] = c
+	}
+	for i, dir := range dirs {
+		if err := writeLog(dir, all[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeLog(dir string, c raftlog.Contents) error {
+	if err := os.MkdirAll(stateDir(dir, c.Generation), 0o700); err != nil {
+		return err
+	}
+	l := raftlog.New(vfs.Default, filepath.Join(dir, logFile))
+	return errors.Join(syncTree(dir), l.Rewrite(c), l.Close())
+}
+
+// Open opens a replica that Create or Found made.
+func Open(cfg Config) (_ *Group, err error) {
+	path := filepath.Join(cfg.Dir, logFile)
+	g := &Group{cfg: cfg, began: time.Now(), compacted: time.Now(), calls: make(chan func(), 1024), wake: make(chan struct{}, 1),
+		memory: raft.NewMemoryStorage(), log: raftlog.New(vfs.Default, path)}
+	if g.stored, err = raftlog.Read(vfs.Default, path); err != nil {
+		return nil, err
+	}
+	base, state := g.stored.Base, stateDir(cfg.Dir, g.stored.Generation)
+	if err := keepOnly(cfg.Dir, state); err != nil {
+		return nil, err
+	}
+	if base.GetIndex() > 0 {
+		err = g.memory.ApplySnapshot(&pb.Snapshot{Metadata: base})
+	}
+	if err = errors.Join(err, g.memory.SetHardState(g.stored.State), g.memory.Append(g.stored.Entries)); err != nil {
+		return nil, err
+	}
+	g.stored.Entries, g.conf, g.applied = nil, base.GetConfState(), pointOf(base)
+	g.confirmed.Store(int64(-time.Hour))
+	g.raft, err = raft.NewRawNode(&raft.Config{ID: cfg.Node, Storage: storage{g.memory, g}, Applied: base.GetIndex(),
+		ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, MaxSizePerMsg: 1 << 20, MaxInflightMsgs: 256, MaxInflightBytes: 8 << 20,
+		CheckQuorum: true, PreVote: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
+		Logger: &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}})
+	if err != nil {
+		return nil, err
+	}
+	if g.machine, err = cfg.Open(state); err != nil {
+		return nil, err
+	}
+	g.life, g.stop = context.WithCancelCause(context.Background())
+	g.view, g.endView = context.WithCancel(g.life)
+	return g, nil
+}
+
+// keepOnly removes the folders that interrupted snapshots left beside state.
+func keepOnly(dir, state string) error {
+	if _, err := os.Stat(state); err != nil {
+		return err
+	}
+	names, err := os.ReadDir(dir)
+	for _, e := range names {
+		if path := filepath.Join(dir, e.Name()); e.IsDir() && path != state {
+			err = errors.Join(err, os.RemoveAll(path))
+		}
+	}
+	return err
+}
+
+// syncTree makes dir and everything in it durable.
+func syncTree(dir string) error {
+	return errors.Join(syncPath(filepath.Dir(dir)), filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		return errors.Join(err, syncPath(path))
+	}))
+}
+
+func syncPath(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
