@@ -29,7 +29,7 @@ type Sealer interface {
 	Open(dst, sealed, additional []byte) ([]byte, error)
 }
 
-// Options say where a Store keeps its data. All but FS are required.
+// Options say where a Store keeps its data. All but FS and Replica are required.
 type Options struct {
 	Dir     string
 	FS      vfs.FS // nil: the disk
@@ -37,6 +37,14 @@ type Options struct {
 	Log     *slog.Logger
 	Aside   string                    // the folder that damaged files are moved to
 	Damaged func(damage.Report) error // is told of each during Open
+	Replica Replica                   // if not nil, it is used instead of a store in Dir
+}
+
+// A Replica is a store that a cluster replicates and this node leads.
+type Replica interface {
+	DB() *pebble.DB
+	// Commit writes a batch once a majority of nodes has it on disk.
+	Commit(*pebble.Batch) error
 }
 
 // A Store holds the history of all organisations. It is safe for concurrent use.
@@ -65,13 +73,14 @@ func Open(o Options) (*Store, error) {
 	}
 	s := &Store{options: o, orgs: map[auth.OrgID]*org{}}
 	s.life, s.stop = context.WithCancelCause(context.Background())
+	if o.Replica != nil {
+		s.db = o.Replica.DB()
+		return s, nil
+	}
 	guard := pebblefs.New(o.FS, s.fail, func() bool { return false })
 	s.witness = salvage.NewWitness(guard, o.Dir, orgOfKey)
-	options := &pebble.Options{FS: s.witness, FormatMajorVersion: pebble.FormatWALSyncChunks, MemTableSize: 8 << 20, MemTableStopWritesThreshold: 4,
-		CacheSize: 16 << 20, FlushDelayDeleteRange: time.Second, Logger: logger{s}}
-	// A flush rewrites the last block of every channel. Small upper levels free the old copies soon.
-	options.L0CompactionThreshold, options.LBaseMaxBytes = 2, 8<<20
-	options.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone }) // values are sealed
+	options := StoreOptions()
+	options.FS, options.Logger = s.witness, logger{s}
 	err := repair(o)
 	if err == nil {
 		s.db, err = pebble.Open(o.Dir, options)
@@ -81,6 +90,16 @@ func Open(o Options) (*Store, error) {
 	}
 	guard.Arm()
 	return s, nil
+}
+
+// StoreOptions returns the settings of a store of readings.
+func StoreOptions() *pebble.Options {
+	options := &pebble.Options{FormatMajorVersion: pebble.FormatWALSyncChunks, MemTableSize: 8 << 20, MemTableStopWritesThreshold: 4,
+		CacheSize: 16 << 20, FlushDelayDeleteRange: time.Second}
+	// A flush rewrites the last block of every channel. Small upper levels free the old copies soon.
+	options.L0CompactionThreshold, options.LBaseMaxBytes = 2, 8<<20
+	options.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone }) // values are sealed
+	return options
 }
 
 // repair needs no pass over the data afterwards: every record stands by itself.
@@ -136,6 +155,9 @@ func (s *Store) commit(b *pebble.Batch, o *pebble.WriteOptions) error {
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	if r := s.options.Replica; r != nil {
+		return errors.Join(r.Commit(b), b.Close())
+	}
 	return s.await(func() error {
 		if err := errors.Join(s.witness.Commit(s.db, b, o), b.Close()); err != nil {
 			s.fail(err)
@@ -158,13 +180,21 @@ func (s *Store) Close() error {
 	s.mu.Unlock()
 	return s.await(func() error {
 		s.users.Wait()
+		if s.options.Replica != nil {
+			return nil
+		}
 		return errors.Join(s.db.Close(), s.witness.Close())
 	})
 }
 
+// CopyTo copies the store to the new folder dir, with hard links.
+func (s *Store) CopyTo(dir string) error {
+	return errors.Join(s.db.Flush(), s.db.Checkpoint(dir))
+}
+
 // Orgs returns the organisations that have data.
 func (s *Store) Orgs() (all []auth.OrgID, err error) {
-	it, err := s.db.NewIter(nil)
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyVersion}})
 	if err != nil {
 		return nil, err
 	}

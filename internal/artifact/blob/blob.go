@@ -56,6 +56,19 @@ func Open(dir string, ring *keyring.Ring) (*Store, error) {
 	return &Store{ring: ring, disk: d, backends: []backend{d}}, err
 }
 
+// A Replica is a folder that a cluster replicates and this node leads.
+type Replica interface {
+	Dir() string
+	Put(name string, size int64, r io.Reader) error
+	Remove(name string) error
+}
+
+// NewReplicated returns the store whose files are in r.
+func NewReplicated(r Replica, ring *keyring.Ring) *Store {
+	d := &disk{r.Dir(), r}
+	return &Store{ring: ring, disk: d, backends: []backend{d}}
+}
+
 func (s *Store) primary() backend { return s.backends[len(s.backends)-1] }
 
 // name hides the digest, which would tell a bucket's provider what the file is.

@@ -21,10 +21,13 @@ const (
 	syncEvery = 8 << 20   // one sync of gigabytes would stall those of the broker
 )
 
-type disk struct{ dir string }
+type disk struct {
+	dir     string
+	replica Replica // if not nil, it makes all changes to dir
+}
 
 func openDisk(dir string) (*disk, error) {
-	d := &disk{dir}
+	d := &disk{dir: dir}
 	return d, os.RemoveAll(d.path(incoming))
 }
 
@@ -42,6 +45,12 @@ func (d *disk) room(size int64) error {
 }
 
 func (d *disk) put(_ context.Context, name string, size int64, r io.Reader) error {
+	if d.replica != nil {
+		if err := d.room(size); err != nil {
+			return err
+		}
+		return d.replica.Put(name, size, r)
+	}
 	folder := filepath.Dir(d.path(name))
 	if err := cmp.Or(d.room(size), os.MkdirAll(d.path(incoming), 0o700), os.MkdirAll(folder, 0o700)); err != nil {
 		return err
@@ -97,6 +106,9 @@ func (d *disk) list(_ context.Context, org auth.OrgID) (names []string, err erro
 }
 
 func (d *disk) remove(_ context.Context, name string) error {
+	if d.replica != nil {
+		return d.replica.Remove(name)
+	}
 	return unlessMissing(os.Remove(d.path(name)))
 }
 

@@ -1,5 +1,5 @@
-// Package embedded is the engine of a single node: one Pebble store, written by
-// one committer.
+// Package embedded is the engine of a single node, or of one group of a cluster: one
+// Pebble store, written by one committer.
 //
 // What it promises is what package engine promises. A callback with nil means
 // that one write-ahead log sync covers everything it stands for. Whoever waits
@@ -49,6 +49,9 @@ import (
 type Options struct {
 	Dir string
 	FS  vfs.FS // nil: the disk
+
+	// Replica, if not nil, is used instead of a store in Dir, and stays open after Close.
+	Replica Replica
 
 	// Sealer returns what encrypts the messages of an organisation. An error is
 	// a refusal of whatever needs it. It is asked once per organisation, and
@@ -124,6 +127,7 @@ type Engine struct {
 	defaults quota.Limits // of an organisation that Limit was not called for
 
 	db      *pebble.DB
+	replica Replica // nil: lock and witness are set
 	lock    *pebble.Lock
 	witness *salvage.Witness
 	loop    *loop
@@ -151,7 +155,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		return nil, errors.New("open message store: a folder, a sealer and a log are needed")
 	}
 	e := &Engine{sealer: o.Sealer, dir: o.Dir, fs: o.FS, log: o.Log, limitLog: o.LimitLog, now: o.Now, ended: o.Ended,
-		limits: o.Limits.orDefault(), defaults: quota.Defaults()}
+		replica: o.Replica, limits: o.Limits.orDefault(), defaults: quota.Defaults()}
 	if e.fs == nil {
 		e.fs = vfs.Default
 	}
@@ -190,7 +194,7 @@ func (e *Engine) Close() error {
 	e.closing.Do(func() {
 		e.sweeper.stop()
 		e.loop.stop()
-		e.readers.stop(e.health.failing())
+		e.readers.stop(e.stuck())
 		e.closed = e.closeStore()
 	})
 	return e.closed

@@ -38,6 +38,14 @@ func (h *health) fail(cause error) {
 	})
 }
 
+// depose is fail for a node that has stopped leading, which is routine.
+func (h *health) depose(cause error) {
+	h.once.Do(func() {
+		h.err.Store(new(errs.Wrap(errs.Unavailable, fmt.Errorf("%w: %w", engine.ErrFailed, cause), "another node is taking over; connect again")))
+		close(h.down)
+	})
+}
+
 // failure returns why the engine has failed, or nil.
 func (h *health) failure() error {
 	if p := h.err.Load(); p != nil {

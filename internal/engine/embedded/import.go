@@ -125,6 +125,6 @@ func (e *Engine) undoImports(ctx context.Context, report func(damage.Report) err
 		for _, kind := range orgKinds {
 			b.deletePrefix(orgKey(nil, kind, k.org))
 		}
-		return errors.Join(e.witness.Commit(e.db, b.writes, pebble.Sync), b.writes.Close())
+		return errors.Join(e.commit(b.writes, pebble.Sync), b.writes.Close())
 	})
 }

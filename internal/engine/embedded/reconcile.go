@@ -76,7 +76,7 @@ func (r *reconciler) commit(size int) error {
 		return nil
 	}
 	r.b.writes = r.e.db.NewBatch()
-	return errors.Join(r.e.witness.Commit(r.e.db, b, pebble.Sync), b.Close())
+	return errors.Join(r.e.commit(b, pebble.Sync), b.Close())
 }
 
 func (r *reconciler) lose(org auth.OrgID, m missing) {

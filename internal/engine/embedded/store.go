@@ -36,6 +36,9 @@ const advice = "start the version of KeepMQ that wrote it, or restore a backup m
 
 // openStore checks and repairs the files of the Pebble store, and opens it.
 func (e *Engine) openStore(ctx context.Context, o Options) (err error) {
+	if e.replica != nil {
+		return e.openReplica(ctx, o)
+	}
 	g := pebblefs.New(e.fs, e.health.fail, func() bool {
 		e.health.setFull(true, 0)
 		e.sweeper.collect() // it notices when there is room again
@@ -82,27 +85,31 @@ func (e *Engine) makeFolder() error {
 }
 
 func (e *Engine) storeOptions() *pebble.Options {
+	o := StoreOptions(e.limits.Cache)
+	o.FS, o.Lock, o.Logger = e.witness, e.lock, pebbleLogger{e.health}
+	o.EventListener = &pebble.EventListener{
+		BackgroundError: func(err error) {
+			e.health.background(err)
+			e.sweeper.collect() // it looks whether a full disk has room again
+		},
+		DataCorruption: func(i pebble.DataCorruptionInfo) {
+			// Not i itself, which prints pages of stack, and keys.
+			e.health.fail(fmt.Errorf("the file %s is damaged; restart KeepMQ to repair it: %w", i.Path, i.Details))
+		},
+		WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
+			e.log.Warn("the message store cannot keep up; publishers wait", "why", i.Reason)
+		},
+	}
+	return o
+}
+
+// StoreOptions returns the settings of a message store with that many bytes of cache.
+func StoreOptions(cache int64) *pebble.Options {
 	o := &pebble.Options{
-		FS:                          e.witness,
-		Lock:                        e.lock,
-		CacheSize:                   e.limits.Cache,
+		CacheSize:                   cache,
 		MemTableSize:                8 << 20, // two stay allocated; larger ones are no faster
 		MemTableStopWritesThreshold: 16,
 		FormatMajorVersion:          pebbleFormat,
-		Logger:                      pebbleLogger{e.health},
-		EventListener: &pebble.EventListener{
-			BackgroundError: func(err error) {
-				e.health.background(err)
-				e.sweeper.collect() // it looks whether a full disk has room again
-			},
-			DataCorruption: func(i pebble.DataCorruptionInfo) {
-				// Not i itself, which prints pages of stack, and keys.
-				e.health.fail(fmt.Errorf("the file %s is damaged; restart KeepMQ to repair it: %w", i.Path, i.Details))
-			},
-			WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
-				e.log.Warn("the message store cannot keep up; publishers wait", "why", i.Reason)
-			},
-		},
 	}
 	// What is sealed cannot be compressed, and the keys beside it are short.
 	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
@@ -152,7 +159,7 @@ func (e *Engine) beginEpoch() error {
 			return err
 		}
 	}
-	if err := e.witness.Commit(e.db, b, pebble.Sync); err != nil {
+	if err := e.commit(b, pebble.Sync); err != nil {
 		return err
 	}
 	if err := e.health.failure(); err != nil {
@@ -201,7 +208,7 @@ func (e *Engine) metaNumber(name string) (uint64, error) {
 // process: goroutines of it stand still, and may hold its locks.
 func (e *Engine) closeStore() error {
 	closed := make(chan error, 1)
-	if err := e.health.failure(); err != nil {
+	if err := e.health.failure(); err != nil || e.replica != nil {
 		return err
 	}
 	go func() { closed <- errors.Join(e.db.Close(), e.witness.Close(), e.lock.Close()) }()

@@ -42,7 +42,7 @@ func (s *sweeper) stop() {
 	s.cancel()
 	select {
 	case <-s.done:
-	case <-s.e.health.failing():
+	case <-s.e.stuck():
 	}
 }
 

@@ -80,7 +80,7 @@ func (w *writer) commit(b writes) (err error) {
 		o = pebble.Sync
 	}
 	began := time.Now()
-	if err := w.e.witness.Commit(w.e.db, b.Batch, o); err != nil {
+	if err := w.e.commit(b.Batch, o); err != nil {
 		w.e.health.fail(fmt.Errorf("commit: %w", err))
 		return nil // the deferred function returns it
 	}

@@ -20,6 +20,15 @@ const (
 	lookTimeout  = 5 * time.Second
 )
 
+// leaderPrefix starts the application name of a cluster leader's connections.
+const leaderPrefix = "keepmq leader "
+
+// evictLeaders ends the connections of earlier leaders, and with them their lock and
+// their open transactions. It never touches a server outside a cluster.
+const evictLeaders = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+	WHERE datname = current_database() AND usename = current_user
+	AND application_name LIKE '` + leaderPrefix + `%' AND application_name <> current_setting('application_name')`
+
 // A holder is this process's claim on the database: an advisory lock, held by one
 // connection, and the epoch that began when it was taken. The lock keeps others
 // out; the epoch, which every transaction confirms, stops whoever lost the lock
@@ -53,7 +62,7 @@ func newHolder(c *pgx.ConnConfig) *holder {
 
 // take takes the lock. Another process may be about to end, or its connection
 // about to be found dead, so it is tried for some time.
-func (h *holder) take(ctx context.Context) error {
+func (h *holder) take(ctx context.Context, evict bool) error {
 	ctx, cancel := context.WithTimeout(ctx, takeWait)
 	defer cancel()
 	conn, err := pgx.ConnectConfig(ctx, h.config)
@@ -62,7 +71,13 @@ func (h *holder) take(ctx context.Context) error {
 	}
 	h.conn = conn
 	for {
-		locked, err := lock(ctx, conn)
+		if evict {
+			_, err = conn.Exec(ctx, evictLeaders)
+		}
+		locked := false
+		if err == nil {
+			locked, err = lock(ctx, conn)
+		}
 		if err != nil {
 			return errors.Join(err, conn.Close(context.WithoutCancel(ctx)))
 		}
@@ -72,7 +87,7 @@ func (h *holder) take(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return errors.Join(errInUse, conn.Close(context.WithoutCancel(ctx)))
-		case <-time.After(pauseBetween):
+		case <-time.After(pauseBetween / 10):
 		}
 	}
 }

@@ -12,6 +12,7 @@ package postgres
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -38,6 +39,9 @@ type Config struct {
 	// OwnerDSN is the URL with which the schema is made and brought up to date.
 	// Empty: the schema must be up to date.
 	OwnerDSN secret.String
+	// TakeOver disconnects a process that holds the database, instead of waiting for
+	// it. It is for the elected leader of a cluster, whose predecessor may be frozen.
+	TakeOver bool
 }
 
 // A DB is a store.DB in a PostgreSQL database.
@@ -56,6 +60,9 @@ func Open(ctx context.Context, c Config) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.TakeOver {
+		app.RuntimeParams["application_name"] = leaderPrefix + rand.Text()
+	}
 	read := pool(app, readers)
 	h, err := hold(ctx, c, app, read)
 	if err != nil {
@@ -71,7 +78,7 @@ func hold(ctx context.Context, c Config, app *pgx.ConnConfig, db *sql.DB) (*hold
 		return nil, err
 	}
 	h := newHolder(app)
-	if err := h.take(ctx); err != nil {
+	if err := h.take(ctx, c.TakeOver); err != nil {
 		return nil, err
 	}
 	err := prepare(ctx, c, app, db)

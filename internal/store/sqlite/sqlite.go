@@ -99,7 +99,9 @@ func (db *DB) start(ctx context.Context, steps fs.FS) (err error) {
 		return err
 	}
 	db.verdict.pages, db.verdict.fixes = nil, nil
-	err = explain(db.path, migrate(ctx, db.write, steps))
+	if steps != nil {
+		err = explain(db.path, migrate(ctx, db.write, steps))
+	}
 	if err = errors.Join(err, db.settle()); err == nil {
 		db.unlock()
 	}

@@ -43,7 +43,8 @@ type connection interface {
 // A conn belongs to one user at a time, as database/sql promises.
 type conn struct {
 	connection
-	ready map[string]*statement // by their text
+	ready     map[string]*statement // by their text
+	recording *recording            // the open transaction, if it is replicated
 }
 
 type statement struct {
@@ -95,7 +96,11 @@ func (c *conn) statement(ctx context.Context, text string) (*statement, error) {
 }
 
 // ExecContext implements driver.ExecerContext.
-func (c *conn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
+func (c *conn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (result driver.Result, err error) {
+	if err := c.recording.failure(); err != nil {
+		return nil, err
+	}
+	defer func() { c.recording.note(text, args, result, err) }()
 	s, err := c.statement(ctx, text)
 	if err != nil {
 		return nil, err
@@ -107,7 +112,11 @@ func (c *conn) ExecContext(ctx context.Context, text string, args []driver.Named
 }
 
 // QueryContext implements driver.QueryerContext.
-func (c *conn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
+func (c *conn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (_ driver.Rows, err error) {
+	if err := c.recording.failure(); err != nil {
+		return nil, err
+	}
+	defer func() { c.recording.note(text, args, nil, err) }()
 	s, err := c.statement(ctx, text)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,133 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/store/sqlite"
+)
+
+// The names in the folder of a Control.
+const (
+	DatabaseFile  = "keepmq.db"
+	HistoryFolder = "history"
+	FilesFolder   = "artifacts"
+	rosterFile    = "roster.json"
+)
+
+// The first byte of a change says which part it is for. The values are stored.
+const (
+	partDatabase = 'd'
+	partHistory  = 'h'
+	partFiles    = 'f'
+	partRoster   = 'r'
+)
+
+// A Roster is the list of nodes. It is stored outside the group, because a node needs
+// it to reach the group.
+type Roster interface {
+	// Adopt durably replaces the list, unless it already has a newer one.
+	Adopt(encoded []byte) error
+	Encoded() []byte
+}
+
+// Control is the state of the control group: everything except messages.
+type Control struct {
+	database *sqlite.DB // stays empty with PostgreSQL
+	history  *KV
+	files    *files
+	roster   Roster
+}
+
+// OpenControl opens or creates the state in dir.
+func OpenControl(dir string, history *pebble.Options, roster Roster, log *slog.Logger) (*Control, error) {
+	copied, err := os.ReadFile(filepath.Join(dir, rosterFile))
+	if err == nil {
+		err = roster.Adopt(copied)
+	}
+	if unlessMissing(err) != nil {
+		return nil, err
+	}
+	c := &Control{roster: roster}
+	if c.files, err = openFiles(filepath.Join(dir, FilesFolder)); err != nil {
+		return nil, err
+	}
+	if c.database, err = sqlite.OpenReplica(context.Background(), filepath.Join(dir, DatabaseFile)); err != nil {
+		return nil, err
+	}
+	if c.history, err = OpenKV(filepath.Join(dir, HistoryFolder), history, log); err != nil {
+		return nil, errors.Join(err, c.database.Close())
+	}
+	return c, nil
+}
+
+// Apply implements group.Machine.
+func (c *Control) Apply(index uint64, change []byte) error {
+	switch change[0] {
+	case partDatabase:
+		return c.database.Replay(index, change[1:])
+	case partHistory:
+		return c.history.Apply(index, change[1:])
+	case partFiles:
+		return c.files.apply(index, change[1:])
+	case partRoster:
+		return c.roster.Adopt(change[1:])
+	}
+	return fmt.Errorf("unknown kind of change %q; upgrade this node", change[0])
+}
+
+// Sync implements group.Machine. The other parts sync every change.
+func (c *Control) Sync() error { return c.history.Sync() }
+
+// Checkpoint implements group.Machine.
+func (c *Control) Checkpoint(dir string) error {
+	return cmp.Or(os.Mkdir(dir, 0o700),
+		c.database.CopyTo(filepath.Join(dir, DatabaseFile)),
+		c.history.Checkpoint(filepath.Join(dir, HistoryFolder)),
+		c.files.checkpoint(filepath.Join(dir, FilesFolder)),
+		os.WriteFile(filepath.Join(dir, rosterFile), c.roster.Encoded(), 0o600))
+}
+
+// Close implements group.Machine.
+func (c *Control) Close() error { return errors.Join(c.database.Close(), c.history.Close()) }
+
+// A ControlWriter is the leader's access to a Control.
+type ControlWriter struct {
+	state  *Control
+	leader *group.Leader
+}
+
+// WriteControl returns the writer of a group whose machine is a Control.
+func WriteControl(l *group.Leader) ControlWriter { return ControlWriter{l.Machine.(*Control), l} }
+
+// Database brings the schema up to date on all nodes, and returns the database.
+func (w ControlWriter) Database(ctx context.Context) (store.DB, error) {
+	return w.state.database.Lead(ctx, func(change []byte, commit func(uint64) error) error {
+		return w.leader.Propose(commit, []byte{partDatabase}, change)
+	})
+}
+
+// History returns the store of readings.
+func (w ControlWriter) History() KVWriter {
+	return KVWriter{w.state.history, w.leader, []byte{partHistory}}
+}
+
+// Files removes the uploads that an earlier leader left unfinished, and returns the files.
+func (w ControlWriter) Files() (FileWriter, error) {
+	f := FileWriter{w.state.files.dir, w.leader}
+	return f, f.Remove(unfinished)
+}
+
+// SetRoster replaces the list of nodes.
+func (w ControlWriter) SetRoster(encoded []byte) error {
+	return w.leader.Propose(nil, []byte{partRoster}, encoded)
+}

@@ -1,0 +1,170 @@
+package replica
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/wire"
+)
+
+const (
+	chunkSize     = 1 << 20
+	unfinished    = "incoming" // the folder of files that are being written
+	appliedSuffix = ".applied"
+)
+
+// A fileChange writes Data, renames to To, or with neither removes. Each can be
+// repeated, because a crash may come between the change and its index.
+type fileChange struct {
+	Name, To     string
+	Offset, Size int64
+	Data         []byte
+}
+
+// files is a folder of files that do not change once they are complete.
+type files struct {
+	dir string
+
+	mu      sync.Mutex // held during a change or a checkpoint; guards applied
+	applied uint64
+}
+
+func openFiles(dir string) (*files, error) {
+	f := &files{dir: dir}
+	b, err := os.ReadFile(dir + appliedSuffix)
+	if len(b) == 8 {
+		f.applied = binary.BigEndian.Uint64(b)
+	}
+	return f, cmp.Or(unlessMissing(err), os.MkdirAll(dir, 0o700))
+}
+
+func (f *files) apply(index uint64, change []byte) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if index <= f.applied {
+		return nil
+	}
+	c, err := wire.Unmarshal[fileChange](change)
+	if err != nil {
+		return err
+	}
+	changed := cmp.Or(c.To, c.Name)
+	if !filepath.IsLocal(c.Name) || !filepath.IsLocal(changed) {
+		return fmt.Errorf("%q or %q is outside the folder", c.Name, c.To)
+	}
+	path, folder := filepath.Join(f.dir, c.Name), filepath.Dir(filepath.Join(f.dir, changed))
+	switch err = os.MkdirAll(folder, 0o700); {
+	case err != nil:
+	case len(c.Data) > 0:
+		err = writeAt(path, c.Data, c.Offset, c.Size)
+	case c.To != "":
+		err = unlessMissing(os.Rename(path, filepath.Join(f.dir, c.To)))
+	default:
+		err = os.RemoveAll(path)
+	}
+	if err = cmp.Or(err, syncPath(folder), syncPath(f.dir)); err != nil {
+		return err
+	}
+	if err = saveApplied(f.dir, index); err == nil {
+		f.applied = index
+	}
+	return err
+}
+
+func (f *files) checkpoint(dir string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return cmp.Or(LinkTree(f.dir, dir), saveApplied(dir, f.applied))
+}
+
+func saveApplied(dir string, index uint64) error {
+	return cmp.Or(writeAt(dir+appliedSuffix, binary.BigEndian.AppendUint64(nil, index), 0, 8), syncPath(filepath.Dir(dir)))
+}
+
+// writeAt gives the file its final size at once, so that it does not grow while a
+// checkpoint that links to it is being sent.
+func writeAt(path string, b []byte, offset, size int64) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(b, offset)
+	return cmp.Or(err, f.Truncate(size), f.Sync(), f.Close())
+}
+
+// LinkTree copies the folder from, if it exists, by making hard links.
+func LinkTree(from, to string) error {
+	return fs.WalkDir(os.DirFS(from), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return unlessMissing(err)
+		case d.IsDir():
+			return os.MkdirAll(filepath.Join(to, name), 0o700)
+		}
+		return os.Link(filepath.Join(from, name), filepath.Join(to, name))
+	})
+}
+
+func syncPath(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+func unlessMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// A FileWriter is the leader's access to the replicated files.
+type FileWriter struct {
+	dir    string
+	leader *group.Leader
+}
+
+// Dir returns the folder to read the files from.
+func (w FileWriter) Dir() string { return w.dir }
+
+// Put stores size bytes, at least one, under name. The file appears whole or not at all.
+func (w FileWriter) Put(name string, size int64, r io.Reader) error {
+	c, buffer := fileChange{Name: filepath.Join(unfinished, rand.Text()), Size: size}, make([]byte, min(size, chunkSize))
+	for ; c.Offset < size; c.Offset += chunkSize {
+		c.Data = buffer[:min(size-c.Offset, chunkSize)]
+		if _, err := io.ReadFull(r, c.Data); err != nil {
+			return errors.Join(err, w.Remove(c.Name))
+		}
+		if err := w.propose(c); err != nil {
+			return err // the next leader removes the file
+		}
+	}
+	return w.propose(fileChange{Name: c.Name, To: name})
+}
+
+// Remove removes a file or folder, if it exists.
+func (w FileWriter) Remove(name string) error {
+	if _, err := os.Stat(filepath.Join(w.dir, name)); err != nil {
+		return unlessMissing(err)
+	}
+	return w.propose(fileChange{Name: name})
+}
+
+func (w FileWriter) propose(c fileChange) error {
+	b, err := wire.Marshal(c)
+	if err != nil {
+		return err
+	}
+	return w.leader.Propose(nil, []byte{partFiles}, b)
+}

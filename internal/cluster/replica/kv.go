@@ -1,0 +1,151 @@
+// Package replica holds the state machines that a cluster replicates: a Pebble store,
+// a folder of files, and the control group's combination of these with SQLite.
+//
+// Each stores the index of its last change together with that change, and skips older
+// ones. So the log can be replayed from any earlier point, and a copy that is taken
+// while changes arrive is valid.
+package replica
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/pebblefs"
+)
+
+// appliedKey sorts before all keys of the message and history stores.
+var appliedKey = []byte("\x00applied")
+
+const (
+	flushTimeout = 10 * time.Second
+	diskPause    = 100 * time.Millisecond
+)
+
+// KV is a Pebble store whose changes are batches. The Raft log is its write-ahead log.
+type KV struct {
+	db      *pebble.DB
+	applied uint64
+}
+
+// OpenKV opens or creates the store in dir, and takes over o.
+func OpenKV(dir string, o *pebble.Options, log *slog.Logger) (*KV, error) {
+	l := pebbleLogger{log, dir}
+	waitForRoom := func() bool { time.Sleep(diskPause); return true }
+	guard := pebblefs.New(vfs.Default, func(err error) { l.Fatalf("%v", err) }, waitForRoom)
+	o.FS, o.DisableWAL, o.Logger = guard, true, l
+	o.EventListener = &pebble.EventListener{BackgroundError: func(err error) {
+		if !pebblefs.NoSpace(err) { // the node reports a full disk
+			l.Errorf("%v", err)
+		}
+		time.Sleep(diskPause) // Pebble retries without a pause of its own
+	}}
+	db, err := pebble.Open(dir, o)
+	if err != nil {
+		return nil, fmt.Errorf("open %s: %w", dir, err)
+	}
+	guard.Arm()
+	v, closer, err := db.Get(appliedKey)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return &KV{db: db}, nil
+	}
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	defer closer.Close()
+	return &KV{db, binary.BigEndian.Uint64(v)}, nil
+}
+
+// Apply implements group.Machine.
+func (k *KV) Apply(index uint64, change []byte) error {
+	if index <= k.applied {
+		return nil
+	}
+	var received pebble.Batch
+	if err := received.SetRepr(change); err != nil {
+		return err
+	}
+	b := k.db.NewBatch() // a copy: committing writes into the batch, and change is shared
+	defer b.Close()
+	if err := b.Apply(&received, nil); err != nil {
+		return err
+	}
+	return k.commit(index, b)
+}
+
+func (k *KV) commit(index uint64, b *pebble.Batch) error {
+	_ = b.Set(appliedKey, binary.BigEndian.AppendUint64(nil, index), nil) // fails on indexed batches only
+	if err := b.Commit(pebble.NoSync); err != nil {
+		return err
+	}
+	k.applied = index
+	return nil
+}
+
+// Sync implements group.Machine.
+func (k *KV) Sync() error {
+	flushed, err := k.db.AsyncFlush()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-flushed:
+		return nil
+	case <-time.After(flushTimeout):
+		return errors.New("the disk is full or very slow")
+	}
+}
+
+// Checkpoint implements group.Machine.
+func (k *KV) Checkpoint(dir string) error {
+	if err := k.Sync(); err != nil {
+		return err
+	}
+	return k.db.Checkpoint(dir)
+}
+
+// Close implements group.Machine.
+func (k *KV) Close() error { return k.db.Close() }
+
+// A KVWriter is the leader's access to a KV.
+type KVWriter struct {
+	kv     *KV
+	leader *group.Leader
+	prefix []byte
+}
+
+// WriteKV returns the writer of a group whose machine is a KV.
+func WriteKV(l *group.Leader) KVWriter { return KVWriter{kv: l.Machine.(*KV), leader: l} }
+
+// DB returns the store, for reading and for making batches.
+func (w KVWriter) DB() *pebble.DB { return w.kv.db }
+
+// Commit writes b once a majority has it on disk.
+func (w KVWriter) Commit(b *pebble.Batch) error {
+	return w.leader.Propose(func(index uint64) error { return w.kv.commit(index, b) }, w.prefix, b.Repr())
+}
+
+type pebbleLogger struct {
+	log *slog.Logger
+	dir string
+}
+
+func (pebbleLogger) Infof(string, ...any) {}
+
+func (l pebbleLogger) Errorf(format string, a ...any) {
+	l.log.Warn(fmt.Sprintf(format, a...), "store", l.dir)
+}
+
+// Fatalf ends the process. A local repair would make this copy differ from the others.
+func (l pebbleLogger) Fatalf(format string, a ...any) {
+	text := fmt.Sprintf("the store %s has failed; check the disk, and replace this node if it happens again: %s", l.dir, fmt.Sprintf(format, a...))
+	l.log.Error(text)
+	go panic(text) // where no caller can recover it
+	select {}
+}
