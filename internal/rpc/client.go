@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/keytls"
 )
 
 const (
@@ -31,7 +32,7 @@ type caller struct {
 }
 
 func newCaller(address string, who *Identity, authority ed25519.PublicKey, name string) (*caller, error) {
-	roots, err := only(authority)
+	roots, err := keytls.Trust(authority)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
+	"github.com/keepmq/keepmq/internal/keytls"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -69,7 +70,7 @@ func (s *Server) TLS() *tls.Config {
 		}
 		peers, err := s.peers(hello.Context())
 		if err == nil {
-			c.ClientCAs, err = only(peers...)
+			c.ClientCAs, err = keytls.Trust(peers...)
 		}
 		return c, err
 	}
@@ -106,13 +107,13 @@ func (s *Server) Handler() http.Handler {
 		body, err := read(r.Body)
 		if err == nil {
 			_, err = typed(func(ctx context.Context, in pairRequest) (struct{}, error) {
-				return struct{}{}, s.pair(ctx, peerOf(r.TLS), in)
+				return struct{}{}, s.pair(ctx, keytls.Peer(r.TLS), in)
 			})(r.Context(), body)
 		}
 		if err != nil {
 			s.log.Warn("pairing with the certificate authority failed", "address", r.RemoteAddr, "err", err)
 		} else {
-			s.log.Info("paired", "peer", nameOf(peerOf(r.TLS)), "address", r.RemoteAddr)
+			s.log.Info("paired", "peer", nameOf(keytls.Peer(r.TLS)), "address", r.RemoteAddr)
 		}
 		answer(w, paired{s.ca.Mark()}, err)
 	})
@@ -130,7 +131,7 @@ func (s *Server) call(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), workTime)
 	defer cancel()
 	// The handshake may be long ago, or one of a pairing.
-	if err := s.mayAsk(ctx, peerOf(r.TLS)); err != nil {
+	if err := s.mayAsk(ctx, keytls.Peer(r.TLS)); err != nil {
 		return nil, err
 	}
 	m := s.methods[r.PathValue("method")]

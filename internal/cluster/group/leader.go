@@ -116,7 +116,11 @@ func (g *Group) leadWhenElected(ctx context.Context) {
 	for ctx.Err() == nil {
 		s, view := g.Status()
 		if s.Leader == g.cfg.Node {
-			g.transfer(ctx, view, g.lead(ctx, view, s.Term))
+			if to, leave := g.lead(ctx, view, s.Term); leave {
+				g.transfer(ctx, view, to)
+			} else {
+				sleep(view, tick)
+			}
 			continue
 		}
 		select {
@@ -126,8 +130,9 @@ func (g *Group) leadWhenElected(ctx context.Context) {
 	}
 }
 
-// lead runs Config.Lead once, and returns the successor that HandOver named.
-func (g *Group) lead(ctx, view context.Context, term uint64) (successor uint64) {
+// lead runs Config.Lead once. It reports whether this node should give up the
+// leadership, and the successor that HandOver named.
+func (g *Group) lead(ctx, view context.Context, term uint64) (successor uint64, leave bool) {
 	l := &Leader{g: g, term: term, waiting: map[uint64]*proposal{}}
 	l.held, l.depose = context.WithCancel(view)
 	defer l.depose()
@@ -137,13 +142,14 @@ func (g *Group) lead(ctx, view context.Context, term uint64) (successor uint64) 
 	g.mu.Lock()
 	g.leader = l
 	g.mu.Unlock()
-	g.tasks.Go(func() { // Raft steps down by itself, but not while its disk hangs
-		for sleep(l.held, election) {
-			if g.unconfirmed() > 2*election {
-				l.depose()
-			}
+	// Raft steps down by itself, but later than a successor can start, and never while its disk hangs.
+	g.tasks.Go(func() {
+		for left := election; left > 0 && sleep(l.held, left); {
+			left = election - g.unconfirmed()
 		}
+		l.depose()
 	})
+	// An empty change returns when all earlier ones are applied.
 	if l.Propose(nil) == nil && serving.Err() == nil {
 		g.inUse.RLock()
 		l.Machine = g.machine
@@ -157,7 +163,7 @@ func (g *Group) lead(ctx, view context.Context, term uint64) (successor uint64) 
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.leader = nil
-	return l.successor
+	return l.successor, l.held.Err() == nil || g.status.Problem != "" && time.Since(g.problemAt) < 2*election
 }
 
 // transfer passes the leadership to a node, or with 0 to any that keeps up.

@@ -44,8 +44,9 @@ func Found(dir string, node uint64, fill func(dir string) error) error {
 }
 
 // Recover makes node the only member of the stopped groups in dirs. Changes that
-// had not reached this node are lost.
-func Recover(dirs []string, node uint64) error {
+// had not reached this node are lost. Once all groups prove usable, and before any is
+// changed, it calls isolate, which must cut the node off from the former members.
+func Recover(dirs []string, node uint64, isolate func() error) error {
 	all := make([]raftlog.Contents, len(dirs))
 	for i, dir := range dirs {
 		c, err := raftlog.Read(vfs.Default, filepath.Join(dir, logFile))
@@ -66,6 +67,9 @@ func Recover(dirs []string, node uint64) error {
 			return fmt.Errorf("%s: this node was still catching up; recover from another node", dir)
 		}
 		all[i] = c
+	}
+	if err := isolate(); err != nil {
+		return err
 	}
 	for i, dir := range dirs {
 		if err := writeLog(dir, all[i]); err != nil {

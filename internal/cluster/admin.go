@@ -1,0 +1,180 @@
+package cluster
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/cluster/replica"
+	"github.com/keepmq/keepmq/internal/cluster/status"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/wire"
+)
+
+type none struct{}
+
+// Every node answers these.
+const (
+	getReport wire.Method[uint64, report]       = "report" // takes the asker's roster version
+	getStatus wire.Method[none, status.Cluster] = "status"
+	moveGroup wire.Method[[2]uint64, none]      = "move" // takes a group and its next leader
+)
+
+// The leader of the control group answers these. Other nodes pass them on.
+const (
+	addInvite  wire.Method[[]byte, none]        = "invite" // takes the hash of its secret
+	admitNode  wire.Method[application, []byte] = "admit"  // returns the roster
+	removeNode wire.Method[string, uint64]      = "remove"
+	balance    wire.Method[none, int]           = "balance" // returns how many groups moved
+)
+
+func (c *Cluster) serveNode(_ context.Context, _ uint64, nc net.Conn) {
+	var m wire.Mux
+	getReport.Handle(&m, func(_ context.Context, version uint64) (report, error) {
+		r := c.report()
+		if c.roster.get().Version > version {
+			r.Roster = c.roster.Encoded()
+		}
+		return r, nil
+	})
+	getStatus.Handle(&m, func(context.Context, none) (status.Cluster, error) { return c.Status(), nil })
+	moveGroup.Handle(&m, func(_ context.Context, move [2]uint64) (none, error) {
+		if move[0] < uint64(len(c.groups)) {
+			c.handOver(int(move[0]), move[1])
+		}
+		return none{}, nil
+	})
+	addInvite.Handle(&m, toControl(c, addInvite))
+	removeNode.Handle(&m, toControl(c, removeNode))
+	balance.Handle(&m, toControl(c, balance))
+	wire.Open(nc, &m).Wait()
+}
+
+func toControl[In, Out any](c *Cluster, m wire.Method[In, Out]) func(context.Context, In) (Out, error) {
+	return func(ctx context.Context, in In) (out Out, err error) {
+		nc, err := c.Dial(ctx, Control, serviceAdmin)
+		if err != nil {
+			return out, err
+		}
+		link := wire.Open(nc, nil)
+		defer link.Close()
+		return m.Call(ctx, link, in)
+	}
+}
+
+// An admin makes the changes that one node asks the control group for.
+type admin struct {
+	*Leader
+	from uint64
+}
+
+func (l *Leader) serveAdmin(_ context.Context, from uint64, nc net.Conn) {
+	a, m := admin{l, from}, new(wire.Mux)
+	addInvite.Handle(m, a.invite)
+	admitNode.Handle(m, a.admit)
+	removeNode.Handle(m, a.remove)
+	balance.Handle(m, a.balance)
+	wire.Open(nc, m).Wait()
+}
+
+// edit replicates what change does to a copy of the roster.
+func (l *Leader) edit(change func(*roster) error) error {
+	l.c.editing.Lock()
+	defer l.c.editing.Unlock()
+	r, err := parseRoster(l.c.roster.Encoded())
+	if err == nil {
+		err = change(r)
+	}
+	if err != nil {
+		return err
+	}
+	r.Version++
+	return replica.WriteControl(l.Leader).SetRoster(r.encode())
+}
+
+// remove marks a node as leaving. Each group's leader then drops it, and tendRoster finishes.
+func (a admin) remove(ctx context.Context, name string) (id uint64, err error) {
+	err = a.edit(func(r *roster) error {
+		i := slices.IndexFunc(r.Members, func(m member) bool { return strconv.FormatUint(m.ID, 10) == name || strings.EqualFold(m.Address, name) })
+		if i < 0 {
+			return errs.E(errs.NotFound, "there is no node %.100q; give a number or an address from keepmq cluster status", name)
+		}
+		m := &r.Members[i]
+		id, m.Leaving = m.ID, true
+		left, healthy := r.staying(), 0
+		for _, n := range a.c.Status().Nodes {
+			if n.State == status.Up && slices.Contains(left, n.ID) {
+				healthy++
+			}
+		}
+		if s, _ := a.c.groups[Control].Status(); slices.Contains(s.Voters, id) && healthy <= len(left)/2 {
+			return errs.E(errs.Conflict, "without %v, only %d of %d nodes would be up, which is no majority; first remove unreachable nodes, or add one", m, healthy, len(left))
+		}
+		return a.Audit(ctx, a.from, "cluster.remove", m.String())
+	})
+	return id, err
+}
+
+// balance moves the message groups home, one at a time.
+func (a admin) balance(ctx context.Context, _ none) (moved int, err error) {
+	if err := a.Audit(ctx, a.from, "cluster.balance", "cluster"); err != nil {
+		return 0, err
+	}
+	for n := Control + 1; n < len(a.c.groups); n++ {
+		s := a.c.Status()
+		if to := home(s, n); to != 0 && to != s.Groups[n].Leader {
+			if err := a.c.move(ctx, n, to); err != nil {
+				return moved, err
+			}
+			moved++
+		}
+	}
+	return moved, nil
+}
+
+func (c *Cluster) move(ctx context.Context, n int, to uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*leaderWait)
+	defer cancel()
+	for ok := true; ok; ok = sleep(ctx, retryPause) {
+		if s, _ := c.groups[n].Status(); s.Leader == to && c.serves(to, n) {
+			return nil
+		}
+		if nc, err := c.dialLeader(ctx, n, serviceNode); err == nil {
+			link := wire.Open(nc, nil)
+			_, _ = moveGroup.Call(ctx, link, [2]uint64{uint64(n), to}) // asked again until it has moved
+			link.Close()
+		}
+	}
+	return errs.E(errs.Unavailable, "group %d did not move to node %d; see keepmq cluster status", n, to)
+}
+
+// tendRoster removes the nodes that have left every group, and follows the nodes' names.
+func (l *Leader) tendRoster(ctx context.Context) {
+	for sleep(ctx, reportEvery) {
+		r := l.c.roster.get()
+		seen := l.c.sightings(r)
+		for i, m := range r.Members {
+			is := func(x member) bool { return x.ID == m.ID }
+			// If an edit fails, the next leader makes it.
+			if m.Leaving && hasLeft(m.ID, r.Groups, seen) {
+				_ = l.edit(func(r *roster) error { r.remove(is); return nil })
+			} else if seen[i].err == nil && !slices.Equal(seen[i].Names, m.Names) {
+				_ = l.edit(func(r *roster) error { r.Members[slices.IndexFunc(r.Members, is)].Names = seen[i].Names; return nil })
+			}
+		}
+	}
+}
+
+// hasLeft reports whether every group has a leader that does without a node.
+func hasLeft(id uint64, groups int, seen []*sighting) bool {
+	for n := range groups + 1 {
+		if !slices.ContainsFunc(seen, func(s *sighting) bool {
+			return s.err == nil && s.Groups[n].Serving && !slices.Contains(slices.Concat(s.Groups[n].Voters, s.Groups[n].Learners), id)
+		}) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,78 @@
+package cluster
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/cluster/status"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/wire"
+)
+
+// A Client manages the cluster through the node on this machine. It uses that node's
+// key, so it needs no sign-in and also works in a minority.
+type Client struct {
+	node member
+	link *wire.Conn
+}
+
+// Connect connects to the node that runs in dir.
+func Connect(ctx context.Context, dir string) (*Client, error) {
+	self, f, err := load(dir)
+	if err != nil {
+		return nil, err
+	}
+	node := f.get().byKey(self.public())
+	if node.ID == 0 {
+		return nil, errRemoved
+	}
+	local, _ := os.ReadFile(filepath.Join(dir, localName)) // missing before the first start
+	nc, err := dial(ctx, self, member{Address: string(local), Key: node.Key}, serviceNode, 0)
+	if err != nil {
+		return nil, errs.Wrap(errs.Unavailable, err, node.String()+" is not running; start it with keepmq serve, or ask on another node")
+	}
+	return &Client{node, wire.Open(nc, nil)}, nil
+}
+
+// Close closes the connection.
+func (c *Client) Close() error { return c.link.Close() }
+
+// Status returns the node's view of the cluster.
+func (c *Client) Status(ctx context.Context) (status.Cluster, error) {
+	return getStatus.Call(ctx, c.link, none{})
+}
+
+// Invite returns what one new node needs for Join within an hour.
+func (c *Client) Invite(ctx context.Context) (address string, code secret.String, err error) {
+	token := make([]byte, tokenSize)
+	_, _ = rand.Read(token) // never fails
+	_, err = addInvite.Call(ctx, c.link, hashToken(token))
+	return c.node.Address, secret.New(strings.ToLower(codeEncoding.EncodeToString(slices.Concat(c.node.Key, token)))), err
+}
+
+// Balance spreads the message groups evenly over the nodes, and returns how many moved.
+func (c *Client) Balance(ctx context.Context) (int, error) { return balance.Call(ctx, c.link, none{}) }
+
+// Remove removes the node with that number or address, and waits until it has left.
+func (c *Client) Remove(ctx context.Context, node string) error {
+	id, err := removeNode.Call(ctx, c.link, node)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 15*leaderWait)
+	defer cancel()
+	for sleep(ctx, tendEvery) {
+		s, err := c.Status(ctx)
+		exited := id == c.node.ID && errors.Is(err, wire.ErrBroken)
+		if exited || err == nil && !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.ID == id }) {
+			return nil
+		}
+	}
+	return errs.E(errs.Unavailable, "node %d is still leaving; see keepmq cluster status", id)
+}

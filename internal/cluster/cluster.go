@@ -1,0 +1,178 @@
+// Package cluster joins several nodes into one installation.
+//
+// The data is divided into Raft groups (package group), and every node has a copy of
+// each. Group 0 is the control group; the others hold messages. This package knows the
+// members, connects them with mutual TLS, decides who leads what, and routes streams
+// to a group's leader. What a leader does is up to Config.Lead.
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/cluster/replica"
+	"github.com/keepmq/keepmq/internal/errs"
+)
+
+// Control is the number of the control group.
+const Control = 0
+
+// The size of a cluster.
+const (
+	MaxNodes      = 7
+	DefaultGroups = 6 // of messages
+	MaxGroups     = 32
+)
+
+// Config is what a Cluster is made of. All fields are required.
+type Config struct {
+	Dir     string // made by Found or Join
+	Version string
+	Log     *slog.Logger
+	Names   []string // under which clients reach this node
+	// Secret is given to each node that joins.
+	Secret []byte
+	// StoreOptions returns the settings of a group's Pebble store.
+	StoreOptions func(group int) *pebble.Options
+	// Lead serves a group until ctx ends. It calls Offer when it is ready.
+	Lead func(ctx context.Context, l *Leader) error
+	// Clients counts this node's clients in a group.
+	Clients func(group int) int
+}
+
+// A Cluster is one node's part in a cluster.
+type Cluster struct {
+	cfg    Config
+	id     uint64
+	self   *identity
+	roster *rosterFile
+	groups []*group.Group
+	local  string // where this node reaches its own port
+	life   context.Context
+	stop   context.CancelCauseFunc
+	tasks  sync.WaitGroup
+
+	editing sync.Mutex // one change of the roster at a time
+
+	mu      sync.Mutex // guards the fields below
+	peers   map[uint64]*peer
+	leading map[int]*Leader // those that have called Offer
+}
+
+// Open opens this node's replicas.
+func Open(cfg Config) (_ *Cluster, err error) {
+	c := &Cluster{cfg: cfg, peers: map[uint64]*peer{}, leading: map[int]*Leader{}}
+	if c.self, c.roster, err = load(cfg.Dir); err != nil {
+		return nil, err
+	}
+	r := c.roster.get()
+	if c.id = r.byKey(c.self.public()).ID; c.id == 0 {
+		return nil, errRemoved
+	}
+	c.life, c.stop = context.WithCancelCause(context.Background())
+	for n := range r.Groups + 1 {
+		g, err := c.openGroup(n)
+		if err != nil {
+			return nil, errors.Join(unusable(n, err), c.Close())
+		}
+		c.groups = append(c.groups, g)
+	}
+	return c, nil
+}
+
+func unusable(group int, err error) error {
+	return errs.E(errs.Unavailable, "this node's copy of group %d is unusable: %v. If that cannot be fixed, remove the node (keepmq cluster remove) and join again with an empty data folder", group, err)
+}
+
+func (c *Cluster) openGroup(n int) (*group.Group, error) {
+	log := c.cfg.Log.With("group", n)
+	return group.Open(group.Config{Node: c.id, Dir: groupDir(c.cfg.Dir, n), Log: log,
+		Open: func(dir string) (group.Machine, error) {
+			if n == Control {
+				return replica.OpenControl(dir, c.cfg.StoreOptions(n), c.roster, log)
+			}
+			return replica.OpenKV(dir, c.cfg.StoreOptions(n), log)
+		},
+		Send: func(m *pb.Message) bool { return c.send(n, m) },
+		SendSnapshot: func(ctx context.Context, m *pb.Message, write func(io.Writer) error) error {
+			return c.sendSnapshot(ctx, n, m, write)
+		},
+		Lead: func(ctx context.Context, l *group.Leader) error { return c.lead(ctx, n, l) },
+	})
+}
+
+// Close closes a Cluster that was never run.
+func (c *Cluster) Close() (err error) {
+	c.stop(nil)
+	for _, g := range c.groups {
+		err = errors.Join(err, g.Close())
+	}
+	return err
+}
+
+// Run takes part in the cluster until ctx ends, hands this node's groups to others, and
+// closes. ln must use the configuration from TLS.
+func (c *Cluster) Run(ctx context.Context, ln net.Listener) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.life, cancel)()
+	c.publishLocal(ln.Addr())
+	c.followRoster()
+	c.tasks.Go(func() { c.accept(ln) })
+	c.tasks.Go(func() { c.tend(ctx) })
+	var groups sync.WaitGroup
+	for n, g := range c.groups {
+		groups.Go(func() {
+			if err := g.Run(ctx); err != nil {
+				c.stop(unusable(n, err))
+			}
+		})
+	}
+	groups.Wait()
+	err := context.Cause(c.life)
+	c.stop(nil)
+	ln.Close()
+	c.tasks.Wait()
+	return err
+}
+
+// ID returns this node's number.
+func (c *Cluster) ID() uint64 { return c.id }
+
+// Address returns where the other nodes reach this one.
+func (c *Cluster) Address() string { return c.roster.get().byID(c.id).Address }
+
+// Groups returns the number of message groups.
+func (c *Cluster) Groups() int { return c.roster.get().Groups }
+
+// Store returns the kind of database that all nodes must use.
+func (c *Cluster) Store() string { return c.roster.get().Store }
+
+// Names returns the names under which clients reach any of the nodes.
+func (c *Cluster) Names() (all []string) {
+	for _, m := range c.roster.get().Members {
+		all = append(all, m.Names...)
+	}
+	return all
+}
+
+func (m member) String() string { return fmt.Sprintf("node %d (%s)", m.ID, m.Address) }
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"crypto/sha256"
+	"crypto/subtle"
+	"crypto/tls"
+	"encoding/base32"
+	"errors"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/wire"
+)
+
+const (
+	inviteLife = time.Hour
+	maxInvites = 16 // the oldest gives way
+	tokenSize  = 18
+)
+
+// A code is the public key of the inviting node, followed by a one-time token. So
+// each side knows who the other is before a secret is sent.
+var codeEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)
+
+func parseCode(code string) (key ed25519.PublicKey, token []byte, err error) {
+	const size = ed25519.PublicKeySize + tokenSize
+	b, err := codeEncoding.DecodeString(strings.ToUpper(strings.Join(strings.Fields(code), "")))
+	if err != nil || len(b) != size {
+		return nil, nil, errs.E(errs.Invalid, "--code: must be the %d letters and digits that keepmq cluster invite printed", codeEncoding.EncodedLen(size))
+	}
+	return b[:ed25519.PublicKeySize], b[ed25519.PublicKeySize:], nil
+}
+
+func hashToken(token []byte) []byte {
+	sum := sha256.Sum256(token)
+	return sum[:]
+}
+
+type application struct {
+	Newcomer
+	Token []byte
+	Key   ed25519.PublicKey // from the TLS handshake
+}
+
+type admission struct {
+	Error          wire.Error
+	Roster, Secret []byte
+}
+
+// Join makes dir a node of the cluster that made code. keep must durably store the
+// cluster's Config.Secret. If n.Address has no host, it gets this machine's address
+// on the way to the cluster. An interrupted Join can be repeated with the same code.
+func Join(ctx context.Context, dir, address string, code secret.String, n Newcomer, keep func([]byte) error) error {
+	key, token, err := parseCode(code.Reveal())
+	if err != nil {
+		return err
+	}
+	self, err := makeKey(dir)
+	if err != nil {
+		return err
+	}
+	nc, err := dial(ctx, self, member{Address: address, Key: key}, serviceJoin, 0)
+	switch {
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return errs.E(errs.Denied, "--join: the server at %s did not make this code; use the address that keepmq cluster invite printed", address)
+	case err != nil:
+		return errs.E(errs.Unavailable, "--join: cannot join through %s: %v", address, err)
+	}
+	defer nc.Close()
+	if port, ok := strings.CutPrefix(n.Address, ":"); ok {
+		n.Address = net.JoinHostPort(nc.LocalAddr().(*net.TCPAddr).IP.String(), port)
+	}
+	_ = nc.SetDeadline(time.Now().Add(4 * leaderWait))
+	a, err := exchange[admission](nc, application{Newcomer: n, Token: token})
+	if err = cmp.Or(err, a.Error.Err()); err != nil {
+		return err
+	}
+	r, err := parseRoster(a.Roster)
+	for g := 0; err == nil && g <= r.Groups; g++ {
+		err = group.Create(groupDir(dir, g))
+	}
+	if err == nil {
+		err = keep(a.Secret)
+	}
+	if err != nil {
+		return err
+	}
+	return writeFile(filepath.Join(dir, rosterName), a.Roster)
+}
+
+func (c *Cluster) serveJoin(nc net.Conn, key ed25519.PublicKey) {
+	_ = nc.SetReadDeadline(time.Now().Add(helloTimeout))
+	app, err := readValue[application](nc)
+	if err != nil {
+		return
+	}
+	app.Key = key
+	var a admission
+	if a.Roster, err = toControl(c, admitNode)(c.life, app); err == nil {
+		a.Secret = c.cfg.Secret
+	} else {
+		c.cfg.Log.Info("refused a node that tried to join", "from", nc.RemoteAddr(), "err", err)
+		a.Error = wire.ErrorOf(errs.E(errs.CodeOf(err), "%s", cmp.Or(errs.Message(err), "the cluster could not admit this node; see its log")))
+	}
+	_ = writeValue(nc, a) // the newcomer may ask again
+}
+
+func (a admin) invite(ctx context.Context, hash []byte) (none, error) {
+	return none{}, a.edit(func(r *roster) error {
+		r.Invites = append(r.Invites[max(len(r.Invites)-maxInvites+1, 0):], invite{hash, time.Now().Add(inviteLife)})
+		return a.Audit(ctx, a.from, "cluster.invite", "cluster")
+	})
+}
+
+func (a admin) admit(ctx context.Context, app application) ([]byte, error) {
+	err := a.edit(func(r *roster) error {
+		if m := r.byKey(app.Key); m.ID != 0 {
+			if s, _ := a.c.groups[Control].Status(); m.Leaving || slices.Contains(s.Voters, m.ID) {
+				return errs.E(errs.Conflict, "this data folder has the key of %v; remove that node, and join with an empty folder", m)
+			}
+			return nil // it missed the first answer
+		}
+		i := slices.IndexFunc(r.Invites, func(x invite) bool {
+			return subtle.ConstantTimeCompare(x.Hash, hashToken(app.Token)) == 1 && time.Now().Before(x.Expires)
+		})
+		switch taken := find(r.Members, func(m member) bool { return strings.EqualFold(m.Address, app.Address) }); {
+		case i < 0:
+			return errs.E(errs.Unauthenticated, "--code: it is wrong, used or over an hour old; get a new one with keepmq cluster invite")
+		case len(r.Members) >= MaxNodes:
+			return errs.E(errs.Exhausted, "a cluster has at most %d nodes; remove one first", MaxNodes)
+		case app.Store != r.Store:
+			return errs.E(errs.Invalid, "store.driver: the cluster uses %s; give this node the same store settings as the others", r.Store)
+		case taken.ID != 0:
+			return errs.E(errs.Conflict, "%v has this address; choose another with --cluster-address, or first run: keepmq cluster remove %d", taken, taken.ID)
+		}
+		r.LastID++
+		m := member{ID: r.LastID, Address: app.Address, Key: app.Key, Names: app.Names}
+		r.Members, r.Invites = append(r.Members, m), slices.Delete(r.Invites, i, i+1)
+		return a.Audit(ctx, a.from, "cluster.join", m.String())
+	})
+	return a.c.roster.Encoded(), err
+}

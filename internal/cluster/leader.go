@@ -1,0 +1,158 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/errs"
+)
+
+// leaderWait is how long Dial waits for an election.
+const leaderWait = 4 * time.Second
+
+var errNoLeader = errs.E(errs.Unavailable, "the cluster is electing a leader; try again")
+
+// A Handler serves a connection from a node. The connection closes when ctx ends.
+type Handler func(ctx context.Context, from uint64, nc net.Conn)
+
+// A Leader is this node's leadership of one group.
+type Leader struct {
+	*group.Leader
+	Group int
+	// Audit records a change of the cluster. The leader of the control group must
+	// set it before it calls Offer.
+	Audit func(ctx context.Context, from uint64, action, target string) error
+
+	c        *Cluster
+	services map[string]Handler
+	offered  context.Context
+	handlers sync.WaitGroup
+}
+
+func (c *Cluster) lead(ctx context.Context, n int, l *group.Leader) error {
+	if to := relief(c.Status(), n); to != 0 { // before a wrong clock can expire anything
+		c.groups[n].HandOver(to)
+		return nil
+	}
+	return c.cfg.Lead(ctx, &Leader{Leader: l, Group: n, c: c})
+}
+
+// Offer makes the group's services reachable by Dial. withdraw closes their
+// connections and waits for the handlers.
+func (l *Leader) Offer(services map[string]Handler) (withdraw func()) {
+	c := l.c
+	offered, cancel := context.WithCancel(l.Held())
+	l.services, l.offered = services, offered
+	if l.Group == Control {
+		services[serviceAdmin] = l.serveAdmin
+		l.handlers.Go(func() { l.tendRoster(offered) })
+	}
+	c.mu.Lock()
+	c.leading[l.Group] = l
+	c.mu.Unlock()
+	c.cfg.Log.Info("leading a group", "group", l.Group)
+	return sync.OnceFunc(func() {
+		c.mu.Lock()
+		delete(c.leading, l.Group)
+		c.mu.Unlock()
+		cancel()
+		l.handlers.Wait()
+		c.cfg.Log.Info("stopped leading a group", "group", l.Group)
+	})
+}
+
+func (c *Cluster) leader(group int) *Leader {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.leading[group]
+}
+
+// handler returns a service of a group that this node leads, or nil.
+func (c *Cluster) handler(group int, service string) Handler {
+	l := c.leader(group)
+	if l == nil || l.services[service] == nil || l.offered.Err() != nil {
+		return nil
+	}
+	return func(_ context.Context, from uint64, nc net.Conn) {
+		c.mu.Lock()
+		if c.leading[group] != l {
+			c.mu.Unlock()
+			return
+		}
+		l.handlers.Add(1)
+		c.mu.Unlock()
+		defer l.handlers.Done()
+		defer closeWith(l.offered, nc)()
+		l.services[service](l.offered, from, nc)
+	}
+}
+
+// Await waits out an election, and returns the node that serves a group. In a
+// minority it fails at once, and says so.
+func (c *Cluster) Await(ctx context.Context, group int) (uint64, error) {
+	for began := time.Now(); ; {
+		if s, _ := c.groups[group].Status(); c.serves(s.Leader, group) {
+			return s.Leader, nil
+		}
+		if err := c.minority(); err != nil || time.Since(began) > leaderWait || !sleep(ctx, retryPause/2) {
+			return 0, cmp.Or(err, errNoLeader)
+		}
+	}
+}
+
+func (c *Cluster) serves(id uint64, group int) bool {
+	if id == c.id {
+		return c.leader(group) != nil
+	}
+	p := c.peer(id)
+	if p == nil {
+		return false
+	}
+	s := p.seen.Load()
+	return s.err == nil && s.Groups[group].Serving
+}
+
+// Dial connects to a service of a group's leader. The connection closes when the
+// leader changes or stops answering.
+func (c *Cluster) Dial(ctx context.Context, group int, service string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	for {
+		if _, err := c.Await(ctx, group); err != nil {
+			return nil, err
+		}
+		nc, err := c.dialLeader(ctx, group, service)
+		if err == nil {
+			return nc, nil
+		}
+		if !sleep(ctx, retryPause) {
+			return nil, errs.Wrap(errs.Unavailable, err, errs.Message(errNoLeader))
+		}
+	}
+}
+
+func (c *Cluster) dialLeader(ctx context.Context, group int, service string) (net.Conn, error) {
+	s, view := c.groups[group].Status()
+	dialing, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(view, cancel)()
+	nc, err := c.dialNode(dialing, s.Leader, service, group)
+	if err != nil {
+		return nil, err
+	}
+	return leaderConn{nc, closeWith(view, nc)}, nil
+}
+
+type leaderConn struct {
+	net.Conn
+	forget func() bool
+}
+
+func (c leaderConn) Close() error {
+	c.forget()
+	return c.Conn.Close()
+}

@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/keepmq/keepmq/internal/wire"
+)
+
+const (
+	reportEvery = 200 * time.Millisecond
+	outboxSize  = 1024
+)
+
+// A peer is another member.
+type peer struct {
+	id         uint64
+	membership context.Context // ends when it is removed
+	remove     context.CancelFunc
+	outbox     []chan *pb.Message // by group
+	seen       atomic.Pointer[sighting]
+}
+
+// A sighting is the latest news of a node.
+type sighting struct {
+	report
+	contact context.Context // ends when the node stops answering
+	offset  time.Duration   // how far its clock is ahead of ours
+	err     error           // why there is no report
+}
+
+var noContact = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
+// contact accepts a nil peer.
+func (p *peer) contact() context.Context {
+	if p == nil {
+		return noContact
+	}
+	return p.seen.Load().contact
+}
+
+func (c *Cluster) peer(id uint64) *peer {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.peers[id]
+}
+
+// membership returns a context that ends when a node is removed, or nil if it is not a member.
+func (c *Cluster) membership(id uint64) context.Context {
+	if id == c.id {
+		return c.life
+	}
+	if p := c.peer(id); p != nil {
+		return p.membership
+	}
+	return nil
+}
+
+// followRoster connects to new members, and disconnects removed ones.
+func (c *Cluster) followRoster() {
+	r := c.roster.get()
+	if r.byID(c.id).ID == 0 {
+		c.stop(errRemoved)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, p := range c.peers {
+		if r.byID(id).ID == 0 {
+			p.remove()
+			delete(c.peers, id)
+		}
+	}
+	for _, m := range r.Members {
+		if m.ID == c.id || c.peers[m.ID] != nil {
+			continue
+		}
+		p := &peer{id: m.ID}
+		p.membership, p.remove = context.WithCancel(c.life)
+		p.seen.Store(&sighting{contact: noContact, err: errSilent})
+		for range c.groups {
+			p.outbox = append(p.outbox, make(chan *pb.Message, outboxSize))
+		}
+		c.peers[m.ID] = p
+		c.tasks.Go(func() { c.watch(p) })
+	}
+}
+
+var errSilent = errors.New("it does not answer")
+
+// watch stays in contact with a peer for as long as it is a member.
+func (c *Cluster) watch(p *peer) {
+	for ok := true; ok; ok = sleep(p.membership, 2*retryPause) {
+		nc, err := c.dialNode(p.membership, p.id, serviceNode, 0)
+		if err == nil {
+			err = c.poll(p, wire.Open(nc, nil))
+		}
+		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, wire.ErrBroken) {
+			err = errSilent
+		}
+		if before := p.seen.Swap(&sighting{contact: noContact, err: err}); before.err == nil && p.membership.Err() == nil {
+			c.cfg.Log.Warn("lost contact with a node", "node", p.id, "err", err)
+		}
+	}
+}
+
+// poll fetches a peer's reports, and sends it Raft's messages while they arrive.
+func (c *Cluster) poll(p *peer, link *wire.Conn) error {
+	var pumps sync.WaitGroup
+	defer pumps.Wait()
+	defer link.Close()
+	contact, lose := context.WithCancel(p.membership)
+	defer lose()
+	for n := range c.groups {
+		pumps.Go(func() { c.pump(contact, p, n) })
+	}
+	for {
+		r, err := getReport.Call(contact, link, c.roster.get().Version)
+		if err != nil {
+			return err
+		}
+		if len(r.Groups) != len(c.groups) {
+			return errors.New("it has a different number of groups")
+		}
+		if r.Roster != nil {
+			_ = c.roster.Adopt(r.Roster) // the next report brings it again
+		}
+		if before := p.seen.Swap(&sighting{report: r, contact: contact, offset: time.Until(time.UnixMilli(r.Clock))}); before.err != nil {
+			c.cfg.Log.Info("in contact with a node", "node", p.id)
+		}
+		sleep(contact, reportEvery)
+	}
+}

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/status"
+)
+
+const (
+	tendEvery = 100 * time.Millisecond
+	// settle is how long a group must be without clients before it moves home.
+	settle = 10 * time.Second
+)
+
+// tend keeps the groups that this node leads in line with the roster, and hands over
+// those that belong elsewhere. A move disconnects a group's clients, so a fit node
+// keeps a group in use until the operator asks for Balance.
+func (c *Cluster) tend(ctx context.Context) {
+	idle := make([]time.Duration, len(c.groups))
+	for sleep(ctx, tendEvery) {
+		c.followRoster()
+		want, now := c.roster.get().staying(), c.Status()
+		for n, g := range c.groups {
+			g.Reconcile(want)
+			if idle[n] += tendEvery; n == Control || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
+				idle[n] = 0
+			}
+			if to := relief(now, n); to != 0 {
+				c.handOver(n, to)
+			} else if idle[n] > settle {
+				c.handOver(n, home(now, n))
+			}
+		}
+	}
+}
+
+// handOver gives a group to a node, if this node leads it and that one keeps up.
+func (c *Cluster) handOver(n int, to uint64) {
+	if s, _ := c.groups[n].Status(); slices.Contains(s.Current, to) {
+		c.groups[n].HandOver(to)
+	}
+}
+
+// home returns the node that should lead a group, or 0 if none is fit.
+func home(s status.Cluster, group int) uint64 {
+	fit := slices.DeleteFunc(slices.Clone(s.Nodes), func(n status.Node) bool {
+		return !n.Fit() || s.Groups[group].On(n.ID).Error != ""
+	})
+	if len(fit) == 0 {
+		return 0
+	}
+	return fit[group%len(fit)].ID
+}
+
+// relief returns the node that should take a group from this one, or 0 if this one may lead.
+func relief(s status.Cluster, group int) uint64 {
+	if slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Self && n.Fit() }) {
+		return 0
+	}
+	return home(s, group)
+}

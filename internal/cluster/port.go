@@ -1,0 +1,214 @@
+package cluster
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/keytls"
+	"github.com/keepmq/keepmq/internal/wire"
+)
+
+// Every connection to the cluster port starts with a hello and its answer. What follows
+// depends on the service. Names other than these are services of a group's leader.
+const (
+	serviceRaft     = "raft"
+	serviceSnapshot = "snapshot"
+	serviceNode     = "node"
+	serviceJoin     = "join" // the only one that strangers may use
+	serviceAdmin    = "admin"
+)
+
+const (
+	// protocol is raised when nodes must talk differently. A release speaks its own and the one before.
+	protocol     = 1
+	helloTimeout = 2 * time.Second
+	maxHello     = 256 << 10
+)
+
+var errRemoved = errs.E(errs.Denied, "this node was removed from its cluster; to use the machine again, join with an empty data folder")
+
+type hello struct {
+	Protocol int
+	Service  string
+	Group    int
+}
+
+type answer struct {
+	Error   wire.Error
+	Removed bool
+}
+
+// TLS returns the configuration of the cluster port.
+func (c *Cluster) TLS() *tls.Config { return c.self.serverTLS() }
+
+func (c *Cluster) accept(ln net.Listener) {
+	for {
+		nc, err := ln.Accept()
+		if err == nil {
+			c.tasks.Go(func() { c.serve(conn{nc.(*tls.Conn)}) })
+		} else if errors.Is(err, net.ErrClosed) || !sleep(c.life, retryPause) {
+			return
+		}
+	}
+}
+
+func (c *Cluster) serve(nc conn) {
+	defer nc.Close()
+	defer closeWith(c.life, nc)()
+	_ = nc.SetDeadline(time.Now().Add(helloTimeout))
+	h, err := readValue[hello](nc)
+	if err != nil {
+		return
+	}
+	run, err := c.route(h, keytls.Peer(new(nc.ConnectionState())))
+	if writeValue(nc, answer{wire.ErrorOf(err), errors.Is(err, errRemoved)}) == nil && err == nil {
+		_ = nc.SetDeadline(time.Time{})
+		run(nc)
+	}
+}
+
+// route decides whether the holder of key may use a service, and returns what serves it.
+func (c *Cluster) route(h hello, key ed25519.PublicKey) (func(net.Conn), error) {
+	r := c.roster.get()
+	from := r.byKey(key).ID
+	membership := c.membership(from)
+	switch {
+	case h.Protocol != protocol:
+		return nil, errs.E(errs.Invalid, "the nodes speak cluster protocols %d and %d; upgrade one release at a time", protocol, h.Protocol)
+	case find(r.Removed, func(m member) bool { return m.Key.Equal(key) }).ID != 0:
+		return nil, errRemoved
+	case h.Service == serviceJoin && key != nil:
+		return func(nc net.Conn) { c.serveJoin(nc, key) }, nil
+	case membership == nil:
+		return nil, errs.E(errs.Denied, "not a member of this cluster")
+	case h.Group < 0 || h.Group > r.Groups:
+		return nil, errs.E(errs.Invalid, "there is no group %d", h.Group)
+	}
+	var run Handler
+	switch h.Service {
+	case serviceRaft:
+		run = func(_ context.Context, from uint64, nc net.Conn) { c.receive(h.Group, from, nc) }
+	case serviceSnapshot:
+		run = func(_ context.Context, from uint64, nc net.Conn) { c.receiveSnapshot(h.Group, from, nc) }
+	case serviceNode:
+		run = c.serveNode
+	default:
+		if run = c.handler(h.Group, h.Service); run == nil {
+			return nil, errNoLeader
+		}
+	}
+	return func(nc net.Conn) {
+		defer closeWith(membership, nc)()
+		run(membership, from, nc)
+	}, nil
+}
+
+// dialNode connects to a service of a member.
+func (c *Cluster) dialNode(ctx context.Context, id uint64, service string, group int) (net.Conn, error) {
+	m := c.roster.get().byID(id)
+	if m.ID == 0 {
+		return nil, fmt.Errorf("node %d is not a member", id)
+	}
+	if id == c.id {
+		c.mu.Lock()
+		m.Address = c.local
+		c.mu.Unlock()
+	}
+	nc, err := dial(ctx, c.self, m, service, group)
+	if errors.Is(err, errRemoved) {
+		c.stop(err)
+	}
+	return nc, err
+}
+
+func dial(ctx context.Context, self *identity, to member, service string, group int) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
+	defer cancel()
+	config, err := self.clientTLS(to.Key)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", to.Address)
+	if err != nil {
+		return nil, err
+	}
+	nc := conn{raw.(*tls.Conn)}
+	defer closeWith(ctx, nc)()
+	a, err := exchange[answer](nc, hello{protocol, service, group})
+	if a.Removed {
+		err = errRemoved
+	} else if err == nil {
+		err = a.Error.Err()
+	}
+	if err != nil {
+		nc.Close()
+		return nil, err
+	}
+	return nc, nil
+}
+
+// A conn closes at once. TLS would first say goodbye, which blocks if the peer is frozen.
+type conn struct{ *tls.Conn }
+
+func (c conn) Close() error { return c.NetConn().Close() }
+
+// closeWith closes c when ctx ends, until stop is called.
+func closeWith(ctx context.Context, c io.Closer) (stop func() bool) {
+	return context.AfterFunc(ctx, func() { c.Close() })
+}
+
+func writeFrame(w io.Writer, b []byte) error {
+	if _, err := w.Write(binary.BigEndian.AppendUint32(nil, uint32(len(b)))); err != nil {
+		return err
+	}
+	_, err := w.Write(b)
+	return err
+}
+
+// readFrame reuses buffer if it is large enough.
+func readFrame(r io.Reader, buffer []byte, limit uint32) ([]byte, error) {
+	var head [4]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return nil, err
+	}
+	n := binary.BigEndian.Uint32(head[:])
+	if n > limit {
+		return nil, fmt.Errorf("a frame has %d bytes; the limit is %d", n, limit)
+	}
+	if int(n) > cap(buffer) {
+		buffer = make([]byte, n)
+	}
+	_, err := io.ReadFull(r, buffer[:n])
+	return buffer[:n], err
+}
+
+func writeValue(w io.Writer, v any) error {
+	b, err := wire.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return writeFrame(w, b)
+}
+
+func readValue[T any](r io.Reader) (v T, err error) {
+	b, err := readFrame(r, nil, maxHello)
+	if err != nil {
+		return v, err
+	}
+	return wire.Unmarshal[T](b)
+}
+
+func exchange[Out any](nc net.Conn, in any) (out Out, err error) {
+	if err := writeValue(nc, in); err != nil {
+		return out, err
+	}
+	return readValue[Out](nc)
+}

@@ -1,0 +1,145 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/cluster/status"
+	"github.com/keepmq/keepmq/internal/errs"
+)
+
+// A report is what a node says about itself.
+type report struct {
+	Version string
+	Clock   int64  // Unix milliseconds
+	Free    uint64 // bytes of disk
+	Names   []string
+	Groups  []groupReport
+	Roster  []byte // if it is newer than the asker's
+}
+
+type groupReport struct {
+	group.Status
+	Serving bool
+	Clients int
+}
+
+func (c *Cluster) report() report {
+	r := report{Version: c.cfg.Version, Clock: time.Now().UnixMilli(), Names: c.cfg.Names, Free: status.MinFree}
+	if u, err := vfs.Default.GetDiskUsage(c.cfg.Dir); err == nil { // not every file system can tell
+		r.Free = u.AvailBytes
+	}
+	for n, g := range c.groups {
+		s, _ := g.Status()
+		gr := groupReport{Status: s, Serving: c.leader(n) != nil}
+		if gr.Serving {
+			gr.Clients = c.cfg.Clients(n)
+		}
+		r.Groups = append(r.Groups, gr)
+	}
+	return r
+}
+
+// sightings returns the latest news of each member of r, in order.
+func (c *Cluster) sightings(r *roster) (all []*sighting) {
+	for _, m := range r.Members {
+		s := &sighting{err: errSilent}
+		if m.ID == c.id {
+			s = &sighting{report: c.report()}
+		} else if p := c.peer(m.ID); p != nil {
+			s = p.seen.Load()
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// minority returns an error if this node cannot reach a majority. Clients may see it.
+func (c *Cluster) minority() error {
+	s, _ := c.groups[Control].Status()
+	reached := c.reachable(s.Voters)
+	if len(s.Voters) == 0 || reached > len(s.Voters)/2 {
+		return nil
+	}
+	return errs.E(errs.Unavailable, "no majority: this node reaches %d of %d nodes and needs %d; try another node", reached, len(s.Voters), len(s.Voters)/2+1)
+}
+
+func (c *Cluster) reachable(ids []uint64) (n int) {
+	for _, id := range ids {
+		if id == c.id || c.peer(id).contact().Err() == nil {
+			n++
+		}
+	}
+	return n
+}
+
+// Status returns this node's view of the cluster.
+func (c *Cluster) Status() status.Cluster {
+	r := c.roster.get()
+	seen := c.sightings(r)
+	var all status.Cluster
+	for n := range c.groups {
+		all.Groups = append(all.Groups, groupStatus(n, r.Members, seen))
+	}
+	clock := majorityClock(seen)
+	for i, m := range r.Members {
+		s := seen[i]
+		n := status.Node{ID: m.ID, Address: m.Address, Self: m.ID == c.id, State: status.Up, Version: s.Version, FreeBytes: s.Free,
+			ClockOffset: (s.offset - clock).Milliseconds(), Leads: []int{}}
+		for _, g := range all.Groups {
+			if g.Leader == m.ID {
+				n.Leads, n.Clients = append(n.Leads, g.ID), n.Clients+g.Clients
+			}
+			if copy := g.On(m.ID); copy != nil && !copy.Voter {
+				n.State = status.Joining
+			}
+		}
+		if s.err != nil {
+			n.State, n.Error, n.ClockOffset = status.Unreachable, s.err.Error(), 0
+		} else if m.Leaving {
+			n.State = status.Leaving
+		}
+		all.Nodes = append(all.Nodes, n)
+	}
+	all.Diagnose(c.minority())
+	return all
+}
+
+func groupStatus(n int, members []member, seen []*sighting) status.Group {
+	g := status.Group{ID: n}
+	for _, s := range seen {
+		if s.err == nil {
+			g.Term, g.Commit = max(g.Term, s.Groups[n].Term), max(g.Commit, s.Groups[n].Commit)
+		}
+	}
+	for i, s := range seen {
+		if s.err != nil {
+			continue
+		}
+		id, r := members[i].ID, s.Groups[n]
+		if r.Serving && r.Term == g.Term {
+			g.Leader, g.Clients = id, r.Clients
+		}
+		g.Replicas = append(g.Replicas, status.Replica{Node: id, Voter: slices.Contains(r.Voters, id), Lag: g.Commit - min(r.Applied, g.Commit), Error: r.Problem})
+	}
+	return g
+}
+
+// majorityClock returns the median offset. Of two clocks it trusts the earlier one,
+// because a clock that is ahead expires sessions and deletes history.
+func majorityClock(seen []*sighting) time.Duration {
+	var offsets []time.Duration
+	for _, s := range seen {
+		if s.err == nil {
+			offsets = append(offsets, s.offset)
+		}
+	}
+	if len(offsets) == 0 {
+		return 0
+	}
+	slices.Sort(offsets)
+	return offsets[(len(offsets)-1)/2]
+}

@@ -1,0 +1,114 @@
+package cluster
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/wire"
+)
+
+const (
+	bufferSize = 64 << 10
+	maxMessage = group.MaxChange + 2<<20
+	retryPause = 50 * time.Millisecond
+)
+
+// send queues a Raft message. Each group has its own connection to each peer, so that
+// a busy group cannot delay the heartbeats of another.
+func (c *Cluster) send(group int, m *pb.Message) bool {
+	p := c.peer(m.GetTo())
+	if p == nil || p.contact().Err() != nil {
+		return false
+	}
+	select {
+	case p.outbox[group] <- m:
+		return true
+	default:
+		return false
+	}
+}
+
+// pump writes one group's messages to a peer until contact is lost.
+func (c *Cluster) pump(contact context.Context, p *peer, group int) {
+	for ok := true; ok; ok = sleep(contact, retryPause) {
+		if nc, err := c.dialNode(contact, p.id, serviceRaft, group); err == nil {
+			writeMessages(contact, nc, p.outbox[group])
+		}
+	}
+}
+
+func writeMessages(ctx context.Context, nc net.Conn, outbox chan *pb.Message) {
+	defer nc.Close()
+	defer closeWith(ctx, nc)()
+	w, buffer := bufio.NewWriterSize(nc, bufferSize), make([]byte, 0, bufferSize)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case m := <-outbox:
+			if writeMessage(w, buffer, m) != nil || len(outbox) == 0 && w.Flush() != nil {
+				return
+			}
+		}
+	}
+}
+
+func writeMessage(w io.Writer, buffer []byte, m *pb.Message) error {
+	b, err := proto.MarshalOptions{}.MarshalAppend(buffer, m)
+	if err != nil {
+		return err
+	}
+	return writeFrame(w, b)
+}
+
+func readMessage(r io.Reader, buffer []byte, from uint64) (*pb.Message, error) {
+	b, err := readFrame(r, buffer, maxMessage)
+	if err != nil {
+		return nil, err
+	}
+	m := new(pb.Message)
+	if err = proto.Unmarshal(b, m); err == nil && m.GetFrom() != from {
+		err = errors.New("a message names another sender")
+	}
+	return m, err
+}
+
+func (c *Cluster) receive(group int, from uint64, nc net.Conn) {
+	for buffer := make([]byte, bufferSize); ; {
+		m, err := readMessage(nc, buffer, from)
+		if err != nil {
+			return
+		}
+		c.groups[group].Step(m)
+	}
+}
+
+func (c *Cluster) sendSnapshot(ctx context.Context, group int, m *pb.Message, write func(io.Writer) error) error {
+	nc, err := c.dialNode(ctx, m.GetTo(), serviceSnapshot, group)
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	defer closeWith(ctx, nc)()
+	defer closeWith(c.peer(m.GetTo()).contact(), nc)()
+	if err := errors.Join(writeMessage(nc, nil, m), write(nc)); err != nil {
+		return err
+	}
+	result, err := readValue[wire.Error](nc)
+	return errors.Join(err, result.Err())
+}
+
+func (c *Cluster) receiveSnapshot(group int, from uint64, nc net.Conn) {
+	defer closeWith(c.peer(from).contact(), nc)()
+	if m, err := readMessage(nc, nil, from); err == nil {
+		_ = writeValue(nc, wire.ErrorOf(c.groups[group].ReceiveSnapshot(m, nc))) // the sender retries
+	}
+}
