@@ -753,6 +753,12 @@ func (c *Client) GetBridge(ctx context.Context, org string, name string) (out Br
 	return out, err
 }
 
+// GetCluster: show the nodes and groups of the cluster, and what is wrong.
+func (c *Client) GetCluster(ctx context.Context) (out Cluster, err error) {
+	err = c.Do(ctx, "GET", "/cluster", nil, &out)
+	return out, err
+}
+
 // GetDelivery: show a delivery and the response to each attempt.
 func (c *Client) GetDelivery(ctx context.Context, org string, id string, delivery string) (out Sent, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id)+"/deliveries/"+url.PathEscape(delivery), nil, &out)

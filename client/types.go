@@ -386,6 +386,44 @@ type ClearedQueue struct {
 	Dropped int64 `json:"dropped"` // Messages that were dropped.
 }
 
+// Cluster is as the API has it.
+type Cluster struct {
+	Groups   []ClusterGroup   `json:"groups"`
+	Nodes    []ClusterNode    `json:"nodes"`
+	Problems []ClusterProblem `json:"problems"`
+}
+
+// ClusterGroup is as the API has it.
+type ClusterGroup struct {
+	Clients  int64     `json:"clients"`
+	Commit   int64     `json:"commit"`   // The number of committed changes.
+	ID       int64     `json:"id"`       // Group 0 holds everything except messages.
+	Leader   int64     `json:"leader"`   // 0 while no node serves the group.
+	Replicas []Replica `json:"replicas"` // The copies on reachable nodes.
+	Term     int64     `json:"term"`
+}
+
+// ClusterNode is as the API has it.
+type ClusterNode struct {
+	Address       string  `json:"address"`
+	Clients       int64   `json:"clients"`
+	ClockOffsetMs int64   `json:"clock_offset_ms"` // How far its clock is ahead of the majority's.
+	Error         string  `json:"error,omitzero"`  // Why it is unreachable.
+	FreeBytes     int64   `json:"free_bytes"`
+	ID            int64   `json:"id"`
+	Leads         []int64 `json:"leads"` // The groups that it leads.
+	Self          bool    `json:"self"`  // This node gave the answer.
+	State         string  `json:"state"` // up, joining, leaving or unreachable
+	Version       string  `json:"version"`
+}
+
+// ClusterProblem is as the API has it.
+type ClusterProblem struct {
+	Outage bool   `json:"outage"` // Clients are being refused.
+	Remedy string `json:"remedy"`
+	What   string `json:"what"`
+}
+
 // Code is as the API has it.
 type Code struct {
 	Code string `json:"code"`
@@ -2004,6 +2042,14 @@ type Renewals struct {
 	Late    int64 `json:"late"`    // Of them: those that should have renewed it by now.
 	Refused int64 `json:"refused"` // Those that were refused or failed.
 	Renewed int64 `json:"renewed"` // Renewals since the start of the server.
+}
+
+// Replica is as the API has it.
+type Replica struct {
+	Error string `json:"error,omitzero"`
+	Lag   int64  `json:"lag"` // Committed changes that it has not applied.
+	Node  int64  `json:"node"`
+	Voter bool   `json:"voter"`
 }
 
 // Request is as the API has it.

@@ -32,6 +32,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/bridge"
+	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/edgehub"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/history"
@@ -101,6 +102,8 @@ type Config struct {
 	// Artifacts has firmware and other files, and Rollouts brings them to devices.
 	Artifacts *artifact.Service
 	Rollouts  *rollout.Service
+	// Cluster returns the state of the cluster. It is nil on a single server.
+	Cluster func() health.Cluster
 	// Backups is the backups of the whole server.
 	Backups *backup.Service
 	// Queues lists and empties the queues of sessions.
@@ -146,6 +149,7 @@ type server struct {
 	artifacts   *artifact.Service
 	rollouts    *rollout.Service
 	alarms      *alarm.Service
+	cluster     func() health.Cluster
 	backups     *backup.Service
 	promql      *prom.API
 	queues      *queue.Service
@@ -156,7 +160,7 @@ type server struct {
 // New returns the handler for /api/, /metrics, /healthz and /readyz.
 func New(c Config) http.Handler {
 	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, usageLog: c.UsageLog, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
-		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, edge: c.Edge, history: c.History, alarms: c.Alarms, artifacts: c.Artifacts, rollouts: c.Rollouts, incidents: c.Incidents, backups: c.Backups, promql: prom.New(), numbers: c.Metrics}
+		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, edge: c.Edge, history: c.History, alarms: c.Alarms, artifacts: c.Artifacts, rollouts: c.Rollouts, incidents: c.Incidents, backups: c.Backups, cluster: c.Cluster, promql: prom.New(), numbers: c.Metrics}
 	if s.ready == nil {
 		s.ready = func(context.Context) error { return nil }
 	}

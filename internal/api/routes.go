@@ -91,6 +91,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.edgeRoutes(mux, a)
 	s.incidentRoutes(a)
 	s.backupRoutes(a)
+	get(s, a, "/cluster", "get-cluster", "Show the nodes and groups of the cluster, and what is wrong", s.getCluster)
 	s.artifactRoutes(mux, a)
 
 	open(s, a, "/enrol", "enrol", "Exchange an enrolment token and a certificate request for a certificate", s.enrol)

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
-	"github.com/keepmq/keepmq/internal/cluster/status"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/wire"
 )
@@ -18,7 +18,7 @@ type none struct{}
 // Every node answers these.
 const (
 	getReport wire.Method[uint64, report]       = "report" // takes the asker's roster version
-	getStatus wire.Method[none, status.Cluster] = "status"
+	getStatus wire.Method[none, health.Cluster] = "status"
 	moveGroup wire.Method[[2]uint64, none]      = "move" // takes a group and its next leader
 )
 
@@ -39,7 +39,7 @@ func (c *Cluster) serveNode(_ context.Context, _ uint64, nc net.Conn) {
 		}
 		return r, nil
 	})
-	getStatus.Handle(&m, func(context.Context, none) (status.Cluster, error) { return c.Status(), nil })
+	getStatus.Handle(&m, func(context.Context, none) (health.Cluster, error) { return c.Status(), nil })
 	moveGroup.Handle(&m, func(_ context.Context, move [2]uint64) (none, error) {
 		if move[0] < uint64(len(c.groups)) {
 			c.handOver(int(move[0]), move[1])
@@ -105,7 +105,7 @@ func (a admin) remove(ctx context.Context, name string) (id uint64, err error) {
 		id, m.Leaving = m.ID, true
 		left, healthy := r.staying(), 0
 		for _, n := range a.c.Status().Nodes {
-			if n.State == status.Up && slices.Contains(left, n.ID) {
+			if n.State == health.Up && slices.Contains(left, n.ID) {
 				healthy++
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/cluster/status"
+	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/wire"
@@ -44,7 +44,7 @@ func Connect(ctx context.Context, dir string) (*Client, error) {
 func (c *Client) Close() error { return c.link.Close() }
 
 // Status returns the node's view of the cluster.
-func (c *Client) Status(ctx context.Context) (status.Cluster, error) {
+func (c *Client) Status(ctx context.Context) (health.Cluster, error) {
 	return getStatus.Call(ctx, c.link, none{})
 }
 
@@ -70,7 +70,7 @@ func (c *Client) Remove(ctx context.Context, node string) error {
 	for sleep(ctx, tendEvery) {
 		s, err := c.Status(ctx)
 		exited := id == c.node.ID && errors.Is(err, wire.ErrBroken)
-		if exited || err == nil && !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.ID == id }) {
+		if exited || err == nil && !slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.ID == id }) {
 			return nil
 		}
 	}

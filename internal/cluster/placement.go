@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/cluster/status"
+	"github.com/keepmq/keepmq/internal/cluster/health"
 )
 
 const (
@@ -44,8 +44,8 @@ func (c *Cluster) handOver(n int, to uint64) {
 }
 
 // home returns the node that should lead a group, or 0 if none is fit.
-func home(s status.Cluster, group int) uint64 {
-	fit := slices.DeleteFunc(slices.Clone(s.Nodes), func(n status.Node) bool {
+func home(s health.Cluster, group int) uint64 {
+	fit := slices.DeleteFunc(slices.Clone(s.Nodes), func(n health.Node) bool {
 		return !n.Fit() || s.Groups[group].On(n.ID).Error != ""
 	})
 	if len(fit) == 0 {
@@ -55,8 +55,8 @@ func home(s status.Cluster, group int) uint64 {
 }
 
 // relief returns the node that should take a group from this one, or 0 if this one may lead.
-func relief(s status.Cluster, group int) uint64 {
-	if slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Self && n.Fit() }) {
+func relief(s health.Cluster, group int) uint64 {
+	if slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.Self && n.Fit() }) {
 		return 0
 	}
 	return home(s, group)

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/cluster/group"
-	"github.com/keepmq/keepmq/internal/cluster/status"
+	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/errs"
 )
 
@@ -28,7 +28,7 @@ type groupReport struct {
 }
 
 func (c *Cluster) report() report {
-	r := report{Version: c.cfg.Version, Clock: time.Now().UnixMilli(), Names: c.cfg.Names, Free: status.MinFree}
+	r := report{Version: c.cfg.Version, Clock: time.Now().UnixMilli(), Names: c.cfg.Names, Free: health.MinFree}
 	if u, err := vfs.Default.GetDiskUsage(c.cfg.Dir); err == nil { // not every file system can tell
 		r.Free = u.AvailBytes
 	}
@@ -77,30 +77,30 @@ func (c *Cluster) reachable(ids []uint64) (n int) {
 }
 
 // Status returns this node's view of the cluster.
-func (c *Cluster) Status() status.Cluster {
+func (c *Cluster) Status() health.Cluster {
 	r := c.roster.get()
 	seen := c.sightings(r)
-	var all status.Cluster
+	var all health.Cluster
 	for n := range c.groups {
 		all.Groups = append(all.Groups, groupStatus(n, r.Members, seen))
 	}
 	clock := majorityClock(seen)
 	for i, m := range r.Members {
 		s := seen[i]
-		n := status.Node{ID: m.ID, Address: m.Address, Self: m.ID == c.id, State: status.Up, Version: s.Version, FreeBytes: s.Free,
+		n := health.Node{ID: m.ID, Address: m.Address, Self: m.ID == c.id, State: health.Up, Version: s.Version, FreeBytes: int64(s.Free),
 			ClockOffset: (s.offset - clock).Milliseconds(), Leads: []int{}}
 		for _, g := range all.Groups {
 			if g.Leader == m.ID {
 				n.Leads, n.Clients = append(n.Leads, g.ID), n.Clients+g.Clients
 			}
 			if copy := g.On(m.ID); copy != nil && !copy.Voter {
-				n.State = status.Joining
+				n.State = health.Joining
 			}
 		}
 		if s.err != nil {
-			n.State, n.Error, n.ClockOffset = status.Unreachable, s.err.Error(), 0
+			n.State, n.Error, n.ClockOffset = health.Unreachable, s.err.Error(), 0
 		} else if m.Leaving {
-			n.State = status.Leaving
+			n.State = health.Leaving
 		}
 		all.Nodes = append(all.Nodes, n)
 	}
@@ -108,8 +108,8 @@ func (c *Cluster) Status() status.Cluster {
 	return all
 }
 
-func groupStatus(n int, members []member, seen []*sighting) status.Group {
-	g := status.Group{ID: n}
+func groupStatus(n int, members []member, seen []*sighting) health.Group {
+	g := health.Group{ID: n}
 	for _, s := range seen {
 		if s.err == nil {
 			g.Term, g.Commit = max(g.Term, s.Groups[n].Term), max(g.Commit, s.Groups[n].Commit)
@@ -123,7 +123,7 @@ func groupStatus(n int, members []member, seen []*sighting) status.Group {
 		if r.Serving && r.Term == g.Term {
 			g.Leader, g.Clients = id, r.Clients
 		}
-		g.Replicas = append(g.Replicas, status.Replica{Node: id, Voter: slices.Contains(r.Voters, id), Lag: g.Commit - min(r.Applied, g.Commit), Error: r.Problem})
+		g.Replicas = append(g.Replicas, health.Replica{Node: id, Voter: slices.Contains(r.Voters, id), Lag: g.Commit - min(r.Applied, g.Commit), Error: r.Problem})
 	}
 	return g
 }

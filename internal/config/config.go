@@ -66,6 +66,7 @@ type Config struct {
 	Traces  Traces  `yaml:"traces"`
 
 	Artifacts Artifacts `yaml:"artifacts"`
+	Cluster   Cluster   `yaml:"cluster"`
 }
 
 // The stores that there are.
@@ -249,6 +250,7 @@ func (c Config) Validate() error {
 			fail("%s: %v is not within %v and %v", key, d, low, high)
 		}
 	}
+	c.Cluster.validate(fail)
 	if c.Data == "" {
 		fail("data: must name a folder")
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/bridge"
 	"github.com/keepmq/keepmq/internal/ca"
+	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/edgehub"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/fleet"
@@ -56,6 +57,8 @@ type Config struct {
 	// Artifacts has firmware and other files, and Rollouts brings them to devices.
 	Artifacts *artifact.Service
 	Rollouts  *rollout.Service
+	// Cluster returns the state of the cluster. It is nil on a single server.
+	Cluster func() health.Cluster
 	// Backups is the backups of the whole server.
 	Backups *backup.Service
 	// UsageLog is what organisations have used. nil: the overview has no numbers.
@@ -97,6 +100,7 @@ type server struct {
 	artifacts *artifact.Service
 	rollouts  *rollout.Service
 	alarms    *alarm.Service
+	cluster   func() health.Cluster
 	backups   *backup.Service
 	registry  *registry.Registry
 	engine    engine.Engine
@@ -148,7 +152,7 @@ func newServer(c Config) (*server, error) {
 	if c.Reached == nil {
 		c.Reached = func() Server { return Server{Host: "localhost", MQTTPort: 8883, URL: "https://localhost:8443"} }
 	}
-	return &server{edge: c.Edge, history: c.History, alarms: c.Alarms, artifacts: c.Artifacts, rollouts: c.Rollouts, incidents: c.Incidents, backups: c.Backups,
+	return &server{edge: c.Edge, history: c.History, alarms: c.Alarms, artifacts: c.Artifacts, rollouts: c.Rollouts, incidents: c.Incidents, backups: c.Backups, cluster: c.Cluster,
 		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, usageLog: c.UsageLog, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
 		pages: pages, assets: assets, streams: streams{person: map[string]int{}}, writeIn: writeIn,
 		base: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, standings: c.Standings,

@@ -1,5 +1,5 @@
-// Package status describes a cluster for its operator, and names what is wrong with it.
-package status
+// Package health describes a cluster for its operator, and names what is wrong with it.
+package health
 
 import "time"
 
@@ -27,7 +27,7 @@ type Node struct {
 	Version     string `json:"version"`
 	Leads       []int  `json:"leads" doc:"The groups that it leads."`
 	Clients     int    `json:"clients"`
-	FreeBytes   uint64 `json:"free_bytes"`
+	FreeBytes   int64  `json:"free_bytes"`
 	ClockOffset int64  `json:"clock_offset_ms" doc:"How far its clock is ahead of the majority's."`
 	Error       string `json:"error,omitempty" doc:"Why it is unreachable."`
 }

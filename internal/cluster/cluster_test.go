@@ -1,0 +1,146 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/secret"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func refused(t *testing.T, err error, want string) {
+	t.Helper()
+	if !strings.Contains(errs.Message(err), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
+
+// founder runs a cluster of one node, whose leaders echo.
+func founder(t *testing.T) (*Cluster, *Client) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	dir := t.TempDir()
+	must(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(int, string) error { return nil }))
+	c, err := Open(Config{Dir: dir, Log: slog.New(slog.DiscardHandler), Secret: []byte("master key"),
+		StoreOptions: func(int) *pebble.Options { return &pebble.Options{} }, Clients: func(int) int { return 0 },
+		Lead: func(ctx context.Context, l *Leader) error {
+			l.Audit = func(context.Context, uint64, string, string) error { return nil }
+			defer l.Offer(map[string]Handler{"echo": Trunked(func(nc net.Conn) { _, _ = io.Copy(nc, nc) })})()
+			<-ctx.Done()
+			return nil
+		}})
+	must(t, err)
+	ended := make(chan error)
+	go func() { ended <- c.Run(t.Context(), tls.NewListener(ln, c.TLS())) }()
+	t.Cleanup(func() { must(t, <-ended) })
+	_, err = c.Await(t.Context(), Control)
+	must(t, err)
+	client, err := Connect(t.Context(), dir)
+	must(t, err)
+	return c, client
+}
+
+func TestOnlyInvitedNodesGetIn(t *testing.T) {
+	c, client := founder(t)
+	ctx := t.Context()
+	address, code, err := client.Invite(ctx)
+	must(t, err)
+	join := func(dir, code string, n Newcomer) error {
+		var got []byte
+		err := Join(ctx, dir, address, secret.New(code), n, func(b []byte) error { got = b; return nil })
+		if (err == nil) != bytes.Equal(got, c.cfg.Secret) {
+			t.Errorf("%v, and the secret is %q", err, got)
+		}
+		return err
+	}
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer silent.Close()
+	dir, good, n := t.TempDir(), code.Reveal(), Newcomer{Address: silent.Addr().String(), Store: "sqlite"}
+	refused(t, join(dir, good[1:], n), "80 letters")
+	refused(t, join(dir, good[:70]+"aaaaaaaaaa", n), "wrong, used or")
+	refused(t, join(dir, "aaaaaaaaaa"+good[10:], n), "did not make this code")
+	refused(t, join(dir, good, Newcomer{Address: n.Address, Store: "postgres"}), "store.driver")
+	refused(t, join(dir, good, Newcomer{Address: address, Store: "sqlite"}), "has this address")
+	self, err := readKey(dir)
+	must(t, err)
+	everyService := func(want string) {
+		for _, service := range []string{serviceRaft, serviceSnapshot, serviceNode, serviceAdmin, "echo"} {
+			_, err := dial(ctx, self, client.node, service, 0)
+			refused(t, err, want)
+		}
+	}
+	everyService("not a member")
+
+	must(t, join(dir, " "+strings.ToUpper(good)+"\r\n", n))
+	must(t, join(dir, good, n)) // as after a lost answer
+	refused(t, join(t.TempDir(), good, n), "wrong, used or")
+
+	refused(t, client.Remove(ctx, "1"), "no majority")
+	refused(t, client.Remove(ctx, "9"), "there is no node")
+	must(t, client.Remove(ctx, n.Address))
+	everyService("was removed")
+
+	_, code, err = client.Invite(ctx)
+	must(t, errors.Join(err, c.leader(Control).edit(func(r *roster) error { r.Invites[0].Expires = time.Now(); return nil })))
+	refused(t, join(t.TempDir(), code.Reveal(), n), "over an hour old")
+}
+
+func TestTrunkEndsWithItsLeader(t *testing.T) {
+	c, _ := founder(t)
+	trunk := c.Trunk(1, "echo")
+	for range 2 {
+		var open, closed sync.WaitGroup
+		for i := range 200 {
+			open.Add(1)
+			nc, err := trunk.Open(t.Context())
+			must(t, err)
+			closed.Go(func() {
+				if got, err := exchange[int](nc, i); err != nil || got != i {
+					t.Errorf("stream %d: %d, %v", i, got, err)
+				}
+				open.Done()
+				_, _ = io.Copy(io.Discard, nc)
+			})
+		}
+		open.Wait()
+		c.groups[1].HandOver(0)
+		closed.Wait()
+	}
+}
+
+func FuzzDecoders(f *testing.F) {
+	var b bytes.Buffer
+	must(f, writeValue(&b, hello{protocol, serviceJoin, 0}))
+	f.Add(b.Bytes())
+	f.Add((&roster{Groups: 1, Members: []member{{ID: 1, Key: make([]byte, 32)}}}).encode())
+	f.Add(bytes.Repeat([]byte("a"), 80))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		_, _ = readValue[hello](bytes.NewReader(b))
+		_, _ = readValue[application](bytes.NewReader(b))
+		if _, token, err := parseCode(string(b)); err == nil && len(token) != tokenSize {
+			t.Errorf("a token of %d bytes", len(token))
+		}
+		if r, err := parseRoster(b); err == nil && (r.Groups < 1 || r.Groups > MaxGroups) {
+			t.Errorf("%d groups", r.Groups)
+		}
+	})
+}

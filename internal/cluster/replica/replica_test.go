@@ -1,0 +1,85 @@
+package replica
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/keepmq/keepmq/internal/wire"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+type testRoster struct{ text []byte }
+
+func (r *testRoster) Adopt(b []byte) error { r.text = b; return nil }
+func (r *testRoster) Encoded() []byte      { return r.text }
+
+func encodeFile(t testing.TB, c fileChange) []byte {
+	b, err := wire.Marshal(c)
+	must(t, err)
+	return append([]byte{partFiles}, b...)
+}
+
+// A checkpoint from any point, even inside an upload, ends up right when the whole log is replayed on it.
+func TestCheckpointAndReplay(t *testing.T) {
+	var add pebble.Batch
+	must(t, add.Merge([]byte("k"), []byte("x"), nil)) // appends, so a repeat would show
+	reading := append([]byte{partHistory}, add.Repr()...)
+	changes := [][]byte{
+		reading,
+		encodeFile(t, fileChange{Name: "incoming/a", Size: 4, Data: []byte("fi")}),
+		encodeFile(t, fileChange{Name: "incoming/a", Size: 4, Offset: 2, Data: []byte("le")}),
+		encodeFile(t, fileChange{Name: "incoming/a", To: "org/a"}),
+		encodeFile(t, fileChange{Name: "incoming"}),
+		reading,
+	}
+	open := func(dir string) *Control {
+		c, err := OpenControl(dir, &pebble.Options{}, &testRoster{}, slog.New(slog.DiscardHandler))
+		must(t, err)
+		t.Cleanup(func() { must(t, c.Close()) })
+		return c
+	}
+	leader := open(t.TempDir())
+	must(t, leader.roster.Adopt([]byte("nodes")))
+	for at, change := range changes {
+		dir := filepath.Join(t.TempDir(), "copy")
+		must(t, errors.Join(leader.Apply(uint64(at+1), change), leader.Checkpoint(dir)))
+		c := open(dir)
+		for i, change := range changes {
+			must(t, c.Apply(uint64(i+1), change))
+		}
+		file, _ := os.ReadFile(filepath.Join(dir, FilesFolder, "org/a"))
+		value, closer, err := c.history.db.Get([]byte("k"))
+		must(t, err)
+		if got := string(bytes.Join([][]byte{file, value, c.roster.Encoded()}, []byte(" "))); got != "file xx nodes" {
+			t.Errorf("copied after %d changes: %q", at+1, got)
+		}
+		closer.Close()
+	}
+}
+
+func FuzzFileChange(f *testing.F) {
+	for _, name := range []string{"a", "../outside"} {
+		f.Add(encodeFile(f, fileChange{Name: name, Size: 1, Data: []byte{1}})[1:])
+	}
+	f.Fuzz(func(t *testing.T, change []byte) {
+		dir := t.TempDir()
+		files, err := openFiles(filepath.Join(dir, "files"))
+		must(t, err)
+		_ = files.apply(1, change)
+		if all, _ := filepath.Glob(dir + "/[^f]*"); all != nil {
+			t.Errorf("wrote outside the folder: %v", all)
+		}
+	})
+}
