@@ -52,3 +52,16 @@ func (t Tally) Within(before Tally, percent uint64) time.Duration {
 	}
 	return 0
 }
+
+// Advance adds what one source has counted between before and now. If a count went
+// down, the source has restarted, and all of now is added.
+func (t *Tally) Advance(before, now Tally) {
+	for i := range now {
+		if now[i] < before[i] {
+			before = Tally{}
+		}
+	}
+	for i := range now {
+		t[i] += now[i] - before[i]
+	}
+}

@@ -92,6 +92,18 @@ func (e *Engine) inQueue(ctx context.Context, id auth.OrgID, queue uint64, fn fu
 	})
 }
 
+// Orgs returns the organisations that have sessions or retained messages.
+func (e *Engine) Orgs() (all []auth.OrgID) {
+	for _, v := range e.orgs.Range {
+		var s engine.Stats
+		o := v.(*org)
+		if o.count(&s); s.Sessions+s.Retained > 0 {
+			all = append(all, o.id)
+		}
+	}
+	return all
+}
+
 // QueueOrgs implements engine.Queues.
 func (e *Engine) QueueOrgs() (all []auth.OrgID) {
 	for _, v := range e.orgs.Range {

@@ -1,9 +1,11 @@
 package embedded
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -15,22 +17,29 @@ import (
 // maxHold is how long Snapshot may keep everybody waiting.
 const maxHold = 500 * time.Millisecond
 
-// A Snapshot is all that an engine keeps at one moment. Close it before the engine.
+// A Snapshot is all that an engine keeps at one moment. It closes with the engine.
 type Snapshot struct {
-	e    *Engine
-	data *pebble.Snapshot
+	e      *Engine
+	closed chan struct{}
+	leave  func() // lets the engine close
+
+	mu   sync.Mutex       // held while data is read or closed
+	data *pebble.Snapshot // nil once closed
 }
 
 // Snapshot takes a snapshot, and hands out no later message until resume is called.
 // Meanwhile the caller takes snapshots of whatever stores its place in a queue, so
 // that none of them is ahead. resume reports whether it came in time.
 func (e *Engine) Snapshot() (s engine.Snapshot, resume func() bool, err error) {
-	if err := e.health.failure(); err != nil {
+	leave, err := e.read()
+	if err != nil {
 		return nil, nil, err
 	}
 	e.loop.turn.Lock()
 	late := time.AfterFunc(maxHold, e.loop.turn.Unlock)
-	return &Snapshot{e, e.db.NewSnapshot()}, func() bool {
+	taken := &Snapshot{e: e, closed: make(chan struct{}), leave: leave, data: e.db.NewSnapshot()}
+	go taken.closeWithEngine()
+	return taken, func() bool {
 		inTime := late.Stop()
 		if inTime {
 			e.loop.turn.Unlock()
@@ -40,23 +49,87 @@ func (e *Engine) Snapshot() (s engine.Snapshot, resume func() bool, err error) {
 }
 
 // Close frees the snapshot.
-func (s *Snapshot) Close() error { return s.data.Close() }
+func (s *Snapshot) Close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	data := s.data
+	if data == nil {
+		return nil
+	}
+	defer s.leave()
+	s.data = nil
+	close(s.closed)
+	return data.Close()
+}
+
+// closeWithEngine keeps a slow backup from delaying an engine that moves to another node.
+func (s *Snapshot) closeWithEngine() {
+	select {
+	case <-s.e.loop.done:
+		_ = s.Close() // the store closes next, and reports what is wrong
+	case <-s.closed:
+	}
+}
 
 // Export returns the records of an organisation, for Import.
-func (s *Snapshot) Export(ctx context.Context, id auth.OrgID) func(add func(key, value []byte) error) error {
+func (s *Snapshot) Export(ctx context.Context, id auth.OrgID) engine.Records {
 	return func(add func(key, value []byte) error) error {
 		for _, kind := range orgKinds {
-			if err := eachIn(ctx, s.data, orgKey(nil, kind, id), func(k parsedKey, v []byte) error { return add(k.whole, v) }); err != nil {
-				return err
+			for from, to := orgKey(nil, kind, id), prefixEnd(orgKey(nil, kind, id)); from != nil; {
+				records, next, err := s.page(ctx, from, to)
+				for i := 0; i < len(records) && err == nil; i++ {
+					err = add(records[i][0], records[i][1])
+				}
+				if err != nil {
+					return err
+				}
+				from = next
 			}
 		}
 		return nil
 	}
 }
 
+const pageBytes = 32 << 10
+
+// page copies about pageBytes of keys and values, and returns the next key, if there is one.
+func (s *Snapshot) page(ctx context.Context, from, to []byte) (records [][2][]byte, next []byte, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.data == nil {
+		return nil, nil, errClosed()
+	}
+	it, err := s.data.NewIterWithContext(ctx, &pebble.IterOptions{LowerBound: from, UpperBound: to})
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { err = errors.Join(err, it.Close(), ctx.Err()) }()
+	size := 0
+	for it.First(); it.Valid(); it.Next() {
+		key := bytes.Clone(it.Key())
+		if size >= pageBytes {
+			return records, key, nil
+		}
+		value, err := it.ValueAndErr()
+		if err == nil {
+			_, err = parseKey(key)
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("key %x: %w", key, err)
+		}
+		records, size = append(records, [2][]byte{key, bytes.Clone(value)}), size+len(key)+len(value)
+	}
+	return records, nil, nil
+}
+
 // Check decrypts every queued and retained message of an organisation, and compares
 // their numbers with the stored counts.
 func (s *Snapshot) Check(ctx context.Context, id auth.OrgID) (queued, retained int64, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.data == nil {
+		return 0, 0, errClosed()
+	}
 	o, err := s.e.org(id)
 	if err != nil {
 		return 0, 0, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/topic"
 )
 
@@ -293,11 +294,22 @@ func (c *client) wantLost() error {
 }
 
 // settle waits until what nobody waits for is done: acknowledgements ride along
-// with whatever is committed next.
+// with whatever their organisation commits next.
 func settle(t *testing.T, e engine.Engine) {
 	t.Helper()
-	c := claim(t, e, sid("settle", "settle"), time.Hour)
-	c.close(0)
+	orgs := []auth.OrgID{"settle"}
+	if q, ok := e.(engine.Queues); ok {
+		orgs = append(orgs, q.QueueOrgs()...)
+	}
+	for _, org := range orgs {
+		c := newClient(t, sid(string(org), "settle"))
+		got, err := e.Claim(context.Background(), engine.Claim{ID: c.id, Expiry: time.Hour, Sink: c})
+		if c.session = got.Session; err == nil {
+			c.close(0)
+		} else if errs.CodeOf(err) != errs.Exhausted {
+			t.Fatal(err)
+		}
+	}
 }
 
 func retained(t *testing.T, e engine.Engine, org, f string) []string {

@@ -200,7 +200,9 @@ func testRetainedQueuedOrder(t *testing.T, s Store) {
 				m := message(t, "a", name, fmt.Sprint(n), byte(1+n%2))
 				m.Retain = n%3 == 0
 				under <- struct{}{}
+				wait.Add(1)
 				pub.session.Publish(context.Background(), m, 0, func(err error) {
+					defer wait.Done()
 					if <-under; err != nil && !errors.Is(err, engine.ErrQueueFull) {
 						t.Errorf("publish: %v", err)
 					}
@@ -308,7 +310,7 @@ func testRetainedQueuedLost(t *testing.T, s Store) {
 			t.Errorf("subscribe: %v", err)
 		}
 		settle(t, e) // it may subscribe, though nobody waits for it
-		publish(t, e, "a", "t/2", "live", 1)
+		publish(t, e, "a", "t/1", "live", 1)
 		if all := next.read(); len(all) == 0 || string(all[len(all)-1].Message.Payload) != "live" {
 			t.Errorf("read %d entries", len(all))
 		}
