@@ -64,7 +64,11 @@ var allowed = map[string]string{
 	"internal/engine":                "std auth mqtt quota topic",
 	"internal/engine/embedded":       "auth damage engine errs mqtt pebblefs quota salvage topic",
 	"internal/engine/enginetest":     "std auth engine errs mqtt quota topic",
+	"internal/engine/remote":         "std auth engine errs quota topic wire",
+	"internal/engine/spread":         "std auth engine engine/remote quota topic",
 	"internal/wire":                  "auth engine errs quota",
+	// engines behind a link, for tests
+	"internal/engine/remote/remotetest": "auth engine engine/embedded engine/enginetest engine/remote nettest",
 	// domain
 	"internal/audit":          "auth errs keyring secret store",
 	"internal/ca":             "std audit auth ca/ocsp errs keyring store userfile",
@@ -138,7 +142,7 @@ var allowed = map[string]string{
 	"internal/registry/idempotency":  "audit auth errs permission registry/access registry/core store",
 	"internal/registry":              "audit auth errs keyring letter permission quota refusal registry/access registry/applications registry/authorities registry/certificates registry/core registry/credentials registry/devices registry/enrolment registry/hostnames registry/idempotency registry/ledger registry/limits registry/locks registry/members registry/networks registry/oauth registry/orgs registry/people registry/records registry/refusals registry/tokens registry/users registry/verify secret store",
 	// faces: they never import each other
-	"internal/broker":           "auth door engine errs mqtt poll quota refusal secret tlstrim topic",
+	"internal/broker":           "auth door engine errs mqtt poll quota refusal secret tlstrim topic wire",
 	"internal/ota":              "artifact auth ca errs manage registry rollout secret store userfile",
 	"internal/api":              "alarm alert artifact artifact/tuf audit auth auth/jwt backup cluster/health backup/archive backup/place bridge ca ca/ocsp edge/link edge/plan edgehub errs fleet history history/prom incident letter manage permission presence queue quota reach reading refusal registry rollout secret series servercert store trace twin usage userfile",
 	"internal/console":          "alarm alert artifact audit auth backup cluster/health bridge ca edge/plan edgehub engine errs fleet history incident latest manage oidc passkey permission presence quota reach refusal registry rollout secret series topic trace usage userfile",

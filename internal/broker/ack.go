@@ -170,11 +170,13 @@ func (c *conn) flushReplies() {
 
 // replyFailed notes why a packet was not served. Before MQTT 5 there is no way
 // to say so but to end the connection, and a missing answer has no other use
-// to anyone either way where the packet is no PUBLISH.
+// to anyone either way where the packet is no PUBLISH. A message that may have been
+// committed gets no answer either: after a refusal the client would send it again
+// under a new identifier, and QoS 2 would deliver it twice.
 func (c *conn) replyFailed(r *reply, err error) {
 	r.code, r.msg = publishCode(err), errs.Message(err)
 	c.noteRefusal(err)
-	if c.version < mqtt.V5 || r.typ == mqtt.PUBREL || r.typ == mqtt.PUBCOMP || errors.Is(err, engine.ErrLost) {
+	if c.version < mqtt.V5 || r.typ == mqtt.PUBREL || r.typ == mqtt.PUBCOMP || errors.Is(err, engine.ErrLost) || engine.InDoubt(err) {
 		e := endingOf(err)
 		e.code = closingCode(r.code)
 		c.end(e) // and so the answer is not sent

@@ -35,13 +35,8 @@ type enhanced struct {
 // an authentication method, in an exchange of AUTH packets before CONNACK. The
 // exchange is bounded by maxSteps, by preConnect and by the time for CONNECT. who is
 // how the door knows the client.
-func (c *conn) authenticate(p *mqtt.Connect, client, who string) (*auth.Grant, error) {
-	username, hasUsername := p.Username.Get()
-	cr := auth.Credentials{
-		ClientID: client, HasUsername: hasUsername, Username: username,
-		HasPassword: p.Password != nil, Password: secret.New(string(p.Password)),
-		Certificate: c.peer.cert, UnknownCertificate: c.peer.unknown, ServerName: c.peer.name, Remote: c.peer.remote,
-	}
+func (c *conn) authenticate(p *mqtt.Connect, who string) (*auth.Grant, error) {
+	cr := c.credentials(p)
 	method, ok := p.Properties.AuthMethod.Get()
 	if !ok {
 		return c.b.cfg.Verifier.Verify(c.ctx, cr)
@@ -69,6 +64,16 @@ func (c *conn) authenticate(p *mqtt.Connect, client, who string) (*auth.Grant, e
 		}
 	}
 	return nil, errTooManySteps
+}
+
+// credentials returns what the client has presented.
+func (c *conn) credentials(p *mqtt.Connect) auth.Credentials {
+	username, hasUsername := p.Username.Get()
+	return auth.Credentials{
+		ClientID: c.name, HasUsername: hasUsername, Username: username,
+		HasPassword: p.Password != nil, Password: secret.New(string(p.Password)),
+		Certificate: c.peer.cert, UnknownCertificate: c.peer.unknown, ServerName: c.peer.name, Remote: c.peer.remote,
+	}
 }
 
 var errTooManySteps = errs.E(errs.Unauthenticated, "the authentication takes too many steps")

@@ -71,7 +71,7 @@ func (b *Broker) awaitCommand(w http.ResponseWriter, r *http.Request) {
 	case err == nil:
 	case errors.Is(err, engine.ErrTakenOver):
 		b.refusedPost(w, r, http.StatusConflict, "another request of this device waits", err)
-	case errors.Is(err, engine.ErrLost):
+	case errors.Is(err, engine.ErrLost) && !engine.InDoubt(err):
 		b.refusedPost(w, r, http.StatusForbidden, "the session of this device has ended", err)
 	default:
 		b.refusedPost(w, r, httpStatus(errs.CodeOf(err)), errs.Message(err), err)
@@ -207,6 +207,12 @@ func (b *Broker) deliverAwaited(w http.ResponseWriter, r *http.Request, a awaite
 	last := false
 	for {
 		entries, err := a.sess.Read(r.Context(), 0, make([]engine.Entry, 0, 1))
+		if errors.Is(err, engine.ErrLost) {
+			select {
+			case err = <-a.sink.lost: // says whether it was taken over, dropped or moved
+			case <-time.After(lookAgain):
+			}
+		}
 		if err != nil {
 			return err
 		}

@@ -15,7 +15,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"net"
@@ -83,6 +82,14 @@ type Config struct {
 	Gone func(auth.Principal)
 	// Restored returns the value of mqtt.RestoredProperty. nil: clients get none.
 	Restored func(auth.OrgID) string
+
+	// Owner connects to ServeHandover of the broker that serves an organisation. If it is
+	// nil or returns no connection, the client is served here. An error refuses the client
+	// with Server unavailable and the error's public message.
+	Owner func(context.Context, auth.OrgID) (net.Conn, error)
+	// Local reports whether an organisation is served here, without blocking; nil: all
+	// are. If it is set, Adopt recovers wills instead of Serve.
+	Local func(auth.OrgID) bool
 }
 
 // preConnect bounds the bytes of a CONNECT, which come from a stranger: a will of
@@ -103,6 +110,10 @@ type Broker struct {
 	changes atomic.Uint64       // changes of grants seen so far
 	round   atomic.Uint32       // counts calls of Retell
 
+	watching   atomic.Bool   // changes of grants are being followed
+	chores     sync.Map      // *chore by key; see insist
+	choreTurns chan struct{} // holds one for each running chore
+
 	observed     atomic.Int32  // how many observers there are
 	watchedSoFar atomic.Uint64 // connections that were observed
 
@@ -112,17 +123,19 @@ type Broker struct {
 	stopLife  context.CancelFunc
 	wg        sync.WaitGroup // everything that runs
 
-	mu        sync.Mutex // guards the fields below
-	started   bool
-	draining  bool
-	listeners map[net.Listener]struct{}
-	peers     map[*peer]struct{}
-	conns     map[*conn]struct{}
-	sessions  map[engine.SessionID]*conn
-	tenants   map[auth.OrgID]*tenant
-	wills     map[engine.SessionID]*delayedWill
-	farewells chan struct{} // holds one for each polled connection that ends
-	observers []*Observer   // replaced, never changed
+	mu         sync.Mutex // guards the fields below
+	started    bool
+	draining   bool
+	listeners  map[net.Listener]struct{}
+	peers      map[*peer]struct{}
+	conns      map[*conn]struct{}
+	sessions   map[engine.SessionID]*conn
+	tenants    map[auth.OrgID]*tenant
+	wills      map[engine.SessionID]*delayedWill
+	relays     map[*conn]auth.OrgID // handed over to their owners
+	recoveries map[*sessionSet]bool // see touch
+	farewells  chan struct{}        // holds one for each polled connection that ends
+	observers  []*Observer          // replaced, never changed
 }
 
 // New returns a Broker. It does no I/O; Serve starts it.
@@ -143,13 +156,16 @@ func New(cfg Config) (*Broker, error) {
 			ConnectTimeout: cfg.ConnectTimeout, QueueTimeout: cfg.QueueTimeout,
 			Address: cfg.Address, Log: cfg.Log,
 		}),
-		listeners: map[net.Listener]struct{}{},
-		peers:     map[*peer]struct{}{},
-		conns:     map[*conn]struct{}{},
-		sessions:  map[engine.SessionID]*conn{},
-		tenants:   map[auth.OrgID]*tenant{},
-		wills:     map[engine.SessionID]*delayedWill{},
-		farewells: make(chan struct{}, maxFarewells),
+		listeners:  map[net.Listener]struct{}{},
+		peers:      map[*peer]struct{}{},
+		conns:      map[*conn]struct{}{},
+		sessions:   map[engine.SessionID]*conn{},
+		tenants:    map[auth.OrgID]*tenant{},
+		wills:      map[engine.SessionID]*delayedWill{},
+		relays:     map[*conn]auth.OrgID{},
+		recoveries: map[*sessionSet]bool{},
+		choreTurns: make(chan struct{}, maxChores),
+		farewells:  make(chan struct{}, maxFarewells),
 	}
 	b.watch, b.stopWatch = context.WithCancel(context.Background())
 	b.life, b.stopLife = context.WithCancel(context.Background())
@@ -214,10 +230,13 @@ func (b *Broker) start(ln net.Listener) error {
 	if !first {
 		return nil
 	}
-	if err := b.recoverWills(b.watch); err != nil {
-		return fmt.Errorf("recover wills: %w", err)
+	if b.cfg.Local == nil {
+		if err := b.adoptWills(b.watch, b.cfg.Engine); err != nil {
+			return err
+		}
 	}
 	seq := b.cfg.Verifier.Changes(b.watch) // before anybody is let in
+	b.watching.Store(true)
 	b.spawn(func() { b.watchChanges(seq) })
 	b.spawn(func() {
 		if err := b.http.Serve(b.web); err != nil && !errors.Is(err, http.ErrServerClosed) {

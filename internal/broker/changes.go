@@ -64,39 +64,10 @@ func (b *Broker) changed(ch auth.Change) {
 	p := ch.Principal
 	b.renew(b.covered(p))
 	// The principal may be gone together with the sessions that nobody holds now.
-	ctx, cancel := context.WithTimeout(b.life, renewTimeout)
-	defer cancel()
-	_, err := b.cfg.Verifier.Renew(ctx, auth.Ref{Principal: p})
-	if err != nil && errs.CodeOf(err) == errs.NotFound {
-		b.drop(p)
+	// In a cluster a commit can take seconds, and the next revocation must not wait for it.
+	if b.cfg.Local != nil || b.dropIfGone(b.life, p) != nil {
+		b.insist(p, "drop the sessions of "+p.String(), func(ctx context.Context) error { return b.dropIfGone(ctx, p) })
 	}
-}
-
-// drop ends everything that the engine keeps of a principal that is gone.
-func (b *Broker) drop(p auth.Principal) {
-	if p.Kind == auth.AnyKind {
-		b.cfg.LimitLog.Forget(string(p.Org))
-	}
-	if b.cfg.Gone != nil {
-		b.cfg.Gone(p)
-	}
-	ctx, cancel := context.WithTimeout(b.life, 10*time.Second)
-	defer cancel()
-	if err := b.forgetAll(ctx, p); err != nil {
-		b.log.Error("sessions were not dropped", "principal", p.String(), "err", err)
-	}
-}
-
-// forgetAll ends everything that is kept of a principal.
-func (b *Broker) forgetAll(ctx context.Context, p auth.Principal) error {
-	b.mu.Lock()
-	for id := range b.wills {
-		if p.Covers(id.Owner) {
-			b.removeWill(id)
-		}
-	}
-	b.mu.Unlock()
-	return b.cfg.Engine.Drop(ctx, p)
 }
 
 // renewAll renews every connection.

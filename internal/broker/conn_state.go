@@ -28,11 +28,12 @@ type terms struct {
 
 // hold is the session that a connection holds. It is set by connect.
 type hold struct {
-	id     engine.SessionID
-	sess   engine.Session
-	expiry time.Duration // changed by the reader at DISCONNECT
-	will   *engine.Will
-	ended  atomic.Bool // the engine has ended the session: the will is ours
+	id       engine.SessionID
+	sess     engine.Session
+	expiry   time.Duration // changed by the reader at DISCONNECT
+	will     *engine.Will
+	ended    atomic.Bool // the engine has ended the session: the will is ours
+	released atomic.Bool // by Release: the will stays in the engine
 }
 
 // standing is whom a connection belongs to and what it may do.

@@ -117,12 +117,7 @@ func (c *conn) admitClient(p *mqtt.Connect) error {
 	}
 	c.name = client
 	seen := c.b.changes.Load()
-	who := client + "\x00" + p.Username.Or("")
-	if err := c.peer.mayTry(c.ctx, who, func(d time.Duration) { c.alive.Reset(d + c.b.cfg.ConnectTimeout) }); err != nil {
-		return err
-	}
-	grant, err := c.authenticate(p, client, who)
-	c.peer.judge(who, err)
+	grant, err := c.identify(p)
 	if err != nil {
 		return err
 	}
@@ -146,6 +141,24 @@ func (c *conn) admitClient(p *mqtt.Connect) error {
 		c.setGrant(grant, seen)
 	}
 	return protocolError(mqtt.ServerBusy, "what the client may do changes too often")
+}
+
+// identify returns the grant of a client that is to be served here. One that was handed
+// over to us is never handed on.
+func (c *conn) identify(p *mqtt.Connect) (*auth.Grant, error) {
+	if h := c.peer.handed; h != nil {
+		return c.resume(p, h)
+	}
+	who := c.name + "\x00" + p.Username.Or("")
+	if err := c.peer.mayTry(c.ctx, who, func(d time.Duration) { c.alive.Reset(d + c.b.cfg.ConnectTimeout) }); err != nil {
+		return nil, err
+	}
+	grant, err := c.authenticate(p, who)
+	c.peer.judge(who, err)
+	if err != nil {
+		return nil, err
+	}
+	return grant, c.handOver(p, grant.Ref())
 }
 
 // clientID returns the client identifier, or a new one if there is none.

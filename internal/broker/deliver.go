@@ -39,6 +39,8 @@ func (c *conn) Lost(why error) {
 	case errors.Is(why, engine.ErrEnded):
 		e = ending{code: mqtt.QuotaExceeded, msg: errs.Message(why), urgent: true}
 		c.ended.Store(true)
+	case engine.InDoubt(why): // the engine has closed or moved
+		e = endAway(why)
 	case errors.Is(why, engine.ErrDropped): // nobody took over: clients would stay away
 		e.code = mqtt.AdministrativeAction
 	}

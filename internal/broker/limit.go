@@ -181,16 +181,29 @@ func (c *conn) holdLimits(g *auth.Grant, seen uint64) {
 }
 
 // limitOrg tells the engine what holds for an organisation, if it does not know.
-// It does not if there were changes since seen, which may be of these limits:
-// who is told of the change has newer ones.
-func (b *Broker) limitOrg(t *tenant, limits quota.Limits, seen uint64) {
+// It reports false instead if there were changes since seen, which may be of these
+// limits: whoever handles the change has newer ones.
+func (b *Broker) limitOrg(t *tenant, limits quota.Limits, seen uint64) bool {
 	t.telling.Lock()
 	defer t.telling.Unlock()
-	if t.told == limits || b.changes.Load() != seen {
-		return
+	if t.told == limits {
+		return true
 	}
-	t.told = limits
+	if b.changes.Load() != seen {
+		return false
+	}
+	if b.owns(t.org) { // a remote engine can be replaced without our knowing
+		t.told = limits
+	}
 	b.cfg.Engine.Limit(t.org, limits)
+	return true
+}
+
+// forgetTold makes the next limitOrg reach the engine, which may be a new one.
+func (t *tenant) forgetTold() {
+	t.telling.Lock()
+	defer t.telling.Unlock()
+	t.told = quota.Limits{}
 }
 
 // limitsChanged has every client obey the limits of its organisation, or of its

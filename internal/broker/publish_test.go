@@ -92,6 +92,7 @@ func TestEngineRefuses(t *testing.T) {
 			errs.E(errs.Exhausted, "too many"):            mqtt.QuotaExceeded,
 			errs.E(errs.Unavailable, "not now"):           mqtt.ImplementationSpecificError,
 			errors.New("disk on fire"):                    mqtt.UnspecifiedError,
+			engine.ErrClosed:                              mqtt.UnspecifiedError,
 			fmt.Errorf("publish: %w", engine.ErrFailed):   mqtt.UnspecifiedError,
 			fmt.Errorf("publish: %w", engine.ErrDiskFull): mqtt.QuotaExceeded,
 		} {
@@ -108,6 +109,10 @@ func TestEngineRefuses(t *testing.T) {
 						}
 						t.Errorf("%v: got %T", err, p)
 					}
+					continue
+				}
+				if errors.Is(err, engine.ErrFailed) || errors.Is(err, engine.ErrClosed) {
+					expect[*mqtt.Disconnect](c) // it may yet be committed, so it is not refused
 					continue
 				}
 				a := expect[*mqtt.Ack](c)

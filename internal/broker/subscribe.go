@@ -191,6 +191,9 @@ func (c *conn) subscribeAll(p *mqtt.Subscribe, ack *mqtt.Suback) ([]retainedJob,
 		if c.ctx.Err() != nil {
 			return nil, errEnded
 		}
+		if engine.InDoubt(err) {
+			return nil, err // the subscriptions may exist, so they cannot be refused
+		}
 		if became != nil {
 			return nil, err // it must not look as if there were no retained messages
 		}

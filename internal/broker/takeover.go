@@ -70,6 +70,7 @@ func (b *Broker) forget(c *conn) {
 		return
 	}
 	delete(b.sessions, c.id)
+	b.touch(c.id)
 	c.tenant.leave(c)
 }
 
@@ -92,13 +93,16 @@ func (b *Broker) covered(p auth.Principal) []*conn {
 // here [MQTT-3.1.3-9].
 func (b *Broker) claim(ctx context.Context, k engine.Claim) (engine.Claimed, error) {
 	old := b.withdrawWill(k.ID)
-	if old != nil && k.Clean {
-		b.publishWill(ctx, old)
-		old = nil
+	if old != nil && k.Clean && !old.settled {
+		old.settled = b.publishWillOnce(ctx, old.will) // the claim drops it
+	}
+	// The connection has entered, so if the organisation leaves after this, Release ends it.
+	if !b.owns(k.ID.Owner.Org) {
+		return engine.Claimed{}, errMoved
 	}
 	claimed, err := b.cfg.Engine.Claim(ctx, k)
 	if err != nil && old != nil {
-		b.scheduleWill(old)
+		b.schedule(old)
 	}
 	return claimed, err
 }
