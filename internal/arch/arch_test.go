@@ -143,6 +143,8 @@ var allowed = map[string]string{
 	"internal/registry":              "audit auth errs keyring letter permission quota refusal registry/access registry/applications registry/authorities registry/certificates registry/core registry/credentials registry/devices registry/enrolment registry/hostnames registry/idempotency registry/ledger registry/limits registry/locks registry/members registry/networks registry/oauth registry/orgs registry/people registry/records registry/refusals registry/tokens registry/users registry/verify secret store",
 	// faces: they never import each other
 	"internal/broker":           "auth door engine errs mqtt poll quota refusal secret tlstrim topic wire",
+	"internal/frontlink":        "auth broker engine errs keyring keyring/lend mqtt quota refusal secret topic wire",
+	"internal/keyring/lend":     "auth keyring wire",
 	"internal/ota":              "artifact auth ca errs manage registry rollout secret store userfile",
 	"internal/api":              "alarm alert artifact artifact/tuf audit auth auth/jwt backup cluster/health backup/archive backup/place bridge ca ca/ocsp edge/link edge/plan edgehub errs fleet history history/prom incident letter manage permission presence queue quota reach reading refusal registry rollout secret series servercert store trace twin usage userfile",
 	"internal/console":          "alarm alert artifact audit auth backup cluster/health bridge ca edge/plan edgehub engine errs fleet history incident latest manage oidc passkey permission presence quota reach refusal registry rollout secret series topic trace usage userfile",
@@ -163,7 +165,7 @@ var allowed = map[string]string{
 	"internal/edge/panel":       "edge/link errs secret",
 	"internal/edge/sources":     "",
 	// the whole
-	"internal/node":   "activity alarm alert alert/mail alert/webhook api artifact artifact/blob audit auth backup backup/place bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door edge/link edgehub engine engine/embedded errs fetch fleet history home incident keyring latest letter manage monitor oidc ota outlet permission presence queue quickstart quota reach refusal registry reserve rollout rpc salvage secret series servercert span store store/postgres store/sqlite tlstrim trace twin usage userfile",
+	"internal/node":   "activity alarm alert alert/mail alert/webhook api artifact artifact/blob audit auth backup backup/place bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door edge/link edgehub engine engine/embedded errs fetch fleet frontlink history home incident keyring latest letter manage monitor oidc ota outlet permission presence queue quickstart quota reach refusal registry reserve rollout rpc salvage secret series servercert span store store/postgres store/sqlite tlstrim trace twin usage userfile",
 	"cmd/keepmq-edge": "edge/command",
 	"internal/doctor": "config damage errs node",
 	"internal/cli":    "artifact artifact/pull artifact/tuf audit backup backup/archive backup/place ca client config devicelist doctor edge edge/command edge/link edge/tunnel errs incident mosquitto mqtt node reach reading rollout rpc secret topic userfile",

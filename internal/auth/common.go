@@ -25,12 +25,12 @@ func NewCommon(roots []string, rules []Rule, guarded []topic.Filter) *Common {
 
 // An own part is that of a client with a Common.
 type own struct {
-	roots []string
-	part  string // ends with "/", and so is not the beginning of another's; "/": there is none
+	common *Common
+	part   string // ends with "/", and so is not the beginning of another's; "/": there is none
 }
 
 func (c *Common) own(part string) own {
-	return own{c.roots, strings.TrimSuffix(part, "/") + "/"}
+	return own{c, strings.TrimSuffix(part, "/") + "/"}
 }
 
 // has reports whether a topic or filter of the organisation is one of the client's own.
@@ -41,7 +41,7 @@ func (o own) has(s string) bool {
 
 // split cuts the root off a topic or filter. There may be none.
 func (o own) split(s string) (root, rest string) {
-	for _, r := range o.roots {
+	for _, r := range o.common.roots {
 		if strings.HasPrefix(s, r) {
 			return r, s[len(r):]
 		}

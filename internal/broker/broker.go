@@ -41,6 +41,9 @@ type Config struct {
 	// auth.ErrUnknownAuthority the client goes on as if it had shown none. Required. The
 	// broker sets the rest itself.
 	TLS func() *tls.Config
+	// Lease returns why the grants in use cannot be trusted at the moment, or nil. It is
+	// asked before each message is taken or sent, so it must be fast. nil: they always can.
+	Lease func() error
 	// Guard looks at messages on topics that a grant says are guarded. nil: such
 	// messages are refused.
 	Guard Guard

@@ -97,7 +97,7 @@ func (c *conn) drainLocked() {
 		*k = copied{}
 		n++
 	}
-	if o.pending = o.pending[n:]; len(o.pending) == 0 {
+	if o.pending = o.pending[min(n, len(o.pending)):]; len(o.pending) == 0 { // an end empties it
 		o.pending = nil
 	}
 	c.kickLocked()
@@ -127,6 +127,9 @@ func (c *conn) freeIDLocked() uint16 {
 // writeLocked appends one PUBLISH. It reports false if the client must not or
 // cannot have the message, which is then done with.
 func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup bool) bool {
+	if err := c.b.lease(); err != nil {
+		c.endLocked(c.unleased(err))
+	}
 	if c.out.end != nil {
 		return false // nothing follows a DISCONNECT
 	}
@@ -270,7 +273,7 @@ func (c *conn) sendEntryLocked(e *engine.Entry) (sent, ok bool) {
 		return true, true
 	}
 	if !c.writeLocked(e.Message, &e.Delivery, id, e.Sent) {
-		return false, true
+		return false, o.end == nil // after a lapsed lease it stays in the queue
 	}
 	o.inflight.put(id, outgoing{e.Offset, e.Delivery.QoS, false})
 	return true, true

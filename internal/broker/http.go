@@ -268,6 +268,9 @@ func (b *Broker) postAs(w http.ResponseWriter, r *http.Request, grant *auth.Gran
 // present returns the grant that a client without a connection has now, which
 // had another when so many changes were seen.
 func (b *Broker) present(ctx context.Context, grant *auth.Grant, seen uint64) (*auth.Grant, uint64, error) {
+	if err := b.lease(); err != nil {
+		return nil, seen, err
+	}
 	const attempts = 1000
 	for range attempts {
 		now := b.changes.Load()

@@ -214,6 +214,10 @@ func (c *conn) accept(p *mqtt.Publish) (r *reply, again bool, err error) {
 // message turns a PUBLISH that is allowed into a message of the organisation, in
 // work. handed is to be called when the engine has been given it.
 func (c *conn) message(grant *auth.Grant, p *mqtt.Publish, size int) (handed func(), err error) {
+	if err := c.b.lease(); err != nil {
+		c.end(c.unleased(err))
+		return nil, err
+	}
 	limits := c.limits.Load()
 	n := c.resolve(grant, limits, p.Topic)
 	c.compose(&n, p)

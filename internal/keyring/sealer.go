@@ -47,6 +47,8 @@ var errSealed = errors.New("sealed data cannot be opened: it was changed, or its
 // any goroutine.
 type Sealer struct {
 	org     auth.OrgID
+	format  byte                                            // of what it seals: messageFormat, or a Scope
+	older   func(sealed, additional []byte) ([]byte, error) // see ScopedSealer
 	salt    [saltSize]byte
 	own     cipher.AEAD
 	counter atomic.Uint64
@@ -54,12 +56,13 @@ type Sealer struct {
 
 	others atomic.Pointer[map[[saltSize]byte]cipher.AEAD] // of former starts; replaced, never changed
 
-	mu  sync.Mutex // guards key, and replacing others
-	key []byte     // the organisation's data key; nil once it was deleted
+	mu     sync.Mutex // guards the fields below, and replacing others
+	key    []byte     // the organisation's data key; nil once it was deleted
+	scoped map[Scope]*Sealer
 }
 
 func newSealer(org auth.OrgID, key []byte) (*Sealer, error) {
-	s := &Sealer{org: org, key: key}
+	s := &Sealer{org: org, key: key, format: messageFormat}
 	if _, err := rand.Read(s.salt[:]); err != nil {
 		return nil, err
 	}
@@ -88,7 +91,7 @@ func messageKey(key []byte, org auth.OrgID, salt [saltSize]byte) (cipher.AEAD, e
 // after the organisation's key was deleted cannot be opened by anybody.
 func (s *Sealer) Seal(dst, plaintext, additional []byte) []byte {
 	start := len(dst)
-	dst = append(dst, messageFormat)
+	dst = append(dst, s.format)
 	dst = append(dst, s.salt[:]...)
 	dst = binary.BigEndian.AppendUint64(dst, s.counter.Add(1))
 	return s.own.Seal(dst, dst[start+nonceStart:start+headerSize], plaintext, additional)
@@ -97,8 +100,11 @@ func (s *Sealer) Seal(dst, plaintext, additional []byte) []byte {
 // Open appends to dst the plaintext of what a Sealer of the same organisation
 // has sealed with the same additional data, in this process or an earlier one.
 func (s *Sealer) Open(dst, sealed, additional []byte) ([]byte, error) {
-	if len(sealed) < Overhead || sealed[0] != messageFormat || s.gone.Load() {
+	if len(sealed) < Overhead || s.gone.Load() {
 		return nil, errSealed
+	}
+	if sealed[0] != s.format {
+		return s.openOther(dst, sealed, additional)
 	}
 	salt := [saltSize]byte(sealed[1 : 1+saltSize])
 	key, known := s.own, true
@@ -153,5 +159,8 @@ func (s *Sealer) shred() {
 	defer s.mu.Unlock()
 	clear(s.key)
 	s.key = nil
+	for _, scoped := range s.scoped {
+		scoped.shred()
+	}
 	s.others.Store(&map[[saltSize]byte]cipher.AEAD{})
 }

@@ -1,18 +1,30 @@
 package node
 
-import "net"
+import (
+	"cmp"
+	"net"
+)
 
 // Listening returns the addresses to which the MQTT and HTTPS ports are bound.
 func (n *Node) Listening() (mqtt, https net.Addr) {
-	return n.mqttListener.Addr(), n.httpsListener.Addr()
+	return n.mqttAddr(), n.httpsListener.Addr()
 }
 
 // DeviceHost returns the host that devices connect to: the domain or, while that is
 // localhost, an address that other machines can reach, if there is one.
-func (n *Node) DeviceHost() string { return n.hostOf(n.mqttListener) }
+func (n *Node) DeviceHost() string { return n.hostOf(n.mqttAddr()) }
 
-func (n *Node) hostOf(l net.Listener) string {
-	bound, ok := l.Addr().(*net.TCPAddr)
+// mqttAddr returns where MQTT is served. Of a front, only the configuration tells the host.
+func (n *Node) mqttAddr() net.Addr {
+	if n.placed == nil {
+		return n.mqttListener.Addr()
+	}
+	host, _, _ := net.SplitHostPort(n.config.MQTT.Listen)
+	return &net.TCPAddr{IP: net.ParseIP(cmp.Or(host, "::")), Port: n.MQTTPort()}
+}
+
+func (n *Node) hostOf(a net.Addr) string {
+	bound, ok := a.(*net.TCPAddr)
 	if !ok || n.Host() != "localhost" {
 		return n.Host()
 	}

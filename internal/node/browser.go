@@ -3,8 +3,14 @@ package node
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
+	"maps"
 	"net"
 	"net/http"
+	"net/http/httputil"
+	"net/netip"
+	"net/url"
+	"strings"
 )
 
 type connKey struct{}
@@ -21,5 +27,25 @@ func (n *Node) browserMQTT(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "a WebSocket needs HTTP/1.1", http.StatusHTTPVersionNotSupported)
 		return
 	}
-	n.broker.ServeWebSocket(w, r, nc)
+	if n.fronts == nil {
+		n.ownBroker.ServeWebSocket(w, r, nc)
+		return
+	}
+	browser, _ := netip.ParseAddrPort(r.RemoteAddr)
+	transport := &http.Transport{DialContext: n.dialFront(browser), TLSClientConfig: n.ownTLS("http/1.1"), TLSHandshakeTimeout: helloTime}
+	defer transport.CloseIdleConnections()
+	proxy := httputil.ReverseProxy{Transport: transport, ErrorLog: n.https.ErrorLog, Rewrite: func(p *httputil.ProxyRequest) {
+		p.Out.URL = &url.URL{Scheme: "https", Host: "broker", Path: "/mqtt"}
+		// The broker must not see the person's session.
+		maps.DeleteFunc(p.Out.Header, func(name string, _ []string) bool {
+			return name != "Connection" && name != "Upgrade" && !strings.HasPrefix(name, "Sec-Websocket-")
+		})
+	}}
+	proxy.ModifyResponse = func(answer *http.Response) error { // nor put content on the console's origin
+		if answer.Header.Del("Set-Cookie"); answer.StatusCode != http.StatusSwitchingProtocols {
+			return fmt.Errorf("the broker answered %s", answer.Status)
+		}
+		return nil
+	}
+	proxy.ServeHTTP(w, r)
 }

@@ -30,7 +30,11 @@ func (n *Node) names() (hosts []string, ips []net.IP) {
 		hosts = append(hosts, host)
 	}
 	ips = []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
-	for _, name := range n.config.Names {
+	more := n.config.Names
+	if p := n.placed; p != nil && p.names != nil {
+		more = slices.Concat(more, p.names())
+	}
+	for _, name := range more {
 		if ip := net.ParseIP(name); ip != nil {
 			ips = append(ips, ip)
 		} else {
@@ -126,7 +130,7 @@ func (a rollover) Retire(ctx context.Context, by audit.Event, serial string) err
 // authority.
 func (n *Node) openCertificates(ctx context.Context) (err error) {
 	t := n.config.TLS
-	c := servercert.Config{CertificateFile: t.Certificate, KeyFile: t.Key, DB: n.db, Ring: n.ring, Log: n.log, Organisations: n.registry.ShownCertificates}
+	c := servercert.Config{CertificateFile: t.Certificate, KeyFile: t.Key, DB: n.db, Ring: n.ring, Log: n.log, Organisations: n.registry.ShownCertificates, Chosen: n.reconfigure}
 	if a := t.ACME; a.Directory != "" {
 		c.ACME = &servercert.ACME{Directory: a.Directory, Names: a.Names, Email: a.Email, KeyID: a.EABKeyID}
 		if c.ACME.Roots, err = authorities("tls.acme.ca", a.CA); err != nil {
@@ -169,6 +173,13 @@ func (n *Node) keepCertificate(ctx context.Context) {
 // tlsConfig is what both ports speak. A client certificate is asked for and,
 // if there is one, must be ours. names says whose; nil: that is not told.
 func (n *Node) tlsConfig(t *tickets, names *x509.CertPool, protocols ...string) *tls.Config {
+	c := serverTLS(t, n.certificates.Get, n.verifyClient)
+	c.ClientCAs, c.NextProtos = names, protocols
+	return c
+}
+
+// serverTLS is what all public ports have in common.
+func serverTLS(t *tickets, get func(*tls.ClientHelloInfo) (*tls.Certificate, error), verify func(tls.ConnectionState) error) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		CipherSuites: []uint16{ // of TLS 1.2: forward secrecy and authenticated encryption only
@@ -177,11 +188,9 @@ func (n *Node) tlsConfig(t *tickets, names *x509.CertPool, protocols ...string) 
 			tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
 			tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 		},
-		GetCertificate:   n.certificates.Get,
+		GetCertificate:   get,
 		ClientAuth:       tls.RequestClientCert,
-		ClientCAs:        names,
-		VerifyConnection: n.verifyClient,
-		NextProtos:       protocols,
+		VerifyConnection: verify,
 		WrapSession:      t.wrap,
 		UnwrapSession:    t.unwrap,
 	}
@@ -192,7 +201,7 @@ func (n *Node) tlsConfig(t *tickets, names *x509.CertPool, protocols ...string) 
 func (n *Node) reached() console.Server {
 	at := console.Server{Host: n.DeviceHost(), MQTTPort: n.MQTTPort(), URL: n.URL(), Authority: n.ca.RootPEM()}
 	if n.config.HTTPS.URL == "" {
-		at.URL = "https://" + net.JoinHostPort(n.hostOf(n.httpsListener), strconv.Itoa(n.HTTPSPort()))
+		at.URL = "https://" + net.JoinHostPort(n.hostOf(n.httpsListener.Addr()), strconv.Itoa(n.HTTPSPort()))
 	}
 	if anchor, own := n.certificates.Trust(at.Host); !own {
 		at.Authority = anchor

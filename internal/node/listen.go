@@ -29,18 +29,7 @@ func listen(ctx context.Context, key, address string, conf *tls.Config, most int
 	return tls.NewListener(ln, conf), nil
 }
 
-// listenShared is listen for a port that the console shares with MQTT, each with its own
-// settings of TLS.
-func listenShared(ctx context.Context, key, address string, https, mqtt *tls.Config, most int) (p *sharedPort, forHTTPS, forMQTT net.Listener, err error) {
-	ln, err := socket(ctx, key, address, most)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	p = share(ln)
-	return p, tls.NewListener(p.https, https), tls.NewListener(p.mqtt, mqtt), nil
-}
-
-// socket opens a socket, which speaks TLS once listen or listenShared has it.
+// socket opens a socket, on which the caller must speak TLS.
 func socket(ctx context.Context, key, address string, most int) (net.Listener, error) {
 	lc := net.ListenConfig{KeepAliveConfig: silence}
 	if watch != nil {

@@ -59,8 +59,13 @@ func (n *Node) noteDisconnect(d broker.Disconnect) {
 		e.Reason = d.Code.String()
 	}
 	n.presence.Note(e)
-	n.noteActivity(d.Connect, activity.Event{Kind: activity.Disconnect, Sent: d.Read.Messages, Received: d.Written.Messages})
+	n.noteEnd(d)
 	n.monitor.Note(eventOf(monitor.Disconnected, d))
+}
+
+// noteEnd records the end of a connection in the activity log.
+func (n *Node) noteEnd(d broker.Disconnect) {
+	n.noteActivity(d.Connect, activity.Event{Kind: activity.Disconnect, Sent: d.Read.Messages, Received: d.Written.Messages})
 }
 
 // noteFailed has applications told that a client was refused.

@@ -8,9 +8,9 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"log/slog"
 	"net"
@@ -19,8 +19,6 @@ import (
 	"strconv"
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/keepmq/keepmq/internal/activity"
 	"github.com/keepmq/keepmq/internal/alarm"
@@ -40,13 +38,12 @@ import (
 	"github.com/keepmq/keepmq/internal/config"
 	"github.com/keepmq/keepmq/internal/console"
 	"github.com/keepmq/keepmq/internal/country"
-	"github.com/keepmq/keepmq/internal/door"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edgehub"
 	"github.com/keepmq/keepmq/internal/engine"
-	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/fleet"
+	"github.com/keepmq/keepmq/internal/frontlink"
 	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/home"
 	"github.com/keepmq/keepmq/internal/incident"
@@ -79,7 +76,8 @@ const drainTime = 20 * time.Second
 type Node struct {
 	config config.Config
 	log    *slog.Logger
-	room   []byte // see headroom
+	room   []byte     // see headroom
+	placed *placement // nil: standalone
 
 	folder    *folder
 	db        store.DB
@@ -90,8 +88,11 @@ type Node struct {
 	token     *token.Token // with keys of the authority; nil: there is none
 	link      *rpc.Link    // to the authority, if that is another process
 	registry  *registry.Registry
-	engine    *embedded.Engine
-	broker    *broker.Broker
+	engine    engine.Managed
+	ownEngine io.Closer // engine, unless it is placed
+	broker    brokers   // ownBroker or fronts; the other one is nil
+	ownBroker *broker.Broker
+	fronts    *frontlink.Hub
 	homes     *home.Keeper
 	bridges   *bridge.Service
 	manage    *manage.Service
@@ -140,9 +141,20 @@ type Node struct {
 
 // Open builds everything in the data folder that c names, and opens the two
 // ports. version is the program's. It does not serve yet.
-func Open(ctx context.Context, c config.Config, version string, log *slog.Logger) (_ *Node, err error) {
-	n := &Node{room: make([]byte, headroom), config: c, log: log, limitLog: quota.NewLog(nil), stopping: make(chan struct{})}
-	growsAt()
+func Open(ctx context.Context, c config.Config, version string, log *slog.Logger) (*Node, error) {
+	return openControl(ctx, c, version, log, nil)
+}
+
+// openControl is Open. With a placement it builds no broker or engine: fronts link
+// through serveFront instead.
+func openControl(ctx context.Context, c config.Config, version string, log *slog.Logger, p *placement) (_ *Node, err error) {
+	n := &Node{placed: p, config: c, log: log, limitLog: quota.NewLog(nil), stopping: make(chan struct{})}
+	if p == nil {
+		n.room = make([]byte, headroom)
+		growsAt()
+	} else {
+		n.httpsListener = p.https // so that Close closes it after a failure too
+	}
 	n.mqttTickets.purpose, n.httpsTickets.purpose = "mqtt", "https"
 	defer func() {
 		if err != nil {
@@ -164,21 +176,7 @@ func Open(ctx context.Context, c config.Config, version string, log *slog.Logger
 	if err := n.openFaces(version); err != nil {
 		return nil, err
 	}
-	if n.mqttListener, err = listen(ctx, "mqtt.listen", c.MQTT.Listen, n.broker.TLS(), 0); err != nil {
-		return nil, err
-	}
-	names, err := n.ca.ClientNames()
-	if err != nil {
-		return nil, err
-	}
-	https := n.tlsConfig(&n.httpsTickets, names, n.certificates.Protocols("h2", "http/1.1")...)
-	https.VerifyConnection = n.ca.VerifyRenewal // what is presented there is renewed, and nothing else
-	if c.HTTPS.MQTT {
-		n.shared, n.httpsListener, n.mqttToo, err = listenShared(ctx, "https.listen", c.HTTPS.Listen, https, n.broker.TLS(), maxHTTPS())
-	} else {
-		n.httpsListener, err = listen(ctx, "https.listen", c.HTTPS.Listen, https, maxHTTPS())
-	}
-	if err != nil {
+	if err := n.openPorts(ctx); err != nil {
 		return nil, err
 	}
 	// Last, so that nothing can fail between making the first secrets and
@@ -194,7 +192,9 @@ func Open(ctx context.Context, c config.Config, version string, log *slog.Logger
 
 // openOffline loads all that is stored. It needs no network, except to reach PostgreSQL.
 func (n *Node) openOffline(ctx context.Context) (err error) {
-	if n.folder, err = openFolder(n.config.Data); err != nil {
+	if n.placed != nil {
+		n.folder = n.placed.folder
+	} else if n.folder, err = openFolder(n.config.Data); err != nil {
 		return err
 	}
 	if !n.folder.lacks(restoreMark) {
@@ -207,27 +207,6 @@ func (n *Node) openOffline(ctx context.Context) (err error) {
 		return err
 	}
 	return n.openCertificates(ctx)
-}
-
-// maxConnections is how many clients may be connected: eight of ten files, so
-// that enough is left for HTTPS and for what is kept.
-func (n *Node) maxConnections() int {
-	if n.config.MQTT.MaxConnections > 0 {
-		return n.config.MQTT.MaxConnections
-	}
-	return max(files()*8/10, 64)
-}
-
-// maxHTTPS is how many connections the console and the API may have.
-func maxHTTPS() int { return max(files()/10, 32) }
-
-// files returns how many files the process may open.
-func files() int {
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
-		return 1024
-	}
-	return int(min(limit.Cur, 1<<30))
 }
 
 // openState opens what is kept: SQL state, keys, authorities, messages.
@@ -292,7 +271,6 @@ func (n *Node) openState(ctx context.Context) (err error) {
 
 // openFaces builds what clients and people talk to.
 func (n *Node) openFaces(version string) (err error) {
-	m := n.config.MQTT
 	n.homes = home.New(home.Config{Engine: n.engine, Log: n.log, Orgs: n.registry.Homes})
 	n.manage = manage.New(manage.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Log: n.log})
 	n.presence = presence.New(presence.Config{DB: n.db, Registry: n.registry, Log: n.log,
@@ -306,35 +284,7 @@ func (n *Node) openFaces(version string) (err error) {
 	n.fleet = fleet.New(fleet.Config{DB: n.db, Registry: n.registry, Presence: n.presence, Manage: n.manage, Latest: n.latest, Log: n.log})
 	n.twin = twin.New(twin.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Ring: n.ring, Log: n.log})
 	n.trace = trace.New(trace.Config{DB: n.db, Registry: n.registry, Log: n.log, Observe: n.observe})
-	n.broker, err = broker.New(broker.Config{
-		Verifier:         n.verifier(),
-		Engine:           n.engine,
-		TLS:              func() *tls.Config { return n.tlsConfig(&n.mqttTickets, nil) },
-		Guard:            guards{n.homes, n.manage},
-		Registrar:        n.registry,
-		Answerer:         n.registry,
-		Log:              n.log,
-		Limits:           n.config.Limits,
-		LimitLog:         n.limitLog,
-		Refusals:         n.registry.Refusals,
-		Refused:          n.noteRefused,
-		Connected:        n.noteConnect,
-		Disconnected:     n.noteDisconnect,
-		Used:             n.noteUse,
-		Notice:           monitor.Notice,
-		Failed:           n.noteFailed,
-		Answered:         n.answered(),
-		Restored:         n.lastRestore,
-		Gone:             n.monitor.Forget,
-		MaxConnections:   n.maxConnections(),
-		ConnectTimeout:   m.ConnectTimeout,
-		QueueTimeout:     m.QueueTimeout,
-		MaxHandshakes:    m.MaxHandshakes,
-		Address:          door.Address(m.Address),
-		MaxKeepAlive:     m.MaxKeepAlive,
-		MaxSessionExpiry: m.MaxSessionExpiry,
-	})
-	if err != nil {
+	if err := n.openBroker(); err != nil {
 		return err
 	}
 	if err := n.openBridges(); err != nil {
@@ -417,17 +367,16 @@ func (n *Node) URL() string {
 // CAFile returns the file with the authority that clients need to trust.
 func (n *Node) CAFile() string { return n.folder.join("ca.pem") }
 
-// MQTTPort returns the port of MQTT, WebSocket and HTTPS messaging.
-func (n *Node) MQTTPort() int { return n.mqttListener.Addr().(*net.TCPAddr).Port }
-
-// HTTPSPort returns the port of the console and the API.
-func (n *Node) HTTPSPort() int { return n.httpsListener.Addr().(*net.TCPAddr).Port }
-
 // ready reports whether the node can do its work: keep messages, and know who
 // may send them.
 func (n *Node) ready(ctx context.Context) error {
 	if err := n.engine.Health(); err != nil {
 		return err
+	}
+	if n.fronts != nil {
+		if err := n.fronts.Ready(); err != nil {
+			return err
+		}
 	}
 	return n.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		var one int
@@ -451,11 +400,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.history.Start(ctx)
 	part("history", func() error { n.history.Run(ctx); return nil })
 	part("alarms", func() error { n.alarms.Run(ctx); return nil })
-	part("mqtt", func() error { return n.broker.Serve(n.mqttListener) })
-	if n.shared != nil {
-		part("shared port", func() error { n.shared.run(ctx); return nil })
-		part("mqtt on the port of https", func() error { return n.broker.Serve(n.mqttToo) })
-	}
+	n.serveMQTT(ctx, part)
 	part("https", func() error {
 		if err := n.https.Serve(n.httpsListener); !errors.Is(err, http.ErrServerClosed) {
 			return err
@@ -499,12 +444,14 @@ func (n *Node) Run(ctx context.Context) error {
 	part("evidence", func() error { n.keepEvidence(ctx); return nil })
 	part("incidents", func() error { n.incidents.Run(ctx); return nil })
 	part("audit", func() error { n.keepAudit(ctx); return nil })
-	part("memory", func() error { giveBack(ctx, n.engine.Pack); return nil })
 	if n.link != nil {
 		part("certificate authority", func() error { n.link.Run(ctx); return nil })
 	}
 	if n.config.Edge.Enabled {
 		part("edge", func() error { n.keepEdge(ctx); return nil })
+	}
+	if n.fronts != nil {
+		n.fronts.Admit()
 	}
 	<-ctx.Done()
 	cause := context.Cause(ctx)
@@ -513,9 +460,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	close(n.stopping)
 	n.log.Info("stopping: telling clients and writing what is left")
-	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTime)
-	defer cancel()
-	err := errors.Join(cause, n.broker.Shutdown(drain), n.https.Shutdown(drain))
+	err := errors.Join(cause, n.drain(ctx))
 	parts.Wait()
 	n.writeLast(ctx)
 	return errors.Join(err, n.Close())
@@ -542,6 +487,9 @@ func (n *Node) writeLast(ctx context.Context) {
 // Close closes what Open opened. Run does it by itself.
 func (n *Node) Close() error {
 	var err error
+	if n.fronts != nil {
+		err = n.fronts.Shutdown(context.Background())
+	}
 	n.closeSpans()
 	for _, l := range []net.Listener{n.mqttListener, n.httpsListener} {
 		if l != nil {
@@ -554,9 +502,9 @@ func (n *Node) Close() error {
 		err = errors.Join(err, n.series.Close())
 		n.series = nil
 	}
-	if n.engine != nil {
-		err = errors.Join(err, n.engine.Close())
-		n.engine = nil
+	if n.ownEngine != nil {
+		err = errors.Join(err, n.ownEngine.Close())
+		n.ownEngine = nil
 	}
 	if n.db != nil {
 		err = errors.Join(err, n.db.Close())
@@ -574,7 +522,7 @@ func (n *Node) Close() error {
 		err = errors.Join(err, n.countries.Close())
 		n.countries = nil
 	}
-	if n.folder != nil {
+	if n.folder != nil && n.placed == nil {
 		err = errors.Join(err, n.folder.close())
 		n.folder = nil
 	}

@@ -98,7 +98,7 @@ func restoreInto(ctx context.Context, f *folder, c config.Config, src *backup.So
 	if n.ring, err = keyring.Open(ctx, f.path, state); err != nil {
 		return err
 	}
-	if n.engine, err = embedded.Open(ctx, embedded.Options{Dir: f.join(messagesFolder), Log: log, Sealer: n.sealer}); err != nil {
+	if err := n.openOwnEngine(ctx, embedded.Options{Dir: f.join(messagesFolder), Log: log, Sealer: n.sealer}); err != nil {
 		return err
 	}
 	if err := errors.Join(n.openHistory(), n.openBlobs(ctx)); err != nil {

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"crypto/tls"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/tlstrim"
@@ -17,8 +18,9 @@ import (
 // and end with the process.
 type tickets struct {
 	purpose string
-	kept    tls.Config // TLS 1.3; nothing but ticket keys
-	passing tls.Config // TLS 1.2, the same
+	kept    tls.Config                 // TLS 1.3; nothing but ticket keys
+	passing tls.Config                 // TLS 1.2, the same
+	keys    atomic.Pointer[[][32]byte] // those of kept, for other processes
 }
 
 func (k *tickets) wrap(s tls.ConnectionState, state *tls.SessionState) ([]byte, error) {
@@ -48,6 +50,8 @@ func (n *Node) renewTickets(ctx context.Context, now time.Time) error {
 			return err
 		}
 		k.kept.SetSessionTicketKeys(keys)
+		k.keys.Store(&keys)
 	}
+	n.reconfigure()
 	return nil
 }

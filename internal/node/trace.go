@@ -7,7 +7,7 @@ import (
 
 // observe has a trace see what passes the broker.
 func (n *Node) observe(w trace.Watch) (stop func()) {
-	return n.broker.Observe(&broker.Observer{
+	o := &broker.Observer{
 		Org:    w.Org,
 		Picks:  func(c broker.Connect) bool { return w.Picks(c.Who, c.Client, c.Address) },
 		Claims: func(c broker.Connect, answer string) bool { return w.Claims(c.Client, c.Address, answer) },
@@ -19,5 +19,9 @@ func (n *Node) observe(w trace.Watch) (stop func()) {
 			w.Saw(&trace.Sight{Connection: d.Connection, Who: d.Who, Client: d.Client, Address: d.Address, Topic: d.Topic, Inside: d.Inside,
 				On: string(d.On), Refused: d.Refused, Rule: d.Rule, Code: d.Code, By: string(d.By), Reason: d.Reason})
 		},
-	})
+	}
+	if n.fronts != nil {
+		return n.fronts.Observe(o, w.Choice)
+	}
+	return n.ownBroker.Observe(o)
 }

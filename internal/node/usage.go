@@ -81,7 +81,7 @@ func (n *Node) countedOf(org auth.OrgID) usage.Counters {
 
 func (n *Node) counters(org auth.OrgID, t broker.Totals) usage.Counters {
 	kept, err := n.engine.Stats(context.Background(), auth.Principal{Org: org})
-	if err != nil { // it reads counters, which cannot fail
+	if err != nil {
 		n.log.Error("cannot count an organisation's stored data", "org", org, "err", err)
 	}
 	return usage.Counters{Connections: t.Connections, In: t.In, Out: t.Out, Bytes: t.Bytes, Stored: kept.QueuedBytes + kept.RetainedBytes}

@@ -53,7 +53,8 @@ const maxAll = 200_000
 // Its memory is bounded: the same again is counted, not added, and what was
 // seen longest ago goes first. It forgets all with the process.
 type Log struct {
-	now func() time.Time
+	now   func() time.Time
+	relay func(Event) // see NewRelay
 
 	mu    sync.Mutex // guards the fields below
 	orgs  map[string]map[eventKey]*Event
@@ -69,13 +70,18 @@ func NewLog(now func() time.Time) *Log {
 	return &Log{now: now, orgs: map[string]map[eventKey]*Event{}}
 }
 
+// NewRelay returns a Log that keeps nothing and passes every event to relay, which must not block.
+func NewRelay(relay func(Event)) *Log { return &Log{relay: relay} }
+
 // Add adds e, which happened e.Count times, or once if that is 0. First and Last
 // are not used. A nil Log forgets it.
 func (g *Log) Add(e Event) {
 	if g == nil {
 		return
 	}
-	if watch := g.add(e); watch != nil {
+	if g.relay != nil {
+		g.relay(e)
+	} else if watch := g.add(e); watch != nil {
 		watch(e)
 	}
 }

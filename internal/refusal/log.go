@@ -8,6 +8,7 @@
 package refusal
 
 import (
+	"cmp"
 	"crypto/rand"
 	"slices"
 	"strings"
@@ -31,7 +32,7 @@ type Refusal struct {
 	Last      time.Time
 }
 
-type key struct{ principal, client, action, topic string }
+type key struct{ principal, client, action, topic, merged string }
 
 // The bounds of a Log. What is kept of one organisation never pushes out what is
 // kept of another, unless there are more than maxOrgs.
@@ -66,13 +67,20 @@ func NewLog(now func() time.Time) *Log {
 
 // Note remembers r and returns its number, or "" if the Log is nil. ID, Count,
 // First and Last are not used.
-func (g *Log) Note(r Refusal) string {
+func (g *Log) Note(r Refusal) string { return g.add(r, "") }
+
+// Merge is Note for a refusal from the Log of another process. It keeps the ID, which the
+// client has already been told.
+func (g *Log) Merge(r Refusal) { g.add(r, r.ID) }
+
+func (g *Log) add(r Refusal, merged string) string {
 	if g == nil {
 		return ""
 	}
 	r.Client, r.Topic, r.Principal = clip.Ellipsis(r.Client, maxText), clip.Ellipsis(r.Topic, maxText), clip.Ellipsis(r.Principal, maxText)
-	k := key{r.Principal, r.Client, r.Action, r.Topic}
+	k := key{r.Principal, r.Client, r.Action, r.Topic, merged}
 	id, watch := g.note(k, r)
+	r.ID = id
 	if watch != nil {
 		watch(r)
 	}
@@ -104,7 +112,7 @@ func (g *Log) note(k key, r Refusal) (id string, watch func(Refusal)) {
 		if len(of.refusals) >= maxPerOrg {
 			of.forgetOldest()
 		}
-		r.ID, r.First = strings.ToLower(rand.Text()[:12]), now
+		r.ID, r.First = cmp.Or(k.merged, strings.ToLower(rand.Text()[:12])), now
 		old = &r
 		of.refusals[k] = old
 	}
@@ -129,7 +137,11 @@ func (g *Log) forgetOldest() {
 func (of *ofOrg) forgetOldest() {
 	all := of.sorted()
 	for _, r := range all[maxPerOrg*9/10:] {
-		delete(of.refusals, key{r.Principal, r.Client, r.Action, r.Topic})
+		k := key{r.Principal, r.Client, r.Action, r.Topic, r.ID}
+		if of.refusals[k] == nil {
+			k.merged = ""
+		}
+		delete(of.refusals, k)
 	}
 }
 

@@ -2,16 +2,55 @@ package registry
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
+	"log/slog"
+	"net"
+	"sync"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/auth/authtest"
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/frontlink"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/registry/verify"
 )
 
 func TestVerifierContract(t *testing.T) {
+	verifierContract(t, func(_ *testing.T, v auth.Verifier) auth.Verifier { return v })
+}
+
+func TestVerifierContractOverLink(t *testing.T) {
+	t.Parallel()
+	verifierContract(t, overLink)
+}
+
+// overLink returns v as a broker in another process sees it.
+func overLink(t *testing.T, v auth.Verifier) auth.Verifier {
+	log := slog.New(slog.DiscardHandler)
+	hub := frontlink.NewHub(frontlink.HubConfig{
+		Broker:       broker.Config{Verifier: v, Log: log, Restored: func(auth.OrgID) string { return "" }},
+		VerifyClient: func(tls.ConnectionState) error { return nil }, // the contract leaves that to TLS
+		Settings:     func() (frontlink.Settings, error) { return frontlink.Settings{}, nil },
+	})
+	hub.Admit()
+	var parts sync.WaitGroup
+	t.Cleanup(parts.Wait)
+	front := frontlink.NewFront(frontlink.FrontConfig{Log: log, Lapsed: func(error) {}, Resumed: func(context.Context) error { return nil },
+		Dial: func(context.Context) (net.Conn, error) {
+			near, far := net.Pipe()
+			parts.Go(func() { _ = hub.Serve(t.Context(), "front", far) })
+			return near, nil
+		}})
+	parts.Go(func() { front.Run(t.Context(), new(broker.Broker)) })
+	if err := front.Linked(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return front
+}
+
+func verifierContract(t *testing.T, through func(*testing.T, auth.Verifier) auth.Verifier) {
 	authtest.Run(t, func(t *testing.T) authtest.World {
 		w := newWorld(t)
 		orgs := []auth.OrgID{w.newOrg(t, ProfileIoT2), w.newOrg(t, ProfileIoT2)}
@@ -23,7 +62,7 @@ func TestVerifierContract(t *testing.T) {
 			w.newType(t, org, "gateways", ClassGateway)
 		}
 		return authtest.World{
-			Verifier: w,
+			Verifier: through(t, w),
 			Kinds:    []auth.Kind{auth.Device, auth.Gateway, auth.Application},
 			Add: func(ctx context.Context, kind auth.Kind, org int, name string) (authtest.Client, error) {
 				if kind == auth.Application {

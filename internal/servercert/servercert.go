@@ -38,6 +38,10 @@ const (
 	SourceOrg  = "organisation"
 )
 
+// OwnProtocol is offered, beside the real protocol, by a part of the server that connects
+// to its own port. It gets the certificate of our own authority, whatever else is configured.
+const OwnProtocol = "keepmq-own"
+
 // How often is looked for changed files, and for what has to be renewed.
 const (
 	filesEvery = 10 * time.Second
@@ -53,6 +57,9 @@ type Config struct {
 	// Organisations returns the certificates of organisations. It is asked again
 	// after Changed.
 	Organisations func(context.Context) ([]OfOrg, error)
+
+	// Chosen is called whenever the result of Export may have changed. It may be nil.
+	Chosen func()
 
 	DB   store.DB
 	Ring Sealer
@@ -173,11 +180,14 @@ func (s *Server) Get(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		return s.acme.manager.GetCertificate(h)
 	}
 	now := s.chosen.Load()
+	if now == nil { // before the first Import
+		now = &choice{}
+	}
 	c := now.fallback
 	if host := Host(h.ServerName); host != "" && net.ParseIP(host) == nil {
 		c = now.of(host)
 	}
-	if c == nil || c != now.own && !supports(*h, c) {
+	if c == nil || c != now.own && (!supports(*h, c) || slices.Contains(h.SupportedProtos, OwnProtocol)) {
 		c = now.own
 	}
 	if c == nil {
@@ -216,6 +226,9 @@ func (s *Server) Protocols(spoken ...string) []string {
 // choose puts what there is into use. Whose name it is goes first: the operator's
 // file, then ACME, then organisations, which have only names that are theirs.
 func (s *Server) choose() {
+	if s.config.Chosen != nil {
+		defer s.config.Chosen()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := &choice{own: s.own, named: map[string]*tls.Certificate{}}

@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"encoding/json"
 	"net/netip"
 	"slices"
 	"strings"
@@ -27,7 +28,9 @@ type Choice struct {
 
 // A Watch is what the broker is asked to look at.
 type Watch struct {
-	Org auth.OrgID
+	// Choice is what Picks was made from. Another process passes it to Picker.
+	Choice []byte
+	Org    auth.OrgID
 	// Picks reports whether to look at a connection. Like Saw it must not be waited for.
 	Picks func(who auth.Principal, client, address string) bool
 	// Claims is Picks for a CONNECT of which nobody knows who it is from, and whose
@@ -38,6 +41,7 @@ type Watch struct {
 
 // chosen is a Choice that was read.
 type chosen struct {
+	encoded  []byte
 	client   string
 	who      auth.Principal // without the organisation; zero: anybody
 	network  netip.Prefix   // zero: from anywhere
@@ -74,7 +78,8 @@ func (c Choice) parse(org auth.OrgID) (*chosen, error) {
 		}
 		x.acked = newAcked()
 	}
-	return x, nil
+	x.encoded, err = json.Marshal(c)
+	return x, err
 }
 
 func parseNetwork(s string) (netip.Prefix, error) {
@@ -87,6 +92,19 @@ func parseNetwork(s string) (netip.Prefix, error) {
 		return netip.Prefix{}, err
 	}
 	return a.Unmap().Prefix(a.Unmap().BitLen())
+}
+
+// Picker rebuilds Watch.Picks from Watch.Choice.
+func Picker(org auth.OrgID, choice []byte) (func(who auth.Principal, client, address string) bool, error) {
+	var c Choice
+	if err := json.Unmarshal(choice, &c); err != nil {
+		return nil, err
+	}
+	x, err := c.parse(org)
+	if err != nil {
+		return nil, err
+	}
+	return x.picks, nil
 }
 
 // picks is Watch.Picks.

@@ -103,7 +103,7 @@ func (s *Service) Start(ctx context.Context, a registry.Actor, org auth.OrgID, c
 		s.forget(t.ID)
 		return Trace{}, err
 	}
-	stop := s.Observe(Watch{Org: org, Picks: chosen.picks, Claims: s.claims(org, chosen), Saw: func(x *Sight) {
+	stop := s.Observe(Watch{Org: org, Choice: chosen.encoded, Picks: chosen.picks, Claims: s.claims(org, chosen), Saw: func(x *Sight) {
 		if e, ok := chosen.event(x); ok {
 			s.explain(org, &e)
 			t.events.add(e)
