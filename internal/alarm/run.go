@@ -31,6 +31,7 @@ func (s *Service) Run(ctx context.Context) {
 	tick, tidy := time.NewTicker(time.Second), time.NewTimer(0)
 	defer tick.Stop()
 	defer tidy.Stop()
+	var away engine.Outage
 	for {
 		var err error
 		select {
@@ -47,8 +48,13 @@ func (s *Service) Run(ctx context.Context) {
 				return s.clearOrphans(ctx, org)
 			})
 			s.wake()
+		case <-away.Retry():
+			s.wake()
 		case <-s.changed:
 			err = s.eachOrg(ctx, `SELECT DISTINCT org FROM alarm WHERE published <> state`, s.publishChanges)
+			if !away.Note(err) {
+				continue
+			}
 		}
 		if err != nil && ctx.Err() == nil {
 			s.Log.Warn("alarms are delayed; will retry", "err", err)

@@ -61,7 +61,7 @@ var allowed = map[string]string{
 	"internal/keyring":               "auth errs secret store",
 	"internal/ca/token":              "errs secret",
 	"internal/ca/token/tokentest":    "std",
-	"internal/engine":                "std auth mqtt quota topic",
+	"internal/engine":                "std auth errs mqtt quota topic",
 	"internal/engine/embedded":       "auth damage engine errs mqtt pebblefs quota salvage topic",
 	"internal/engine/enginetest":     "std auth engine errs mqtt quota topic",
 	"internal/engine/remote":         "std auth engine errs quota topic wire",

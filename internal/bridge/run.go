@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -76,7 +77,7 @@ func (r *run) run(ctx context.Context) {
 			log.Info("bridge: not connected; messages wait where they are", "err", err)
 			told = text
 		}
-		if time.Since(began) > steady {
+		if time.Since(began) > steady || errors.Is(err, errAway) {
 			pause = minPause
 		}
 		r.rest(ctx, began, pause/2+rand.N(pause/2)) // bridges that lost a broker together do not come back together
@@ -100,6 +101,10 @@ func (r *run) rest(ctx context.Context, began time.Time, pause time.Duration) {
 	}
 }
 
+// errAway marks a failure to reach this server, as during a failover. The other broker
+// has not been dialled, so there is no reason to back off.
+var errAway = errors.New("this server is unavailable")
+
 // errAgain says that the next connections will fit together.
 var errAgain = errors.New("the other broker takes fewer messages at a time")
 
@@ -111,6 +116,9 @@ func (r *run) connected(ctx context.Context) error {
 		return err
 	}
 	near, err := r.near(ctx)
+	if code := errs.CodeOf(err); err != nil && (code == errs.Unavailable || code == errs.Internal) {
+		err = fmt.Errorf("%w: %w", errAway, err)
+	}
 	if err != nil {
 		return at(here, err)
 	}

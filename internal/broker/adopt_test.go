@@ -141,7 +141,7 @@ func TestCommandWaitOnARemoteEngine(t *testing.T) {
 			"503": func() { host.Down(); host.Up() },
 		} {
 			c := other.await(`{"waitTimeSecs":60}`)
-			synctest.Wait()
+			time.Sleep(1100 * time.Millisecond)
 			happen()
 			if line := c.status(); !strings.Contains(line, want) {
 				t.Errorf("answer %q, want %s", line, want)

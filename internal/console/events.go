@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -157,14 +158,9 @@ func (s *server) watch(ctx context.Context, cancel context.CancelCauseFunc, out 
 		case <-s.stop:
 			why = errStopping
 		case <-lost:
-			why = errStopping
-			if s.allowed(ctx, who) != nil {
-				why = errSignedOut
-			}
+			why = cmp.Or(farewell(s.allowed(ctx, who)), errStopping)
 		case <-tick.C:
-			if err := s.allowed(ctx, who); err != nil {
-				why = errSignedOut
-			}
+			why = farewell(s.allowed(ctx, who))
 		}
 		if why != nil && ctx.Err() == nil {
 			cancel(why)
@@ -172,6 +168,18 @@ func (s *server) watch(ctx context.Context, cancel context.CancelCauseFunc, out 
 			return
 		}
 	}
+}
+
+// farewell returns why a stream ends after a check, or nil. If the check could not be made,
+// as during a failover, the browser is to come back.
+func farewell(err error) error {
+	switch code := errs.CodeOf(err); {
+	case err == nil:
+		return nil
+	case code == errs.Unavailable, code == errs.Internal:
+		return errStopping
+	}
+	return errSignedOut
 }
 
 // allowed asks again whether the reader may read. A check that cannot be made
@@ -262,7 +270,11 @@ func (o *stream) send(event string, v any) error {
 	if err != nil {
 		return fmt.Errorf("encode event: %w", err)
 	}
-	return o.write(fmt.Sprintf("event: %s\ndata: %s\n\n", event, b))
+	retry := ""
+	if event == "bye" {
+		retry = "retry: 1000\n" // browsers otherwise wait three seconds to reconnect
+	}
+	return o.write(fmt.Sprintf("%sevent: %s\ndata: %s\n\n", retry, event, b))
 }
 
 func (o *stream) alive() error { return o.write(": alive\n\n") }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -204,4 +205,16 @@ func TestStreamRefusals(t *testing.T) {
 		f.listen(t, string(f.first.Org.ID))
 	}
 	f.do(t, "GET", "/events?org="+string(f.first.Org.ID)).is(t, http.StatusTooManyRequests)
+}
+
+// During a failover the engine and the store go away. That signs nobody out.
+func TestStreamEndsWhenTheEngineGoes(t *testing.T) {
+	f := start(t)
+	f.signIn(t)
+	events := f.listen(t, string(f.first.Org.ID))
+	must(t, f.db.Close())
+	must(t, f.engine.(io.Closer).Close())
+	if e := f.next(t, events); e.name != "bye" || e.data != `"stopping"` {
+		t.Errorf("farewell %+v", e)
+	}
 }

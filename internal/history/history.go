@@ -39,16 +39,43 @@ type Config struct {
 type Service struct {
 	Config
 
+	behind chan struct{} // tells Run that a recorder could not be started
+
 	following sync.Mutex // guards the fields below
 	recorders map[auth.OrgID]*recorder
 	stopped   bool
 }
 
 // New returns a Service. Start it before clients connect, then call Run.
-func New(c Config) *Service { return &Service{Config: c, recorders: map[auth.OrgID]*recorder{}} }
+func New(c Config) *Service {
+	return &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{}}
+}
 
-// Start begins to record for every organisation that wants it.
-func (s *Service) Start(ctx context.Context) { s.try(ctx, "start recording", s.followAll(ctx)) }
+// startPatience is how long Start waits for the engine of one organisation.
+const startPatience = time.Second
+
+// Start begins to record for every organisation that wants it. If an engine is away it
+// leaves the rest to Run, so that the server is not held up.
+func (s *Service) Start(ctx context.Context) {
+	s.following.Lock()
+	defer s.following.Unlock()
+	ctx = store.ForAll(ctx)
+	all, err := s.readSettings(ctx, "")
+	s.retryIf(err)
+	for org, set := range all {
+		if s.recorders[org] != nil {
+			continue
+		}
+		within, cancel := context.WithTimeout(ctx, startPatience)
+		r, err := s.startRecorder(within, org, set)
+		cancel()
+		if s.retryIf(err); err == nil {
+			s.recorders[org] = r
+		} else if engine.Away(err) {
+			return
+		}
+	}
+}
 
 // Run flushes and expires readings until ctx ends, then stops recording.
 func (s *Service) Run(ctx context.Context) {
@@ -58,12 +85,22 @@ func (s *Service) Run(ctx context.Context) {
 	defer follow.Stop()
 	defer expire.Stop()
 	unflushed, changed := s.Store.Unflushed(), time.Now()
+	var away engine.Outage
+	catchUp := func() {
+		if err := s.reconcile(store.ForAll(ctx), ""); away.Note(err) {
+			s.try(ctx, "start recording", err)
+		}
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-follow.C:
-			s.try(ctx, "start recording", s.followAll(ctx))
+			catchUp()
+		case <-s.behind:
+			catchUp()
+		case <-away.Retry():
+			catchUp()
 		case <-memory.C:
 			if n := s.Store.Unflushed(); n != unflushed {
 				unflushed, changed = n, time.Now()
@@ -126,10 +163,26 @@ func (s *Service) Paused(ctx context.Context, org auth.OrgID, fn func() error) e
 	return fn()
 }
 
-func (s *Service) followAll(ctx context.Context) error { return s.follow(store.ForAll(ctx), "") }
+// follow reconciles one organisation, now or else as soon as possible.
+func (s *Service) follow(ctx context.Context, org auth.OrgID) error {
+	err := s.reconcile(ctx, org)
+	s.retryIf(err)
+	return err
+}
 
-// follow brings the recorder of one organisation, or with "" of all, in line with the settings.
-func (s *Service) follow(ctx context.Context, only auth.OrgID) error {
+// retryIf has Run reconcile all organisations, and report what fails then, unless err is nil.
+func (s *Service) retryIf(err error) {
+	if err == nil {
+		return
+	}
+	select {
+	case s.behind <- struct{}{}:
+	default:
+	}
+}
+
+// reconcile brings the recorder of one organisation, or with "" of all, in line with the settings.
+func (s *Service) reconcile(ctx context.Context, only auth.OrgID) error {
 	s.following.Lock()
 	defer s.following.Unlock()
 	all, err := s.readSettings(ctx, only)

@@ -119,6 +119,13 @@ func (r *recorder) Deliver(m *engine.Message, _ engine.Delivery) {
 	r.Wake()
 }
 
+// Skipped implements engine.Skipper.
+func (r *recorder) Skipped(n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.skipped = r.skipped || n > 0
+}
+
 func sizeOf(m *engine.Message) int { return len(m.Payload) + len(m.Topic.String()) + 200 }
 
 // Wake implements engine.Sink.
@@ -133,19 +140,28 @@ func (r *recorder) Wake() {
 func (r *recorder) Lost(error) { r.Wake() }
 
 func (r *recorder) run(ctx context.Context) {
-	for failing := false; ; {
+	var away engine.Outage
+	for reported := false; ; {
 		stopping := ctx.Err() != nil // one more round, for what waits in memory
-		more, err := r.record(context.WithoutCancel(ctx))
-		pause := gatherFor
-		if errors.Is(err, engine.ErrLost) {
-			r.session, pause, more = nil, 0, true
-		} else if err != nil {
-			if r.read, pause = 0, time.Second; !failing {
-				r.s.try(ctx, "record the events of "+string(r.org), err)
-			}
+		held := r.session != nil
+		more, err := r.record(ctx)
+		if away.Note(err) && !reported {
+			r.s.try(ctx, "record the events of "+string(r.org), err)
+			reported = true
 		}
-		if failing = err != nil; stopping {
+		pause := time.Second
+		switch {
+		case stopping:
 			return
+		case err == nil:
+			pause, reported = gatherFor, false
+		case errors.Is(err, engine.ErrLost):
+			r.session, more = nil, held // only the first new claim is immediate
+			fallthrough
+		case engine.Away(err):
+			r.read, pause = 0, engine.RetryAfter
+		default:
+			r.read = 0
 		}
 		if more {
 			continue
@@ -173,6 +189,7 @@ func (r *recorder) record(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 	}
+	ctx = context.WithoutCancel(ctx) // a stop interrupts a claim, but not a batch
 	var readings []series.Reading
 	var offsets []engine.Offset
 	at := r.stored

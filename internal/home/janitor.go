@@ -58,12 +58,14 @@ func (k *Keeper) Run(ctx context.Context) {
 	retry := time.NewTimer(0)
 	defer retry.Stop()
 	known := false
+	var away engine.Outage
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-k.wake:
 		case <-retry.C:
+		case <-away.Retry():
 		}
 		if !known {
 			orgs, err := k.cfg.Orgs(ctx)
@@ -79,6 +81,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			}
 		}
 		var again []auth.OrgID
+		var failed error
 		for {
 			org, g := k.first()
 			if g == nil {
@@ -89,9 +92,12 @@ func (k *Keeper) Run(ctx context.Context) {
 				return
 			}
 			if err != nil {
-				k.cfg.Log.Error("janitor: devices of a provider that is gone may seem reachable", "org", org, "err", err)
+				failed = errors.Join(failed, fmt.Errorf("organisation %s: %w", org, err))
 				again = append(again, org)
 			}
+		}
+		if away.Note(failed) {
+			k.cfg.Log.Error("janitor: devices of a provider that is gone may seem reachable", "err", failed)
 		}
 		if len(again) > 0 && k.remain(ctx, again) {
 			retry.Reset(k.retry)

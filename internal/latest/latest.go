@@ -35,7 +35,7 @@ const (
 	overhead   = 256      // bytes that an event takes beside its texts, about
 	atOnce     = 500      // events in one transaction
 	writeEvery = time.Second
-	lookEvery  = 10 * time.Second // for sessions that were lost
+	lookEvery  = 10 * time.Second // in case a change was missed
 	tidyEvery  = time.Hour
 )
 
@@ -53,7 +53,7 @@ type Config struct {
 // goroutine.
 type Service struct {
 	Config
-	wake chan struct{} // of one: somebody has changed what is to be kept
+	wake chan struct{} // of one: the settings have changed, or a session was lost
 
 	mu    sync.Mutex // guards feeds
 	feeds map[auth.OrgID]*feed
@@ -118,6 +118,13 @@ func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
 	f.size, f.waiting[n] = size, e
 }
 
+// Skipped implements engine.Skipper.
+func (f *feed) Skipped(n int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.skipped += n
+}
+
 // take returns what waits to be written.
 func (f *feed) take() (all map[name]arrived, skipped int) {
 	f.mu.Lock()
@@ -145,15 +152,23 @@ func (s *Service) Run(ctx context.Context) {
 	defer write.Stop()
 	defer look.Stop()
 	defer tidy.Stop()
-	s.try(ctx, "find out whose latest events are kept", s.follow)
+	var away engine.Outage
+	follow := func() {
+		if err := s.follow(ctx); away.Note(err) && ctx.Err() == nil {
+			s.Log.Error("could not subscribe to the latest events; retrying", "err", err)
+		}
+	}
+	follow()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.wake:
-			s.try(ctx, "find out whose latest events are kept", s.follow)
+			follow()
 		case <-look.C:
-			s.try(ctx, "find out whose latest events are kept", s.follow)
+			follow()
+		case <-away.Retry():
+			follow()
 		case <-write.C:
 			s.try(ctx, "write the latest events", s.Write)
 		case <-tidy.C:
@@ -177,13 +192,16 @@ func (s *Service) follow(ctx context.Context) error {
 	s.mu.Lock()
 	var over []*feed
 	for org, f := range s.feeds {
-		if !wanted[org] || f.IsLost() {
+		// A feed whose engine went away stays until it is replaced, so that its events are written.
+		if !wanted[org] || f.IsLost() && !engine.InDoubt(f.Reason()) {
 			over = append(over, f)
 			delete(s.feeds, org)
 		}
 	}
-	for org := range s.feeds {
-		delete(wanted, org)
+	for org, f := range s.feeds {
+		if !f.IsLost() {
+			delete(wanted, org)
+		}
 	}
 	s.mu.Unlock()
 	var failed []error
@@ -199,6 +217,10 @@ func (s *Service) follow(ctx context.Context) error {
 			continue
 		}
 		s.mu.Lock()
+		if old := s.feeds[org]; old != nil && engine.InDoubt(old.Reason()) {
+			unwritten, _ := old.take()
+			f.back(unwritten)
+		}
 		s.feeds[org] = f
 		s.mu.Unlock()
 	}
@@ -210,7 +232,7 @@ func (s *Service) subscribe(ctx context.Context, org auth.OrgID) (*feed, error) 
 	if err != nil {
 		return nil, fmt.Errorf("parse filter: %w", err)
 	}
-	f := &feed{Signals: engine.NewSignals(), now: s.Now, waiting: map[name]arrived{}}
+	f := &feed{Signals: engine.NewWatchedSignals(s.wake), now: s.Now, waiting: map[name]arrived{}}
 	c, err := s.Engine.Claim(ctx, engine.Claim{
 		ID:    engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.System, ID: "latest"}, Client: "latest"},
 		Clean: true, Sink: f,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
@@ -97,7 +98,7 @@ type due struct {
 	stage      stage
 	id         string
 	at         int64
-	failed     bool
+	retry      time.Duration // after which it is sent again; 0: it was sent
 }
 
 // sendDue sends what is due, and returns when to look again.
@@ -145,8 +146,10 @@ func (s *Service) sendAll(ctx context.Context, all []due) error {
 	for range all {
 		select {
 		case r := <-results:
-			if x := &all[r.i]; r.err != nil {
-				x.failed = true
+			if x := &all[r.i]; engine.Away(r.err) {
+				x.retry = time.Second
+			} else if r.err != nil {
+				x.retry = retry
 				s.log.Info("device management: a device could not be asked; trying again", "org", x.device.Org, "device", x.device.target(), "err", r.err)
 			}
 		case <-ctx.Done():
@@ -187,8 +190,8 @@ func (s *Service) noteSent(ctx context.Context, all []due) error {
 			WHERE org = $1 AND request = $2 AND type = $3 AND device = $4 AND asked = $5`
 		for _, x := range all {
 			var again int64
-			if x.failed {
-				again = now.Add(retry).UnixMicro()
+			if x.retry > 0 {
+				again = now.Add(x.retry).UnixMicro()
 			}
 			if _, err := tx.ExecContext(ctx, q, x.device.Org, x.request, x.device.Type, x.device.ID, x.id, now.UnixMicro(), x.at, again, now.Add(patience).UnixMicro()); err != nil {
 				return fmt.Errorf("note what was sent: %w", err)

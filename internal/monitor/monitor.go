@@ -10,8 +10,12 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -133,11 +137,8 @@ func (s *Service) take() []Event {
 // Run tells until ctx ends. Nobody is connected when it begins, and who was before is
 // seen to first: what is noted meanwhile is later than that.
 func (s *Service) Run(ctx context.Context) {
-	for {
-		err := s.recall(ctx)
-		if err == nil {
-			break
-		}
+	stale, err := s.cfg.Orgs(ctx)
+	for ; err != nil; stale, err = s.cfg.Orgs(ctx) {
 		if ctx.Err() == nil {
 			s.cfg.Log.Error("cannot publish the disconnects from before the start; retrying", "err", err)
 		}
@@ -147,29 +148,64 @@ func (s *Service) Run(ctx context.Context) {
 		case <-time.After(s.retry):
 		}
 	}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.wake:
-		}
-		all := s.take()
-		last := lasts(all)
-		for i := range all {
-			e := &all[i]
-			at, ok := last[e.about()]
-			if err := s.tell(ctx, e, ok && at == i); err != nil && ctx.Err() == nil {
-				s.cfg.Log.Info("cannot publish a connection event", "org", e.Who.Org, "client", e.Client, "err", err)
+	var away engine.Outage
+	var retry <-chan time.Time
+	held := map[auth.OrgID]error{} // whose events wait for retry, and why
+	for ctx.Err() == nil {
+		stale = slices.DeleteFunc(stale, func(org auth.OrgID) bool {
+			if held[org] == nil {
+				held[org] = s.recall(ctx, org)
 			}
-			if ctx.Err() != nil {
-				return
+			return held[org] == nil
+		})
+		s.tellAll(ctx, held)
+		maps.DeleteFunc(held, func(_ auth.OrgID, err error) bool { return err == nil })
+		if retry == nil {
+			err := cmp.Or(slices.Collect(maps.Values(held))...)
+			if away.Note(err) && ctx.Err() == nil {
+				s.cfg.Log.Error("cannot publish connection events; retrying", "err", err)
+			}
+			if err != nil {
+				retry = cmp.Or(away.Retry(), time.After(s.retry))
 			}
 		}
 		select {
 		case <-ctx.Done():
 		case <-time.After(pause):
 		}
+		select {
+		case <-ctx.Done():
+		case <-s.wake:
+		case <-retry:
+			retry = nil
+			clear(held)
+		}
 	}
+}
+
+// tellAll publishes the waiting events, except those of held organisations. It adds to
+// held those whose engine is away.
+func (s *Service) tellAll(ctx context.Context, held map[auth.OrgID]error) {
+	all := s.take()
+	last := lasts(all)
+	var later []Event
+	for i := 0; i < len(all) && ctx.Err() == nil; i++ {
+		e := &all[i]
+		if held[e.Who.Org] == nil {
+			at, ok := last[e.about()]
+			if err := s.tell(ctx, e, ok && at == i); engine.Away(err) && !errors.Is(err, engine.ErrDropped) {
+				held[e.Who.Org] = err
+			} else if err != nil && ctx.Err() == nil {
+				s.cfg.Log.Info("cannot publish a connection event", "org", e.Who.Org, "client", e.Client, "err", err)
+			}
+		}
+		if held[e.Who.Org] != nil && e.Action != Failed { // anybody can cause refusals, so they do not pile up
+			later = append(later, *e)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiting = append(later, s.waiting...)
 }
 
 // tell publishes what is to be said of e. last says that it is the last word about the
@@ -240,21 +276,15 @@ func (s *Service) publish(ctx context.Context, m *engine.Message) error {
 }
 
 // recall says of who was connected when the server ended that it is not any more.
-func (s *Service) recall(ctx context.Context) error {
-	orgs, err := s.cfg.Orgs(ctx)
-	if err != nil {
-		return err
-	}
-	for _, org := range orgs {
-		s.has[org] = true
-		for _, f := range filters {
-			for m, err := range s.cfg.Engine.Retained(ctx, org, f) {
-				if err == nil {
-					err = s.cut(ctx, m)
-				}
-				if err != nil {
-					return err
-				}
+func (s *Service) recall(ctx context.Context, org auth.OrgID) error {
+	s.has[org] = true
+	for _, f := range filters {
+		for m, err := range s.cfg.Engine.Retained(ctx, org, f) {
+			if err == nil {
+				err = s.cut(ctx, m)
+			}
+			if err != nil {
+				return err
 			}
 		}
 	}

@@ -47,6 +47,11 @@ type Config struct {
 type Service struct {
 	Config
 	wake chan chan struct{} // asks Run to look what there is; the answer is that it has
+	lost chan struct{}      // tells Run that a session was lost
+
+	// stopped holds the outlets that may have a session but are not running, each with its
+	// last worker, if any. It is used by Run only.
+	stopped map[name]*worker
 
 	mu      sync.Mutex // guards running
 	running map[name]*worker
@@ -63,7 +68,7 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, wake: make(chan chan struct{}), running: map[name]*worker{}}
+	return &Service{Config: c, wake: make(chan chan struct{}), lost: make(chan struct{}, 1), stopped: map[name]*worker{}, running: map[name]*worker{}}
 }
 
 // now returns the time as precisely as it is stored.
@@ -75,16 +80,19 @@ func (s *Service) Run(ctx context.Context) {
 	defer workers.Wait()
 	look := time.NewTicker(lookEvery)
 	defer look.Stop()
+	var away engine.Outage
 	for {
-		if err := s.settle(ctx, &workers); err != nil && ctx.Err() == nil {
+		if err := s.settle(ctx, &workers); away.Note(err) && ctx.Err() == nil {
 			s.Log.Error("cannot list actions and connectors; retrying", "err", err)
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-look.C:
+		case <-s.lost:
+		case <-away.Retry():
 		case done := <-s.wake:
-			if err := s.settle(ctx, &workers); err != nil && ctx.Err() == nil {
+			if err := s.settle(ctx, &workers); away.Note(err) && ctx.Err() == nil {
 				s.Log.Error("cannot apply a change to an action or connector; retrying", "err", err)
 			}
 			close(done)
@@ -116,27 +124,37 @@ func (s *Service) settle(ctx context.Context, workers *sync.WaitGroup) error {
 		return err
 	}
 	s.mu.Lock()
-	old := map[name]*worker{}
 	for n, w := range s.running {
 		if v, ok := wanted[n]; !ok || v != w.version || w.IsLost() {
-			old[n] = w
+			s.stopped[n] = w
 			delete(s.running, n)
 		} else {
 			delete(wanted, n)
 		}
 	}
 	s.mu.Unlock()
-	for n, w := range old {
-		_, goesOn := wanted[n]
-		w.end(ctx, !goesOn)
-	}
 	var failed []error
-	for n, version := range wanted {
-		w, err := s.open(ctx, n, version, old[n])
-		if err != nil {
-			failed = append(failed, err)
+	for n, w := range s.stopped {
+		if w != nil {
+			w.end(ctx)
+		}
+		if _, goesOn := wanted[n]; goesOn {
 			continue
 		}
+		if err := s.discard(ctx, n); err != nil {
+			failed = append(failed, err)
+		} else {
+			delete(s.stopped, n)
+		}
+	}
+	for n, version := range wanted {
+		before := s.stopped[n]
+		w, err := s.open(ctx, n, version, before)
+		if err != nil {
+			s.stopped[n], failed = before, append(failed, err)
+			continue
+		}
+		delete(s.stopped, n)
 		s.mu.Lock()
 		s.running[n] = w
 		s.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -83,6 +84,13 @@ func (w *worker) Deliver(m *engine.Message, _ engine.Delivery) {
 	w.Wake()
 }
 
+// Skipped implements engine.Skipper.
+func (w *worker) Skipped(n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.state.Lost += uint64(n)
+}
+
 // take returns some of the messages with QoS 0.
 func (w *worker) take() []message {
 	w.mu.Lock()
@@ -143,11 +151,15 @@ func (s *Service) job(ctx context.Context, n name) (j job, err error) {
 }
 
 // open takes the session of an outlet, and begins to receive what it is for. before is
-// who had it, if that one was ended by a change.
-func (s *Service) open(ctx context.Context, n name, version int64, before *worker) (*worker, error) {
-	w := &worker{s: s, name: n, version: version, life: rand.Text()[:8], Signals: engine.NewSignals(), over: make(chan struct{})}
+// its previous worker, or nil.
+func (s *Service) open(ctx context.Context, n name, version int64, before *worker) (_ *worker, err error) {
+	w := &worker{s: s, name: n, version: version, life: rand.Text()[:8], Signals: engine.NewWatchedSignals(s.lost), over: make(chan struct{})}
 	w.own, w.stop = context.WithCancel(ctx)
-	var err error
+	defer func() {
+		if err != nil {
+			w.stop()
+		}
+	}()
 	if w.job, err = s.job(ctx, n); err != nil {
 		return nil, fmt.Errorf("outlet %s: %w", n.id, err)
 	}
@@ -155,7 +167,12 @@ func (s *Service) open(ctx context.Context, n name, version int64, before *worke
 		w.state = State{Error: "what waited was given up, because the receiver did not take it and the queue was full", Failed: s.now()}
 		s.Log.Warn("an outlet has lost what waited for it: its receiver did not take it, and the queue was full", "org", string(n.org), "outlet", n.id)
 	}
-	c, err := s.Engine.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: n.org, Kind: auth.System, ID: "outlet"}, Client: n.id}, Expiry: engine.Forever, EndWhenFull: true, Sink: w})
+	if before != nil && before.version == version && engine.InDoubt(before.Reason()) { // only the engine has changed
+		before.mu.Lock()
+		w.state, w.waiting, w.size = before.state, slices.Clone(before.waiting), before.size
+		before.mu.Unlock()
+	}
+	c, err := s.Engine.Claim(ctx, engine.Claim{ID: n.session(), Expiry: engine.Forever, EndWhenFull: true, Sink: w})
 	if err != nil {
 		return nil, fmt.Errorf("outlet %s: claim session: %w", n.id, err)
 	}
@@ -196,26 +213,38 @@ func (w *worker) subscribe(ctx context.Context, now []engine.Subscription) error
 	return errs.While("subscribe", err)
 }
 
-// end stops w, and ends its session too if nobody wants what waits there.
-func (w *worker) end(ctx context.Context, forget bool) {
+// end stops w. Its session stays.
+func (w *worker) end(ctx context.Context) {
 	w.stop()
 	select {
 	case <-w.over:
 	case <-ctx.Done():
-		return
-	}
-	if !forget || w.IsLost() {
-		return
-	}
-	if err := w.session.Close(ctx, engine.Close{}); err != nil && !errors.Is(err, engine.ErrLost) && ctx.Err() == nil {
-		w.s.Log.Error("the session of an outlet could not be ended", "org", string(w.name.org), "outlet", w.name.id, "err", err)
 	}
 }
+
+func (n name) session() engine.SessionID {
+	return engine.SessionID{Owner: auth.Principal{Org: n.org, Kind: auth.System, ID: "outlet"}, Client: n.id}
+}
+
+// discard ends the session of an outlet, whether or not it is still held.
+func (s *Service) discard(ctx context.Context, n name) error {
+	c, err := s.Engine.Claim(ctx, engine.Claim{ID: n.session(), Clean: true, Sink: deaf{engine.NewSignals()}})
+	if err == nil {
+		err = c.Session.Close(ctx, engine.Close{})
+	}
+	return errs.While("outlet "+n.id+": end session", err)
+}
+
+// deaf is the sink of a session without subscriptions.
+type deaf struct{ *engine.Signals }
+
+func (deaf) Deliver(*engine.Message, engine.Delivery) {}
 
 // run works messages off until it is stopped.
 func (w *worker) run() {
 	defer close(w.over)
 	var after engine.Offset
+	var away engine.Outage
 	for {
 		select {
 		case <-w.own.Done():
@@ -226,8 +255,13 @@ func (w *worker) run() {
 			direct := w.take()
 			w.bring(direct)
 			entries, err := w.session.Read(w.own, after, make([]engine.Entry, 0, atOnce))
-			if err != nil && w.own.Err() == nil {
+			if away.Note(err) && w.own.Err() == nil {
 				w.s.Log.Error("an action or connector cannot read its queue; retrying", "org", string(w.name.org), "outlet", w.name.id, "err", err)
+			}
+			if engine.Away(err) {
+				w.pause(engine.RetryAfter)
+				continue
+			} else if err != nil {
 				w.pause(lastTry)
 				continue
 			}

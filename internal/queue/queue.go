@@ -27,7 +27,7 @@ import (
 type Service struct {
 	DB       store.DB
 	Registry *registry.Registry
-	Engine   engine.Queues
+	Engine   engine.Managed
 	Alerts   *alert.Service
 	Warnings Warnings
 	Limits   quota.Limits // of the installation

@@ -1,11 +1,13 @@
 package twin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/engine"
@@ -183,38 +185,57 @@ func (f *feed) compute(l *lot, events []arrived, position engine.Offset) int {
 	return len(events)
 }
 
-// tell publishes notices in their order, and returns when all are on their way.
+// tell publishes notices in their order, and returns when all are on their way. Their
+// states are committed and will not be computed again, so it waits out a failover.
 func (f *feed) tell(ctx context.Context, all []notice) error {
-	results := make(chan error, underWay)
-	await := func(left int, sent *int) error {
-		for *sent > left {
+	for began := time.Now(); len(all) > 0; {
+		some := all[:min(len(all), underWay)]
+		results, err := f.publish(ctx, some)
+		if err != nil {
+			return err
+		}
+		told := slices.IndexFunc(results, func(err error) bool { return engine.Away(err) && !errors.Is(err, engine.ErrDropped) })
+		if told < 0 || time.Since(began) > engine.Grace {
+			told = len(some)
+		}
+		if err := cmp.Or(results[:told]...); err != nil {
+			f.s.Log.Info("cannot publish a device state", "org", string(f.org), "err", err)
+		}
+		if all = all[told:]; told < len(some) {
 			select {
-			case err := <-results:
-				*sent--
-				if err != nil {
-					f.s.Log.Info("cannot publish a device state", "org", string(f.org), "err", err)
-				}
+			case <-time.After(engine.RetryAfter):
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
-		return nil
 	}
-	sent := 0
-	for _, n := range all {
+	return nil
+}
+
+// publish publishes notices together and returns the result of each.
+func (f *feed) publish(ctx context.Context, some []notice) ([]error, error) {
+	results, done := make([]error, len(some)), make(chan struct{}, len(some))
+	for i, n := range some {
 		name, err := topic.ParseName(n.topic)
 		if err != nil {
-			continue // of a device that cannot be
+			done <- struct{}{} // no device has such a name
+			continue
 		}
 		text, err := json.Marshal(n.body)
 		if err != nil {
-			return fmt.Errorf("encode notice: %w", err)
+			return nil, fmt.Errorf("encode notice: %w", err)
 		}
-		if err := await(underWay-1, &sent); err != nil {
-			return err
-		}
-		sent++
-		f.s.Engine.Publish(ctx, &engine.Message{Org: f.org, Topic: name, Payload: text, QoS: 1, From: self(f.org)}, func(err error) { results <- err })
+		f.s.Engine.Publish(ctx, &engine.Message{Org: f.org, Topic: name, Payload: text, QoS: 1, From: self(f.org)}, func(err error) {
+			results[i] = err
+			done <- struct{}{}
+		})
 	}
-	return await(0, &sent)
+	for range some {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return results, nil
 }

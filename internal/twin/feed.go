@@ -41,7 +41,7 @@ type feed struct {
 	session engine.Session
 
 	ask  chan request
-	end  chan bool // whether what waits is to be thrown away
+	end  chan struct{}
 	over chan struct{}
 	turn chan struct{} // has room for one: who has it works on states
 
@@ -89,9 +89,16 @@ func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
 	f.Wake()
 }
 
+// Skipped implements engine.Skipper.
+func (f *feed) Skipped(n int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.skipped += n
+}
+
 // open takes the session of an organisation's events, with what waits in it.
 func (s *Service) open(ctx context.Context, org auth.OrgID) (*feed, error) {
-	f := &feed{s: s, org: org, Signals: engine.NewSignals(), ask: make(chan request), end: make(chan bool, 1), over: make(chan struct{}), turn: make(chan struct{}, 1)}
+	f := &feed{s: s, org: org, Signals: engine.NewWatchedSignals(s.lost), ask: make(chan request), end: make(chan struct{}), over: make(chan struct{}), turn: make(chan struct{}, 1)}
 	name, position, err := s.position(ctx, org)
 	if err != nil {
 		return nil, err
@@ -106,7 +113,8 @@ func (s *Service) open(ctx context.Context, org auth.OrgID) (*feed, error) {
 		for _, x := range c.Subscriptions {
 			f.filters[x.Filter] = true
 		}
-		if c.Present || position == 0 {
+		// A session without subscriptions may be a new one, left by an interrupted attempt.
+		if len(c.Subscriptions) > 0 || position == 0 {
 			f.Wake()
 			return f, nil
 		}
@@ -161,9 +169,9 @@ func (f *feed) use(ctx context.Context, models map[string]*model) error {
 	}
 }
 
-// stop ends f, and its session too if nobody wants what waits in it.
-func (f *feed) stop(ctx context.Context, forget bool) {
-	f.end <- forget
+// stop ends f. Its session stays.
+func (f *feed) stop(ctx context.Context) {
+	close(f.end)
 	select {
 	case <-f.over:
 	case <-ctx.Done():
@@ -215,16 +223,12 @@ func (f *feed) run(ctx context.Context) {
 	defer close(f.over)
 	retry := time.NewTimer(0)
 	defer retry.Stop()
+	var away engine.Outage
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case forget := <-f.end:
-			if forget && !f.IsLost() {
-				if err := f.session.Close(ctx, engine.Close{}); err != nil && !errors.Is(err, engine.ErrLost) && ctx.Err() == nil {
-					f.s.Log.Error("a session for device states could not be ended", "org", string(f.org), "err", err)
-				}
-			}
+		case <-f.end:
 			return
 		case r := <-f.ask:
 			r.done <- f.subscribe(ctx, r.models)
@@ -237,10 +241,11 @@ func (f *feed) run(ctx context.Context) {
 			continue // what waits is of types that are not known yet
 		}
 		more, err := f.work(ctx)
-		switch {
-		case err != nil && (ctx.Err() != nil || f.IsLost()):
-		case err != nil:
+		if away.Note(err) && ctx.Err() == nil && !f.IsLost() {
 			f.s.Log.Error("cannot update device states; retrying", "org", string(f.org), "err", err)
+		}
+		switch {
+		case err != nil:
 			retry.Reset(retryAfter)
 		case more:
 			f.Wake()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -23,8 +24,9 @@ func (s *Service) Run(ctx context.Context) {
 	defer feeds.Wait()
 	look := time.NewTicker(lookEvery)
 	defer look.Stop()
+	var away engine.Outage
 	for {
-		if err := s.follow(ctx, &feeds); err != nil && ctx.Err() == nil {
+		if err := s.follow(ctx, &feeds); away.Note(err) && ctx.Err() == nil {
 			s.Log.Error("cannot list the active configurations; retrying", "err", err)
 		}
 		var done chan struct{}
@@ -32,10 +34,12 @@ func (s *Service) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-look.C:
+		case <-s.lost:
+		case <-away.Retry():
 		case done = <-s.wake:
 		}
 		if done != nil {
-			if err := s.follow(ctx, &feeds); err != nil && ctx.Err() == nil {
+			if err := s.follow(ctx, &feeds); away.Note(err) && ctx.Err() == nil {
 				s.Log.Error("cannot apply an activated configuration; retrying", "err", err)
 			}
 			close(done)
@@ -71,12 +75,23 @@ func (s *Service) follow(ctx context.Context, feeds *sync.WaitGroup) error {
 		if wanted && !f.IsLost() {
 			continue
 		}
-		// Without an active type nobody wants the events that wait.
-		f.stop(ctx, !wanted)
+		f.stop(ctx)
 		s.set(org, nil)
 		delete(all, org)
 	}
+	for org := range s.claimed {
+		if _, wanted := active[org]; wanted {
+			continue
+		}
+		// Without an active type nobody wants the events that wait.
+		if err := s.Engine.Drop(ctx, self(org)); err != nil {
+			failed = append(failed, fmt.Errorf("organisation %s: end session: %w", org, err))
+		} else {
+			delete(s.claimed, org)
+		}
+	}
 	for org, v := range active {
+		s.claimed[org] = true
 		f := all[org]
 		if f != nil && f.version == v {
 			continue

@@ -50,7 +50,10 @@ type Config struct {
 type Service struct {
 	Config
 	wake chan chan struct{} // asks Run to look what is active; the answer is that it has
+	lost chan struct{}      // tells Run that a session was lost
 	busy chan struct{}      // has room for as many organisations as compute at one time
+
+	claimed map[auth.OrgID]bool // who may have a session in the engine; used by Run only
 
 	mu    sync.Mutex // guards feeds
 	feeds map[auth.OrgID]*feed
@@ -61,7 +64,8 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, wake: make(chan chan struct{}), busy: make(chan struct{}, runtime.GOMAXPROCS(0)), feeds: map[auth.OrgID]*feed{}}
+	return &Service{Config: c, wake: make(chan chan struct{}), lost: make(chan struct{}, 1), claimed: map[auth.OrgID]bool{},
+		busy: make(chan struct{}, runtime.GOMAXPROCS(0)), feeds: map[auth.OrgID]*feed{}}
 }
 
 // now returns the time as precisely as it is stored.

@@ -236,7 +236,7 @@ async function refused() {
   say("wait", "Connection lost; trying again");
   const answer = await fetch("/", { method: "GET", redirect: "manual", cache: "no-store" }).catch(() => null);
   if (answer && answer.type === "opaqueredirect") return over();
-  setTimeout(listen, 3000);
+  setTimeout(listen, 1000);
 }
 
 function over() {

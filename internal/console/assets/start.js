@@ -34,7 +34,7 @@ function listen() {
     say("over", "You are signed out; reload the page");
   });
   source.addEventListener("error", () => {
-    if (source.readyState === EventSource.CLOSED) setTimeout(listen, 3000);
+    if (source.readyState === EventSource.CLOSED) setTimeout(listen, 1000);
   });
 }
 

@@ -24,6 +24,8 @@ import (
 
 const (
 	dialTimeout = 5 * time.Second
+	// minLinkGap keeps callers from spinning on a peer that accepts links and closes them.
+	minLinkGap = 100 * time.Millisecond
 	// For outageMemory after a failed dial, callers give the next one only briefWait,
 	// so that a loop over many organisations does not wait seconds for each.
 	outageMemory = 2 * time.Second
@@ -43,6 +45,7 @@ type Engine struct {
 
 	mu       sync.Mutex // guards the fields below
 	link     *link      // the latest; it may be broken
+	linkedAt time.Time
 	dialling *attempt
 	failure  error // of the last dial
 	failedAt time.Time
@@ -119,13 +122,18 @@ func (e *Engine) current() (*link, *attempt) {
 	case e.dialling == nil:
 		a := &attempt{began: time.Now(), done: make(chan struct{})}
 		e.dialling = a
-		e.wg.Go(func() { e.redial(a) })
+		pause := time.Until(e.linkedAt.Add(minLinkGap))
+		e.wg.Go(func() { e.redial(a, pause) })
 	}
 	return nil, e.dialling
 }
 
-func (e *Engine) redial(a *attempt) {
+func (e *Engine) redial(a *attempt, pause time.Duration) {
 	defer close(a.done)
+	select {
+	case <-time.After(pause):
+	case <-e.ctx.Done():
+	}
 	ctx, cancel := context.WithTimeout(e.ctx, dialTimeout)
 	defer cancel()
 	nc, err := e.dial(ctx)
@@ -134,7 +142,7 @@ func (e *Engine) redial(a *attempt) {
 	if err != nil {
 		a.err, e.failedAt = unreachable(err), time.Now()
 	} else {
-		a.link = openLink(nc)
+		a.link, e.linkedAt = openLink(nc), time.Now()
 		e.wg.Go(func() { a.link.watch(e.ctx) })
 		for org, limits := range e.limits {
 			a.link.limit(org, limits)

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/engine/remote"
 	"github.com/keepmq/keepmq/internal/nettest"
@@ -31,6 +33,13 @@ func Serve(t testing.TB, e engine.Managed) *Host {
 	h.Up()
 	t.Cleanup(h.Down)
 	return h
+}
+
+// Away returns a host for e that is down, and a client of it.
+func Away(t testing.TB, e engine.Managed) (*Host, *remote.Engine) {
+	h := Serve(t, e)
+	h.Down()
+	return h, h.Client(t)
 }
 
 // Client returns a client that is closed when the test ends.
@@ -70,5 +79,35 @@ func (h *Host) Up() {
 	h.refused.Store(0)
 }
 
-// Missed reports whether a client has dialled since the host went down.
-func (h *Host) Missed() bool { return h.refused.Load() > 0 }
+// Recover waits until a client has found the host down, and then brings it up.
+func (h *Host) Recover(t testing.TB) {
+	t.Helper()
+	Soon(t, "a client dials", func() bool { return h.refused.Load() > 0 })
+	h.Up()
+}
+
+// Soon waits for ok. It gives up before a service's periodic checks could hide a missing retry.
+func Soon(t testing.TB, what string, ok func() bool) {
+	t.Helper()
+	for began := time.Now(); !ok(); time.Sleep(2 * time.Millisecond) {
+		if time.Since(began) > 8*time.Second {
+			t.Fatal("timed out waiting until " + what)
+		}
+	}
+}
+
+// Run runs a service until the test ends.
+func Run(t testing.TB, run func(context.Context)) {
+	var wg sync.WaitGroup
+	wg.Go(func() { run(t.Context()) })
+	t.Cleanup(wg.Wait)
+}
+
+// Await waits until the engine's numbers for who satisfy ok.
+func (h *Host) Await(t testing.TB, what string, who auth.Principal, ok func(engine.Stats) bool) {
+	t.Helper()
+	Soon(t, what, func() bool {
+		s, err := h.engine.Stats(t.Context(), who)
+		return err == nil && ok(s)
+	})
+}
