@@ -165,10 +165,10 @@ var allowed = map[string]string{
 	"internal/edge/panel":       "edge/link errs secret",
 	"internal/edge/sources":     "",
 	// the whole
-	"internal/node":   "activity alarm alert alert/mail alert/webhook api artifact artifact/blob audit auth backup backup/place bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door edge/link edgehub engine engine/embedded errs fetch fleet frontlink history home incident keyring latest letter manage monitor oidc ota outlet permission presence queue quickstart quota reach refusal registry reserve rollout rpc salvage secret series servercert span store store/postgres store/sqlite tlstrim trace twin usage userfile",
+	"internal/node":   "cluster cluster/health cluster/replica engine/remote engine/spread wire activity alarm alert alert/mail alert/webhook api artifact artifact/blob audit auth backup backup/place bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door edge/link edgehub engine engine/embedded errs fetch fleet frontlink history home incident keyring latest letter manage monitor oidc ota outlet permission presence queue quickstart quota reach refusal registry reserve rollout rpc salvage secret series servercert span store store/postgres store/sqlite tlstrim trace twin usage userfile",
 	"cmd/keepmq-edge": "edge/command",
 	"internal/doctor": "config damage errs node",
-	"internal/cli":    "artifact artifact/pull artifact/tuf audit backup backup/archive backup/place ca client config devicelist doctor edge edge/command edge/link edge/tunnel errs incident mosquitto mqtt node reach reading rollout rpc secret topic userfile",
+	"internal/cli":    "cluster cluster/health artifact artifact/pull artifact/tuf audit backup backup/archive backup/place ca client config devicelist doctor edge edge/command edge/link edge/tunnel errs incident mosquitto mqtt node reach reading rollout rpc secret topic userfile",
 	"cmd/keepmq":      "std cli",
 	"client":          "std",
 	// proof

@@ -13,11 +13,12 @@ import (
 
 	"github.com/keepmq/keepmq/internal/config"
 	"github.com/keepmq/keepmq/internal/node"
+	"github.com/keepmq/keepmq/internal/secret"
 )
 
 // serveCommand starts the server.
 func serveCommand(e *env) *cobra.Command {
-	var file string
+	var file, join, code string
 	var check, rescue, service bool
 	c := config.Default()
 	cmd := &cobra.Command{
@@ -46,6 +47,10 @@ win. The keys, with their defaults:
 	f.StringSliceVar(&c.Roles, "roles", c.Roles, "what this process does: ca, the certificate authority, and server, everything else")
 	f.StringVar(&c.CA.Listen, "ca-listen", c.CA.Listen, "address:port at which the certificate authority answers, with --roles ca")
 	f.BoolVar(&c.Edge.Enabled, "edge", c.Edge.Enabled, "read this machine's own sensors, as a first edge device")
+	f.StringVar(&join, "join", "", "join the cluster at this address; keepmq cluster invite prints it")
+	f.StringVar(&code, "code", "", "the one-time code for --join")
+	f.StringVar(&c.Cluster.Listen, "cluster-listen", "", "address:port for the other nodes of a cluster (default: the port of --cluster-address)")
+	f.StringVar(&c.Cluster.Address, "cluster-address", "", "host:port at which other nodes reach this one (default: an address of this machine, port "+config.ClusterPort+")")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		loaded, err := config.Load(file)
 		if err != nil {
@@ -58,7 +63,9 @@ win. The keys, with their defaults:
 			"edge":  func() { loaded.Edge.Enabled = c.Edge.Enabled },
 			"roles": func() { loaded.Roles = c.Roles },
 
-			"ca-listen": func() { loaded.CA.Listen = c.CA.Listen },
+			"ca-listen":       func() { loaded.CA.Listen = c.CA.Listen },
+			"cluster-listen":  func() { loaded.Cluster.Listen = c.Cluster.Listen },
+			"cluster-address": func() { loaded.Cluster.Address = c.Cluster.Address },
 		} {
 			if f.Changed(flag) {
 				set()
@@ -69,6 +76,9 @@ win. The keys, with their defaults:
 		}
 		if check {
 			return checkConfig(cmd.Context(), e, loaded)
+		}
+		if err := joinCluster(cmd.Context(), loaded, join, code); err != nil {
+			return err
 		}
 		if loaded.Only(config.RoleCA) {
 			return serveCA(cmd.Context(), e, loaded)
@@ -108,7 +118,28 @@ func checkConfig(ctx context.Context, e *env, c config.Config) error {
 }
 
 func serve(ctx context.Context, e *env, c config.Config, rescue, service bool) error {
-	n, err := node.Open(ctx, c, version(), logger(e.errw, c.Log))
+	log := logger(e.errw, c.Log)
+	announce := func(r node.Ready) error {
+		if service {
+			announceService(r, log)
+			return nil
+		}
+		return newWelcome(r).print(e)
+	}
+	if err := node.InitIfRequested(ctx, c, log); err != nil {
+		return err
+	}
+	if node.IsMember(c.Data) {
+		m, err := node.OpenMember(ctx, c, version(), log)
+		if err != nil {
+			return err
+		}
+		if service { // at once: systemd must not time out while the other nodes are away
+			notifyReady("A node of a cluster; see keepmq cluster status.", log)
+		}
+		return m.Run(ctx, rescue, announce)
+	}
+	n, err := node.Open(ctx, c, version(), log)
 	if err != nil {
 		return err
 	}
@@ -117,12 +148,30 @@ func serve(ctx context.Context, e *env, c config.Config, rescue, service bool) e
 			return errors.Join(err, n.Close())
 		}
 	}
-	if service {
-		announceService(n, logger(e.errw, c.Log))
-	} else if err := newWelcome(n).print(e); err != nil {
+	ready := n.Ready()
+	if err := announce(ready); err != nil {
 		return errors.Join(err, n.Close())
 	}
-	return n.Run(ctx)
+	if err := n.Run(ctx); !errors.Is(err, node.ErrBecomingCluster) {
+		return err
+	}
+	c.MQTT.Listen, c.HTTPS.Listen = ready.MQTT.String(), ready.HTTPS.String() // the system may have chosen the ports
+	return serve(ctx, e, c, false, service)
+}
+
+// joinCluster carries out --join, if it was given.
+func joinCluster(ctx context.Context, c config.Config, address, code string) error {
+	if address == "" && code == "" {
+		return nil
+	}
+	if address == "" || code == "" {
+		return &usageError{message: "--join and --code go together", hint: "keepmq cluster invite, on a node of the cluster, prints both"}
+	}
+	address, err := config.NodeAddress(address)
+	if err != nil {
+		return &usageError{message: "--join: " + err.Error()}
+	}
+	return node.JoinCluster(ctx, c, address, secret.New(code))
 }
 
 // serveCA runs the certificate authority as a process of its own.

@@ -23,7 +23,7 @@ type keptWelcome struct {
 
 // announceService keeps the secrets of a start out of the service's log, and tells systemd
 // that the server is ready.
-func announceService(n *node.Node, log *slog.Logger) {
+func announceService(n node.Ready, log *slog.Logger) {
 	w := newWelcome(n)
 	w.service = true
 	b, err := json.Marshal(keptWelcome{w.text(), w})

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -26,6 +25,7 @@ type welcome struct {
 	Org         string              `json:"org"`
 	Device      *welcomeDevice      `json:"device,omitempty"`
 	Application *welcomeApplication `json:"application,omitempty"`
+	Node        uint64              `json:"node,omitempty"`
 
 	listening  string
 	deviceHost string
@@ -45,20 +45,19 @@ type welcomeApplication struct {
 	Token string `json:"token"`
 }
 
-func newWelcome(n *node.Node) welcome {
-	first := n.First()
-	trust := n.TrustFile(n.Host())
+func newWelcome(n node.Ready) welcome {
+	first := n.First
 	w := welcome{
-		MQTTPort:   n.MQTTPort(),
-		HTTPSPort:  n.HTTPSPort(),
-		CAFile:     cmp.Or(trust, n.CAFile()),
-		public:     trust == "",
-		ConsoleURL: "https://" + net.JoinHostPort(n.Host(), strconv.Itoa(n.HTTPSPort())) + "/",
+		MQTTPort:   n.MQTTPort,
+		HTTPSPort:  n.HTTPSPort,
+		CAFile:     n.CAFile,
+		public:     n.Public,
+		ConsoleURL: "https://" + net.JoinHostPort(n.Host, strconv.Itoa(n.HTTPSPort)) + "/",
 		Org:        string(first.Org.ID),
-		edge:       n.HasEdge(),
+		edge:       n.Edge,
+		Node:       n.Node,
 	}
-	mqtt, https := n.Listening()
-	w.listening, w.deviceHost = bound(mqtt)+" and "+bound(https), n.DeviceHost()
+	w.listening, w.deviceHost = bound(n.MQTT)+" and "+bound(n.HTTPS), n.DeviceHost
 	if code := first.ConsoleCode.Reveal(); code != "" {
 		w.SignInURL = w.ConsoleURL + "sign-in/" + code
 	}
@@ -105,6 +104,9 @@ func (w welcome) text() string {
 	line("  Listening  %s; change with --mqtt and --https", w.listening)
 	if w.deviceHost != host {
 		line("  Network    other machines connect to %s; to use a name, set domain in the configuration", w.deviceHost)
+	}
+	if w.Node != 0 {
+		line("  Cluster    node %d; see %s cluster status", w.Node, program)
 	}
 	line("  CA file    %s", file)
 	if w.LoginCode == "" && w.Device == nil {

@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -57,7 +58,7 @@ type Cluster struct {
 	self   *identity
 	roster *rosterFile
 	groups []*group.Group
-	local  string // where this node reaches its own port
+	clock  atomic.Pointer[reading]
 	life   context.Context
 	stop   context.CancelCauseFunc
 	tasks  sync.WaitGroup
@@ -65,6 +66,7 @@ type Cluster struct {
 	editing sync.Mutex // one change of the roster at a time
 
 	mu      sync.Mutex // guards the fields below
+	local   string     // where this node reaches its own port
 	peers   map[uint64]*peer
 	leading map[int]*Leader // those that have called Offer
 }
@@ -161,7 +163,8 @@ func (c *Cluster) Store() string { return c.roster.get().Store }
 // Names returns the names under which clients reach any of the nodes.
 func (c *Cluster) Names() (all []string) {
 	for _, m := range c.roster.get().Members {
-		all = append(all, m.Names...)
+		host, _, _ := net.SplitHostPort(m.Address)
+		all = append(append(all, host), m.Names...)
 	}
 	return all
 }

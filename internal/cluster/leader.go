@@ -34,6 +34,11 @@ type Leader struct {
 }
 
 func (c *Cluster) lead(ctx context.Context, n int, l *group.Leader) error {
+	for !c.setClock() {
+		if !sleep(ctx, retryPause) {
+			return nil
+		}
+	}
 	if to := relief(c.Status(), n); to != 0 { // before a wrong clock can expire anything
 		c.groups[n].HandOver(to)
 		return nil
@@ -71,10 +76,14 @@ func (c *Cluster) leader(group int) *Leader {
 	return c.leading[group]
 }
 
-// handler returns a service of a group that this node leads, or nil.
-func (c *Cluster) handler(group int, service string) Handler {
-	l := c.leader(group)
-	if l == nil || l.services[service] == nil || l.offered.Err() != nil {
+// handler returns a service of a group that this node leads, or nil. It lasts only
+// while the calling node answers, so that the clients of a dead node are disconnected.
+func (c *Cluster) handler(group int, service string, from uint64) Handler {
+	l, contact := c.leader(group), c.life
+	if from != c.id {
+		contact = c.peer(from).contact()
+	}
+	if l == nil || contact.Err() != nil || l.services[service] == nil || l.offered.Err() != nil {
 		return nil
 	}
 	return func(_ context.Context, from uint64, nc net.Conn) {
@@ -87,6 +96,7 @@ func (c *Cluster) handler(group int, service string) Handler {
 		c.mu.Unlock()
 		defer l.handlers.Done()
 		defer closeWith(l.offered, nc)()
+		defer closeWith(contact, nc)()
 		l.services[service](l.offered, from, nc)
 	}
 }

@@ -30,8 +30,8 @@ type peer struct {
 type sighting struct {
 	report
 	contact context.Context // ends when the node stops answering
-	offset  time.Duration   // how far its clock is ahead of ours
-	err     error           // why there is no report
+	clock   reading
+	err     error // why there is no report
 }
 
 var noContact = func() context.Context {
@@ -133,7 +133,7 @@ func (c *Cluster) poll(p *peer, link *wire.Conn) error {
 		if r.Roster != nil {
 			_ = c.roster.Adopt(r.Roster) // the next report brings it again
 		}
-		if before := p.seen.Swap(&sighting{report: r, contact: contact, offset: time.Until(time.UnixMilli(r.Clock))}); before.err != nil {
+		if before := p.seen.Swap(&sighting{report: r, contact: contact, clock: readingOf(r)}); before.err != nil {
 			c.cfg.Log.Info("in contact with a node", "node", p.id)
 		}
 		sleep(contact, reportEvery)

@@ -21,6 +21,7 @@ func (c *Cluster) tend(ctx context.Context) {
 	idle := make([]time.Duration, len(c.groups))
 	for sleep(ctx, tendEvery) {
 		c.followRoster()
+		c.setClock()
 		want, now := c.roster.get().staying(), c.Status()
 		for n, g := range c.groups {
 			g.Reconcile(want)

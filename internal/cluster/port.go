@@ -101,7 +101,7 @@ func (c *Cluster) route(h hello, key ed25519.PublicKey) (func(net.Conn), error) 
 	case serviceNode:
 		run = c.serveNode
 	default:
-		if run = c.handler(h.Group, h.Service); run == nil {
+		if run = c.handler(h.Group, h.Service, from); run == nil {
 			return nil, errNoLeader
 		}
 	}

@@ -49,6 +49,7 @@ func (c *Cluster) sightings(r *roster) (all []*sighting) {
 		s := &sighting{err: errSilent}
 		if m.ID == c.id {
 			s = &sighting{report: c.report()}
+			s.clock = readingOf(s.report)
 		} else if p := c.peer(m.ID); p != nil {
 			s = p.seen.Load()
 		}
@@ -88,7 +89,7 @@ func (c *Cluster) Status() health.Cluster {
 	for i, m := range r.Members {
 		s := seen[i]
 		n := health.Node{ID: m.ID, Address: m.Address, Self: m.ID == c.id, State: health.Up, Version: s.Version, FreeBytes: int64(s.Free),
-			ClockOffset: (s.offset - clock).Milliseconds(), Leads: []int{}}
+			ClockOffset: s.clock.now().Sub(clock.now()).Milliseconds(), Leads: []int{}}
 		for _, g := range all.Groups {
 			if g.Leader == m.ID {
 				n.Leads, n.Clients = append(n.Leads, g.ID), n.Clients+g.Clients
@@ -126,20 +127,4 @@ func groupStatus(n int, members []member, seen []*sighting) health.Group {
 		g.Replicas = append(g.Replicas, health.Replica{Node: id, Voter: slices.Contains(r.Voters, id), Lag: g.Commit - min(r.Applied, g.Commit), Error: r.Problem})
 	}
 	return g
-}
-
-// majorityClock returns the median offset. Of two clocks it trusts the earlier one,
-// because a clock that is ahead expires sessions and deletes history.
-func majorityClock(seen []*sighting) time.Duration {
-	var offsets []time.Duration
-	for _, s := range seen {
-		if s.err == nil {
-			offsets = append(offsets, s.offset)
-		}
-	}
-	if len(offsets) == 0 {
-		return 0
-	}
-	slices.Sort(offsets)
-	return offsets[(len(offsets)-1)/2]
 }

@@ -75,12 +75,14 @@ func Trunked(serve func(net.Conn)) Handler {
 
 func trunkConfig() *yamux.Config {
 	c := yamux.DefaultConfig()
-	c.LogOutput, c.AcceptBacklog, c.KeepAliveInterval, c.StreamCloseTimeout = io.Discard, 4096, time.Second, 500*time.Millisecond
+	c.LogOutput, c.AcceptBacklog, c.KeepAliveInterval, c.StreamCloseTimeout = io.Discard, 4096, time.Second, 30*time.Second
 	return c
 }
 
 // A stream closes in both directions. yamux alone leaves a Read waiting for the peer.
 type stream struct{ net.Conn }
+
+func (s *stream) CloseWrite() error { return s.Conn.Close() }
 
 func (s *stream) Close() error {
 	_ = s.SetDeadline(time.Unix(1, 0))

@@ -1,9 +1,12 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
+	"strings"
 )
 
 // ClusterPort is the default port for traffic between the nodes of a cluster.
@@ -22,6 +25,8 @@ type Cluster struct {
 func (c Cluster) validate(fail func(format string, args ...any)) {
 	if err := address(c.Listen); c.Listen != "" && err != nil {
 		fail("cluster.listen: %w", err)
+	} else if strings.HasSuffix(c.Listen, ":0") {
+		fail("cluster.listen: the other nodes need a fixed port, not 0")
 	}
 	if _, err := NodeAddress(c.Address); c.Address != "" && err != nil {
 		fail("cluster.address: %w", err)
@@ -39,4 +44,15 @@ func NodeAddress(s string) (string, error) {
 		return "", fmt.Errorf("%.100q is not a host and port that other machines can reach, such as node1.example.org:%s", s, ClusterPort)
 	}
 	return net.JoinHostPort(host, port), nil
+}
+
+// ErrClusterRoles refuses a cluster whose roles are separate processes.
+var ErrClusterRoles = errors.New("roles: every node of a cluster runs all roles in one process")
+
+// CheckClusterRoles returns ErrClusterRoles unless this process has all roles.
+func (c Config) CheckClusterRoles() error {
+	if !slices.Contains(c.Roles, RoleCA) || !slices.Contains(c.Roles, RoleServer) {
+		return ErrClusterRoles
+	}
+	return nil
 }

@@ -57,7 +57,7 @@ type Config struct {
 	// Artifacts has firmware and other files, and Rollouts brings them to devices.
 	Artifacts *artifact.Service
 	Rollouts  *rollout.Service
-	// Cluster returns the state of the cluster. It is nil on a single server.
+	// Cluster returns the state of the cluster. It may be nil.
 	Cluster func() health.Cluster
 	// Backups is the backups of the whole server.
 	Backups *backup.Service

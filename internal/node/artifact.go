@@ -20,7 +20,7 @@ const artifactsFolder = "artifacts"
 // must not keep the broker from starting.
 func (n *Node) openBlobs(ctx context.Context) (err error) {
 	c := n.config.Artifacts
-	if n.blobs, err = blob.Open(n.folder.join(artifactsFolder), n.ring); err != nil || c.Bucket == "" {
+	if n.blobs, err = n.openFiles(); err != nil || c.Bucket == "" {
 		return err
 	}
 	key, err := readSecret("artifacts.secret_key_file", c.SecretKeyFile)
@@ -39,6 +39,14 @@ func (n *Node) openBlobs(ctx context.Context) (err error) {
 	}
 	bucket, prefix, _ := strings.Cut(c.Bucket[len("s3://"):], "/")
 	return n.blobs.UseBucket(ctx, client, bucket, strings.Trim(prefix, "/"))
+}
+
+func (n *Node) openFiles() (*blob.Store, error) {
+	if r := n.replicas(); r != nil {
+		files, err := r.Files()
+		return blob.NewReplicated(files, n.ring), err
+	}
+	return blob.Open(n.folder.join(artifactsFolder), n.ring)
 }
 
 // openUpdates builds artifacts and rollouts.

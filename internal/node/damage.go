@@ -100,6 +100,9 @@ func (n *Node) checkState(ctx context.Context) error {
 			Problem: "the data key of organisation " + string(org) + " is damaged or missing; restore its row of data_key from a backup",
 			Losses:  []damage.Loss{{Org: string(org), What: "all stored messages and secrets, until the operator restores the organisation's key"}}}))
 	}
+	if n.replicas() != nil {
+		return err // the cluster has opened its stores already
+	}
 	for dir, what := range map[string]string{messagesFolder: "all sessions, queued messages and retained messages", historyFolder: "all recorded readings"} {
 		if names, _ := os.ReadDir(f.join(dir)); err == nil && len(names) == 0 && f.established() {
 			err = f.report(damage.Report{File: dir, Problem: "the folder is missing or empty", To: time.Now(), Losses: []damage.Loss{{What: what}}})

@@ -22,6 +22,9 @@ import (
 // version means: add the next. docs/storage.md lists them.
 const formatVersion = 3
 
+// clusterFormat is the version of a cluster node's folder. A single server keeps formatVersion.
+const clusterFormat = 4
+
 // A folder is the data folder, held by this process alone.
 type folder struct {
 	path    string
@@ -52,7 +55,11 @@ func openFolder(path string) (*folder, error) {
 		return nil, folderError(path, err)
 	}
 	f := &folder{path: path, lock: lock, found: damage.NewRecord(time.Now())}
-	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+	take := func() error { return unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
+	if take() != nil {
+		time.Sleep(100 * time.Millisecond) // inUse holds the lock for a moment
+	}
+	if err := take(); err != nil {
 		lock.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			return nil, errs.E(errs.Conflict, "data folder %s: another keepmq is using it; stop that one, or name another folder with --data", path)
@@ -78,7 +85,7 @@ func (f *folder) join(name string) string { return filepath.Join(f.path, name) }
 func (f *folder) checkFormat() error {
 	b, err := os.ReadFile(f.join("format"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return f.writeFormat()
+		return f.writeFormat(formatVersion)
 	}
 	if err != nil {
 		return folderError(f.path, err)
@@ -87,16 +94,16 @@ func (f *folder) checkFormat() error {
 	switch {
 	case err != nil || n < 1:
 		return errs.E(errs.Invalid, "data folder %s: the file format is damaged; restore a backup", f.path)
-	case n > formatVersion:
-		return errs.E(errs.Invalid, "data folder %s: it was written by a newer KeepMQ (format %d, this program knows %d); start the newer program, or restore a backup of before", f.path, n, formatVersion)
+	case n > clusterFormat:
+		return errs.E(errs.Invalid, "data folder %s: it was written by a newer KeepMQ (format %d, this program knows %d); start the newer program, or restore a backup of before", f.path, n, clusterFormat)
 	case n < formatVersion: // each store upgrades its own files when it opens
-		return f.writeFormat()
+		return f.writeFormat(formatVersion)
 	}
 	return nil
 }
 
-func (f *folder) writeFormat() error {
-	return f.write("format", []byte(strconv.Itoa(formatVersion)+"\n"), 0o600)
+func (f *folder) writeFormat(version int) error {
+	return f.write("format", []byte(strconv.Itoa(version)+"\n"), 0o600)
 }
 
 // write replaces a file of the folder, wholly or not at all.

@@ -13,8 +13,12 @@ const historyFolder = "history"
 
 // openHistory opens the store of readings, and builds what records and watches them.
 func (n *Node) openHistory() (err error) {
-	f := n.folder
-	n.series, err = series.Open(series.Options{Dir: f.join(historyFolder), Log: n.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
+	f, dir := n.folder, n.folder.join(historyFolder)
+	var replica series.Replica
+	if r := n.replicas(); r != nil {
+		dir, replica = f.path, r.History()
+	}
+	n.series, err = series.Open(series.Options{Dir: dir, Replica: replica, Log: n.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
 		Sealer: func(ctx context.Context, org auth.OrgID) (series.Sealer, error) { return n.ring.Sealer(ctx, org) }})
 	n.history = history.New(history.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Store: n.series, Alerts: n.alerts, Log: n.log,
 		Observe: func(ctx context.Context, org auth.OrgID, readings []series.Reading) error {

@@ -184,7 +184,7 @@ func openControl(ctx context.Context, c config.Config, version string, log *slog
 	if n.first, err = n.registry.Bootstrap(ctx); err != nil {
 		return nil, err
 	}
-	if n.first.Already && !n.first.SignedIn { // they were made, but perhaps never seen
+	if n.first.Already && !n.first.SignedIn && n.replicas() == nil { // they were made, but perhaps never seen
 		n.first, err = n.registry.Reissue(ctx)
 	}
 	return n, err
@@ -297,14 +297,14 @@ func (n *Node) openFaces(version string) (err error) {
 	if err != nil {
 		return err
 	}
-	pages, err := console.New(console.Config{Edge: n.edges, Backups: n.backups, History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
+	pages, err := console.New(console.Config{Cluster: n.clusterStatus, Edge: n.edges, Backups: n.backups, History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Incidents: n.incidents, Artifacts: n.artifacts, Rollouts: n.rollouts})
 	if err != nil {
 		return err
 	}
 	mux := http.NewServeMux()
 	metrics, count := n.metrics(version)
-	rest := api.New(api.Config{Edge: n.edges, Registry: n.registry, Backups: n.backups, Queues: n.queues, History: n.history, Alarms: n.alarms, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
+	rest := api.New(api.Config{Cluster: n.clusterStatus, Edge: n.edges, Registry: n.registry, Backups: n.backups, Queues: n.queues, History: n.history, Alarms: n.alarms, Fleet: n.fleet, Trace: n.trace, Span: n.spans.Request, Stop: n.stopping, Alerts: n.alerts, Bridges: n.bridges, Manage: n.manage, Audit: n.audit, Presence: n.presence, Twin: n.twin, UsageLog: n.usageLog, AuditDays: n.config.Audit.KeepDays, CA: rollover{n.ca, n}, Ready: n.ready, Log: n.log, Version: version,
 		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents, Restart: n.broker.Restart, Certificates: n.certificates.Sources, Metrics: metrics, Incidents: n.incidents, Artifacts: n.artifacts, Rollouts: n.rollouts})
 	mux.Handle("/api/", count(rest))
 	mux.Handle(link.Path, rest) // these two last for hours, and would spoil the request times
@@ -443,6 +443,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("activity log", func() error { n.activity.Run(ctx); return nil })
 	part("evidence", func() error { n.keepEvidence(ctx); return nil })
 	part("incidents", func() error { n.incidents.Run(ctx); return nil })
+	part("cluster", func() error { return n.awaitInit(ctx) })
 	part("audit", func() error { n.keepAudit(ctx); return nil })
 	if n.link != nil {
 		part("certificate authority", func() error { n.link.Run(ctx); return nil })
@@ -461,6 +462,9 @@ func (n *Node) Run(ctx context.Context) error {
 	close(n.stopping)
 	n.log.Info("stopping: telling clients and writing what is left")
 	err := errors.Join(cause, n.drain(ctx))
+	if n.placed != nil && n.placed.drained != nil {
+		n.placed.drained()
+	}
 	parts.Wait()
 	n.writeLast(ctx)
 	return errors.Join(err, n.Close())

@@ -24,6 +24,8 @@ type placement struct {
 	names    func() []string // more names and addresses for the server certificate; may be nil
 	leading  func() bool     // fronts get leases only while it is true; nil: always
 	self     string          // the name of the front in this process, if there is one
+	replicas *replicated     // the stores of a cluster; nil: those in folder
+	drained  func()          // called by Run before it closes the node; may be nil
 }
 
 // serveFront serves a front's link until that, ctx or the node ends, and closes nc.

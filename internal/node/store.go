@@ -29,6 +29,12 @@ const (
 // has begun with one store does not go on with another.
 func (n *Node) openStore(ctx context.Context) error {
 	c := n.config.Store
+	if n.replicas() != nil {
+		return n.openClusterStore(ctx)
+	}
+	if !n.folder.lacks(clusterFolder + "/0") {
+		return errs.E(errs.Conflict, "data folder %s belongs to a cluster, and cannot be used alone; if its join was interrupted, repeat keepmq serve --join", n.folder.path)
+	}
 	file, other, begun := n.folder.join(sqliteFile), n.folder.join(storeMark), false
 	if c.Driver == config.Postgres {
 		file, other = other, file
@@ -54,19 +60,31 @@ func (n *Node) openStore(ctx context.Context) error {
 		db.UseReserve(n.folder.reserve)
 		return n.folder.reportDatabase(db.Verdict())
 	}
-	where, err := database(c)
-	if err != nil {
+	if err := n.openPostgres(ctx); err != nil || begun {
 		return err
-	}
-	db, err := postgres.Open(ctx, where)
-	if err != nil {
-		return err
-	}
-	n.db, n.lost = db, db.Lost()
-	if begun {
-		return nil
 	}
 	return n.folder.write(storeMark, []byte(config.Postgres+"\n"), 0o600)
+}
+
+func (n *Node) openClusterStore(ctx context.Context) (err error) {
+	if n.config.Store.Driver == config.Postgres {
+		return n.openPostgres(ctx)
+	}
+	n.db, err = n.replicas().Database(ctx)
+	return err
+}
+
+func (n *Node) openPostgres(ctx context.Context) error {
+	where, err := database(n.config.Store)
+	if err != nil {
+		return err
+	}
+	where.TakeOver = n.replicas() != nil
+	db, err := postgres.Open(ctx, where)
+	if err == nil {
+		n.db, n.lost = db, db.Lost()
+	}
+	return err
 }
 
 // keepStore ends the node when its state was taken by another one.

@@ -1,24 +1,50 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
+	"github.com/keepmq/keepmq/internal/registry"
 )
 
 const welcomeFile = "welcome"
 
+// Ready describes a server that has started.
+type Ready struct {
+	First               registry.BootstrapResult
+	Host, DeviceHost    string   // for people, and for devices
+	MQTT, HTTPS         net.Addr // as bound
+	MQTTPort, HTTPSPort int
+	CAFile              string
+	Public              bool   // the system's authorities vouch for the server
+	Edge                bool   // this machine is an edge device
+	Node                uint64 // its number in a cluster; 0: it runs alone
+
+	folder *folder
+}
+
+// Ready returns how to reach the node.
+func (n *Node) Ready() Ready {
+	trust := n.TrustFile(n.Host())
+	r := Ready{First: n.First(), Host: n.Host(), DeviceHost: n.DeviceHost(), MQTTPort: n.MQTTPort(), HTTPSPort: n.HTTPSPort(),
+		CAFile: cmp.Or(trust, n.CAFile()), Public: trust == "", Edge: n.HasEdge(), folder: n.folder}
+	r.MQTT, r.HTTPS = n.Listening()
+	return r
+}
+
 // KeepWelcome seals the text of a start into the data folder, in place of the previous one.
-func (n *Node) KeepWelcome(text []byte) error {
-	sealed, err := keyring.SealOffline(n.folder.path, welcomeFile, text)
+func (r Ready) KeepWelcome(text []byte) error {
+	sealed, err := keyring.SealOffline(r.folder.path, welcomeFile, text)
 	if err != nil {
 		return err
 	}
-	return n.folder.write(welcomeFile, sealed, 0o600)
+	return r.folder.write(welcomeFile, sealed, 0o600)
 }
 
 // ReadWelcome returns what KeepWelcome kept in a data folder. The server may be running.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/keepmq/keepmq/internal/store/sqlite"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -66,6 +67,8 @@ func TestCheckpointAndReplay(t *testing.T) {
 			t.Errorf("copied after %d changes: %q", at+1, got)
 		}
 		closer.Close()
+		_, err = sqlite.Verify(filepath.Join(dir, DatabaseFile)) // as the next start does
+		must(t, err)
 	}
 }
 

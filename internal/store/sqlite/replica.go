@@ -101,5 +101,13 @@ func (db *DB) CopyTo(path string) error {
 		return err
 	}
 	_, err = p.Exec(`VACUUM INTO $1`, path)
-	return errors.Join(explain(path, err), p.Close())
+	if err = errors.Join(explain(path, err), p.Close()); err != nil {
+		return err
+	}
+	// The first connection switches the copy to WAL mode. That changes its first page,
+	// so it must come before Open takes the checksums.
+	if p, err = pool(path, 1, "_txlock", "deferred"); err != nil {
+		return err
+	}
+	return errors.Join(p.Ping(), p.Close())
 }

@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+)
+
+// A reading is the time of some node's clock at a local moment. From there on it counts
+// monotonic time, so a jump of this machine's clock does not move it.
+type reading struct{ wall, at time.Time }
+
+func readingOf(r report) reading { return reading{time.UnixMilli(r.Clock), time.Now()} }
+
+func (r reading) now() time.Time { return r.wall.Add(time.Since(r.at)) }
+
+// Now returns the majority's time. Sessions and messages expire by it, so that one
+// wrong clock cannot end them early. It is for leaders only.
+func (c *Cluster) Now() time.Time { return c.clock.Load().now() }
+
+// setClock sets Now, and reports false if too few nodes have told their time.
+func (c *Cluster) setClock() bool {
+	if c.minority() != nil {
+		return false
+	}
+	c.clock.Store(new(majorityClock(c.sightings(c.roster.get()))))
+	return true
+}
+
+// majorityClock returns the median clock. Of two it trusts the earlier one, because
+// a clock that is ahead does more harm.
+func majorityClock(seen []*sighting) reading {
+	var all []reading
+	for _, s := range seen {
+		if s.err == nil {
+			all = append(all, s.clock)
+		}
+	}
+	if len(all) == 0 { // this node was removed
+		return reading{time.Now(), time.Now()}
+	}
+	slices.SortFunc(all, func(a, b reading) int { return a.now().Compare(b.now()) })
+	return all[(len(all)-1)/2]
+}
