@@ -10,7 +10,7 @@ import (
 
 const (
 	tendEvery = 100 * time.Millisecond
-	// settle is how long a group must be without clients before it moves home.
+	// settle is how long a group must be without clients, in a healthy cluster, before it moves home.
 	settle = 10 * time.Second
 )
 
@@ -25,7 +25,7 @@ func (c *Cluster) tend(ctx context.Context) {
 		want, now := c.roster.get().staying(), c.Status()
 		for n, g := range c.groups {
 			g.Reconcile(want)
-			if idle[n] += tendEvery; n == Control || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
+			if idle[n] += tendEvery; n == Control || len(now.Problems) > 0 || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
 				idle[n] = 0
 			}
 			if to := relief(now, n); to != 0 {
