@@ -56,7 +56,7 @@ func (b *Broker) enter(ctx context.Context, i int, l login) (*client, error) {
 		Timeout:   startTimeout,
 		LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(1+i%sources))},
 	}}
-	nc, err := d.DialContext(ctx, "tcp", b.Addr)
+	nc, err := d.DialContext(ctx, "tcp", b.addrOf(i))
 	if err != nil {
 		return nil, err
 	}

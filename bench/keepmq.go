@@ -70,7 +70,7 @@ func (k keepmq) Start(ctx context.Context, dir string) (*Broker, error) {
 }
 
 // serve runs the server on the data of dir until it is ready.
-func (k keepmq) serve(ctx context.Context, dir string) (*process, started, error) {
+func (k keepmq) serve(ctx context.Context, dir string, flags ...string) (*process, started, error) {
 	var s started
 	args := []string{"serve", "--data", filepath.Join(dir, "data"), "--mqtt", "127.0.0.1:0", "--https", "127.0.0.1:0", "--json"}
 	if k.config != "" {
@@ -80,7 +80,7 @@ func (k keepmq) serve(ctx context.Context, dir string) (*process, started, error
 		}
 		args = append(args, "--config", file)
 	}
-	cmd := exec.Command(k.path, args...)
+	cmd := exec.Command(k.path, append(args, flags...)...)
 	cmd.Dir = dir
 	out, first := firstLine()
 	cmd.Stdout = out

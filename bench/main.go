@@ -219,6 +219,10 @@ func choosePeers(list, binary string) ([]Peer, error) {
 		switch strings.ToLower(name) {
 		case "keepmq":
 			p, err = newKeepMQ(binary)
+		case "cluster":
+			var k keepmq
+			k, err = newKeepMQ(binary)
+			p = cluster{k}
 		case "mosquitto":
 			p, err = newMosquitto()
 		case "mochi":
@@ -228,7 +232,7 @@ func choosePeers(list, binary string) ([]Peer, error) {
 		case "floor":
 			p = relay{}
 		default:
-			err = fmt.Errorf("no peer %q; there are keepmq, mosquitto, mochi, nats and floor", name)
+			err = fmt.Errorf("no peer %q; there are keepmq, cluster, mosquitto, mochi, nats and floor", name)
 		}
 		if err != nil {
 			return nil, err

@@ -39,13 +39,29 @@ type Broker struct {
 	api      *api   // of KeepMQ only
 	org      string // of KeepMQ: the organisation of the load
 	proc     *process
+	others   []*Broker                                         // the other nodes of a cluster
 	again    func(ctx context.Context) error                   // starts it on the data of the process before, which has ended; nil: it cannot
 	rootFile string                                            // with the certificate of its authority
 	devices  func(ctx context.Context, n int) ([]login, error) // that connect with a certificate; nil: there are none
 }
 
 // Usage is what the broker has used so far.
-func (b *Broker) Usage() (usage, error) { return readUsage(b.proc.cmd.Process.Pid) }
+func (b *Broker) Usage() (usage, error) {
+	sum, err := readUsage(b.proc.cmd.Process.Pid)
+	for _, node := range b.others {
+		u, failed := node.Usage()
+		sum.User, sum.System, sum.Resident, err = sum.User+u.User, sum.System+u.System, sum.Resident+u.Resident, errors.Join(err, failed)
+	}
+	return sum, err
+}
+
+// addrOf returns where client i connects.
+func (b *Broker) addrOf(i int) string {
+	if node := i % (len(b.others) + 1); node > 0 {
+		return b.others[node-1].Addr
+	}
+	return b.Addr
+}
 
 // startTimeout bounds how long a peer may take until it accepts clients;
 // stopTimeout, how long it may take to end when it is asked to.
@@ -95,7 +111,12 @@ func launch(cmd *exec.Cmd) (*process, error) {
 }
 
 // Stop ends the process and waits for it.
-func (b *Broker) Stop() { b.proc.stop() }
+func (b *Broker) Stop() {
+	b.proc.stop()
+	for _, node := range b.others {
+		node.Stop()
+	}
+}
 
 func (p *process) stop() {
 	_ = p.cmd.Process.Signal(syscall.SIGTERM) // fails if it has ended

@@ -51,7 +51,7 @@ func (t *Trunk) connect(ctx context.Context) (*yamux.Session, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.session, _ = yamux.Client(nc, trunkConfig()) // fails only for a wrong config
+		t.session, _ = yamux.Client(coalesce(nc), trunkConfig()) // fails only for a wrong config
 	}
 	return t.session, nil
 }
@@ -61,7 +61,7 @@ func Trunked(serve func(net.Conn)) Handler {
 	return func(_ context.Context, _ uint64, nc net.Conn) {
 		var streams sync.WaitGroup
 		defer streams.Wait()
-		s, _ := yamux.Server(nc, trunkConfig()) // fails only for a wrong config
+		s, _ := yamux.Server(coalesce(nc), trunkConfig()) // fails only for a wrong config
 		defer s.Close()
 		for {
 			nc, err := s.Accept()

@@ -25,7 +25,7 @@ import (
 
 const (
 	tick           = 50 * time.Millisecond
-	heartbeatTicks = 2
+	heartbeatTicks = 2  // the loop sends heartbeats itself, as ReadIndex, to learn when they are answered
 	electionTicks  = 20 // a follower waits one to two times this long
 	election       = electionTicks * tick
 	// lease is how long a leader trusts a majority's answer. It is shorter than

@@ -108,7 +108,7 @@ func Open(cfg Config) (_ *Group, err error) {
 	g.stored.Entries, g.conf, g.applied = nil, base.GetConfState(), pointOf(base)
 	g.confirmed.Store(int64(-time.Hour))
 	g.raft, err = raft.NewRawNode(&raft.Config{ID: cfg.Node, Storage: storage{g.memory, g}, Applied: base.GetIndex(),
-		ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, MaxSizePerMsg: 1 << 20, MaxInflightMsgs: 256, MaxInflightBytes: 8 << 20,
+		ElectionTick: electionTicks, HeartbeatTick: electionTicks - 1, MaxSizePerMsg: 1 << 20, MaxInflightMsgs: 256, MaxInflightBytes: 8 << 20,
 		CheckQuorum: true, PreVote: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
 		Logger: &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}})
 	if err != nil {
