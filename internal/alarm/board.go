@@ -147,7 +147,7 @@ func (s *Service) resume(ctx context.Context, org auth.OrgID, rules map[string][
 		if rules[name.Channel] == nil {
 			continue
 		}
-		_, err := s.History.Store.Read(ctx, org, name, func(v *series.View) error {
+		_, err := s.History.Store.Read(ctx, org, name, func(v series.View) error {
 			p, ok, err := v.Last()
 			for _, r := range rules[name.Channel] {
 				w := r.watchOf(name.Source, time.Now())

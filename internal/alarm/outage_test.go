@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/ca"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/engine/remote/remotetest"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -40,7 +41,7 @@ func TestEngineOutage(t *testing.T) {
 	// History and alarms have a link each, so that each of them meets the outage.
 	in, events := remotetest.Away(t, local)
 	out, changes := remotetest.Away(t, local)
-	h := history.New(history.Config{DB: db, Registry: r, Engine: events, Store: readings, Alerts: alerts, Log: log})
+	h := history.New(history.Config{DB: db, Registry: r, Engine: events, Store: &lostAnswer{Database: readings}, Alerts: alerts, Log: log})
 	s := New(Config{DB: db, Registry: r, History: h, Engine: changes, Alerts: alerts, Log: log})
 	var seen atomic.Int64
 	h.Observe = func(ctx context.Context, org auth.OrgID, all []series.Reading) error {
@@ -64,6 +65,20 @@ func TestEngineOutage(t *testing.T) {
 	}
 	out.Recover(t)
 	out.Await(t, "the alarm is published", auth.Principal{Org: org, Kind: auth.User, ID: "u"}, func(s engine.Stats) bool { return s.Queued == 1 })
+}
+
+// lostAnswer is a store in another process whose link breaks just after its first commit.
+type lostAnswer struct {
+	series.Database
+	lost atomic.Bool
+}
+
+func (s *lostAnswer) Append(ctx context.Context, org auth.OrgID, all []series.Reading, at *uint64) ([]series.Name, error) {
+	refused, err := s.Database.Append(ctx, org, all, at)
+	if !s.lost.Swap(true) {
+		return nil, errs.E(errs.Unavailable, "the link broke")
+	}
+	return refused, err
 }
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }

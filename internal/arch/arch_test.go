@@ -143,6 +143,10 @@ var allowed = map[string]string{
 	"internal/registry":              "audit auth errs keyring letter permission quota refusal registry/access registry/applications registry/authorities registry/certificates registry/core registry/credentials registry/devices registry/enrolment registry/hostnames registry/idempotency registry/ledger registry/limits registry/locks registry/members registry/networks registry/oauth registry/orgs registry/people registry/records registry/refusals registry/tokens registry/users registry/verify secret store",
 	// faces: they never import each other
 	"internal/broker":           "auth door engine errs mqtt poll quota refusal secret tlstrim topic wire",
+	"internal/role":             "errs keytls secret",
+	"internal/weblink":          "std",
+	"internal/series/remote":    "auth errs keyring keyring/lend series wire",
+	"internal/backup/remote":    "backup/archive backup/place errs wire",
 	"internal/frontlink":        "auth broker engine errs keyring keyring/lend mqtt quota refusal secret topic wire",
 	"internal/keyring/lend":     "auth keyring wire",
 	"internal/ota":              "artifact auth ca errs manage registry rollout secret store userfile",
@@ -165,7 +169,7 @@ var allowed = map[string]string{
 	"internal/edge/panel":       "edge/link errs secret",
 	"internal/edge/sources":     "",
 	// the whole
-	"internal/node":   "cluster cluster/health cluster/replica engine/remote engine/spread wire activity alarm alert alert/mail alert/webhook api artifact artifact/blob audit auth backup backup/place bridge broker ca ca/ocsp ca/token client compat/cloudmqtt compat/watson config console country damage door edge/link edgehub engine engine/embedded errs fetch fleet frontlink history home incident keyring latest letter manage monitor oidc ota outlet permission presence queue quickstart quota reach refusal registry reserve rollout rpc salvage secret series servercert span store store/postgres store/sqlite tlstrim trace twin usage userfile",
+	"internal/node":   "activity alarm alert alert/mail alert/webhook api artifact artifact/blob audit auth backup backup/place backup/remote bridge broker ca ca/ocsp ca/token client cluster cluster/health cluster/replica compat/cloudmqtt compat/watson config console country damage door edge/link edgehub engine engine/embedded engine/remote engine/spread errs fetch fleet frontlink history home incident keyring latest letter manage monitor oidc ota outlet permission presence queue quickstart quota reach refusal registry reserve role rollout rpc salvage secret series series/remote servercert span store store/postgres store/sqlite tlstrim trace twin usage userfile weblink wire",
 	"cmd/keepmq-edge": "edge/command",
 	"internal/doctor": "config damage errs node",
 	"internal/cli":    "cluster cluster/health artifact artifact/pull artifact/tuf audit backup backup/archive backup/place ca client config devicelist doctor edge edge/command edge/link edge/tunnel errs incident mosquitto mqtt node reach reading rollout rpc secret topic userfile",

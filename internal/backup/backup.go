@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/artifact/blob"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/backup/place"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
@@ -45,8 +46,9 @@ type about struct {
 	Name         string // of the organisation
 	Format       int    // of the data folder
 	Schema       int64
-	Parts        int              // in the backup
-	Rows         map[string]int64 // by table
+	Parts        int               // in the backup
+	Rows         map[string]int64  // by table
+	Digests      map[string]string `json:",omitempty"` // in the installation's part: of the others
 }
 
 // Stores are the open stores of a data folder.
@@ -54,7 +56,7 @@ type Stores struct {
 	DB     store.DB
 	Ring   *keyring.Ring
 	Engine engine.Backups
-	Series *series.Store
+	Series series.Database
 	Blobs  *blob.Store
 }
 
@@ -67,6 +69,8 @@ type Config struct {
 	Dir      string   // the data folder
 	Format   int      // its format
 	Skip     []string // patterns of the names in Dir that are not copied as files
+	// OpenPlace is place.Open, here or in another process.
+	OpenPlace func(context.Context, place.Access) (place.Place, error)
 	// Replacing runs replace, and makes other services forget what they know of org.
 	Replacing func(ctx context.Context, org auth.OrgID, replace func() error) error
 }

@@ -85,7 +85,7 @@ func (s *Service) add(ctx context.Context, a registry.Actor, to place.Access, ta
 	if data, err := filepath.EvalSymlinks(s.Dir); err == nil && strings.HasPrefix(dir+"/", data+"/") {
 		return errors.New("the place is inside the data folder; choose another disk")
 	}
-	p, err := place.Open(ctx, to)
+	p, err := s.OpenPlace(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (s *Service) visit(ctx context.Context, t *target, takeOver bool, do func(a
 			err = errors.Join(err, s.note(ctx, system(), t.Address, "", nil, func(t *target) { t.Error = failure }))
 		}
 	}()
-	p, err := place.Open(ctx, t.Access)
+	p, err := s.OpenPlace(ctx, t.Access)
 	if err != nil {
 		return err
 	}

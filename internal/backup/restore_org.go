@@ -30,7 +30,7 @@ func (s *Service) RestoreOrg(ctx context.Context, a registry.Actor, from place.A
 		return Job{}, errs.E(errs.Invalid, "keys must hold the key of the installation and of one organisation")
 	}
 	return s.start(func(ctx context.Context) error {
-		p, err := place.Open(ctx, from)
+		p, err := s.OpenPlace(ctx, from)
 		if err != nil {
 			return err
 		}

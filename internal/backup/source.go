@@ -72,6 +72,12 @@ func openParts(b archive.Backup, keys map[string]string) (src *Source, err error
 	if src.parts[archive.Installation] == nil {
 		return nil, errors.New("the installation's part of the backup is missing")
 	}
+	digests := src.parts[archive.Installation].about.Digests // older backups have none
+	for _, org := range src.Orgs() {
+		if digests != nil && digests[string(org)] != b.Parts[string(org)].Digest() {
+			return nil, fmt.Errorf("the part of organisation %s was replaced after the backup was made", org)
+		}
+	}
 	return src, nil
 }
 

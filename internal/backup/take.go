@@ -42,7 +42,7 @@ func pacer() func() {
 type snapshot struct {
 	time     time.Time
 	messages engine.Snapshot
-	history  *series.Snapshot
+	history  series.Snapshot
 	spool    *archive.Spool
 	state    map[string]archive.Records
 	about    map[string]about
@@ -62,7 +62,8 @@ func (n *snapshot) close() {
 
 // backUp writes one backup to a claimed place, and applies the retention.
 func (s *Service) backUp(ctx context.Context, a registry.Actor, set *settings, t *target, in archive.Archive) error {
-	w := &archive.Writer{Archive: in, Ring: s.Ring, Recipient: set.Recipient, Pace: pacer()}
+	w := &archive.Writer{Archive: in, Ring: s.Ring, Recipient: set.Recipient, Pace: pacer(),
+		Delegated: []string{streamMessages, streamHistory, streamArtifacts}} // their content is already sealed
 	if err := s.write(ctx, w); err != nil {
 		return err
 	}
@@ -101,15 +102,17 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 		return err
 	}
 	w.Time = n.time
-	for _, part := range slices.Sorted(maps.Keys(n.state)) {
+	orgs := slices.DeleteFunc(slices.Sorted(maps.Keys(n.state)), func(part string) bool { return part == archive.Installation })
+	for _, part := range append(orgs, archive.Installation) {
+		a := n.about[part]
 		streams := map[string]archive.Records{streamState: n.state[part]}
 		if org := auth.OrgID(part); part == archive.Installation {
-			streams[streamFiles] = readFiles(s.Dir, s.Skip)
+			streams[streamFiles], a.Digests = readFiles(s.Dir, s.Skip), w.Digests()
 		} else {
 			streams[streamMessages], streams[streamHistory] = n.messages.Export(ctx, org), n.history.Export(org)
 			streams[streamArtifacts] = s.Blobs.Export(ctx, org)
 		}
-		if err := w.WritePart(ctx, part, n.about[part], streams); err != nil {
+		if err := w.WritePart(ctx, part, a, streams); err != nil {
 			return err
 		}
 	}

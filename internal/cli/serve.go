@@ -44,7 +44,7 @@ win. The keys, with their defaults:
 	f.StringVar(&c.Data, "data", c.Data, "data folder")
 	f.StringVar(&c.MQTT.Listen, "mqtt", c.MQTT.Listen, "address:port for MQTT, WebSocket and HTTPS messaging")
 	f.StringVar(&c.HTTPS.Listen, "https", c.HTTPS.Listen, "address:port for the console and the API")
-	f.StringSliceVar(&c.Roles, "roles", c.Roles, "what this process does: ca, the certificate authority, and server, everything else")
+	f.StringSliceVar(&c.Roles, "roles", c.Roles, "what this process does: ca, the certificate authority, and server, everything else, or its parts identity, broker, console, history, backup")
 	f.StringVar(&c.CA.Listen, "ca-listen", c.CA.Listen, "address:port at which the certificate authority answers, with --roles ca")
 	f.BoolVar(&c.Edge.Enabled, "edge", c.Edge.Enabled, "read this machine's own sensors, as a first edge device")
 	f.StringVar(&join, "join", "", "join the cluster at this address; keepmq cluster invite prints it")
@@ -80,6 +80,12 @@ win. The keys, with their defaults:
 		if err := joinCluster(cmd.Context(), loaded, join, code); err != nil {
 			return err
 		}
+		if loaded.Storeless() {
+			if rescue {
+				return &usageError{message: "--rescue needs the store", hint: "use it with the identity role"}
+			}
+			return serveRole(cmd.Context(), e, loaded)
+		}
 		if loaded.Only(config.RoleCA) {
 			return serveCA(cmd.Context(), e, loaded)
 		}
@@ -91,6 +97,13 @@ win. The keys, with their defaults:
 // checkConfig says that a configuration without mistakes is good, once the
 // database and the token that it names were reached.
 func checkConfig(ctx context.Context, e *env, c config.Config) error {
+	if err := node.CheckPeers(c); err != nil {
+		return err
+	}
+	if c.Storeless() {
+		fmt.Fprintln(e.out, "The configuration is good.")
+		return nil
+	}
 	if err := node.CheckStore(ctx, c); err != nil {
 		return fmt.Errorf("the configuration has no mistakes, but its database cannot be used: %w", err)
 	}
@@ -190,6 +203,31 @@ func serveCA(ctx context.Context, e *env, c config.Config) error {
 	}
 	notifyReady(fmt.Sprintf("Certificate authority on port %d.", a.Port()), logger(e.errw, c.Log))
 	return a.Run(ctx)
+}
+
+// serveRole runs broker, console, history or backup as a process of its own.
+func serveRole(ctx context.Context, e *env, c config.Config) error {
+	log := logger(e.errw, c.Log)
+	r, err := node.OpenRole(ctx, c, log)
+	if err != nil {
+		return err
+	}
+	link, public := r.Ports()
+	ports, status := map[string]int{"link_port": link}, fmt.Sprintf("The %s role waits for identity on port %d.", c.Roles[0], link)
+	if public != 0 {
+		ports[map[string]string{config.RoleBroker: "mqtt_port", config.RoleConsole: "https_port"}[c.Roles[0]]] = public
+		status += fmt.Sprintf(" Clients connect to port %d.", public)
+	}
+	if e.json {
+		err = json.NewEncoder(e.out).Encode(ports)
+	} else {
+		_, err = fmt.Fprintln(e.out, status)
+	}
+	if err != nil {
+		return errors.Join(err, r.Close())
+	}
+	notifyReady(status, log)
+	return r.Run(ctx)
 }
 
 // mistakes is a configuration that cannot be used: every mistake on a line.

@@ -1,21 +1,10 @@
 package config
 
-import "slices"
-
 // Where the signing keys of the certificate authority can be.
 const (
 	Sealed = "sealed"
 	PKCS11 = "pkcs11"
 )
-
-// The roles of a process.
-const (
-	RoleCA     = "ca"     // the certificate authority: signing keys and ledger
-	RoleServer = "server" // everything else
-)
-
-// Only reports whether role is all that the process does.
-func (c Config) Only(role string) bool { return len(c.Roles) == 1 && c.Roles[0] == role }
 
 // CA configures the certificate authority.
 type CA struct {
@@ -54,16 +43,5 @@ func (c CA) validate(fail func(format string, args ...any)) {
 	}
 	if len(t.Token) > 32 {
 		fail("ca.pkcs11.token: the name of a token has at most 32 bytes")
-	}
-}
-
-func validateRoles(roles []string, fail func(format string, args ...any)) {
-	if len(roles) == 0 {
-		fail("roles: must be %s, %s or both", RoleCA, RoleServer)
-	}
-	for i, r := range roles {
-		if r != RoleCA && r != RoleServer || slices.Contains(roles[:i], r) {
-			fail("roles[%d]: %q is not %s or %s, or is there twice", i, r, RoleCA, RoleServer)
-		}
 	}
 }

@@ -33,8 +33,9 @@ type Config struct {
 	// Data is the folder that holds all state. It is made if it is not there.
 	Data string `yaml:"data"`
 	// Roles are what this process does: ca, the certificate authority, and server,
-	// everything else. With one of them, the other is a process of its own.
+	// everything else. Server can be split into identity, broker, console, history and backup.
 	Roles []string `yaml:"roles"`
+	Link  Link     `yaml:"link"`
 	// Domain is the installation's DNS name. Clients reach an organisation as
 	// {org}.messaging.{domain}, or any organisation by every other name.
 	Domain string `yaml:"domain"`
@@ -145,6 +146,7 @@ func Default() Config {
 	return Config{
 		Data:   "data",
 		Roles:  []string{RoleCA, RoleServer},
+		Link:   Link{Listen: ":8446", Peers: map[string]Peer{}},
 		Domain: "localhost",
 		Store:  Store{Driver: SQLite},
 		MQTT: MQTT{
@@ -304,7 +306,7 @@ func (c Config) Validate() error {
 	within("mqtt.max_session_expiry", c.MQTT.MaxSessionExpiry, 0, 10*365*24*time.Hour)
 	within("edge.interval", c.Edge.Interval, 100*time.Millisecond, 24*time.Hour)
 	c.Alerts.validate(fail)
-	validateRoles(c.Roles, fail)
+	c.validateRoles(fail)
 	c.CA.validate(fail)
 	c.TLS.validate(fail)
 	c.SignIn.validate(fail)

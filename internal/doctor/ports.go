@@ -23,8 +23,8 @@ const (
 
 // ports asks the server as clients do.
 func ports(ctx context.Context, c config.Config) []Finding {
-	if c.Only(config.RoleCA) {
-		return nil // it speaks to its server alone
+	if !c.Has(config.RoleServer) {
+		return nil // no single role has both the ports and the authority to check them with
 	}
 	t := &tls.Config{ServerName: c.Domain, RootCAs: authorities(c.Data)}
 	mqtt, runs := port(ctx, "port of MQTT", c.MQTT.Listen, t)

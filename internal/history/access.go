@@ -147,7 +147,7 @@ func (r *Reader) Channel(ctx context.Context, source, name string) (Channel, err
 }
 
 // Read calls fn with the channel's data, unless it was deleted meanwhile.
-func (c Channel) Read(ctx context.Context, fn func(*series.View) error) error {
+func (c Channel) Read(ctx context.Context, fn func(series.View) error) error {
 	_, err := c.r.s.Store.Read(ctx, c.r.org, c.Name, fn)
 	return err
 }

@@ -21,7 +21,7 @@ type Export struct {
 
 func (x Export) each(ctx context.Context, fn func(series.Name, series.Point) error) error {
 	for _, c := range x.Channels {
-		err := c.Read(ctx, func(v *series.View) error {
+		err := c.Read(ctx, func(v series.View) error {
 			return v.Readings(x.From.UnixMilli(), x.To.UnixMilli(), func(points []series.Point) error {
 				for _, p := range points {
 					if err := fn(c.Name, p); err != nil {

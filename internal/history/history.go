@@ -27,7 +27,7 @@ type Config struct {
 	DB       store.DB
 	Registry *registry.Registry
 	Engine   engine.Engine
-	Store    *series.Store
+	Store    series.Database
 	Alerts   *alert.Service
 	Log      *slog.Logger
 	// Observe sees readings from events before they are stored. After an error or

@@ -22,7 +22,7 @@ func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Durati
 		}
 		return ctx.Err()
 	}
-	err = c.Read(ctx, func(v *series.View) error {
+	err = c.Read(ctx, func(v series.View) error {
 		if step == 0 {
 			return v.Readings(from.UnixMilli(), to.UnixMilli(), add)
 		}
@@ -37,7 +37,7 @@ func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Durati
 
 // Last returns the latest reading, or nil if only aggregates are left.
 func (c Channel) Last(ctx context.Context) (last *series.Point, err error) {
-	err = c.Read(ctx, func(v *series.View) error {
+	err = c.Read(ctx, func(v series.View) error {
 		p, ok, err := v.Last()
 		if ok {
 			last = &p

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/topic"
@@ -34,6 +35,8 @@ type recorder struct {
 	// Used by one goroutine at a time.
 	session engine.Session // nil: to be claimed
 	stored  uint64         // the offset of the last event that is recorded
+	located bool           // stored is known
+	fresh   bool           // the session is new, and the position not yet reset
 	read    engine.Offset
 	notices notices
 
@@ -67,17 +70,30 @@ func (r *recorder) serves(set Settings) bool {
 	return slices.Equal(r.settings.filters(), set.filters())
 }
 
-func (r *recorder) claim(ctx context.Context) (err error) {
-	if r.stored, err = r.s.Store.Position(ctx, r.org); err != nil {
-		return err
+// locate reads the stored position, unless it is known.
+func (r *recorder) locate(ctx context.Context) (err error) {
+	if r.located {
+		return nil
 	}
-	// Offsets start over in a new session, so the position is reset before one is made.
-	has, err := r.s.Engine.Stats(ctx, owner(r.org))
-	if err == nil && has.Sessions == 0 && r.stored > 0 {
+	if r.stored, err = r.s.Store.Position(ctx, r.org); err == nil && r.fresh && r.stored > 0 {
 		r.stored = 0
 		_, err = r.s.Store.Append(ctx, r.org, nil, &r.stored)
 	}
+	if err == nil {
+		r.located, r.fresh = true, false
+	}
+	return err
+}
+
+func (r *recorder) claim(ctx context.Context) error {
+	has, err := r.s.Engine.Stats(ctx, owner(r.org))
 	if err != nil {
+		return err
+	}
+	// Offsets start over in a new session, so the position is reset before one is made. If
+	// the store is away, events must queue all the same, and record resets it before it reads.
+	r.located, r.fresh = false, r.fresh || has.Sessions == 0
+	if err := r.locate(ctx); err != nil && errs.CodeOf(err) != errs.Unavailable {
 		return err
 	}
 	c, err := r.s.Engine.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: owner(r.org), Client: "history"}, Expiry: engine.Forever,
@@ -190,6 +206,9 @@ func (r *recorder) record(ctx context.Context) (more bool, err error) {
 		}
 	}
 	ctx = context.WithoutCancel(ctx) // a stop interrupts a claim, but not a batch
+	if err := r.locate(ctx); err != nil {
+		return false, err
+	}
 	var readings []series.Reading
 	var offsets []engine.Offset
 	at := r.stored
@@ -246,6 +265,7 @@ func (r *recorder) store(ctx context.Context, readings []series.Reading, at uint
 	}
 	refused, err := r.s.Store.Append(ctx, r.org, readings, &at)
 	if err != nil {
+		r.located = false // a store in another process may have committed them
 		return err
 	}
 	// Commit point: the readings and the position are durable.

@@ -7,7 +7,9 @@ import (
 
 // Listening returns the addresses to which the MQTT and HTTPS ports are bound.
 func (n *Node) Listening() (mqtt, https net.Addr) {
-	return n.mqttAddr(), n.httpsListener.Addr()
+	web := *n.httpsListener.Addr().(*net.TCPAddr)
+	web.Port = n.HTTPSPort() // the console role may have the port
+	return n.mqttAddr(), &web
 }
 
 // DeviceHost returns the host that devices connect to: the domain or, while that is
@@ -25,7 +27,7 @@ func (n *Node) mqttAddr() net.Addr {
 
 func (n *Node) hostOf(a net.Addr) string {
 	bound, ok := a.(*net.TCPAddr)
-	if !ok || n.Host() != "localhost" {
+	if !ok || n.Host() != "localhost" || n.satellites != nil { // identity has no address for devices
 		return n.Host()
 	}
 	local, _ := net.InterfaceAddrs() // without them, localhost is all that is known

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,35 +17,18 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/role"
 	"github.com/keepmq/keepmq/internal/rpc"
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store/sqlite"
 )
 
-// roleMark is the file that says that a data folder has the certificate authority
-// and nothing else. Neither people nor messages come into it, and its keys into no
-// other.
-const roleMark = "role"
-
 // checkRole refuses a folder that is for something else.
 func (f *folder) checkRole(authority bool) error {
-	_, err := os.Stat(f.join(roleMark))
-	marked := err == nil
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return folderError(f.path, err)
+	if authority {
+		return f.claim(config.RoleCA)
 	}
-	switch {
-	case marked && !authority:
-		return errs.E(errs.Conflict, "data folder %s: it is the certificate authority's; start with --roles ca, or name another folder", f.path)
-	case marked || !authority:
-		return nil
-	}
-	for _, name := range []string{sqliteFile, storeMark} {
-		if _, err := os.Stat(f.join(name)); err == nil {
-			return errs.E(errs.Conflict, "data folder %s: a server has its state there; the certificate authority needs a folder of its own", f.path)
-		}
-	}
-	return f.write(roleMark, []byte(config.RoleCA+"\n"), 0o600)
+	return f.claim("")
 }
 
 // An Authority is the certificate authority as a process of its own.
@@ -53,6 +36,9 @@ type Authority struct {
 	node     *Node // with the parts that it has in common with a server
 	server   *http.Server
 	listener net.Listener
+
+	identity     *role.Peer // nil: servers are paired by hand
+	linkListener net.Listener
 }
 
 // OpenAuthority builds the certificate authority in the data folder that c names,
@@ -62,7 +48,7 @@ func OpenAuthority(ctx context.Context, c config.Config, log *slog.Logger) (_ *A
 	a := &Authority{node: n}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, n.Close())
+			err = errors.Join(err, a.Close())
 		}
 	}()
 	if c.Store.Driver != config.SQLite {
@@ -102,6 +88,9 @@ func OpenAuthority(ctx context.Context, c config.Config, log *slog.Logger) (_ *A
 		Handler: s.Handler(), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, IdleTimeout: 5 * time.Minute,
 		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
+	if err := a.offerInvitations(ctx, who); err != nil {
+		return nil, err
+	}
 	a.listener, err = listen(ctx, "ca.listen", c.CA.Listen, s.TLS(), maxHTTPS())
 	return a, err
 }
@@ -120,6 +109,9 @@ func (a *Authority) Run(ctx context.Context) error {
 		}
 	})
 	parts.Go(func() { a.node.keepAudit(ctx) })
+	if a.identity != nil {
+		parts.Go(func() { role.Serve(ctx, a.linkListener, a.node.log, a.identity) })
+	}
 	parts.Go(func() { a.keepLedger(ctx) })
 	<-ctx.Done()
 	cause := context.Cause(ctx)
@@ -151,17 +143,18 @@ func (a *Authority) keepLedger(ctx context.Context) {
 
 // Close closes what OpenAuthority opened. Run does it by itself.
 func (a *Authority) Close() error {
-	err := a.listener.Close()
-	if errors.Is(err, net.ErrClosed) {
-		err = nil
+	for _, ln := range []net.Listener{a.listener, a.linkListener} {
+		if ln != nil {
+			ln.Close() // Run may have done it
+		}
 	}
-	return errors.Join(err, a.node.Close())
+	return a.node.Close()
 }
 
 // openLedger opens the store of a certificate authority, whose process may be running.
 func openLedger(ctx context.Context, data string) (*sqlite.DB, error) {
 	f := folder{path: data}
-	if _, err := os.Stat(f.join(roleMark)); err != nil {
+	if mark, err := os.ReadFile(f.join(roleMark)); strings.TrimSpace(string(mark)) != config.RoleCA {
 		return nil, errs.Wrap(errs.NotFound, err, fmt.Sprintf("data folder %s: it holds no separate certificate authority; start one first: keepmq serve --roles ca", data))
 	}
 	return sqlite.Open(ctx, f.join(sqliteFile))

@@ -14,8 +14,11 @@ import (
 // openAuthority opens the certificate authority: our own, or the copy of one that
 // is another process.
 func (n *Node) openAuthority(ctx context.Context) error {
+	if err := n.pairWithCA(ctx); err != nil {
+		return err
+	}
 	link, copied, err := rpc.Open(ctx, n.db, n.ring, n.log)
-	apart := n.config.Only(config.RoleServer)
+	apart := !n.config.Has(config.RoleCA)
 	switch {
 	case err == nil && apart:
 		n.link, n.ca = link, copied

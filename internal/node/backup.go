@@ -8,11 +8,14 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup"
+	"github.com/keepmq/keepmq/internal/backup/place"
+	"github.com/keepmq/keepmq/internal/backup/remote"
 	"github.com/keepmq/keepmq/internal/ca"
+	"github.com/keepmq/keepmq/internal/config"
 )
 
 // notCopied is what a backup takes from a snapshot, or a restored server makes for itself.
-var notCopied = []string{sqliteFile + "*", messagesFolder, historyFolder, artifactsFolder, auditTailFile, storeMark, welcomeFile, clusterFolder + "*", certificatesFile, "format", "lock", "reserve", "damaged", "edge", "*.new", "lost+found"}
+var notCopied = []string{sqliteFile + "*", messagesFolder, historyFolder, artifactsFolder, auditTailFile, storeMark, welcomeFile, clusterFolder + "*", certificatesFile, peerFilePrefix + "*", "format", "lock", "reserve", "damaged", "edge", "*.new", "lost+found"}
 
 func (n *Node) stores() backup.Stores {
 	return backup.Stores{DB: n.db, Ring: n.ring, Engine: n.engine, Series: n.series, Blobs: n.blobs}
@@ -20,9 +23,16 @@ func (n *Node) stores() backup.Stores {
 
 func (n *Node) openBackups(ctx context.Context) (err error) {
 	n.backups, err = backup.Open(ctx, backup.Config{Stores: n.stores(), Registry: n.registry, Alerts: n.alerts, Log: n.log,
-		Dir: n.folder.path, Format: formatVersion, Skip: notCopied, Replacing: n.replacing})
+		Dir: n.folder.path, Format: formatVersion, Skip: notCopied, Replacing: n.replacing, OpenPlace: n.openPlace})
 	n.ca.WhenVerified(n.readmit)
 	return err
+}
+
+func (n *Node) openPlace(ctx context.Context, a place.Access) (place.Place, error) {
+	if p := n.peer(config.RoleBackup); p != nil {
+		return remote.Open(ctx, p.Dialer(linkPlace), a)
+	}
+	return place.Open(ctx, a)
 }
 
 func (n *Node) replacing(ctx context.Context, org auth.OrgID, replace func() error) error {

@@ -23,7 +23,7 @@ func withConn(ctx context.Context, nc net.Conn) context.Context {
 // browserMQTT has the broker serve a browser that speaks MQTT at the console's address.
 func (n *Node) browserMQTT(w http.ResponseWriter, r *http.Request) {
 	nc, ok := r.Context().Value(connKey{}).(*tls.Conn)
-	if !ok || r.ProtoMajor != 1 {
+	if !ok && n.fronts == nil || r.ProtoMajor != 1 {
 		http.Error(w, "a WebSocket needs HTTP/1.1", http.StatusHTTPVersionNotSupported)
 		return
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/store/sqlite"
 )
 
@@ -139,7 +140,7 @@ func (n *Node) foundCluster(ctx context.Context) error {
 				return err
 			}
 		}
-		return cmp.Or(n.series.CopyTo(filepath.Join(dir, replica.HistoryFolder)), replica.LinkTree(f.join(artifactsFolder), filepath.Join(dir, replica.FilesFolder)))
+		return cmp.Or(n.series.(*series.Store).CopyTo(filepath.Join(dir, replica.HistoryFolder)), replica.LinkTree(f.join(artifactsFolder), filepath.Join(dir, replica.FilesFolder)))
 	})
 	if err == nil {
 		err = cmp.Or(f.write(clusterEventFile, []byte("cluster.init"), 0o600), f.writeFormat(clusterFormat))

@@ -104,7 +104,7 @@ func (n *Node) checkState(ctx context.Context) error {
 		return err // the cluster has opened its stores already
 	}
 	for dir, what := range map[string]string{messagesFolder: "all sessions, queued messages and retained messages", historyFolder: "all recorded readings"} {
-		if names, _ := os.ReadDir(f.join(dir)); err == nil && len(names) == 0 && f.established() {
+		if names, _ := os.ReadDir(f.join(dir)); err == nil && len(names) == 0 && f.established() && n.peer(storeKeepers[dir]) == nil {
 			err = f.report(damage.Report{File: dir, Problem: "the folder is missing or empty", To: time.Now(), Losses: []damage.Loss{{What: what}}})
 		}
 	}

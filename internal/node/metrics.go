@@ -163,6 +163,22 @@ func (n *Node) metrics(version string) (answer http.Handler, count func(http.Han
 	requests := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "keepmq_api_request_duration_seconds", Help: "How long requests to the API took, by method and status.",
 		Buckets: []float64{.001, .005, .02, .1, .5, 2, 10}}, []string{"method", "code"})
 	all.MustRegister(counted{n}, build, ready, requests, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if n.satellites != nil {
+		n.satellites.register(all)
+	}
 	return promhttp.HandlerFor(all, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelError), Timeout: 10 * time.Second}),
 		func(h http.Handler) http.Handler { return promhttp.InstrumentHandlerDuration(requests, h) }
+}
+
+// register adds a gauge for each role that runs in another process.
+func (s *satellites) register(all prometheus.Registerer) {
+	for _, name := range s.watched() {
+		o := prometheus.GaugeOpts{Name: "keepmq_role_up", Help: "1 while the role is linked to identity.", ConstLabels: prometheus.Labels{"role": name}}
+		all.MustRegister(prometheus.NewGaugeFunc(o, func() float64 {
+			if s.isUp(name) {
+				return 1
+			}
+			return 0
+		}))
+	}
 }

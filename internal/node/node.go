@@ -7,6 +7,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,10 +75,11 @@ const drainTime = 20 * time.Second
 
 // A Node is a running, or ready to run, KeepMQ.
 type Node struct {
-	config config.Config
-	log    *slog.Logger
-	room   []byte     // see headroom
-	placed *placement // nil: standalone
+	config     config.Config
+	log        *slog.Logger
+	room       []byte      // see headroom
+	placed     *placement  // nil: standalone
+	satellites *satellites // nil: this is not the identity role
 
 	folder    *folder
 	db        store.DB
@@ -106,7 +108,7 @@ type Node struct {
 	spans     *span.Teller // nil: nobody wants to know
 	outlet    *outlet.Service
 	alerts    *alert.Service
-	series    *series.Store
+	series    series.Database
 	edges     *edgehub.Service
 	history   *history.Service
 	alarms    *alarm.Service
@@ -161,6 +163,11 @@ func openControl(ctx context.Context, c config.Config, version string, log *slog
 			err = errors.Join(err, n.Close())
 		}
 	}()
+	if c.Has(config.RoleIdentity) {
+		if err := n.placeIdentity(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if err := n.openOffline(ctx); err != nil {
 		return nil, err
 	}
@@ -178,6 +185,9 @@ func openControl(ctx context.Context, c config.Config, version string, log *slog
 	}
 	if err := n.openPorts(ctx); err != nil {
 		return nil, err
+	}
+	if n.satellites != nil {
+		n.linkRoles(ctx)
 	}
 	// Last, so that nothing can fail between making the first secrets and
 	// handing them out.
@@ -200,7 +210,7 @@ func (n *Node) openOffline(ctx context.Context) (err error) {
 	if !n.folder.lacks(restoreMark) {
 		return errs.E(errs.Invalid, "data folder %s: a restore was interrupted; run keepmq restore again", n.folder.path)
 	}
-	if err := n.folder.checkRole(false); err != nil {
+	if err := cmp.Or(n.folder.checkRole(false), n.checkStores()); err != nil {
 		return err
 	}
 	if err := n.openState(ctx); err != nil {
@@ -327,15 +337,7 @@ func (n *Node) openFaces(version string) (err error) {
 	mux.Handle("/healthz", rest)
 	mux.Handle("/readyz", rest)
 	mux.Handle("/", pages)
-	n.https = &http.Server{
-		Handler:           api.Published(n.ca, n.log, mux),
-		ReadHeaderTimeout: 10 * time.Second,
-		ReadTimeout:       30 * time.Second,
-		IdleTimeout:       2 * time.Minute,
-		MaxHeaderBytes:    16 << 10,
-		ConnContext:       withConn,
-		ErrorLog:          slog.NewLogLogger(n.log.Handler(), slog.LevelDebug),
-	}
+	n.https = httpsServer(api.Published(n.ca, n.log, mux), n.log)
 	return nil
 }
 
@@ -401,12 +403,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("history", func() error { n.history.Run(ctx); return nil })
 	part("alarms", func() error { n.alarms.Run(ctx); return nil })
 	n.serveMQTT(ctx, part)
-	part("https", func() error {
-		if err := n.https.Serve(n.httpsListener); !errors.Is(err, http.ErrServerClosed) {
-			return err
-		}
-		return nil
-	})
+	n.serveHTTPS(part)
 	part("state", func() error { return n.keepStore(ctx) })
 	part("certificate", func() error { n.keepCertificate(ctx); return nil })
 	part("server certificates", func() error { n.certificates.Run(ctx); return nil })
@@ -494,6 +491,9 @@ func (n *Node) Close() error {
 	if n.fronts != nil {
 		err = n.fronts.Shutdown(context.Background())
 	}
+	if n.satellites != nil {
+		err = errors.Join(err, n.satellites.close())
+	}
 	n.closeSpans()
 	for _, l := range []net.Listener{n.mqttListener, n.httpsListener} {
 		if l != nil {
@@ -526,7 +526,7 @@ func (n *Node) Close() error {
 		err = errors.Join(err, n.countries.Close())
 		n.countries = nil
 	}
-	if n.folder != nil && n.placed == nil {
+	if n.folder != nil && (n.placed == nil || n.satellites != nil) {
 		err = errors.Join(err, n.folder.close())
 		n.folder = nil
 	}

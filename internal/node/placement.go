@@ -44,6 +44,9 @@ func (n *Node) reconfigure() {
 	if n.fronts != nil {
 		n.fronts.Reconfigure()
 	}
+	if n.satellites != nil {
+		n.configureConsole()
+	}
 }
 
 // dialFront returns a dialer that reaches a front on behalf of client.

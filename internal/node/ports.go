@@ -4,7 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log/slog"
 	"net"
+	"net/http"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -39,6 +42,20 @@ func (n *Node) openPorts(ctx context.Context) (err error) {
 	return nil
 }
 
+// serveHTTPS starts the parts that take requests.
+func (n *Node) serveHTTPS(part func(name string, run func() error)) {
+	serve := func(ln net.Listener) error {
+		if err := n.https.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+			return err
+		}
+		return nil
+	}
+	part("https", func() error { return serve(n.httpsListener) })
+	if n.peer(config.RoleConsole) != nil {
+		part("https from the console role", func() error { return serve(n.satellites.web) })
+	}
+}
+
 // drain closes the ports, and waits for clients and requests.
 func (n *Node) drain(ctx context.Context) error {
 	limit := drainTime
@@ -63,7 +80,12 @@ func (n *Node) MQTTPort() int {
 }
 
 // HTTPSPort returns the port of the console and the API.
-func (n *Node) HTTPSPort() int { return n.httpsListener.Addr().(*net.TCPAddr).Port }
+func (n *Node) HTTPSPort() int {
+	if n.peer(config.RoleConsole) != nil {
+		return int(n.satellites.httpsPort.Load())
+	}
+	return n.httpsListener.Addr().(*net.TCPAddr).Port
+}
 
 // maxConnections is how many clients may be connected: eight of ten files, so
 // that enough is left for HTTPS and for what is kept.
@@ -84,4 +106,16 @@ func files() int {
 		return 1024
 	}
 	return int(min(limit.Cur, 1<<30))
+}
+
+func httpsServer(h http.Handler, log *slog.Logger) *http.Server {
+	return &http.Server{
+		Handler:           h,
+		ReadHeaderTimeout: 10 * time.Second,
+		ReadTimeout:       30 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    16 << 10,
+		ConnContext:       withConn,
+		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+	}
 }

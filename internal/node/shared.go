@@ -24,6 +24,7 @@ type sharedPort struct {
 	net.Listener // below TLS
 	close        func() error
 	https, mqtt  *half
+	divert       func(*tls.ClientHelloInfo) bool // to the mqtt half
 }
 
 // A half is what one of the two accepts.
@@ -35,7 +36,7 @@ type half struct {
 }
 
 func share(ln net.Listener) *sharedPort {
-	p := &sharedPort{Listener: ln, close: sync.OnceValue(ln.Close)}
+	p := &sharedPort{Listener: ln, close: sync.OnceValue(ln.Close), divert: forMQTT}
 	p.https, p.mqtt = &half{sharedPort: p, conns: make(chan net.Conn), over: make(chan struct{})}, &half{sharedPort: p, conns: make(chan net.Conn), over: make(chan struct{})}
 	return p
 }
@@ -84,7 +85,7 @@ func (p *sharedPort) place(ctx context.Context, nc net.Conn) {
 	}
 	_ = nc.SetReadDeadline(time.Time{})
 	to := p.https // which also answers who does not speak TLS
-	if hello != nil && forMQTT(hello) {
+	if hello != nil && p.divert(hello) {
 		to = p.mqtt
 	}
 	select {

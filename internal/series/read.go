@@ -30,8 +30,8 @@ func (s *Store) Names(ctx context.Context, id auth.OrgID, source string) (all []
 	return all, err
 }
 
-// A View is one channel at one moment. Its periods include from and exclude to.
-type View struct {
+// A view is one channel at one moment. Its periods include from and exclude to.
+type view struct {
 	blocks  blocks
 	head    []Point
 	horizon int64
@@ -39,7 +39,7 @@ type View struct {
 
 // Read calls fn with a view of a channel, and reports whether the channel exists.
 // fn may take its time: it holds up no writer.
-func (s *Store) Read(ctx context.Context, id auth.OrgID, name Name, fn func(*View) error) (found bool, err error) {
+func (s *Store) Read(ctx context.Context, id auth.OrgID, name Name, fn func(View) error) (found bool, err error) {
 	err = s.with(ctx, id, func(o *org) error {
 		o.mu.Lock()
 		c := o.sources[name.Source][name.Channel]
@@ -48,7 +48,7 @@ func (s *Store) Read(ctx context.Context, id auth.OrgID, name Name, fn func(*Vie
 			return nil
 		}
 		it, err := s.db.NewIter(nil)
-		v, head, since := &View{blocks: blocks{o, it, c.id}, horizon: o.horizon}, c.head, c.since
+		v, head, since := &view{blocks: blocks{o, it, c.id}, horizon: o.horizon}, c.head, c.since
 		o.mu.Unlock()
 		if err != nil {
 			return err
@@ -65,7 +65,7 @@ func clamp(from, to int64) (int64, int64) {
 }
 
 // Readings calls fn with the readings of a period, in order, some at a time.
-func (v *View) Readings(from, to int64, fn func([]Point) error) error {
+func (v *view) Readings(from, to int64, fn func([]Point) error) error {
 	from, to = clamp(from, to)
 	head := v.head[search(v.head, from):search(v.head, to)]
 	err := v.blocks.each(raw, from, to, func(stored []Point) error {
@@ -81,7 +81,7 @@ func (v *View) Readings(from, to int64, fn func([]Point) error) error {
 }
 
 // Last returns the latest reading, if any is left.
-func (v *View) Last() (last Point, ok bool, err error) {
+func (v *view) Last() (last Point, ok bool, err error) {
 	from := int64(0)
 	if v.blocks.seek(raw, endOfTime) {
 		from = v.blocks.start()
@@ -96,7 +96,7 @@ func (v *View) Last() (last Point, ok bool, err error) {
 // Aggregate returns the numbers of a period by steps, which count from 1970 in UTC.
 // It widens the period to whole steps. Where finer data has expired, points are
 // further apart than step. It stops early once it has more than limit points.
-func (v *View) Aggregate(from, to, step int64, limit int) ([]Point, error) {
+func (v *view) Aggregate(from, to, step int64, limit int) ([]Point, error) {
 	from, to = clamp(from, to)
 	from, to = clamp(floor(from, step), floor(to+step-1, step))
 	periods, enough := map[int64]Point{}, errors.New("enough")
@@ -125,7 +125,7 @@ func (v *View) Aggregate(from, to, step int64, limit int) ([]Point, error) {
 }
 
 // unflushed calls fn with the readings that the hourly aggregates do not include yet.
-func (v *View) unflushed(from, to int64, fn func([]Point) error) error {
+func (v *view) unflushed(from, to int64, fn func([]Point) error) error {
 	head := v.head[search(v.head, from):search(v.head, to)]
 	for len(head) > 0 && v.blocks.seek(raw, head[0].Time) {
 		stored, err := v.blocks.read(raw)

@@ -56,7 +56,7 @@ var celsius = Name{"t:d", "celsius"}
 // read returns all of celsius: its readings, or its aggregates by step.
 func read(t *testing.T, s *Store, org auth.OrgID, step int64) (all []Point) {
 	t.Helper()
-	_, err := s.Read(t.Context(), org, celsius, func(v *View) (err error) {
+	_, err := s.Read(t.Context(), org, celsius, func(v View) (err error) {
 		if step == 0 {
 			return v.Readings(0, math.MaxInt64, func(p []Point) error { all = append(all, p...); return nil })
 		}

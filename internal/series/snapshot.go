@@ -12,24 +12,24 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 )
 
-// A Snapshot is the whole store at one moment. Close it before the store.
-type Snapshot struct{ data *pebble.Snapshot }
+// A snapshot is the whole store at one moment. Close it before the store.
+type snapshot struct{ data *pebble.Snapshot }
 
 // Snapshot takes a snapshot.
-func (s *Store) Snapshot() (*Snapshot, error) {
+func (s *Store) Snapshot() (Snapshot, error) {
 	if err := context.Cause(s.life); err != nil {
 		return nil, err
 	}
-	return &Snapshot{s.db.NewSnapshot()}, nil
+	return &snapshot{s.db.NewSnapshot()}, nil
 }
 
 // Close frees the snapshot.
-func (s *Snapshot) Close() error { return s.data.Close() }
+func (s *snapshot) Close() error { return s.data.Close() }
 
 // Export returns the records of an organisation, for Import. Blocks come by day and
 // not by channel, and those that still grow come last. So what changes between two
 // exports is close together, and a backup can be incremental.
-func (s *Snapshot) Export(id auth.OrgID) func(add func(key, value []byte) error) error {
+func (s *snapshot) Export(id auth.OrgID) func(add func(key, value []byte) error) error {
 	return func(add func(key, value []byte) error) (err error) {
 		it, err := s.data.NewIter(&pebble.IterOptions{LowerBound: key(id, 0), UpperBound: key(id, keyEnd)})
 		if err != nil {

@@ -43,6 +43,7 @@ func testChart(t *testing.T, dist string) {
 	}
 	const render = `"$1" template mq "$2/keepmq-1.2.3.tgz" --set image.repository=example.com/keepmq $3`
 	has(t, sh(t, ".", `! `+render+` 2>&1`, helm, dist), "set domain")
+	testSeparateRoles(t, sh(t, ".", render, helm, dist, `--set domain=mq.example.com,roles.separate=true,secrets={db},roles.backup.claim=disk,config.limits.client\.queue=2000000`))
 	for values, valid := range map[string]bool{
 		"": true,
 		`,secrets={tls,db},storage.className=fast,service.type=ClusterIP,service.httpsPort=443,config.limits.client\.queue=2000000`: true,

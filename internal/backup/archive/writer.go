@@ -42,8 +42,9 @@ type Writer struct {
 	Ring      Ring
 	Recipient string // the operator's public key
 	Time      time.Time
-	Pace      func() // is called often, and may pause
-	Written   int64  // bytes of new chunks
+	Pace      func()   // is called often, and may pause
+	Written   int64    // bytes of new chunks
+	Delegated []string // the streams that an Encrypter may see
 
 	index  Index
 	plain  []byte
@@ -82,7 +83,7 @@ func (w *Writer) WritePart(ctx context.Context, name string, about any, streams 
 				return nil
 			}
 			object := path.Join("data", name, c.Name)
-			if err := w.putChunk(ctx, object, to); err != nil || !damaged {
+			if err := w.store(ctx, stream, object, to); err != nil || !damaged {
 				return err
 			}
 			return w.Delete(ctx, object+suspect)

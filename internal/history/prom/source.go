@@ -117,7 +117,7 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 	found, err := s.match(ctx, matchers)
 	set := &seriesSet{}
 	for i := 0; i < len(found) && err == nil; i++ {
-		err = found[i].Read(ctx, func(v *series.View) error {
+		err = found[i].Read(ctx, func(v series.View) error {
 			room := min(maxSamples-s.loaded, maxSamples/5)
 			points, err := v.Aggregate(from, to, step, room)
 			if s.loaded += len(points); err != nil {

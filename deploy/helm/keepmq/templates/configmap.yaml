@@ -1,3 +1,4 @@
+{{- if not (.Values.roles).separate }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -5,3 +6,4 @@ metadata:
   labels: {{- include "keepmq.labels" . | nindent 4 }}
 data:
   keepmq.yaml: | {{- include "keepmq.config" . | nindent 4 }}
+{{- end }}

@@ -1,3 +1,4 @@
+{{- if not (.Values.roles).separate }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -14,23 +15,10 @@ spec:
       annotations:
         checksum/config: {{ include "keepmq.config" . | sha256sum | quote }}
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
-      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        # Otherwise each mount opens the master key to the group, and KeepMQ refuses to start.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      {{- include "keepmq.pod" . | nindent 6 }}
       containers:
         - name: keepmq
-          image: "{{ required "set image.repository to where you pushed the image" .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}"
+          {{- include "keepmq.container" . | nindent 10 }}
           args: [serve, --service, --data, /var/lib/keepmq/data, --config, /etc/keepmq/config/keepmq.yaml, --mqtt, ":8883", --https, ":8443"]
           ports:
             - {name: mqtt, containerPort: 8883}
@@ -45,10 +33,6 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           resources: {{ toJson .Values.resources }}
-          securityContext:
-            readOnlyRootFilesystem: true
-            allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/keepmq}
             - {name: config, mountPath: /etc/keepmq/config, readOnly: true}
@@ -63,13 +47,5 @@ spec:
           secret: {secretName: {{ $name | quote }}, defaultMode: 288} # 0440
         {{- end }}
   volumeClaimTemplates:
-    - apiVersion: v1
-      kind: PersistentVolumeClaim
-      metadata: {name: data}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests: {storage: {{ .Values.storage.size | quote }}}
+    {{- include "keepmq.claim" .Values.storage | nindent 4 }}
+{{- end }}

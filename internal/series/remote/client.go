@@ -1,0 +1,204 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/keyring"
+	"github.com/keepmq/keepmq/internal/keyring/lend"
+	"github.com/keepmq/keepmq/internal/series"
+	"github.com/keepmq/keepmq/internal/wire"
+)
+
+// A Client is a series.Database in another process. It dials when it is used. A change that
+// fails with errs.Unavailable may have been made.
+type Client struct {
+	dial    wire.Dial
+	mux     wire.Mux
+	imports sources
+	handles atomic.Uint64
+
+	mu     sync.Mutex // guards the fields below; held while dialling
+	conn   *wire.Conn
+	failed error // of the last dial
+	retry  time.Time
+	closed bool
+}
+
+// NewClient returns a Client that lends the server ring's keys of readings.
+func NewClient(dial wire.Dial, ring *keyring.Ring) *Client {
+	c := &Client{dial: dial}
+	lend.Handle(&c.mux, ring, keyring.Readings)
+	records.Handle(&c.mux, c.imports.send)
+	return c
+}
+
+func (c *Client) link(ctx context.Context) (*wire.Conn, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.closed:
+		return nil, errClosed
+	case c.conn != nil && c.conn.Err() == nil:
+		return c.conn, nil
+	case time.Now().Before(c.retry):
+		return nil, c.failed
+	}
+	began := time.Now()
+	nc, err := c.dial(ctx)
+	if err != nil { // callers must not each wait for a timeout, one after the other
+		c.failed, c.retry = err, time.Now().Add(time.Since(began))
+		return nil, err
+	}
+	c.conn = wire.Open(nc, &c.mux)
+	return c.conn, nil
+}
+
+func call[Out any](ctx context.Context, c *Client, m wire.Method[request, Out], q request) (out Out, err error) {
+	conn, err := c.link(ctx)
+	if err != nil {
+		return out, err
+	}
+	return m.Call(ctx, conn, q)
+}
+
+func (c *Client) do(ctx context.Context, m wire.Method[request, none], q request) error {
+	_, err := call(ctx, c, m, q)
+	return err
+}
+
+// Close ends the link. The store stays open.
+func (c *Client) Close() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed = true; c.conn != nil {
+		c.conn.Close()
+		c.conn.Wait()
+	}
+	return nil
+}
+
+// Append implements series.Database.
+func (c *Client) Append(ctx context.Context, id auth.OrgID, all []series.Reading, at *uint64) ([]series.Name, error) {
+	return call(ctx, c, appendTo, request{Org: id, Readings: all, At: at})
+}
+
+// Position implements series.Database.
+func (c *Client) Position(ctx context.Context, id auth.OrgID) (uint64, error) {
+	return call(ctx, c, position, request{Org: id})
+}
+
+// Names implements series.Database.
+func (c *Client) Names(ctx context.Context, id auth.OrgID, source string) ([]series.Name, error) {
+	return call(ctx, c, names, request{Org: id, Name: series.Name{Source: source}})
+}
+
+// Delete implements series.Database.
+func (c *Client) Delete(ctx context.Context, id auth.OrgID, name series.Name) error {
+	return c.do(ctx, remove, request{Org: id, Name: name})
+}
+
+// Orgs implements series.Database.
+func (c *Client) Orgs() ([]auth.OrgID, error) { return call(context.Background(), c, orgs, request{}) }
+
+// Unflushed implements series.Database. It is 0 while the server is away.
+func (c *Client) Unflushed() int64 {
+	n, _ := call(context.Background(), c, unflushed, request{})
+	return n
+}
+
+// Flush implements series.Database.
+func (c *Client) Flush(ctx context.Context, id auth.OrgID) error {
+	return c.do(ctx, flush, request{Org: id})
+}
+
+// Expire implements series.Database.
+func (c *Client) Expire(ctx context.Context, id auth.OrgID, keep series.Retention, now time.Time) error {
+	return c.do(ctx, expire, request{Org: id, Keep: keep, Now: now})
+}
+
+// Drop implements series.Database.
+func (c *Client) Drop(id auth.OrgID) error { return c.do(context.Background(), drop, request{Org: id}) }
+
+// Import implements series.Database.
+func (c *Client) Import(ctx context.Context, id auth.OrgID, all series.Records) error {
+	q := request{Org: id, Handle: c.handles.Add(1)}
+	c.imports.Store(q.Handle, &source{read: func(auth.OrgID) series.Records { return all }})
+	return errors.Join(c.do(ctx, replace, q), c.imports.close(q.Handle))
+}
+
+// Snapshot implements series.Database. It ends with the link.
+func (c *Client) Snapshot() (series.Snapshot, error) {
+	conn, err := c.link(context.Background())
+	if err != nil {
+		return nil, err
+	}
+	s := snapshot{conn, c.handles.Add(1)}
+	if _, err := hold.Call(context.Background(), conn, request{Handle: s.handle}); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+type snapshot struct {
+	conn   *wire.Conn
+	handle uint64
+}
+
+func (s snapshot) Export(id auth.OrgID) series.Records {
+	return receive(context.Background(), s.conn, request{Org: id, Handle: s.handle})
+}
+
+func (s snapshot) Close() error {
+	_, err := release.Call(context.Background(), s.conn, request{Handle: s.handle})
+	return err
+}
+
+// Read implements series.Database. Each query of the view sees its own moment.
+func (c *Client) Read(ctx context.Context, id auth.OrgID, name series.Name, fn func(series.View) error) (bool, error) {
+	conn, err := c.link(ctx)
+	if err != nil {
+		return false, err
+	}
+	q := request{Org: id, Name: name}
+	if found, err := exists.Call(ctx, conn, q); !found {
+		return false, err
+	}
+	return true, fn(view{ctx, conn, q})
+}
+
+type view struct {
+	ctx  context.Context
+	conn *wire.Conn
+	q    request
+}
+
+func (v view) Readings(from, to int64, fn func([]series.Point) error) error {
+	v.q.From, v.q.To = from, to
+	for points, err := range readings.Call(v.ctx, v.conn, v.q) {
+		if err == nil {
+			err = fn(points)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v view) Aggregate(from, to, step int64, limit int) ([]series.Point, error) {
+	v.q.From, v.q.To, v.q.Step, v.q.Limit = from, to, step, limit
+	return aggregate.Call(v.ctx, v.conn, v.q)
+}
+
+func (v view) Last() (series.Point, bool, error) {
+	p, err := last.Call(v.ctx, v.conn, v.q)
+	if p == nil {
+		return series.Point{}, false, err
+	}
+	return *p, true, nil
+}
