@@ -65,72 +65,17 @@ const relayBuffer = 1 << 10
 // forward passes first and then everything from r to write, until reading fails. After a
 // failed write it discards the rest.
 func forward(first []byte, r io.Reader, write func([]byte) error) {
-	s := &sender{write: write}
-	s.changed.L = &s.mu
-	defer s.wait()
-	s.add(first)
-	for buf := make([]byte, relayBuffer); ; {
-		n, err := r.Read(buf)
-		if s.add(buf[:n]); err != nil {
-			return
-		}
-	}
+	w := &lenientWriter{write: write}
+	_, _ = w.Write(first)
+	_, _ = io.CopyBuffer(w, r, make([]byte, relayBuffer)) // any end is the end of the connection
 }
 
-// A sender writes in the background. TLS returns one record per read, and a system call
-// for each would cost more than all the rest.
-type sender struct {
-	write func([]byte) error
-
-	mu      sync.Mutex // guards the fields below
-	changed sync.Cond
-	waiting *[]byte // from batches; nil if there is nothing to write
-	running bool
-	failed  bool
+type lenientWriter struct {
+	write  func([]byte) error
+	failed bool
 }
 
-// add queues b, and blocks while maxWrite bytes are waiting.
-func (s *sender) add(b []byte) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for s.waiting != nil && len(*s.waiting)+len(b) > maxWrite {
-		s.changed.Wait()
-	}
-	if len(b) == 0 {
-		return
-	}
-	if s.waiting == nil {
-		s.waiting = batches.Get().(*[]byte)
-	}
-	*s.waiting = append(*s.waiting, b...)
-	if !s.running {
-		s.running = true
-		go s.run()
-	}
-}
-
-func (s *sender) run() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for s.waiting != nil {
-		b, failed := s.waiting, s.failed
-		s.waiting = nil
-		s.changed.Signal()
-		s.mu.Unlock()
-		failed = failed || s.write(*b) != nil
-		*b = (*b)[:0]
-		batches.Put(b)
-		s.mu.Lock()
-		s.failed = failed
-	}
-	s.running = false
-	s.changed.Signal()
-}
-
-func (s *sender) wait() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for s.running {
-		s.changed.Wait()
-	}
+func (w *lenientWriter) Write(b []byte) (int, error) {
+	w.failed = w.failed || len(b) > 0 && w.write(b) != nil
+	return len(b), nil
 }
