@@ -62,3 +62,10 @@ groups:
         annotations:
           summary: The API at {{ $labels.instance }} fails
           description: Its log has each failure with the number of its request.
+      - alert: KeepMQClusterDegraded
+        expr: keepmq_cluster_problems > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster at {{ $labels.instance }} needs attention
+          description: Run keepmq cluster status on any node for the cause and the remedy.

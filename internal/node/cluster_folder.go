@@ -57,7 +57,7 @@ func JoinCluster(ctx context.Context, c config.Config, address string, code secr
 		return err
 	}
 	return cluster.Join(ctx, f.join(clusterFolder), address, code, newcomer(c, own), func(master []byte) error {
-		return cmp.Or(f.writeFormat(clusterFormat), f.write(masterFile, master, 0o600))
+		return f.write(masterFile, master, 0o600)
 	})
 }
 

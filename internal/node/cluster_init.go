@@ -115,7 +115,7 @@ func InitIfRequested(ctx context.Context, c config.Config, log *slog.Logger) err
 			return errors.Join(err, n.Close())
 		}
 		if err := n.foundCluster(ctx); err != nil && !IsMember(c.Data) {
-			f.refuseInit(errors.Join(err, os.RemoveAll(f.join(clusterEventFile)), f.writeFormat(formatVersion)), log)
+			f.refuseInit(errors.Join(err, os.RemoveAll(f.join(clusterEventFile))), log)
 		}
 		return n.Close()
 	}
@@ -143,7 +143,7 @@ func (n *Node) foundCluster(ctx context.Context) error {
 		return cmp.Or(n.series.(*series.Store).CopyTo(filepath.Join(dir, replica.HistoryFolder)), replica.LinkTree(f.join(artifactsFolder), filepath.Join(dir, replica.FilesFolder)))
 	})
 	if err == nil {
-		err = cmp.Or(f.write(clusterEventFile, []byte("cluster.init"), 0o600), f.writeFormat(clusterFormat))
+		err = f.write(clusterEventFile, []byte("cluster.init"), 0o600)
 	}
 	if err != nil {
 		return err

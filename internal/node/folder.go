@@ -20,10 +20,7 @@ import (
 
 // formatVersion is the version of the data folder's layout. Never change what a
 // version means: add the next. docs/storage.md lists them.
-const formatVersion = 3
-
-// clusterFormat is the version of a cluster node's folder. A single server keeps formatVersion.
-const clusterFormat = 4
+const formatVersion = 4
 
 // A folder is the data folder, held by this process alone.
 type folder struct {
@@ -85,7 +82,7 @@ func (f *folder) join(name string) string { return filepath.Join(f.path, name) }
 func (f *folder) checkFormat() error {
 	b, err := os.ReadFile(f.join("format"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return f.writeFormat(formatVersion)
+		return f.writeFormat()
 	}
 	if err != nil {
 		return folderError(f.path, err)
@@ -94,16 +91,16 @@ func (f *folder) checkFormat() error {
 	switch {
 	case err != nil || n < 1:
 		return errs.E(errs.Invalid, "data folder %s: the file format is damaged; restore a backup", f.path)
-	case n > clusterFormat:
-		return errs.E(errs.Invalid, "data folder %s: it was written by a newer KeepMQ (format %d, this program knows %d); start the newer program, or restore a backup of before", f.path, n, clusterFormat)
+	case n > formatVersion:
+		return errs.E(errs.Invalid, "data folder %s: it was written by a newer KeepMQ (format %d, this program knows %d); start the newer program, or restore a backup of before", f.path, n, formatVersion)
 	case n < formatVersion: // each store upgrades its own files when it opens
-		return f.writeFormat(formatVersion)
+		return f.writeFormat()
 	}
 	return nil
 }
 
-func (f *folder) writeFormat(version int) error {
-	return f.write("format", []byte(strconv.Itoa(version)+"\n"), 0o600)
+func (f *folder) writeFormat() error {
+	return f.write("format", []byte(strconv.Itoa(formatVersion)+"\n"), 0o600)
 }
 
 // write replaces a file of the folder, wholly or not at all.

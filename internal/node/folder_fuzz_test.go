@@ -22,7 +22,7 @@ func FuzzFormat(f *testing.F) {
 		}
 		err := (&folder{path: dir}).checkFormat()
 		n, bad := strconv.Atoi(strings.TrimSpace(string(b)))
-		if known := bad == nil && n >= 1 && n <= clusterFormat; (err == nil) != known {
+		if known := bad == nil && n >= 1 && n <= formatVersion; (err == nil) != known {
 			t.Fatalf("%q: %v", b, err)
 		}
 		if err == nil && n < formatVersion {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/registry"
 )
@@ -32,8 +33,9 @@ type number struct {
 
 // A moment is what is counted, read once for each request.
 type moment struct {
-	broker broker.Snapshot
-	engine engine.Stats
+	broker  broker.Snapshot
+	engine  engine.Stats
+	cluster health.Cluster
 	// certificates is nil while they cannot be counted: then there are no numbers.
 	certificates *registry.CertificateTotals
 }
@@ -105,6 +107,8 @@ var numbers = []number{
 		}
 		return []uint64{uint64(m.certificates.Renewed), uint64(m.certificates.Refused)}
 	}),
+	gauge("cluster_nodes", "Nodes of the cluster; 0 on a single server.", func(m moment) int64 { return int64(len(m.cluster.Nodes)) }),
+	gauge("cluster_problems", "Problems that keepmq cluster status names.", func(m moment) int64 { return int64(len(m.cluster.Problems)) }),
 	gauge("storage_ok", "1 while messages can be kept; 0: nothing that must be kept is taken.", func(m moment) int64 {
 		if m.engine.Err != nil {
 			return 0
@@ -127,7 +131,7 @@ func (x counted) Collect(c chan<- prometheus.Metric) {
 	if err != nil {
 		stats.Err = err
 	}
-	m := moment{broker: x.n.broker.Snapshot(), engine: stats}
+	m := moment{broker: x.n.broker.Snapshot(), engine: stats, cluster: x.n.clusterStatus()}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	if t, err := x.n.registry.CertificateTotals(ctx); err == nil {

@@ -36,6 +36,17 @@ func TestFormat2(t *testing.T) {
 	d.hasOldMessages()
 }
 
+// Commit f5eeec9 upgraded the folder of format 2 to this one. It also becomes a cluster.
+func TestFormat3(t *testing.T) {
+	d := unpack(t, "format3")
+	d.hasOldMessages()
+	run(t, server.Program(t), "cluster", "init", "--data", d.dir, "--groups", "2", "--address", fmt.Sprint("127.0.0.1:", server.FreePort(t)))
+	d.hasOldMessages()
+	if !strings.Contains(d.s.Log(), "starting as a cluster node") {
+		t.Error("the server is not a cluster")
+	}
+}
+
 func (d *desk) hasOldMessages() {
 	t := d.t
 	for range 2 {
