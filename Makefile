@@ -34,7 +34,7 @@ ON_STORES = $(shell grep -rl 'dbtest\.Main' --include='*_test.go' internal | xar
 
 # These run without the race detector. They test the program from outside, or read its
 # source, so the detector would watch little but the test itself. Slowest first.
-PLAIN = ./test/crash ./test/security ./test/browser ./test/running $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/cli ./internal/arch
+PLAIN = ./test/crash ./test/cluster ./test/security ./test/browser ./test/running $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/cli ./internal/arch
 
 # Slow packages start first, so that none is left to run alone at the end. Three run at a
 # time on two cores, because most of them also wait for clocks and disks.

@@ -188,6 +188,7 @@ var allowed = map[string]string{
 	"test/packages":    "test/server",
 	"test/security":    "mqtt test/server",
 	"test/crash":       "client errs mqtt secret test/server",
+	"test/cluster":     "auth cluster/health engine/spread mqtt test/server",
 	"test/conformance": "mqtt test/server",
 	"test/model":       "std",
 	"test/edge":        "std",

@@ -33,18 +33,23 @@ var shared suite
 // package have ended: its TestMain must call Main. A server that panics fails
 // the package, and only then its log is printed.
 func Shared(args ...string) *Server {
-	dir, err := os.MkdirTemp("", "keepmq-shared-")
-	if err != nil {
-		panic(err)
-	}
-	shared.Cleanup(func() { os.RemoveAll(dir) })
-	s := Start(&shared, filepath.Join(dir, "data"), args...)
+	s := Start(&shared, filepath.Join(SharedDir(), "data"), args...)
 	shared.Cleanup(func() {
 		if log := s.Log(); strings.Contains(log, "panic:") || strings.Contains(log, "goroutine ") {
 			shared.Errorf("the server panicked")
 		}
 	})
 	return s
+}
+
+// SharedDir returns a new folder that Main removes.
+func SharedDir() string {
+	dir, err := os.MkdirTemp("", "keepmq-shared-")
+	if err != nil {
+		panic(err)
+	}
+	shared.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
 }
 
 // end runs the cleanups and returns the exit code of the package.

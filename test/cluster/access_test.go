@@ -1,0 +1,179 @@
+package cluster
+
+import (
+	"bufio"
+	"cmp"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	crand "crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"github.com/keepmq/keepmq/internal/mqtt"
+)
+
+// victims are open connections whose credentials are about to be revoked.
+type victims struct {
+	*site
+	accounts []account
+	conns    []*conn
+	session  string // an access token
+	https    []net.Conn
+}
+
+func (s *site) newVictims(on ...*node) *victims {
+	var login struct{ Code string }
+	on[0].call("POST", "/me/sign-in-codes", object{"purpose": "cli"}, &login)
+	v := &victims{site: s, session: on[0].signIn(login.Code)}
+	for _, user := range s.users {
+		a := on[0].newUser(user.org)
+		v.accounts = append(v.accounts, a)
+		for _, n := range on {
+			c := n.client(a.as(s.name()))
+			must(s.t, c.subscribe("victim", 0))
+			v.conns = append(v.conns, c)
+		}
+	}
+	for _, n := range on {
+		nc, err := tls.Dial("tcp", n.https, s.tls)
+		must(s.t, err)
+		s.t.Cleanup(func() { nc.Close() })
+		v.https = append(v.https, nc)
+		v.request(nc)
+		must(s.t, expect(succeeds(nc), "%v refuses a valid token", n))
+	}
+	return v
+}
+
+func (v *victims) request(nc net.Conn) {
+	_ = nc.SetDeadline(time.Now().Add(patience))
+	fmt.Fprintf(nc, "GET /api/v1/orgs HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n\r\n", v.session)
+}
+
+func succeeds(nc net.Conn) bool {
+	res, err := http.ReadResponse(bufio.NewReader(nc), nil)
+	return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
+}
+
+// revoke revokes everything as soon as the cluster can, and returns when the first
+// MQTT user's revocation was confirmed.
+func (v *victims) revoke(through *node) (first time.Time) {
+	for _, a := range v.accounts {
+		await(v.t, "a user is disabled", func() error {
+			return through.do(v.token, "PATCH", "/orgs/"+a.org+"/users/"+a.name, object{"disabled": true}, nil)
+		})
+		first = cmp.Or(first, time.Now())
+	}
+	must(v.t, through.do(v.session, "POST", "/sign-out", nil, nil))
+	return first
+}
+
+func (v *victims) checkDisconnected(revoked time.Time) {
+	for _, c := range v.conns {
+		_, _ = next[*mqtt.Connack](c) // none comes
+	}
+	v.within(maxRevocation, revoked, "revoked: disconnected")
+}
+
+// checkLockedOut sends a request on each connection, calls wake, and expects no service.
+func (v *victims) checkLockedOut(wake func()) {
+	for _, c := range v.conns {
+		c.send(&mqtt.Publish{Topic: []byte("victim"), Payload: []byte("echo")})
+	}
+	for _, nc := range v.https {
+		v.request(nc)
+	}
+	wake()
+	for _, c := range v.conns {
+		if _, err := next[*mqtt.Publish](c); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			v.t.Errorf("a revoked MQTT client is still connected: %v", err)
+		}
+	}
+	if slices.ContainsFunc(v.https, succeeds) {
+		v.t.Error("a revoked token still reads the API")
+	}
+}
+
+// checkAccess checks that every node lets in the same clients, with the same rights.
+func (s *site) checkAccess() {
+	v := s.newVictims(s.nodes...)
+	v.checkDisconnected(v.revoke(s.nodes[1]))
+	v.checkLockedOut(func() {})
+
+	var invitation struct{ Code string }
+	var tenant struct{ Token string }
+	s.nodes[1].call("POST", "/orgs/"+s.users[0].org+"/invitations", object{"email": "ann@example.com", "role": "owner"}, &invitation)
+	must(s.t, s.nodes[2].do("", "POST", "/join", object{"code": invitation.Code, "name": "Ann"}, &tenant))
+	// With more organisations than groups, two share an engine.
+	s.nodes[0].call("POST", "/orgs", object{"id": "nearby", "profile": "plain"}, nil)
+	neighbour := s.nodes[0].newUser("nearby")
+	for _, n := range s.nodes {
+		_, err := n.connect(v.accounts[0].as("again"), patience)
+		must(s.t, errors.Join(matches("CONNACK 0x8[67]", err),
+			n.do(tenant.Token, "GET", "/orgs/"+s.users[0].org+"/queues", nil, nil),
+			matches(": 40[34] ", n.do(tenant.Token, "GET", "/orgs/"+s.users[1].org+"/queues", nil, nil)),
+			matches(": 403 ", n.do(tenant.Token, "GET", "/cluster", nil, nil)),
+			matches(": 401 ", n.do("", "GET", "/cluster", nil, nil))))
+
+		c := n.client(neighbour.as("from-qos1"))
+		must(s.t, c.subscribe("#", 0))
+		s.load.flows()
+		c.send(&mqtt.Publish{Topic: []byte("qos1"), Payload: []byte("own")})
+		must(s.t, c.receives("own"))
+		n.checkDevice()
+	}
+}
+
+// checkDevice enrols a device, and uses its certificate on both ports.
+func (n *node) checkDevice() {
+	t, org, id := n.t, "/orgs/"+n.welcome.Org, n.name()
+	device := org + "/devices/sensor/" + id
+	key, err := ecdsa.GenerateKey(elliptic.P256(), crand.Reader)
+	must(t, err)
+	csr, err := x509.CreateCertificateRequest(crand.Reader, &x509.CertificateRequest{}, key)
+	must(t, err)
+	var out struct{ Token, Chain string }
+	n.call("POST", org+"/devices", object{"type": "sensor", "id": id}, nil)
+	n.call("POST", device+"/enrolments", object{}, &out)
+	must(t, n.do("", "POST", "/enrol", object{"token": out.Token, "csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))}, &out))
+	config := n.tls.Clone()
+	config.Certificates = []tls.Certificate{{PrivateKey: key}}
+	for b, rest := pem.Decode([]byte(out.Chain)); b != nil; b, rest = pem.Decode(rest) {
+		config.Certificates[0].Certificate = append(config.Certificates[0].Certificate, b.Bytes)
+	}
+
+	direct, err := tls.DialWithDialer(dialer(patience), "tcp", n.mqtt, config)
+	must(t, err)
+	defer direct.Close()
+	ws, _, err := websocket.Dial(t.Context(), "wss://"+n.mqtt+"/mqtt", &websocket.DialOptions{HTTPClient: web(config), Subprotocols: []string{"mqtt"}})
+	must(t, err)
+	defer ws.CloseNow()
+	for _, nc := range []net.Conn{direct, websocket.NetConn(t.Context(), ws, websocket.MessageBinary)} {
+		c, err := greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: "d:" + n.welcome.Org + ":sensor:" + id}, patience)
+		must(t, err)
+		must(t, c.publish("iot-2/evt/status/fmt/json", "{}", false))
+	}
+	res, err := web(config).Post("https://"+n.https+"/.well-known/est/simplereenroll", "application/pkcs10", strings.NewReader(base64.StdEncoding.EncodeToString(csr)))
+	must(t, err)
+	must(t, errors.Join(res.Body.Close(), matches("200", res.Status)))
+
+	for _, path := range []string{device + "/connection", "/audit?org=" + n.welcome.Org + "&action=device.create&target=sensor:" + id} {
+		await(t, path+" shows the client's address", func() error {
+			var answer any
+			n.call("GET", path, nil, &answer)
+			return matches(clientAddress, answer)
+		})
+	}
+}

@@ -1,0 +1,233 @@
+package cluster
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/health"
+)
+
+const months = 100 * 24 * time.Hour
+
+func TestCrashes(t *testing.T) {
+	t.Parallel()
+	s := newCluster(t, options{})
+	verifyAudit := s.watchAudit()
+	s.checkAccess()
+	s.crash(s.worker())
+	s.crash(s.leader(0))
+	s.crashAll()
+	s.suspend(s.worker())
+	s.suspend(s.leader(0))
+	s.finish()
+	verifyAudit()
+}
+
+func TestPartitions(t *testing.T) {
+	t.Parallel()
+	s := newCluster(t, options{})
+	s.shake()
+	s.cutPair(s.worker(), s.leader(0))
+	s.isolate(s.worker())
+	s.isolate(s.leader(0))
+	s.deafen(s.leader(1))
+	s.finish()
+}
+
+func TestDisksAndClocks(t *testing.T) {
+	t.Parallel()
+	s := newFragileCluster(t)
+	s.jump(s.leader(0), months)
+	s.jump(s.leader(1), months)
+	s.jump(s.leader(2), -months)
+	s.jumpOneOfTwo(s.leader(0), -months)
+	s.starve(s.leader(1))
+	s.finish()
+}
+
+func TestPostgreSQL(t *testing.T) {
+	t.Parallel()
+	s := newCluster(t, options{postgres: true})
+	verifyAudit := s.watchAudit()
+	s.crash(s.leader(0))
+	s.suspend(s.leader(0))
+	s.finish()
+	verifyAudit()
+}
+
+func TestRandomFaults(t *testing.T) {
+	if *long == 0 {
+		t.Skip("needs -long")
+	}
+	s, random := newFragileCluster(t), rand.New(rand.NewPCG(*seed, 0))
+	verifyAudit := s.watchAudit()
+	offset := func() time.Duration { return months * time.Duration(2*random.IntN(2)-1) }
+	faults := []func(*node){s.crash, s.suspend, s.isolate, s.deafen, s.starve, s.restart,
+		func(*node) { s.crashAll() },
+		func(*node) { s.shake() },
+		func(n *node) { s.load.rush(); n.cluster("balance") },
+		func(n *node) { s.cutPair(n, s.except(n)[random.IntN(2)]) },
+		func(n *node) { s.jump(n, offset()) },
+		func(n *node) { s.jumpOneOfTwo(n, offset()) },
+	}
+	for began := time.Now(); time.Since(began) < *long && !t.Failed(); {
+		s.proxy.slow(time.Duration(random.IntN(2)) * 5 * time.Millisecond)
+		faults[random.IntN(len(faults))](s.leader(random.IntN(groups + 1)))
+	}
+	s.finish()
+	verifyAudit()
+}
+
+func newFragileCluster(t *testing.T) *site {
+	if os.Geteuid() != 0 || runtime.GOARCH != "amd64" {
+		t.Skip("needs root to mount disks, and amd64 to shift clocks")
+	}
+	return newCluster(t, options{firstProgram: nextProgram(t), smallDisks: true})
+}
+
+func (s *site) finish() {
+	s.healthy()
+	s.load.finish()
+}
+
+func (s *site) crash(n *node) {
+	others := s.except(n)
+	s.outage(fmt.Sprint(n, " killed"), n.kill, others...)
+	others[0].doctorSays(fmt.Sprint(n, ` \S+ is unreachable`))
+	s.load.flows()
+	n.start()
+}
+
+func (s *site) restart(n *node) {
+	s.outage(fmt.Sprint(n, " stopped"), n.stop, s.except(n)...)
+	n.start()
+}
+
+// crashAll kills all nodes at once. The first to return is a minority.
+func (s *site) crashAll() {
+	s.load.rush()
+	for _, n := range s.nodes {
+		n.signal(syscall.SIGKILL)
+	}
+	for i, n := range s.nodes {
+		n.kill()
+		if n.start(); i == 0 {
+			n.checkMinority()
+		}
+	}
+}
+
+func (n *node) checkMinority() {
+	const why = "no majority: this node reaches 1 of 3"
+	await(n.t, "a minority says so over MQTT", func() error {
+		_, err := n.connect(n.users[0].as("minority"), patience)
+		must(n.t, expect(err != nil, "%v accepts a client without a majority", n))
+		return matches("CONNACK 0x88: "+why, err)
+	})
+	must(n.t, matches("503.*"+why, n.do(n.token, "GET", "/orgs", nil, nil)))
+	n.doctorSays(why)
+}
+
+// suspend freezes a node. When it wakes, it must not act on revoked credentials.
+func (s *site) suspend(n *node) {
+	others, v := s.except(n), s.newVictims(n)
+	s.outage(fmt.Sprint(n, " frozen"), n.freeze, others...)
+	v.revoke(others[0])
+	s.load.flows()
+	v.checkLockedOut(func() { n.signal(syscall.SIGCONT) })
+}
+
+func (s *site) isolate(n *node) {
+	others, v := s.except(n), s.newVictims(n)
+	s.outage(fmt.Sprint(n, " isolated"), func() {
+		for _, other := range others {
+			s.proxy.cut(n, other)
+			s.proxy.cut(other, n)
+		}
+		v.checkDisconnected(v.revoke(others[0]))
+	}, others...)
+	v.checkLockedOut(func() {})
+	n.checkMinority()
+	s.load.flows()
+	s.proxy.heal()
+}
+
+// deafen lets a node send, but not receive.
+func (s *site) deafen(n *node) {
+	others := s.except(n)
+	s.outage(fmt.Sprint(n, " deaf"), func() { s.proxy.cut(others[0], n); s.proxy.cut(others[1], n) }, others...)
+	s.load.flows()
+	s.proxy.heal()
+}
+
+// cutPair separates two nodes that both still reach the third.
+func (s *site) cutPair(a, b *node) {
+	s.outage(fmt.Sprint(a, " cut from ", b), func() { s.proxy.cut(a, b); s.proxy.cut(b, a) }, s.except(a, b)...)
+	s.load.flows()
+	s.proxy.heal()
+}
+
+// shake resets the connections of a slow network.
+func (s *site) shake() {
+	s.proxy.slow(10 * time.Millisecond)
+	s.outage("connections reset", s.proxy.reset, s.nodes...)
+	s.proxy.heal()
+}
+
+// starve fills a node's disk until its writes fail. Once it has room, it must be able
+// to form a majority without a restart.
+func (s *site) starve(n *node) {
+	var free func()
+	others := s.except(n)
+	s.outage(fmt.Sprint(n, " full"), func() { free = n.fillDisk(); n.relieved(others[0]) }, others...)
+	for _, user := range s.users {
+		others[0].bulk(user, 1)
+		others[0].newUser(user.org)
+	}
+	others[0].doctorSays(fmt.Sprint(`(?s)disk of `, n, ` \S+ has only 0 MiB.*no space left`))
+	s.load.flows()
+	free()
+	s.healthy()
+	s.crash(others[0])
+}
+
+// bulk writes that many MiB to the log of a user's group.
+func (n *node) bulk(user account, mib int) {
+	c := n.client(user.as("bulk"))
+	defer c.Close()
+	for range 9 * mib {
+		must(n.t, c.publish("bulk", strings.Repeat("x", 120<<10), true))
+	}
+}
+
+// relieved waits until other nodes lead all groups.
+func (n *node) relieved(witness *node) {
+	witness.status(fmt.Sprint(n, " leads nothing"), func(c health.Cluster) bool {
+		return !slices.ContainsFunc(c.Groups, func(g health.Group) bool { return g.Leader == 0 || g.Leader == n.id })
+	})
+}
+
+func (s *site) jump(n *node, by time.Duration) {
+	other := s.except(n)[0]
+	s.outage(fmt.Sprint("clock of ", n, " off by ", by), func() { n.setClock(by); n.relieved(other) }, s.nodes...)
+	other.doctorSays(fmt.Sprint("clock of ", n, ` \S+ is off by `, by))
+	s.load.rush()
+	n.setClock(0)
+}
+
+// jumpOneOfTwo is jump while no third clock can tell which one is right.
+func (s *site) jumpOneOfTwo(n *node, by time.Duration) {
+	all, away := s.nodes, s.except(n)[0]
+	away.stop()
+	s.setNodes(s.except(away))
+	s.jump(n, by)
+	away.start()
+	s.setNodes(all)
+}

@@ -1,0 +1,232 @@
+package cluster
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/engine/spread"
+	"github.com/keepmq/keepmq/internal/store/postgres/pgtest"
+	"github.com/keepmq/keepmq/test/server"
+)
+
+const groups = 2 // of messages; balanced, each node leads one group
+
+// A site is one installation.
+type site struct {
+	t *testing.T
+	options
+	proxy  *proxy
+	nodes  []*node // the members
+	lastID uint64
+
+	home    string // where commands run
+	tls     *tls.Config
+	token   string
+	welcome server.Welcome
+	users   []account // of one organisation in each group
+	load    *load
+	serial  int // makes names unique
+}
+
+type options struct {
+	firstProgram string // "": keepmq
+	smallDisks   bool
+	postgres     bool
+	args         []string
+}
+
+// newServer starts a single server.
+func newServer(t *testing.T, o options) *site {
+	o.firstProgram = cmp.Or(o.firstProgram, server.Program(t))
+	s := &site{t: t, options: o, home: t.TempDir(), proxy: &proxy{cuts: map[route]chan struct{}{}, opened: map[*net.TCPConn]bool{}}}
+	t.Cleanup(func() { s.proxy.heal(); s.proxy.tasks.Wait() })
+	must(t, os.Chmod(s.home, 0o700))
+	if o.postgres {
+		db := pgtest.Empty(t)
+		s.args = []string{"--config", s.file("keepmq.yaml", fmt.Sprintf("store: {driver: postgres, dsn_file: %q, owner_dsn_file: %q}",
+			s.file("dsn", db.DSN.Reveal()), s.file("owner", db.OwnerDSN.Reveal())))}
+	}
+	n := s.newNode()
+	n.start()
+	s.nodes, s.welcome = []*node{n}, n.ready()
+	roots, err := os.ReadFile(s.welcome.CAFile)
+	must(t, err)
+	s.tls = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost", MinVersion: tls.VersionTLS13, CurvePreferences: []tls.CurveID{tls.X25519}}
+	s.tls.RootCAs.AppendCertsFromPEM(roots)
+	s.token = n.signIn(s.welcome.LoginCode)
+	for i := 0; len(s.users) < groups; i++ {
+		if org := fmt.Sprint("plain", i); spread.GroupOf(auth.OrgID(org), groups) == len(s.users) {
+			n.call("POST", "/orgs", object{"id": org, "profile": "plain"}, nil)
+			n.keepmq("limit", "preset", "installation", "--org", org)
+			s.users = append(s.users, n.newUser(org))
+		}
+	}
+	return s
+}
+
+// newCluster starts three nodes under load.
+func newCluster(t *testing.T, o options) *site {
+	s := newServer(t, o)
+	first := s.nodes[0]
+	first.stop()
+	must(t, matches("when it starts", first.cluster("init", "--groups", fmt.Sprint(groups))))
+	first.start()
+	first.ready()
+	s.join()
+	s.join()
+	s.healthy()
+	first.cluster("balance")
+	s.startLoad()
+	return s
+}
+
+func (s *site) file(name, content string) string {
+	name = filepath.Join(s.home, name)
+	must(s.t, os.WriteFile(name, []byte(content), 0o600))
+	return name
+}
+
+func (s *site) name() string {
+	s.serial++
+	return fmt.Sprint("name", s.serial)
+}
+
+func (n *node) signIn(code string) string {
+	var out struct{ Token string }
+	must(n.t, n.do("", "POST", "/sign-in", object{"code": code}, &out))
+	return out.Token
+}
+
+func (n *node) newUser(org string) account {
+	a := account{org: org, name: n.name()}
+	n.call("POST", "/orgs/"+org+"/users", object{"name": a.name}, &a)
+	return a
+}
+
+// join adds a node, which the newest one invites.
+func (s *site) join() *node {
+	var invite struct{ Address, Code string }
+	must(s.t, json.Unmarshal([]byte(s.nodes[len(s.nodes)-1].cluster("invite", "--json")), &invite))
+	n := s.newNode()
+	n.start("--join", invite.Address, "--code", invite.Code)
+	n.ready()
+	s.setNodes(append(s.except(), n))
+	return n
+}
+
+func (s *site) setNodes(nodes []*node) {
+	if s.nodes = nodes; s.load != nil {
+		s.load.nodes.Store(&nodes)
+	}
+}
+
+func (s *site) except(these ...*node) []*node {
+	return slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return slices.Contains(these, n) })
+}
+
+// status waits until the cluster, asked through n, passes check.
+func (n *node) status(what string, check func(health.Cluster) bool) (c health.Cluster) {
+	n.t.Helper()
+	await(n.t, what, func() error {
+		c = health.Cluster{}
+		if err := n.do(n.token, "GET", "/cluster", nil, &c); err != nil {
+			return err
+		}
+		return expect(check(c), "%+v", c)
+	})
+	return c
+}
+
+// healthy waits until all nodes are fit, in step and serving.
+func (s *site) healthy() health.Cluster {
+	s.t.Helper()
+	s.served(s.nodes...)
+	return s.nodes[0].status("the cluster is healthy", func(c health.Cluster) bool {
+		ok := len(c.Nodes) == len(s.nodes)
+		for _, n := range c.Nodes {
+			for _, g := range c.Groups {
+				ok = ok && n.Fit() && g.Leader != 0 && g.On(n.ID).Error == "" && g.On(n.ID).Lag < 100
+			}
+		}
+		return ok
+	})
+}
+
+// leader returns the leader of a group; 0 is control.
+func (s *site) leader(group int) *node {
+	s.t.Helper()
+	id := s.healthy().Groups[group].Leader
+	return s.nodes[slices.IndexFunc(s.nodes, func(n *node) bool { return n.id == id })]
+}
+
+// worker returns a node that leads a message group, and not control.
+func (s *site) worker() *node {
+	s.t.Helper()
+	control := s.leader(0)
+	control.cluster("balance")
+	if n := s.leader(1); n != control {
+		return n
+	}
+	return s.leader(2)
+}
+
+// served waits until each organisation has stored a message through each of the nodes.
+func (s *site) served(nodes ...*node) {
+	s.t.Helper()
+	for _, n := range nodes {
+		for _, user := range s.users {
+			await(s.t, fmt.Sprint(n, " serves ", user.org), func() error {
+				c, err := n.connect(user.as("probe"), patience)
+				if err != nil {
+					return err
+				}
+				defer c.Close()
+				return c.publish("probe", "x", true)
+			})
+		}
+	}
+}
+
+// outage causes a fault while messages are in flight, and checks that the given nodes
+// serve again in time.
+func (s *site) outage(what string, fault func(), nodes ...*node) {
+	s.t.Helper()
+	s.load.rush()
+	began := time.Now()
+	fault()
+	s.served(nodes...)
+	s.within(maxOutage, began, what+": served again")
+}
+
+func (s *site) within(limit time.Duration, began time.Time, what string) {
+	s.t.Helper()
+	took := time.Since(began).Round(time.Millisecond)
+	if s.t.Logf("%s %s after %v", began.Format("15:04:05.000"), what, took); took >= limit {
+		s.t.Errorf("%s after %v; the limit is %v", what, took, limit)
+	}
+}
+
+// watchAudit returns a check that the audit log is intact and continues from now.
+func (s *site) watchAudit() (verify func() (export string)) {
+	var before struct {
+		Checkpoint string
+		Key        string `json:"verifier_key"`
+	}
+	s.nodes[0].call("GET", "/audit/checkpoint", nil, &before)
+	return func() string {
+		export := s.nodes[0].keepmq("audit", "export")
+		s.nodes[0].keepmq("audit", "verify", s.file("audit", export), "--verifier-key", before.Key, "--checkpoint", s.file("checkpoint", before.Checkpoint))
+		return export
+	}
+}
