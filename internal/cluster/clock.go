@@ -19,25 +19,33 @@ func (c *Cluster) Now() time.Time { return c.clock.Load().now() }
 
 // setClock sets Now, and reports false if too few nodes have told their time.
 func (c *Cluster) setClock() bool {
-	if c.minority() != nil {
+	if s, _ := c.groups[Control].Status(); len(s.Voters) == 0 || c.minority() != nil {
 		return false
 	}
 	c.clock.Store(new(majorityClock(c.sightings(c.roster.get()))))
 	return true
 }
 
-// majorityClock returns the median clock. Of two it trusts the earlier one, because
-// a clock that is ahead does more harm.
+// majorityClock returns the median clock. Of two, it trusts the one that continues the
+// time agreed so far, and otherwise the earlier one: a clock that is ahead does more harm.
 func majorityClock(seen []*sighting) reading {
 	var all []reading
+	var agreed time.Time // by the first member that knows, so that all decide alike
 	for _, s := range seen {
-		if s.err == nil {
-			all = append(all, s.clock)
+		if s.err != nil {
+			continue
+		}
+		if all = append(all, s.clock); agreed.IsZero() && s.Agreed != 0 {
+			agreed = reading{time.UnixMilli(s.Agreed), s.clock.at}.now()
 		}
 	}
 	if len(all) == 0 { // this node was removed
 		return reading{time.Now(), time.Now()}
 	}
 	slices.SortFunc(all, func(a, b reading) int { return a.now().Compare(b.now()) })
-	return all[(len(all)-1)/2]
+	earlier, later := all[(len(all)-1)/2], all[len(all)/2]
+	if later.now().Sub(agreed).Abs() < earlier.now().Sub(agreed).Abs() {
+		return later
+	}
+	return earlier
 }

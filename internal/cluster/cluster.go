@@ -59,6 +59,7 @@ type Cluster struct {
 	roster *rosterFile
 	groups []*group.Group
 	clock  atomic.Pointer[reading]
+	cutOff atomic.Bool // missesControl has lasted
 	life   context.Context
 	stop   context.CancelCauseFunc
 	tasks  sync.WaitGroup

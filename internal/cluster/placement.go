@@ -19,7 +19,11 @@ const (
 // keeps a group in use until the operator asks for Balance.
 func (c *Cluster) tend(ctx context.Context) {
 	idle := make([]time.Duration, len(c.groups))
-	for sleep(ctx, tendEvery) {
+	for linked := time.Now(); sleep(ctx, tendEvery); {
+		if !c.missesControl() {
+			linked = time.Now()
+		}
+		c.cutOff.Store(time.Since(linked) > 3*reportEvery) // by then, the others have noticed a dead leader too
 		c.followRoster()
 		c.setClock()
 		want, now := c.roster.get().staying(), c.Status()
@@ -35,6 +39,19 @@ func (c *Cluster) tend(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// missesControl reports whether another node reaches the leader of the control group
+// while this one does not. Raft would let this node keep its groups, but without
+// control it must refuse all their clients.
+func (c *Cluster) missesControl() bool {
+	return slices.ContainsFunc(c.sightings(c.roster.get()), func(s *sighting) bool {
+		if s.err != nil {
+			return false
+		}
+		leader := s.Groups[Control].Leader
+		return slices.Contains(s.Reaches, leader) && c.reachable([]uint64{leader}) == 0
+	})
 }
 
 // handOver gives a group to a node, if this node leads it and that one keeps up.

@@ -14,8 +14,11 @@ import (
 // A report is what a node says about itself.
 type report struct {
 	Version string
-	Clock   int64  // Unix milliseconds
-	Free    uint64 // bytes of disk
+	Clock   int64    // Unix milliseconds
+	Agreed  int64    // the same of Cluster.Now; 0: not known yet
+	Reaches []uint64 // the nodes that it is in contact with
+	CutOff  bool     // see Cluster.missesControl
+	Free    uint64   // bytes of disk
 	Names   []string
 	Groups  []groupReport
 	Roster  []byte // if it is newer than the asker's
@@ -28,7 +31,15 @@ type groupReport struct {
 }
 
 func (c *Cluster) report() report {
-	r := report{Version: c.cfg.Version, Clock: time.Now().UnixMilli(), Names: c.cfg.Names, Free: health.MinFree}
+	r := report{Version: c.cfg.Version, Clock: time.Now().UnixMilli(), Names: c.cfg.Names, Free: health.MinFree, CutOff: c.cutOff.Load()}
+	if c.clock.Load() != nil {
+		r.Agreed = c.Now().UnixMilli()
+	}
+	for _, m := range c.roster.get().Members {
+		if c.reachable([]uint64{m.ID}) > 0 {
+			r.Reaches = append(r.Reaches, m.ID)
+		}
+	}
 	if u, err := vfs.Default.GetDiskUsage(c.cfg.Dir); err == nil { // not every file system can tell
 		r.Free = u.AvailBytes
 	}
@@ -89,7 +100,7 @@ func (c *Cluster) Status() health.Cluster {
 	for i, m := range r.Members {
 		s := seen[i]
 		n := health.Node{ID: m.ID, Address: m.Address, Self: m.ID == c.id, State: health.Up, Version: s.Version, FreeBytes: int64(s.Free),
-			ClockOffset: s.clock.now().Sub(clock.now()).Milliseconds(), Leads: []int{}}
+			ClockOffset: s.clock.now().Sub(clock.now()).Milliseconds(), Leads: []int{}, CutOff: s.CutOff}
 		for _, g := range all.Groups {
 			if g.Leader == m.ID {
 				n.Leads, n.Clients = append(n.Leads, g.ID), n.Clients+g.Clients

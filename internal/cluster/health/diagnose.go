@@ -46,6 +46,9 @@ func (c *Cluster) diagnoseNode(n Node) {
 	if n.FreeBytes < MinFree {
 		c.add(false, fmt.Sprintf("free at least %d MiB there", MinFree>>20), "the disk of %s has only %d MiB left", name, n.FreeBytes>>20)
 	}
+	if n.CutOff {
+		c.add(false, "check the network and firewalls between the nodes", "%s cannot reach the leader of group 0, and refuses clients", name)
+	}
 	if n.clockWrong() {
 		c.add(false, "synchronise the clocks with NTP", "the clock of %s is off by %v", name, n.offset().Round(time.Second))
 	}

@@ -29,6 +29,7 @@ type Node struct {
 	Clients     int    `json:"clients"`
 	FreeBytes   int64  `json:"free_bytes"`
 	ClockOffset int64  `json:"clock_offset_ms" doc:"How far its clock is ahead of the majority's."`
+	CutOff      bool   `json:"cut_off,omitempty" doc:"It cannot reach the leader of group 0, although other nodes can."`
 	Error       string `json:"error,omitempty" doc:"Why it is unreachable."`
 }
 
@@ -64,7 +65,9 @@ const (
 )
 
 // Fit reports whether n should lead groups.
-func (n Node) Fit() bool { return n.State == Up && n.FreeBytes >= MinFree && !n.clockWrong() }
+func (n Node) Fit() bool {
+	return n.State == Up && n.FreeBytes >= MinFree && !n.clockWrong() && !n.CutOff
+}
 
 func (n Node) offset() time.Duration { return time.Duration(n.ClockOffset) * time.Millisecond }
 
