@@ -44,6 +44,8 @@ type Config struct {
 	// Lease returns why the grants in use cannot be trusted at the moment, or nil. It is
 	// asked before each message is taken or sent, so it must be fast. nil: they always can.
 	Lease func() error
+	// Now is the clock by which messages expire. It must be the engine's. nil: time.Now.
+	Now func() time.Time
 	// Guard looks at messages on topics that a grant says are guarded. nil: such
 	// messages are refused.
 	Guard Guard
@@ -189,6 +191,9 @@ func (c *Config) setDefaults() {
 	c.Limits = c.Limits.Over(quota.Defaults())
 	def(&c.TopicAliases, 32)
 	c.TopicAliases = min(c.TopicAliases, 65535)
+	if c.Now == nil {
+		c.Now = time.Now
+	}
 	if c.ConnectTimeout <= 0 {
 		c.ConnectTimeout = 10 * time.Second
 	}

@@ -143,7 +143,7 @@ func (c *conn) next(max uint32) (mqtt.Header, []byte, error) {
 			return h, nil, err
 		}
 		if c.heard.Load() == 0 {
-			c.heard.Store(time.Now().UnixNano())
+			c.heard.Store(int64(quota.Now()))
 		}
 		got, err := c.in.fill(need)
 		c.at = 0
@@ -397,7 +397,7 @@ func (c *conn) keepAliveExpired() {
 		c.alive.Reset(limit)
 		return
 	}
-	silent := time.Since(time.Unix(0, since))
+	silent := time.Duration(int64(quota.Now()) - since)
 	if silent >= limit {
 		c.end(endKeepAlive)
 		return

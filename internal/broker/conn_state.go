@@ -49,7 +49,7 @@ type standing struct {
 
 // deadlines end a connection that is silent or whose credential has expired.
 type deadlines struct {
-	heard atomic.Int64 // since when the client is silent, in Unix nanoseconds; 0: we are not listening
+	heard atomic.Int64 // since when the client is silent, as a quota.Moment; 0: we are not listening
 	alive *time.Timer  // for CONNECT, then for the keep alive
 	until *time.Timer  // for the end of the credential
 }

@@ -300,7 +300,7 @@ func (c *conn) begin(p *mqtt.Connect, assigned bool) error {
 	if err := c.adopt(); err != nil {
 		return err
 	}
-	c.heard.Store(time.Now().UnixNano())
+	c.heard.Store(int64(quota.Now()))
 	c.alive.Stop()
 	if c.keepAlive > 0 {
 		c.alive = time.AfterFunc(c.keepAlive+c.keepAlive/2, c.keepAliveExpired)

@@ -142,7 +142,7 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 	s := mqtt.Shared{Topic: grant.Present(m.Topic), Payload: m.Payload, Carried: m.Properties}
 	p := mqtt.Delivery{QoS: d.QoS, Dup: dup, Retain: d.Retain, PacketID: id, SubscriptionIDs: d.IDs}
 	if !m.Expires.IsZero() {
-		left := time.Until(m.Expires)
+		left := m.Expires.Sub(c.b.cfg.Now())
 		if left <= 0 && !dup { // what the client may have is brought to its end [MQTT-4.3.3-7]
 			c.b.metrics.dropExpired.Add(1)
 			c.showWithheld(grant, m.Topic, "the message has expired")

@@ -255,7 +255,7 @@ func (c *conn) message(grant *auth.Grant, p *mqtt.Publish, size int) (handed fun
 		c.compose(&n, p)
 	}
 	if s, ok := p.Expiry.Get(); ok {
-		c.work.message.Expires = time.Now().Add(time.Duration(s) * time.Second)
+		c.work.message.Expires = c.b.cfg.Now().Add(time.Duration(s) * time.Second)
 	}
 	if n.answer != (topic.Name{}) {
 		return nothing, c.ask(grant, n.answer)

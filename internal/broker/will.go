@@ -39,7 +39,7 @@ func (c *conn) letGo(e ending) {
 	}
 	keep, leave := will != nil, c.leavesWill(e)
 	if keep && !leave {
-		will.Closed = time.Now()
+		will.Closed = c.b.cfg.Now()
 		will.Delay = min(will.Delay, c.expiry) // the session's end is the latest [MQTT-3.1.3-9]
 		if c.ended.Load() {
 			will.Delay = 0
@@ -112,7 +112,7 @@ func (b *Broker) publishWillOnce(ctx context.Context, w *engine.Will) bool {
 		return code != errs.Unavailable && code != errs.Internal
 	}
 	if !m.Expires.IsZero() {
-		m.Expires = time.Now().Add(m.Expires.Sub(time.Unix(0, 0)))
+		m.Expires = b.cfg.Now().Add(m.Expires.Sub(time.Unix(0, 0)))
 	}
 	b.tellUse(grant, auth.Publish, m.Topic.String())
 	done := make(chan error, 1)

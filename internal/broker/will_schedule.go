@@ -33,7 +33,7 @@ func (b *Broker) scheduleLocked(d *delayedWill) {
 	}
 	w, delay := d.will, d.will.Delay
 	if !w.Closed.IsZero() {
-		delay -= max(time.Since(w.Closed), 0) // another node's clock may be ahead
+		delay -= max(b.cfg.Now().Sub(w.Closed), 0) // another node's clock may be ahead
 	}
 	if d.settled {
 		delay = 0

@@ -14,8 +14,13 @@ func readingOf(r report) reading { return reading{time.UnixMilli(r.Clock), time.
 func (r reading) now() time.Time { return r.wall.Add(time.Since(r.at)) }
 
 // Now returns the majority's time. Sessions and messages expire by it, so that one
-// wrong clock cannot end them early. It is for leaders only.
-func (c *Cluster) Now() time.Time { return c.clock.Load().now() }
+// wrong clock cannot end them early. Until the node has reached a majority, it is the local time.
+func (c *Cluster) Now() time.Time {
+	if r := c.clock.Load(); r != nil {
+		return r.now()
+	}
+	return time.Now()
+}
 
 // setClock sets Now, and reports false if too few nodes have told their time.
 func (c *Cluster) setClock() bool {

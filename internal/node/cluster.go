@@ -88,7 +88,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	}
 	m.engine = spread.New(len(m.trunks), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, serviceEngine) })
 	undo = append(undo, m.engine.Close)
-	m.front, err = openFront(ctx, c, log, frontConfig{engine: m.engine, engines: m.localEngines, folder: m.folder, owner: m.owner, local: m.engine.Local,
+	m.front, err = openFront(ctx, c, log, frontConfig{engine: m.engine, engines: m.localEngines, folder: m.folder, owner: m.owner, local: m.engine.Local, now: m.cluster.Now,
 		dial: func(ctx context.Context) (net.Conn, error) { return m.cluster.Dial(ctx, cluster.Control, serviceFront) }})
 	return m, err
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/broker"
@@ -33,6 +34,7 @@ type frontConfig struct {
 	engines func() []engine.Managed // those in this process now; nil: none
 	folder  *folder
 	owner   func(context.Context, auth.OrgID) (net.Conn, error) // as in broker.Config
+	now     func() time.Time                                    // as in broker.Config
 	local   func(auth.OrgID) bool                               // as in broker.Config
 }
 
@@ -69,7 +71,7 @@ func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontC
 		Picker: trace.Picker, Accept: f.carried.give, Resumed: f.adopt,
 		Lapsed: func(why error) { f.broker.Release(all, why) }})
 	b := brokerConfig(c, fc.engine, log)
-	b.TLS, b.Owner, b.Local = f.tlsConfig, fc.owner, fc.local
+	b.TLS, b.Owner, b.Local, b.Now = f.tlsConfig, fc.owner, fc.local, fc.now
 	f.link.Fill(&b, c.Traces.Endpoint != "")
 	if f.broker, err = broker.New(b); err != nil {
 		return nil, err

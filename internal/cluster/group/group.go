@@ -13,6 +13,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -152,12 +153,24 @@ func (g *Group) report(what string, err error) {
 	g.status.Problem, g.problemAt = problem, time.Now()
 }
 
+// resolve withdraws a report.
+func (g *Group) resolve(what string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if strings.HasPrefix(g.status.Problem, what) {
+		g.status.Problem = ""
+	}
+}
+
 // insist repeats write until it succeeds, and reports false if the group stopped first.
 // A node that cannot write does not lead.
 func (g *Group) insist(what string, write func() error) bool {
-	for {
+	for failed := false; ; failed = true {
 		err := write()
 		if err == nil {
+			if failed {
+				g.resolve(what)
+			}
 			return true
 		}
 		g.report(what, err)
