@@ -35,7 +35,7 @@ func (b *Broker) watchChanges(seq iter.Seq2[auth.Change, error]) {
 				return
 			}
 			if err != nil {
-				b.log.Error("changes of grants may have been missed: asking for all of them", "err", err)
+				b.log.Warn("changes of grants may have been missed: asking for all of them", "err", err)
 				break
 			}
 			pause = 0

@@ -133,10 +133,18 @@ func (c *Cluster) Run(ctx context.Context, ln net.Listener) error {
 	c.followRoster()
 	c.tasks.Go(func() { c.accept(ln) })
 	c.tasks.Go(func() { c.tend(ctx) })
+	// Control stops first: it uses the message groups until it has closed.
+	afterControl, controlStopped := context.WithCancel(c.life)
+	defer controlStopped()
 	var groups sync.WaitGroup
 	for n, g := range c.groups {
 		groups.Go(func() {
-			if err := g.Run(ctx); err != nil {
+			until := afterControl
+			if n == Control {
+				until = ctx
+				defer controlStopped()
+			}
+			if err := g.Run(until); err != nil {
 				c.stop(unusable(n, err))
 			}
 		})
