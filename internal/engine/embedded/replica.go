@@ -80,3 +80,19 @@ func (e *Engine) CopyTo(dir string, pick func(auth.OrgID) bool) (err error) {
 	}
 	return errors.Join(err, it.Close(), to.Flush())
 }
+
+// awaitReplicated waits until a majority has all that was accepted so far. Without it, a
+// leader that is cut off would show retained messages that its successor never had.
+func (e *Engine) awaitReplicated(ctx context.Context) error {
+	if e.replica == nil {
+		return nil
+	}
+	done := make(chan error, 1)
+	e.loop.barrier(func(err error) { done <- err })
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

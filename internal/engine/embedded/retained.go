@@ -31,6 +31,12 @@ func (e *Engine) Retained(ctx context.Context, id auth.OrgID, f topic.Filter) it
 		defer done()
 		// What is not committed yet comes first: once it is, the disk has it.
 		pending := o.pendingRetained(f)
+		if len(pending) > 0 {
+			if err := e.awaitReplicated(ctx); err != nil {
+				yield(nil, err)
+				return
+			}
+		}
 		if err := o.scanRetained(ctx, f, pending, yield); err != nil && !errors.Is(err, errStopped) {
 			yield(nil, err)
 		}
