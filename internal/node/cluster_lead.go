@@ -53,6 +53,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 		n.auditClusterEvent(ctx, m.cluster.ID())
 	}
 	l.Audit = n.auditCluster
+	n.https.Handler = whileLeading(l, n.https.Handler)
 	m.controlWeb.Store(web)
 	withdraw := l.Offer(map[string]cluster.Handler{
 		serviceFront:   func(ctx context.Context, from uint64, nc net.Conn) { _ = n.serveFront(ctx, nodeName(from), nc) }, // the front redials

@@ -102,6 +102,28 @@ func (m *Member) refuseWeb(raw net.Conn, why error) {
 		fmt.Fprint(nc, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
 		return
 	}
-	body, _ := json.Marshal(map[string]any{"status": http.StatusServiceUnavailable, "title": "Service Unavailable", "detail": errs.Message(why)})
+	body := unavailable(errs.Message(why))
 	fmt.Fprintf(nc, "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nRetry-After: 1\r\nContent-Type: application/problem+json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+}
+
+func unavailable(detail string) []byte {
+	body, _ := json.Marshal(map[string]any{"status": http.StatusServiceUnavailable, "title": "Service Unavailable", "detail": detail})
+	return body
+}
+
+// whileLeading holds a request until no other node can be the leader. A node that
+// wakes from a freeze would otherwise accept credentials that its successor has revoked.
+func whileLeading(l *cluster.Leader, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for !l.Valid() && r.URL.Path != "/healthz" {
+			if !pause(l.Held(), 10*time.Millisecond) {
+				w.Header().Set("Content-Type", "application/problem+json")
+				w.Header().Set("Retry-After", "1")
+				w.WriteHeader(http.StatusServiceUnavailable)
+				_, _ = w.Write(unavailable("the cluster is changing its leader; try again"))
+				return
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
 }

@@ -46,7 +46,7 @@ func (s *site) newVictims(on ...*node) *victims {
 			v.conns = append(v.conns, c)
 		}
 	}
-	for _, n := range on {
+	for _, n := range slices.Repeat(on, 12/len(on)) { // several, because they race with a waking node's shutdown
 		nc, err := tls.Dial("tcp", n.https, s.tls)
 		must(s.t, err)
 		s.t.Cleanup(func() { nc.Close() })
