@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
 const months = 100 * 24 * time.Hour
@@ -48,7 +50,9 @@ func TestDisksAndClocks(t *testing.T) {
 	s.jump(s.leader(1), months)
 	s.jump(s.leader(2), -months)
 	s.jumpOneOfTwo(s.leader(0), -months)
+	s.bootWithClock(s.leader(0), -months)
 	s.starve(s.leader(1))
+	s.starveAll()
 	s.finish()
 }
 
@@ -72,6 +76,8 @@ func TestRandomFaults(t *testing.T) {
 	faults := []func(*node){s.crash, s.suspend, s.isolate, s.deafen, s.starve, s.restart,
 		func(*node) { s.crashAll() },
 		func(*node) { s.shake() },
+		func(*node) { s.starveAll() },
+		func(n *node) { s.bootWithClock(n, offset()) },
 		func(n *node) { s.load.rush(); n.cluster("balance") },
 		func(n *node) { s.cutPair(n, s.except(n)[random.IntN(2)]) },
 		func(n *node) { s.jump(n, offset()) },
@@ -89,7 +95,7 @@ func newFragileCluster(t *testing.T) *site {
 	if os.Geteuid() != 0 || runtime.GOARCH != "amd64" {
 		t.Skip("needs root to mount disks, and amd64 to shift clocks")
 	}
-	return newCluster(t, options{firstProgram: nextProgram(t), smallDisks: true})
+	return newCluster(t, options{firstProgram: nextProgram(t)})
 }
 
 func (s *site) finish() {
@@ -99,10 +105,28 @@ func (s *site) finish() {
 
 func (s *site) crash(n *node) {
 	others := s.except(n)
+	checkWills := n.leaveWills()
 	s.outage(fmt.Sprint(n, " killed"), n.kill, others...)
+	checkWills(others[0])
 	others[0].doctorSays(fmt.Sprint(n, ` \S+ is unreachable`))
 	s.load.flows()
 	n.start()
+}
+
+// leaveWills connects clients with wills, and returns a check that those were published.
+func (n *node) leaveWills() (check func(through *node)) {
+	name := n.name()
+	for _, user := range n.users {
+		p := user.resuming(name)
+		p.Will = &mqtt.Will{Topic: name, Payload: []byte("gone"), QoS: 1, Retain: true}
+		n.client(p)
+	}
+	return func(through *node) {
+		for _, user := range n.users {
+			c := through.client(user.as("heir"))
+			must(n.t, errors.Join(c.subscribe(name, 0), c.receives("gone"), c.Close()))
+		}
+	}
 }
 
 func (s *site) restart(n *node) {
@@ -198,6 +222,20 @@ func (s *site) starve(n *node) {
 	s.crash(others[0])
 }
 
+// starveAll fills all disks, which hold the same data and so tend to fill up together.
+func (s *site) starveAll() {
+	s.healthy()
+	s.load.rush()
+	c := s.nodes[0].client(s.users[0].as("bulk"))
+	for _, n := range s.nodes {
+		defer n.fillDisk()()
+	}
+	await(s.t, "messages are refused", func() error {
+		return expect(c.publish("bulk", strings.Repeat("x", 120<<10), true) != nil, "acknowledged")
+	})
+	s.nodes[0].doctorSays(`(?s)(has only \d+ MiB.*){3}`)
+}
+
 // bulk writes that many MiB to the log of a user's group.
 func (n *node) bulk(user account, mib int) {
 	c := n.client(user.as("bulk"))
@@ -230,4 +268,15 @@ func (s *site) jumpOneOfTwo(n *node, by time.Duration) {
 	s.jump(n, by)
 	away.start()
 	s.setNodes(all)
+}
+
+// bootWithClock restarts a node with a wrong clock.
+func (s *site) bootWithClock(n *node, by time.Duration) {
+	n.stop()
+	n.setClock(by)
+	n.start()
+	s.served(s.nodes...)
+	n.doctorSays(fmt.Sprint("clock of ", n))
+	s.load.rush()
+	n.setClock(0)
 }

@@ -43,7 +43,7 @@ func (s *site) newNode() *node {
 	port := func() string { return fmt.Sprint("127.0.0.1:", server.FreePort(s.t)) }
 	s.lastID++
 	n := &node{site: s, id: s.lastID, program: s.firstProgram, files: s.t.TempDir(), data: filepath.Join(s.t.TempDir(), "data"), mqtt: port(), https: port(), listen: port()}
-	if s.smallDisks {
+	if os.Geteuid() == 0 { // a disk that can fill up, and that other tests do not stall
 		must(s.t, unix.Mount("keepmq-test", filepath.Dir(n.data), "tmpfs", 0, roomy))
 		s.t.Cleanup(func() { _ = unix.Unmount(filepath.Dir(n.data), unix.MNT_DETACH) })
 	}
@@ -87,6 +87,9 @@ func (n *node) start(args ...string) {
 	defer out.Close()
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr, cmd.Env = out, log, append(os.Environ(), "CLOCK_FILE="+filepath.Join(n.files, "clock"))
+	if *long == 0 {
+		cmd.Env = append(cmd.Env, "GOMAXPROCS=1") // idle nodes then cost much less
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	n.proxy.change(func() { // the proxy must know the process before its first connection
 		must(n.t, cmd.Start())

@@ -41,7 +41,6 @@ type site struct {
 
 type options struct {
 	firstProgram string // "": keepmq
-	smallDisks   bool
 	postgres     bool
 	args         []string
 }

@@ -74,6 +74,11 @@ func (g *Group) drain() bool {
 
 func (g *Group) tick() {
 	g.raft.Tick()
+	// Retry a split vote sooner. A candidate has no leader whose lease it must wait out.
+	if s := g.raft.BasicStatus().RaftState; s == raft.StateCandidate || s == raft.StatePreCandidate {
+		g.raft.Tick()
+		g.raft.Tick()
+	}
 	g.ticks++
 	switch leads := g.raft.BasicStatus().RaftState == raft.StateLeader; {
 	case leads && g.ticks%heartbeatTicks == 0:
