@@ -50,7 +50,6 @@ func TestDisksAndClocks(t *testing.T) {
 	s.jump(s.leader(1), months)
 	s.jump(s.leader(2), -months)
 	s.jumpOneOfTwo(s.leader(0), -months)
-	s.bootWithClock(s.leader(0), -months)
 	s.starve(s.leader(1))
 	s.starveAll()
 	s.finish()

@@ -98,7 +98,7 @@ func (l *load) keep(p *mqtt.Connect, talk func(*conn)) {
 			nodes := *l.nodes.Load()
 			c, err := nodes[turn%len(nodes)].connect(p, giveUp)
 			if err != nil {
-				time.Sleep(pace)
+				time.Sleep(2 * pace)
 				continue
 			}
 			if known && !c.resumed {

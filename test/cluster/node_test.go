@@ -87,9 +87,6 @@ func (n *node) start(args ...string) {
 	defer out.Close()
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr, cmd.Env = out, log, append(os.Environ(), "CLOCK_FILE="+filepath.Join(n.files, "clock"))
-	if *long == 0 {
-		cmd.Env = append(cmd.Env, "GOMAXPROCS=1") // idle nodes then cost much less
-	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	n.proxy.change(func() { // the proxy must know the process before its first connection
 		must(n.t, cmd.Start())

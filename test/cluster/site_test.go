@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -183,18 +184,28 @@ func (s *site) worker() *node {
 // served waits until each organisation has stored a message through each of the nodes.
 func (s *site) served(nodes ...*node) {
 	s.t.Helper()
-	for _, n := range nodes {
-		for _, user := range s.users {
-			await(s.t, fmt.Sprint(n, " serves ", user.org), func() error {
-				c, err := n.connect(user.as("probe"), patience)
-				if err != nil {
-					return err
-				}
-				defer c.Close()
-				return c.publish("probe", "x", true)
-			})
-		}
+	results := make(chan error, len(s.users))
+	for _, user := range s.users {
+		go func() {
+			var err error
+			for _, n := range nodes {
+				err = errors.Join(err, retry(func() error { return n.probe(user) }))
+			}
+			results <- err
+		}()
 	}
+	for range s.users {
+		must(s.t, <-results)
+	}
+}
+
+func (n *node) probe(user account) error {
+	c, err := n.connect(user.as("probe"), patience)
+	if err == nil {
+		err = c.publish("probe", "x", true)
+		c.Close()
+	}
+	return expect(err == nil, "%v does not serve %s: %v", n, user.org, err)
 }
 
 // outage causes a fault while messages are in flight, and checks that the given nodes
