@@ -64,6 +64,7 @@ type Front struct {
 type uplink struct {
 	conn    *wire.Conn
 	leased  atomic.Bool // control has granted a lease on it
+	overdue atomic.Bool // it is older than leaseTime
 	commons sync.Map    // number → *auth.Common
 }
 
@@ -114,6 +115,7 @@ func (f *Front) serve(ctx context.Context, nc net.Conn) error {
 	u := &uplink{conn: wire.Open(nc, &m)}
 	tunnels.start(u.conn)
 	f.update(func() { f.link = u })
+	defer time.AfterFunc(leaseTime, func() { f.update(func() { u.overdue.Store(true) }) }).Stop()
 
 	ctx, cancel := during(ctx, u.conn)
 	var sender sync.WaitGroup
@@ -162,12 +164,16 @@ func (f *Front) Linked(ctx context.Context) error {
 }
 
 // leased returns the link for a question about a client. If the link is down, it waits
-// for the next one while the lease lasts.
+// for the next one while the lease lasts. On a new link it waits for the first lease, so
+// that a server that has just started refuses nobody.
 func (f *Front) leased(ctx context.Context) (*uplink, error) {
 	var lapsed error
 	u, err := f.await(ctx, func(u *uplink) bool {
 		lapsed = f.Lease()
-		return lapsed != nil || u != nil && u.leased.Load()
+		if u == nil {
+			return lapsed != nil
+		}
+		return u.leased.Load() || lapsed != nil && u.overdue.Load()
 	})
 	return u, cmp.Or(err, lapsed)
 }

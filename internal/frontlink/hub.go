@@ -60,6 +60,7 @@ type peer struct {
 	tunnels   *tunnels
 	exchanges handles[auth.Exchange]
 	turns     handles[func()]
+	prepared  atomic.Bool // it has its settings
 	admitted  atomic.Bool
 	wake      chan none // answers the waiting ping
 
@@ -129,6 +130,7 @@ func (h *Hub) Serve(ctx context.Context, name string, nc net.Conn) error {
 	if err := p.configure(ctx); err != nil {
 		return err
 	}
+	p.prepared.Store(true)
 	for _, w := range watches {
 		p.observe(ctx, w)
 	}
@@ -207,6 +209,11 @@ func (h *Hub) serving() (found *peer) {
 		p.mu.Unlock()
 	}
 	return found
+}
+
+// Prepared reports whether some front is linked and has its settings.
+func (h *Hub) Prepared() bool {
+	return slices.ContainsFunc(h.linked(), func(p *peer) bool { return p.prepared.Load() })
 }
 
 // Ready returns nil if some front serves clients.

@@ -120,7 +120,7 @@ func (n *Node) linkRoles(ctx context.Context) {
 		s.parts.Go(func() { n.watchRole(life, name) })
 	}
 	missing := func(name string) bool { return name != config.RoleBackup && !s.isUp(name) }
-	for slices.ContainsFunc(s.watched(), missing) && wait.Err() == nil {
+	for (slices.ContainsFunc(s.watched(), missing) || !n.fronts.Prepared()) && wait.Err() == nil {
 		rest(wait, 5*time.Millisecond)
 	}
 }
