@@ -1,7 +1,9 @@
 package frontlink
 
 import (
+	"io"
 	"log/slog"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,6 +65,31 @@ func FuzzSight(f *testing.F) {
 		all, _ := wire.Unmarshal[[]sight](b)
 		for _, s := range all {
 			v.show(s)
+		}
+	})
+}
+
+func TestTunnelOutlastsTheClientsLastByte(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var atControl, atFront wire.Mux
+		var served net.Conn
+		a, b := net.Pipe()
+		near, far := newTunnels(&atControl, nil), newTunnels(&atFront, func(nc net.Conn) { served = nc })
+		near.start(wire.Open(a, &atControl))
+		far.start(wire.Open(b, &atFront))
+		defer near.conn.Close()
+		if _, err := openTunnel.Call(t.Context(), near.conn, opening{Tunnel: 1}); err != nil {
+			t.Fatal(err)
+		}
+		client, socket := newDuplex(nil)
+		near.add(1, struct{ net.Conn }{socket})
+		client.out.Close()
+		_, _ = io.ReadAll(served)
+		synctest.Wait()
+		_, _ = io.WriteString(served, "goodbye")
+		served.Close()
+		if got, _ := io.ReadAll(client); string(got) != "goodbye" {
+			t.Errorf("the client got %q", got)
 		}
 	})
 }

@@ -64,19 +64,24 @@ type tunnels struct {
 	last    atomic.Uint64
 	pumps   sync.WaitGroup
 
-	mu   sync.Mutex          // guards open, and adding to pumps
-	open map[uint64]net.Conn // nil after close
+	mu   sync.Mutex            // guards open, and adding to pumps
+	open map[uint64]*tunnelEnd // nil after close
+}
+
+type tunnelEnd struct {
+	net.Conn
+	finished chan none // the other end has sent its last byte
 }
 
 // newTunnels serves tunnels on m. The other end may open them only if accept is set.
 func newTunnels(m *wire.Mux, accept func(net.Conn)) *tunnels {
-	t := &tunnels{started: make(chan none), open: map[uint64]net.Conn{}}
+	t := &tunnels{started: make(chan none), open: map[uint64]*tunnelEnd{}}
 	push.Handle(m, t.receive)
 	if accept != nil {
 		openTunnel.Handle(m, func(_ context.Context, o opening) (none, error) {
-			near, far := net.Pipe()
+			near, far := newDuplex(net.TCPAddrFromAddrPort(o.Client))
 			t.add(o.Tunnel, near)
-			accept(tunnelled{far, net.TCPAddrFromAddrPort(o.Client)})
+			accept(far)
 			return none{}, nil
 		})
 	}
@@ -95,10 +100,19 @@ func (t *tunnels) add(id uint64, nc net.Conn) {
 		nc.Close()
 		return
 	}
-	t.open[id] = nc
+	end := &tunnelEnd{nc, make(chan none, 1)}
+	t.open[id] = end
 	t.pumps.Go(func() {
 		<-t.started
 		t.pump(id, nc)
+		// A client that sees its connection close may assume that the broker has let it go.
+		if _, atBroker := nc.(duplex); !atBroker {
+			select {
+			case <-end.finished:
+			case <-t.conn.Done():
+			case <-time.After(callTimeout):
+			}
+		}
 		nc.Close()
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -124,6 +138,10 @@ func (t *tunnels) receive(ctx context.Context, c chunk) (none, error) {
 		return none{}, net.ErrClosed
 	}
 	if len(c.Data) == 0 {
+		if d, atBroker := nc.Conn.(duplex); atBroker {
+			return none{}, d.out.Close()
+		}
+		signal(nc.finished)
 		return none{}, nc.Close()
 	}
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
@@ -145,11 +163,3 @@ func (t *tunnels) close() {
 	}
 	t.pumps.Wait()
 }
-
-// tunnelled is the broker's end of a tunnel.
-type tunnelled struct {
-	net.Conn
-	client net.Addr
-}
-
-func (t tunnelled) RemoteAddr() net.Addr { return t.client }

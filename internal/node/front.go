@@ -147,7 +147,7 @@ func (f *front) configure(s frontlink.Settings) error {
 	if err := f.certificates.Import(s.Certificates); err != nil {
 		return err
 	}
-	if bytes.Equal(s.Certificates, f.saved) || keyring.CheckMaster(f.folder.path) != nil {
+	if canSeal := keyring.CheckMaster(f.folder.path) == nil; !canSeal || bytes.Equal(s.Certificates, f.saved) {
 		return nil
 	}
 	sealed, err := keyring.SealOffline(f.folder.path, certificatesFile, s.Certificates)

@@ -6,10 +6,11 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"time"
 )
 
-// Pass copies a connection whose TLS ends elsewhere to link and back, until either ends.
-// It closes both.
+// Pass copies a connection whose TLS ends elsewhere to link and back, and closes both.
+// A client that has finished sending still gets the rest of the answer.
 func Pass(client, link net.Conn) {
 	end := func() { client.Close(); link.Close() }
 	var back sync.WaitGroup
@@ -19,6 +20,11 @@ func Pass(client, link net.Conn) {
 	address := client.RemoteAddr().String()
 	if _, err := link.Write(append([]byte{byte(len(address))}, address...)); err == nil {
 		_, _ = io.Copy(link, client)
+	}
+	if half, ok := link.(interface{ CloseWrite() error }); ok {
+		defer time.AfterFunc(stallTime, end).Stop()
+		_ = half.CloseWrite() // if it fails, so does the copy back
+		back.Wait()
 	}
 }
 
