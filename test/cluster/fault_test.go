@@ -192,7 +192,11 @@ func (s *site) deafen(n *node) {
 
 // cutPair separates two nodes that both still reach the third.
 func (s *site) cutPair(a, b *node) {
+	control := s.leader(0)
 	s.outage(fmt.Sprint(a, " cut from ", b), func() { s.proxy.cut(a, b); s.proxy.cut(b, a) }, s.except(a, b)...)
+	if b == control {
+		a.doctorSays("cannot reach the leader of group 0")
+	}
 	s.load.flows()
 	s.proxy.heal()
 }
