@@ -79,6 +79,7 @@ test-program:
 test-source test-packages: export GOGC = 300
 test-source:
 	nice -n 19 scripts/golangci-lint run ./...
+	cd bench/consensus && nice -n 19 ../../scripts/golangci-lint run
 	cd deploy/packager && nice -n 19 ../../scripts/golangci-lint run
 	CGO_ENABLED=1 nice -n 19 $(GO) vet -race $(UNWATCHED) $(TAGS),pkcs11 ./...
 
@@ -114,6 +115,7 @@ soak: ## load the server with 10,000 clients while others attack it
 bench: build ## measure beside Mosquitto on this machine, and print ratios
 	@scripts/setup-bench
 	$(GO) run ./bench
+	$(GO) run ./bench -peers cluster,keepmq -rows fan-in-0.,fan-out-0.,pairs-0.,steady-fan-in,durable-200,lone
 
 .PHONY: clean
 clean: ## remove what was built; data folders stay

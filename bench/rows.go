@@ -41,19 +41,19 @@ func (r *Result) add(measure, peer string, v float64) {
 	r.Measures[i].Values[peer] = append(r.Measures[i].Values[peer], v)
 }
 
-func ours(peer string) bool { return peer == keepmq{}.Name() || peer == cluster{}.Name() }
+func isKeepMQ(peer string) bool { return peer == keepmq{}.Name() || peer == cluster{}.Name() }
 
 // failed notes that a peer could not run the row. The run fails only if it is ours:
 // what others cannot do is a result.
 func (r *Result) failed(peer string, err error) {
-	r.Failed = r.Failed || ours(peer)
+	r.Failed = r.Failed || isKeepMQ(peer)
 	r.Notes = append(r.Notes, fmt.Sprintf("%s: %v", peer, err))
 }
 
 // note tells about messages that were not delivered exactly as they should.
 func (r *Result) note(peer string, n int, m round) {
 	if m.lost > 0 || m.extra > 0 || m.behind > 0 {
-		r.Failed = r.Failed || m.lost > 0 && ours(peer)
+		r.Failed = r.Failed || m.lost > 0 && isKeepMQ(peer)
 		r.Notes = append(r.Notes, fmt.Sprintf("%s, round %d: %d of about %d deliveries lost, %d twice, %d messages not sent on time",
 			peer, n+1, m.lost, m.delivered, m.extra, m.behind))
 	}
