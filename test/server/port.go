@@ -4,20 +4,20 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"sync"
 )
 
-var offered sync.Map
-
 // FreePort returns a loopback port for a program that cannot pick its own. It lies below the
-// range that the system hands out, so no connection takes it in the meantime.
+// range that the system hands out, so no connection takes it in the meantime. The UDP port of
+// that number on another loopback address reserves it against other tests, in any process.
 func FreePort(t T) int {
 	t.Helper()
 	for range 1000 {
 		port := 20_000 + rand.N(12_000)
-		if _, taken := offered.LoadOrStore(port, true); taken {
+		claim, err := net.ListenPacket("udp", fmt.Sprint("127.0.0.2:", port))
+		if err != nil {
 			continue
 		}
+		t.Cleanup(func() { claim.Close() })
 		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
 			l.Close()
 			return port
