@@ -178,6 +178,7 @@ var allowed = map[string]string{
 	"client":          "std",
 	// proof
 	"bench":            "bench/floor mqtt secret",
+	"bench/routing":    "auth cluster engine/spread",
 	"bench/floor":      "std mqtt",
 	"test/server":      "std client",
 	"test/mailbox":     "std",

@@ -127,7 +127,7 @@ func (c *Cluster) serves(id uint64, group int) bool {
 }
 
 // Dial connects to a service of a group's leader. The connection closes when the
-// leader changes or stops answering.
+// leader changes or stops answering. It has a CloseWrite method.
 func (c *Cluster) Dial(ctx context.Context, group int, service string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
@@ -161,6 +161,8 @@ type leaderConn struct {
 	net.Conn
 	forget func() bool
 }
+
+func (c leaderConn) CloseWrite() error { return c.Conn.(conn).CloseWrite() }
 
 func (c leaderConn) Close() error {
 	c.forget()

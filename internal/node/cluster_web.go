@@ -48,7 +48,8 @@ func (m *Member) forward(ctx context.Context, nc net.Conn) {
 	}
 	var up sync.WaitGroup
 	up.Go(func() {
-		defer control.Close()
+		// Only half: control must still read the last bytes of a client that has left.
+		defer control.(interface{ CloseWrite() error }).CloseWrite()
 		if _, err := fmt.Fprintln(control, nc.RemoteAddr()); err == nil {
 			_, _ = io.Copy(control, nc) // either side may end it
 		}

@@ -299,7 +299,7 @@ func start(prepare func(dir string, who *syscall.Credential) error, settings ...
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "keepmq-pg") // short: the name of a socket has 107 bytes at most
+	dir, err := os.MkdirTemp(scratch(), "keepmq-pg") // short: the name of a socket has 107 bytes at most
 	if err != nil {
 		return nil, err
 	}
@@ -345,6 +345,17 @@ func start(prepare func(dir string, who *syscall.Credential) error, settings ...
 		_, _ = fmt.Sscanf(line, "port = %d", &s.port) // or it is another line
 	}
 	return s, s.settle()
+}
+
+// scratch returns a folder in memory if it has room, and otherwise "". Each test copies
+// and deletes hundreds of small files.
+func scratch() string {
+	const memory = "/dev/shm"
+	var s syscall.Statfs_t
+	if syscall.Statfs(memory, &s) != nil || float64(s.Bavail)*float64(s.Bsize) < 4<<30 {
+		return ""
+	}
+	return memory
 }
 
 // holdOpen are the inputs of the scripts: a file that nothing names is closed by
