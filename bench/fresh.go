@@ -20,6 +20,10 @@ func (b *bench) fresh(ctx context.Context, p Peer, config string, use func(*Brok
 		k.config = config
 		p = k
 	}
+	if k, ok := p.(cluster); ok {
+		k.config = config
+		p = k
+	}
 	broker, err := p.Start(ctx, dir)
 	if err != nil {
 		return err

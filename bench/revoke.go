@@ -22,7 +22,7 @@ const (
 // the ends with the processors that it shares with the server, so that the times
 // are upper bounds. Our server alone has an API to ask.
 func revoke(ctx context.Context, b *bench, r *Result) error {
-	own := func(p Peer) bool { return p.Name() == keepmq{}.Name() }
+	own := func(p Peer) bool { return isKeepMQ(p.Name()) }
 	return b.each(ctx, r, own, func(p Peer) error {
 		return b.fresh(ctx, p, b.roomy(), func(broker *Broker) error { return b.revokeOne(ctx, r, broker) })
 	})
