@@ -110,6 +110,10 @@ func (f *folder) refuseInit(why error, log *slog.Logger) {
 func InitIfRequested(ctx context.Context, c config.Config, log *slog.Logger) error {
 	f := &folder{path: c.Data}
 	if _, err := os.Stat(f.join(initFile)); err == nil && !IsMember(c.Data) {
+		if err := c.CheckClusterRoles(); err != nil { // some stores are in other processes
+			f.refuseInit(err, log)
+			return nil //nolint:nilerr // the server starts as it was
+		}
 		n := &Node{config: c, log: log, limitLog: quota.NewLog(nil)}
 		if err := n.openOffline(ctx); err != nil {
 			return errors.Join(err, n.Close())
