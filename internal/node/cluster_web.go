@@ -10,12 +10,12 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/weblink"
 )
 
 // serveWeb passes the connections of the HTTPS port to control, wherever that runs.
@@ -46,30 +46,17 @@ func (m *Member) forward(ctx context.Context, nc net.Conn) {
 		m.refuseWeb(nc, err)
 		return
 	}
-	var up sync.WaitGroup
-	up.Go(func() {
-		// Only half: control must still read the last bytes of a client that has left.
-		defer control.(interface{ CloseWrite() error }).CloseWrite()
-		if _, err := fmt.Fprintln(control, nc.RemoteAddr()); err == nil {
-			_, _ = io.Copy(control, nc) // either side may end it
-		}
-	})
-	_, _ = io.Copy(nc, control)
-	nc.Close()
-	control.Close()
-	up.Wait()
+	weblink.Pass(nc, control)
 }
 
 // acceptForwarded is the other end of forward.
 func acceptForwarded(ctx context.Context, nc net.Conn, to *inlet) {
-	var text string
-	_, _ = fmt.Fscanln(io.LimitReader(nc, 100), &text) // reads byte by byte
-	client, err := netip.ParseAddrPort(text)
+	client, err := weblink.ReadAddress(nc)
 	if err != nil {
 		return
 	}
 	ctx, closed := context.WithCancel(ctx)
-	to.give(&forwarded{nc, net.TCPAddrFromAddrPort(client), closed})
+	to.give(&forwarded{nc, client, closed})
 	<-ctx.Done()
 }
 

@@ -121,7 +121,7 @@ func (n *Node) linkRoles(ctx context.Context) {
 	}
 	missing := func(name string) bool { return name != config.RoleBackup && !s.isUp(name) }
 	for (slices.ContainsFunc(s.watched(), missing) || !n.fronts.Prepared()) && wait.Err() == nil {
-		rest(wait, 5*time.Millisecond)
+		pause(wait, 5*time.Millisecond)
 	}
 }
 
@@ -146,7 +146,7 @@ func (s *satellites) close() error {
 
 func (n *Node) watchRole(ctx context.Context, name string) {
 	var warned time.Time
-	for again, dial := true, n.peer(name).Dialer(linkStatus); again; again = rest(ctx, roleRetry) {
+	for again, dial := true, n.peer(name).Dialer(linkStatus); again; again = pause(ctx, roleRetry) {
 		nc, err := dial(ctx)
 		if err == nil {
 			err = n.followRole(ctx, name, wire.Open(nc, nil))

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	backupremote "github.com/keepmq/keepmq/internal/backup/remote"
 	"github.com/keepmq/keepmq/internal/config"
@@ -88,7 +87,7 @@ func (r *Role) Run(ctx context.Context) error {
 	var parts sync.WaitGroup
 	parts.Go(func() { role.Serve(linked, r.listener, r.log, r.identity) })
 	parts.Go(func() {
-		for again := r.config.Only(config.RoleBroker); again; again = rest(linked, tendEvery) {
+		for again := r.config.Only(config.RoleBroker); again; again = pause(linked, tendEvery) {
 			r.folder.reserve.Fill()
 		}
 	})
@@ -96,15 +95,6 @@ func (r *Role) Run(ctx context.Context) error {
 	unlink()
 	parts.Wait()
 	return errors.Join(err, r.Close())
-}
-
-// rest waits for d, and reports whether ctx is still live.
-func rest(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }
 
 // Close closes what OpenRole opened. Run does it by itself.

@@ -41,7 +41,7 @@ func (n *Node) pairWithCA(ctx context.Context) error {
 			return err
 		}
 		err := n.joinCA(ctx)
-		if errs.CodeOf(err) != errs.Unavailable || !rest(ctx, time.Second) {
+		if errs.CodeOf(err) != errs.Unavailable || !pause(ctx, time.Second) {
 			return err
 		}
 		if time.Since(warned) > roleWait {
