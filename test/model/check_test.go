@@ -138,6 +138,11 @@ func (w *world) published(c *conn, p *mqtt.Publish, at time.Time) {
 	w.inOrder(c, e)
 	w.arrivals++
 	e.pid, e.on, e.arrived, e.offered, e.phase = p.PacketID, c, w.arrivals, true, seen
+	// A power cut can bring back a message that was discarded as too large. It counts as
+	// sent then [MQTT-3.1.2-25], so its place among the resends is one the client never saw.
+	if p.Dup && slices.ContainsFunc(s.queue, func(o *entry) bool { return o.phase > waiting && o.on != c }) {
+		e.arrived = 0
+	}
 	if e.choice != nil {
 		w.taken(e)
 	}
@@ -198,13 +203,13 @@ func (w *world) again(c *conn, e *entry, p *mqtt.Publish, topic string) {
 		w.failf("%v: sent again after PUBREL: %v", c, e)
 	case !p.Dup:
 		w.failf("%v: sent again without DUP [MQTT-3.3.1-1]: %v", c, e)
-	case e.arrived < c.resent:
+	case e.arrived > 0 && e.arrived < c.resent:
 		w.failf("%v: sent again out of order [MQTT-4.6.0-1]: %v", c, e)
 	case !w.user(e.s.id).receives(topic):
 		w.failf("%v: sent again and not allowed any more: %v", c, e)
 	}
 	total.again.Add(1)
-	c.resent = e.arrived
+	c.resent = max(c.resent, e.arrived)
 	e.on, e.phase = c, seen
 	w.acknowledge(c, e)
 }

@@ -91,7 +91,7 @@ type entry struct {
 	both    bool  // sent twice by its publisher: the session was to get it each time
 	pid     uint16
 	on      *conn // where it was seen last
-	arrived int   // order in which the client first saw it
+	arrived int   // order in which the client first saw it; 0: that is not the order in which it was sent
 }
 
 // phase is how far a delivery has come, as the client sees it.
