@@ -44,6 +44,11 @@ type Config struct {
 	// Lease returns why the grants in use cannot be trusted at the moment, or nil. It is
 	// asked before each message is taken or sent, so it must be fast. nil: they always can.
 	Lease func() error
+	// RenewSome is Verifier.Renew for many clients in one round trip. It answers the first
+	// of them at least, in order. An error refuses them all. nil: each is asked about alone.
+	RenewSome func(context.Context, []auth.Ref) ([]Renewal, error)
+	// Poller serves the connections, and is not closed by Shutdown. nil: the broker opens its own.
+	Poller *poll.Poller
 	// Now is the clock by which messages expire. It must be the engine's. nil: time.Now.
 	Now func() time.Time
 	// Guard looks at messages on topics that a grant says are guarded. nil: such
@@ -116,6 +121,8 @@ type Broker struct {
 	round   atomic.Uint32       // counts calls of Retell
 
 	watching   atomic.Bool   // changes of grants are being followed
+	sweeps     chan struct{} // holds one for each large change that is being applied
+	asking     sync.RWMutex  // see countChange
 	chores     sync.Map      // *chore by key; see insist
 	choreTurns chan struct{} // holds one for each running chore
 
@@ -169,6 +176,7 @@ func New(cfg Config) (*Broker, error) {
 		wills:      map[engine.SessionID]*delayedWill{},
 		relays:     map[*conn]auth.OrgID{},
 		recoveries: map[*sessionSet]bool{},
+		sweeps:     make(chan struct{}, maxSweeps),
 		choreTurns: make(chan struct{}, maxChores),
 		farewells:  make(chan struct{}, maxFarewells),
 	}
@@ -322,7 +330,9 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 		<-done
 	}
 	b.stopLife()
-	b.poll().Close()
+	if b.cfg.Poller == nil {
+		b.poll().Close()
+	}
 	return err
 }
 

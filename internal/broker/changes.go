@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"sync"
-	"sync/atomic"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
@@ -14,23 +14,19 @@ import (
 	"github.com/keepmq/keepmq/internal/topic"
 )
 
-// renewTimeout bounds one question to the Verifier after a change: a check that
-// is not made in time is a refusal.
-const renewTimeout = 500 * time.Millisecond
-
 // changesPause is the longest pause before listening to changes again. What
 // changes meanwhile is heard after it, and decided within a second of it.
 const changesPause = 400 * time.Millisecond
 
-// renewers is the number of questions asked at one time.
-const renewers = 16
+// maxSweeps is how many changes that concern many connections are handled at a time.
+const maxSweeps = 16
 
 // watchChanges follows the changes of grants, of which the first are in seq.
 func (b *Broker) watchChanges(seq iter.Seq2[auth.Change, error]) {
 	var pause time.Duration
 	for {
 		for ch, err := range seq {
-			b.changes.Add(1)
+			b.countChange()
 			if b.watch.Err() != nil {
 				return
 			}
@@ -46,8 +42,8 @@ func (b *Broker) watchChanges(seq iter.Seq2[auth.Change, error]) {
 		}
 		// Listen first, then ask: what happens in between is heard.
 		seq = b.cfg.Verifier.Changes(b.watch)
-		b.changes.Add(1)
-		b.renewAll()
+		b.countChange()
+		b.renew(b.allConns())
 		if !wait(b.watch, pause) {
 			return
 		}
@@ -61,84 +57,39 @@ func (b *Broker) changed(ch auth.Change) {
 		b.limitsChanged(ch)
 		return
 	}
-	p := ch.Principal
-	b.renew(b.covered(p))
-	// The principal may be gone together with the sessions that nobody holds now.
-	// In a cluster a commit can take seconds, and the next revocation must not wait for it.
-	if b.cfg.Local != nil || b.dropIfGone(b.life, p) != nil {
-		b.insist(p, "drop the sessions of "+p.String(), func(ctx context.Context) error { return b.dropIfGone(ctx, p) })
+	p, conns := ch.Principal, b.covered(ch.Principal)
+	apply := func() {
+		b.renew(conns)
+		// The principal may be gone together with the sessions that nobody holds now.
+		// In a cluster a commit can take seconds, and the next revocation must not wait for it.
+		if b.cfg.Local != nil || b.dropIfGone(b.life, p) != nil {
+			b.insist(p, "drop the sessions of "+p.String(), func(ctx context.Context) error { return b.dropIfGone(ctx, p) })
+		}
 	}
+	if len(conns) <= renewBatch {
+		apply()
+		return
+	}
+	// Nor must it wait for a whole fleet.
+	b.sweeps <- struct{}{}
+	b.wg.Go(func() {
+		apply()
+		<-b.sweeps
+	})
 }
 
-// renewAll renews every connection.
-func (b *Broker) renewAll() {
+// countChange notes a change between two questions of a sweep. An answer that a change
+// overtakes is asked for again, so a stream of changes could otherwise defeat the sweep.
+func (b *Broker) countChange() {
+	b.asking.Lock()
+	defer b.asking.Unlock()
+	b.changes.Add(1)
+}
+
+func (b *Broker) allConns() []*conn {
 	b.mu.Lock()
-	all := make([]*conn, 0, len(b.sessions))
-	for _, c := range b.sessions {
-		all = append(all, c)
-	}
-	b.mu.Unlock()
-	b.renew(all)
-}
-
-// renew renews connections, as many at a time as there are renewers. A Verifier
-// that answers none of them in time is not asked about the rest: they would have
-// to wait, and nobody may who is revoked.
-func (b *Broker) renew(conns []*conn) {
-	ctx, cancel := context.WithCancel(b.life)
-	defer cancel()
-	var wg sync.WaitGroup
-	work := make(chan *conn)
-	n := min(renewers, len(conns))
-	var unanswered atomic.Int64 // one after the other
-	for range n {
-		wg.Go(func() {
-			for c := range work {
-				if c.renew(ctx) {
-					unanswered.Store(0)
-				} else if unanswered.Add(1) >= int64(n) {
-					cancel()
-				}
-			}
-		})
-	}
-	for _, c := range conns {
-		work <- c
-	}
-	close(work)
-	wg.Wait()
-}
-
-// renew replaces the grant of a connection by the present one, or ends it. If
-// the client authenticates again meanwhile, it is the newer grant that counts,
-// and that is asked for. It reports whether the Verifier answered in time.
-func (c *conn) renew(ctx context.Context) (answered bool) {
-	const attempts = 10
-	for range attempts {
-		seen := c.b.changes.Load()
-		old := c.grant.Load()
-		within, cancel := context.WithTimeout(ctx, renewTimeout)
-		grant, err := c.b.cfg.Verifier.Renew(within, old.Ref())
-		answered = err == nil || within.Err() == nil
-		cancel()
-		if err != nil {
-			if c.grant.Load() != old {
-				continue
-			}
-			c.end(revoked(err))
-			return answered
-		}
-		if !sameClient(old, grant) {
-			c.end(ending{code: mqtt.AdministrativeAction, msg: "the client's identity has changed", urgent: true})
-			return answered
-		}
-		if c.swapGrant(old, grant, seen) && c.b.changes.Load() == seen { // from here on it decides
-			c.renewed()
-			return answered
-		}
-	}
-	c.end(ending{code: mqtt.AdministrativeAction, msg: "the client authenticates too often", urgent: true})
-	return answered
+	defer b.mu.Unlock()
+	return slices.Collect(maps.Values(b.sessions))
 }
 
 // renewed has the connection adopt a grant that was renewed.

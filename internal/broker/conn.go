@@ -29,7 +29,7 @@ type conn struct {
 	b      *Broker
 	nc     net.Conn // what MQTT is spoken on
 	peer   *peer
-	wire   *poll.Conn      // nil unless it is polled; guarded by out.mu
+	wire   poll.Pollable   // nil unless it is polled; guarded by out.mu
 	name   string          // the client identifier, once CONNECT has said it
 	ctx    context.Context // ends when the connection is to end
 	cancel context.CancelFunc

@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/poll"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -132,16 +133,17 @@ func readHandover(r io.Reader) (*handover, error) {
 
 // ServeHandover serves a client that another broker has authenticated, on the other end
 // of the connection from Config.Owner. It believes what that broker says, so nc must come
-// from an authenticated node. It closes nc and returns when the client has gone.
+// from an authenticated node. It takes over nc, and may return while the client is still connected.
 func (b *Broker) ServeHandover(nc net.Conn) {
-	defer nc.Close()
 	if !b.watching.Load() || !b.join() { // before Serve, revocations would go unnoticed
+		nc.Close()
 		return
 	}
 	defer b.wg.Done()
 	p, err := b.receive(nc)
 	if err != nil {
 		b.log.Info("cannot take over a client from another node", "err", err)
+		nc.Close()
 		return
 	}
 	b.serve(p, p)
@@ -159,6 +161,7 @@ func (b *Broker) receive(nc net.Conn) (*peer, error) {
 	nc.SetReadDeadline(time.Time{})
 	p := &peer{Conn: nc, b: b, raw: below(nc), handed: h, front: h.Connect, deadline: deadline,
 		name: h.ServerName, remote: h.Remote, unknown: h.UnknownCertificate, webSocket: h.WebSocket}
+	p.wire, _ = nc.(poll.Pollable)
 	if h.Certificate != nil {
 		if p.cert, err = x509.ParseCertificate(h.Certificate); err != nil {
 			return nil, err

@@ -11,32 +11,48 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/coder/websocket"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/cluster/trunk"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/nettest"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
-// entryTo starts a broker that hands all its clients to owner, over TLS.
-func entryTo(owner *world) *world {
-	w := &world{t: owner.t, dir: owner.dir, eng: owner.eng, pki: owner.pki, ln: owner.ln}
-	ln := w.listen()
-	nodes := *w
-	w.t.Cleanup(func() { ln.Close() })
-	go func() {
-		for nc, err := ln.Accept(); err == nil; nc, err = ln.Accept() {
-			go owner.b.ServeHandover(tls.Server(nc, owner.b.TLS()))
-		}
-	}()
+// entryTo starts a broker that hands all its clients to owner, over a polled trunk.
+func entryTo(owner *world, change ...func(*Config)) *world {
+	w := &world{t: owner.t, dir: owner.dir, eng: owner.eng, pki: owner.pki}
+	ln := owner.b.poll().Listen(w.listen())
+	defer ln.Close()
+	near, err := net.Dial("tcp", w.addr)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	far, err := ln.Accept()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	client, server := tls.Client(owner.b.poll().Wrap(near), w.tlsConfig()), tls.Server(far, owner.b.TLS())
+	var ends sync.WaitGroup
+	ends.Go(func() { _ = server.Handshake(); trunk.New(server).Run(owner.b.ServeHandover) })
+	if err := client.Handshake(); err != nil {
+		w.t.Fatal(err)
+	}
+	session := trunk.New(client)
+	ends.Go(func() { session.Run(nil) })
+	w.t.Cleanup(func() { far.Close(); ends.Wait() })
 	w.serve(func(c *Config) {
 		c.Local = func(auth.OrgID) bool { return false }
-		c.Owner = func(context.Context, auth.OrgID) (net.Conn, error) { return nodes.dial(nil), nil }
+		c.Owner = func(context.Context, auth.OrgID) (net.Conn, error) { return session.Open() }
+		for _, f := range change {
+			f(c)
+		}
 	})
 	eventually(w.t, "the owner is serving", owner.b.watching.Load)
 	return w

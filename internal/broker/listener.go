@@ -72,7 +72,7 @@ type peer struct {
 	net.Conn  // TLS
 	b         *Broker
 	raw       net.Conn          // below TLS
-	wire      *poll.Conn        // raw, if it can be polled
+	wire      poll.Pollable     // raw, if it can be polled
 	batch     *batcher          // between TLS and raw; nil if another server did the handshake
 	front     []byte            // read while sniffing, and to be read again
 	cert      *x509.Certificate // until shed
@@ -280,7 +280,7 @@ func (b *Broker) handshake(g *door.Guest) (*peer, error) {
 		return nil, errors.New("TLS version is below 1.2")
 	}
 	p := &peer{Conn: tc, b: b, raw: g.Conn, batch: batch, guest: g, name: st.ServerName, deadline: time.Now().Add(g.Left())}
-	p.wire, _ = g.Conn.(*poll.Conn)
+	p.wire, _ = g.Conn.(poll.Pollable)
 	if len(st.PeerCertificates) > 0 {
 		// TLS lets good and unknown certificates pass, and cannot tell us which it was.
 		switch err := b.verify(st); {

@@ -19,8 +19,8 @@ import (
 
 // openPoller starts the poller. Without one the broker works all the same.
 func (b *Broker) openPoller() *poll.Poller {
-	if b.isDraining() {
-		return nil
+	if b.cfg.Poller != nil || b.isDraining() {
+		return b.cfg.Poller
 	}
 	p, err := poll.Open()
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
@@ -91,10 +91,14 @@ func (c *conn) Ready(w *poll.Worker) bool {
 	if c.out.stuck.Load() {
 		c.block() // an answer of TLS itself would wait for the client to read
 	}
-	secured := c.peer.Conn.(*tls.Conn)
-	tlstrim.Lend(secured, &c.work.records)
+	secured, direct := c.peer.Conn.(*tls.Conn) // otherwise another node relays it
+	if direct {
+		tlstrim.Lend(secured, &c.work.records)
+	}
 	err := c.read()
-	tlstrim.Reclaim(secured, &c.work.records)
+	if direct {
+		tlstrim.Reclaim(secured, &c.work.records)
+	}
 	scratches.Put(c.work)
 	c.worker, c.work = nil, nil
 	if errors.Is(err, poll.ErrAgain) {

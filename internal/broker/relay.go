@@ -3,12 +3,17 @@ package broker
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/poll"
+	"github.com/keepmq/keepmq/internal/tlstrim"
 )
 
 // relaying registers c for Release until done is called.
@@ -33,49 +38,134 @@ func (c *conn) relay(owner net.Conn, answer []byte) {
 		c.peer.shed()
 	}
 	defer context.AfterFunc(c.ctx, c.peer.abort)()
-	var up sync.WaitGroup
-	defer up.Wait()
-	up.Go(func() {
-		forward(early, c.nc, func(b []byte) error {
-			_, err := owner.Write(b) // no deadline: this is how the owner slows a client down
-			return err
-		})
+	// Writing to the owner has no deadline: this is how it slows a client down.
+	up := &direction{from: c.nc, to: owner, done: make(chan struct{})}
+	down := &direction{from: owner, to: c.nc, done: make(chan struct{}), timeout: c.b.cfg.WriteTimeout}
+	// The client may have sent its last packets and left: read those first.
+	down.onFailure = func() { time.AfterFunc(closeTimeout, c.unblock) }
+	if stream, ok := owner.(poll.Pollable); ok && c.wire != nil {
+		up.source, up.sink, down.source, down.sink = c.wire, stream, stream, c.wire
+		up.secured, up.back = c.peer.Conn.(*tls.Conn), down
+	}
+	go up.start(early)
+	go down.start(answer)
+	select {
+	case <-down.done:
+	case <-up.done:
 		// Closing fully could reset the connection before the owner has read DISCONNECT.
-		owner.SetReadDeadline(time.Now().Add(c.b.cfg.WriteTimeout))
 		if half, ok := owner.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 			owner.Close()
 		}
-	})
-	forward(answer, owner, func(b []byte) error {
-		c.nc.SetWriteDeadline(time.Now().Add(c.b.cfg.WriteTimeout))
-		_, err := c.nc.Write(b)
-		if err != nil { // the client may have sent its last packets and left: read those first
-			c.nc.SetReadDeadline(time.Now().Add(closeTimeout))
-		}
-		c.nc.SetWriteDeadline(time.Time{})
-		return err
-	})
+		defer time.AfterFunc(c.b.cfg.WriteTimeout, func() { below(owner).Close() }).Stop()
+		<-down.done
+	}
 	below(owner).Close()
 	c.close()
+	<-up.done
 }
 
-// relayBuffer is all the buffer that one direction of an idle connection holds.
+// A direction copies one way until reading fails. After a failed write it discards the rest.
+type direction struct {
+	from, to     net.Conn
+	source, sink poll.Pollable // below from and to; nil: it needs a goroutine
+	timeout      time.Duration // for one write; 0: none
+	onFailure    func()        // of a write; may be nil
+	done         chan struct{}
+
+	secured *tls.Conn  // from, if that is a polled client
+	back    *direction // writes to it
+
+	failed bool
+	waits  atomic.Bool // in a write
+}
+
+// relayBuffer is the buffer of a direction that is not polled. A polled one has none while idle.
 const relayBuffer = 1 << 10
 
-// forward passes first and then everything from r to write, until reading fails. After a
-// failed write it discards the rest.
-func forward(first []byte, r io.Reader, write func([]byte) error) {
-	w := &lenientWriter{write: write}
-	_, _ = w.Write(first)
-	_, _ = io.CopyBuffer(w, r, make([]byte, relayBuffer)) // any end is the end of the connection
+// start writes first, and then copies. It returns early if the poller takes over.
+func (d *direction) start(first []byte) {
+	if len(first) > 0 {
+		_, _ = d.Write(first)
+	}
+	if d.source == nil || d.source.Start(d) != nil {
+		_, _ = io.CopyBuffer(d, d.from, make([]byte, relayBuffer)) // any end is the end of the connection
+		close(d.done)
+	}
 }
 
-type lenientWriter struct {
-	write  func([]byte) error
-	failed bool
+type relayScratch struct {
+	records bytes.Buffer // lent to TLS
+	data    [maxWrite]byte
 }
 
-func (w *lenientWriter) Write(b []byte) (int, error) {
-	w.failed = w.failed || len(b) > 0 && w.write(b) != nil
+var relayScratches = sync.Pool{New: func() any { return new(relayScratch) }}
+
+// Ready is part of poll.Handler.
+func (d *direction) Ready(w *poll.Worker) bool {
+	work := relayScratches.Get().(*relayScratch)
+	defer relayScratches.Put(work)
+	if d.secured != nil {
+		if d.back.waits.Load() {
+			w.Block() // an answer of TLS itself would wait for the client to read
+		}
+		tlstrim.Lend(d.secured, &work.records)
+		defer tlstrim.Reclaim(d.secured, &work.records)
+	}
+	for {
+		n, err := io.ReadFull(d.from, work.data[:]) // stops when nothing more has arrived
+		if n > 0 && !d.failed {
+			d.pass(w, work.data[:n])
+		}
+		if errors.Is(err, poll.ErrAgain) {
+			return true
+		} else if err != nil {
+			close(d.done)
+			return false
+		}
+	}
+}
+
+// pass writes b, and releases the worker if the receiver has no room for it.
+func (d *direction) pass(w *poll.Worker, b []byte) {
+	if !d.sink.Polled() {
+		w.Block()
+		_, _ = d.Write(b)
+		return
+	}
+	d.sink.Inline(true)
+	_, err := d.to.Write(b)
+	d.sink.Inline(false)
+	if err != nil {
+		d.fail()
+	} else if d.sink.Pending() {
+		w.Block()
+		d.await(d.sink.Drain)
+	}
+}
+
+// Write waits until b is written or discarded. It never fails.
+func (d *direction) Write(b []byte) (int, error) {
+	if !d.failed {
+		d.await(func() error { _, err := d.to.Write(b); return err })
+	}
 	return len(b), nil
+}
+
+// await runs a write that may wait.
+func (d *direction) await(write func() error) {
+	d.waits.Store(true)
+	defer d.waits.Store(false)
+	if d.timeout > 0 {
+		d.to.SetWriteDeadline(time.Now().Add(d.timeout))
+		defer d.to.SetWriteDeadline(time.Time{})
+	}
+	if write() != nil {
+		d.fail()
+	}
+}
+
+func (d *direction) fail() {
+	if d.failed = true; d.onFailure != nil {
+		d.onFailure()
+	}
 }

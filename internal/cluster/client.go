@@ -33,7 +33,7 @@ func Connect(ctx context.Context, dir string) (*Client, error) {
 		return nil, errRemoved
 	}
 	local, _ := os.ReadFile(filepath.Join(dir, localName)) // missing before the first start
-	nc, err := dial(ctx, self, member{Address: string(local), Key: node.Key}, serviceNode, 0)
+	nc, err := dial(ctx, nil, self, member{Address: string(local), Key: node.Key}, serviceNode, 0)
 	if err != nil {
 		return nil, errs.Wrap(errs.Unavailable, err, node.String()+" is not running; start it with keepmq serve, or ask on another node")
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/group"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/poll"
 )
 
 // Control is the number of the control group.
@@ -35,7 +36,7 @@ const (
 	MaxGroups     = 32
 )
 
-// Config is what a Cluster is made of. All fields are required.
+// Config is what a Cluster is made of. All fields are required except Poller.
 type Config struct {
 	Dir     string // made by Found or Join
 	Version string
@@ -49,6 +50,8 @@ type Config struct {
 	Lead func(ctx context.Context, l *Leader) error
 	// Clients counts this node's clients in a group.
 	Clients func(group int) int
+	// Poller serves the Trunks that this node opens.
+	Poller *poll.Poller
 }
 
 // A Cluster is one node's part in a cluster.

@@ -84,7 +84,7 @@ func TestOnlyInvitedNodesGetIn(t *testing.T) {
 	must(t, err)
 	everyService := func(want string) {
 		for _, service := range []string{serviceRaft, serviceSnapshot, serviceNode, serviceAdmin, "echo"} {
-			_, err := dial(ctx, self, client.node, service, 0)
+			_, err := dial(ctx, nil, self, client.node, service, 0)
 			refused(t, err, want)
 		}
 	}

@@ -162,6 +162,8 @@ type leaderConn struct {
 	forget func() bool
 }
 
+func (c leaderConn) NetConn() net.Conn { return c.Conn }
+
 func (c leaderConn) CloseWrite() error { return c.Conn.(conn).CloseWrite() }
 
 func (c leaderConn) Close() error {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/tls"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keytls"
+	"github.com/keepmq/keepmq/internal/poll"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -122,30 +124,32 @@ func (c *Cluster) dialNode(ctx context.Context, id uint64, service string, group
 		m.Address = c.local
 		c.mu.Unlock()
 	}
-	nc, err := dial(ctx, c.self, m, service, group)
+	nc, err := dial(ctx, c.cfg.Poller, c.self, m, service, group)
 	if errors.Is(err, errRemoved) {
 		c.stop(err)
 	}
 	return nc, err
 }
 
-func dial(ctx context.Context, self *identity, to member, service string, group int) (net.Conn, error) {
+func dial(ctx context.Context, p *poll.Poller, self *identity, to member, service string, group int) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
 	config, err := self.clientTLS(to.Key)
 	if err != nil {
 		return nil, err
 	}
-	raw, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", to.Address)
+	raw, err := new(net.Dialer).DialContext(ctx, "tcp", to.Address)
 	if err != nil {
 		return nil, err
 	}
-	nc := conn{raw.(*tls.Conn)}
+	nc := conn{tls.Client(p.Wrap(raw), config)}
 	defer closeWith(ctx, nc)()
 	a, err := exchange[answer](nc, hello{protocol, service, group})
 	if a.Removed {
 		err = errRemoved
-	} else if err == nil {
+	} else if err != nil {
+		err = cmp.Or(ctx.Err(), err)
+	} else {
 		err = a.Error.Err()
 	}
 	if err != nil {

@@ -42,7 +42,7 @@ func (t *Trunk) Open(ctx context.Context) (net.Conn, error) {
 	return t.session.Open()
 }
 
-// Trunked returns a Handler that runs serve for each stream of a Trunk.
+// Trunked returns a Handler that runs serve for each stream of a Trunk. serve takes over the stream.
 func Trunked(serve func(net.Conn)) Handler {
 	return func(_ context.Context, _ uint64, nc net.Conn) { trunk.New(nc).Run(serve) }
 }

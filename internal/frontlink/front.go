@@ -66,6 +66,8 @@ type uplink struct {
 	leased  atomic.Bool // control has granted a lease on it
 	overdue atomic.Bool // it is older than leaseTime
 	commons sync.Map    // number → *auth.Common
+
+	unbatched atomic.Bool // control is of a release without renewSome
 }
 
 // NewFront returns a Front. Build its broker with Fill, then call Run.
@@ -79,6 +81,7 @@ func NewFront(c FrontConfig) *Front {
 // Fill sets the fields of c that need control. timed asks for c.Answered too.
 func (f *Front) Fill(c *broker.Config, timed bool) {
 	c.Verifier, c.Guard, c.Registrar, c.Answerer, c.Lease = f, f, f, f, f.Lease
+	c.RenewSome = f.renewSome
 	c.Restored = func(org auth.OrgID) string {
 		v, _ := f.restored.Load(org)
 		text, _ := v.(string)

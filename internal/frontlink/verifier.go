@@ -132,6 +132,7 @@ func (p *peer) handleVerifier(m *wire.Mux) {
 	verifier := p.hub.cfg.Broker.Verifier
 	getCommon.Handle(m, p.common)
 	nextStep.Handle(m, p.step)
+	renewSome.Handle(m, p.renewSome)
 	verifyChain.Handle(m, func(_ context.Context, chain [][]byte) (none, error) {
 		_, err := p.hub.checkChain(chain...)
 		return none{}, err

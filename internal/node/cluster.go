@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -20,6 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/engine/spread"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
+	"github.com/keepmq/keepmq/internal/poll"
 	"github.com/keepmq/keepmq/internal/series"
 )
 
@@ -46,6 +48,7 @@ type Member struct {
 	cluster    *cluster.Cluster
 	engine     *spread.Engine
 	front      *front
+	poller     *poll.Poller // serves clients and trunks alike; nil: this system has none
 	peers, web net.Listener
 	trunks     []*cluster.Trunk // by message group, from 0
 	engines    sync.Map         // group number to *embedded.Engine
@@ -68,6 +71,10 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		return nil, err
 	}
 	undo = append(undo, m.folder.close)
+	if m.poller, err = poll.Open(); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return nil, err
+	}
+	undo = append(undo, func() error { m.poller.Close(); return nil })
 	if err := m.openCluster(); err != nil {
 		return nil, err
 	}
@@ -75,9 +82,10 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	if want := m.cluster.Store(); c.Store.Driver != want {
 		return nil, errs.E(errs.Invalid, "store.driver: the cluster uses %s; give this node the same store settings as the others", want)
 	}
-	if m.peers, err = listen(ctx, "cluster.listen", peerListen(c, m.cluster.Address()), m.cluster.TLS(), 2*maxHTTPS()+4*cluster.MaxNodes*cluster.MaxGroups); err != nil {
+	if m.peers, err = socket(ctx, "cluster.listen", peerListen(c, m.cluster.Address()), 0); err != nil {
 		return nil, err
 	}
+	m.peers = tls.NewListener(bound(m.poller.Listen(m.peers), 2*maxHTTPS()+4*cluster.MaxNodes*cluster.MaxGroups), m.cluster.TLS())
 	undo = append(undo, m.peers.Close)
 	if m.web, err = socket(ctx, "https.listen", c.HTTPS.Listen, maxHTTPS()); err != nil {
 		return nil, err
@@ -88,7 +96,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	}
 	m.engine = spread.New(len(m.trunks), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, serviceEngine) })
 	undo = append(undo, m.engine.Close)
-	m.front, err = openFront(ctx, c, log, frontConfig{engine: m.engine, engines: m.localEngines, folder: m.folder, owner: m.owner, local: m.engine.Local, now: m.cluster.Now,
+	m.front, err = openFront(ctx, c, log, frontConfig{engine: m.engine, engines: m.localEngines, folder: m.folder, poller: m.poller, owner: m.owner, local: m.engine.Local, now: m.cluster.Now,
 		dial: func(ctx context.Context) (net.Conn, error) { return m.cluster.Dial(ctx, cluster.Control, serviceFront) }})
 	return m, err
 }
@@ -101,7 +109,7 @@ func (m *Member) openCluster() error {
 	if err != nil {
 		return err
 	}
-	m.cluster, err = cluster.Open(cluster.Config{Dir: m.folder.join(clusterFolder), Version: m.version, Log: m.log, Names: machineNames(m.config), Secret: master,
+	m.cluster, err = cluster.Open(cluster.Config{Dir: m.folder.join(clusterFolder), Version: m.version, Log: m.log, Names: machineNames(m.config), Secret: master, Poller: m.poller,
 		Clients: func(group int) int { return m.front.broker.Clients(inGroup(group, len(m.trunks))) },
 		StoreOptions: func(group int) *pebble.Options {
 			if group == cluster.Control {
@@ -135,6 +143,7 @@ func (m *Member) Run(ctx context.Context, rescue bool, ready func(Ready) error) 
 	stop()
 	leave()
 	parts.Wait()
+	m.poller.Close()
 	return errors.Join(errors.Join(failed[:]...), m.engine.Close(), m.folder.close())
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/frontlink"
 	"github.com/keepmq/keepmq/internal/keyring"
+	"github.com/keepmq/keepmq/internal/poll"
 	"github.com/keepmq/keepmq/internal/servercert"
 	"github.com/keepmq/keepmq/internal/trace"
 )
@@ -33,6 +34,7 @@ type frontConfig struct {
 	engine  engine.Engine
 	engines func() []engine.Managed // those in this process now; nil: none
 	folder  *folder
+	poller  *poll.Poller                                        // as in broker.Config
 	owner   func(context.Context, auth.OrgID) (net.Conn, error) // as in broker.Config
 	now     func() time.Time                                    // as in broker.Config
 	local   func(auth.OrgID) bool                               // as in broker.Config
@@ -71,7 +73,7 @@ func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontC
 		Picker: trace.Picker, Accept: f.carried.give, Resumed: f.adopt,
 		Lapsed: func(why error) { f.broker.Release(all, why) }})
 	b := brokerConfig(c, fc.engine, log)
-	b.TLS, b.Owner, b.Local, b.Now = f.tlsConfig, fc.owner, fc.local, fc.now
+	b.TLS, b.Owner, b.Local, b.Now, b.Poller = f.tlsConfig, fc.owner, fc.local, fc.now, fc.poller
 	f.link.Fill(&b, c.Traces.Endpoint != "")
 	if f.broker, err = broker.New(b); err != nil {
 		return nil, err

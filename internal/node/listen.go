@@ -109,6 +109,8 @@ type placed struct {
 	leave func()
 }
 
+func (p *placed) NetConn() net.Conn { return p.Conn }
+
 func (p *placed) Close() error {
 	defer p.leave()
 	return p.Conn.Close()

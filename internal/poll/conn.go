@@ -10,30 +10,19 @@ import (
 	"time"
 )
 
-// States of a connection.
-const (
-	idle    = iota
-	running // somebody reads it
-	again   // and has to look again
-	ended
-)
-
 // A Conn is a connection that can be polled. It lies below TLS, if there is any.
 //
 // Until Start it is like the one it was made of. From then on it has a descriptor of
 // its own, which only the poller watches: Go's runtime watches those of the net
 // package, and would wake a thread for everything that comes.
 type Conn struct {
-	nc      atomic.Pointer[net.TCPConn] // until it has started or is closed
-	remote  netip.AddrPort
-	p       *Poller
-	handler Handler
-	socket  socket
-	state   atomic.Int32
-	polled  atomic.Bool // Read does not wait
-	inline  atomic.Bool // Write does not wait
-	over    atomic.Bool // the peer sends no more: after what is there comes the end
-	closed  atomic.Bool
+	Reader
+	nc     atomic.Pointer[net.TCPConn] // until it has started or is closed
+	remote netip.AddrPort
+	socket socket
+	inline atomic.Bool // Write does not wait
+	over   atomic.Bool // the peer sends no more: after what is there comes the end
+	closed atomic.Bool
 
 	readBy  deadline
 	writeBy deadline
@@ -54,9 +43,37 @@ func (p *Poller) Wrap(nc net.Conn) net.Conn {
 	if !ok || p == nil {
 		return nc
 	}
-	c := &Conn{p: p, remote: addrPort(t.RemoteAddr())}
+	c := &Conn{Reader: Reader{p: p}, remote: addrPort(t.RemoteAddr())}
 	c.nc.Store(t)
 	return c
+}
+
+// Below returns the Conn under the layers of nc, or nil if there is none. It looks
+// through layers that have a NetConn method, as TLS does.
+func Below(nc net.Conn) *Conn {
+	for {
+		switch layer := nc.(type) {
+		case *Conn:
+			return layer
+		case interface{ NetConn() net.Conn }:
+			nc = layer.NetConn()
+		default:
+			return nil
+		}
+	}
+}
+
+// Listen returns a listener that wraps each connection of ln.
+func (p *Poller) Listen(ln net.Listener) net.Listener { return listener{ln, p} }
+
+type listener struct {
+	net.Listener
+	p *Poller
+}
+
+func (l listener) Accept() (net.Conn, error) {
+	nc, err := l.Listener.Accept()
+	return l.p.Wrap(nc), err
 }
 
 func addrPort(a net.Addr) netip.AddrPort {
@@ -106,60 +123,6 @@ func (c *Conn) forget() error {
 		return nc.Close()
 	}
 	return nil
-}
-
-// Polled reports whether Start was called: a Handler reads the connection.
-func (c *Conn) Polled() bool { return c.polled.Load() }
-
-// Kick has Ready called, whether there is something to read or not.
-func (c *Conn) Kick() {
-	if c.polled.Load() && c.claim() {
-		c.serveApart()
-	}
-}
-
-// serveApart serves c without a worker. The caller has claimed it.
-func (c *Conn) serveApart() {
-	go c.serve(&c.p.apart) // the handler waits for it before it calls the connection gone
-}
-
-// claim reports whether the caller is the one to serve c. If not, whoever does
-// will look again.
-func (c *Conn) claim() bool {
-	for {
-		switch s := c.state.Load(); s {
-		case idle:
-			if c.state.CompareAndSwap(idle, running) {
-				return true
-			}
-		case running:
-			if c.state.CompareAndSwap(running, again) {
-				return false
-			}
-		default:
-			return false
-		}
-	}
-}
-
-// run serves c if nobody does.
-func (c *Conn) run(w *Worker) {
-	if c.claim() {
-		c.serve(w)
-	}
-}
-
-func (c *Conn) serve(w *Worker) {
-	for {
-		c.state.Store(running)
-		if !c.handler.Ready(w) {
-			c.state.Store(ended)
-			return
-		}
-		if c.state.CompareAndSwap(running, idle) {
-			return
-		}
-	}
 }
 
 // Read is net.Conn's. After Start it returns ErrAgain rather than wait.
@@ -222,9 +185,6 @@ func (c *Conn) takeAhead(b []byte) int {
 	}
 	return n
 }
-
-// Later has t done soon, as Poller.Later.
-func (c *Conn) Later(t Task) { c.p.Later(t) }
 
 // Inline says whether Write may return before the system has taken everything: it
 // then keeps the rest, which Drain writes.

@@ -1,27 +1,36 @@
 package trunk
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/poll"
 )
 
-// maxIdle is the largest read buffer that a stream keeps while it is empty.
-const maxIdle = 4 << 10
+// buffers hold unread data. An idle stream has none.
+var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 // A stream is a net.Conn inside a Session, whose mutex guards it.
 type stream struct {
+	poll.Reader
 	s       *Session
 	id      uint64
 	changed sync.Cond
 	writers int // that wait
 
-	in              []byte
-	consumed        int // read, and not yet credited to the peer
+	in              *bytes.Buffer // from buffers, or nil
+	consumed        int           // read, and not yet credited to the peer
 	credit          int
 	readBy, writeBy time.Time
+
+	inline atomic.Bool // Write does not wait
+	rest   []byte      // what it could not queue
+	kept   atomic.Bool // rest is not empty
 
 	ended  bool // the peer writes no more
 	mute   bool // this end may write no more
@@ -46,19 +55,35 @@ func (st *stream) change(fn func()) error {
 
 func passed(deadline time.Time) bool { return !deadline.IsZero() && time.Until(deadline) <= 0 }
 
+func (st *stream) readable() bool { return st.unread() > 0 || st.ended }
+
+func (st *stream) unread() int {
+	if st.in == nil {
+		return 0
+	}
+	return st.in.Len()
+}
+
+func (st *stream) store(data []byte) {
+	if st.in == nil {
+		st.in = buffers.Get().(*bytes.Buffer)
+	}
+	st.in.Write(data)
+}
+
 // read waits for data, and has take remove some of it from st.in.
 func (st *stream) read(take func()) (int, error) {
 	st.s.mu.Lock()
 	defer st.s.mu.Unlock()
 	for ; ; st.wait(st.readBy) {
-		switch n := len(st.in); {
+		switch n := st.unread(); {
 		case st.closed:
 			return 0, net.ErrClosed
 		case passed(st.readBy):
 			return 0, os.ErrDeadlineExceeded
 		case n > 0:
 			take()
-			n -= len(st.in)
+			n -= st.unread()
 			if st.consumed += n; st.consumed >= window/2 {
 				st.s.queue(frameCredit, st, st.consumed)
 				st.consumed = 0
@@ -66,62 +91,89 @@ func (st *stream) read(take func()) (int, error) {
 			return n, nil
 		case st.ended, st.s.closed:
 			return 0, io.EOF
+		case st.Polled():
+			return 0, poll.ErrAgain
 		}
 	}
 }
 
 func (st *stream) Read(b []byte) (int, error) {
 	return st.read(func() {
-		if n := copy(b, st.in); n < len(st.in) {
-			st.in = st.in[n:]
-		} else {
-			st.in = emptied(st.in)
+		if copy(b, st.in.Next(len(b))); st.in.Len() == 0 {
+			st.in.Reset()
+			buffers.Put(st.in)
+			st.in = nil
 		}
 	})
 }
 
 // WriteTo passes on all that has arrived in one write, without a buffer of its own.
-func (st *stream) WriteTo(w io.Writer) (total int64, err error) {
-	for b := []byte(nil); err == nil; b = emptied(b) {
-		var n int
-		if n, err = st.read(func() { b, st.in = st.in, b }); err == io.EOF {
+func (st *stream) WriteTo(w io.Writer) (total int64, _ error) {
+	for {
+		var b *bytes.Buffer
+		if _, err := st.read(func() { b, st.in = st.in, nil }); err == io.EOF {
 			return total, nil
-		} else if err == nil {
-			n, err = w.Write(b)
+		} else if err != nil {
+			return total, err
 		}
-		total += int64(n)
+		n, err := b.WriteTo(w)
+		if total += n; err != nil {
+			return total, err
+		}
+		buffers.Put(b)
 	}
-	return total, err
-}
-
-func emptied(b []byte) []byte {
-	if cap(b) > maxIdle {
-		return nil
-	}
-	return b[:0]
 }
 
 func (st *stream) Write(b []byte) (written int, err error) {
-	s := st.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for written < len(b) {
+	st.s.mu.Lock()
+	defer st.s.mu.Unlock()
+	if err = st.drain(); err == nil && st.rest == nil {
+		written, err = st.write(b)
+	}
+	if err != nil {
+		return written, err
+	}
+	if written < len(b) {
+		st.rest = append(st.rest, b[written:]...)
+		st.kept.Store(true)
+	}
+	return len(b), nil
+}
+
+// drain writes what an inline write has kept.
+func (st *stream) drain() error {
+	if st.rest == nil {
+		return nil
+	}
+	n, err := st.write(st.rest)
+	if st.rest = st.rest[n:]; len(st.rest) == 0 {
+		st.rest = nil
+		st.kept.Store(false)
+	}
+	return err
+}
+
+// write queues b. An inline write stops where it would have to wait.
+func (st *stream) write(b []byte) (written int, err error) {
+	for s := st.s; written < len(b); {
 		switch n := min(len(b)-written, st.credit, maxData); {
 		case st.mute, s.closed:
 			return written, net.ErrClosed
 		case passed(st.writeBy):
 			return written, os.ErrDeadlineExceeded
-		case len(s.pending) > maxPending:
-			s.crowded = append(s.crowded, st)
-			fallthrough
-		case n == 0:
-			st.writers++
-			st.wait(st.writeBy)
-			st.writers--
-		default:
+		case n > 0 && len(s.pending) <= maxPending:
 			s.queueData(st, b[written:written+n])
 			st.credit -= n
 			written += n
+		case st.inline.Load():
+			return written, nil
+		default:
+			if n > 0 {
+				s.crowded = append(s.crowded, st)
+			}
+			st.writers++
+			st.wait(st.writeBy)
+			st.writers--
 		}
 	}
 	return written, nil
@@ -142,6 +194,7 @@ func (st *stream) Close() error {
 			st.s.queue(frameClose, st, 0)
 			delete(st.s.streams, st.id)
 			st.closed, st.mute, st.in = true, true, nil
+			st.Kick()
 		}
 	})
 }
@@ -164,3 +217,27 @@ func (st *stream) SetWriteDeadline(t time.Time) error {
 
 func (st *stream) LocalAddr() net.Addr  { return st.s.nc.LocalAddr() }
 func (st *stream) RemoteAddr() net.Addr { return st.s.nc.RemoteAddr() }
+
+// conn returns the stream as its user sees it.
+func (st *stream) conn() net.Conn {
+	if st.s.wire == nil {
+		return st
+	}
+	return pollable{st}
+}
+
+// A pollable stream implements poll.Pollable.
+type pollable struct{ *stream }
+
+func (st pollable) Start(h poll.Handler) error {
+	st.StartInside(st.s.wire, h)
+	return nil
+}
+
+func (st pollable) Inline(yes bool) { st.inline.Store(yes) }
+func (st pollable) Pending() bool   { return st.kept.Load() }
+
+func (st pollable) Drain() error {
+	_, err := st.Write(nil)
+	return err
+}

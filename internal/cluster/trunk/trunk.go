@@ -2,7 +2,8 @@
 //
 // A write only appends to a shared buffer, and one system call sends what all streams
 // have written meanwhile. There is no timer. Each stream has its own window, so a
-// slow client delays no other.
+// slow client delays no other. Where the connection is polled, one worker reads it, serves
+// its streams and sends the result, so a message wakes each node once.
 //
 //	frame: kind 1 | stream 8 | number 4 | that many bytes, if it is data
 package trunk
@@ -10,10 +11,12 @@ package trunk
 import (
 	"bufio"
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
-	"runtime"
 	"sync"
+
+	"github.com/keepmq/keepmq/internal/poll"
 )
 
 // The kinds of frames. Other releases read them.
@@ -36,46 +39,56 @@ var be = binary.BigEndian
 
 // A Session is one end of the connection. One end opens all streams.
 type Session struct {
-	nc net.Conn
+	nc    net.Conn
+	wire  *poll.Conn // below nc; nil: it cannot be polled
+	in    *bufio.Reader
+	serve func(net.Conn)
+	tasks sync.WaitGroup
+	done  chan struct{} // closed when reading has ended
 
-	mu       sync.Mutex // guards the fields below, and those of the streams
-	sendable sync.Cond
-	pending  []byte
-	tail     *stream // whose data frame ends pending, and may grow; nil: nobody's
-	tailAt   int
-	crowded  []*stream // wait for room in pending
-	streams  map[uint64]*stream
-	lastID   uint64
-	closed   bool
+	mu      sync.Mutex // guards the fields below, and those of the streams
+	sending bool       // somebody sends pending, or will
+	pending []byte
+	spare   []byte  // the buffer that pending was before
+	tail    *stream // whose data frame ends pending, and may grow; nil: nobody's
+	tailAt  int
+	crowded []*stream // wait for room in pending
+	streams map[uint64]*stream
+	lastID  uint64
+	closed  bool
 }
 
-// New takes over nc. Call Run next.
+// New takes over nc. Call Run next. If a poll.Conn lies below nc, the streams are
+// poll.Pollable.
 func New(nc net.Conn) *Session {
-	s := &Session{nc: nc, streams: map[uint64]*stream{}}
-	s.sendable.L = &s.mu
-	return s
+	return &Session{nc: nc, wire: poll.Below(nc), in: bufio.NewReaderSize(nc, 2*maxData), streams: map[uint64]*stream{}, done: make(chan struct{})}
 }
 
 // Run carries the streams until the connection ends. It calls serve, which may be nil,
-// on a new goroutine for each stream that the peer opens, and waits for those.
+// on a new goroutine for each stream that the peer opens, and waits for those calls.
+// The stream stays open when serve returns.
 func (s *Session) Run(serve func(net.Conn)) {
-	var tasks sync.WaitGroup
-	defer tasks.Wait()
-	defer s.close()
-	tasks.Go(s.send)
-	for r := bufio.NewReaderSize(s.nc, header+maxData); ; {
-		frame, err := peekFrame(r)
-		if err != nil {
-			return
+	s.serve = serve
+	if s.wire == nil || s.wire.Start(s) != nil {
+		s.Ready(nil)
+	}
+	<-s.done
+	s.close()
+	s.tasks.Wait()
+}
+
+// Ready is part of poll.Handler. It passes the frames that have arrived to their streams.
+func (s *Session) Ready(w *poll.Worker) bool {
+	for {
+		frame, err := peekFrame(s.in)
+		if errors.Is(err, poll.ErrAgain) {
+			return true
 		}
-		opened, ok := s.receive(frame[0], be.Uint64(frame[1:]), int(be.Uint32(frame[9:])), frame[header:])
-		if !ok || opened != nil && serve == nil {
-			return
+		if err != nil || !s.receive(w, frame[0], be.Uint64(frame[1:]), int(be.Uint32(frame[9:])), frame[header:]) {
+			close(s.done)
+			return false
 		}
-		if opened != nil {
-			tasks.Go(func() { defer opened.Close(); serve(opened) })
-		}
-		_, _ = r.Discard(len(frame)) // it is buffered
+		_, _ = s.in.Discard(len(frame)) // it is buffered
 	}
 }
 
@@ -93,17 +106,25 @@ func peekFrame(r *bufio.Reader) ([]byte, error) {
 }
 
 // receive handles one frame, and reports false if the peer broke the protocol.
-func (s *Session) receive(kind byte, id uint64, n int, data []byte) (opened *stream, ok bool) {
+func (s *Session) receive(w *poll.Worker, kind byte, id uint64, n int, data []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.streams[id]
+	if kind == frameOpen {
+		if id <= s.lastID || s.serve == nil {
+			return false
+		}
+		opened := s.add(id).conn()
+		s.tasks.Go(func() { s.serve(opened) })
+		return true
+	}
+	if st == nil { // closed here
+		return true
+	}
+	announced := st.readable()
 	switch {
-	case kind == frameOpen && id > s.lastID:
-		return s.add(id), true
-	case st == nil: // closed here
-		return nil, true
-	case kind == frameData && len(st.in)+n <= window:
-		st.in = append(st.in, data...)
+	case kind == frameData && st.unread()+n <= window:
+		st.store(data)
 	case kind == frameCredit && st.credit+n <= window:
 		st.credit += n
 	case kind == frameEnd:
@@ -111,10 +132,12 @@ func (s *Session) receive(kind byte, id uint64, n int, data []byte) (opened *str
 	case kind == frameClose:
 		st.ended, st.mute = true, true
 	default:
-		return nil, false
+		return false
 	}
-	st.changed.Broadcast()
-	return nil, true
+	if st.changed.Broadcast(); !announced && st.readable() && st.Polled() {
+		w.Then(&st.Reader)
+	}
+	return true
 }
 
 // Open opens a stream. It fails only if the connection has ended.
@@ -126,7 +149,7 @@ func (s *Session) Open() (net.Conn, error) {
 	}
 	st := s.add(s.lastID + 1)
 	s.queue(frameOpen, st, 0)
-	return st, nil
+	return st.conn(), nil
 }
 
 func (s *Session) add(id uint64) *stream {
@@ -136,58 +159,13 @@ func (s *Session) add(id uint64) *stream {
 	return st
 }
 
-func (s *Session) queue(kind byte, st *stream, n int) {
-	s.tail, s.tailAt = nil, len(s.pending)
-	s.pending = be.AppendUint32(be.AppendUint64(append(s.pending, kind), st.id), uint32(n))
-	s.sendable.Signal()
-}
-
-// queueData extends the last frame if it can, so that the reader wakes once.
-func (s *Session) queueData(st *stream, b []byte) {
-	if s.tail != st || len(s.pending)-s.tailAt-header+len(b) > maxData {
-		s.queue(frameData, st, 0)
-	}
-	s.tail, s.pending = st, append(s.pending, b...)
-	be.PutUint32(s.pending[s.tailAt+9:], uint32(len(s.pending)-s.tailAt-header))
-}
-
-func (s *Session) send() {
-	defer s.close()
-	for batch := s.take(nil); len(batch) > 0; batch = s.take(batch[:0]) {
-		if _, err := s.nc.Write(batch); err != nil {
-			return
-		}
-	}
-}
-
-// take waits for pending frames, and swaps them for an empty buffer.
-func (s *Session) take(empty []byte) (batch []byte) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for len(s.pending) == 0 && !s.closed {
-		s.sendable.Wait()
-	}
-	// Let the writers that are ready to run add theirs.
-	for had := 0; had < len(s.pending) && len(s.pending) < 2*maxData; {
-		had = len(s.pending)
-		s.mu.Unlock()
-		runtime.Gosched()
-		s.mu.Lock()
-	}
-	for _, st := range s.crowded {
-		st.changed.Broadcast()
-	}
-	batch, s.pending, s.tail, s.crowded = s.pending, empty, nil, nil
-	return batch
-}
-
 func (s *Session) close() {
 	s.nc.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	s.sendable.Signal()
 	for _, st := range s.streams {
 		st.changed.Broadcast()
+		st.Kick()
 	}
 }

@@ -35,7 +35,7 @@ func TestStreamIsAConn(t *testing.T) {
 
 func TestStalledStreamDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, stop := connect(func(nc net.Conn) { _, _ = io.Copy(nc, nc) })
+		s, stop := connect(func(nc net.Conn) { _, _ = io.Copy(nc, nc); nc.Close() })
 		defer stop()
 		stalled, _ := s.Open()
 		_ = stalled.SetDeadline(time.Now().Add(time.Second))
@@ -63,6 +63,7 @@ func TestStalledStreamDelaysNoOther(t *testing.T) {
 
 func FuzzFrames(f *testing.F) {
 	s := New(nil)
+	s.sending = true // so that the frames stay
 	nc, _ := s.Open()
 	_, _ = nc.Write([]byte("data"))
 	nc.Close()

@@ -1,0 +1,123 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/mqtt"
+)
+
+const (
+	// renewTimeout bounds one question to the Verifier after a change: a check that
+	// is not made in time is a refusal.
+	renewTimeout = 500 * time.Millisecond
+	renewers     = 16 // questions asked at one time
+	renewBatch   = 64 // the most clients in one call of Config.RenewSome
+)
+
+// A Renewal is the result of Verifier.Renew.
+type Renewal struct {
+	Grant *auth.Grant
+	Err   error
+}
+
+// renew renews connections, as many at a time as there are renewers. A Verifier
+// that answers none of them in time is not asked about the rest: they would have
+// to wait, and nobody may who is revoked.
+func (b *Broker) renew(conns []*conn) {
+	ctx, cancel := context.WithCancel(b.life)
+	defer cancel()
+	var wg sync.WaitGroup
+	work := make(chan []*conn)
+	n, size := min(renewers, len(conns)), 1
+	if b.cfg.RenewSome != nil {
+		size = min(max(len(conns)/renewers, 1), renewBatch)
+	}
+	var unanswered atomic.Int64 // one after the other
+	for range n {
+		wg.Go(func() {
+			for some := range work {
+				for answered := false; len(some) > 0; {
+					if some, answered = b.renewSome(ctx, some); answered {
+						unanswered.Store(0)
+					} else if unanswered.Add(1) >= int64(n) {
+						cancel()
+					}
+				}
+			}
+		})
+	}
+	for some := range slices.Chunk(conns, size) {
+		work <- some
+	}
+	close(work)
+	wg.Wait()
+}
+
+// renewSome asks one question. It returns the connections that the answer left out,
+// and whether it came in time.
+func (b *Broker) renewSome(ctx context.Context, conns []*conn) (left []*conn, answered bool) {
+	b.asking.RLock()
+	defer b.asking.RUnlock()
+	if len(conns) == 1 {
+		return nil, conns[0].renew(ctx)
+	}
+	seen, old, refs := b.changes.Load(), make([]*auth.Grant, len(conns)), make([]auth.Ref, len(conns))
+	for i, c := range conns {
+		old[i] = c.grant.Load()
+		refs[i] = old[i].Ref()
+	}
+	within, cancel := context.WithTimeout(ctx, renewTimeout)
+	defer cancel()
+	answers, err := b.cfg.RenewSome(within, refs)
+	if answered = err == nil || within.Err() == nil; err != nil {
+		answers = slices.Repeat([]Renewal{{Err: err}}, len(conns))
+	}
+	for i, answer := range answers {
+		if !conns[i].obey(answer, old[i], seen) {
+			conns[i].renew(ctx)
+		}
+	}
+	return conns[len(answers):], answered
+}
+
+// renew replaces the grant of a connection by the present one, or ends it. If
+// the client authenticates again meanwhile, it is the newer grant that counts,
+// and that is asked for. It reports whether the Verifier answered in time.
+func (c *conn) renew(ctx context.Context) (answered bool) {
+	const attempts = 10
+	for range attempts {
+		seen, old := c.b.changes.Load(), c.grant.Load()
+		within, cancel := context.WithTimeout(ctx, renewTimeout)
+		grant, err := c.b.cfg.Verifier.Renew(within, old.Ref())
+		answered = err == nil || within.Err() == nil
+		cancel()
+		if c.obey(Renewal{grant, err}, old, seen) {
+			return answered
+		}
+	}
+	c.end(ending{code: mqtt.AdministrativeAction, msg: "the client authenticates too often", urgent: true})
+	return answered
+}
+
+// obey applies the answer about old, which was asked for after seen changes. It reports
+// false if the answer is out of date.
+func (c *conn) obey(r Renewal, old *auth.Grant, seen uint64) bool {
+	switch {
+	case r.Err != nil && c.grant.Load() != old:
+		return false
+	case r.Err != nil:
+		c.end(revoked(r.Err))
+	case !sameClient(old, r.Grant):
+		c.end(ending{code: mqtt.AdministrativeAction, msg: "the client's identity has changed", urgent: true})
+	case c.swapGrant(old, r.Grant, seen) && c.b.changes.Load() == seen: // from here on it decides
+		c.renewed()
+	default:
+		return false
+	}
+	return true
+}

@@ -1,0 +1,94 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/mqtt"
+)
+
+func disable(u *user) { u.refused = errs.E(errs.Denied, "disabled") }
+
+// fleet connects n clients of user "u".
+func (w *world) fleet(n int) (all []*client) {
+	for i := range n {
+		all = append(all, w.connect(mqtt.V5, fmt.Sprint(i), nil))
+	}
+	return all
+}
+
+// renewTwo is a Config.RenewSome that answers only part of each batch.
+func renewTwo(ctx context.Context, v auth.Verifier, refs []auth.Ref) (answers []Renewal) {
+	for _, r := range refs[:2] {
+		g, err := v.Renew(ctx, r)
+		answers = append(answers, Renewal{g, err})
+	}
+	return answers
+}
+
+func TestBatchesRenewEachClient(t *testing.T) {
+	var broken atomic.Bool
+	w := start(t, func(c *Config) {
+		c.RenewSome = func(ctx context.Context, refs []auth.Ref) ([]Renewal, error) {
+			if broken.Load() {
+				return nil, errors.New("the link is down")
+			}
+			return renewTwo(ctx, c.Verifier, refs), nil
+		}
+	})
+	revoked, innocent := w.fleet(3*renewers), []*client{}
+	for i := range 2 * renewers {
+		innocent = append(innocent, w.connect(mqtt.V5, fmt.Sprint(i), func(p *mqtt.Connect) { as(p, testOrg, "v") }))
+	}
+	w.dir.mu.Lock()
+	disable(w.dir.users[string(testOrg)+"/u"])
+	w.dir.mu.Unlock()
+	w.b.renew(w.b.allConns())
+	for _, c := range revoked {
+		c.closed()
+	}
+	for _, c := range innocent {
+		c.ping()
+	}
+	broken.Store(true)
+	w.dir.set(testOrg, "v", func(*user) {})
+	for _, c := range innocent {
+		c.closed() // in doubt, no
+	}
+}
+
+// A change that concerns a fleet delays no revocation, and other changes cost the fleet no connection.
+func TestRevocationOvertakesASweep(t *testing.T) {
+	var asked atomic.Int64
+	gone := make(chan struct{})
+	w := start(t, func(c *Config) {
+		c.RenewSome = func(ctx context.Context, refs []auth.Ref) ([]Renewal, error) {
+			asked.Add(2)
+			answers := renewTwo(ctx, c.Verifier, refs)
+			select {
+			case <-gone:
+			case <-time.After(renewTimeout): // a slow database
+			}
+			return answers, nil
+		}
+	})
+	fleet := w.fleet(12 * renewers)
+	victim := w.connect(mqtt.V5, "victim", func(p *mqtt.Connect) { as(p, "other1", "u") })
+	w.dir.set(testOrg, "u", func(*user) {})
+	w.dir.set("other1", "u", disable)
+	victim.closed()
+	if asked.Load() == int64(len(fleet)) {
+		t.Error("the revocation waited for the whole fleet")
+	}
+	close(gone)
+	eventually(t, "the sweep is over", func() bool { w.b.countChange(); return len(w.b.sweeps) == 0 })
+	for _, c := range fleet {
+		c.ping()
+	}
+}
