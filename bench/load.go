@@ -34,6 +34,8 @@ type shape struct {
 	// vary is how many topics each sender publishes to in turn; 0: one. Its topic
 	// ends in six digits then, which count from 0.
 	vary int
+	// from and to are the nodes of the senders and of the receivers; "": all in turn.
+	from, to string
 }
 
 // A load is a set of connections in a shape, to one broker. Every message has
@@ -86,7 +88,7 @@ func connectLoad(ctx context.Context, b *Broker, s shape) (*load, error) {
 		connected = 0
 	}
 	subs, err := b.open(ctx, connected, func(i int) (*client, error) {
-		c, err := b.dial(ctx, i, fmt.Sprintf("%ssub-%d", s.name, i), true)
+		c, err := b.at(s.to).dial(ctx, i, fmt.Sprintf("%ssub-%d", s.name, i), true)
 		if err != nil {
 			return nil, err
 		}
@@ -96,7 +98,7 @@ func connectLoad(ctx context.Context, b *Broker, s shape) (*load, error) {
 		return nil, err
 	}
 	pubs, err := b.open(ctx, s.pubs, func(i int) (*client, error) {
-		return b.dial(ctx, i, fmt.Sprintf("%spub-%d", s.name, i), true)
+		return b.at(s.from).dial(ctx, i, fmt.Sprintf("%spub-%d", s.name, i), true)
 	})
 	if err != nil {
 		closeAll(subs)

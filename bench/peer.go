@@ -55,6 +55,16 @@ func (b *Broker) Usage() (usage, error) {
 	return sum, err
 }
 
+// at returns the broker as seen by clients that all connect to one node, or b if addr is empty.
+func (b *Broker) at(addr string) *Broker {
+	if addr == "" {
+		return b
+	}
+	node := *b
+	node.Addr, node.others = addr, nil
+	return &node
+}
+
 // addrOf returns where client i connects.
 func (b *Broker) addrOf(i int) string {
 	if node := i % (len(b.others) + 1); node > 0 {

@@ -112,6 +112,7 @@ func allRows() []row {
 	return append(all,
 		row{"steady-fan-in-0", "fan-in 200 → 4, QoS 0, 5,000/s", latency(fanIn(0))},
 		row{"steady-pairs-1", "pairs 500 ↔ 500, QoS 1, 5,000/s", latency(pairs(1))},
+		row{"hops", "fan-in, QoS 0, between the nodes of a cluster", hops},
 		row{"connect", "TLS handshake + CONNECT", connects(full)},
 		row{"connect-resumed", "resumed TLS session + CONNECT", connects(resumed)},
 		row{"connect-mutual", "TLS handshake with a client certificate + CONNECT", connects(mutual)},

@@ -120,11 +120,12 @@ type Broker struct {
 	changes atomic.Uint64       // changes of grants seen so far
 	round   atomic.Uint32       // counts calls of Retell
 
-	watching   atomic.Bool   // changes of grants are being followed
-	sweeps     chan struct{} // holds one for each large change that is being applied
-	asking     sync.RWMutex  // see countChange
-	chores     sync.Map      // *chore by key; see insist
-	choreTurns chan struct{} // holds one for each running chore
+	watching    atomic.Bool   // changes of grants are being followed
+	sweeps      chan struct{} // holds one for each large change that is being applied
+	asking      sync.RWMutex  // see countChange
+	revocations quota.Bucket  // see revokedInACrowd
+	chores      sync.Map      // *chore by key; see insist
+	choreTurns  chan struct{} // holds one for each running chore
 
 	observed     atomic.Int32  // how many observers there are
 	watchedSoFar atomic.Uint64 // connections that were observed

@@ -113,7 +113,7 @@ func (c *conn) adoptLater() {
 
 // revoked says why a connection ends whose grant is not renewed.
 func revoked(err error) ending {
-	e := ending{code: mqtt.AdministrativeAction, err: err, msg: errs.Message(err), urgent: true}
+	e := ending{code: mqtt.AdministrativeAction, err: err, msg: errs.Message(err), urgent: true, revoked: true}
 	if errs.CodeOf(err) == errs.Unauthenticated {
 		e.code = mqtt.NotAuthorized
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/poll"
+	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/tlstrim"
 )
 
@@ -105,12 +106,28 @@ func (c *conn) Ready(w *poll.Worker) bool {
 		c.in.park()
 		return true
 	}
-	if w.Blocked() {
+	switch {
+	case c.revokedInACrowd():
+		time.AfterFunc(time.Second, func() { c.last(err) })
+	case w.Blocked():
 		c.last(err)
-	} else {
+	default:
 		go c.last(err) // the worker has others to serve, and would be scheduled behind all who end
 	}
 	return false
+}
+
+// promptRevocations is how many revoked connections a second are cleaned up at once.
+const promptRevocations = 200
+
+// revokedInACrowd reports whether the cleanup of a closed connection should wait a second.
+// When a whole fleet is revoked, that second belongs to disconnecting the rest of it.
+func (c *conn) revokedInACrowd() bool {
+	if !c.ending.Load() || !c.out.end.revoked { // constant once ending is set
+		return false
+	}
+	_, prompt := c.b.revocations.Take(1, promptRevocations, quota.Now(), 0)
+	return !prompt
 }
 
 // maxFarewells is how many polled connections end at a time. When a network loses

@@ -84,13 +84,14 @@ func reason(msg string) mqtt.Opt[string] {
 
 // An ending says why a connection ends.
 type ending struct {
-	code   mqtt.ReasonCode
-	msg    string // may be shown to the client
-	err    error  // for the log
-	quiet  bool   // the client is not told: it said goodbye itself, or is gone
-	urgent bool   // what waits to be sent is thrown away
-	clean  bool   // the client ended it with DISCONNECT 0x00: no will
-	lost   bool   // the session is not ours any more
+	code    mqtt.ReasonCode
+	msg     string // may be shown to the client
+	err     error  // for the log
+	quiet   bool   // the client is not told: it said goodbye itself, or is gone
+	urgent  bool   // what waits to be sent is thrown away
+	clean   bool   // the client ended it with DISCONNECT 0x00: no will
+	revoked bool   // its grant was not renewed
+	lost    bool   // the session is not ours any more
 }
 
 // Endings without a cause.

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/quota"
 )
 
 func disable(u *user) { u.refused = errs.E(errs.Denied, "disabled") }
@@ -91,4 +92,18 @@ func TestRevocationOvertakesASweep(t *testing.T) {
 	for _, c := range fleet {
 		c.ping()
 	}
+}
+
+func TestRevokedCrowdIsCleanedUp(t *testing.T) {
+	w := start(t, nil)
+	fleet := w.fleet(3)
+	eventually(t, "they are polled", func() bool { return w.polled() == len(fleet) })
+	w.b.revocations.Take(60*promptRevocations, promptRevocations, quota.Now(), time.Hour) // as after thousands
+	w.dir.set(testOrg, "u", disable)
+	for _, c := range fleet {
+		if code := c.closed(); code != mqtt.AdministrativeAction {
+			t.Errorf("code %v", code)
+		}
+	}
+	eventually(t, "nothing is left of them", func() bool { return w.b.Snapshot().Open == 0 })
 }
