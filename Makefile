@@ -43,13 +43,13 @@ RACED = $(filter-out $(shell $(GO) list $(PLAIN)),$(shell $(GO) list $(SLOW) ./.
 TEST  = -vet=off -timeout 40m -p 3
 
 # These run without it too, though their packages run with it. They count memory, which it
-# distorts, or open hundreds of damaged files, which takes ten times as long with it.
-UNRACED    = 'Allocate|^Test(Damage|InterruptedRepair|CostBeforeConnect)$$'
-UNRACED_IN = $(shell grep -rlE 'func Test(.*Allocate|(Damage|InterruptedRepair|CostBeforeConnect)\b)' internal | xargs -n 1 dirname | sort -u | sed 's|^|./|')
+# distorts, or work through thousands of files or rows on one goroutine, which takes ten times as long with it.
+UNRACED    = 'Allocate|InBulk|^Test(Damage|InterruptedRepair|CostBeforeConnect)$$'
+UNRACED_IN = $(shell grep -rlE 'func Test(.*Allocate|.*InBulk|(Damage|InterruptedRepair|CostBeforeConnect)\b)' internal | xargs -n 1 dirname | sort -u | sed 's|^|./|')
 
-# The race detector leaves out Go's cryptographic primitives and SQLite's translated C,
+# The race detector leaves out cryptographic primitives and the database drivers,
 # which it slows down several times over. It watches all of our own code.
-UNWATCHED = $(foreach p,crypto/internal/fips140/... modernc.org/sqlite/lib,'-gcflags=$(p)=-race=false')
+UNWATCHED = $(foreach p,crypto/internal/fips140/... golang.org/x/crypto/argon2 modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory github.com/jackc/pgx/...,'-gcflags=$(p)=-race=false -d=checkptr=0')
 
 # -race turns on cgo. The tag keeps Pebble on the zstd that we ship, instead of compiling one in C.
 TAGS = -tags pebblegozstd
@@ -68,15 +68,15 @@ test: ## install what the tests need, lint, then run all tests
 	@$(MAKE) --no-print-directory -j 2 build setup-test # compile while downloading
 	@scripts/check-format
 	@$(MAKE) --no-print-directory -j 2 test-program test-source
-	@$(MAKE) --no-print-directory test-packages
+	@$(MAKE) --no-print-directory -j 2 test-packages test-unraced
 
 # The tests of the whole program spend half their time waiting. The linters get that half.
-.PHONY: test-program test-source test-packages
+.PHONY: test-program test-source test-packages test-unraced
 test-program:
 	@echo "The whole program:"
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(PLAIN)
 
-test-source test-packages: export GOGC = 300
+build setup-test test-source test-packages test-unraced: export GOGC = 300
 test-source:
 	nice -n 19 scripts/golangci-lint run ./...
 	cd bench/consensus && nice -n 19 ../../scripts/golangci-lint run
@@ -87,9 +87,11 @@ test-packages:
 	@echo "The packages, with the race detector, on PostgreSQL:"
 	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) $(TAGS) -skip $(UNRACED) $(RACED)
 	@CGO_ENABLED=1 $(GO) test -race $(UNWATCHED) $(TEST) $(TAGS),pkcs11 -run Token $(WITH_TOKEN)
-	@echo "The packages that keep state, on SQLite, and the tests that the race detector skipped:"
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(ON_STORES) ./test/model # with -race, the model ran on one core
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -run $(UNRACED) $(UNRACED_IN)
+
+# The packages that keep state, on SQLite, and the tests that the race detector skips.
+test-unraced:
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 $(ON_STORES) ./test/model # with -race, the model ran on one core
+	@KEEPMQ_TEST_STORE=PostgreSQL $(GO) test $(TEST) -p 1 -run $(UNRACED) $(UNRACED_IN)
 
 .PHONY: packages
 packages: ## build deb, rpm, OCI image, Helm chart, SBOMs and checksums into dist/
@@ -115,7 +117,7 @@ soak: ## load the server with 10,000 clients while others attack it
 bench: build ## measure beside Mosquitto on this machine, and print ratios
 	@scripts/setup-bench
 	$(GO) run ./bench
-	$(GO) run ./bench -peers cluster,keepmq -rows fan-in-0.,fan-out-0.,pairs-0.,steady-fan-in,durable-200,lone
+	$(GO) run ./bench -peers cluster,keepmq -rows fan-in-0.,fan-out-0.,pairs-0.,steady-fan-in,hops,durable-200,lone
 
 .PHONY: clean
 clean: ## remove what was built; data folders stay

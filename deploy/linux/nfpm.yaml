@@ -9,7 +9,9 @@ license: Apache-2.0
 section: net
 depends: [systemd]
 recommends: [ca-certificates, tzdata]
-rpm: {buildhost: keepmq}
+# The default, level 9, takes several times as long and saves little.
+deb: {compression: "gzip:6"}
+rpm: {buildhost: keepmq, compression: "gzip:6"}
 scripts:
   postinstall: deploy/linux/postinstall
   preremove: deploy/linux/preremove

@@ -61,6 +61,20 @@ func open[I, O any](s *server, a huma.API, path, id, summary string, h handler[I
 type nothing struct{}
 
 func register[I, O any](s *server, a huma.API, method, path, id, summary string, status int, secured bool, h handler[I, O]) {
+	huma.Register(a, s.operation(method, path, id, summary, status, secured), func(ctx context.Context, in *I) (*O, error) {
+		ctx, cancel := context.WithTimeout(ctx, maxTime)
+		defer cancel()
+		out, err := h(ctx, actorOf(ctx), in)
+		if err != nil {
+			s.noteDenied(ctx, err)
+			return nil, s.problem(ctx, err)
+		}
+		return out, nil
+	})
+}
+
+// operation is apart from register, which is compiled once for each route.
+func (s *server) operation(method, path, id, summary string, status int, secured bool) huma.Operation {
 	op := huma.Operation{
 		OperationID: id, Method: method, Path: path, Summary: summary, DefaultStatus: status,
 		MaxBodyBytes: bodyLimit(path), BodyReadTimeout: maxTime, Tags: []string{tag(path)},
@@ -89,16 +103,7 @@ func register[I, O any](s *server, a huma.API, method, path, id, summary string,
 	default:
 		op.Security = []map[string][]string{} // said, and not forgotten
 	}
-	huma.Register(a, op, func(ctx context.Context, in *I) (*O, error) {
-		ctx, cancel := context.WithTimeout(ctx, maxTime)
-		defer cancel()
-		out, err := h(ctx, actorOf(ctx), in)
-		if err != nil {
-			s.noteDenied(ctx, err)
-			return nil, s.problem(ctx, err)
-		}
-		return out, nil
-	})
+	return op
 }
 
 // tag groups operations in the document by the resource they are about.

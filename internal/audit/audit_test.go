@@ -94,7 +94,7 @@ func checkpoint(t testing.TB, l *Log) string {
 	return c
 }
 
-func TestAppendAndVerify(t *testing.T) {
+func TestAppendAndVerifyInBulk(t *testing.T) {
 	l := newLog(t, 0)
 	saved := []string{checkpoint(t, l)}
 	for n := range 20 { // every shape of a small tree

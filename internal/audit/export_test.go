@@ -37,7 +37,7 @@ func joined(l []string) string {
 }
 
 // An organisation's export verifies by itself and shows nothing of others.
-func TestOrgExport(t *testing.T) {
+func TestOrgExportInBulk(t *testing.T) {
 	for _, n := range []int{0, 1, 2, 9, 2*verifyPage + 31} {
 		l := newLog(t, 0)
 		addVaried(t, l, n)
@@ -224,7 +224,7 @@ func swapField(t *testing.T, all []string, from, field string) string {
 }
 
 // A part proves what is in it, and says that it is a part.
-func TestPartialExport(t *testing.T) {
+func TestPartialExportInBulk(t *testing.T) {
 	l := newLog(t, 0)
 	addVaried(t, l, 60)
 	for _, s := range []Scope{{Org: "abc123"}, {All: true}} {

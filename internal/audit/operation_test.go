@@ -39,7 +39,7 @@ var operation = Scope{All: true, Operation: true}
 
 // Whoever operates the installation sees what concerns that, and can verify the
 // whole record without seeing more of it.
-func TestOperation(t *testing.T) {
+func TestOperationInBulk(t *testing.T) {
 	for _, n := range []int{0, 1, 3, 8, 2*verifyPage + 31} {
 		l := newLog(t, 0)
 		addOperated(t, l, n)

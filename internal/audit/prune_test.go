@@ -70,8 +70,8 @@ func verifyAll(t *testing.T, l *Log, removed int64, saved ...string) {
 	}
 }
 
-// TestPrune removes more and more, and all that was signed before stays good.
-func TestPrune(t *testing.T) {
+// TestPruneInBulk removes more and more, and all that was signed before stays good.
+func TestPruneInBulk(t *testing.T) {
 	l := newLog(t, 0)
 	saved := []string{checkpoint(t, l)}
 	const n = 3*prunePage + 77

@@ -89,8 +89,8 @@ func everyFilter() (all []Filter) {
 	return all
 }
 
-// TestSearch compares with looking at every record.
-func TestSearch(t *testing.T) {
+// TestSearchInBulk compares with looking at every record.
+func TestSearchInBulk(t *testing.T) {
 	l := newLog(t, 0)
 	addVaried(t, l, 120)
 	everything := map[Scope][]Record{}

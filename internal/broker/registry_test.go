@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"log/slog"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/registry"
-	"github.com/keepmq/keepmq/internal/store/sqlite"
+	"github.com/keepmq/keepmq/internal/store/dbtest"
 )
 
 // A site is a broker with the real Verifier behind it: an organisation with the
@@ -48,9 +47,7 @@ func newSite(t *testing.T) *site {
 		}
 	}
 	dir := t.TempDir()
-	db, err := sqlite.Open(ctx, filepath.Join(dir, "state.db"))
-	must(err)
-	t.Cleanup(func() { must(db.Close()) })
+	db := dbtest.OpenSQLite(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
 	must(err)
 	authority, err := ca.Open(ctx, db, ring)

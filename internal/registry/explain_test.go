@@ -114,7 +114,7 @@ func TestExplainIsForWhoMay(t *testing.T) {
 }
 
 // All who may receive a topic are listed, on however many pages, and nobody else.
-func TestReaders(t *testing.T) {
+func TestReadersInBulk(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	org := w.newOrg(t, ProfilePlain)

@@ -107,7 +107,7 @@ func TestRegister(t *testing.T) {
 }
 
 // A gateway cannot fill the organisation with devices.
-func TestRegisterIsBounded(t *testing.T) {
+func TestRegisterIsBoundedInBulk(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	org, _ := w.simple(t)

@@ -13,7 +13,6 @@ import (
 	"github.com/keepmq/keepmq/internal/rpc"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/store/dbtest"
-	"github.com/keepmq/keepmq/internal/store/sqlite"
 )
 
 func (s side) place() ca.Place { return ca.Place{DB: s.db, Ring: s.ring} }
@@ -21,11 +20,7 @@ func (s side) place() ca.Place { return ca.Place{DB: s.db, Ring: s.ring} }
 func newPlace(t *testing.T) side {
 	t.Helper()
 	dir := t.TempDir()
-	db, err := sqlite.Open(t.Context(), dir+"/keepmq.db")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = db.Close() })
+	db := dbtest.OpenSQLite(t, dir)
 	return newSide(t, dir, db)
 }
 

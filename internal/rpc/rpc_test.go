@@ -27,7 +27,6 @@ import (
 	"github.com/keepmq/keepmq/internal/secret"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/store/dbtest"
-	"github.com/keepmq/keepmq/internal/store/sqlite"
 )
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
@@ -68,11 +67,7 @@ type authority struct {
 func newAuthority(t *testing.T) *authority {
 	t.Helper()
 	dir := t.TempDir()
-	db, err := sqlite.Open(t.Context(), dir+"/keepmq.db") // always: its one writer numbers the changes
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = db.Close() })
+	db := dbtest.OpenSQLite(t, dir) // always: its one writer numbers the changes
 	a := &authority{side: newSide(t, dir, db)}
 	a.serve(t, "127.0.0.1:0")
 	return a

@@ -30,6 +30,8 @@ func TestScannerIsContent(t *testing.T) {
 	s := start(t)
 	out := filepath.Join(t.TempDir(), "found.json")
 	scan := exec.Command("testssl", "--quiet", "--color", "0", "--warnings", "off", "--ip", "127.0.0.1", "--add-ca", s.CAFile,
+		// All of the default scan except the list of browsers that could connect, which has no findings.
+		"--protocols", "--standard", "--pfs", "--server-defaults", "--server-preference", "--headers", "--vulnerable", "--each-cipher",
 		"--jsonfile", out, fmt.Sprintf("localhost:%d", s.MQTTPort))
 	said, _ := scan.CombinedOutput() // it ends with how much it found
 	b, err := os.ReadFile(out)

@@ -26,7 +26,7 @@ type kind struct {
 }
 
 var (
-	kinds   = []kind{{"SQLite", openSQLite}, {"PostgreSQL", openPostgres}}
+	kinds   = []kind{{"SQLite", OpenSQLite}, {"PostgreSQL", openPostgres}}
 	present = kinds[0]
 )
 
@@ -158,7 +158,8 @@ var migrated = sync.OnceValues(func() (map[string][]byte, error) {
 	return files, err
 })
 
-func openSQLite(t testing.TB, dir string) store.DB {
+// OpenSQLite is Open for a test that always needs SQLite.
+func OpenSQLite(t testing.TB, dir string) store.DB {
 	t.Helper()
 	path := filepath.Join(dir, "keepmq.db")
 	if _, err := os.Stat(path); err != nil {

@@ -2,7 +2,6 @@ package sqlite
 
 import (
 	"errors"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -29,7 +28,7 @@ func newPair(t *testing.T) *pair {
 		t.Cleanup(func() { db.Close() })
 		return db
 	}
-	path := filepath.Join(t.TempDir(), "db")
+	path := olderFile(t)
 	old := check(OpenAt(t.Context(), path, Version()-1))
 	if err := errors.Join(old.CopyTo(path+"1"), old.CopyTo(path+"2")); err != nil {
 		t.Fatal(err)
