@@ -48,7 +48,7 @@ var rules = []About{
 		"Make the revocation list or OCSP responder reachable. Without it, the CA's devices cannot connect."},
 	{"webhook.gone", "A webhook was disabled", Medium,
 		"Its receiver says that the address is gone. Correct the address and enable the webhook, or delete it."},
-	{"webhook.failed", "A webhook does not take alerts", Medium,
+	{"webhook.failed", "A webhook rejects alerts", Medium,
 		"Check the receiver, then resend the failed deliveries from the webhook's page."},
 	{"incident.reminder", "An incident is waiting for an update", Low, "Its lead should send an update or close it, on the page Incidents."},
 	{"alarm.low", "Alarm", Low, "Check the device, and acknowledge the alarm on the page Alarms."},

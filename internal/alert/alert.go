@@ -209,7 +209,7 @@ func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, now time.T
 		return fmt.Errorf("count deliveries: %w", err)
 	}
 	if lately >= maxPerHour {
-		s.Log.Warn("an organisation has more alerts than are sent; they are kept", "org", a.Org)
+		s.Log.Warn("an organisation raises alerts too fast; they are stored but not all sent", "org", a.Org)
 		return nil
 	}
 	body, err := json.Marshal(payload{"alert.opened", now, data{a.Org, a.ID, a.Rule, a.Subject, a.Summary}})

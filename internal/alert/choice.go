@@ -119,7 +119,7 @@ func (s *Service) unsubscribe(org auth.OrgID, person string) string {
 // end of the link in such an e-mail.
 func (s *Service) Unsubscribe(ctx context.Context, org auth.OrgID, person, proof, address string) error {
 	if !hmac.Equal([]byte(proof), []byte(s.unsubscribe(org, person))) {
-		return errs.E(errs.Denied, "the link is not whole; copy all of it, or choose on the page Your account")
+		return errs.E(errs.Denied, "the link is incomplete; copy all of it, or change the setting under Your account")
 	}
 	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM alert_choice WHERE org = $1 AND person = $2`, org, person)

@@ -125,7 +125,7 @@ func (s *Service) Run(ctx context.Context) {
 			s.Log.Error("alerts cannot be sent", "err", err)
 		}
 		if looked, err := s.digests(ctx); err != nil && ctx.Err() == nil {
-			s.Log.Error("daily e-mails cannot be made", "err", err)
+			s.Log.Error("cannot create the daily e-mails", "err", err)
 		} else if looked > 0 {
 			continue
 		}

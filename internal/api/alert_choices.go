@@ -10,7 +10,7 @@ import (
 // AlertChoice is which alerts of an organisation the caller is told of by e-mail.
 type AlertChoice struct {
 	Severity string `json:"severity" enum:"low,medium,high" doc:"The least."`
-	Often    string `json:"often" enum:"never,now,daily" doc:"Of each at once, or of those of a day together."`
+	Often    string `json:"often" enum:"never,now,daily" doc:"One e-mail per alert, or a daily digest."`
 }
 
 // OrgAlertChoice is an AlertChoice with whose alerts it is about.

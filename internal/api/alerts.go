@@ -14,10 +14,10 @@ type Alert struct {
 	Rule      string     `json:"rule" doc:"What was noticed."`
 	Subject   string     `json:"subject" doc:"Whom or what it is about."`
 	Summary   string     `json:"summary"`
-	Severity  string     `json:"severity" enum:"low,medium,high" doc:"How much alerts of this rule matter."`
+	Severity  string     `json:"severity" enum:"low,medium,high" doc:"The severity of this rule's alerts."`
 	Advice    string     `json:"advice,omitempty" doc:"What to do about it."`
 	State     string     `json:"state" enum:"open,acknowledged,resolved"`
-	Count     int64      `json:"count" doc:"How often it was seen since first."`
+	Count     int64      `json:"count" doc:"How many times it has occurred."`
 	First     time.Time  `json:"first"`
 	Last      time.Time  `json:"last"`
 	Changed   *time.Time `json:"changed,omitempty" doc:"When somebody changed its state."`
@@ -96,11 +96,11 @@ type Webhook struct {
 	ID       string    `json:"id"`
 	Name     string    `json:"name"`
 	URL      string    `json:"url"`
-	Severity string    `json:"severity" enum:"low,medium,high" doc:"Alerts that matter less are not sent."`
+	Severity string    `json:"severity" enum:"low,medium,high" doc:"Less severe alerts are not sent."`
 	Events   string    `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
 	Disabled bool      `json:"disabled"`
 	Created  time.Time `json:"created"`
-	Secret   string    `json:"secret,omitempty" doc:"With what messages are signed (Standard Webhooks). Only in the answer to its creation or replacement."`
+	Secret   string    `json:"secret,omitempty" doc:"The signing secret (Standard Webhooks). Returned only when it is created or replaced."`
 }
 
 func webhookOf(h alert.Webhook) Webhook {
@@ -121,7 +121,7 @@ func (s *server) createWebhook(ctx context.Context, actor registry.Actor, in *st
 		Name string `json:"name" minLength:"1" maxLength:"100"`
 		URL  string `json:"url" minLength:"1" maxLength:"1000" doc:"https:// only, on the public internet."`
 
-		Severity string `json:"severity,omitempty" enum:"low,medium,high" default:"low" doc:"Send only alerts that matter as much, or more."`
+		Severity string `json:"severity,omitempty" enum:"low,medium,high" default:"low" doc:"Send only alerts of at least this severity."`
 		Events   string `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
 	}
 }) (*body[Webhook], error) {
@@ -201,8 +201,8 @@ type InDelivery struct {
 // Sent is a delivery with what was sent, and each attempt.
 type Sent struct {
 	Delivery
-	Body string    `json:"body" doc:"JSON, to the letter as it is signed and sent."`
-	Log  []Attempt `json:"log" doc:"What became of each attempt, the latest first."`
+	Body string    `json:"body" doc:"The exact JSON that is signed and sent."`
+	Log  []Attempt `json:"log" doc:"The result of each attempt, latest first."`
 }
 
 // Attempt is one time that something was sent to a webhook.

@@ -16,14 +16,14 @@ type App struct {
 	Disabled bool      `json:"disabled"`
 	Created  time.Time `json:"created"`
 	AppRights
-	Maker string `json:"maker,omitempty" doc:"The person or API key that stands behind it: it never may do more than that one. Absent: KeepMQ itself."`
+	Maker string `json:"maker,omitempty" doc:"The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself."`
 }
 
 // AppRights are what an API key may do.
 type AppRights struct {
-	Role        string   `json:"role" minLength:"1" maxLength:"36" doc:"What it may do at most: a role of the organisation."`
-	Permissions []string `json:"permissions,omitempty" maxItems:"64" doc:"No more than these of the role; absent: all of it."`
-	Limited     bool     `json:"limited,omitempty" doc:"With the devices of groups only."`
+	Role        string   `json:"role" minLength:"1" maxLength:"36" doc:"The role that limits what it may do."`
+	Permissions []string `json:"permissions,omitempty" maxItems:"64" doc:"A subset of the role's permissions; absent: all of them."`
+	Limited     bool     `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
 	Groups      []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups. Not in lists."`
 }
 
@@ -66,13 +66,13 @@ func (s *server) listApps(ctx context.Context, actor registry.Actor, in *struct 
 // NewApp is what an API key is created from.
 type NewApp struct {
 	Name        string   `json:"name,omitempty" maxLength:"200" doc:"What the key is for."`
-	Role        string   `json:"role,omitempty" maxLength:"36" doc:"What it may do at most: a role of the organisation. Absent: that of its service account, or else PD_STANDARD_APP. Nobody gives more rights than they have."`
-	Permissions []string `json:"permissions,omitempty" maxItems:"64" doc:"No more than these of the role; absent: all of it."`
-	Limited     bool     `json:"limited,omitempty" doc:"With the devices of groups only."`
+	Role        string   `json:"role,omitempty" maxLength:"36" doc:"The role that limits what it may do. Default: its service account's role, or else PD_STANDARD_APP. You cannot grant rights that you lack."`
+	Permissions []string `json:"permissions,omitempty" maxItems:"64" doc:"A subset of the role's permissions; absent: all of them."`
+	Limited     bool     `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
 	Groups      []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups."`
 
-	Service string     `json:"service,omitempty" maxLength:"36" doc:"The service account that stands behind it, instead of the caller."`
-	Expires *time.Time `json:"expires,omitempty" doc:"When its token ends; absent: never."`
+	Service string     `json:"service,omitempty" maxLength:"36" doc:"The service account that owns it, instead of the caller."`
+	Expires *time.Time `json:"expires,omitempty" doc:"When its token expires; absent: never."`
 }
 
 func (x NewApp) of(org auth.OrgID) registry.Application {
@@ -111,7 +111,7 @@ func (s *server) getApp(ctx context.Context, actor registry.Actor, in *InApp) (*
 // AppChange is what to change of an API key; what is left out stays.
 type AppChange struct {
 	Disabled *bool      `json:"disabled,omitempty" doc:"Disabled: connections are closed at once and new ones refused, also those of API keys that were made with it."`
-	Rights   *AppRights `json:"rights,omitempty" doc:"What it may do, instead of the present rights. The caller stands behind it then."`
+	Rights   *AppRights `json:"rights,omitempty" doc:"Replaces its rights. The caller becomes its owner."`
 }
 
 func (s *server) updateApp(ctx context.Context, actor registry.Actor, in *struct {

@@ -35,9 +35,9 @@ func auditEvent(r audit.Record) AuditEvent {
 
 // InAudit is what audit events are chosen by.
 type InAudit struct {
-	Org     string    `query:"org" pattern:"^[a-z0-9]{6}$" patternDescription:"an organisation id" doc:"Only this organisation. An administrator of the installation who names none gets what concerns that; of an organisation that is not theirs, what administrators did to it."`
+	Org     string    `query:"org" pattern:"^[a-z0-9]{6}$" patternDescription:"an organisation id" doc:"Only this organisation. Without it, an administrator gets the installation's entries. For an organisation they do not belong to, they get what administrators did to it."`
 	Actor   string    `query:"actor" maxLength:"512" doc:"Who did it, as kind:org:id."`
-	Action  string    `query:"action" maxLength:"512" doc:"A whole action such as device.create, or all of a kind with a dot at the end: device."`
+	Action  string    `query:"action" maxLength:"512" doc:"An action such as device.create, or a prefix that ends with a dot: device."`
 	Target  string    `query:"target" maxLength:"512" doc:"What it was done to."`
 	Address string    `query:"address" maxLength:"512" doc:"Where the request came from."`
 	Request string    `query:"request" maxLength:"512" doc:"The X-Request-Id of the request."`
@@ -70,12 +70,12 @@ type AuditCheckpoint struct {
 	Checkpoint  string `json:"checkpoint" doc:"A C2SP checkpoint: keep it elsewhere, to prove later that nothing before it was changed."`
 	VerifierKey string `json:"verifier_key" doc:"The public key of the checkpoints: keep it elsewhere, too."`
 
-	Verified  *time.Time `json:"verified,omitempty" doc:"When the server last verified the whole record by itself, as it does every day; absent: not since its start."`
-	Unchanged bool       `json:"unchanged" doc:"What it found then: every entry is as it was written, and none is missing."`
+	Verified  *time.Time `json:"verified,omitempty" doc:"When the server last ran its daily check of the audit log; absent: not since it started."`
+	Unchanged bool       `json:"unchanged" doc:"That check found no changed or missing entry."`
 }
 
 func (s *server) checkpoint(ctx context.Context, actor registry.Actor, in *struct {
-	Org string `query:"org" pattern:"^[a-z0-9]{6}$" patternDescription:"an organisation id" doc:"Asked for by somebody of this organisation. It is the same checkpoint for everybody."`
+	Org string `query:"org" pattern:"^[a-z0-9]{6}$" patternDescription:"an organisation id" doc:"The caller's organisation. The checkpoint is the same for all."`
 }) (*body[AuditCheckpoint], error) {
 	if _, err := s.registry.MayReadAudit(ctx, actor, auth.OrgID(in.Org)); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (s *server) checkpoint(ctx context.Context, actor registry.Actor, in *struc
 // verifier notices.
 func (s *server) exportAudit(ctx context.Context, actor registry.Actor, in *struct {
 	InAudit
-	Format string  `query:"format" enum:"jsonl,csv" default:"jsonl" doc:"Lines of JSON, or CSV that is safe to be opened in a spreadsheet; both can be verified."`
+	Format string  `query:"format" enum:"jsonl,csv" default:"jsonl" doc:"JSON Lines, or CSV that is safe to open in a spreadsheet. Both can be verified."`
 	Sizes  []int64 `query:"checkpoint_size,explode" maxItems:"20" doc:"Prove that the export extends a saved checkpoint of this size. Only an export that leaves out records needs it."`
 }) (*huma.StreamResponse, error) {
 	scope, err := s.registry.MayReadAudit(ctx, actor, auth.OrgID(in.Org))

@@ -8,14 +8,14 @@ import (
 
 // AuditRetention says for how long the texts of audit records are kept.
 type AuditRetention struct {
-	Days    int  `json:"days" doc:"What holds: for how many days; 0: for ever. The hashes of records stay for ever, so that the rest can be verified as before."`
+	Days    int  `json:"days" doc:"The retention in effect, in days; 0: forever. Hashes are always kept, so the remaining entries can be verified."`
 	Set     *int `json:"set" doc:"What is set here; null: nothing."`
 	Default int  `json:"default" doc:"What is configured for this server."`
 }
 
 // AuditRetentionChange changes it.
 type AuditRetentionChange struct {
-	Days *int `json:"days" nullable:"true" required:"true" doc:"30 to 36500; 0: for ever; null: as it is configured for this server. Texts that are older go within the hour, and do not come back."`
+	Days *int `json:"days" nullable:"true" required:"true" doc:"30 to 36500; 0: forever; null: the server's default. Older entries are permanently removed within an hour."`
 }
 
 func (s *server) auditRetention(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[AuditRetention], error) {

@@ -17,16 +17,16 @@ type Authority struct {
 	ID          string     `json:"id"`
 	Name        string     `json:"name"`
 	Subject     string     `json:"subject"`
-	KeyID       string     `json:"key_id" doc:"Its key identifier, as a lock of an authority names it."`
+	KeyID       string     `json:"key_id" doc:"Its key identifier, which you use to lock it."`
 	Certificate string     `json:"certificate" doc:"PEM."`
 	Expires     time.Time  `json:"expires"`
-	Code        string     `json:"code,omitempty" doc:"Until it is proved: sign a certificate with this as common name, and send it."`
+	Code        string     `json:"code,omitempty" doc:"To prove ownership, sign a certificate with this common name and upload it."`
 	Proved      *time.Time `json:"proved,omitempty"`
 	Active      bool       `json:"active"`
 	Unchecked   bool       `json:"unchecked"`
 	Types       []string   `json:"types"`
 	Most        int64      `json:"most"`
-	Made        int64      `json:"made" doc:"How many devices it has made known."`
+	Made        int64      `json:"made" doc:"How many devices it has registered."`
 	Created     time.Time  `json:"created"`
 }
 
@@ -69,11 +69,11 @@ func (s *server) listAuthorities(ctx context.Context, actor registry.Actor, in *
 func (s *server) createAuthority(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
 	Body struct {
-		Certificate string   `json:"certificate" minLength:"1" maxLength:"24000" doc:"Of the authority that signs devices itself: PEM, or DER in base64."`
+		Certificate string   `json:"certificate" minLength:"1" maxLength:"24000" doc:"The certificate of the authority that directly signs the devices: PEM, or DER in base64."`
 		Name        string   `json:"name,omitempty" maxLength:"100"`
-		Unchecked   bool     `json:"unchecked,omitempty" doc:"Let devices in while neither its revocation list nor its OCSP responder can be had."`
-		Types       []string `json:"types,omitempty" maxItems:"1000" doc:"Device types of which it makes devices known when they connect."`
-		Most        int64    `json:"most,omitempty" minimum:"0" maximum:"1000000" doc:"How many devices it may make known."`
+		Unchecked   bool     `json:"unchecked,omitempty" doc:"Accept devices while both its revocation list and its OCSP responder are unreachable."`
+		Types       []string `json:"types,omitempty" maxItems:"1000" doc:"Device types whose devices it registers when they first connect."`
+		Most        int64    `json:"most,omitempty" minimum:"0" maximum:"1000000" doc:"How many devices it may register."`
 	}
 }) (*created[Authority], error) {
 	cert, err := ca.ParseOutside(certificateFile(in.Body.Certificate))

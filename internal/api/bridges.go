@@ -15,19 +15,19 @@ type BridgeRoute struct {
 	Direction string `json:"direction" enum:"in,out,both" doc:"in: from the other broker to this organisation."`
 	Filter    string `json:"filter" minLength:"1" maxLength:"768" doc:"A topic filter, without the prefixes."`
 	QoS       int    `json:"qos" minimum:"0" maximum:"2" default:"1" doc:"At most. 1: nothing is lost; 2: nothing is doubled either."`
-	Local     string `json:"local,omitempty" maxLength:"768" doc:"What the topics begin with here."`
-	Remote    string `json:"remote,omitempty" maxLength:"768" doc:"What the same topics begin with there."`
+	Local     string `json:"local,omitempty" maxLength:"768" doc:"The local topic prefix."`
+	Remote    string `json:"remote,omitempty" maxLength:"768" doc:"The remote topic prefix."`
 }
 
 // BridgeSettings are what a bridge is made from.
 type BridgeSettings struct {
 	Name        string        `json:"name" minLength:"1" maxLength:"28" pattern:"^[A-Za-z0-9._-]+$" patternDescription:"letters, digits, dot, underscore and hyphen"`
-	Address     string        `json:"address" minLength:"3" maxLength:"260" doc:"host:port of the other broker, where it speaks TLS."`
-	Client      string        `json:"client,omitempty" maxLength:"1000" doc:"The client identifier there; one is made if it is absent."`
+	Address     string        `json:"address" minLength:"3" maxLength:"260" doc:"host:port of the other broker's TLS listener."`
+	Client      string        `json:"client,omitempty" maxLength:"1000" doc:"The client identifier at the other broker; generated if absent."`
 	Username    string        `json:"username,omitempty" maxLength:"1000" doc:"The user name there."`
-	Authority   string        `json:"authority,omitempty" maxLength:"16000" doc:"Certificates (PEM) that the other broker's is checked with; the system's if absent."`
+	Authority   string        `json:"authority,omitempty" maxLength:"16000" doc:"CA certificates (PEM) for verifying the other broker; default: the system's."`
 	Certificate string        `json:"certificate,omitempty" maxLength:"16000" doc:"A client certificate (PEM) for the other broker."`
-	KeepAlive   int           `json:"keep_alive,omitempty" minimum:"5" maximum:"3600" doc:"Seconds without a message, after which it asks whether the other broker is there; 60 if absent."`
+	KeepAlive   int           `json:"keep_alive,omitempty" minimum:"5" maximum:"3600" doc:"The keep-alive interval in seconds; default: 60."`
 	Routes      []BridgeRoute `json:"routes" minItems:"1" maxItems:"50" doc:"The first that matches a message decides."`
 }
 
@@ -41,7 +41,7 @@ type NewBridge struct {
 // Bridge passes messages on between the organisation and another broker.
 type Bridge struct {
 	BridgeSettings
-	Key      string      `json:"key" doc:"The API key as which it acts here."`
+	Key      string      `json:"key" doc:"The API key that the bridge uses locally."`
 	Disabled bool        `json:"disabled"`
 	Created  time.Time   `json:"created"`
 	State    BridgeState `json:"state"`
@@ -54,9 +54,9 @@ type BridgeState struct {
 	Error   string     `json:"error,omitempty" doc:"The last one."`
 	Failed  *time.Time `json:"failed,omitempty" doc:"When that was."`
 	In      uint64     `json:"in" doc:"Messages that came in."`
-	Out     uint64     `json:"out" doc:"Messages that the other broker took."`
-	Lost    uint64     `json:"lost" doc:"Messages that one side refuses for good."`
-	Refusal string     `json:"refusal,omitempty" doc:"Why, of the last one."`
+	Out     uint64     `json:"out" doc:"Messages that the other broker accepted."`
+	Lost    uint64     `json:"lost" doc:"Messages that either side permanently rejected."`
+	Refusal string     `json:"refusal,omitempty" doc:"Why the last one was rejected."`
 }
 
 func (s *server) bridge(b registry.Bridge) Bridge {

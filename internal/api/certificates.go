@@ -15,8 +15,8 @@ type DeviceCertificate struct {
 	Issued     time.Time  `json:"issued"`
 	Expires    time.Time  `json:"expires"`
 	Generation int64      `json:"generation" doc:"Counts the renewals since the device enrolled, from 1."`
-	Key        string     `json:"key,omitempty" doc:"The SHA-256 of its public key, in hexadecimal; a lock can be of it."`
-	Used       *time.Time `json:"used,omitempty" doc:"When the device first came with it."`
+	Key        string     `json:"key,omitempty" doc:"The SHA-256 of its public key, in hexadecimal, which you use to lock the key."`
+	Used       *time.Time `json:"used,omitempty" doc:"When the device first presented it."`
 }
 
 func deviceCertificate(c registry.Certificate) DeviceCertificate {
@@ -53,7 +53,7 @@ type EndingCertificate struct {
 func (s *server) listEnding(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
 	InPage
-	Within int64 `query:"expires_within" minimum:"0" maximum:"7776000" default:"7776000" doc:"Only those that end within so many seconds."`
+	Within int64 `query:"expires_within" minimum:"0" maximum:"7776000" default:"7776000" doc:"Only those that expire within this many seconds."`
 	Late   bool  `query:"late" doc:"Only those that should have been renewed by now."`
 }) (*body[list[EndingCertificate]], error) {
 	all, next, err := s.registry.EndingCertificates(ctx, actor, in.org(), registry.EndingFilter{Within: time.Duration(in.Within) * time.Second, Late: in.Late}, in.page())
@@ -70,9 +70,9 @@ func (s *server) listEnding(ctx context.Context, actor registry.Actor, in *struc
 type CertificateStanding struct {
 	Type  string `json:"type"`
 	Hours int    `json:"certificate_hours" doc:"The lifetime of their certificates."`
-	Good  int64  `json:"good" doc:"Devices that have a good one."`
-	Late  int64  `json:"late" doc:"Of them: those that should have renewed it by now."`
-	Ended int64  `json:"ended" doc:"Devices whose last one has ended."`
+	Good  int64  `json:"good" doc:"Devices with a valid certificate."`
+	Late  int64  `json:"late" doc:"Those of them that are overdue for renewal."`
+	Ended int64  `json:"ended" doc:"Devices whose latest certificate has expired."`
 }
 
 func (s *server) certificateStandings(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[CertificateStanding]], error) {
@@ -90,9 +90,9 @@ func (s *server) certificateStandings(ctx context.Context, actor registry.Actor,
 
 // Renewals are how all devices stand, and how renewing goes.
 type Renewals struct {
-	Good    int64 `json:"good" doc:"Devices that have a good certificate. They are counted once a minute."`
-	Late    int64 `json:"late" doc:"Of them: those that should have renewed it by now."`
-	Ended   int64 `json:"ended" doc:"Devices whose last one has ended."`
+	Good    int64 `json:"good" doc:"Devices with a valid certificate, counted once a minute."`
+	Late    int64 `json:"late" doc:"Those of them that are overdue for renewal."`
+	Ended   int64 `json:"ended" doc:"Devices whose latest certificate has expired."`
 	Renewed int64 `json:"renewed" doc:"Renewals since the start of the server."`
 	Refused int64 `json:"refused" doc:"Those that were refused or failed."`
 }
@@ -111,8 +111,8 @@ func (s *server) getRenewals(ctx context.Context, actor registry.Actor, _ *struc
 // Recovery says whether devices that were away for long renew a certificate that has
 // ended.
 type Recovery struct {
-	Days  int `json:"days" minimum:"0" maximum:"28" doc:"For how many days after its end; 0: none does."`
-	Times int `json:"times" minimum:"0" maximum:"100" doc:"How often one device may, until it is given an enrolment token."`
+	Days  int `json:"days" minimum:"0" maximum:"28" doc:"How many days after expiry a certificate can be renewed; 0: not at all."`
+	Times int `json:"times" minimum:"0" maximum:"100" doc:"How many times a device may do so before it needs an enrolment token."`
 }
 
 func (s *server) getRecovery(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Recovery], error) {

@@ -9,7 +9,7 @@ import (
 
 // RefusedConnects says how many connects of a device type were refused.
 type RefusedConnects struct {
-	Type    string `json:"type" doc:"Empty: of applications, users and people."`
+	Type    string `json:"type" doc:"Empty for applications, users and people."`
 	Policy  int64  `json:"policy" doc:"By the connection policy."`
 	Network int64  `json:"network" doc:"By the network rules."`
 }
@@ -25,8 +25,8 @@ type ComplianceReport struct {
 
 func (s *server) refusedConnects(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
-	From  time.Time `query:"from" doc:"Not earlier than the hour of this; 7 days ago unless given. 90 days are kept."`
-	Until time.Time `query:"until" doc:"Not later than the hour of this; now unless given."`
+	From  time.Time `query:"from" doc:"The first hour to include; default: 7 days ago. 90 days are kept."`
+	Until time.Time `query:"until" doc:"The last hour to include; default: now."`
 }) (*body[ComplianceReport], error) {
 	r := ComplianceReport{From: in.From, Until: in.Until, Items: []RefusedConnects{}}
 	if r.Until.IsZero() {

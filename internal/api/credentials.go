@@ -11,9 +11,9 @@ import (
 
 // Rotation is how a token is replaced.
 type Rotation struct {
-	Overlap int64      `json:"overlap_seconds,omitempty" minimum:"0" maximum:"2592000" doc:"For how long the old one stays good; 0 or absent: it ends at once, and connections made with it."`
-	Expires *time.Time `json:"expires,omitempty" doc:"When the new one ends. Absent: it lives for as long as the old one was to."`
-	Forever bool       `json:"forever,omitempty" doc:"The new one has no end, whatever the old one had."`
+	Overlap int64      `json:"overlap_seconds,omitempty" minimum:"0" maximum:"2592000" doc:"How long the old one stays valid. 0 or absent: it expires at once, and its connections close."`
+	Expires *time.Time `json:"expires,omitempty" doc:"When the new one expires. Absent: it gets the old one's lifetime."`
+	Forever bool       `json:"forever,omitempty" doc:"The new one never expires."`
 }
 
 func (x *Rotation) of() registry.Rotation {
@@ -29,7 +29,7 @@ func (x *Rotation) of() registry.Rotation {
 
 // TokenEnd is when a token ends.
 type TokenEnd struct {
-	Expires *time.Time `json:"expires" doc:"When it ends, and connections made with it; null: never."`
+	Expires *time.Time `json:"expires" doc:"When it expires and its connections close; null: never."`
 }
 
 func (x TokenEnd) time() time.Time {
@@ -107,14 +107,14 @@ func tokenUse(u registry.Used) *TokenUse {
 // Credential is what may be known of somebody's tokens.
 type Credential struct {
 	Kind       string     `json:"kind" enum:"device,gateway,application,user"`
-	Holder     string     `json:"holder" doc:"Of a device or gateway as type:id, else the API key or the name of the user."`
-	Name       string     `json:"name,omitempty" doc:"Of an API key, for people."`
+	Holder     string     `json:"holder" doc:"type:id for a device or gateway; otherwise the API key or the user name."`
+	Name       string     `json:"name,omitempty" doc:"An API key's display name."`
 	Disabled   bool       `json:"disabled"`
 	Version    int        `json:"version" doc:"Counts the tokens it was given."`
-	Made       time.Time  `json:"made" doc:"When the present token was made."`
+	Made       time.Time  `json:"made" doc:"When the current token was created."`
 	AgeSeconds int64      `json:"age_seconds"`
-	Expires    *time.Time `json:"expires,omitempty" doc:"When the present token ends; absent: never."`
-	LastUse    *TokenUse  `json:"last_use,omitempty" doc:"Of the present token; absent: never."`
+	Expires    *time.Time `json:"expires,omitempty" doc:"When the current token expires; absent: never."`
+	LastUse    *TokenUse  `json:"last_use,omitempty" doc:"When the current token was last used; absent: never."`
 	Before     *time.Time `json:"before_until,omitempty" doc:"When the previous token expires; absent: there is none."`
 	LastBefore *TokenUse  `json:"before_last_use,omitempty" doc:"Of the token before."`
 	LastOther  *TokenUse  `json:"other_last_use,omitempty" doc:"With a certificate or an access token instead."`
@@ -138,9 +138,9 @@ func (s *server) listCredentials(ctx context.Context, actor registry.Actor, in *
 	InOrg
 	InPage
 	Kind   string `query:"kind" enum:"device,gateway,application,user" doc:"Only of this kind; device: gateways, too."`
-	Older  int64  `query:"older_than_seconds" minimum:"0" maximum:"3155760000" doc:"Only tokens that were made so long ago, or longer."`
-	Unused int64  `query:"unused_seconds" minimum:"0" maximum:"3155760000" doc:"Only those that were not used for so long."`
-	Ending int64  `query:"expires_within_seconds" minimum:"0" maximum:"3155760000" doc:"Only those that end within so long, or have ended."`
+	Older  int64  `query:"older_than_seconds" minimum:"0" maximum:"3155760000" doc:"Only tokens that are at least this old."`
+	Unused int64  `query:"unused_seconds" minimum:"0" maximum:"3155760000" doc:"Only those unused for this long."`
+	Ending int64  `query:"expires_within_seconds" minimum:"0" maximum:"3155760000" doc:"Only those that expire within this time, or have expired."`
 	Never  bool   `query:"never_used" doc:"Only those that were never used."`
 	Two    bool   `query:"two" doc:"Only where the previous token is still valid."`
 }) (*body[list[Credential]], error) {

@@ -21,9 +21,9 @@ type DeviceFilter struct {
 // NewDeviceJob is one thing to do with many devices: those named, or all that a filter finds.
 type NewDeviceJob struct {
 	Action  string        `json:"action" enum:"disable,enable,lock,delete,group,restart" doc:"Lock needs a reason, group a group."`
-	Group   string        `json:"group,omitempty" maxLength:"36" doc:"The resource group that they are put into."`
+	Group   string        `json:"group,omitempty" maxLength:"36" doc:"The resource group to add them to."`
 	Reason  string        `json:"reason,omitempty" maxLength:"200" doc:"Why they are locked out; they are told."`
-	Until   *time.Time    `json:"until,omitempty" doc:"When they are let in again; absent: when somebody does that."`
+	Until   *time.Time    `json:"until,omitempty" doc:"When the lock expires; absent: never."`
 	Devices []DeviceName  `json:"devices,omitempty" maxItems:"1000" doc:"The devices; absent: all that the filter finds."`
 	Filter  *DeviceFilter `json:"filter,omitempty" doc:"Which devices; an empty one finds all."`
 }
@@ -34,12 +34,12 @@ type DeviceJob struct {
 	Action   string          `json:"action"`
 	State    string          `json:"state" enum:"running,done,cancelled,stopped"`
 	Problem  string          `json:"problem,omitempty" doc:"Why it was stopped."`
-	Maker    string          `json:"maker" doc:"Who began it, as kind:org:id."`
+	Maker    string          `json:"maker" doc:"Who started it, as kind:org:id."`
 	Created  time.Time       `json:"created"`
 	Ended    *time.Time      `json:"ended,omitempty"`
 	Total    int64           `json:"total,omitempty" doc:"How many devices there were when it began; absent: that is not known."`
-	Done     int64           `json:"done" doc:"With how many it is done."`
-	Failed   int64           `json:"failed" doc:"With how many it could not be."`
+	Done     int64           `json:"done" doc:"How many devices succeeded."`
+	Failed   int64           `json:"failed" doc:"How many devices failed."`
 	Failures []DeviceFailure `json:"failures,omitempty" doc:"The first 1000 of them; only where one job is shown."`
 }
 

@@ -23,7 +23,7 @@ type Device struct {
 	Created time.Time `json:"created"`
 
 	Info     DeviceInfo     `json:"info"`
-	Metadata map[string]any `json:"metadata,omitempty" doc:"What programs keep about it."`
+	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata."`
 }
 
 func device(d registry.Device) Device {
@@ -58,7 +58,7 @@ func (s *server) listDevices(ctx context.Context, actor registry.Actor, in *stru
 	InOrg
 	InPage
 	Type     string `query:"type" maxLength:"36" doc:"Only devices of this type."`
-	Prefix   string `query:"prefix" maxLength:"36" doc:"Only devices whose id begins so."`
+	Prefix   string `query:"prefix" maxLength:"36" doc:"Only devices whose id has this prefix."`
 	Gateway  string `query:"gateway" maxLength:"73" doc:"Only devices attached to this gateway, given as type:id."`
 	Disabled string `query:"disabled" enum:"true,false" doc:"Only disabled or only enabled devices."`
 }) (*body[list[Device]], error) {
@@ -80,11 +80,11 @@ type NewDevice struct {
 	ID      string `json:"id" minLength:"1" maxLength:"36" pattern:"^[A-Za-z0-9._-]+$" patternDescription:"letters, digits, dot, underscore and hyphen"`
 	Gateway string `json:"gateway,omitempty" maxLength:"73" doc:"The gateway it is attached to, as type:id."`
 
-	Registers bool `json:"registers,omitempty" doc:"Of a gateway: it may register devices by speaking for them."`
+	Registers bool `json:"registers,omitempty" doc:"Lets a gateway register devices by publishing or subscribing for them."`
 
 	Token    string         `json:"token,omitempty" minLength:"8" maxLength:"36" doc:"The token that it has already, such as one from another platform; without it, it gets a new one."`
 	Info     *DeviceInfo    `json:"info,omitempty"`
-	Metadata map[string]any `json:"metadata,omitempty" doc:"What programs keep about it; up to 8 KiB."`
+	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata; up to 8 KiB."`
 }
 
 func (s *server) createDevice(ctx context.Context, actor registry.Actor, in *struct {
@@ -121,10 +121,10 @@ type DeviceChange struct {
 	Gateway  *string `json:"gateway,omitempty" maxLength:"73" doc:"The gateway it is attached to, as type:id; empty for none."`
 	Disabled *bool   `json:"disabled,omitempty" doc:"Disabled: its connection is closed at once and new ones are refused."`
 
-	Registers *bool `json:"registers,omitempty" doc:"Of a gateway: it may register devices by speaking for them."`
+	Registers *bool `json:"registers,omitempty" doc:"Lets a gateway register devices by publishing or subscribing for them."`
 
 	Info     *DeviceInfoChange `json:"info,omitempty"`
-	Metadata map[string]any    `json:"metadata,omitempty" doc:"What programs keep about it, as a whole; up to 8 KiB."`
+	Metadata map[string]any    `json:"metadata,omitempty" doc:"Replaces the custom metadata; up to 8 KiB."`
 }
 
 func (s *server) updateDevice(ctx context.Context, actor registry.Actor, in *struct {

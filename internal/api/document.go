@@ -16,28 +16,28 @@ import (
 // subjects say what the operations with each tag are about.
 var subjects = map[string]string{
 	"API keys":              "The credentials of programs, and what each may do.",
-	"MQTT users":            "Who connects to an organisation with the profile plain or home.",
+	"MQTT users":            "The clients of an organisation with the profile plain or home.",
 	"alerts":                "Alerts and their recipients.",
-	"audit":                 "The record of every change, and what proves that it is whole.",
+	"audit":                 "The log of every change, and proof that it is intact.",
 	"bridges":               "Connections that pass messages on between an organisation and another broker.",
 	"certificates":          "The certificates of devices and servers, and the authorities that sign them.",
 	"credentials":           "Every password, token and certificate of an organisation: how old it is, and when it was last used.",
-	"device management":     "What devices say about themselves, and what they are asked to do.",
+	"device management":     "Status reports from devices, and requests to them.",
 	"device types":          "Kinds of devices and gateways.",
-	"devices":               "What connects to an organisation with the profile iot-2.",
+	"devices":               "The devices of an organisation with the profile iot-2.",
 	"explanations":          "Who may do what, by which rule, and why something was refused.",
-	"identity providers":    "Whose signed tokens clients may connect with.",
+	"identity providers":    "Issuers whose signed tokens clients may connect with.",
 	"limits":                "How much an organisation and its clients may use, and what they use.",
 	"locks":                 "Who is locked out, whatever their rights.",
 	"members":               "The people of an organisation, and their roles.",
-	"networks and policies": "From where clients may connect, and with which proof.",
-	"organisations":         "Tenants, of which none sees another.",
-	"resource groups":       "Devices that belong together, for rights that hold for these only.",
+	"networks and policies": "Where clients may connect from, and with which credentials.",
+	"organisations":         "Tenants, isolated from each other.",
+	"resource groups":       "Groups of devices to which rights can be limited.",
 	"roles":                 "Sets of permissions that can be given.",
-	"service accounts":      "What programs get API keys from, that belong to nobody in person.",
+	"service accounts":      "Accounts that own API keys on behalf of programs.",
 	"sign-in":               "The caller's own account and sessions.",
-	"support access":        "The operator of the installation, where an organisation lets them look in.",
-	"teams":                 "People who have a role together.",
+	"support access":        "Temporary access that an organisation grants to the server's operator.",
+	"teams":                 "People who share a role.",
 	"traces":                "What passes between chosen clients and the server.",
 }
 
@@ -106,7 +106,7 @@ func publish(d *huma.OpenAPI) ([]byte, error) {
 		for name, x := range map[string]struct{ about, example string }{
 			"type":     {"about:blank, or what a program can act on: urn:keepmq:second-factor, a second factor has to be proved first; urn:keepmq:mailed-code, a code is on its way by e-mail.", "about:blank"},
 			"detail":   {"What is wrong, and what to do about it. For people.", `device "thermometer" "hall-3" exists`},
-			"instance": {"The number of the request, which the server's log and the audit record have, too.", "urn:uuid:01a2a730-72ce-7d46-ade8-1c80ad83daed"},
+			"instance": {"The request ID, which also appears in the server's log and the audit log.", "urn:uuid:01a2a730-72ce-7d46-ade8-1c80ad83daed"},
 		} {
 			p.Properties[name].Description, p.Properties[name].Examples = x.about, []any{x.example}
 		}

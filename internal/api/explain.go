@@ -12,8 +12,8 @@ import (
 // Explanation says whether something is allowed, and why.
 type Explanation struct {
 	Allowed bool   `json:"allowed"`
-	Topic   string `json:"topic,omitempty" doc:"The organisation's, which the one that the client names stands for."`
-	Rule    string `json:"rule,omitempty" doc:"The rule that decides: the last one that matches. Absent: none does, and so the answer is no."`
+	Topic   string `json:"topic,omitempty" doc:"The organisation's topic that the client's topic maps to."`
+	Rule    string `json:"rule,omitempty" doc:"The last matching rule, which decides. Absent: no rule matches, so access is denied."`
 	Source  string `json:"source,omitempty" doc:"Where the rule comes from."`
 	Reason  string `json:"reason" doc:"In words."`
 }
@@ -22,8 +22,8 @@ func (s *server) explain(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
 	Who    string `query:"who" required:"true" minLength:"3" maxLength:"200" doc:"device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID."`
 	Action string `query:"action" required:"true" enum:"publish,subscribe,receive" doc:"What it would do."`
-	Topic  string `query:"topic" required:"true" minLength:"1" maxLength:"2048" doc:"As the client names it; to subscribe, a filter."`
-	Client string `query:"client" maxLength:"256" doc:"Its client identifier; absent: one that it may have."`
+	Topic  string `query:"topic" required:"true" minLength:"1" maxLength:"2048" doc:"The topic as the client writes it; a filter for subscribe."`
+	Client string `query:"client" maxLength:"256" doc:"Its client identifier; default: any that it may use."`
 }) (*body[Explanation], error) {
 	who, err := registry.ParseWho(in.Who)
 	if err != nil {
@@ -45,14 +45,14 @@ func (s *server) explain(ctx context.Context, actor registry.Actor, in *struct {
 // Reader is somebody who may receive a topic.
 type Reader struct {
 	Who    string `json:"who" doc:"As kind:id."`
-	Client string `json:"client,omitempty" doc:"A client identifier with which it may."`
-	Source string `json:"source" doc:"Where the rule comes from that allows it."`
+	Client string `json:"client,omitempty" doc:"A client identifier that has this access."`
+	Source string `json:"source" doc:"The source of the rule that allows it."`
 }
 
 func (s *server) listReaders(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
 	Topic string `query:"topic" required:"true" minLength:"1" maxLength:"2048" doc:"A topic name of the organisation."`
-	After string `query:"after" maxLength:"1024" doc:"The next of the page before; absent for the first. A page looks at 1000 who might, and may be short or empty and not the last."`
+	After string `query:"after" maxLength:"1024" doc:"The next value of the previous page. Each page checks 1000 candidates, so a short or empty page may not be the last."`
 }) (*body[list[Reader]], error) {
 	all, next, err := s.registry.Readers(ctx, actor, in.org(), in.Topic, registry.Page{After: in.After})
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *server) listReaders(ctx context.Context, actor registry.Actor, in *stru
 // Refusal is that somebody was refused something, once or many times.
 type Refusal struct {
 	ID     string    `json:"id" doc:"The number that the client was told."`
-	Who    string    `json:"who" doc:"As kind:org:id; to connect: who it said it was."`
+	Who    string    `json:"who" doc:"As kind:org:id. For connect, the identity that the client claimed."`
 	Client string    `json:"client,omitempty"`
 	Action string    `json:"action" enum:"connect,publish,subscribe"`
 	Topic  string    `json:"topic,omitempty"`
@@ -83,7 +83,7 @@ func refused(r refusal.Refusal) Refusal {
 
 // InWho is whom a list is about.
 type InWho struct {
-	Who string `query:"who" maxLength:"200" doc:"Only of this one: device:TYPE:ID, application:KEY or user:NAME."`
+	Who string `query:"who" maxLength:"200" doc:"Only for this client: device:TYPE:ID, application:KEY or user:NAME."`
 }
 
 // who returns nobody if none was named.

@@ -11,12 +11,12 @@ import (
 // HistoryPart is what an organisation used in a part of time.
 type HistoryPart struct {
 	Time        time.Time `json:"time" doc:"When it began."`
-	Connections int64     `json:"connections" doc:"The most there were at one time."`
+	Connections int64     `json:"connections" doc:"The peak number at one time."`
 	Received    int64     `json:"received" doc:"Messages from clients."`
 	Sent        int64     `json:"sent" doc:"Messages to clients."`
 	Bytes       int64     `json:"bytes" doc:"Of MQTT and HTTP messaging, sent and received."`
-	Stored      int64     `json:"stored_bytes" doc:"What was kept for clients at its end."`
-	KeptIn      float64   `json:"kept_in_ms" doc:"99 of 100 times it took no longer to bring messages to disk, on the whole server; 0: none was."`
+	Stored      int64     `json:"stored_bytes" doc:"What was stored for clients at the end of the interval."`
+	KeptIn      float64   `json:"kept_in_ms" doc:"The 99th percentile of the time to write messages to disk, server-wide; 0: none were written."`
 }
 
 // getHistory returns the last hour, day or month in equal parts, oldest first.

@@ -14,8 +14,8 @@ import (
 // Issuer is an identity provider as the API shows it.
 type Issuer struct {
 	Name       string          `json:"name"`
-	Issuer     string          `json:"issuer" doc:"What its tokens have in iss."`
-	Audience   string          `json:"audience" doc:"What its tokens have in aud, maybe with others."`
+	Issuer     string          `json:"issuer" doc:"The iss claim of its tokens."`
+	Audience   string          `json:"audience" doc:"A value in the aud claim of its tokens."`
 	Claim      string          `json:"claim" doc:"The claim that names the client: type:id of a device or gateway, an API key, or the name of a plain MQTT user."`
 	Algorithms []string        `json:"algorithms"`
 	KeyIDs     []string        `json:"key_ids"`
@@ -49,10 +49,10 @@ func (s *server) listIssuers(ctx context.Context, actor registry.Actor, in *stru
 
 // IssuerSettings are what an issuer is made of beside its name.
 type IssuerSettings struct {
-	Issuer     string   `json:"issuer,omitempty" maxLength:"500" doc:"What its tokens have in iss."`
-	Audience   string   `json:"audience,omitempty" maxLength:"500" doc:"What its tokens must have in aud."`
+	Issuer     string   `json:"issuer,omitempty" maxLength:"500" doc:"The iss claim of its tokens."`
+	Audience   string   `json:"audience,omitempty" maxLength:"500" doc:"A value that the aud claim of its tokens must contain."`
 	Claim      string   `json:"claim,omitempty" maxLength:"100" doc:"The claim that names the client; sub unless given."`
-	Algorithms []string `json:"algorithms,omitempty" maxItems:"10" enum:"ES256,ES384,ES512,EdDSA,RS256,RS384,RS512,PS256,PS384,PS512" doc:"With which its tokens may be signed."`
+	Algorithms []string `json:"algorithms,omitempty" maxItems:"10" enum:"ES256,ES384,ES512,EdDSA,RS256,RS384,RS512,PS256,PS384,PS512" doc:"The accepted signature algorithms."`
 	JWKS       any      `json:"jwks,omitempty" doc:"Its public keys (RFC 7517). Unknown and weak keys are skipped; nothing is fetched."`
 }
 

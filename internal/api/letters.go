@@ -38,9 +38,9 @@ func (s *server) forgotPassword(ctx context.Context, actor registry.Actor, in *s
 
 // Reset is a new password for somebody who forgot theirs.
 type Reset struct {
-	Link     string `json:"link" minLength:"1" maxLength:"512" doc:"The code at the end of the link that was sent. Good once."`
-	Password string `json:"password" minLength:"1" maxLength:"512" doc:"At least 10 characters, and none of those that are tried first."`
-	Code     string `json:"code,omitempty" maxLength:"32" doc:"Of a second factor, or a recovery code. If one is needed, the refusal has the type urn:keepmq:second-factor."`
+	Link     string `json:"link" minLength:"1" maxLength:"512" doc:"The one-time code at the end of the e-mailed link."`
+	Password string `json:"password" minLength:"1" maxLength:"512" doc:"At least 10 characters, and not a common password."`
+	Code     string `json:"code,omitempty" maxLength:"32" doc:"A second-factor or recovery code. If one is needed, the error has the type urn:keepmq:second-factor."`
 }
 
 func (s *server) resetPassword(ctx context.Context, actor registry.Actor, in *struct{ Body Reset }) error {
@@ -50,7 +50,7 @@ func (s *server) resetPassword(ctx context.Context, actor registry.Actor, in *st
 
 // Disown is the code of a link in a notice.
 type Disown struct {
-	Link string `json:"link" minLength:"1" maxLength:"512" doc:"The code at the end of the link in the notice. Good once."`
+	Link string `json:"link" minLength:"1" maxLength:"512" doc:"The one-time code at the end of the link in the notice."`
 }
 
 func (s *server) disown(ctx context.Context, actor registry.Actor, in *struct{ Body Disown }) error {
@@ -61,8 +61,8 @@ func (s *server) disown(ctx context.Context, actor registry.Actor, in *struct{ B
 type Letter struct {
 	ID       string     `json:"id"`
 	Kind     string     `json:"kind" doc:"What it is about: invitation, address, sign-in, password or notice."`
-	Org      string     `json:"org,omitempty" doc:"Whose it is, if it is an organisation's."`
-	To       string     `json:"to" doc:"The address, without most of its name."`
+	Org      string     `json:"org,omitempty" doc:"The organisation it belongs to, if any."`
+	To       string     `json:"to" doc:"The address, partly masked."`
 	State    string     `json:"state" enum:"waiting,delivered,failed"`
 	Attempts int64      `json:"attempts"`
 	Next     *time.Time `json:"next,omitempty" doc:"When it is tried next, while it is waiting."`

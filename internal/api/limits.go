@@ -18,7 +18,7 @@ type Limit struct {
 	Default   any    `json:"default" doc:"The installation's limit."`
 	Set       any    `json:"set" doc:"What is set here; null: nothing."`
 	Effective any    `json:"effective" doc:"The effective limit. A device type's limit cannot exceed its organisation's."`
-	Used      *int64 `json:"used,omitempty" doc:"How much of it is used now: of what each connection or session has by itself, by the one that has most; of rates, on average of the last minute. Absent where that is not counted."`
+	Used      *int64 `json:"used,omitempty" doc:"Current usage: the highest for per-connection and per-session limits, and the last minute's average for rates. Absent if it is not measured."`
 }
 
 // showLimits lists limits: what is set, what holds, and what is used.
@@ -63,7 +63,7 @@ type LimitChange map[string]any
 
 func (s *server) updateLimits(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
-	Body LimitChange `doc:"Values by the names of limits; null: nothing is set any more."`
+	Body LimitChange `doc:"Values by limit name; null unsets a limit."`
 }) (*body[list[Limit]], error) {
 	l, err := s.registry.SetOrgLimits(ctx, actor, in.org(), in.Body)
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *server) listTypeLimits(ctx context.Context, actor registry.Actor, in *I
 
 func (s *server) updateTypeLimits(ctx context.Context, actor registry.Actor, in *struct {
 	InType
-	Body LimitChange `doc:"Values by the names of limits; null: nothing is set any more."`
+	Body LimitChange `doc:"Values by limit name; null unsets a limit."`
 }) (*body[list[Limit]], error) {
 	l, err := s.registry.SetTypeLimits(ctx, actor, in.org(), in.Type, in.Body)
 	if err != nil {
@@ -113,7 +113,7 @@ func (s *server) listKindLimits(ctx context.Context, actor registry.Actor, in *I
 
 func (s *server) updateKindLimits(ctx context.Context, actor registry.Actor, in *struct {
 	InKind
-	Body LimitChange `doc:"Values by the names of limits; null: nothing is set any more."`
+	Body LimitChange `doc:"Values by limit name; null unsets a limit."`
 }) (*body[list[Limit]], error) {
 	kind, err := registry.ParseKind(in.Kind)
 	if err != nil {
@@ -128,7 +128,7 @@ func (s *server) updateKindLimits(ctx context.Context, actor registry.Actor, in 
 
 // LimitPreset names limits that go together.
 type LimitPreset struct {
-	Name string `json:"name" minLength:"1" maxLength:"60" doc:"watson-standard: what an organisation had in the Standard plan of the Watson IoT Platform, and has at first with the profile iot-2. installation: nothing is set."`
+	Name string `json:"name" minLength:"1" maxLength:"60" doc:"watson-standard: the limits of the Watson IoT Platform's Standard plan, the default for the profile iot-2. installation: the server's defaults."`
 }
 
 func (s *server) presetLimits(ctx context.Context, actor registry.Actor, in *struct {

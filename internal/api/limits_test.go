@@ -105,7 +105,7 @@ func TestLimitRefusals(t *testing.T) {
 	}{
 		{own, "/limits", map[string]any{"client.queue": 5}, 403, "administrator"},
 		{own, "/limits", map[string]any{"client.queue": 5, "client.queue_full": "drop_oldest"}, 403, "administrator"},
-		{f.admin, "/limits", map[string]any{"client.queue": 0}, 422, "client.queue: 0 is not within 1 and 10000000"},
+		{f.admin, "/limits", map[string]any{"client.queue": 0}, 422, "client.queue: 0 is not between 1 and 10000000"},
 		{f.admin, "/limits", map[string]any{"client.queue": 1.5}, 422, "client.queue: 1.5 is not a whole number"},
 		{f.admin, "/limits", map[string]any{"client.queue": []int{1}}, 422, "client.queue"},
 		{f.admin, "/limits", map[string]any{"client.hats": 5}, 422, "client.hats: there is no such limit"},

@@ -33,7 +33,7 @@ func lock(l registry.Lock) Lock {
 type NewLock struct {
 	Kind    string     `json:"kind" enum:"principal,type,address,authority,client,key" doc:"What the target is."`
 	Target  string     `json:"target" minLength:"1" maxLength:"300" doc:"principal: device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID. type: a device type. address: an IP address or a range (CIDR). authority: the authority key identifier of a certificate authority. client: an MQTT client identifier. key: the SHA-256 of the public key in a device's certificate."`
-	Reason  string     `json:"reason" minLength:"1" maxLength:"200" doc:"Told to who is locked out, once they have proved who they are."`
+	Reason  string     `json:"reason" minLength:"1" maxLength:"200" doc:"Shown to the locked-out client after it has authenticated."`
 	Expires *time.Time `json:"expires,omitempty" doc:"Absent: never."`
 }
 

@@ -27,7 +27,7 @@ type Firmware struct {
 type Managed struct {
 	Supports []string   `json:"supports" doc:"deviceActions, firmwareActions, and ids of action bundles."`
 	Dormant  *time.Time `json:"dormant,omitempty" doc:"When its managed state expires, unless it renews it. Absent: never."`
-	Active   time.Time  `json:"active" doc:"When it said something last, up to an hour late."`
+	Active   time.Time  `json:"active" doc:"When it last reported, accurate to an hour."`
 	Firmware Firmware   `json:"firmware"`
 }
 
@@ -137,7 +137,7 @@ type NewRequest struct {
 	Parameters map[string]string `json:"parameters,omitempty" doc:"Of firmware/download: uri, name, version and verifier. Of a bundle's action: as it says."`
 	Devices    []DeviceName      `json:"devices" minItems:"1" maxItems:"500"`
 	Timeout    int               `json:"timeout_seconds,omitempty" minimum:"10" maximum:"604800" default:"3600" doc:"After this, devices that are not done have failed."`
-	Override   bool              `json:"override,omitempty" doc:"End what the devices are busy with."`
+	Override   bool              `json:"override,omitempty" doc:"Cancel the devices' running requests."`
 }
 
 // Request is a request to devices.

@@ -17,15 +17,15 @@ type Me struct {
 	Name  string `json:"name,omitempty"`
 	Org   string `json:"org,omitempty" doc:"The only organisation the caller may act in; absent: all of them."`
 	Admin bool   `json:"admin" doc:"An administrator of the installation."`
-	Email string `json:"email,omitempty" doc:"With which the person signs in."`
+	Email string `json:"email,omitempty" doc:"The address that the person signs in with."`
 
-	Confirmed bool    `json:"email_confirmed,omitempty" doc:"The person has read an e-mail there, and gets notices about the account."`
-	Pending   *string `json:"email_pending,omitempty" doc:"The address that waits for the code that was sent there."`
+	Confirmed bool    `json:"email_confirmed,omitempty" doc:"The person has confirmed the address, and gets account notices there."`
+	Pending   *string `json:"email_pending,omitempty" doc:"A new address that awaits confirmation."`
 	Problem   string  `json:"email_problem,omitempty" doc:"Why that code could not be sent, if it could not."`
 
-	Verified bool `json:"verified,omitempty" doc:"This session was proved with a second factor."`
+	Verified bool `json:"verified,omitempty" doc:"This session was verified with a second factor."`
 
-	Scope []string `json:"scope,omitempty" doc:"Of a signed access token: what it is for. It may do of this what its holder may."`
+	Scope []string `json:"scope,omitempty" doc:"The scope of a signed access token. It never exceeds the holder's rights."`
 }
 
 func (s *server) who(ctx context.Context, a registry.Actor) (Me, error) {
@@ -97,7 +97,7 @@ type NewSignInCode struct {
 
 // SignInCode is a one-time code.
 type SignInCode struct {
-	Code    string    `json:"code" doc:"Good once. Shown this once."`
+	Code    string    `json:"code" doc:"Works once, and is shown only once."`
 	Expires time.Time `json:"expires"`
 }
 
@@ -120,14 +120,14 @@ func (s *server) createSignInCode(ctx context.Context, actor registry.Actor, in 
 type Session struct {
 	ID        string    `json:"id"`
 	Purpose   string    `json:"purpose" enum:"console,cli,app"`
-	App       string    `json:"app,omitempty" doc:"The application that works in the person's name."`
+	App       string    `json:"app,omitempty" doc:"The application that acts on the person's behalf."`
 	Scope     []string  `json:"scope,omitempty" doc:"What it may do."`
 	Created   time.Time `json:"created"`
 	Expires   time.Time `json:"expires"`
 	Address   string    `json:"address" doc:"Where it was signed in from."`
 	UserAgent string    `json:"user_agent,omitempty"`
 	Current   bool      `json:"current" doc:"The one that this request is made with."`
-	Verified  bool      `json:"verified" doc:"Proved with a second factor."`
+	Verified  bool      `json:"verified" doc:"Verified with a second factor."`
 	Used      time.Time `json:"used" doc:"When it was last used, within a minute."`
 	UsedFrom  string    `json:"used_from,omitempty" doc:"And from where."`
 }

@@ -13,12 +13,12 @@ type Member struct {
 	Org      string     `json:"org"`
 	Person   string     `json:"person" doc:"The person's id."`
 	Name     string     `json:"name"`
-	Email    string     `json:"email,omitempty" doc:"The person's address, once they have read an e-mail there."`
+	Email    string     `json:"email,omitempty" doc:"The person's address, once it is confirmed."`
 	Factor   bool       `json:"second_factor" doc:"The person has a second factor, as a passkey or an authenticator."`
 	Role     string     `json:"role"`
-	Limited  bool       `json:"limited,omitempty" doc:"With the devices of groups only."`
+	Limited  bool       `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
 	Groups   []string   `json:"groups,omitempty" doc:"Resource groups. Not in lists."`
-	Teams    []string   `json:"teams,omitempty" doc:"The teams of which the person is, whose roles they have, too. Not in lists."`
+	Teams    []string   `json:"teams,omitempty" doc:"The person's teams, whose roles they also have. Omitted in lists."`
 	Disabled bool       `json:"disabled"`
 	Expires  *time.Time `json:"expires,omitempty" doc:"When the membership ends; absent: never."`
 	Created  time.Time  `json:"created"`
@@ -60,10 +60,10 @@ func (s *server) getMember(ctx context.Context, actor registry.Actor, in *InMemb
 
 // MemberChange is what to change of a member; what is left out stays.
 type MemberChange struct {
-	Role     *string    `json:"role,omitempty" minLength:"1" maxLength:"36" doc:"Nobody gives more rights than they have, nor takes them from who has more."`
-	Limited  *bool      `json:"limited,omitempty" doc:"With the devices of groups only."`
-	Groups   *[]string  `json:"groups,omitempty" maxItems:"10" doc:"All resource groups, instead of the present ones."`
-	Disabled *bool      `json:"disabled,omitempty" doc:"Disabled: as if the person were not a member, also for the API keys behind which they stand."`
+	Role     *string    `json:"role,omitempty" minLength:"1" maxLength:"36" doc:"You cannot grant rights that you lack, or take any from someone who has more than you."`
+	Limited  *bool      `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
+	Groups   *[]string  `json:"groups,omitempty" maxItems:"10" doc:"Replaces the resource groups."`
+	Disabled *bool      `json:"disabled,omitempty" doc:"Suspends the membership, and the API keys that the person owns."`
 	Expires  *time.Time `json:"expires,omitempty" doc:"When the membership ends; the year 1 (0001-01-01T00:00:00Z): never."`
 }
 
@@ -92,7 +92,7 @@ type Invitation struct {
 	Teams   []string  `json:"teams,omitempty"`
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
-	Mail    string    `json:"mail,omitempty" enum:"waiting,delivered,failed" doc:"What became of the e-mail with it; absent: its code was handed over."`
+	Mail    string    `json:"mail,omitempty" enum:"waiting,delivered,failed" doc:"The delivery status of the invitation e-mail; absent: none was sent."`
 	Problem string    `json:"mail_problem,omitempty" doc:"Why the latest attempt to send it failed."`
 }
 
@@ -103,10 +103,10 @@ func invitation(i registry.Invitation) Invitation {
 // NewInvitation is what an invitation is made from.
 type NewInvitation struct {
 	Email      string   `json:"email" minLength:"3" maxLength:"254" doc:"Who is meant."`
-	Role       string   `json:"role,omitempty" maxLength:"36" default:"PD_READER_USER" doc:"Nobody gives more rights than they have."`
-	Limited    bool     `json:"limited,omitempty" doc:"With the devices of groups only."`
+	Role       string   `json:"role,omitempty" maxLength:"36" default:"PD_READER_USER" doc:"You cannot grant rights that you lack."`
+	Limited    bool     `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
 	Groups     []string `json:"groups,omitempty" maxItems:"10"`
-	Teams      []string `json:"teams,omitempty" maxItems:"10" doc:"Teams that the person will be of. Nobody gives more rights than they have."`
+	Teams      []string `json:"teams,omitempty" maxItems:"10" doc:"Teams that the person will join. You cannot grant rights that you lack."`
 	ByMail     *bool    `json:"by_mail,omitempty" doc:"Send the code to the address, and show it to nobody else. Absent: if the server sends e-mail."`
 	TTLSeconds int64    `json:"ttl_seconds,omitempty" minimum:"3600" maximum:"2592000" default:"604800" doc:"Its lifetime."`
 }
@@ -114,7 +114,7 @@ type NewInvitation struct {
 // InvitationWithCode is a new invitation.
 type InvitationWithCode struct {
 	Invitation
-	Code string `json:"code,omitempty" doc:"Good once, for whoever has it. Shown this once. Absent: it was sent by e-mail."`
+	Code string `json:"code,omitempty" doc:"Works once, for anyone who has it, and is shown only once. Absent: it was e-mailed."`
 }
 
 func (s *server) listInvitations(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Invitation]], error) {
@@ -189,7 +189,7 @@ func (s *server) joinOrg(ctx context.Context, actor registry.Actor, in *struct{ 
 
 // PersonChange shuts somebody out.
 type PersonChange struct {
-	Disabled bool `json:"disabled" doc:"Disabled: signed out everywhere, and refused, with all API keys behind which the person stands."`
+	Disabled bool `json:"disabled" doc:"Signs the person out everywhere, and blocks them and the API keys they own."`
 }
 
 func (s *server) updatePerson(ctx context.Context, actor registry.Actor, in *struct {

@@ -44,7 +44,7 @@ func (s *server) metricsFor(r *http.Request) (http.Handler, error) {
 
 var (
 	usedNumber  = prometheus.NewDesc("keepmq_org_usage", "How much of a limit the organisation uses now.", []string{"limit"}, nil)
-	limitNumber = prometheus.NewDesc("keepmq_org_limit", "What holds for the organisation; 0: there is no such limit.", []string{"limit"}, nil)
+	limitNumber = prometheus.NewDesc("keepmq_org_limit", "The organisation's effective limit; 0: there is none.", []string{"limit"}, nil)
 )
 
 // orgNumbers are the numbers of one organisation at one moment.

@@ -12,7 +12,7 @@ import (
 type Monitor struct {
 	Name    string     `json:"name"`
 	Created time.Time  `json:"created"`
-	Used    *time.Time `json:"used,omitempty" doc:"When it came last, to the hour; absent: never."`
+	Used    *time.Time `json:"used,omitempty" doc:"When it was last used, to the hour; absent: never."`
 }
 
 // MonitorWithToken is a new monitor.

@@ -36,7 +36,7 @@ func (s *server) putNetwork(ctx context.Context, actor registry.Actor, in *struc
 // NetworkCut is whom network rules would disconnect.
 type NetworkCut struct {
 	Connected int64 `json:"connected" doc:"Devices, gateways and applications that are connected now; some seconds old."`
-	Refused   int64 `json:"refused" doc:"Of them: from where they would not be let in."`
+	Refused   int64 `json:"refused" doc:"Those of them that the rules would refuse."`
 }
 
 func (s *server) previewNetwork(ctx context.Context, actor registry.Actor, in *struct {
@@ -53,8 +53,8 @@ func (s *server) previewNetwork(ctx context.Context, actor registry.Actor, in *s
 // Policies are the connection security policies of an organisation: either, token,
 // certificate or both.
 type Policies struct {
-	Default string            `json:"default,omitempty" maxLength:"20" doc:"For devices of all types that have none of their own: either, token, certificate or both. In a change, absent: as it is."`
-	Types   map[string]string `json:"types,omitempty" doc:"By device type. In a change, empty: that of the organisation from now on."`
+	Default string            `json:"default,omitempty" maxLength:"20" doc:"The default for all device types: either, token, certificate or both. Omit it to keep the current value."`
+	Types   map[string]string `json:"types,omitempty" doc:"By device type. An empty value resets a type to the organisation's default."`
 }
 
 func (s *server) getPolicies(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Policies], error) {

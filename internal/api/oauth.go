@@ -83,7 +83,7 @@ func readForm(r *http.Request) (f oauthForm, err error) {
 	id, err = url.QueryUnescape(id)
 	key, err2 := url.QueryUnescape(key)
 	if err != nil || err2 != nil || f.client != "" && f.client != id || f.secret.Reveal() != "" {
-		return bad("the client names itself in two ways, or in a way that cannot be read")
+		return bad("the client sent two sets of credentials, or malformed ones")
 	}
 	f.client, f.secret = id, secret.New(key)
 	return f, nil
@@ -236,7 +236,7 @@ type introspection struct {
 func (s *server) introspect(ctx context.Context, f oauthForm) (any, error) {
 	who, err := s.asking(ctx, f)
 	if err == nil && who.Principal.ID == "" {
-		err = errs.E(errs.Unauthenticated, "only an API key asks this")
+		err = errs.E(errs.Unauthenticated, "only an API key may make this request")
 	}
 	if err != nil {
 		return nil, err

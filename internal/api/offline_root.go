@@ -23,7 +23,7 @@ type OfflineRoot interface {
 
 // RootExport says for whom the key of the root is sealed.
 type RootExport struct {
-	Recipient string `json:"recipient" minLength:"1" maxLength:"256" doc:"A public key of age: age1…"`
+	Recipient string `json:"recipient" minLength:"1" maxLength:"256" doc:"An age public key: age1…"`
 }
 
 // SealedRoot is the root with its key.
@@ -37,7 +37,7 @@ func (s *server) exportRoot(ctx context.Context, actor registry.Actor, in *struc
 	}
 	to, err := age.ParseX25519Recipient(in.Body.Recipient)
 	if err != nil {
-		return nil, errs.Wrap(errs.Invalid, err, "recipient must be a public key of age, such as age-keygen makes")
+		return nil, errs.Wrap(errs.Invalid, err, "recipient must be an age public key, as made by age-keygen")
 	}
 	text, err := s.authorities.ExportRoot(ctx, eventOf(actor))
 	if err != nil {

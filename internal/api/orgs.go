@@ -22,7 +22,7 @@ type Org struct {
 
 // Home is what an organisation with the profile home chooses.
 type Home struct {
-	Anonymous bool `json:"anonymous,omitempty" doc:"Clients without a name may watch, and publish nothing."`
+	Anonymous bool `json:"anonymous,omitempty" doc:"Anonymous clients may subscribe but not publish."`
 	Prefix    bool `json:"prefix,omitempty" doc:"Every topic begins with the organisation's id and a slash. It never changes."`
 	V0        bool `json:"v0,omitempty" doc:"The topics of version 0 too."`
 }
@@ -47,7 +47,7 @@ func (s *server) listOrgs(ctx context.Context, actor registry.Actor, in *struct{
 // NewOrg is what an organisation is created from.
 type NewOrg struct {
 	ID      string `json:"id,omitempty" pattern:"^[a-z0-9]{6}$" patternDescription:"6 lower-case letters or digits" doc:"Made by the server if absent."`
-	Name    string `json:"name,omitempty" maxLength:"200" doc:"For people; the id if absent."`
+	Name    string `json:"name,omitempty" maxLength:"200" doc:"The display name; default: the id."`
 	Profile string `json:"profile,omitempty" enum:"iot-2,plain,home" default:"iot-2"`
 	Home    Home   `json:"home,omitempty" doc:"For the profile home only."`
 }
@@ -81,7 +81,7 @@ type OrgChange struct {
 
 // HomeChange is a change of what a home chooses; what is absent stays as it is.
 type HomeChange struct {
-	Anonymous *bool `json:"anonymous,omitempty" doc:"Clients without a name may watch, and publish nothing."`
+	Anonymous *bool `json:"anonymous,omitempty" doc:"Anonymous clients may subscribe but not publish."`
 	V0        *bool `json:"v0,omitempty" doc:"The topics of version 0 too."`
 }
 

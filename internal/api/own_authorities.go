@@ -39,11 +39,11 @@ type OwnAuthority struct {
 	Role    string    `json:"role" enum:"root,issuing"`
 	Begins  time.Time `json:"begins"`
 	Ends    time.Time `json:"ends"`
-	Signs   bool      `json:"signs" doc:"It signs what is signed now."`
+	Signs   bool      `json:"signs" doc:"It signs new certificates."`
 	Shown   bool      `json:"shown" doc:"The chain of the server's own certificate goes through it."`
 	HasKey  bool      `json:"has_key" doc:"The server can use its key."`
 	Due     bool      `json:"due" doc:"The next one is due, and the owner of the root must sign it."`
-	Devices int64     `json:"devices" doc:"Of a root: how many devices would be cut off without it."`
+	Devices int64     `json:"devices" doc:"For a root: how many devices depend on it."`
 }
 
 func (s *server) listOwnAuthorities(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[OwnAuthority]], error) {
@@ -101,7 +101,7 @@ type OrgFall struct {
 func (s *server) revokeAuthority(ctx context.Context, actor registry.Actor, in *struct {
 	Body struct {
 		Serial  string `json:"serial,omitempty" maxLength:"64" doc:"Of an issuing authority, or of one of an organisation."`
-		All     bool   `json:"all,omitempty" doc:"Everything that was signed here but roots. Required if no serial is given."`
+		All     bool   `json:"all,omitempty" doc:"All authorities except roots. Required if no serial is given."`
 		Reason  string `json:"reason" enum:"unspecified,key-compromise,superseded,cessation"`
 		Preview bool   `json:"preview,omitempty" doc:"Only count it."`
 	}

@@ -11,15 +11,15 @@ import (
 // it is, have to be exported: unexported ones would be left out without a word.
 type InPage struct {
 	Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"How many at most."`
-	After string `query:"after" maxLength:"1024" doc:"The next of the page before; absent for the first."`
+	After string `query:"after" maxLength:"1024" doc:"The next value of the previous page; absent for the first."`
 }
 
 func (p InPage) page() registry.Page { return registry.Page{Limit: p.Limit, After: p.After} }
 
 // A list is one page of something.
 type list[T any] struct {
-	Items []T    `json:"items" doc:"In the order of their names, or of time."`
-	Next  string `json:"next,omitempty" doc:"For after, to get the next page; absent on the last."`
+	Items []T    `json:"items" doc:"Sorted by name or by time."`
+	Next  string `json:"next,omitempty" doc:"Pass it as after to get the next page; absent on the last."`
 }
 
 // newList makes a page out of what the registry returned.

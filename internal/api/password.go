@@ -12,7 +12,7 @@ import (
 type LogIn struct {
 	Email    string `json:"email" minLength:"3" maxLength:"254"`
 	Password string `json:"password" minLength:"1" maxLength:"512"`
-	Code     string `json:"code,omitempty" maxLength:"32" doc:"Of a second factor, or a recovery code; or, where somebody without one is new with this network or program, the code that was sent by e-mail. If one is needed, the refusal has the type urn:keepmq:second-factor or urn:keepmq:mailed-code."`
+	Code     string `json:"code,omitempty" maxLength:"32" doc:"A second-factor or recovery code, or the code e-mailed for a sign-in from a new network or program. If one is needed, the error has the type urn:keepmq:second-factor or urn:keepmq:mailed-code."`
 }
 
 func (s *server) logIn(ctx context.Context, actor registry.Actor, in *struct{ Body LogIn }) (*body[SignedIn], error) {
@@ -31,8 +31,8 @@ func (s *server) logIn(ctx context.Context, actor registry.Actor, in *struct{ Bo
 // MeChange is what people change of themselves; what is left out stays.
 type MeChange struct {
 	Name    *string `json:"name,omitempty" minLength:"1" maxLength:"100"`
-	Email   *string `json:"email,omitempty" maxLength:"254" doc:"With which the person signs in. Empty: none. Where the server sends e-mail, it holds once the code that is sent there is confirmed; the same again sends another."`
-	Present string  `json:"present,omitempty" maxLength:"512" doc:"The present password, if there is one: it takes it to change the address."`
+	Email   *string `json:"email,omitempty" maxLength:"254" doc:"The sign-in address; empty: none. If the server sends e-mail, it takes effect once confirmed. Set it again to get a new code."`
+	Present string  `json:"present,omitempty" maxLength:"512" doc:"The current password, if there is one. Required to change the address."`
 }
 
 func (s *server) updateMe(ctx context.Context, actor registry.Actor, in *struct{ Body MeChange }) (*body[Me], error) {
@@ -44,8 +44,8 @@ func (s *server) updateMe(ctx context.Context, actor registry.Actor, in *struct{
 
 // NewPassword is a password, and the one before.
 type NewPassword struct {
-	Password string `json:"password" minLength:"1" maxLength:"512" doc:"At least 10 characters, and none of those that are tried first."`
-	Present  string `json:"present,omitempty" maxLength:"512" doc:"The present one, if there is one."`
+	Password string `json:"password" minLength:"1" maxLength:"512" doc:"At least 10 characters, and not a common password."`
+	Present  string `json:"present,omitempty" maxLength:"512" doc:"The current password, if there is one."`
 }
 
 func (s *server) setPassword(ctx context.Context, actor registry.Actor, in *struct{ Body NewPassword }) error {
@@ -61,7 +61,7 @@ type Factor struct {
 	ID        string     `json:"id"`
 	Kind      string     `json:"kind" enum:"totp,passkey" doc:"Passkeys are made in the console."`
 	Name      string     `json:"name"`
-	Confirmed bool       `json:"confirmed" doc:"A code of it was seen, and so it counts."`
+	Confirmed bool       `json:"confirmed" doc:"It was confirmed with a code, and is active."`
 	Created   time.Time  `json:"created"`
 	Used      *time.Time `json:"used,omitempty" doc:"Of a passkey: last."`
 }
@@ -91,7 +91,7 @@ func (s *server) listFactors(ctx context.Context, actor registry.Actor, _ *struc
 
 // NewFactor names an authenticator.
 type NewFactor struct {
-	Name string `json:"name,omitempty" maxLength:"50" doc:"To tell it from others."`
+	Name string `json:"name,omitempty" maxLength:"50" doc:"A name that tells it apart from others."`
 }
 
 // FactorWithURL is a new authenticator.

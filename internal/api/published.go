@@ -63,7 +63,7 @@ func (p *published) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err == nil:
 	case errs.CodeOf(err) == errs.NotFound:
-		newProblem(ctx, http.StatusNotFound, "there is nothing here about an authority of this server").write(w)
+		newProblem(ctx, http.StatusNotFound, "this server has no such authority").write(w)
 	default:
 		p.log.ErrorContext(ctx, "cannot read an authority's published data", "authority", serial, "err", err)
 		newProblem(ctx, http.StatusServiceUnavailable, "this is unavailable now; try again").write(w)

@@ -25,7 +25,7 @@ const idempotencyKey = "Idempotency-Key"
 func keyParam() *huma.Param {
 	one, most := 1, 255
 	return &huma.Param{Name: idempotencyKey, In: "header", Schema: &huma.Schema{Type: huma.TypeString, MinLength: &one, MaxLength: &most},
-		Description: "A word of your choice, such as a UUID. If the same request comes again with it within 24 hours, it is not carried out again, and has the same answer. With another request it is refused."}
+		Description: "A unique value, such as a UUID. Repeating a request with the same value within 24 hours returns the first response. Reusing it for a different request is an error."}
 }
 
 // A keptResponse is an answer as it is kept.
@@ -131,7 +131,7 @@ func (s *server) keep(ctx context.Context, actor registry.Actor, q registry.Repe
 func readRepeatable(w http.ResponseWriter, r *http.Request, keys []string) (registry.Repeatable, error) {
 	key := strings.TrimSuffix(strings.TrimPrefix(keys[0], `"`), `"`) // as a string of RFC 9651, or bare
 	if len(keys) != 1 || key == "" || len(key) > 255 || strings.ContainsFunc(key, func(c rune) bool { return c < ' ' || c > '~' }) {
-		return registry.Repeatable{}, errs.E(errs.Invalid, "%s must be there once, with 1 to 255 printable characters of ASCII", idempotencyKey)
+		return registry.Repeatable{}, errs.E(errs.Invalid, "%s must appear once, with 1 to 255 printable ASCII characters", idempotencyKey)
 	}
 	body, err := readBody(w, r)
 	if err != nil {

@@ -35,7 +35,7 @@ func (s *server) listRoles(ctx context.Context, actor registry.Actor, in *InOrg)
 // NewRole is what a role consists of.
 type NewRole struct {
 	Description string   `json:"description,omitempty" maxLength:"200"`
-	Permissions []string `json:"permissions" minItems:"1" maxItems:"64" doc:"Their names. Nobody gives more rights than they have."`
+	Permissions []string `json:"permissions" minItems:"1" maxItems:"64" doc:"Permission names. You cannot grant rights that you lack."`
 }
 
 func (s *server) putRole(ctx context.Context, actor registry.Actor, in *struct {

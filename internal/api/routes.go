@@ -20,11 +20,11 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	act(s, a, "/me/second-factors/{id}/confirm", "confirm-second-factor", "Confirm an authenticator with one of its codes", s.confirmFactor)
 	remove(s, a, "/me/second-factors/{id}", "delete-second-factor", "Delete an authenticator", s.deleteFactor)
 	act(s, a, "/me/recovery-codes", "renew-recovery-codes", "Replace the caller's recovery codes", s.renewRecovery)
-	end(s, a, "/me/verify", "verify-session", "Prove a second factor in this session", s.verifyMe)
+	end(s, a, "/me/verify", "verify-session", "Verify a second factor in this session", s.verifyMe)
 	remove(s, a, "/me/sessions", "delete-other-sessions", "Sign the caller out everywhere else", s.deleteOtherSessions)
 	open(s, a, "/sign-in/password", "log-in", "Sign in with a password and, if there is one, a second factor", s.logIn)
 	get(s, a, "/me/sessions", "list-sessions", "List where the caller is signed in", s.listSessions)
-	remove(s, a, "/me/sessions/{id}", "delete-session", "Sign the caller out somewhere", s.deleteSession)
+	remove(s, a, "/me/sessions/{id}", "delete-session", "End one of the caller's sessions", s.deleteSession)
 	create(s, a, "/me/sign-in-codes", "create-sign-in-code", "Make a one-time sign-in code for the caller", s.createSignInCode)
 	open(s, a, "/sign-in", "sign-in", "Exchange a one-time code for an access token", s.signIn)
 	end(s, a, "/sign-out", "sign-out", "End the caller's access token", s.signOut)
@@ -113,9 +113,9 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 // auditRoutes are the routes of the audit log.
 func (s *server) auditRoutes(a huma.API) {
 	get(s, a, "/audit", "list-audit", "Search audit events, newest first; a short page may not be the last", s.listAudit)
-	get(s, a, "/audit/checkpoint", "get-audit-checkpoint", "The signed state of the audit record", s.checkpoint)
-	single(s, a, "/audit/retention", "get-audit-retention", "For how long audit records are kept", s.auditRetention)
-	update(s, a, "/audit/retention", "update-audit-retention", "Set for how long audit records are kept", s.updateAuditRetention)
+	get(s, a, "/audit/checkpoint", "get-audit-checkpoint", "Get a signed checkpoint of the audit log", s.checkpoint)
+	single(s, a, "/audit/retention", "get-audit-retention", "Show how long audit records are kept", s.auditRetention)
+	update(s, a, "/audit/retention", "update-audit-retention", "Set how long audit records are kept", s.updateAuditRetention)
 	get(s, a, "/audit/export", "export-audit", "Export the audit log with proofs for offline verification", s.exportAudit)
 }
 
@@ -123,7 +123,7 @@ func (s *server) auditRoutes(a huma.API) {
 func (s *server) alertRoutes(a huma.API) {
 	get(s, a, "/orgs/{org}/alerts", "list-alerts", "List alerts, newest first", s.listAlerts)
 	update(s, a, "/orgs/{org}/alerts/{id}", "update-alert", "Acknowledge, resolve or reopen an alert", s.updateAlert)
-	single(s, a, "/orgs/{org}/alert-emails", "get-alert-emails", "To which e-mail addresses alerts go", s.getAlertEmails)
+	single(s, a, "/orgs/{org}/alert-emails", "get-alert-emails", "Show the e-mail addresses that get alerts", s.getAlertEmails)
 	replace(s, a, "/orgs/{org}/alert-emails", "put-alert-emails", "Replace the e-mail recipients of alerts", s.putAlertEmails)
 	get(s, a, "/me/alerts", "list-alert-choices", "Show which alerts the caller gets by e-mail", s.listAlertChoices)
 	replace(s, a, "/me/alerts/{org}", "put-alert-choice", "Choose which alerts the caller gets by e-mail", s.putAlertChoice)
@@ -133,7 +133,7 @@ func (s *server) alertRoutes(a huma.API) {
 	remove(s, a, "/orgs/{org}/webhooks/{id}", "delete-webhook", "Delete a webhook and its pending deliveries", s.deleteWebhook)
 	get(s, a, "/orgs/{org}/webhooks/{id}/deliveries", "list-deliveries", "List a webhook's deliveries, newest first", s.listDeliveries)
 	get(s, a, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}", "get-delivery", "Show a delivery and the response to each attempt", s.getDelivery)
-	act(s, a, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}/resend", "resend-delivery", "Send the same to a webhook again, now", s.resendDelivery)
+	act(s, a, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}/resend", "resend-delivery", "Resend a webhook delivery", s.resendDelivery)
 	act(s, a, "/orgs/{org}/webhooks/{id}/test", "test-webhook", "Send a test to a webhook", s.testWebhook)
 	act(s, a, "/orgs/{org}/webhooks/{id}/secret", "rotate-webhook-secret", "Rotate a webhook's secret; both secrets sign for a day", s.rotateWebhookSecret)
 }
@@ -167,11 +167,11 @@ func (s *server) certificateRoutes(a huma.API) {
 // credentialRoutes are the routes of what all tokens have in common.
 func (s *server) credentialRoutes(a huma.API) {
 	get(s, a, "/orgs/{org}/credentials", "list-credentials", "Report the age, expiry and last use of tokens; a short page may not be the last", s.listCredentials)
-	update(s, a, "/orgs/{org}/devices/{type}/{id}/token", "update-device-token", "Set when a device's token ends", s.updateDeviceToken)
+	update(s, a, "/orgs/{org}/devices/{type}/{id}/token", "update-device-token", "Set when a device's token expires", s.updateDeviceToken)
 	remove(s, a, "/orgs/{org}/devices/{type}/{id}/token/before", "retire-device-token", "Revoke a device's previous token", s.retireDeviceToken)
-	update(s, a, "/orgs/{org}/apps/{key}/token", "update-app-token", "Set when an API key's token ends", s.updateAppToken)
+	update(s, a, "/orgs/{org}/apps/{key}/token", "update-app-token", "Set when an API key's token expires", s.updateAppToken)
 	remove(s, a, "/orgs/{org}/apps/{key}/token/before", "retire-app-token", "Revoke an API key's previous token", s.retireAppToken)
-	update(s, a, "/orgs/{org}/users/{name}/password", "update-user-password", "Set when an MQTT user's password ends", s.updateUserPassword)
+	update(s, a, "/orgs/{org}/users/{name}/password", "update-user-password", "Set when an MQTT user's password expires", s.updateUserPassword)
 	remove(s, a, "/orgs/{org}/users/{name}/password/before", "retire-user-password", "Revoke an MQTT user's previous password", s.retireUserPassword)
 }
 
@@ -180,7 +180,7 @@ func (s *server) jobRoutes(a huma.API) {
 	get(s, a, "/orgs/{org}/device-jobs", "list-device-jobs", "List the bulk jobs of the last 30 days, newest first", s.listJobs)
 	create(s, a, "/orgs/{org}/device-jobs", "create-device-job", "Start a background job on many devices", s.createJob)
 	get(s, a, "/orgs/{org}/device-jobs/{id}", "get-device-job", "Show a job's progress and failures", s.getJob)
-	end(s, a, "/orgs/{org}/device-jobs/{id}/cancel", "cancel-device-job", "Do nothing with the devices that are left", s.cancelJob)
+	end(s, a, "/orgs/{org}/device-jobs/{id}/cancel", "cancel-device-job", "Cancel a job for its remaining devices", s.cancelJob)
 }
 
 // estRoutes are the operations of EST. A device comes with its one-time token as
@@ -213,7 +213,7 @@ func (s *server) managementRoutes(a huma.API) {
 	const device = "/orgs/{org}/devices/{type}/{id}"
 	get(s, a, device+"/management", "get-device-management", "What a managed device supports, and its firmware", s.getManaged)
 	get(s, a, device+"/location", "get-device-location", "Where a device is", s.getLocation)
-	replace(s, a, device+"/location", "put-device-location", "Say where a device is", s.putLocation)
+	replace(s, a, device+"/location", "put-device-location", "Set a device's location", s.putLocation)
 	get(s, a, device+"/diagnostics", "get-device-diagnostics", "List a device's log of the last seven days, newest first", s.getDiagnostics)
 	remove(s, a, device+"/diagnostics", "clear-device-diagnostics", "Clear a device's diagnostics", s.clearDiagnostics)
 
@@ -225,7 +225,7 @@ func (s *server) managementRoutes(a huma.API) {
 	remove(s, a, "/orgs/{org}/requests/{id}", "delete-request", "Forget a request", s.deleteRequest)
 
 	get(s, a, "/orgs/{org}/action-bundles", "list-action-bundles", "List the organisation's custom device actions", s.listBundles)
-	replace(s, a, "/orgs/{org}/action-bundles/{id}", "put-action-bundle", "Make or change a bundle of such actions", s.putBundle)
+	replace(s, a, "/orgs/{org}/action-bundles/{id}", "put-action-bundle", "Create or change a bundle of custom actions", s.putBundle)
 	remove(s, a, "/orgs/{org}/action-bundles/{id}", "delete-action-bundle", "Delete a bundle of actions; running requests continue", s.deleteBundle)
 }
 
@@ -259,15 +259,15 @@ func (s *server) teamRoutes(a huma.API) {
 	single(s, a, "/orgs/{org}/teams/{team}", "get-team", "Show a team", s.getTeam)
 	replace(s, a, "/orgs/{org}/teams/{team}", "put-team", "Create a team, or change its permissions", s.putTeam)
 	remove(s, a, "/orgs/{org}/teams/{team}", "delete-team", "Delete a team; its members stay in the organisation", s.deleteTeam)
-	get(s, a, "/orgs/{org}/teams/{team}/members", "list-team-members", "List who is of a team", s.listTeamMembers)
-	update(s, a, "/orgs/{org}/teams/{team}/members", "update-team-members", "Take members into a team, and others out", s.updateTeamMembers)
+	get(s, a, "/orgs/{org}/teams/{team}/members", "list-team-members", "List the members of a team", s.listTeamMembers)
+	update(s, a, "/orgs/{org}/teams/{team}/members", "update-team-members", "Add and remove team members", s.updateTeamMembers)
 }
 
 func (s *server) traceRoutes(a huma.API) {
 	get(s, a, "/orgs/{org}/traces", "list-traces", "List the traces that run or can still be read", s.listTraces)
 	create(s, a, "/orgs/{org}/traces", "create-trace", "Trace the packets of chosen clients", s.createTrace)
 	get(s, a, "/orgs/{org}/traces/{id}/events", "read-trace", "Read a trace until it ends: a stream of JSON objects, one a line", s.readTrace)
-	remove(s, a, "/orgs/{org}/traces/{id}", "end-trace", "End a trace before its time", s.endTrace)
+	remove(s, a, "/orgs/{org}/traces/{id}", "end-trace", "Stop a trace early", s.endTrace)
 	a.OpenAPI().Paths["/orgs/{org}/traces/{id}/events"].Get.Responses["200"].Content = map[string]*huma.MediaType{
 		ndjson: {Schema: a.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[TraceEvent](), true, "")}}
 }
@@ -303,7 +303,7 @@ func (s *server) accessRoutes(a huma.API) {
 	single(s, a, "/orgs/{org}/groups/{group}", "get-group", "Show a resource group", s.getGroup)
 	remove(s, a, "/orgs/{org}/groups/{group}", "delete-group", "Delete a resource group; its devices stay", s.deleteGroup)
 	get(s, a, "/orgs/{org}/groups/{group}/devices", "list-group-devices", "List the devices in a resource group", s.listGroupDevices)
-	update(s, a, "/orgs/{org}/groups/{group}/devices", "update-group-devices", "Put devices into a resource group, and take others out", s.updateGroupDevices)
+	update(s, a, "/orgs/{org}/groups/{group}/devices", "update-group-devices", "Add and remove the devices of a resource group", s.updateGroupDevices)
 
 	get(s, a, "/orgs/{org}/locks", "list-locks", "List an organisation's locks", s.listLocks)
 	create(s, a, "/orgs/{org}/locks", "create-lock", "Create a lock, and disconnect those it matches", s.createLock)
@@ -323,7 +323,7 @@ func (s *server) accessRoutes(a huma.API) {
 	replace(s, a, "/orgs/{org}/server-certificates/{id}", "complete-org-server-certificate", "Install the certificate for a signing request", s.completeOrgServerCertificate)
 	remove(s, a, "/orgs/{org}/server-certificates/{id}", "delete-org-server-certificate", "Delete a server certificate and its key", s.deleteOrgServerCertificate)
 	end(s, a, "/orgs/{org}/server-names/{name}", "give-server-name", "Assign a host name to an organisation; administrators only", s.giveServerName)
-	remove(s, a, "/orgs/{org}/server-names/{name}", "take-server-name", "Take a host name from an organisation", s.takeServerName)
+	remove(s, a, "/orgs/{org}/server-names/{name}", "take-server-name", "Remove a host name from an organisation", s.takeServerName)
 	get(s, a, "/server/certificates", "list-server-certificates", "List the server's certificates, including missing ones", s.listServerCertificates)
 
 	get(s, a, "/server/authorities", "list-own-authorities", "The roots and issuing authorities of the installation, and who depends on them", s.listOwnAuthorities)
@@ -335,7 +335,7 @@ func (s *server) accessRoutes(a huma.API) {
 	replace(s, a, "/server/authorities/request", "install-own-authority", "Install the certificate for a signing request", s.installAuthority)
 	remove(s, a, "/server/authorities/{serial}", "retire-own-authority", "Retire an old root, unless a device depends on it", s.retireAuthority)
 
-	single(s, a, "/orgs/{org}/network", "get-network", "From where clients may connect", s.getNetwork)
+	single(s, a, "/orgs/{org}/network", "get-network", "Show where clients may connect from", s.getNetwork)
 	replace(s, a, "/orgs/{org}/network", "put-network", "Replace the network rules, and disconnect clients that break them", s.putNetwork)
 	act(s, a, "/orgs/{org}/network/preview", "preview-network", "Preview which clients new network rules would disconnect", s.previewNetwork)
 	single(s, a, "/orgs/{org}/policies", "get-policies", "What devices must present to connect", s.getPolicies)
@@ -365,7 +365,7 @@ func (s *server) accessRoutes(a huma.API) {
 	create(s, a, "/orgs/{org}/authorities", "create-authority", "Upload a certificate authority; it is trusted after proof of possession", s.createAuthority)
 	act(s, a, "/orgs/{org}/authorities/{id}/proof", "prove-authority", "Prove that the organisation holds an authority's key", s.proveAuthority)
 	update(s, a, "/orgs/{org}/authorities/{id}", "update-authority", "Change an authority; deactivating it disconnects its devices", s.updateAuthority)
-	remove(s, a, "/orgs/{org}/authorities/{id}", "delete-authority", "Forget an authority; its devices are disconnected", s.deleteAuthority)
+	remove(s, a, "/orgs/{org}/authorities/{id}", "delete-authority", "Delete an authority; its devices are disconnected", s.deleteAuthority)
 
 	get(s, a, "/orgs/{org}/issuers", "list-issuers", "List the identity providers whose tokens are accepted", s.listIssuers)
 	create(s, a, "/orgs/{org}/issuers", "create-issuer", "Accept the tokens of an identity provider", s.createIssuer)
@@ -425,7 +425,7 @@ func (s *server) historyRoutes(mux *http.ServeMux, a huma.API) {
 	get(s, a, "/orgs/{org}/alarm-rules", "list-alarm-rules", "List alarm rules", s.listAlarmRules)
 	create(s, a, "/orgs/{org}/alarm-rules", "create-alarm-rule", "Create an alarm rule", s.createAlarmRule)
 	remove(s, a, "/orgs/{org}/alarm-rules/{name}", "delete-alarm-rule", "Delete an alarm rule, and clear its alarms", s.deleteAlarmRule)
-	get(s, a, "/orgs/{org}/alarms", "list-alarms", "List alarms, standing ones first", s.listAlarms)
+	get(s, a, "/orgs/{org}/alarms", "list-alarms", "List alarms, active ones first", s.listAlarms)
 	act(s, a, "/orgs/{org}/alarms/{id}/acknowledge", "acknowledge-alarm", "Acknowledge an alarm", s.acknowledgeAlarm)
 }
 

@@ -12,8 +12,8 @@ import (
 // an organisation.
 type OrgServerCertificate struct {
 	ID      string     `json:"id"`
-	State   string     `json:"state" enum:"requested,shown,unused" doc:"requested: it waits for the certificate that an authority makes of the request. unused: it is for no name of the organisation, or over."`
-	Names   []string   `json:"names,omitempty" doc:"For which it is shown."`
+	State   string     `json:"state" enum:"requested,shown,unused" doc:"requested: it awaits the signed certificate. unused: it has expired, or matches none of the organisation's host names."`
+	Names   []string   `json:"names,omitempty" doc:"The host names that it is served for."`
 	Request string     `json:"request,omitempty" doc:"The certificate signing request, PEM; none if the key was uploaded."`
 	Serial  string     `json:"serial,omitempty" doc:"Hexadecimal."`
 	Issuer  string     `json:"issuer,omitempty"`
@@ -38,7 +38,7 @@ func orgServerCertificate(c registry.ServerCertificate) OrgServerCertificate {
 // OrgServerCertificates are the server certificates of an organisation, and the
 // names that they may be for.
 type OrgServerCertificates struct {
-	Names []string               `json:"names" doc:"Under which clients may ask for the organisation."`
+	Names []string               `json:"names" doc:"The host names at which clients reach the organisation."`
 	Items []OrgServerCertificate `json:"items"`
 }
 
@@ -56,7 +56,7 @@ func (s *server) listOrgServerCertificates(ctx context.Context, actor registry.A
 
 // NewServerCertificate is a certificate that somebody has, or none to ask for one.
 type NewServerCertificate struct {
-	Certificate string `json:"certificate,omitempty" maxLength:"200000" doc:"PEM: the server's own first, then who signed it. Without one, a key and a request to be signed are made."`
+	Certificate string `json:"certificate,omitempty" maxLength:"200000" doc:"PEM: the server's certificate, then its chain. Omit it to generate a key and a signing request."`
 	Key         string `json:"key,omitempty" maxLength:"50000" doc:"PEM. It is sealed, and never shown again."`
 }
 
@@ -85,7 +85,7 @@ type InServerCertificate struct {
 func (s *server) completeOrgServerCertificate(ctx context.Context, actor registry.Actor, in *struct {
 	InServerCertificate
 	Body struct {
-		Certificate string `json:"certificate" minLength:"1" maxLength:"200000" doc:"PEM: the one made of the request first, then who signed it."`
+		Certificate string `json:"certificate" minLength:"1" maxLength:"200000" doc:"PEM: the signed certificate, then its chain."`
 	}
 }) (*body[OrgServerCertificate], error) {
 	c, err := s.registry.CompleteServerCertificate(ctx, actor, in.org(), in.ID, []byte(in.Body.Certificate))

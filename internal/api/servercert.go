@@ -10,13 +10,13 @@ import (
 
 // ServerCertificate is a certificate that the server shows, or should.
 type ServerCertificate struct {
-	From    string     `json:"from" enum:"own,file,acme,organisation" doc:"own: of KeepMQ's own authority."`
+	From    string     `json:"from" enum:"own,file,acme,organisation" doc:"own: issued by KeepMQ's own authority."`
 	Org     string     `json:"org,omitempty"`
-	Names   []string   `json:"names,omitempty" doc:"For which it is shown; none: all for which there is no other."`
+	Names   []string   `json:"names,omitempty" doc:"The host names that it is served for; none: it is the default."`
 	Serial  string     `json:"serial,omitempty" doc:"Hexadecimal; none: there is none yet."`
 	Issuer  string     `json:"issuer,omitempty"`
 	Ends    *time.Time `json:"ends,omitempty"`
-	Stapled bool       `json:"stapled" doc:"An OCSP response is given with it."`
+	Stapled bool       `json:"stapled" doc:"It is served with a stapled OCSP response."`
 	Problem string     `json:"problem,omitempty" doc:"Why a newer one is not in use."`
 }
 

@@ -18,8 +18,8 @@ type Service struct {
 // ServiceGives is what a service account is for, and what its API keys may do.
 type ServiceGives struct {
 	Description string   `json:"description,omitempty" maxLength:"200"`
-	Role        string   `json:"role" minLength:"1" maxLength:"36" doc:"What its API keys may do at most. Nobody gives more rights than they have."`
-	Limited     bool     `json:"limited,omitempty" doc:"With the devices of groups only."`
+	Role        string   `json:"role" minLength:"1" maxLength:"36" doc:"The most that its API keys may do. You cannot grant rights that you lack."`
+	Limited     bool     `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
 	Groups      []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups. Not in lists."`
 }
 

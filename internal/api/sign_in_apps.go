@@ -10,7 +10,7 @@ import (
 // SignInApp is an application of an organisation that people sign in to.
 type SignInApp struct {
 	ID          string    `json:"id"`
-	ClientID    string    `json:"client_id" doc:"As which OAuth knows it. It has no secret: PKCE proves who began."`
+	ClientID    string    `json:"client_id" doc:"The OAuth client ID. The client uses PKCE and has no secret."`
 	Name        string    `json:"name"`
 	Redirects   []string  `json:"redirects"`
 	Permissions []string  `json:"permissions"`
@@ -37,9 +37,9 @@ type InSignInApp struct {
 
 // SignInAppSettings are what such an application is made of beside its id.
 type SignInAppSettings struct {
-	Name        string   `json:"name,omitempty" maxLength:"100" doc:"For the people who approve it; its id unless given."`
-	Redirects   []string `json:"redirects" minItems:"1" maxItems:"10" doc:"Where a browser may be sent back to, to the letter: https, or http://127.0.0.1 and http://[::1] with any port."`
-	Permissions []string `json:"permissions" minItems:"1" maxItems:"100" doc:"What it may be approved for at most."`
+	Name        string   `json:"name,omitempty" maxLength:"100" doc:"Shown to the people who approve it; default: its id."`
+	Redirects   []string `json:"redirects" minItems:"1" maxItems:"10" doc:"The exact redirect URIs: https, or http://127.0.0.1 and http://[::1] with any port."`
+	Permissions []string `json:"permissions" minItems:"1" maxItems:"100" doc:"The permissions that it may request."`
 	Disabled    bool     `json:"disabled,omitempty"`
 }
 

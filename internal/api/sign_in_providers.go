@@ -62,14 +62,14 @@ type InSignInProvider struct {
 
 // SignInSettings are what a provider is made of beside its name.
 type SignInSettings struct {
-	Issuer       string      `json:"issuer" minLength:"1" maxLength:"500" doc:"Its URL, https, as its tokens have it in iss."`
-	ClientID     string      `json:"client_id" minLength:"1" maxLength:"500" doc:"As which we are registered there, with the redirect URI https://HOST/sign-in/callback."`
-	Secret       string      `json:"secret,omitempty" maxLength:"1000" doc:"Of that client; it is sealed and never shown. Absent: as it is."`
-	Scopes       []string    `json:"scopes,omitempty" maxItems:"20" doc:"Asked for beside openid, as profile or groups."`
+	Issuer       string      `json:"issuer" minLength:"1" maxLength:"500" doc:"Its https URL, as in the iss claim of its tokens."`
+	ClientID     string      `json:"client_id" minLength:"1" maxLength:"500" doc:"KeepMQ's client ID at the provider. Register the redirect URI https://HOST/sign-in/callback."`
+	Secret       string      `json:"secret,omitempty" maxLength:"1000" doc:"The client secret, which is encrypted and never shown. Omit it to keep the current one."`
+	Scopes       []string    `json:"scopes,omitempty" maxItems:"20" doc:"Scopes to request besides openid, such as profile or groups."`
 	GroupsClaim  string      `json:"groups_claim,omitempty" maxLength:"200" doc:"The claim, of the ID token or else of the user info, that lists somebody's groups; groups unless given."`
 	Roles        []GroupRole `json:"roles" minItems:"1" maxItems:"50" doc:"Maps groups to roles. The first match wins; people with no match are refused."`
-	SecondFactor []string    `json:"second_factor,omitempty" maxItems:"20" doc:"What of the provider's amr or acr counts as a second factor here, as mfa or hwk. Without any, people prove one here where the organisation asks for it."`
-	Days         int         `json:"days,omitempty" minimum:"1" maximum:"90" default:"30" doc:"For how long after a sign-in a membership, and with it the API keys of its person, holds."`
+	SecondFactor []string    `json:"second_factor,omitempty" maxItems:"20" doc:"The amr or acr values that count as a second factor, such as mfa or hwk. Without any, KeepMQ asks for its own second factor where required."`
+	Days         int         `json:"days,omitempty" minimum:"1" maximum:"90" default:"30" doc:"How long a membership, and the member's API keys, stay valid after a sign-in."`
 	Disabled     bool        `json:"disabled,omitempty"`
 }
 

@@ -14,8 +14,8 @@ type DeviceState struct {
 	Alias     string         `json:"alias,omitempty" doc:"Its other name."`
 	Name      string         `json:"name"`
 	Values    map[string]any `json:"values"`
-	Time      time.Time      `json:"time" doc:"When the last event came that it follows from."`
-	Changed   time.Time      `json:"changed" doc:"When it was another the last time."`
+	Time      time.Time      `json:"time" doc:"When the last event that feeds it arrived."`
+	Changed   time.Time      `json:"changed" doc:"When it last changed."`
 }
 
 func deviceState(x twin.Seen) DeviceState {
@@ -32,7 +32,7 @@ func (s *server) listStates(ctx context.Context, actor registry.Actor, in *InDev
 
 func (s *server) resetState(ctx context.Context, actor registry.Actor, in *struct {
 	InDevice
-	Interface string `path:"interface" minLength:"1" maxLength:"36" doc:"The id of a logical interface, or its other name."`
+	Interface string `path:"interface" minLength:"1" maxLength:"36" doc:"The id or alias of a logical interface."`
 }) error {
 	_, err := s.twin.Reset(ctx, actor, in.org(), in.Type, in.ID, in.Interface)
 	return err

@@ -13,12 +13,12 @@ type Support struct {
 	Person   string     `json:"person" doc:"The operator who gets access."`
 	Name     string     `json:"name"`
 	Reason   string     `json:"reason"`
-	Messages bool       `json:"messages" doc:"What devices say may be seen, too."`
+	Messages bool       `json:"messages" doc:"Includes access to device messages."`
 	State    string     `json:"state" enum:"asked,open,over"`
 	Asked    time.Time  `json:"asked"`
 	Granted  *time.Time `json:"granted,omitempty"`
 	Grantor  string     `json:"grantor,omitempty" doc:"Who granted it, as kind:org:id."`
-	Ended    *time.Time `json:"ended,omitempty" doc:"If it was ended before its time."`
+	Ended    *time.Time `json:"ended,omitempty" doc:"When it was ended early."`
 	Expires  time.Time  `json:"expires"`
 }
 
@@ -70,7 +70,7 @@ type InSupport struct {
 
 // GrantSupport is how far the operator may look in.
 type GrantSupport struct {
-	Messages bool `json:"messages,omitempty" doc:"What devices say, too, if it was asked for."`
+	Messages bool `json:"messages,omitempty" doc:"Also grant access to device messages, if that was requested."`
 }
 
 func (s *server) grantSupport(ctx context.Context, actor registry.Actor, in *struct {

@@ -21,12 +21,12 @@ import (
 
 func tagResponse() map[string]*huma.Response {
 	return map[string]*huma.Response{strconv.Itoa(http.StatusOK): {Headers: map[string]*huma.Param{
-		"ETag": {Description: "A tag of what it is now, for If-Match.", Schema: &huma.Schema{Type: huma.TypeString}}}}}
+		"ETag": {Description: "The current version, for If-Match.", Schema: &huma.Schema{Type: huma.TypeString}}}}}
 }
 
 func matchParam() *huma.Param {
 	return &huma.Param{Name: "If-Match", In: "header", Schema: &huma.Schema{Type: huma.TypeString},
-		Description: "The ETag with which this was read. If somebody has changed it since, it stays as it is, and the answer is 412."}
+		Description: "The ETag from your last read. If the resource has changed since, the request fails with 412."}
 }
 
 // tagOf returns the tag of an answer. What only counts or tells how something is doing
@@ -95,7 +95,7 @@ func (s *server) unchanged(ctx huma.Context, next func(huma.Context)) {
 			return
 		}
 		if t := now.Header().Get("ETag"); !matches(want, t) {
-			p := newProblem(ctx.Context(), http.StatusPreconditionFailed, "this was changed since you read it; read it again, and make your change to what it is now")
+			p := newProblem(ctx.Context(), http.StatusPreconditionFailed, "this was changed since you read it; read it again and repeat your change")
 			p.header.Set("ETag", t)
 			p.write(w)
 			return

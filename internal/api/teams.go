@@ -17,8 +17,8 @@ type Team struct {
 // TeamGives is what a team is for, and gives its members beside their own rights.
 type TeamGives struct {
 	Description string   `json:"description,omitempty" maxLength:"200"`
-	Role        string   `json:"role" minLength:"1" maxLength:"36" doc:"Nobody gives more rights than they have."`
-	Limited     bool     `json:"limited,omitempty" doc:"With the devices of groups only."`
+	Role        string   `json:"role" minLength:"1" maxLength:"36" doc:"You cannot grant rights that you lack."`
+	Limited     bool     `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
 	Groups      []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups. Not in lists."`
 }
 

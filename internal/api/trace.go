@@ -73,7 +73,7 @@ func (s *server) endTrace(ctx context.Context, actor registry.Actor, in *InTrace
 
 // TraceEvent is one line of a trace.
 type TraceEvent struct {
-	Number     int64         `json:"number" doc:"From 1; events that are missing in between were too many to be kept."`
+	Number     int64         `json:"number" doc:"Counts from 1; a gap means that events were dropped."`
 	Time       time.Time     `json:"time"`
 	Connection uint64        `json:"connection" doc:"A number that tells connections apart."`
 	Who        string        `json:"who,omitempty" doc:"Whose connection it is, as kind:org:id; none: nobody knows."`
@@ -121,7 +121,7 @@ func traceEvent(e trace.Event) TraceEvent {
 // kept until the trace ends.
 func (s *server) readTrace(ctx context.Context, actor registry.Actor, in *struct {
 	InTrace
-	After int64 `query:"after" minimum:"0" doc:"Begin behind the event of this number."`
+	After int64 `query:"after" minimum:"0" doc:"Start after the event with this number."`
 }) (*huma.StreamResponse, error) {
 	reading, err := s.traces.Read(ctx, actor, in.org(), in.ID, in.After)
 	if err != nil {

@@ -15,8 +15,8 @@ type User struct {
 	Username string    `json:"username" doc:"The MQTT user name with which it connects: organisation/name."`
 	Disabled bool      `json:"disabled"`
 	Created  time.Time `json:"created"`
-	Role     string    `json:"role,omitempty" enum:"actor,provider,bridge" doc:"In a home: an actor watches and gives orders, a provider has devices, a bridge does both."`
-	Rules    []Rule    `json:"rules" doc:"The last rule that matches a topic decides, and before them those of the organisation; where none matches, the answer is no."`
+	Role     string    `json:"role,omitempty" enum:"actor,provider,bridge" doc:"In a home: an actor watches and sends commands, a provider has devices, a bridge does both."`
+	Rules    []Rule    `json:"rules" doc:"They follow the organisation's rules. The last match decides, and no match means denied."`
 	Clients  []string  `json:"clients,omitempty" doc:"The client identifiers that %c may stand for. Not in lists."`
 	Imported bool      `json:"imported,omitempty" doc:"It has not connected yet since its password was imported."`
 }
@@ -50,7 +50,7 @@ func rules(of []registry.Rule) []Rule {
 
 // Rules are the rules for every user of a plain organisation.
 type Rules struct {
-	Rules []Rule `json:"rules" maxItems:"100" doc:"The rules for every user. They stand before a user's own, which decide where both match."`
+	Rules []Rule `json:"rules" maxItems:"100" doc:"The rules for every user. A user's own rules override them."`
 }
 
 func (s *server) getRules(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Rules], error) {
@@ -101,13 +101,13 @@ func (s *server) listUsers(ctx context.Context, actor registry.Actor, in *struct
 // NewUser is what a plain MQTT user is created from.
 type NewUser struct {
 	Name  string `json:"name" minLength:"1" maxLength:"64" pattern:"^[A-Za-z0-9._@-]+$" patternDescription:"letters, digits, dot, underscore, at sign and hyphen"`
-	Rules []Rule `json:"rules,omitempty" maxItems:"100" doc:"Without any, the rules of the organisation hold; if it has none either, the user may do everything in it, but on topics that begin with $."`
+	Rules []Rule `json:"rules,omitempty" maxItems:"100" doc:"Without any, the organisation's rules apply. If it has none either, the user may use every topic that does not begin with $."`
 
 	Clients []string `json:"clients,omitempty" maxItems:"100" doc:"The client identifiers that %c may stand for in rules; its name if absent. Each belongs to one user."`
 
-	Role string `json:"role,omitempty" enum:"actor,provider,bridge" doc:"In a home it must be there. Rules only name there the topics by which older clients know its devices, as in publish on light/#."`
+	Role string `json:"role,omitempty" enum:"actor,provider,bridge" doc:"Required in a home. Rules there only list the topics that older clients use for its devices, such as publish on light/#."`
 
-	PasswordHash string `json:"password_hash,omitempty" maxLength:"512" doc:"A hash of the password that the user has elsewhere and keeps: bcrypt, PBKDF2 with SHA-512 (as of mosquitto_passwd) or argon2id. Replaced by one of ours at its first connect. Absent: a new password is made."`
+	PasswordHash string `json:"password_hash,omitempty" maxLength:"512" doc:"An existing password hash: bcrypt, PBKDF2 with SHA-512 (mosquitto_passwd) or argon2id. KeepMQ rehashes it at the first connect. Absent: a password is generated."`
 }
 
 func (s *server) createUser(ctx context.Context, actor registry.Actor, in *struct {
@@ -143,11 +143,11 @@ func (s *server) getUser(ctx context.Context, actor registry.Actor, in *InUser) 
 // UserChange is what to change of a user; what is left out stays.
 type UserChange struct {
 	Disabled *bool   `json:"disabled,omitempty" doc:"Disabled: connections are closed at once and new ones refused."`
-	Rules    *[]Rule `json:"rules,omitempty" maxItems:"100" doc:"All rules of its own, instead of the present ones. None: those of the organisation hold alone."`
+	Rules    *[]Rule `json:"rules,omitempty" maxItems:"100" doc:"Replaces the user's own rules. If empty, only the organisation's apply."`
 
-	Clients *[]string `json:"clients,omitempty" maxItems:"100" doc:"All client identifiers that %c may stand for, instead of the present ones."`
+	Clients *[]string `json:"clients,omitempty" maxItems:"100" doc:"Replaces the client identifiers that %c may stand for."`
 
-	Role *string `json:"role,omitempty" enum:"actor,provider,bridge" doc:"Of a user of a home."`
+	Role *string `json:"role,omitempty" enum:"actor,provider,bridge" doc:"The user's role in a home."`
 }
 
 func (s *server) updateUser(ctx context.Context, actor registry.Actor, in *struct {

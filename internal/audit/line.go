@@ -175,7 +175,7 @@ func checkBeside(beside []string, r *Record) error {
 		switch {
 		case beside[i] == want:
 		case r == nil:
-			return tampered("there is something beside a line that is no record")
+			return tampered("a line that is not a record has extra cells")
 		default:
 			return tampered("the %s of record %d was changed", csvHead[i], r.Seq)
 		}

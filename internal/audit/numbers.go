@@ -72,7 +72,7 @@ func (o *numbering) size() (size, removed int64) {
 func (n numbers) end() (removed int64, err error) {
 	for org, o := range n {
 		if o.first != o.kept {
-			return 0, tampered("the first record of organisation %q is number %d, and by the record those from number %d on are kept",
+			return 0, tampered("the first record of organisation %q is number %d, but the log says that it keeps them from number %d",
 				string(org), o.first, o.kept)
 		}
 		removed += o.first

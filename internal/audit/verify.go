@@ -168,7 +168,7 @@ func verifyIndex(ctx context.Context, tx *store.Tx, records []Record) error {
 			return err
 		}
 		if err != nil || at != r.Time.UnixMicro() || is != terms(r) {
-			return tampered("record %d is not found by what it says", r.Seq)
+			return tampered("the search index does not match record %d", r.Seq)
 		}
 	}
 	return nil

@@ -224,7 +224,7 @@ func (p *proving) add(text []byte) (*Record, error) {
 	case p.head.Org != "" && r.Org != p.head.Org:
 		return nil, tampered("record %d is not of organisation %q", l.Leaf, string(p.head.Org))
 	case p.head.Part != nil && !p.head.Part.match(r), p.head.Operation && !r.ofOperation():
-		return nil, tampered("record %d does not belong to what the export was chosen by", l.Leaf)
+		return nil, tampered("record %d does not match the export's filter", l.Leaf)
 	}
 	p.records++
 	if p.head.Part != nil {
@@ -243,7 +243,7 @@ func (p *proving) count(v note.Verifier) (int64, error) {
 		return 0, err
 	}
 	if count.org != p.head.Org || count.tree != p.tree.N {
-		return 0, tampered("how many records organisation %q has was said of another or at another time", string(p.head.Org))
+		return 0, tampered("the record count for organisation %q belongs to another organisation or checkpoint", string(p.head.Org))
 	}
 	return count.size, nil
 }

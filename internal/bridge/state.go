@@ -102,7 +102,7 @@ func explain(err error) string {
 	case errors.As(err, &refused):
 		return side + clip.Printable(refused.Error(), maxQuoted)
 	case errors.As(err, &authority):
-		return side + "its certificate is of an authority that is not trusted; give that with the bridge (--authority)"
+		return side + "its certificate is from an authority that is not trusted; add that authority to the bridge (--authority)"
 	case errors.As(err, &name):
 		return side + "its certificate is for another name"
 	case errors.As(err, &invalid):

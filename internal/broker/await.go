@@ -70,7 +70,7 @@ func (b *Broker) awaitCommand(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err == nil:
 	case errors.Is(err, engine.ErrTakenOver):
-		b.refusedPost(w, r, http.StatusConflict, "another request of this device waits", err)
+		b.refusedPost(w, r, http.StatusConflict, "another request from this device is already waiting", err)
 	case errors.Is(err, engine.ErrLost) && !engine.InDoubt(err):
 		b.refusedPost(w, r, http.StatusForbidden, "the session of this device has ended", err)
 	default:
@@ -131,7 +131,7 @@ func (b *Broker) await(w http.ResponseWriter, r *http.Request) error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), 10*time.Second)
 		defer cancel()
 		if err := sess.Close(ctx, engine.Close{Expiry: betweenAwaits}); err != nil && !errors.Is(err, engine.ErrLost) {
-			b.log.Error("session of a device that waited is not let go", "err", err)
+			b.log.Error("cannot release the session of a polling device", "err", err)
 		}
 	}()
 	return b.deliverAwaited(w, r, awaited{grant, seen, sess, s, gateway}, patience)

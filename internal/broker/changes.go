@@ -31,7 +31,7 @@ func (b *Broker) watchChanges(seq iter.Seq2[auth.Change, error]) {
 				return
 			}
 			if err != nil {
-				b.log.Warn("changes of grants may have been missed: asking for all of them", "err", err)
+				b.log.Warn("permission changes may have been missed; rechecking all clients", "err", err)
 				break
 			}
 			pause = 0
@@ -136,7 +136,7 @@ func (c *conn) adopt() error {
 		}
 		c.subs.remove(k)
 		c.log().Info("subscription withdrawn", "topic", topic.Clip(s.Filter.String()))
-		c.show(Decided{On: OnSubscribe, Refused: true, Topic: s.Filter.String(), Inside: s.Filter.String(), Reason: "what the client may do has changed: the subscription is withdrawn"})
+		c.show(Decided{On: OnSubscribe, Refused: true, Topic: s.Filter.String(), Inside: s.Filter.String(), Reason: "the client's permissions have changed: the subscription is withdrawn"})
 	}
 	return nil
 }

@@ -140,7 +140,7 @@ func (c *conn) admitClient(p *mqtt.Connect) error {
 		}
 		c.setGrant(grant, seen)
 	}
-	return protocolError(mqtt.ServerBusy, "what the client may do changes too often")
+	return protocolError(mqtt.ServerBusy, "the client's permissions change too often")
 }
 
 // identify returns the grant of a client that is to be served here. One that was handed

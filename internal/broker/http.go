@@ -195,7 +195,7 @@ func (b *Broker) authenticatePost(w http.ResponseWriter, r *http.Request, creds 
 	said := sha256.Sum256([]byte(r.Header.Get("Authorization")))
 	if p.authorized && said != p.authorization {
 		w.Header().Set("Connection", "close")
-		return nil, 0, errs.E(errs.Denied, "one connection is for one Authorization header; open another")
+		return nil, 0, errs.E(errs.Denied, "a connection must keep the same Authorization header; open another")
 	}
 	p.authorized, p.authorization = true, said
 	if err := p.mayTry(r.Context(), who, func(time.Duration) {}); err != nil {
@@ -286,7 +286,7 @@ func (b *Broker) present(ctx context.Context, grant *auth.Grant, seen uint64) (*
 			return nil, seen, err
 		}
 	}
-	return nil, seen, errs.E(errs.Unavailable, "what the client may do changes too often")
+	return nil, seen, errs.E(errs.Unavailable, "the client's permissions change too often")
 }
 
 // formatOf returns the format of a message by its content type.

@@ -62,7 +62,7 @@ func verifierOf(base *tls.Config) func(tls.ConnectionState) error {
 
 func noCertificates(s tls.ConnectionState) error {
 	if len(s.PeerCertificates) > 0 {
-		return errors.New("nobody checks client certificates here")
+		return errors.New("this server does not accept client certificates")
 	}
 	return nil
 }

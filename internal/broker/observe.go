@@ -299,7 +299,7 @@ func (e ending) words() string {
 	case e.clean:
 		return "the client said goodbye"
 	case e.quiet && e.err == nil:
-		return "the client said goodbye, and wants its will to be published"
+		return "the client disconnected, and asked for its will to be published"
 	case errors.Is(e.err, io.EOF), errors.Is(e.err, io.ErrUnexpectedEOF):
 		return "the client closed the connection without a DISCONNECT"
 	case e.quiet:

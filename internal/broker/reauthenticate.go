@@ -105,7 +105,7 @@ func (c *conn) replaceGrant(grant *auth.Grant, seen uint64) error {
 		return errs.E(errs.Unauthenticated, "the credential has expired")
 	}
 	if !sameClient(old, grant) || old.Ref().UID != grant.Ref().UID {
-		return errs.E(errs.Unauthenticated, "the client must stay who it is")
+		return errs.E(errs.Unauthenticated, "the client must authenticate again as the same identity")
 	}
 	c.setGrant(grant, seen) // from here on it decides
 	if c.will != nil {

@@ -57,7 +57,7 @@ func (c *conn) letGo(e ending) {
 	case errors.Is(err, engine.ErrLost), err != nil && leave:
 	default:
 		if err != nil {
-			c.log().Error("session was not let go", "err", err)
+			c.log().Error("cannot release the session", "err", err)
 		}
 		if keep && !engine.InDoubt(err) {
 			c.b.scheduleWill(will)

@@ -51,7 +51,7 @@ func (c *CA) ExportRoot(ctx context.Context, by audit.Event) ([]byte, error) {
 		case cert.MaxPathLen == 1:
 			return errs.E(errs.Conflict, "this root signs the authorities of organisations itself; replace it first: keepmq ca rotate --root")
 		case !keyring.Sealed(where):
-			return errs.E(errs.Conflict, "the key of the root is not in the database, so that it cannot leave its place")
+			return errs.E(errs.Conflict, "the root's key is not in the database, so it cannot be exported")
 		}
 		key, err := openKey(c.ring, serial, where, cert.PublicKey)
 		if err != nil {
@@ -112,7 +112,7 @@ func (c *CA) RemoveRootKey(ctx context.Context, by audit.Event, proof []byte) er
 		pub, ok := cert.PublicKey.(*ecdsa.PublicKey)
 		switch {
 		case s.rootAway:
-			return errs.E(errs.Conflict, "the key of the root is not here already")
+			return errs.E(errs.Conflict, "the root's key has already been removed from this server")
 		case !ok || !ecdsa.VerifyASN1(pub, removal(cert), proof):
 			return errs.E(errs.Invalid, "the proof was not made with the key of root %s", serial)
 		}
@@ -197,9 +197,9 @@ func SignIssuing(exported, request []byte, now time.Time) ([]byte, error) {
 	case !want.IsCA || !want.BasicConstraintsValid || want.MaxPathLen != 1 || want.KeyUsage != x509.KeyUsageCertSign|x509.KeyUsageCRLSign:
 		return nil, errs.E(errs.Invalid, "the request is not for an issuing authority")
 	case want.NotAfter.After(root.cert.NotAfter) || want.NotAfter.Sub(want.NotBefore) > issuingLife+backdate+time.Hour:
-		return nil, errs.E(errs.Invalid, "the request is for too long a time")
+		return nil, errs.E(errs.Invalid, "the requested validity is too long")
 	case now.After(want.NotAfter) || now.After(root.cert.NotAfter):
-		return nil, errs.E(errs.Invalid, "its time is over; is the clock of this machine right?")
+		return nil, errs.E(errs.Invalid, "it has expired; check this machine's clock")
 	}
 	cert, err := root.sign(reserved{issuingFrom(want), want.PublicKey})
 	if err != nil {

@@ -75,7 +75,7 @@ func VerifyOutside(authority, cert *x509.Certificate, now time.Time) error {
 		return err
 	}
 	if cert.IsCA {
-		return errs.E(errs.Unauthenticated, "an authority is no client")
+		return errs.E(errs.Unauthenticated, "a CA certificate cannot be used as a client certificate")
 	}
 	trusted := x509.NewCertPool()
 	trusted.AddCert(authority)

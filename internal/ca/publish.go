@@ -88,7 +88,7 @@ func (t *turns) take(ctx context.Context) (func(), error) {
 	case t.turn <- struct{}{}:
 		return func() { <-t.turn }, nil
 	case <-ctx.Done():
-		return nil, errs.Wrap(errs.Exhausted, ctx.Err(), "there is too much to do now; try again")
+		return nil, errs.Wrap(errs.Exhausted, ctx.Err(), "the server is busy; try again")
 	}
 }
 

@@ -40,7 +40,7 @@ func (s Scope) String() string {
 // is revoked or over is not meant.
 func (c *CA) where(ctx context.Context, s Scope) (string, []any, error) {
 	if s.Org == "" || s.Device != "" && s.Type == "" {
-		return "", nil, errs.E(errs.Invalid, "a scope is of an organisation, and a device is of a type")
+		return "", nil, errs.E(errs.Invalid, "a scope needs an organisation, and a device needs its type")
 	}
 	q := `profile = 'device' AND revoked_at IS NULL AND org = $1 AND not_after > $2`
 	args := []any{string(s.Org), c.clock().UnixMicro()}

@@ -75,7 +75,7 @@ func alarmList(e *env) *cobra.Command {
 	var all bool
 	var limit int
 	c := &cobra.Command{
-		Use: "list", Short: "List the alarms that stand", Args: args(0, 0),
+		Use: "list", Short: "List active alarms", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

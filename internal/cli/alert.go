@@ -11,7 +11,7 @@ import (
 func alertCommand(e *env) *cobra.Command {
 	return group("alert", "Alerts about unusual activity", alertList(e),
 		alertState(e, "ack", "acknowledged", "Acknowledge an alert"),
-		alertState(e, "resolve", "resolved", "Say that an alert is dealt with"), alertEmails(e))
+		alertState(e, "resolve", "resolved", "Resolve an alert"), alertEmails(e))
 }
 
 type alert struct {

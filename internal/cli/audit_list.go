@@ -119,7 +119,7 @@ type auditFilter struct {
 
 func (f *auditFilter) flags(c *cobra.Command) {
 	c.Flags().StringVar(&f.actor, "actor", "", "only this actor, as KIND:ORG:ID")
-	c.Flags().StringVar(&f.action, "action", "", "only this action, or with a dot at the end all of a kind: device.")
+	c.Flags().StringVar(&f.action, "action", "", "only this action, or a prefix that ends with a dot: device.")
 	c.Flags().StringVar(&f.target, "target", "", "only this target")
 	c.Flags().StringVar(&f.address, "address", "", "only requests from this address")
 	c.Flags().StringVar(&f.request, "request", "", "only this request id")

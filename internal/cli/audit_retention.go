@@ -17,9 +17,9 @@ type retention struct {
 func auditRetention(e *env) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
-		Use: "retention [DAYS|forever|default]", Short: "Show or set for how long records are kept", Args: args(0, 1),
-		Long: "Show or set for how long records are kept, 30 days or more.\n\n" +
-			"Of older records the texts are removed within the hour and do not come back. Their\n" +
+		Use: "retention [DAYS|forever|default]", Short: "Show or set how long records are kept", Args: args(0, 1),
+		Long: "Show or set how long records are kept, 30 days or more.\n\n" +
+			"Older records are permanently removed within an hour. Their\n" +
 			"hashes stay, so that audit verify checks the rest as before. Default is what the\n" +
 			"server's configuration says.",
 		Example: "  keepmq audit retention\n  keepmq audit retention 400",

@@ -67,7 +67,7 @@ func parseRoute(s string) (bridgeRoute, error) {
 		case 2:
 			n, err := strconv.Atoi(v)
 			if err != nil {
-				return r, hint("the third part is 0, 1 or 2", "the QoS %q of the topic %q is no number", v, s)
+				return r, hint("the third part is 0, 1 or 2", "the QoS %q of the topic %q is not a number", v, s)
 			}
 			r.QoS = n
 		case 3:

@@ -57,7 +57,7 @@ func caStatus(e *env) *cobra.Command {
 func caRotate(e *env) *cobra.Command {
 	var root bool
 	c := &cobra.Command{
-		Use: "rotate", Short: "Replace the issuing authority, or everything from the root on", Args: args(0, 0),
+		Use: "rotate", Short: "Replace the issuing authority, or the root as well", Args: args(0, 0),
 		Long: "Existing certificates stay valid. After --root, /api/v1/ca.pem holds both roots and the\n" +
 			"server's chain still ends at the old one. Edge agents fetch the new root when they renew.\n" +
 			"Distribute ca.pem to all other clients, then retire the old root.",

@@ -36,7 +36,7 @@ func (e *env) warn(f fall) error {
 		e.note("They are disconnected at once. Each device needs a new token: keepmq device enrol TYPE ID; or one for many: keepmq enrolment create TYPE")
 	}
 	if f.Replaced {
-		e.note("The next issuing authority is made, and the server gets a new certificate. Who trusts ca.pem notices nothing.")
+		e.note("Created the next issuing authority and a new server certificate. Clients that trust ca.pem need no change.")
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func caRootExport(e *env) *cobra.Command {
 				return err
 			}
 			if keep {
-				return e.done("Wrote the root to %s. The server has its key still.", a[0])
+				return e.done("Wrote the root to %s. The server still has its key.", a[0])
 			}
 			// What is in the file must work before the other copy goes.
 			again, err := readRoot(a[0], pass)

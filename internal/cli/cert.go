@@ -63,7 +63,7 @@ func certList(e *env) *cobra.Command {
 		},
 	}
 	p.flags(c)
-	c.Flags().DurationVar(&within, "expires-within", 90*24*time.Hour, "only those that end within this time")
+	c.Flags().DurationVar(&within, "expires-within", 90*24*time.Hour, "only those that expire within this time")
 	c.Flags().BoolVar(&late, "late", false, "only those that should have been renewed by now")
 	return c
 }
@@ -204,7 +204,7 @@ func certRecovery(e *env) *cobra.Command {
 			return one(c.Context(), e, r, http.MethodPut, org+"/recovery", now, print)
 		},
 	}
-	c.Flags().IntVar(&days, "days", 0, "for how many days after its end, 0 to 28")
+	c.Flags().IntVar(&days, "days", 0, "how many days after expiry, 0 to 28")
 	c.Flags().IntVar(&times, "times", 0, "how often, 0 to 100")
 	return c
 }

@@ -27,7 +27,7 @@ func (x *rotation) flags(c *cobra.Command) *cobra.Command {
 	x.c = c
 	c.Flags().DurationVar(&x.overlap, "overlap", 0, "how long the old one stays valid, for example 48h; at most 720h")
 	c.Flags().DurationVar(&x.life, "for", 0, "how long the new one is valid, for example 2160h (default: the old one's lifetime)")
-	c.Flags().BoolVar(&x.forever, "forever", false, "the new one has no end, whatever the old one had")
+	c.Flags().BoolVar(&x.forever, "forever", false, "the new one never expires")
 	c.MarkFlagsMutuallyExclusive("for", "forever")
 	return c
 }
@@ -136,7 +136,7 @@ func credentialReport(e *env) *cobra.Command {
 	p.flags(c)
 	c.Flags().StringVar(&kind, "kind", "", "device (gateways, too), gateway, application or user")
 	c.Flags().DurationVar(&older, "older-than", 0, "at least this old")
-	c.Flags().DurationVar(&unused, "unused-for", 0, "not used for so long")
+	c.Flags().DurationVar(&unused, "unused-for", 0, "unused for this long")
 	c.Flags().DurationVar(&ending, "expires-within", 0, "expired, or expiring within this time")
 	c.Flags().BoolVar(&neverUsed, "never-used", false, "never used")
 	c.Flags().BoolVar(&two, "two", false, "only those whose previous token is still valid")

@@ -32,6 +32,6 @@ func deviceCreate(e *env) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&in.Gateway, "gateway", "", "the gateway it is attached to, as TYPE:ID")
-	c.Flags().BoolVar(&in.Registers, "registers", false, "of a gateway: it may register devices by speaking for them")
+	c.Flags().BoolVar(&in.Registers, "registers", false, "let a gateway register devices by publishing or subscribing for them")
 	return c
 }

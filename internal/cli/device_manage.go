@@ -155,7 +155,7 @@ func deviceDiagnostics(e *env) *cobra.Command {
 				if err := r.call(c.Context(), http.MethodDelete, path, nil, nil); err != nil {
 					return err
 				}
-				return e.done("What was noted about %s %s is forgotten.", a[0], a[1])
+				return e.done("Cleared the diagnostics of %s %s.", a[0], a[1])
 			}
 			return one(c.Context(), e, r, http.MethodGet, path, nil, func(d diagnostics) error {
 				rows := [][]string{}

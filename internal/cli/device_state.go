@@ -29,7 +29,7 @@ func deviceState(e *env) *cobra.Command {
 				if err := r.call(c.Context(), http.MethodDelete, join(at, reset), nil, nil); err != nil {
 					return err
 				}
-				return e.done("The state of %s %s begins again.", a[0], a[1])
+				return e.done("Reset the state of %s %s.", a[0], a[1])
 			}
 			return showAll(c.Context(), e, r, at, []string{"INTERFACE", "CHANGED", "STATE"}, func(x seen) []string {
 				name := x.Alias
@@ -40,6 +40,6 @@ func deviceState(e *env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&reset, "reset", "", "forget what a logical interface has, which is named by its id or alias")
+	c.Flags().StringVar(&reset, "reset", "", "reset the state of this logical interface (id or alias)")
 	return c
 }

@@ -83,7 +83,7 @@ func explain(err error) (message, advice string) {
 	case errors.As(err, &record):
 		return "the server's port does not speak TLS", "check --server: the API is on port 8443, MQTT on port 8883"
 	case errors.Is(err, context.DeadlineExceeded):
-		return "the server did not answer in time", "try again; if it stays so, look at the server's log"
+		return "the server did not answer in time", "try again; if it keeps failing, check the server's log"
 	case errors.Is(err, context.Canceled):
 		return "interrupted", ""
 	case errors.Is(err, fs.ErrPermission):

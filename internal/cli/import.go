@@ -98,7 +98,7 @@ func (m *mover) rules(ctx context.Context, rules []mosquitto.Rule) error {
 		return err
 	}
 	if len(is.Rules) > 0 || len(some.Items) > 0 {
-		return hint("take them over into an organisation without users and rules: keepmq org create NAME --profile plain", "the rules for every user would change what the users that are there may do")
+		return hint("import them into an organisation without users and rules: keepmq org create NAME --profile plain", "the rules for every user would change the rights of existing users")
 	}
 	became := importWould
 	if !m.dry {
@@ -188,7 +188,7 @@ func (m *mover) report(failed error) error {
 		m.e.note("left out: %s", s)
 	}
 	if len(rows)+len(m.left) == 0 && failed == nil {
-		m.e.note("there is nothing to take over")
+		m.e.note("there is nothing to import")
 	}
 	return errors.Join(failed, err)
 }

@@ -129,7 +129,7 @@ func (c *cloud) read(ctx context.Context) (names []string, rules []mosquitto.Clo
 			break
 		}
 		if page == maxCloudPages {
-			return nil, nil, fmt.Errorf("CloudMQTT lists users without end")
+			return nil, nil, fmt.Errorf("CloudMQTT's list of users does not end")
 		}
 	}
 	var acl struct{ Items []mosquitto.CloudRule }

@@ -91,7 +91,7 @@ func jobCreate(e *env) *cobra.Command {
 				return err
 			}
 			return one(c.Context(), e, r, http.MethodPost, org+"/device-jobs", in, func(j job) error {
-				e.note("To see how far it is: keepmq job show %s", j.ID)
+				e.note("To see its progress: keepmq job show %s", j.ID)
 				return e.printJob(j)
 			})
 		},
@@ -103,7 +103,7 @@ func jobCreate(e *env) *cobra.Command {
 	f.StringVar(&filter.gateway, "gateway", "", "devices behind this gateway, given as TYPE:ID")
 	f.StringVar(&filter.group, "group", "", "devices in this resource group")
 	f.StringVar(&filter.state, "state", "", "only devices that are connected, away or disabled")
-	f.StringVar(&into, "into", "", "the resource group that they are put into")
+	f.StringVar(&into, "into", "", "the resource group to add them to")
 	f.StringVar(&reason, "reason", "", "the reason, which locked clients see")
 	f.DurationVar(&life, "for", 0, "how long they are locked out, for example 24h (default: until the lock is deleted)")
 	return c
@@ -157,7 +157,7 @@ func jobCancel(e *env) *cobra.Command {
 			if err := r.call(c.Context(), http.MethodPost, join(org+"/device-jobs", a[0])+"/cancel", nil, nil); err != nil {
 				return err
 			}
-			return e.done("Job %s does nothing more.", a[0])
+			return e.done("Cancelled job %s.", a[0])
 		},
 	}
 }

@@ -48,7 +48,7 @@ func (e *env) inLimits(ctx context.Context, w limited) (*remote, string, error) 
 
 func (w *limited) flags(c *cobra.Command) {
 	c.Flags().StringVar(&w.typ, "type", "", "of this device type, instead of the organisation")
-	c.Flags().StringVar(&w.kind, "all", "", "of all devices, gateways or applications, as far as their type has none")
+	c.Flags().StringVar(&w.kind, "all", "", "for all devices, gateways or applications, unless their type sets its own")
 	c.MarkFlagsMutuallyExclusive("type", "all")
 }
 

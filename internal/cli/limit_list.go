@@ -22,7 +22,7 @@ func limitList(e *env) *cobra.Command {
 		},
 	}
 	of.flags(c)
-	of.client(c, "what holds for, and is used by,")
+	of.client(c, "show the limits and usage of")
 	c.MarkFlagsMutuallyExclusive("type", "all", "device", "app", "user")
 	return c
 }

@@ -54,7 +54,7 @@ func loginCommand(e *env) *cobra.Command {
 	}
 	c.Flags().StringVar(&code, "code", "", "the one-time code (it ends up in your shell's history, but works only once)")
 	c.Flags().StringVar(&broker, "broker", "", "the MQTT address, as host:port (default: port 8883 of the server)")
-	c.Flags().BoolVar(&browser, "browser", false, "have the sign-in approved in a browser where you are signed in, here or on another computer")
+	c.Flags().BoolVar(&browser, "browser", false, "approve the sign-in in a browser where you are signed in, on any computer")
 	c.Flags().StringVar(&email, "email", "", "sign in with this address and your password, instead of a code; the password, and the code of a second factor, are asked for or come on standard input, one on each line")
 	c.Flags().StringVar(&name, "join", "", "your name, if the code is an invitation and you have no account yet")
 	c.Flags().BoolVar(&fresh, "new-code", false, "make a code for signing in on another computer")
@@ -130,7 +130,7 @@ func (e *env) loginPassword(c *cobra.Command, email, broker string) error {
 			return err
 		}
 		if !asked {
-			return hint("write it to standard input, on the line after the password", "you are new here with this network or program, or have a second factor: the %s is needed", what)
+			return hint("write it to standard input, on the line after the password", "this sign-in needs a second step: the %s is needed", what)
 		}
 		body["code"] = code.Reveal()
 		err = r.open(c.Context(), http.MethodPost, "/sign-in/password", body, &in)

@@ -33,7 +33,7 @@ func logoutCommand(e *env) *cobra.Command {
 			}
 			if err != nil {
 				return hint("end it there when it answers again: keepmq session list, keepmq session delete ID",
-					"the token is gone from this computer, but %s still takes it: %w", s.Server, err)
+					"the token is removed from this computer, but %s still accepts it: %w", s.Server, err)
 			}
 			return e.done("Signed out of %s.", s.Server)
 		},

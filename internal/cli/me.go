@@ -81,7 +81,7 @@ func mePassword(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			present, fresh, err := e.twoSecrets("Present password (empty if you have none)", "New password")
+			present, fresh, err := e.twoSecrets("Current password (empty if you have none)", "New password")
 			if err != nil {
 				return err
 			}
@@ -165,7 +165,7 @@ func meFactorAdd(e *env) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&name, "name", "", "a name for it")
-	c.Flags().StringVar(&confirm, "confirm", "", "the id of the authenticator of which you have a code")
+	c.Flags().StringVar(&confirm, "confirm", "", "the id of the authenticator to confirm")
 	return c
 }
 
@@ -175,7 +175,7 @@ type recovery struct {
 
 func (e *env) printRecovery(x recovery) error {
 	if len(x.Codes) == 0 {
-		return e.done("The authenticator counts from now on.")
+		return e.done("The authenticator is active.")
 	}
 	e.note("Keep these recovery codes: each works once in place of the authenticator. They are shown only once.")
 	for _, code := range x.Codes {
@@ -217,7 +217,7 @@ func meRecovery(e *env) *cobra.Command {
 
 func meVerify(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "verify", Short: "Prove a second factor in this session", Args: args(0, 0),
+		Use: "verify", Short: "Verify a second factor in this session", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.remote()
 			if err != nil {

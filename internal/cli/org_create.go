@@ -39,7 +39,7 @@ func orgCreate(e *env) *cobra.Command {
 	}
 	c.Flags().StringVar(&in.ID, "id", "", "six lower-case letters or digits (default: generated)")
 	c.Flags().StringVar(&in.Profile, "profile", "iot-2", "its topics: iot-2 for devices and applications, plain for MQTT users with rules, home for those with a role")
-	c.Flags().BoolVar(&home.Anonymous, "anonymous", false, "in a home: clients without a name may watch")
+	c.Flags().BoolVar(&home.Anonymous, "anonymous", false, "in a home: anonymous clients may subscribe")
 	c.Flags().BoolVar(&home.Prefix, "prefix", false, "in a home: every topic begins with the organisation's id and a slash")
 	c.Flags().BoolVar(&home.V0, "v0", false, "in a home: the topics of Hemtjänst version 0 too")
 	return c

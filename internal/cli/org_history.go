@@ -24,7 +24,7 @@ func orgHistory(e *env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "history", Short: "Show what an organisation has used lately: connections, messages, storage", Args: args(0, 0),
 		Long: "Show the last hour by minutes, the last day by quarters of an hour, or the last month by quarters of a day.\n" +
-			"KEPT IN is how long it took at most to bring messages to disk, 99 of 100 times, on the whole server.",
+			"KEPT IN is the 99th percentile of the time to write messages to disk, server-wide.",
 		Example: "  keepmq org history --over day\n  keepmq org history --json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())

@@ -34,7 +34,7 @@ func orgHome(e *env) *cobra.Command {
 			return one(c.Context(), e, r, http.MethodPatch, path, map[string]any{"home": change}, e.printOrg)
 		},
 	}
-	c.Flags().BoolVar(&anonymous, "anonymous", false, "clients without a name may watch, and publish nothing")
+	c.Flags().BoolVar(&anonymous, "anonymous", false, "anonymous clients may subscribe but not publish")
 	c.Flags().BoolVar(&v0, "v0", false, "the topics of Hemtjänst version 0 too")
 	return c
 }

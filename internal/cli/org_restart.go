@@ -24,7 +24,7 @@ func orgRestart(e *env, reset bool) *cobra.Command {
 		if reset && !yes {
 			err = e.confirmed("Delete all sessions, waiting messages and retained messages of organisation "+id+"?", "nothing was deleted")
 		} else if !yes {
-			err = e.agreed("Disconnect every client of organisation "+id+"? They find their sessions again.", "nobody was disconnected")
+			err = e.agreed("Disconnect every client of organisation "+id+"? Their sessions are kept.", "nobody was disconnected")
 		}
 		if err != nil {
 			return err

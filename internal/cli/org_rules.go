@@ -30,7 +30,7 @@ func orgRules(e *env) *cobra.Command {
 			if err := one(c.Context(), e, r, method, org+"/rules", in, e.printRules); err != nil || len(rules) == 0 {
 				return err
 			}
-			e.note("A user's own rules go before these. Who was made while there were none has the rule to do everything: look at keepmq user list.")
+			e.note("A user's own rules override these. Users created before there were any may do everything; check keepmq user list.")
 			return nil
 		},
 	}

@@ -36,7 +36,7 @@ func orgSet(e *env) *cobra.Command {
 
 func orgRename(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "rename ORG NAME", Hidden: true, Short: "Give an organisation another name", Args: args(2, 2),
+		Use: "rename ORG NAME", Hidden: true, Short: "Rename an organisation", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, path, _, err := e.namedOrg(c.Context(), a)
 			if err != nil {

@@ -23,7 +23,7 @@ func orgUse(e *env) *cobra.Command {
 			}
 			s, err := e.load()
 			if err != nil {
-				return hint(signInAgain, "a default needs a sign-in to belong to")
+				return hint(signInAgain, "sign in before you choose a default")
 			}
 			s.Org = id
 			if err := e.save(s); err != nil {

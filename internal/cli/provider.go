@@ -101,8 +101,8 @@ func providerSet(e *env) *cobra.Command {
 	f.StringSliceVar(&scopes, "scope", nil, "a scope to request besides openid; repeatable")
 	f.StringVar(&claim, "groups-claim", "", "the claim that lists groups (default: groups)")
 	f.StringArrayVar(&roles, "role", nil, "map a group to a role; repeatable")
-	f.StringSliceVar(&factors, "second-factor", nil, "what of its amr or acr counts as a second factor here")
-	f.IntVar(&days, "days", 30, "for how long after a sign-in a membership holds")
+	f.StringSliceVar(&factors, "second-factor", nil, "the amr or acr values that count as a second factor")
+	f.IntVar(&days, "days", 30, "how long a membership stays valid after a sign-in")
 	f.BoolVar(&disabled, "disabled", false, "disable the provider")
 	return c
 }

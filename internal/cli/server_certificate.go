@@ -180,7 +180,7 @@ func serverName(e *env, give bool) *cobra.Command {
 		},
 	}
 	if !give {
-		c.Use, c.Short = "take-name ORG NAME", "Take a host name from an organisation"
+		c.Use, c.Short = "take-name ORG NAME", "Remove a host name from an organisation"
 	}
 	return c
 }

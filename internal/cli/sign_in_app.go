@@ -51,9 +51,9 @@ func signInAppSet(e *env) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&name, "name", "", "for the people who approve it")
+	f.StringVar(&name, "name", "", "the name shown to people who approve it")
 	f.StringArrayVar(&redirects, "redirect", nil, "an allowed redirect URI; repeatable")
-	f.StringSliceVar(&permissions, "may", nil, "what it may be approved for at most: permissions, as in role show")
+	f.StringSliceVar(&permissions, "may", nil, "the permissions that it may request, as in role show")
 	f.BoolVar(&disabled, "disabled", false, "disable the application and revoke its tokens")
 	return c
 }

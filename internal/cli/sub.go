@@ -46,7 +46,7 @@ func subCommand(e *env) *cobra.Command {
 	}
 	l.flags(c)
 	c.Flags().IntVarP(&count, "count", "n", 0, "stop after this many messages")
-	c.Flags().DurationVarP(&wait, "wait", "w", 0, "fail if no message arrives for so long")
+	c.Flags().DurationVarP(&wait, "wait", "w", 0, "fail if no message arrives for this long")
 	return c
 }
 

@@ -8,7 +8,7 @@ import (
 
 func teamCommand(e *env) *cobra.Command {
 	return group("team", "Teams: members who share a role",
-		teamList(e), teamShow(e), teamSet(e), teamChange(e, "add", "Take members into a team"), teamChange(e, "remove", "Take members out of a team"),
+		teamList(e), teamShow(e), teamSet(e), teamChange(e, "add", "Add members to a team"), teamChange(e, "remove", "Remove members from a team"),
 		deletion(e, "team", "delete NAME", "Delete a team; its members stay in the organisation", "teams"))
 }
 

@@ -148,7 +148,7 @@ func (e *env) printLook(server string, before, now look, screen bool) error {
 		fmt.Fprintf(&view, "%-14s %12s%s\n", l.name, l.unit(n), per)
 	}
 	if now.numbers["keepmq_storage_ok"] == 0 {
-		view.WriteString("\nNo message that must be kept is taken: the disk is full or fails.\n")
+		view.WriteString("\nDurable messages are being refused: the disk is full or failing.\n")
 	}
 	if e.json {
 		object["storage_ok"] = now.numbers["keepmq_storage_ok"] == 1

@@ -143,7 +143,7 @@ func (t *traced) print(line []byte) error {
 		return fmt.Errorf("the server's answer is not a trace: %w", err)
 	}
 	if missed := x.Number - t.last - 1; missed > 0 {
-		t.e.note("%d events were too many to be kept", missed)
+		t.e.note("%d events were dropped", missed)
 	}
 	t.last = x.Number
 	if !t.known[x.Connection] {

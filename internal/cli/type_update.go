@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-const certificateHours = "how long certificates of its devices are good, 1 to 2160; 0: 24 hours"
+const certificateHours = "how long its devices' certificates are valid, 1 to 2160; 0: 24 hours"
 
 func typeUpdate(e *env) *cobra.Command {
 	var in struct {

@@ -12,7 +12,7 @@ func userCreate(e *env) *cobra.Command {
 	var hashed bool
 	c := &cobra.Command{
 		Use: "create NAME", Short: "Create an MQTT user and print its password once", Args: args(1, 1),
-		Long: "Without a rule, those for every user hold; if there are none, the user may do everything in the\norganisation, but on topics that begin with $.\n" + ruleHelp + "\n" +
+		Long: "Without a rule, the organisation's rules apply. If there are none, the user may use every\ntopic that does not begin with $.\n" + ruleHelp + "\n" +
 			"With --password-hash-stdin the user keeps the password that it has elsewhere: standard input has its\n" +
 			"hash, which can be a line's second part of mosquitto_passwd, or of bcrypt or argon2id.",
 		RunE: func(c *cobra.Command, a []string) error {

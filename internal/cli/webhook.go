@@ -157,7 +157,7 @@ func webhookResend(e *env) *cobra.Command {
 
 func webhookRotate(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "rotate ID", Short: "Replace a webhook's secret; the former one signs too for a day", Args: args(1, 1),
+		Use: "rotate ID", Short: "Replace a webhook's secret; the old one also signs for a day", Args: args(1, 1),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -51,7 +51,7 @@ func (c *Call) Read(into any) error {
 	case errors.As(err, new(*http.MaxBytesError)):
 		return errTooLarge
 	case errors.As(err, &wrong) && wrong.Field != "":
-		return errs.Wrap(errs.Invalid, err, wrong.Field+" is of another type than it must be") // and its value is not repeated
+		return errs.Wrap(errs.Invalid, err, wrong.Field+" has the wrong type") // and its value is not repeated
 	}
 	return errs.Wrap(errs.Invalid, err, "the body is not the JSON that is expected here")
 }

@@ -43,7 +43,7 @@ func (a Alerts) validate(fail func(format string, args ...any)) {
 	}
 	for _, s := range a.WebhookAllow {
 		if _, err := netip.ParsePrefix(s); err != nil {
-			fail("alerts.webhook_allow: %q is not a range as 10.1.0.0/16", s)
+			fail("alerts.webhook_allow: %q is not a range such as 10.1.0.0/16", s)
 		}
 	}
 	if a.Mail.TLS != "starttls" && a.Mail.TLS != "implicit" {

@@ -12,7 +12,7 @@ type Bridges struct {
 func (b Bridges) validate(fail func(format string, args ...any)) {
 	for _, s := range b.Allow {
 		if _, err := netip.ParsePrefix(s); err != nil {
-			fail("bridges.allow: %q is not a range as 10.1.0.0/16", s)
+			fail("bridges.allow: %q is not a range such as 10.1.0.0/16", s)
 		}
 	}
 }

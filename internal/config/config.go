@@ -244,12 +244,12 @@ func (c Config) Validate() error {
 	fail := func(format string, args ...any) { bad = append(bad, fmt.Errorf(format, args...)) }
 	between := func(key string, n, low, high int64) {
 		if n < low || n > high {
-			fail("%s: %d is not within %d and %d", key, n, low, high)
+			fail("%s: %d is not between %d and %d", key, n, low, high)
 		}
 	}
 	within := func(key string, d, low, high time.Duration) {
 		if d < low || d > high {
-			fail("%s: %v is not within %v and %v", key, d, low, high)
+			fail("%s: %v is not between %v and %v", key, d, low, high)
 		}
 	}
 	c.Cluster.validate(fail)
@@ -285,7 +285,7 @@ func (c Config) Validate() error {
 		fail("https.listen: %s is already mqtt.listen", c.HTTPS.Listen)
 	}
 	if u, err := url.Parse(c.HTTPS.URL); c.HTTPS.URL != "" && (err != nil || c.HTTPS.URL != "https://"+u.Host || u.Hostname() == "") {
-		fail("https.url: %q is not as https://mq.example.com or https://mq.example.com:8443", c.HTTPS.URL)
+		fail("https.url: %q is not a URL such as https://mq.example.com or https://mq.example.com:8443", c.HTTPS.URL)
 	}
 	between("mqtt.max_connections", int64(c.MQTT.MaxConnections), 0, 10_000_000)
 	for _, l := range quota.All() {

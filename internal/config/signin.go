@@ -17,7 +17,7 @@ type SignIn struct {
 func (s SignIn) validate(fail func(format string, args ...any)) {
 	for _, r := range s.ProviderAllow {
 		if _, err := netip.ParsePrefix(r); err != nil {
-			fail("sign_in.provider_allow: %q is not a range as 10.1.0.0/16", r)
+			fail("sign_in.provider_allow: %q is not a range such as 10.1.0.0/16", r)
 		}
 	}
 }

@@ -49,11 +49,11 @@ func (t TLS) validate(fail func(format string, args ...any)) {
 	}
 	if u, err := url.Parse(t.StatusURL); t.StatusURL != "" &&
 		(err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || len(t.StatusURL) > 100) {
-		fail("tls.status_url: %q is not a URL as https://host/pki with at most 100 bytes", t.StatusURL)
+		fail("tls.status_url: %q is not a URL such as https://host/pki with at most 100 bytes", t.StatusURL)
 	}
 	for _, s := range t.ListAllow {
 		if _, err := netip.ParsePrefix(s); err != nil {
-			fail("tls.list_allow: %q is not a range as 10.1.0.0/16", s)
+			fail("tls.list_allow: %q is not a range such as 10.1.0.0/16", s)
 		}
 	}
 	a := t.ACME
@@ -76,7 +76,7 @@ func (t TLS) validate(fail func(format string, args ...any)) {
 		labels := strings.Split(n, ".")
 		switch {
 		case !hostName(n) || n != strings.ToLower(n) || len(labels) < 2 || strings.Trim(labels[len(labels)-1], "0123456789") == "":
-			fail("tls.acme.names[%d]: %q is not a host name in small letters; for wildcards and addresses none can be got", i, n)
+			fail("tls.acme.names[%d]: %q is not a host name in lower case; wildcards and addresses are not supported", i, n)
 		case slices.Contains(a.Names[:i], n):
 			fail("tls.acme.names[%d]: %q is there twice", i, n)
 		}

@@ -20,12 +20,12 @@ type Traces struct {
 // validate reports every mistake in t to fail.
 func (t Traces) validate(fail func(format string, args ...any)) {
 	if u, err := url.Parse(t.Endpoint); t.Endpoint != "" && (err != nil || u.Scheme != "https" || u.Hostname() == "" || u.User != nil || len(u.Path) < 2) {
-		fail("traces.endpoint: %q is not as https://collector.example.com:4318/v1/traces", t.Endpoint)
+		fail("traces.endpoint: %q is not a URL such as https://collector.example.com:4318/v1/traces", t.Endpoint)
 	}
 	if !(t.Ratio >= 0 && t.Ratio <= 1) {
-		fail("traces.ratio: %v is not within 0 and 1", t.Ratio)
+		fail("traces.ratio: %v is not between 0 and 1", t.Ratio)
 	}
 	if t.Endpoint == "" && (t.HeadersFile != "" || t.CA != "") {
-		fail("traces.endpoint: must be set for traces.headers_file or traces.ca to have a use")
+		fail("traces.endpoint: must be set when traces.headers_file or traces.ca is")
 	}
 }

@@ -132,7 +132,7 @@ func (s *server) signInWith(w http.ResponseWriter, r *http.Request) error {
 
 // attemptOf returns what the browser kept of its attempt.
 func (s *server) attemptOf(r *http.Request) (x attempt, err error) {
-	over := errs.E(errs.Denied, "this attempt to sign in is over, or began in another browser; begin again")
+	over := errs.E(errs.Denied, "this sign-in has expired, or started in another browser; start again")
 	c, err := r.Cookie(attemptCookie)
 	if err != nil || s.seal == nil {
 		return x, over

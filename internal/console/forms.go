@@ -24,8 +24,8 @@ var done = map[string]string{
 	"resumed":   "They are let in again",
 	"removed":   "The member is removed",
 	"deleted":   "Deleted",
-	"sent":      "It is on its way. Load the page again to see what came of it",
-	"tried":     "It is on its way; what comes of it appears below",
+	"sent":      "It is on its way. Reload the page to see the result",
+	"tried":     "It is on its way; the result appears below",
 	"needed":    "Everybody needs a second factor now",
 	"free":      "A second factor is optional now",
 

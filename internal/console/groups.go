@@ -33,7 +33,7 @@ func (s *server) showGroups(w http.ResponseWriter, r *http.Request, actor regist
 		return err
 	}
 	p.Pages = pageAfter(r, next)
-	p.Form = append([]input{{Name: "group", Label: "Short name", Value: typed.ID, Hint: "Letters, digits, dots, underscores and hyphens. It stays.", Max: 36}}, aboutGroup(typed)...)
+	p.Form = append([]input{{Name: "group", Label: "Short name", Value: typed.ID, Hint: "Letters, digits, dots, underscores and hyphens. You cannot change it later.", Max: 36}}, aboutGroup(typed)...)
 	s.render(w, r, p.status(), "groups.html", p)
 	return nil
 }
@@ -149,7 +149,7 @@ func deviceNames(text string) (all []registry.DeviceName, err error) {
 	for word := range strings.FieldsSeq(text) {
 		typ, id, ok := strings.Cut(word, ":")
 		if !ok || auth.CheckName("type", typ) != nil || auth.CheckName("name", id) != nil {
-			return nil, errs.E(errs.Invalid, "%q is no device: write type:name", clip(word))
+			return nil, errs.E(errs.Invalid, "%q is not a device: write type:name", clip(word))
 		}
 		all = append(all, registry.DeviceName{Type: typ, ID: id})
 	}

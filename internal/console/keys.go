@@ -143,7 +143,7 @@ func (s *server) makeKey(w http.ResponseWriter, r *http.Request, actor registry.
 	a.Role, a.Limited, a.Groups = given(r)
 	days, err := strconv.Atoi(r.PostFormValue("days"))
 	if err != nil || days < 0 || days > 3660 {
-		err = errs.E(errs.Invalid, "a key ends in 1 to 3660 days, or never: 0")
+		err = errs.E(errs.Invalid, "a key expires in 1 to 3660 days; use 0 for never")
 	}
 	if days > 0 {
 		a.Expires = time.Now().AddDate(0, 0, days)

@@ -26,7 +26,7 @@ func (s *server) live(w http.ResponseWriter, r *http.Request, actor registry.Act
 		return err
 	}
 	if !p.May("event:receive") && !p.May("command:receive") && !p.May("monitor:receive") {
-		return errs.E(errs.Denied, "This takes a role that may receive messages.")
+		return errs.E(errs.Denied, "You need a role that may receive messages.")
 	}
 	p.Filter = usualFilter(p.Org)
 	p.Publishes = p.May("event:publish") || p.May("command:publish")

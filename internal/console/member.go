@@ -44,7 +44,7 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor regist
 			return err
 		}
 	}
-	p.Until = input{Name: "until", Label: "Member until the end of", Type: "date", Optional: true, Hint: "As the day ends in UTC. Without a day the membership has no end."}
+	p.Until = input{Name: "until", Label: "Member until the end of", Type: "date", Optional: true, Hint: "At midnight UTC. Leave empty for no expiry."}
 	if !m.Expires.IsZero() {
 		p.Until.Value = m.Expires.Add(-time.Microsecond).UTC().Format(time.DateOnly)
 	}
@@ -99,7 +99,7 @@ func (s *server) saveMember(r *http.Request, set func(registry.MemberChange) err
 	if text := r.PostFormValue("until"); text != "" {
 		day, err := time.Parse(time.DateOnly, text)
 		if err != nil {
-			return errs.E(errs.Invalid, "the day must be as 2027-01-31")
+			return errs.E(errs.Invalid, "the day must look like 2027-01-31")
 		}
 		end := day.AddDate(0, 0, 1)
 		c.Expires = &end

@@ -81,9 +81,9 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor reg
 	}
 	d := p.Device
 	p.Form = []input{
-		{Name: "id", Label: "Name", Value: d.ID, Hint: "Letters, digits, dots, underscores and hyphens. It stays, and is part of each topic.", Max: 36},
-		{Name: "type", Label: "Type", Value: d.Type, Hint: "What devices of one kind have in common. A new one is made.", Max: 36, List: "types"},
-		{Name: "class", Label: "It is a", Value: d.Class, Choices: []choice{{registry.ClassDevice, "Device"}, {registry.ClassGateway, "Gateway, which speaks for other devices, too"}}},
+		{Name: "id", Label: "Name", Value: d.ID, Hint: "Letters, digits, dots, underscores and hyphens. It is part of each topic, and you cannot change it later.", Max: 36},
+		{Name: "type", Label: "Type", Value: d.Type, Hint: "Groups devices of one kind. It is created if it does not exist.", Max: 36, List: "types"},
+		{Name: "class", Label: "It is a", Value: d.Class, Choices: []choice{{registry.ClassDevice, "Device"}, {registry.ClassGateway, "Gateway, which also acts for other devices"}}},
 		{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name, if it does not connect itself.", Max: 73, Optional: true},
 	}
 	s.render(w, r, p.status(), "new_device.html", p)

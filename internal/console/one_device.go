@@ -109,7 +109,7 @@ func (s *server) showDevice(w http.ResponseWriter, r *http.Request, actor regist
 		}
 	}
 	if !known {
-		return errs.E(errs.NotFound, "There is no such part of the page, or not for you.")
+		return errs.E(errs.NotFound, "This section does not exist, or you may not see it.")
 	}
 	s.render(w, r, p.status(), "one_device.html", p)
 	return nil

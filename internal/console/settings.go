@@ -24,7 +24,7 @@ type settingsPage struct {
 // nothing is known: not even which organisation it is about.
 func (s *server) ofOrg(r *http.Request, actor registry.Actor) (frame, error) {
 	if err := r.ParseForm(); err != nil {
-		return frame{}, errs.E(errs.Invalid, "the form is larger than %d bytes, or broken; use the command line or the API for so much", maxBody)
+		return frame{}, errs.E(errs.Invalid, "the form is larger than %d bytes, or malformed; use the command line or the API for large input", maxBody)
 	}
 	f, err := s.frame(r, actor)
 	if err == nil && f.Org.ID == "" {
@@ -121,8 +121,8 @@ func (s *server) showNetworks(w http.ResponseWriter, r *http.Request, actor regi
 		p.Network = now
 	}
 	p.Mode = input{Name: "mode", Label: "Clients may connect", Value: p.Network.Mode, Choices: networkModes}
-	p.Ranges = input{Name: "ranges", Label: "Addresses, and ranges of them", Type: "area", Value: strings.Join(p.Network.Ranges, "\n"), Optional: true, Hint: "One on each line, as 192.0.2.7, 192.0.2.0/24 or 2001:db8::/32"}
-	p.Countries = input{Name: "countries", Label: "Countries", Value: strings.Join(p.Network.Countries, " "), Optional: true, Max: 1000, Hint: "Two capital letters for each, as SE NO"}
+	p.Ranges = input{Name: "ranges", Label: "Addresses, and ranges of them", Type: "area", Value: strings.Join(p.Network.Ranges, "\n"), Optional: true, Hint: "One per line, such as 192.0.2.7, 192.0.2.0/24 or 2001:db8::/32"}
+	p.Countries = input{Name: "countries", Label: "Countries", Value: strings.Join(p.Network.Countries, " "), Optional: true, Max: 1000, Hint: "Two capital letters each, such as SE NO"}
 	s.render(w, r, p.status(), "networks.html", p)
 	return nil
 }

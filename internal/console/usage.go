@@ -79,7 +79,7 @@ func (s *server) usagePage(w http.ResponseWriter, r *http.Request, actor registr
 	p := usagePage{Month: time.Date(now.Year(), now.Month(), 1, 0, 0, 0, 0, time.UTC)}
 	if text := r.URL.Query().Get("month"); text != "" {
 		if p.Month, err = time.Parse(month, text); err != nil || p.Month.Year() < 2000 || p.Month.After(now) {
-			return errs.E(errs.Invalid, "the month must be as %s, and not after this one", now.Format(month))
+			return errs.E(errs.Invalid, "the month must look like %s, and not be in the future", now.Format(month))
 		}
 	}
 	if p.frame, err = s.ofOrg(r, actor); err != nil {

@@ -70,7 +70,7 @@ func (p usersPage) nothing(asked bool) empty {
 	case p.Org.Profile == registry.ProfileIoT2:
 		return empty{Title: "This organisation has devices", Text: "MQTT users are for organisations in which topics are free.", Action: "Go to the devices", Address: pageOf("/devices", p.Org.ID)}
 	case asked:
-		return empty{Title: "No matching users", Text: "A user is found by how the name begins.", Action: "Show all", Address: pageOf("/users", p.Org.ID)}
+		return empty{Title: "No matching users", Text: "Search by the start of the name.", Action: "Show all", Address: pageOf("/users", p.Org.ID)}
 	case p.May("user:write"):
 		e.Action, e.Address = "Add a user", pageOf("/users/new", p.Org.ID)
 	}
@@ -95,7 +95,7 @@ func (s *server) userRows(ctx context.Context, actor registry.Actor, f frame, al
 }
 
 // userRoles are the roles of users in homes.
-var userRoles = []choice{{"actor", "Actor: sees everything, and says how things should be"}, {"provider", "Provider: says how its things are"}, {"bridge", "Bridge: a provider with many devices"}}
+var userRoles = []choice{{"actor", "Actor: sees everything, and sends commands"}, {"provider", "Provider: reports the state of its devices"}, {"bridge", "Bridge: a provider with many devices"}}
 
 const rulesHint = `One per line: allow or deny; publish, subscribe, receive, write (publish) or read (subscribe and receive); and a topic filter, in which %u stands for the user's name. The last that matches decides, and where none does the answer is no.`
 

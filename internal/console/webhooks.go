@@ -164,7 +164,7 @@ func (s *server) changeWebhook(w http.ResponseWriter, r *http.Request, actor reg
 	case "secret":
 		var plain secret.String
 		if plain, err = s.alerts.RotateSecret(ctx, actor, org, id); err == nil {
-			p.Secret, p.Done = newSecret(plain), "The secret before signs too, for a day"
+			p.Secret, p.Done = newSecret(plain), "The old secret also signs, for a day"
 			return s.showWebhook(w, r, actor, p)
 		}
 	case "delete":

@@ -28,7 +28,7 @@ func TestWebhooks(t *testing.T) {
 	checkPage(t, "none", f.do(t, "GET", "/webhooks?org="+org).is(t, 200).says(t, "No webhooks yet").body)
 	checkPage(t, "new", f.do(t, "GET", "/webhooks/new?org="+org).is(t, 200).says(t, "Add the webhook").body)
 	post("/webhooks/new", "name", "<b>pager</b>", "url", "https://10.0.0.1/", "severity", "low").is(t, 422).says(t, "public internet").says(t, "&lt;b&gt;pager")
-	receiver := httptest.NewTLSServer(http.NotFoundHandler()) // its certificate is not one that is trusted
+	receiver := httptest.NewTLSServer(http.NotFoundHandler()) // its certificate is not trusted
 	defer receiver.Close()
 	a := post("/webhooks/new", "name", "<b>pager</b>", "url", receiver.URL, "severity", "high").is(t, 200).says(t, "<code>whsec_")
 	checkPage(t, "made", a.body)
@@ -56,7 +56,7 @@ func TestWebhooks(t *testing.T) {
 	defer func() { stop(); <-ended }()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		a = f.do(t, "GET", delivery+"?org="+org).is(t, 200)
-		if strings.Contains(a.body, "certificate is not one that is trusted") {
+		if strings.Contains(a.body, "certificate is not trusted") {
 			break
 		}
 		if time.Now().After(end) {

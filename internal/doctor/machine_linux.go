@@ -33,7 +33,7 @@ func folder(path string) []Finding {
 	case errors.Is(err, fs.ErrNotExist):
 		return []Finding{warn(about, path+" is not there", "the first keepmq serve makes it; or name another one with --data")}
 	case err != nil:
-		return []Finding{bad(about, err.Error(), "run the doctor as who runs the server")}
+		return []Finding{bad(about, err.Error(), "run the doctor as the user that runs the server")}
 	case !info.IsDir():
 		return []Finding{bad(about, path+" is a file", "name another folder with --data")}
 	case info.Mode().Perm()&0o077 != 0:
@@ -64,7 +64,7 @@ func syncing(path string) Finding {
 	const about = "syncing"
 	f, err := os.CreateTemp(path, "doctor.*")
 	if err != nil {
-		return bad(about, err.Error(), "run the doctor as who runs the server")
+		return bad(about, err.Error(), "run the doctor as the user that runs the server")
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
@@ -82,9 +82,9 @@ func syncing(path string) Finding {
 	slices.Sort(took)
 	middle := took[len(took)/2].Round(10 * time.Microsecond)
 	if middle > slowSync {
-		return warn(about, fmt.Sprintf("an fsync takes %v, and every stored QoS 1 message waits that long", middle), "use an SSD, or one with less to do")
+		return warn(about, fmt.Sprintf("an fsync takes %v, and every stored QoS 1 message waits that long", middle), "use an SSD, or a less busy disk")
 	}
-	return good(about, fmt.Sprintf("the disk takes %v to keep something", middle))
+	return good(about, fmt.Sprintf("the disk takes %v to sync a write", middle))
 }
 
 // machine looks at what the system gives the server.

@@ -230,7 +230,7 @@ func (d *device) run(ctx context.Context, c Config) error {
 	})
 	fresh := &renewer{current: &d.current, renewed: renewed, log: log, renew: func(ctx context.Context, old *tls.Certificate) (*tls.Certificate, error) {
 		if err := d.learn(ctx); err != nil {
-			log.Warn("the server's authorities stay as they were known", "err", err)
+			log.Warn("cannot update the server's CA certificates; keeping the current ones", "err", err)
 		}
 		return renew(ctx, d.home, d.server, old)
 	}}

@@ -90,7 +90,7 @@ func (f *flow) serve(ctx context.Context) error {
 		var again <-chan time.Time
 		if saved != nil {
 			if !stuck {
-				f.log.Error("uplink: waits until the disk takes its position", "err", saved)
+				f.log.Error("uplink: paused until its position can be saved to disk", "err", saved)
 			}
 			again = time.After(saveAgain)
 		}

@@ -81,7 +81,7 @@ func keyIn(d disk, name string) (*ecdsa.PrivateKey, error) {
 	}
 	ec, ok := key.(*ecdsa.PrivateKey)
 	if !ok {
-		return nil, damagedKey(name, errors.New("it is no ECDSA key"))
+		return nil, damagedKey(name, errors.New("it is not an ECDSA key"))
 	}
 	return ec, nil
 }

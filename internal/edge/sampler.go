@@ -52,7 +52,7 @@ func (s *sampler) sample(ctx context.Context) {
 		case errors.Is(err, sources.ErrAbsent), errors.Is(err, sources.ErrLater), ctx.Err() != nil:
 		case err != nil:
 			if !s.failing[src.Name] {
-				s.log.Warn("a sensor fails; the others are read on", "source", src.Name, "err", err)
+				s.log.Warn("a sensor fails; the others are still being read", "source", src.Name, "err", err)
 			}
 			s.failing[src.Name] = true
 		default:

@@ -139,7 +139,7 @@ func (s *spool) recoverSegment(first, before uint64) error {
 		return s.disk.Remove(g.name()) // append would make it again
 	}
 	if torn {
-		s.log.Warn("spool: cut off what was not written whole", "segment", g.name(), "bytes_kept", g.size)
+		s.log.Warn("spool: removed an incomplete record", "segment", g.name(), "bytes_kept", g.size)
 		if err := cut(s.disk, g); err != nil {
 			return err
 		}
@@ -296,7 +296,7 @@ func (s *spool) forget(reported map[string]uint64) {
 func (s *spool) remove(gone []segment) {
 	for _, g := range gone {
 		if err := ignoreMissing(s.disk.Remove(g.name())); err != nil {
-			s.log.Warn("spool: a segment that is done with stays", "segment", g.name(), "err", err)
+			s.log.Warn("spool: cannot delete a finished segment", "segment", g.name(), "err", err)
 		}
 	}
 }

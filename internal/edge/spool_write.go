@@ -94,7 +94,7 @@ func (s *spool) abandonTail(fresh bool) {
 		err = cut(s.disk, g)
 	}
 	if err != nil { // recovery cuts it: its records have the numbers of the next segment
-		s.log.Warn("spool: a failed write could not be taken back", "err", err)
+		s.log.Warn("spool: cannot undo a failed write", "err", err)
 	}
 }
 

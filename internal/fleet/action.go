@@ -45,7 +45,7 @@ func (a Action) check() error {
 		return errs.E(errs.Invalid, "reason must explain the lock, in at most 200 bytes")
 	}
 	if a.Do == Group && a.Group == "" {
-		return errs.E(errs.Invalid, "group must name the group that they are put into")
+		return errs.E(errs.Invalid, "group must name the group to add them to")
 	}
 	return nil
 }

@@ -108,7 +108,7 @@ func (n *NewJob) check() error {
 // whether or not a waits for it.
 func (s *Service) Begin(ctx context.Context, a registry.Actor, org auth.OrgID, n NewJob) (Job, error) {
 	if a.Scoped {
-		return Job{}, errs.E(errs.Denied, "an application that works in your name begins no job; do it yourself")
+		return Job{}, errs.E(errs.Denied, "an application that acts on your behalf cannot start jobs; do it yourself")
 	}
 	if err := n.check(); err != nil {
 		return Job{}, err
@@ -295,4 +295,4 @@ func list[T any, P interface {
 }
 
 // outage is what callers see when the store fails.
-const outage errs.Outage = "nothing can be done with many devices now; try again"
+const outage errs.Outage = "device jobs are unavailable; try again"

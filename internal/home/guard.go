@@ -129,7 +129,7 @@ func says(t profile.HomeTopic, m *engine.Message) error {
 	user := m.From.Kind == auth.User
 	switch {
 	case t.Kind == "leave" && m.Retain:
-		return errs.E(errs.Denied, "who leaves must not be retained")
+		return errs.E(errs.Denied, "a leave message must not be retained")
 	case t.Kind == "leave":
 		_, err := profile.CheckLeave(m.Payload, m.From.ID)
 		return err

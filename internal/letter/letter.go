@@ -152,4 +152,4 @@ func (c Content) Render(id, server string, at time.Time) (mail.Email, error) {
 }
 
 // outage is what callers see when the store fails.
-const outage errs.Outage = "letters cannot be read now; try again"
+const outage errs.Outage = "e-mails cannot be read now; try again"

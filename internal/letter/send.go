@@ -126,7 +126,7 @@ func (p *Post) Run(ctx context.Context) {
 		if now := p.Now(); now.Sub(tidied) > time.Hour {
 			tidied = now
 			if err := p.tidy(ctx, now); err != nil && ctx.Err() == nil {
-				p.Log.Error("old letters cannot be deleted", "err", err)
+				p.Log.Error("cannot delete old e-mails", "err", err)
 			}
 		}
 		if n > 0 && err == nil {
@@ -206,7 +206,7 @@ func (p *Post) attempt(ctx context.Context, l Sent) error {
 			l.State, ended = Waiting, 0
 			p.Log.Warn("cannot send an e-mail; retrying", "letter", l.ID, "kind", l.Kind, "attempt", l.Attempts+1, "err", err)
 		} else {
-			p.Log.Error("a letter is given up", "letter", l.ID, "kind", l.Kind, "attempt", l.Attempts+1, "err", err)
+			p.Log.Error("gave up sending an e-mail", "letter", l.ID, "kind", l.Kind, "attempt", l.Attempts+1, "err", err)
 		}
 	}
 	if l.State != Waiting {

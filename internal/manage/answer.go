@@ -225,7 +225,7 @@ func (s *Service) hear(ctx context.Context, d Name, about string, x said) error 
 		case "notify", "response":
 			return s.progress(ctx, tx, d, m, about == "response", x)
 		}
-		return errs.E(errs.Invalid, "there is nothing of device management on this topic")
+		return errs.E(errs.Invalid, "this is not a device management topic")
 	})
 }
 

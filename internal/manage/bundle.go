@@ -70,7 +70,7 @@ func (b Bundle) check() error {
 		seen := map[string]bool{}
 		for _, p := range a.Parameters {
 			if p.Name == "" || len(p.Name) > 100 || seen[p.Name] {
-				return errs.E(errs.Invalid, "the parameters of action %q must have names of 1 to 100 bytes, each its own", id)
+				return errs.E(errs.Invalid, "the parameters of action %q must have unique names of 1 to 100 bytes", id)
 			}
 			seen[p.Name] = true
 			if _, err := p.pattern(); err != nil {

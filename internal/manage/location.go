@@ -55,7 +55,7 @@ func readLocation(ctx context.Context, tx *store.Tx, d Name) (l Location, err er
 	const q = `SELECT place, measured_at, updated_at FROM device_location WHERE org = $1 AND type = $2 AND device = $3`
 	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID).Scan(&place, &measured, &updated)
 	if err != nil {
-		return l, noRow("read location", err, errs.E(errs.NotFound, "nobody has said where device %q of type %q is", d.ID, d.Type))
+		return l, noRow("read location", err, errs.E(errs.NotFound, "device %q of type %q has no location", d.ID, d.Type))
 	}
 	l.Measured, l.Updated = stored(measured), stored(updated)
 	return l, errs.While("read location", json.Unmarshal([]byte(place), &l.Place))

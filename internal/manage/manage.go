@@ -104,7 +104,7 @@ func (s *Service) change(ctx context.Context, a registry.Actor, d Name, action s
 }
 
 // outage is what callers see when the store fails.
-const outage errs.Outage = "the management of devices cannot answer now; try again"
+const outage errs.Outage = "device management is unavailable; try again"
 
 // noRow turns "there is no row" into missing.
 func noRow(what string, err, missing error) error {

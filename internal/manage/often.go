@@ -30,7 +30,7 @@ func (o *often) again(d Name, now time.Time) error {
 		until = now
 	}
 	if until.Sub(now) > (atOnce-1)*onceMore {
-		return errs.E(errs.Conflict, "the device has changed what it supports, or whether it is managed, too often; it may in %v", onceMore)
+		return errs.E(errs.Conflict, "the device has changed its management settings too often; try again in %v", onceMore)
 	}
 	if o.until == nil {
 		o.until = map[Name]time.Time{}

@@ -50,7 +50,7 @@ func (s *Service) inTurn(ctx context.Context, org auth.OrgID, do func() error) e
 		defer func() { <-t.taken }()
 		return do()
 	case <-ctx.Done():
-		return errs.Wrap(errs.Unavailable, ctx.Err(), "the message could not be taken in in time")
+		return errs.Wrap(errs.Unavailable, ctx.Err(), "the message could not be processed in time")
 	}
 }
 
@@ -77,12 +77,12 @@ func (s *Service) Run(ctx context.Context) {
 		case <-next.C:
 		case <-end.C:
 			if err := s.end(ctx); err != nil && ctx.Err() == nil {
-				s.log.Error("device management: requests do not end", "err", err)
+				s.log.Error("device management: cannot expire requests", "err", err)
 			}
 		}
 		wait, err := s.sendDue(ctx)
 		if err != nil && ctx.Err() == nil {
-			s.log.Error("device management: devices are not asked what they should be; trying again", "err", err)
+			s.log.Error("device management: cannot send pending requests; trying again", "err", err)
 			wait = retry
 		}
 		next.Reset(wait)

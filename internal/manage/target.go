@@ -152,7 +152,7 @@ func (t *target) observed(f Firmware) {
 	case state == idle && update == updated:
 		t.end(Succeeded, "")
 	default:
-		t.end(Failed, "the device has restarted, and does not say what became of its update")
+		t.end(Failed, "the device restarted without reporting the result of its update")
 	}
 }
 

@@ -136,6 +136,6 @@ func (i *Import) give(of map[string][]Rule, refused map[string]bool) {
 	}
 	slices.Sort(without)
 	for _, name := range without {
-		i.leave("user %q: it has rules, and is not among those taken over", clip.Ellipsis(name, maxQuoted))
+		i.leave("user %q: it has rules, but is not among the imported users", clip.Ellipsis(name, maxQuoted))
 	}
 }

@@ -35,7 +35,7 @@ func FromCloud(names []string, rules []CloudRule) Import {
 		switch {
 		case verb == "": // it allows nothing
 		case strings.ContainsAny(r.Pattern+r.User, "\r\n") || strings.TrimSpace(r.Pattern) != r.Pattern || r.Pattern == "":
-			i.leave("rule %q: it is no topic", clip.Ellipsis(r.Pattern, maxQuoted))
+			i.leave("rule %q: it is not a topic", clip.Ellipsis(r.Pattern, maxQuoted))
 		case r.Type == "pattern":
 			lines.WriteString("pattern " + verb + " " + r.Pattern + "\n")
 		case r.Type == "topic" && r.User != "":

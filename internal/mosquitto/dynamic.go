@@ -195,14 +195,14 @@ func dynamicRules(names []string, roles map[string]role, open bool) (rules []Rul
 				return nil, fmt.Sprintf("role %q, %q: %s", clip.Ellipsis(name, maxQuoted), clip.Ellipsis(e.Topic, maxQuoted), why)
 			}
 			if !e.Allow && e.Type == "subscribeLiteral" && strings.ContainsAny(e.Topic, "+#") {
-				return nil, fmt.Sprintf("role %q denies to subscribe to exactly %q, which cannot be said here", clip.Ellipsis(name, maxQuoted), clip.Ellipsis(e.Topic, maxQuoted))
+				return nil, fmt.Sprintf("role %q denies subscribing to exactly %q, which KeepMQ cannot express", clip.Ellipsis(name, maxQuoted), clip.Ellipsis(e.Topic, maxQuoted))
 			}
 			rules = append(rules, Rule{action, e.Topic, !e.Allow})
 			open = open || exact != "" && action == "subscribe" && e.Allow && strings.ContainsAny(e.Topic, "+#")
 		}
 	}
 	if exact != "" && open {
-		return nil, fmt.Sprintf("role %q lets nobody subscribe with + and #, which cannot be said here", clip.Ellipsis(exact, maxQuoted))
+		return nil, fmt.Sprintf("role %q forbids subscribing with + and #, which KeepMQ cannot express", clip.Ellipsis(exact, maxQuoted))
 	}
 	if len(rules) > maxRules {
 		return nil, fmt.Sprintf("it has more than %d rules", maxRules)

@@ -137,7 +137,7 @@ func (v *view) restrict(rules *source, text string) (err error) {
 	default:
 		both := len(v.Users)+len(v.Left) > 0
 		if v.Import, err = dynamic(rules.file, text); both {
-			v.leave("password file: with dynamic security, only that is taken over")
+			v.leave("password file: ignored, because dynamic security is imported instead")
 		}
 	}
 	return err

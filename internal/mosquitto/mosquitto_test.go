@@ -152,7 +152,7 @@ func TestDynamic(t *testing.T) {
 		ann receive c true
 		bob publish a/never/x true
 		bob publish a/x false`)
-	left(t, i.Left, "guests", `"only"`, `"exact" denies`, `user "new"`, `user "off"`, "only that is taken over")
+	left(t, i.Left, "guests", `"only"`, `"exact" denies`, `user "new"`, `user "off"`, "dynamic security is imported instead")
 	if _, err := read(texts{Dynamic: "{"}); err == nil {
 		t.Error("half a file is read")
 	}
@@ -184,7 +184,7 @@ func TestDynamicSubscribe(t *testing.T) {
 		joe subscribe z true
 		kim subscribe x/y true
 		kim subscribe z true`)
-	left(t, i.Left, `user "eve": role "exact" lets nobody subscribe with + and #`)
+	left(t, i.Left, `user "eve": role "exact" forbids subscribing with + and #`)
 	i, err = read(texts{Dynamic: strings.Replace(file, "{", `{"defaultACLAccess": {"subscribe": true},`, 1)})
 	if err != nil {
 		t.Fatal(err)

@@ -9,10 +9,10 @@ var lost = map[string]string{
 	"allow_anonymous":          "KeepMQ refuses anonymous clients",
 	"listener_allow_anonymous": "KeepMQ refuses anonymous clients",
 	"psk_file":                 "there are no pre-shared keys; give clients certificates or passwords",
-	"use_identity_as_username": "a certificate is a device's here; see docs/enrolment.md",
-	"use_subject_as_username":  "a certificate is a device's here; see docs/enrolment.md",
-	"use_username_as_clientid": "client ids are a user's own affair",
-	"clientid_prefixes":        "client ids are a user's own affair",
+	"use_identity_as_username": "client certificates are for devices here; see docs/enrolment.md",
+	"use_subject_as_username":  "client certificates are for devices here; see docs/enrolment.md",
+	"use_username_as_clientid": "each user has its own client ids",
+	"clientid_prefixes":        "each user has its own client ids",
 	"mount_point":              "each organisation has topics of its own; make one for each listener",
 }
 

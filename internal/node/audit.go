@@ -37,7 +37,7 @@ func (n *Node) keepAudit(ctx context.Context) {
 		}
 		if last := n.audit.Checked(); last == nil || last.Err != nil || time.Since(last.At) >= checkAudit {
 			if c := n.audit.Check(ctx); c.Err != nil && ctx.Err() == nil {
-				n.log.Error("the audit record is not whole, or could not be checked", "records", c.Records, "err", c.Err)
+				n.log.Error("the audit log is damaged, or could not be checked", "records", c.Records, "err", c.Err)
 			}
 		}
 	}

@@ -74,12 +74,12 @@ var numbers = []number{
 		}),
 	counter("connects_total", "Accepted MQTT connections.", func(m moment) uint64 { return m.broker.Connects }),
 	counters("connects_refused_total", "Clients that were refused.", "reason", codes[:], func(m moment) []uint64 { return m.broker.Refused[:] }),
-	counter("takeovers_total", "Connections that ended because the same client came again.", func(m moment) uint64 { return m.broker.Takeovers }),
+	counter("takeovers_total", "Connections closed by a session takeover.", func(m moment) uint64 { return m.broker.Takeovers }),
 	counters("messages_received_total", "Messages from clients.", "qos", qualities[:], func(m moment) []uint64 { return m.broker.MessagesIn[:] }),
 	counters("messages_sent_total", "Messages to clients.", "qos", qualities[:], func(m moment) []uint64 { return m.broker.MessagesOut[:] }),
 	counter("received_bytes_total", "Bytes of MQTT from clients.", func(m moment) uint64 { return m.broker.BytesIn }),
 	counter("sent_bytes_total", "Bytes of MQTT to clients.", func(m moment) uint64 { return m.broker.BytesOut }),
-	counters("publishes_refused_total", "Messages that were not taken.", "reason", codes[:], func(m moment) []uint64 { return m.broker.PublishRefused[:] }),
+	counters("publishes_refused_total", "Messages that were refused.", "reason", codes[:], func(m moment) []uint64 { return m.broker.PublishRefused[:] }),
 	counter("subscribes_refused_total", "Topic filters that were refused.", func(m moment) uint64 { return m.broker.SubscribeRefused }),
 	counters("messages_dropped_total", "Messages not delivered to a subscriber: QoS 0 to a slow reader, too large, forbidden or expired.", "reason",
 		[]string{"slow", "large", "denied", "expired"}, func(m moment) []uint64 {
@@ -89,11 +89,11 @@ var numbers = []number{
 	gauge("sessions", "Sessions, connected or persistent.", func(m moment) int64 { return m.engine.Sessions }),
 	gauge("sessions_persistent", "Persistent sessions.", func(m moment) int64 { return m.engine.Persistent }),
 	gauge("subscriptions", "Subscriptions.", func(m moment) int64 { return m.engine.Subscriptions }),
-	gauge("queued_messages", "Messages that wait for clients, once for each.", func(m moment) int64 { return m.engine.Queued }),
+	gauge("queued_messages", "Queued messages, counted once per client.", func(m moment) int64 { return m.engine.Queued }),
 	gauge("queued_bytes", "Bytes of these messages.", func(m moment) int64 { return m.engine.QueuedBytes }),
 	gauge("retained_messages", "Retained messages.", func(m moment) int64 { return m.engine.Retained }),
 	gauge("retained_bytes", "Bytes of these messages.", func(m moment) int64 { return m.engine.RetainedBytes }),
-	describe("device_certificates", "Devices by what their newest certificate is: good, good and not renewed in time, ended.", "state", prometheus.GaugeValue,
+	describe("device_certificates", "Devices by the state of their newest certificate: valid, overdue for renewal, or expired.", "state", prometheus.GaugeValue,
 		[]string{"good", "late", "ended"}, func(m moment) []uint64 {
 			if m.certificates == nil {
 				return nil
@@ -109,7 +109,7 @@ var numbers = []number{
 	}),
 	gauge("cluster_nodes", "Nodes of the cluster; 0 on a single server.", func(m moment) int64 { return int64(len(m.cluster.Nodes)) }),
 	gauge("cluster_problems", "Problems that keepmq cluster status names.", func(m moment) int64 { return int64(len(m.cluster.Problems)) }),
-	gauge("storage_ok", "1 while messages can be kept; 0: nothing that must be kept is taken.", func(m moment) int64 {
+	gauge("storage_ok", "1 while messages can be stored; 0 while durable messages are refused.", func(m moment) int64 {
 		if m.engine.Err != nil {
 			return 0
 		}
@@ -156,7 +156,7 @@ func (n *Node) metrics(version string) (answer http.Handler, count func(http.Han
 	all := prometheus.NewRegistry()
 	build := prometheus.NewGauge(prometheus.GaugeOpts{Name: "keepmq_build_info", Help: "1, with the version.", ConstLabels: prometheus.Labels{"version": version}})
 	build.Set(1)
-	ready := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "keepmq_ready", Help: "1 while the server can do its work."}, func() float64 {
+	ready := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "keepmq_ready", Help: "1 while the server is ready."}, func() float64 {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		if n.ready(ctx) != nil {

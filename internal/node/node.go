@@ -472,13 +472,13 @@ func (n *Node) writeLast(ctx context.Context) {
 	last, stopLast := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer stopLast()
 	if e := n.registry.StoreUses(last); e != nil { // nobody connects any more
-		n.log.Error("when tokens were last used is not stored", "err", e)
+		n.log.Error("cannot store when tokens were last used", "err", e)
 	}
 	if e := n.presence.Close(last); e != nil {
 		n.log.Error("cannot store the last disconnects and usage", "err", e)
 	}
 	if e := n.usageLog.Close(last); e != nil {
-		n.log.Error("what organisations used in the last minute is not stored", "err", e)
+		n.log.Error("cannot store the last minute's usage", "err", e)
 	}
 	if e := n.activity.Write(last); e != nil {
 		n.log.Error("cannot write the end of the activity log", "err", e)

@@ -93,7 +93,7 @@ func (n *Node) keepStore(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	case <-n.lost:
-		return errs.E(errs.Conflict, "another KeepMQ has taken the database; this one ends, because what it remembers may be wrong")
+		return errs.E(errs.Conflict, "another KeepMQ has taken the database; this one stops, because its caches may be stale")
 	}
 }
 

@@ -137,7 +137,7 @@ func (c *Client) Finish(ctx context.Context, p Provider, a Attempt, answer url.V
 		NamesItself bool `json:"authorization_response_iss_parameter_supported"`
 	}
 	if err := there.Claims(&says); err != nil {
-		return Identity{}, errs.Wrap(errs.Unavailable, err, "what the provider says of itself cannot be read")
+		return Identity{}, errs.Wrap(errs.Unavailable, err, "the provider's discovery document cannot be read")
 	}
 	// That another provider's answer is not taken for this one's (RFC 9207).
 	if iss, named := answer["iss"]; named && (len(iss) != 1 || iss[0] != p.Issuer) || !named && says.NamesItself {
@@ -207,7 +207,7 @@ func (c *Client) groups(ctx context.Context, p Provider, there *oidc.Provider, t
 	}
 	claims := map[string]any{}
 	if err := info.Claims(&claims); err != nil {
-		return x, errs.Wrap(errs.Denied, err, "what the provider says of you cannot be read")
+		return x, errs.Wrap(errs.Denied, err, "the provider's user info cannot be read")
 	}
 	x.Groups = list(claims[p.GroupsClaim])
 	return x, nil
@@ -218,7 +218,7 @@ func (c *Client) turn(ctx context.Context) (context.Context, func(), error) {
 	select {
 	case c.turns <- struct{}{}:
 	default:
-		return ctx, nil, errs.E(errs.Exhausted, "too many are signing in at this moment; try again")
+		return ctx, nil, errs.E(errs.Exhausted, "too many sign-ins are in progress; try again")
 	}
 	ctx, cancel := context.WithTimeout(oidc.ClientContext(ctx, c.http), patience)
 	return ctx, func() { cancel(); <-c.turns }, nil

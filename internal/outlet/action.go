@@ -150,7 +150,7 @@ func (t *Trigger) check() error {
 	}
 	for name, x := range t.Variables {
 		if _, err := jsonata.Compile(x, "event", "state"); err != nil {
-			return errs.Wrap(errs.Invalid, err, fmt.Sprintf("the expression for variable %q cannot be: %v", name[:min(len(name), 100)], err))
+			return errs.Wrap(errs.Invalid, err, fmt.Sprintf("the expression for variable %q is invalid: %v", name[:min(len(name), 100)], err))
 		}
 	}
 	return nil

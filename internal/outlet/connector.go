@@ -134,7 +134,7 @@ func (c *Connector) check(*Service) error {
 		return err
 	}
 	if _, err := time.LoadLocation(c.Timezone); err != nil {
-		return errs.E(errs.Invalid, "timezone must be a name as Europe/Berlin")
+		return errs.E(errs.Invalid, "timezone must be a name such as Europe/Berlin")
 	}
 	if c.Service == "" {
 		return errs.E(errs.Invalid, "serviceId must name a service")

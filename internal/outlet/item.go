@@ -170,7 +170,7 @@ func write(ctx context.Context, tx work, r record) error {
 		return fmt.Errorf("encode secrets: %w", err)
 	}
 	if len(body)+len(hidden) > maxBody {
-		return errs.E(errs.Exhausted, "all that is said about it may have %d bytes", maxBody)
+		return errs.E(errs.Exhausted, "its whole configuration may have %d bytes", maxBody)
 	}
 	i := r.item()
 	const q = `INSERT INTO outlet (org, id, kind, parent, enabled, body, secrets, updated_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)

@@ -164,8 +164,8 @@ func (s *Service) open(ctx context.Context, n name, version int64, before *worke
 		return nil, fmt.Errorf("outlet %s: %w", n.id, err)
 	}
 	if before != nil && before.ended() {
-		w.state = State{Error: "what waited was given up, because the receiver did not take it and the queue was full", Failed: s.now()}
-		s.Log.Warn("an outlet has lost what waited for it: its receiver did not take it, and the queue was full", "org", string(n.org), "outlet", n.id)
+		w.state = State{Error: "queued messages were dropped, because the receiver did not accept them and the queue was full", Failed: s.now()}
+		s.Log.Warn("an outlet has lost queued messages: its receiver did not accept them, and the queue was full", "org", string(n.org), "outlet", n.id)
 	}
 	if before != nil && before.version == version && engine.InDoubt(before.Reason()) { // only the engine has changed
 		before.mu.Lock()

@@ -58,7 +58,7 @@ func Strong(p secret.String, personal ...string) error {
 		}
 	}
 	if effort(low) < minLength-2 || effort(leet.Replace(low)) < minLength-2 {
-		return errs.E(errs.Invalid, "password is easy to guess: it is made of what many choose, or repeats itself; four words that have nothing to do with each other are a good one")
+		return errs.E(errs.Invalid, "password is easy to guess: it is common or repetitive; try four unrelated words")
 	}
 	return nil
 }

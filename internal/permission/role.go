@@ -33,7 +33,7 @@ const (
 // Watson IoT Platform.
 var roles = []Role{
 	{Owner, "Everything in the organisation", All},
-	{Manager, "Everything but to change the organisation itself and to let its operator in", All.Without(OrgWrite, SupportWrite)},
+	{Manager, "Everything except changing the organisation itself and granting support access", All.Without(OrgWrite, SupportWrite)},
 	{"member", "Works with devices, users and messages", inspect | standard | 1<<AlertWrite | 1<<Trace},
 	{"auditor", "Sees everything, the audit record too, but no messages; changes nothing", inspect | 1<<AuditRead},
 

@@ -29,7 +29,7 @@ var reserved = [...]string{"current", "desired", "device", "provider", "announce
 // CheckHomeName checks that a user of a home organisation may have the name.
 func CheckHomeName(name string) error {
 	if slices.Contains(reserved[:], name) {
-		return errs.E(errs.Invalid, "a user of a home cannot be called %q: its topics begin so", name)
+		return errs.E(errs.Invalid, "a user of a home cannot be called %q: the name is a reserved topic prefix", name)
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func home(spec *auth.Spec, id Identity) error {
 		}
 	case auth.Anonymous:
 		if !id.Home.Anonymous || id.Home.Prefix {
-			return errs.E(errs.Denied, "this organisation lets in nobody without a name")
+			return errs.E(errs.Denied, "this organisation does not allow anonymous clients")
 		}
 		spec.Separate = true
 		b.watch("current/#", "device/#", "provider/#")

@@ -36,7 +36,7 @@ func ParseHomeTopic(org auth.OrgID, n topic.Name) (HomeTopic, error) {
 			return t, nil
 		}
 	}
-	return HomeTopic{}, errs.E(errs.Denied, "this is no topic of a device or provider")
+	return HomeTopic{}, errs.E(errs.Denied, "this is not a device or provider topic")
 }
 
 func homeTopic(s string) (t HomeTopic, ok bool) {
@@ -164,7 +164,7 @@ func CheckLeave(payload []byte, name string) (own bool, err error) {
 		return true, nil
 	}
 	if _, err := topic.ParseName(s); err != nil {
-		return false, errs.E(errs.Denied, "who leaves must be the topic or the lastWillID of a device")
+		return false, errs.E(errs.Denied, "a leave message must hold the topic or the lastWillID of a device")
 	}
 	return false, nil
 }

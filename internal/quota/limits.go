@@ -85,7 +85,7 @@ func Parse(m map[string]any) (Limits, error) {
 	for l, v := range s.n {
 		least, most := Limit(l).Range()
 		if _, set := m[Limit(l).String()]; set && (v < least || v > most) {
-			bad = append(bad, fmt.Errorf("%s: %d is not within %d and %d", Limit(l), v, least, most))
+			bad = append(bad, fmt.Errorf("%s: %d is not between %d and %d", Limit(l), v, least, most))
 		}
 	}
 	return s, joined(bad)

@@ -86,13 +86,13 @@ func TestText(t *testing.T) {
 
 func TestMistakes(t *testing.T) {
 	for in, want := range map[string]string{
-		`{"client.queue": 0}`:                 "client.queue: 0 is not within 1 and 10000000",
+		`{"client.queue": 0}`:                 "client.queue: 0 is not between 1 and 10000000",
 		`{"client.queue": -1}`:                "client.queue: -1 is not",
 		`{"client.queue": 1.5}`:               "client.queue: 1.5 is not",
 		`{"client.queue": 1e300}`:             "client.queue: 1e300 is not",
 		`{"client.queue": "many"}`:            "client.queue: many is not",
 		`{"client.queue": null}`:              "client.queue: <nil> is not",
-		`{"client.packet": 1000}`:             "client.packet: 1000 is not within 1024",
+		`{"client.packet": 1000}`:             "client.packet: 1000 is not between 1024",
 		`{"client.queue_full": "forget"}`:     "client.queue_full: must be refuse, drop_oldest or end_session",
 		`{"client.queue_full": 1}`:            "client.queue_full: must be",
 		`{"queue": 1, "client.inflight": 0}`:  "queue: there is no such limit",
@@ -217,7 +217,7 @@ func TestChange(t *testing.T) {
 		t.Errorf("values %v", got.Map())
 	}
 	_, err = old.Change(map[string]any{"client.queue": 0, "client.hats": nil, "org.hats": 3, "client.packet": "many", "client.queue_full": 1})
-	for _, name := range []string{"client.queue: 0 is not within 1 and 10000000", "client.hats", "org.hats", "client.packet", "client.queue_full: must be"} {
+	for _, name := range []string{"client.queue: 0 is not between 1 and 10000000", "client.hats", "org.hats", "client.packet", "client.queue_full: must be"} {
 		if err == nil || !strings.Contains(errs.Message(err), name) {
 			t.Errorf("%q does not say %q", errs.Message(err), name)
 		}

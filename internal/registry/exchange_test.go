@@ -30,7 +30,7 @@ func TestTokenFromBeforeSCRAM(t *testing.T) {
 	if authtest.Bare(old.Error()) != authtest.Bare(wrong.Error()) {
 		t.Errorf("refused with %q, others with %q", old, wrong)
 	}
-	if !strings.Contains(s.log.String(), "has to be replaced first") {
+	if !strings.Contains(s.log.String(), "must be replaced") {
 		t.Error("the log does not say what to do")
 	}
 	token, err := s.RotateToken(t.Context(), s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, Rotation{})

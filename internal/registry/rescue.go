@@ -36,7 +36,7 @@ func (r *Registry) Rescue(ctx context.Context) (BootstrapResult, error) {
 			return e, err
 		}
 		if err := people.Tell(ctx, r.peoplePart, tx, p, by, people.Notice{Subject: "Your account was rescued",
-			Text: "Whoever runs the server had your password and second factors forgotten, and has a link that signs in as you."}); err != nil {
+			Text: "The server's operator has reset your password and second factors, and has a link that signs in as you."}); err != nil {
 			return e, err
 		}
 		b.Administrator = p

@@ -216,7 +216,7 @@ func (c *cache) Get(ctx context.Context, name string) ([]byte, error) {
 // Put implements autocert.Cache.
 func (c *cache) Put(ctx context.Context, name string, data []byte) error {
 	if len(name) > 300 || len(data) > maxEntry {
-		return errs.E(errs.Invalid, "the ACME authority gave too much: %d bytes", len(data))
+		return errs.E(errs.Invalid, "the ACME authority's answer is too large: %d bytes", len(data))
 	}
 	sealed, err := c.ring.Seal(cachePurpose(name), data)
 	if err != nil {

@@ -97,7 +97,7 @@ func (s *Server) watchFiles() {
 		now := s.problem
 		s.mu.Unlock()
 		if now != before {
-			s.config.Log.Error("the changed server certificate is not taken into use; the former one stays", "err", err)
+			s.config.Log.Error("cannot use the changed server certificate; keeping the old one", "err", err)
 		}
 		return
 	}
@@ -142,7 +142,7 @@ func checkLeaf(c *x509.Certificate, now time.Time) error {
 	case c.IsCA && !selfSigned(c): // "openssl req -x509" sets CA:TRUE
 		return errs.E(errs.Invalid, "it is a CA certificate; the server's own must come first")
 	case len(namesOf(c)) == 0:
-		return errs.E(errs.Invalid, "it names no host: a subject alternative name must")
+		return errs.E(errs.Invalid, "it names no host: add a subject alternative name")
 	case len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) > 0 && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny):
 		return errs.E(errs.Invalid, "it is not for servers: its extended key usage lacks serverAuth")
 	case now.After(c.NotAfter):

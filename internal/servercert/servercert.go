@@ -301,7 +301,7 @@ func (s *Server) work(ctx context.Context) {
 	s.choose()
 	for _, x := range s.Sources() {
 		if x.From != SourceOwn && !x.Ends.IsZero() && time.Until(x.Ends) < min(soon, x.life/6) {
-			s.config.Log.Error("a server certificate ends soon and was not renewed", "from", x.From, "org", x.Org,
+			s.config.Log.Error("a server certificate expires soon and was not renewed", "from", x.From, "org", x.Org,
 				"names", x.Names, "ends", x.Ends, "problem", x.Problem)
 		}
 	}

@@ -162,7 +162,7 @@ func (s *Service) reserve(t *running) error {
 		}
 	}
 	if run >= maxPerOrg {
-		return errs.E(errs.Exhausted, "%d traces of this organisation run already, which is the most; end one of them first", run)
+		return errs.E(errs.Exhausted, "this organisation already runs %d traces, the maximum; stop one first", run)
 	}
 	if len(s.traces) >= maxAll {
 		if oldest == nil {

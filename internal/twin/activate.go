@@ -114,7 +114,7 @@ func (p *parts) problems() (all []string) {
 			continue
 		}
 		if err := form.fits(form.initial()); err != nil {
-			add("What the schema of logical interface %q has as defaults does not fit it: %v.", li.Name, err)
+			add("The defaults in the schema of logical interface %q do not fit it: %v.", li.Name, err)
 		}
 		wrong := func(where, text string, known map[string]*schema) {
 			x, err := jsonata.Compile(text, variables...)

@@ -75,7 +75,7 @@ func (m *Mapping) check() error {
 				return errs.E(errs.Invalid, "a property must have a name of at most %d characters", maxName)
 			}
 			if _, err := jsonata.Compile(properties[name], variables...); err != nil {
-				return errs.Wrap(errs.Invalid, err, fmt.Sprintf("the expression for %q of event %q cannot be: %v", clip.Bytes(name, maxQuoted), clip.Bytes(event, maxQuoted), err))
+				return errs.Wrap(errs.Invalid, err, fmt.Sprintf("the expression for %q of event %q is invalid: %v", clip.Bytes(name, maxQuoted), clip.Bytes(event, maxQuoted), err))
 			}
 		}
 	}

@@ -113,7 +113,7 @@ func (i *Item) check(k Kind) error {
 		return i.checkEvents()
 	case Rule:
 		if _, err := jsonata.Compile(i.Condition, "state", "instance"); err != nil {
-			return errs.Wrap(errs.Invalid, err, "the condition cannot be: "+err.Error())
+			return errs.Wrap(errs.Invalid, err, "the condition is invalid: "+err.Error())
 		}
 		return i.When.check()
 	}

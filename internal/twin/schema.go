@@ -42,7 +42,7 @@ func compile(text string) (*schema, error) {
 	w := weigher{document: s.document, known: map[string]int{}}
 	weight, err := w.weigh(s.document)
 	if err != nil {
-		return nil, errs.Wrap(errs.Invalid, err, "the schema cannot be: "+err.Error())
+		return nil, errs.Wrap(errs.Invalid, err, "the schema is not allowed: "+err.Error())
 	}
 	s.weight = weight
 	// What is required is missing until an event has brought it.
@@ -60,7 +60,7 @@ func compile(text string) (*schema, error) {
 		s.form, err = c.Compile(place)
 	}
 	if err != nil {
-		return nil, errs.Wrap(errs.Invalid, err, "the schema is not one: "+brief(err))
+		return nil, errs.Wrap(errs.Invalid, err, "the schema is invalid: "+brief(err))
 	}
 	return s, nil
 }

@@ -178,7 +178,7 @@ func (s *Service) lock(ctx context.Context, org auth.OrgID) (unlock func(), err 
 	case f.turn <- struct{}{}:
 		return func() { <-f.turn }, nil
 	case <-ctx.Done():
-		return nil, errs.Wrap(errs.Unavailable, ctx.Err(), "the events of the organisation are being worked off; try again")
+		return nil, errs.Wrap(errs.Unavailable, ctx.Err(), "the organisation's events are still being processed; try again")
 	}
 }
 

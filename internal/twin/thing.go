@@ -152,7 +152,7 @@ func writeParts(ctx context.Context, tx *store.Tx, org auth.OrgID, typ Type, t T
 	}
 	n, err := levels(ctx, tx, org, typ.Type, t.ID)
 	if err == nil && n > maxLevels {
-		err = errs.E(errs.Invalid, "things can be in each other %d deep, and none in itself", maxLevels)
+		err = errs.E(errs.Invalid, "things can be nested %d deep, and cannot contain themselves", maxLevels)
 	}
 	return err
 }

@@ -154,7 +154,7 @@ func TestWhatThingsCannotBe(t *testing.T) {
 	}
 	for name, err := range map[string]error{
 		"the fourth in each other": create("a3", map[string]Part{"two": inner("a2")}),
-		"in each other": func() error {
+		"can be nested": func() error {
 			_, err := w.UpdateThing(ctx, root, ours, "room", "a0", func(t *Thing) { t.Parts["one"] = inner("a2") })
 			return err
 		}(),

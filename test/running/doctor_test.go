@@ -43,7 +43,7 @@ func TestDoctor(t *testing.T) {
 	if !content {
 		t.Errorf("of a server that is well it says %q", found)
 	}
-	for about, words := range map[string]string{"data folder": "for its owner only", "syncing": "to keep something", "open files": "room for",
+	for about, words := range map[string]string{"data folder": "for its owner only", "syncing": "to sync a write", "open files": "room for",
 		"port of MQTT": "TLS 1.3", "port of the console": "TLS 1.3", "server": "can do its work"} {
 		if !strings.HasPrefix(found[about], "ok: ") || !strings.Contains(found[about], words) {
 			t.Errorf("%s: %q, want %q", about, found[about], words)

@@ -56,7 +56,7 @@ func New(c Config) (*Sender, error) {
 	}
 	port, err := strconv.Atoi(p)
 	if err != nil {
-		return nil, fmt.Errorf("mail server: port %q is no number", p)
+		return nil, fmt.Errorf("mail server: port %q is not a number", p)
 	}
 	from, err := mail.ParseAddress(c.From)
 	if err == nil {
@@ -72,7 +72,7 @@ func New(c Config) (*Sender, error) {
 func CheckAddress(s string) error {
 	a, err := mail.ParseAddress(s)
 	if err != nil || a.Address != s || len(s) > 254 {
-		return errs.E(errs.Invalid, "an e-mail address must be as name@example.com, with at most 254 characters")
+		return errs.E(errs.Invalid, "an e-mail address must look like name@example.com, with at most 254 characters")
 	}
 	for _, c := range []byte(s) {
 		if c <= ' ' || c >= 0x7f {

@@ -39,7 +39,7 @@ func prefixes(all ...string) []netip.Prefix {
 
 // Check refuses an address that is not on the internet, or allowed.
 func (g Guard) Check(a netip.Addr) error {
-	refused := errs.E(errs.Denied, "the address is not one of the public internet")
+	refused := errs.E(errs.Denied, "the address is not on the public internet")
 	if !a.IsValid() || a.Zone() != "" {
 		return refused
 	}
@@ -92,7 +92,7 @@ func (g Guard) CheckURL(s string) error {
 	u, err := url.Parse(s)
 	switch {
 	case err != nil || u.Host == "" || u.Hostname() == "":
-		return errs.E(errs.Invalid, "the URL must be as https://host/path")
+		return errs.E(errs.Invalid, "the URL must look like https://host/path")
 	case u.Scheme != "https":
 		return errs.E(errs.Invalid, "the URL must begin with https://")
 	case u.User != nil:

@@ -166,7 +166,7 @@ func reason(err error) string {
 	case errors.As(err, &resolve):
 		return "the receiver's name cannot be resolved"
 	case errors.As(err, &unknown), errors.As(err, &host):
-		return "the receiver's certificate is not one that is trusted for its name"
+		return "the receiver's certificate is not trusted for its name"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "the receiver did not answer in time"
 	}

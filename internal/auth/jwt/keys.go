@@ -182,10 +182,10 @@ func parseKey(raw []byte) (key jose.JSONWebKey, err error) {
 		return key, errs.E(errs.Invalid, "kid must have at most %d characters", maxKeyID)
 	}
 	if err := josejson.Unmarshal(raw, &key); err != nil {
-		return key, errs.Wrap(errs.Invalid, err, "is no key that can be used")
+		return key, errs.Wrap(errs.Invalid, err, "is not a usable key")
 	}
 	if !key.Valid() || !key.IsPublic() {
-		return key, errs.E(errs.Invalid, "is no public key that can be used")
+		return key, errs.E(errs.Invalid, "is not a usable public key")
 	}
 	fits := fitting(key.Key)
 	switch {

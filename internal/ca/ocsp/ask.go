@@ -86,7 +86,7 @@ type (
 
 var (
 	errAnswer  = errors.New("not an OCSP response that can be read")
-	errSigner  = errors.New("the OCSP response is not signed by the authority, or by whom it charged with that")
+	errSigner  = errors.New("the OCSP response is not signed by the authority or its delegated responder")
 	errOther   = errors.New("the OCSP response is about another certificate, or answers another request")
 	errOver    = errors.New("the OCSP response has expired, or is not valid yet")
 	errRefused = errors.New("the OCSP responder gives no answer")

@@ -69,7 +69,7 @@ func (s *server) createInstance(ctx context.Context, c *compat.Call) (any, error
 func (s *server) find(ctx context.Context, c *compat.Call) (registry.Org, error) {
 	o, err := s.Registry.Org(ctx, c.Actor, auth.OrgID(c.Path("id")))
 	if err == nil && o.Profile != registry.ProfilePlain {
-		err = errs.E(errs.NotFound, "organisation %q is no instance", string(o.ID))
+		err = errs.E(errs.NotFound, "organisation %q is not an instance", string(o.ID))
 	}
 	return o, err
 }

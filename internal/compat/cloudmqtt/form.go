@@ -55,7 +55,7 @@ func parseForm(r *http.Request) error {
 	case errors.As(err, new(*http.MaxBytesError)):
 		return errs.E(errs.Invalid, "the body is too large")
 	case err != nil:
-		return errs.Wrap(errs.Invalid, err, "the body is no form")
+		return errs.Wrap(errs.Invalid, err, "the body is not a form")
 	}
 	return nil
 }

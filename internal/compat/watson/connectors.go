@@ -53,7 +53,7 @@ func (s *server) connectorRoutes() []compat.Route {
 
 // pastEvents tells who looks for past events where they can be.
 func (s *server) pastEvents(context.Context, *compat.Call) (any, error) {
-	return nil, errs.E(errs.NotFound, "past events are not kept here: have them brought to a service of yours (historianconnectors), or turn on the latest ones of each device (config/lec)")
+	return nil, errs.E(errs.NotFound, "past events are not stored here: forward them to your own service (historianconnectors), or turn on the last event cache (config/lec)")
 }
 
 // The names that the platform's programs know for what can go wrong here.

@@ -89,7 +89,7 @@ func parsePlace(raw json.RawMessage) (l location, err error) {
 	}
 	if err := json.Unmarshal(raw, &l); err != nil {
 		if errs.CodeOf(err) != errs.Invalid {
-			err = errs.Wrap(errs.Invalid, err, "a location has numbers, and times as texts")
+			err = errs.Wrap(errs.Invalid, err, "a location's values must be numbers, and its times strings")
 		}
 		return l, err
 	}

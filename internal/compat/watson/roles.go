@@ -64,7 +64,7 @@ func (r rights) read(now string, limited bool, groups []string) (string, bool, [
 	role := now
 	switch {
 	case len(r.Roles) > 1:
-		return "", false, nil, errs.E(errs.Invalid, "there can be one role; make one of your own that has what both allow")
+		return "", false, nil, errs.E(errs.Invalid, "only one role is allowed; create a custom role that combines both")
 	case len(r.Roles) == 1:
 		role = r.Roles[0]
 	case len(r.Groups) == 1:

@@ -109,7 +109,7 @@ func readInfo(from json.RawMessage, to *registry.DeviceInfo) error {
 		return nil
 	}
 	if err := json.Unmarshal(from, to); err != nil {
-		return errs.Wrap(errs.Invalid, err, "deviceInfo must be an object of texts")
+		return errs.Wrap(errs.Invalid, err, "deviceInfo must be an object of strings")
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func (s *server) who(r *http.Request, address string) (registry.Actor, auth.OrgI
 		return registry.Actor{}, "", err
 	}
 	if a.Principal.Kind != auth.Application || a.Principal.Org == "" {
-		return registry.Actor{}, "", errs.E(errs.Unauthenticated, "only an API key may be used here, which says of which organisation it is")
+		return registry.Actor{}, "", errs.E(errs.Unauthenticated, "only an API key may be used here")
 	}
 	return a, a.Principal.Org, nil
 }

@@ -218,13 +218,13 @@ func (r *refs) read(k refKey) uint64 {
 	}
 	if err != nil {
 		// Wrapped, for by itself it is written with pages of stack.
-		r.e.log.Error("cannot read how often a message is needed", "org", k.org, "err", fmt.Errorf("read count: %w", err))
+		r.e.log.Error("cannot read a message's reference count", "org", k.org, "err", fmt.Errorf("read count: %w", err))
 		return unknown
 	}
 	n, err := parseNumber(v)
 	_ = closer.Close()
 	if err != nil {
-		r.e.log.Error("cannot read how often a message is needed", "org", k.org, "err", err)
+		r.e.log.Error("cannot read a message's reference count", "org", k.org, "err", err)
 		return unknown
 	}
 	return n

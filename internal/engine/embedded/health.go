@@ -33,7 +33,7 @@ func (h *health) fail(cause error) {
 			"the message store has failed; nothing can be kept until the server is restarted")
 		h.err.Store(&err)
 		h.log.Error("the message store has failed and stopped accepting messages; "+
-			"look after the disk, then restart", "err", cause)
+			"check the disk, then restart", "err", cause)
 		close(h.down)
 	})
 }

@@ -92,7 +92,7 @@ func (r *Guard) PermitAbout(ctx context.Context, a core.Actor, org auth.OrgID, w
 // is no telling whose devices are concerned.
 func Unlimited(h permission.Holder) error {
 	if h.Limited {
-		return errs.E(errs.Denied, "rights that are limited to resource groups do not reach this")
+		return errs.E(errs.Denied, "rights that are limited to resource groups do not cover this")
 	}
 	return nil
 }

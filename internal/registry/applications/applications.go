@@ -113,7 +113,7 @@ func (r *Service) mayMake(ctx context.Context, tx *store.Tx, h permission.Holder
 	behind := 0
 	for m := p.Maker; m.Kind == auth.Application; behind++ {
 		if behind == records.MaxMakers {
-			return errs.E(errs.Denied, "there are %d API keys behind this one already; have a person make it", records.MaxMakers)
+			return errs.E(errs.Denied, "this API key descends from %d others already; have a person create it", records.MaxMakers)
 		}
 		maker, err := records.ReadApplication(ctx, tx, p.Org, m.ID)
 		if err != nil {

@@ -56,7 +56,7 @@ func checkBridgeAddress(s string) error {
 	host, port, err := net.SplitHostPort(s)
 	n, notNumber := strconv.Atoi(port)
 	if err != nil || notNumber != nil || n < 1 || n > 65535 || host == "" || len(host) > 253 || strings.ContainsFunc(host, func(c rune) bool { return c <= ' ' || c >= 0x7f || c == '/' || c == '%' }) {
-		return errs.E(errs.Invalid, "address must be host:port of the other broker's port for TLS, as mq.example.com:8883")
+		return errs.E(errs.Invalid, "address must be host:port of the other broker's TLS listener, such as mq.example.com:8883")
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (x BridgeRoute) check() error {
 	case x.QoS > 2:
 		return errs.E(errs.Invalid, "qos must be 0, 1 or 2")
 	case strings.ContainsAny(x.Local+x.Remote, "+#\x00"):
-		return errs.E(errs.Invalid, "local and remote must be the beginnings of topics, without + and #")
+		return errs.E(errs.Invalid, "local and remote must be topic prefixes, without + and #")
 	case len(x.Local)+len(x.Remote)+len(x.Filter) > 3*records.MaxFilter:
 		return errs.E(errs.Invalid, "local, remote and filter must have at most %d bytes together", 3*records.MaxFilter)
 	}

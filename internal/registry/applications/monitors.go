@@ -63,7 +63,7 @@ func (r *Service) CreateMonitor(ctx context.Context, a core.Actor, name string) 
 		case same > 0:
 			return e, errs.E(errs.Conflict, "there is a monitor %q already", name)
 		case all >= maxMonitors:
-			return e, errs.E(errs.Exhausted, "there are %d monitors, which is the most; delete one first", all)
+			return e, errs.E(errs.Exhausted, "there are already %d monitors, the maximum; delete one first", all)
 		}
 		_, err := tx.ExecContext(ctx, `INSERT INTO monitor (name, hash, created_at) VALUES ($1, $2, $3)`, name, tokens.FindHash(r.core.Ring, monitorToken, token), core.Micros(m.Created))
 		return e, errs.While("insert monitor", err)
@@ -104,7 +104,7 @@ func (r *Service) CheckMonitor(ctx context.Context, token secret.String) error {
 			return err
 		})
 		if err != nil { // the numbers are needed most when nothing can be written
-			r.core.Log.ErrorContext(ctx, "when a monitor came last could not be stored", "monitor", m.Name, "err", err)
+			r.core.Log.ErrorContext(ctx, "cannot store when a monitor was last used", "monitor", m.Name, "err", err)
 		}
 	}
 	return nil

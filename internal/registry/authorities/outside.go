@@ -207,7 +207,7 @@ func Provision(ctx context.Context, r *Service, cl records.Claim, by *ClientAuth
 		}
 		const q = `UPDATE client_authority SET made = made + 1 WHERE org = $1 AND id = $2 AND made < most AND active`
 		res, err := tx.ExecContext(ctx, q, d.Org, by.ID)
-		return e, core.Found(res, err, errs.E(errs.Denied, "the authority %q has made as many devices known as it may", by.Name))
+		return e, core.Found(res, err, errs.E(errs.Denied, "the authority %q has reached its limit of registered devices", by.Name))
 	})
 	switch errs.CodeOf(err) {
 	case errs.Conflict:

@@ -104,7 +104,7 @@ func (s *statuses) enter(key statusKey, x *certStatus) (_ *certStatus, first boo
 	}
 	switch {
 	case s.waiting[key.org] >= askedAtOnce:
-		return nil, false, errs.E(errs.Unavailable, "the responder of the authority has much to answer; try again")
+		return nil, false, errs.E(errs.Unavailable, "the authority's OCSP responder is busy; try again")
 	case s.count[key.org] >= maxStatuses:
 		return nil, false, errs.E(errs.Exhausted, "the status of more than %d certificates would have to be asked for", maxStatuses)
 	case s.all == nil:

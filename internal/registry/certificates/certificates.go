@@ -140,7 +140,7 @@ func Certify(ctx context.Context, r *Service, a core.Actor, csr *x509.Certificat
 	})
 	if err != nil {
 		if err := devices.Revoke(context.WithoutCancel(ctx), r.devices, serial, devices.ReasonUnspecified); err != nil {
-			r.core.Log.ErrorContext(ctx, "a certificate that nobody got is not revoked", "code", serial, "err", err)
+			r.core.Log.ErrorContext(ctx, "cannot revoke an undelivered certificate", "code", serial, "err", err)
 		}
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func (a Actor) Self() bool { return a.Principal.Kind == auth.Person && !a.Scoped
 // something with their rights behind.
 func (a Actor) MayStandBehind() error {
 	if a.Scoped && a.Principal.Kind == auth.Person {
-		return errs.E(errs.Denied, "an application that works in your name makes no API keys and no tokens for enrolment; do it yourself")
+		return errs.E(errs.Denied, "an application that acts on your behalf cannot create API keys or enrolment tokens; do it yourself")
 	}
 	return nil
 }

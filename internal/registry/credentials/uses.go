@@ -105,7 +105,7 @@ func (r *Service) KeepUses(ctx context.Context) {
 		case <-full:
 		}
 		if err := r.StoreUses(ctx); err != nil && ctx.Err() == nil {
-			r.core.Log.Error("when tokens were last used could not be stored; it stays remembered", "err", err)
+			r.core.Log.Error("cannot store when tokens were last used; will retry", "err", err)
 		}
 	}
 }

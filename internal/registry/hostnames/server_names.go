@@ -68,7 +68,7 @@ func checkServerName(s string) error {
 		bad = bad || l == "" || len(l) > 63 || l[0] == '-' || l[len(l)-1] == '-' || strings.Trim(l, "abcdefghijklmnopqrstuvwxyz0123456789-") != ""
 	}
 	if bad {
-		return errs.E(errs.Invalid, "name: %q is not a host name, as mqtt.example.org", core.Clip(s))
+		return errs.E(errs.Invalid, "name: %q is not a host name such as mqtt.example.org", core.Clip(s))
 	}
 	return nil
 }

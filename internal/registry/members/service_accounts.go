@@ -20,7 +20,7 @@ const maxServices = 1000
 // nobody who steals one leaves something behind.
 func Lasting(a core.Actor) error {
 	if a.Principal.Kind == auth.Application || a.Scoped {
-		return errs.E(errs.Denied, "only a person gives a service account rights or API keys")
+		return errs.E(errs.Denied, "only a person can give a service account rights or API keys")
 	}
 	return nil
 }

@@ -78,11 +78,11 @@ func (r *Service) AskSupport(ctx context.Context, a core.Actor, org auth.OrgID, 
 		return Support{}, err
 	}
 	if a.Principal.Kind != auth.Person {
-		return Support{}, errs.E(errs.Denied, "only a person looks in")
+		return Support{}, errs.E(errs.Denied, "only a person can use support access")
 	}
 	var bad core.Mistakes
 	if strings.TrimSpace(reason) == "" {
-		bad.Add(errs.E(errs.Invalid, "reason must say why, for the organisation"))
+		bad.Add(errs.E(errs.Invalid, "reason must tell the organisation why you need access"))
 	}
 	bad.Add(core.CheckText("reason", reason, records.MaxReason))
 	if life < MinSupport || life > MaxSupport {
@@ -113,7 +113,7 @@ func (r *Service) AskSupport(ctx context.Context, a core.Actor, org auth.OrgID, 
 			return e, fmt.Errorf("count support: %w", err)
 		}
 		if n >= maxSupport {
-			return e, errs.E(errs.Exhausted, "%d are asked for or open already; end some first", n)
+			return e, errs.E(errs.Exhausted, "%d support requests are already pending or open; end some first", n)
 		}
 		const q = `INSERT INTO support_access (org, id, person, reason, messages, asked_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7)`
 		_, err = tx.ExecContext(ctx, q, org, s.ID, s.Person, reason, messages, core.Micros(s.Asked), core.Micros(s.Expires))
@@ -170,11 +170,11 @@ func (r *Service) GrantSupport(ctx context.Context, a core.Actor, org auth.OrgID
 		}
 		switch {
 		case s.State(r.core.Now()) == "over":
-			return e, errs.E(errs.Conflict, "support access %q is over; it has to be asked for again", id)
+			return e, errs.E(errs.Conflict, "support access %q has ended; request it again", id)
 		case a.Principal.Kind == auth.Person && a.Principal.ID == s.Person:
-			return e, errs.E(errs.Denied, "nobody grants it to themselves")
+			return e, errs.E(errs.Denied, "you cannot grant support access to yourself")
 		case messages && !s.Messages:
-			return e, errs.E(errs.Invalid, "messages were not asked for")
+			return e, errs.E(errs.Invalid, "the request did not include messages")
 		}
 		s.Granted, s.Grantor, s.Messages = r.core.Now(), a.Principal.String(), messages
 		e.Affected = []auth.Principal{{Org: org, Kind: auth.Person, ID: s.Person}}

@@ -54,7 +54,7 @@ func (n *Network) check() error {
 	for i, s := range n.Ranges {
 		p, err := records.ParsePrefix(s)
 		if err != nil {
-			bad.Add(errs.E(errs.Invalid, "ranges: %q must be an IP address or a range of them, as 192.0.2.0/24 or 2001:db8::/32", core.Clip(s)))
+			bad.Add(errs.E(errs.Invalid, "ranges: %q must be an IP address or a range, such as 192.0.2.0/24 or 2001:db8::/32", core.Clip(s)))
 			continue
 		}
 		n.Ranges[i] = p.String()
@@ -65,7 +65,7 @@ func (n *Network) check() error {
 		}
 	}
 	if n.Mode == NetworkAllow && len(n.Ranges)+len(n.Countries) == 0 {
-		bad.Add(errs.E(errs.Invalid, "ranges or countries must name at least one from where clients may connect"))
+		bad.Add(errs.E(errs.Invalid, "ranges or countries must allow at least one place to connect from"))
 	}
 	return bad.Err()
 }

@@ -47,14 +47,14 @@ func (r *Service) ReadAuthorization(ctx context.Context, q AuthorizationRequest)
 		return x, err
 	}
 	if !x.App.mayRedirect(q.Redirect) {
-		return x, errs.E(errs.Invalid, "the application asks to be answered at an address that is not registered for it")
+		return x, errs.E(errs.Invalid, "the application's redirect address is not registered for it")
 	}
 	x.Redirect, x.challenge = q.Redirect, q.Challenge
 	switch sum, err := base64.RawURLEncoding.DecodeString(q.Challenge); {
 	case q.Type != "code":
 		return x, errs.Wrap(errs.Invalid, oauthCode("unsupported_response_type"), "response_type must be code")
 	case q.Method != "S256", err != nil, len(sum) != sha256.Size:
-		return x, badRequest("code_challenge must be there, and code_challenge_method be S256")
+		return x, badRequest("code_challenge is required, and code_challenge_method must be S256")
 	}
 	most := permission.Stored(strings.Join(x.App.Permissions, " "))
 	if x.Scope, err = ReadScope(q.Scope); err != nil {
@@ -73,7 +73,7 @@ func (r *Service) ReadAuthorization(ctx context.Context, q AuthorizationRequest)
 // do in their name.
 func (r *Service) Approve(ctx context.Context, a core.Actor, x Authorization) (secret.String, error) {
 	if !a.Self() {
-		return secret.String{}, errs.E(errs.Denied, "only a person approves this")
+		return secret.String{}, errs.E(errs.Denied, "only a person can approve this")
 	}
 	h, err := r.access.Holder(ctx, a, x.App.Org)
 	if err == nil && !h.Member {
@@ -87,7 +87,7 @@ func (r *Service) Approve(ctx context.Context, a core.Actor, x Authorization) (s
 	}
 	code, now := tokens.NewToken(), r.core.Now()
 	if !r.waiting.add(&request{ends: now.Add(CodeLife), address: a.Principal.ID, by: a, app: x}, now, "code "+code.Reveal()) {
-		return secret.String{}, errs.E(errs.Exhausted, "too many applications are being signed in to; try again in a minute")
+		return secret.String{}, errs.E(errs.Exhausted, "too many application sign-ins are in progress; try again in a minute")
 	}
 	return code, nil
 }
@@ -244,7 +244,7 @@ func (r *Service) Refresh(ctx context.Context, clientID string, token secret.Str
 		case err != nil:
 			return err
 		case scope != 0 && scope != s.Scope:
-			return BadScope("the scope stays as it was approved")
+			return BadScope("the scope cannot change after approval")
 		}
 		s.Expires = r.core.Now().Add(people.AccessLife)
 		const q = `UPDATE person_session SET turn = $2, expires_at = $3, used_at = $4, used_from = $5 WHERE id = $1`
@@ -273,6 +273,6 @@ func (r *Service) endFamily(ctx context.Context, s people.Session, address, why 
 		return e, people.EndSession(ctx, r.people, tx, s.Person, s.ID, &e)
 	})
 	if err != nil && errs.CodeOf(err) != errs.NotFound {
-		r.core.Log.ErrorContext(ctx, "a session whose token is in two hands could not be ended", "session", s.ID, "err", err)
+		r.core.Log.ErrorContext(ctx, "cannot end a session whose token was reused", "session", s.ID, "err", err)
 	}
 }

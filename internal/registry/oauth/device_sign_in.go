@@ -40,7 +40,7 @@ func (r *Service) AskSignIn(address, agent string) (device secret.String, x Sign
 	x = SignInRequest{Code: code[:4] + "-" + code[4:], Address: core.Clip(address), Agent: core.Clip(agent)}
 	now := r.core.Now()
 	if !r.waiting.add(&request{ends: now.Add(SignInRequestLife), address: x.Address, agent: x.Agent}, now, "user "+code, "device "+device.Reveal()) {
-		return secret.String{}, x, errs.Wrap(errs.Exhausted, oauthCode("temporarily_unavailable"), "too many wait to be signed in; try again in some minutes")
+		return secret.String{}, x, errs.Wrap(errs.Exhausted, oauthCode("temporarily_unavailable"), "too many sign-ins are pending; try again in a few minutes")
 	}
 	return device, x, nil
 }
@@ -55,12 +55,12 @@ func userCode(s string) string {
 	}, strings.ToUpper(s))
 }
 
-var errNoRequest = errs.E(errs.NotFound, "nothing waits under this code: it is wrong, too old, or was used. Begin again where it is shown")
+var errNoRequest = errs.E(errs.NotFound, "this code is wrong, too old or already used; start the sign-in again")
 
 // SignInRequest returns what waits under a code for a, a person, to approve.
 func (r *Service) SignInRequest(a core.Actor, code string) (x SignInRequest, err error) {
 	if !a.Self() {
-		return x, errs.E(errs.Denied, "only a person signs in")
+		return x, errs.E(errs.Denied, "only a person can sign in")
 	}
 	r.waiting.with(userCode(code), r.core.Now(), func(q *request) {
 		if q == nil || q.decided {

@@ -147,7 +147,7 @@ func readPassword(ctx context.Context, tx *store.Tx, person string) (p records.P
 // session does not guess it.
 func (r *Service) provePassword(ctx context.Context, person, stored string, present secret.String) error {
 	if present.Reveal() == "" {
-		return errs.E(errs.Denied, "the present password is needed, too") // released command lines match this text
+		return errs.E(errs.Denied, "the current password is required") // released command lines match this text
 	}
 	one := try{"password of " + person, TriesEvery, TriesBurst}
 	if d := r.tries.take(r.core.Now(), one); d > 0 {
@@ -166,9 +166,9 @@ func (r *Service) provePassword(ctx context.Context, person, stored string, pres
 
 // movedNotice tells the address from before that it is one no more.
 func movedNotice(old records.Person, email string) Notice {
-	n := Notice{Subject: "Your e-mail address was changed", Text: "You sign in to KeepMQ with another e-mail address from now on, and this one gets no more letters."}
+	n := Notice{Subject: "Your e-mail address was changed", Text: "You now sign in to KeepMQ with another e-mail address. This one gets no more e-mail."}
 	if email == "" {
-		n.Text = "You took your e-mail address from your account at KeepMQ. It gets no more letters."
+		n.Text = "You removed this address from your KeepMQ account. It gets no more e-mail."
 	}
 	if old.Confirmed {
 		n.moved = old.Email

@@ -82,7 +82,7 @@ func (r *Service) Factors(ctx context.Context, a core.Actor) (all []Factor, left
 func mayChangeFactors(ctx context.Context, tx *store.Tx, a core.Actor) error {
 	has, err := records.HasFactor(ctx, tx, a.Principal.ID)
 	if err == nil && has && !a.Verified {
-		err = errs.E(errs.Denied, "prove a second factor that you have first, in this session")
+		err = errs.E(errs.Denied, "first verify one of your second factors in this session")
 	}
 	return err
 }
@@ -185,7 +185,7 @@ func (r *Service) ConfirmFactor(ctx context.Context, a core.Actor, id string, co
 		if err := r.takeTOTP(ctx, tx, a.Principal.ID, id, false, code); err != nil {
 			return e, err
 		}
-		n := Notice{Subject: "An authenticator was added", Text: "Your account has a new authenticator, whose codes are good for signing in."}
+		n := Notice{Subject: "An authenticator was added", Text: "Your account has a new authenticator for signing in."}
 		if !first {
 			n.factor = id
 		}
@@ -389,7 +389,7 @@ func (r *Service) RenewRecoveries(ctx context.Context, a core.Actor) ([]secret.S
 		if err != nil {
 			return e, err
 		}
-		if err := r.tellMe(ctx, tx, a, Notice{Subject: "Your recovery codes were replaced", Text: "Your account has new recovery codes. Those from before are good no more."}); err != nil {
+		if err := r.tellMe(ctx, tx, a, Notice{Subject: "Your recovery codes were replaced", Text: "Your account has new recovery codes. The old ones have stopped working."}); err != nil {
 			return e, err
 		}
 		fresh, err = r.newRecoveries(ctx, tx, a.Principal.ID)

@@ -57,7 +57,7 @@ func (r *Service) ForgotPassword(ctx context.Context, email, address string) err
 			return fmt.Errorf("count questions: %w", err)
 		}
 		if n >= maxAsks {
-			return errs.E(errs.Exhausted, "too many ask for a new password; try again later")
+			return errs.E(errs.Exhausted, "too many password resets are in progress; try again later")
 		}
 		const q = `INSERT INTO password_ask (id, email, address, created_at) VALUES ($1, $2, $3, $4)`
 		if _, err := tx.ExecContext(ctx, q, id, email, core.Clip(address), core.Micros(r.core.Now())); err != nil {

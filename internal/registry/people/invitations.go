@@ -280,7 +280,7 @@ var errBadInvitation = errs.E(errs.Unauthenticated, "the invitation is unknown, 
 // the invitation is for. The code is no more then.
 func (r *Service) Accept(ctx context.Context, a core.Actor, code secret.String) (records.Member, error) {
 	if !a.Self() {
-		return records.Member{}, errs.E(errs.Denied, "only a person accepts an invitation")
+		return records.Member{}, errs.E(errs.Denied, "only a person can accept an invitation")
 	}
 	var m records.Member
 	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (e core.Effect, err error) {

@@ -100,7 +100,7 @@ func (r *Service) AddPasskey(ctx context.Context, a core.Actor, name string, cre
 		if err != nil {
 			return e, fmt.Errorf("insert passkey: %w", err)
 		}
-		news := Notice{Subject: "A passkey was added", Text: "Your account has a new passkey, with which it can be signed in to."}
+		news := Notice{Subject: "A passkey was added", Text: "Your account has a new passkey for signing in."}
 		if !had {
 			news.factor = id
 		}
@@ -149,7 +149,7 @@ func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, c
 			return e, err
 		}
 		if cloned {
-			e.Action, e.Detail["refused"] = "signin.refused", "the passkey counted less than before: it may be there twice"
+			e.Action, e.Detail["refused"] = "signin.refused", "the passkey's counter went backwards: it may have been cloned"
 			return e, nil
 		}
 		// Of two answers at once one wins.
@@ -169,7 +169,7 @@ func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, c
 		return e, errs.While("note second factor", err)
 	})
 	if err == nil && cloned {
-		err = errs.E(errs.Denied, "this passkey may be there twice and is not accepted; sign in another way, and remove it")
+		err = errs.E(errs.Denied, "this passkey may have been cloned and is not accepted; sign in another way, and remove it")
 	}
 	if err != nil {
 		return secret.String{}, core.Actor{}, err

@@ -306,7 +306,7 @@ func (r *Service) SetPassword(ctx context.Context, a core.Actor, old, fresh secr
 		return err
 	}
 	if p.Email == "" && waits == nil {
-		return errs.E(errs.Invalid, "set your e-mail address first: with it and the password you sign in")
+		return errs.E(errs.Invalid, "set your e-mail address first: you sign in with it and the password")
 	}
 	if stored != "" {
 		if err := r.provePassword(ctx, p.ID, stored, old); err != nil {

@@ -84,7 +84,7 @@ func CodeOwner(ctx context.Context, tx *store.Tx, a core.Actor) (records.Person,
 		return core.One[records.Person](tx.QueryRowContext(ctx, q),
 			errs.E(errs.NotFound, "there is no administrator; start the server once to create the first"))
 	default:
-		return records.Person{}, errs.E(errs.Denied, "only a person signs in")
+		return records.Person{}, errs.E(errs.Denied, "only a person can sign in")
 	}
 }
 

@@ -144,7 +144,7 @@ func NoteUse(ctx context.Context, r *Service, s Session, address string) {
 		return err
 	})
 	if err != nil {
-		r.core.Log.WarnContext(ctx, "the use of a session is not noted", "err", err)
+		r.core.Log.WarnContext(ctx, "cannot record the use of a session", "err", err)
 	}
 }
 

@@ -28,7 +28,7 @@ func (r *Service) TryMail(ctx context.Context, a core.Actor) (to string, err err
 		return "", errs.E(errs.Denied, "only a person gets e-mail")
 	}
 	if d := r.tries.take(r.core.Now(), try{"test e-mails to " + a.Principal.ID, time.Minute, 5}); d > 0 {
-		return "", errs.E(errs.Exhausted, "enough tests were sent; try again in %v", d.Round(time.Second))
+		return "", errs.E(errs.Exhausted, "too many test e-mails; try again in %v", d.Round(time.Second))
 	}
 	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
 		e := core.Effect{Action: "mail.test", Target: a.Principal.ID}

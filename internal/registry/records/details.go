@@ -85,7 +85,7 @@ func (c DetailsChange) Apply(d *Details, now time.Time) ([]string, error) {
 	var names []string
 	if c.Info != nil {
 		if err := json.Unmarshal(c.Info, &d.Info); err != nil {
-			return nil, errs.Wrap(errs.Invalid, err, "device info must be an object of texts")
+			return nil, errs.Wrap(errs.Invalid, err, "device info must be an object of strings")
 		}
 		bad.Add(d.Info.check())
 		names = append(names, "info")

@@ -87,7 +87,7 @@ func (l *Lock) checkTarget() error {
 	case LockAddress:
 		prefix, err := ParsePrefix(l.Target)
 		if err != nil {
-			return errs.E(errs.Invalid, "target must be an IP address or a range of them, as 192.0.2.0/24 or 2001:db8::/32")
+			return errs.E(errs.Invalid, "target must be an IP address or a range, such as 192.0.2.0/24 or 2001:db8::/32")
 		}
 		l.Target = prefix.String()
 		return nil

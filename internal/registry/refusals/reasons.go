@@ -74,7 +74,7 @@ func ClassOf(reason error) RefusalClass {
 }
 
 // ErrNoSCRAM is why a good token does not help.
-var ErrNoSCRAM = errors.New("its token was made before SCRAM was there, and has to be replaced first; or its password was imported, and has to be used once without SCRAM")
+var ErrNoSCRAM = errors.New("its token predates SCRAM support and must be replaced, or its password was imported and must be used once without SCRAM")
 
 // ErrNoSession says that a session is unknown, over, or its person disabled.
 var ErrNoSession = errs.E(errs.Unauthenticated, "not signed in, or the session has ended; sign in again")
@@ -90,7 +90,7 @@ var (
 	ErrCertificateBad    = auth.ErrCertificate
 	ErrNotMember         = errors.New("the person may not act in this organisation")
 	ErrNoRights          = errors.New("it has no rights, or whoever made it has none")
-	ErrCredentialChanged = errors.New("the credential is no longer good")
+	ErrCredentialChanged = errors.New("the credential is no longer valid")
 )
 
 // Reasons are the reasons that are answers. Any other error is a check that

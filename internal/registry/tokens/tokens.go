@@ -50,10 +50,10 @@ func checkChosen(owner auth.Principal, token string) error {
 		most = maxPassword
 	}
 	if len(token) < minChosen || len(token) > most || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' }) {
-		return errs.E(errs.Invalid, "token must have %d to %d letters, digits or signs of ASCII, or be left out for a random one", minChosen, most)
+		return errs.E(errs.Invalid, "token must have %d to %d printable ASCII characters; omit it to get a random one", minChosen, most)
 	}
 	if typ, id := owner.TypeAndID(); strings.EqualFold(token, typ) || strings.EqualFold(token, id) || strings.Trim(token, token[:1]) == "" {
-		return errs.E(errs.Invalid, "token must not be the name of its owner, nor one character again and again")
+		return errs.E(errs.Invalid, "token must not be its owner's name or one repeated character")
 	}
 	return nil
 }

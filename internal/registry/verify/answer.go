@@ -113,7 +113,7 @@ func (r *Service) Answer(ctx context.Context, ref auth.Ref, question []byte) ([]
 		}
 		return chainPEM(chain), g, nil
 	}
-	return nil, nil, errs.E(errs.Denied, "who connects with a token has no certificate to renew; connect with an enrolment token")
+	return nil, nil, errs.E(errs.Denied, "a client that connects with a token has no certificate to renew; connect with an enrolment token")
 }
 
 func chainPEM(chain []*x509.Certificate) []byte {

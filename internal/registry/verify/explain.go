@@ -299,7 +299,7 @@ func (r *Service) Refused(ctx context.Context, a core.Actor, org auth.OrgID, id 
 		ok = r.access.PermitAbout(ctx, a, org, records.ParseLogged(found.Principal), permission.Explain) == nil
 	}
 	if !ok {
-		return refusal.Refusal{}, errs.E(errs.NotFound, "refusal %q not found; they are remembered for a while, and not over a restart", core.Clip(id))
+		return refusal.Refusal{}, errs.E(errs.NotFound, "refusal %q not found; refusals are kept only briefly, and not across a restart", core.Clip(id))
 	}
 	return found, nil
 }

@@ -30,7 +30,7 @@ func again(err error) bool {
 var advice = map[string]string{
 	"53100": "the disk of the database is full; nothing was changed; free some space",
 	"53300": "the database has no connection left; raise its max_connections",
-	"53":    "the database has too little of something; look at its log",
+	"53":    "the database is short of resources; check its log",
 	"57":    "the database was stopped or is starting; try again",
 	"58":    "the disk of the database does not work; look at its log",
 	"XX":    "the database is damaged; look at its log and restore a backup",

@@ -50,7 +50,7 @@ var (
 	errNotHeld = errs.E(errs.Unavailable, "the connection to the database is lost; nothing is answered until it is back")
 	errTaken   = errs.E(errs.Unavailable, "another KeepMQ has taken the database; this one must be stopped")
 	// A mistake of ours. What saw nothing instead could take that for "no locks".
-	errNoScope = errors.New("a transaction was begun without saying whose it is")
+	errNoScope = errors.New("a transaction was started without an organisation scope")
 	errInUse   = errs.E(errs.Unavailable, "another KeepMQ uses the database; stop that one first")
 )
 

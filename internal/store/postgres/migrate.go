@@ -42,7 +42,7 @@ func check(ctx context.Context, db *sql.DB) error {
 	case commit == "off":
 		return errs.E(errs.Unavailable, "synchronous_commit is off, so that a crash would lose what was acknowledged; switch it on for this role")
 	case powerful:
-		return errs.E(errs.Unavailable, "the role of the database URL may do too much; take one that is NOSUPERUSER NOBYPASSRLS NOCREATEROLE")
+		return errs.E(errs.Unavailable, "the role of the database URL has too many privileges; use one that is NOSUPERUSER NOBYPASSRLS NOCREATEROLE")
 	}
 	return nil
 }

@@ -138,7 +138,7 @@ func TestUnfitDatabase(t *testing.T) {
 	c := pgtest.New(t)
 	super := secret.New(strings.Replace(c.DSN.Reveal(), pgtest.Role, pgtest.Super, 1))
 	_, err := postgres.Open(t.Context(), postgres.Config{DSN: super})
-	wantUnavailable(t, err, "may do too much")
+	wantUnavailable(t, err, "has too many privileges")
 	_, err = postgres.Open(t.Context(), postgres.Config{DSN: c.OwnerDSN, OwnerDSN: c.OwnerDSN})
 	if errs.CodeOf(err) != errs.Invalid {
 		t.Errorf("one role for both: %v", err)
