@@ -88,6 +88,8 @@ type world struct {
 	t                         *testing.T
 	nodes                     []*testNode
 	acked, padding, snapshots atomic.Uint64
+	delaying                  atomic.Bool // orders to take over go to delayed
+	delayed                   atomic.Pointer[pb.Message]
 }
 
 func newWorld(t *testing.T) *world {
@@ -143,6 +145,10 @@ func (n *testNode) start() {
 			return c, nil
 		},
 		Send: func(m *pb.Message) bool {
+			if m.GetType() == pb.MsgTimeoutNow && n.w.delaying.Load() {
+				n.w.delayed.Store(proto.CloneOf(m))
+				return true
+			}
 			to := n.reach(m)
 			if to != nil {
 				to.Step(proto.CloneOf(m))
@@ -224,6 +230,21 @@ func TestMinorityCommitsNothing(t *testing.T) {
 		if err := w.nodes[0].leader.Load().Propose(nil); !errors.Is(err, ErrDeposed) || time.Since(began) > election {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
+		w.progress(w.nodes[1:]...)
+	})
+}
+
+// testNode.lead checks that no two leases overlap.
+func TestDelayedHandOverOverlapsNoLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.progress(w.nodes...)
+		w.delaying.Store(true)
+		w.nodes[0].group.Load().HandOver(2)
+		w.until("the order to take over", func() bool { return w.delayed.Load() != nil })
+		w.progress(w.nodes...)
+		w.nodes[0].cut.Store(true)
+		w.nodes[1].group.Load().Step(w.delayed.Load())
 		w.progress(w.nodes[1:]...)
 	})
 }

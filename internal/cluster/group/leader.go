@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/keepmq/keepmq/internal/errs"
 )
 
@@ -182,10 +184,26 @@ func (g *Group) transfer(ctx, view context.Context, to uint64) {
 			g.raft.TransferLeader(to)
 		}
 	})
-	if !sleep(view, election+2*tick) && ctx.Err() != nil {
+	if failed := sleep(view, election+2*tick); failed && ctx.Err() == nil {
+		g.endTerm(ctx, view)
+	} else if !failed && ctx.Err() != nil {
 		// Stay until the successor has won: it may need this node's vote.
 		if s, next := g.Status(); s.Leader == 0 {
 			sleep(next, election/2)
 		}
 	}
+}
+
+// endTerm steps down after a failed transfer. The order to take over may still arrive, and
+// its election would ignore this node's lease. In a later term the order is void.
+func (g *Group) endTerm(ctx, view context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(view, cancel)()
+	g.call(ctx, func() {
+		if view.Err() == nil { // Raft has no call for this, but yields to any message of a later term
+			_ = g.raft.Step(&pb.Message{Type: new(pb.MsgHeartbeatResp), From: &g.cfg.Node, Term: new(g.raft.BasicStatus().GetTerm() + 1)})
+		}
+	})
+	<-ctx.Done()
 }
