@@ -14,6 +14,7 @@ const modulePath = "github.com/keepmq/keepmq/"
 var allowed = map[string]string{
 	// tools
 	"internal/errs":     "std",
+	"internal/sleep":    "std",
 	"internal/clip":     "std",
 	"internal/secret":   "std",
 	"internal/config":   "quota userfile",
@@ -52,8 +53,8 @@ var allowed = map[string]string{
 	"internal/store/postgres/pgtest": "secret store/postgres",
 	"internal/store/dbtest":          "store store/postgres store/postgres/pgtest store/sqlite",
 	"internal/store/storetest":       "std errs store",
-	"internal/cluster":               "cluster/trunk cluster/group cluster/replica cluster/health errs keytls poll secret wire",
-	"internal/cluster/group":         "cluster/raftlog errs",
+	"internal/cluster":               "cluster/group cluster/health cluster/replica cluster/trunk errs keytls poll secret sleep wire",
+	"internal/cluster/group":         "cluster/raftlog errs sleep",
 	"internal/cluster/raftlog":       "damage",
 	"internal/cluster/replica":       "cluster/group pebblefs store store/sqlite wire",
 	"internal/cluster/trunk":         "std poll",
@@ -143,12 +144,12 @@ var allowed = map[string]string{
 	"internal/registry/idempotency":  "audit auth errs permission registry/access registry/core store",
 	"internal/registry":              "audit auth errs keyring letter permission quota refusal registry/access registry/applications registry/authorities registry/certificates registry/core registry/credentials registry/devices registry/enrolment registry/hostnames registry/idempotency registry/ledger registry/limits registry/locks registry/members registry/networks registry/oauth registry/orgs registry/people registry/records registry/refusals registry/tokens registry/users registry/verify secret store",
 	// faces: they never import each other
-	"internal/broker":           "auth door engine errs mqtt poll quota refusal secret tlstrim topic wire",
+	"internal/broker":           "auth door engine errs mqtt poll quota refusal secret sleep tlstrim topic wire",
 	"internal/role":             "errs keytls secret",
 	"internal/weblink":          "std",
 	"internal/series/remote":    "auth errs keyring keyring/lend series wire",
 	"internal/backup/remote":    "backup/archive backup/place errs wire",
-	"internal/frontlink":        "auth broker engine errs keyring keyring/lend mqtt quota refusal secret topic wire",
+	"internal/frontlink":        "auth broker engine errs keyring keyring/lend mqtt quota refusal secret sleep topic wire",
 	"internal/keyring/lend":     "auth keyring wire",
 	"internal/ota":              "artifact auth ca errs manage registry rollout secret store userfile",
 	"internal/api":              "alarm alert artifact artifact/tuf audit auth auth/jwt backup cluster/health backup/archive backup/place bridge ca ca/ocsp edge/link edge/plan edgehub errs fleet history history/prom incident letter manage permission presence queue quota reach reading refusal registry rollout secret series servercert store trace twin usage userfile",
@@ -170,7 +171,7 @@ var allowed = map[string]string{
 	"internal/edge/panel":       "edge/link errs secret",
 	"internal/edge/sources":     "",
 	// the whole
-	"internal/node":   "activity alarm alert alert/mail alert/webhook api artifact artifact/blob audit auth backup backup/place backup/remote bridge broker ca ca/ocsp ca/token client cluster cluster/health cluster/replica compat/cloudmqtt compat/watson config console country damage door edge/link edgehub engine engine/embedded engine/remote engine/spread errs fetch fleet frontlink history home incident keyring latest letter manage monitor oidc ota outlet permission presence queue quickstart quota reach refusal registry reserve role rollout rpc salvage secret series series/remote servercert span store store/postgres store/sqlite tlstrim trace twin usage userfile weblink wire",
+	"internal/node":   "activity alarm alert alert/mail alert/webhook api artifact artifact/blob audit auth backup backup/place backup/remote bridge broker ca ca/ocsp ca/token client cluster cluster/health cluster/replica compat/cloudmqtt compat/watson config console country damage door edge/link edgehub engine engine/embedded engine/remote engine/spread errs fetch fleet frontlink history home incident keyring latest letter manage monitor oidc ota outlet permission poll presence queue quickstart quota reach refusal registry reserve role rollout rpc salvage secret series series/remote servercert sleep span store store/postgres store/sqlite tlstrim trace twin usage userfile weblink wire",
 	"cmd/keepmq-edge": "edge/command",
 	"internal/doctor": "config damage errs node",
 	"internal/cli":    "cluster cluster/health artifact artifact/pull artifact/tuf audit backup backup/archive backup/place ca client config devicelist doctor edge edge/command edge/link edge/tunnel errs incident mosquitto mqtt node reach reading rollout rpc secret topic userfile",

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/topic"
 )
 
@@ -44,7 +45,7 @@ func (b *Broker) watchChanges(seq iter.Seq2[auth.Change, error]) {
 		seq = b.cfg.Verifier.Changes(b.watch)
 		b.countChange()
 		b.renew(b.allConns())
-		if !wait(b.watch, pause) {
+		if !sleep.For(b.watch, pause) {
 			return
 		}
 		pause = min(max(2*pause, 10*time.Millisecond), changesPause)

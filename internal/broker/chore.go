@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 // maxChores is how many chores run at a time.
@@ -41,7 +42,7 @@ func (b *Broker) insist(key any, what string, do func(context.Context) error) {
 			}
 			err := do(ctx)
 			<-b.choreTurns
-			if err == nil || !wait(ctx, backOff(failures)) {
+			if err == nil || !sleep.For(ctx, backOff(failures)) {
 				return
 			}
 			if failures%20 == 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 // A tenant is an organisation with what its clients share. It is never removed:
@@ -400,7 +401,7 @@ func (b *Broker) slowPost(r *http.Request, grant *auth.Grant, limits *quota.Limi
 }
 
 func pausePost(r *http.Request, d time.Duration) error {
-	if !wait(r.Context(), d) {
+	if !sleep.For(r.Context(), d) {
 		return r.Context().Err()
 	}
 	return nil

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/poll"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/tlstrim"
 )
 
@@ -183,7 +184,7 @@ func (p *peer) mayTry(ctx context.Context, client string, waits func(time.Durati
 	if delay > 0 {
 		p.guest.Leave()
 		waits(delay)
-		if !wait(ctx, delay) {
+		if !sleep.For(ctx, delay) {
 			return errEnded
 		}
 	}
@@ -202,7 +203,7 @@ func (b *Broker) accept(ln net.Listener) error {
 				// Out of files, most likely. Waiting helps, ending would not.
 				pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 				b.log.Error("cannot accept a connection", "err", err)
-				if wait(b.watch, pause) {
+				if sleep.For(b.watch, pause) {
 					continue
 				}
 				return nil
@@ -222,18 +223,6 @@ func (b *Broker) accept(ln net.Listener) error {
 			g.Close()
 			return nil
 		}
-	}
-}
-
-// wait waits for d and reports whether ctx is still alive.
-func wait(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/nettest"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 // A client has one time limit for everything up to CONNECT, whatever it does
@@ -169,7 +170,7 @@ func TestSlowVerifier(t *testing.T) {
 type slowVerifier struct{ *directory }
 
 func (s *slowVerifier) Renew(ctx context.Context, r auth.Ref) (*auth.Grant, error) {
-	if !wait(ctx, renewTimeout-1) {
+	if !sleep.For(ctx, renewTimeout-1) {
 		return nil, ctx.Err()
 	}
 	return s.directory.Renew(ctx, r)

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -137,7 +138,7 @@ func (a admin) balance(ctx context.Context, _ none) (moved int, err error) {
 func (c *Cluster) move(ctx context.Context, n int, to uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*leaderWait)
 	defer cancel()
-	for ok := true; ok; ok = sleep(ctx, retryPause) {
+	for ok := true; ok; ok = sleep.For(ctx, retryPause) {
 		if s, _ := c.groups[n].Status(); s.Leader == to && c.serves(to, n) {
 			return nil
 		}
@@ -152,7 +153,7 @@ func (c *Cluster) move(ctx context.Context, n int, to uint64) error {
 
 // tendRoster removes the nodes that have left every group, and follows the nodes' names.
 func (l *Leader) tendRoster(ctx context.Context) {
-	for sleep(ctx, reportEvery) {
+	for sleep.For(ctx, reportEvery) {
 		r := l.c.roster.get()
 		seen := l.c.sightings(r)
 		for i, m := range r.Members {

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -67,7 +68,7 @@ func (c *Client) Remove(ctx context.Context, node string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 15*leaderWait)
 	defer cancel()
-	for sleep(ctx, tendEvery) {
+	for sleep.For(ctx, tendEvery) {
 		s, err := c.Status(ctx)
 		exited := id == c.node.ID && errors.Is(err, wire.ErrBroken)
 		if exited || err == nil && !slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.ID == id }) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/cluster/group"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 // leaderWait is how long Dial waits for an election.
@@ -35,7 +36,7 @@ type Leader struct {
 
 func (c *Cluster) lead(ctx context.Context, n int, l *group.Leader) error {
 	for !c.setClock() {
-		if !sleep(ctx, retryPause) {
+		if !sleep.For(ctx, retryPause) {
 			return nil
 		}
 	}
@@ -108,7 +109,7 @@ func (c *Cluster) Await(ctx context.Context, group int) (uint64, error) {
 		if s, _ := c.groups[group].Status(); c.serves(s.Leader, group) {
 			return s.Leader, nil
 		}
-		if err := c.minority(); err != nil || time.Since(began) > leaderWait || !sleep(ctx, retryPause/2) {
+		if err := c.minority(); err != nil || time.Since(began) > leaderWait || !sleep.For(ctx, retryPause/2) {
 			return 0, cmp.Or(err, errNoLeader)
 		}
 	}
@@ -139,7 +140,7 @@ func (c *Cluster) Dial(ctx context.Context, group int, service string) (net.Conn
 		if err == nil {
 			return nc, nil
 		}
-		if !sleep(ctx, retryPause) {
+		if !sleep.For(ctx, retryPause) {
 			return nil, errs.Wrap(errs.Unavailable, err, errs.Message(errNoLeader))
 		}
 	}

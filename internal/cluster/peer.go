@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -98,7 +99,7 @@ var errSilent = errors.New("it does not answer")
 
 // watch stays in contact with a peer for as long as it is a member.
 func (c *Cluster) watch(p *peer) {
-	for ok := true; ok; ok = sleep(p.membership, 2*retryPause) {
+	for ok := true; ok; ok = sleep.For(p.membership, 2*retryPause) {
 		nc, err := c.dialNode(p.membership, p.id, serviceNode, 0)
 		if err == nil {
 			err = c.poll(p, wire.Open(nc, nil))
@@ -136,6 +137,6 @@ func (c *Cluster) poll(p *peer, link *wire.Conn) error {
 		if before := p.seen.Swap(&sighting{report: r, contact: contact, clock: readingOf(r)}); before.err != nil {
 			c.cfg.Log.Info("in contact with a node", "node", p.id)
 		}
-		sleep(contact, reportEvery)
+		sleep.For(contact, reportEvery)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 const (
@@ -19,7 +20,7 @@ const (
 // keeps a group in use until the operator asks for Balance.
 func (c *Cluster) tend(ctx context.Context) {
 	idle := make([]time.Duration, len(c.groups))
-	for linked := time.Now(); sleep(ctx, tendEvery); {
+	for linked := time.Now(); sleep.For(ctx, tendEvery); {
 		if !c.missesControl() {
 			linked = time.Now()
 		}

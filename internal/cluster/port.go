@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keytls"
 	"github.com/keepmq/keepmq/internal/poll"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -56,7 +57,7 @@ func (c *Cluster) accept(ln net.Listener) {
 		nc, err := ln.Accept()
 		if err == nil {
 			c.tasks.Go(func() { c.serve(conn{nc.(*tls.Conn)}) })
-		} else if errors.Is(err, net.ErrClosed) || !sleep(c.life, retryPause) {
+		} else if errors.Is(err, net.ErrClosed) || !sleep.For(c.life, retryPause) {
 			return
 		}
 	}

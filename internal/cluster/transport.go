@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -38,7 +39,7 @@ func (c *Cluster) send(group int, m *pb.Message) bool {
 
 // pump writes one group's messages to a peer until contact is lost.
 func (c *Cluster) pump(contact context.Context, p *peer, group int) {
-	for ok := true; ok; ok = sleep(contact, retryPause) {
+	for ok := true; ok; ok = sleep.For(contact, retryPause) {
 		if nc, err := c.dialNode(contact, p.id, serviceRaft, group); err == nil {
 			writeMessages(contact, nc, p.outbox[group])
 		}

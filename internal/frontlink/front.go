@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/keyring/lend"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -97,7 +98,7 @@ func (f *Front) Run(ctx context.Context, b *broker.Broker) {
 	defer parts.Wait()
 	parts.Go(func() { f.watchLease(ctx) })
 	parts.Go(func() { f.catchUp(ctx) })
-	for again := true; again; again = pause(ctx, redialPause) {
+	for again := true; again; again = sleep.For(ctx, redialPause) {
 		within, cancel := context.WithTimeout(ctx, callTimeout)
 		nc, err := f.cfg.Dial(within)
 		cancel()

@@ -38,15 +38,6 @@ type Settings struct {
 
 const configure wire.Method[Settings, none] = "front.configure"
 
-// pause waits for d, and reports whether ctx is still live.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
-}
-
 // signal wakes the receiver of a channel with a buffer of one.
 func signal(c chan none) {
 	select {

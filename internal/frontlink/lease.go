@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -77,7 +78,7 @@ func (f *Front) expire() {
 }
 
 func (f *Front) watchLease(ctx context.Context) {
-	for pause(ctx, max(f.left(), redialPause)) {
+	for sleep.For(ctx, max(f.left(), redialPause)) {
 		f.leasing.Lock()
 		f.expire()
 		f.leasing.Unlock()
@@ -93,7 +94,7 @@ func (f *Front) catchUp(ctx context.Context) {
 		case <-f.resume:
 		}
 		f.retell()
-		if err := f.cfg.Resumed(ctx); err != nil && pause(ctx, time.Second) && f.Lease() == nil {
+		if err := f.cfg.Resumed(ctx); err != nil && sleep.For(ctx, time.Second) && f.Lease() == nil {
 			f.cfg.Log.Warn("cannot recover wills and apply deletions; retrying", "err", err)
 			signal(f.resume)
 		}
@@ -150,7 +151,7 @@ func (p *peer) follow(seq iter.Seq2[auth.Change, error]) {
 		}
 		seq = p.hub.cfg.Broker.Verifier.Changes(p.ctx) // before the front renews everyone
 		p.collect(true)
-		pause(p.ctx, time.Millisecond)
+		sleep.For(p.ctx, time.Millisecond)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/series"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/store/sqlite"
 )
 
@@ -56,7 +57,7 @@ func RequestCluster(ctx context.Context, data string, r InitRequest) (done bool,
 	if err := cmp.Or(os.RemoveAll(f.join(initFailedFile)), f.write(initFile, b, 0o644)); err != nil || !running {
 		return false, err
 	}
-	for gone := 0; gone < 25 && pause(ctx, initPoll); {
+	for gone := 0; gone < 25 && sleep.For(ctx, initPoll); {
 		if why, err := os.ReadFile(f.join(initFailedFile)); err == nil {
 			return false, errs.E(errs.Unavailable, "the server stays as it was: %s", why)
 		}
@@ -72,7 +73,7 @@ func RequestCluster(ctx context.Context, data string, r InitRequest) (done bool,
 
 // awaitInit returns ErrBecomingCluster once there is a request that can be carried out.
 func (n *Node) awaitInit(ctx context.Context) error {
-	for n.replicas() == nil && pause(ctx, initPoll) {
+	for n.replicas() == nil && sleep.For(ctx, initPoll) {
 		if n.folder.lacks(initFile) {
 			continue
 		}

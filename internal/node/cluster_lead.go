@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/engine/remote"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -74,7 +75,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 
 // followNames renews the server certificate when a node joins or changes its names.
 func (n *Node) followNames(ctx context.Context, known []string) {
-	for pause(ctx, 100*time.Millisecond) {
+	for sleep.For(ctx, 100*time.Millisecond) {
 		if names := n.placed.names(); !slices.Equal(names, known) {
 			known = names
 			if err := n.renewCertificate(ctx); err != nil && ctx.Err() == nil {
@@ -116,13 +117,4 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	b.Release(inGroup(l.Group, len(m.trunks)), nil)
 	withdraw()
 	return e.Close()
-}
-
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/weblink"
 )
 
@@ -28,7 +29,7 @@ func (m *Member) serveWeb(ctx context.Context) {
 		nc, err := m.web.Accept()
 		if err == nil {
 			conns.Go(func() { m.forward(ctx, nc) })
-		} else if errors.Is(err, net.ErrClosed) || !pause(ctx, 100*time.Millisecond) { // out of files, most likely
+		} else if errors.Is(err, net.ErrClosed) || !sleep.For(ctx, 100*time.Millisecond) { // out of files, most likely
 			return
 		}
 	}
@@ -104,7 +105,7 @@ func unavailable(detail string) []byte {
 func whileLeading(l *cluster.Leader, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for !l.Valid() && r.URL.Path != "/healthz" {
-			if !pause(l.Held(), 10*time.Millisecond) {
+			if !sleep.For(l.Held(), 10*time.Millisecond) {
 				w.Header().Set("Content-Type", "application/problem+json")
 				w.Header().Set("Retry-After", "1")
 				w.WriteHeader(http.StatusServiceUnavailable)

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -48,7 +49,7 @@ func (n *Node) serveWelcome(_ context.Context, _ uint64, nc net.Conn) {
 
 // welcome calls ready when this node first serves, and then keeps its CA files current.
 func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) error) error {
-	for wait, warned := time.Duration(0), time.Now(); pause(ctx, wait); {
+	for wait, warned := time.Duration(0), time.Now(); sleep.For(ctx, wait); {
 		w, err := m.fetchWelcome(ctx, rescue)
 		switch wait = time.Minute; {
 		case ready == nil:

@@ -18,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/engine/remote"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/role"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -121,7 +122,7 @@ func (n *Node) linkRoles(ctx context.Context) {
 	}
 	missing := func(name string) bool { return name != config.RoleBackup && !s.isUp(name) }
 	for (slices.ContainsFunc(s.watched(), missing) || !n.fronts.Prepared()) && wait.Err() == nil {
-		pause(wait, 5*time.Millisecond)
+		sleep.For(wait, 5*time.Millisecond)
 	}
 }
 
@@ -146,7 +147,7 @@ func (s *satellites) close() error {
 
 func (n *Node) watchRole(ctx context.Context, name string) {
 	var warned time.Time
-	for again, dial := true, n.peer(name).Dialer(linkStatus); again; again = pause(ctx, roleRetry) {
+	for again, dial := true, n.peer(name).Dialer(linkStatus); again; again = sleep.For(ctx, roleRetry) {
 		nc, err := dial(ctx)
 		if err == nil {
 			err = n.followRole(ctx, name, wire.Open(nc, nil))

@@ -20,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/role"
 	"github.com/keepmq/keepmq/internal/series"
 	seriesremote "github.com/keepmq/keepmq/internal/series/remote"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -87,7 +88,7 @@ func (r *Role) Run(ctx context.Context) error {
 	var parts sync.WaitGroup
 	parts.Go(func() { role.Serve(linked, r.listener, r.log, r.identity) })
 	parts.Go(func() {
-		for again := r.config.Only(config.RoleBroker); again; again = pause(linked, tendEvery) {
+		for again := r.config.Only(config.RoleBroker); again; again = sleep.For(linked, tendEvery) {
 			r.folder.reserve.Fill()
 		}
 	})

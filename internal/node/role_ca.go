@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/rpc"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/sleep"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
@@ -41,7 +42,7 @@ func (n *Node) pairWithCA(ctx context.Context) error {
 			return err
 		}
 		err := n.joinCA(ctx)
-		if errs.CodeOf(err) != errs.Unavailable || !pause(ctx, time.Second) {
+		if errs.CodeOf(err) != errs.Unavailable || !sleep.For(ctx, time.Second) {
 			return err
 		}
 		if time.Since(warned) > roleWait {

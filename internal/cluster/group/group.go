@@ -22,6 +22,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/keepmq/keepmq/internal/cluster/raftlog"
+	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 const (
@@ -175,7 +176,7 @@ func (g *Group) insist(what string, write func() error) bool {
 		}
 		g.report(what, err)
 		g.depose()
-		if !sleep(g.life, retry) {
+		if !sleep.For(g.life, retry) {
 			return false
 		}
 	}
@@ -194,14 +195,5 @@ func (g *Group) call(ctx context.Context, fn func()) {
 	select {
 	case g.calls <- fn:
 	case <-ctx.Done():
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

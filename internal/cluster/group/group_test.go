@@ -22,6 +22,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 func must(t testing.TB, err error) {
@@ -188,7 +190,7 @@ func (n *testNode) lead(ctx context.Context, l *Leader) error {
 		}
 	}
 	n.leader.Store(l)
-	for sleep(ctx, 300*time.Millisecond) && l.Propose(nil, []byte{byte(count)}, make([]byte, w.padding.Load())) == nil {
+	for sleep.For(ctx, 300*time.Millisecond) && l.Propose(nil, []byte{byte(count)}, make([]byte, w.padding.Load())) == nil {
 		count++
 		w.acked.Store(count)
 	}

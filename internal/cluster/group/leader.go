@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 // MaxChange is the size of the largest change, in bytes.
@@ -121,7 +122,7 @@ func (g *Group) leadWhenElected(ctx context.Context) {
 			if to, leave := g.lead(ctx, view, s.Term); leave {
 				g.transfer(ctx, view, to)
 			} else {
-				sleep(view, tick)
+				sleep.For(view, tick)
 			}
 			continue
 		}
@@ -146,7 +147,7 @@ func (g *Group) lead(ctx, view context.Context, term uint64) (successor uint64, 
 	g.mu.Unlock()
 	// Raft steps down by itself, but later than a successor can start, and never while its disk hangs.
 	g.tasks.Go(func() {
-		for left := election; left > 0 && sleep(l.held, left); {
+		for left := election; left > 0 && sleep.For(l.held, left); {
 			left = election - g.unconfirmed()
 		}
 		l.depose()
@@ -159,7 +160,7 @@ func (g *Group) lead(ctx, view context.Context, term uint64) (successor uint64, 
 		g.inUse.RUnlock()
 		if err != nil && serving.Err() == nil {
 			g.report("cannot lead", err)
-			sleep(serving, retry) // the others may fail in the same way
+			sleep.For(serving, retry) // the others may fail in the same way
 		}
 	}
 	g.mu.Lock()
@@ -176,7 +177,7 @@ func (g *Group) transfer(ctx, view context.Context, to uint64) {
 		to = able[rand.N(len(able))]
 	}
 	if to == 0 && view.Err() == nil {
-		sleep(ctx, tick)
+		sleep.For(ctx, tick)
 		return
 	}
 	g.offer(func() {
@@ -184,12 +185,12 @@ func (g *Group) transfer(ctx, view context.Context, to uint64) {
 			g.raft.TransferLeader(to)
 		}
 	})
-	if failed := sleep(view, election+2*tick); failed && ctx.Err() == nil {
+	if failed := sleep.For(view, election+2*tick); failed && ctx.Err() == nil {
 		g.endTerm(ctx, view)
 	} else if !failed && ctx.Err() != nil {
 		// Stay until the successor has won: it may need this node's vote.
 		if s, next := g.Status(); s.Leader == 0 {
-			sleep(next, election/2)
+			sleep.For(next, election/2)
 		}
 	}
 }

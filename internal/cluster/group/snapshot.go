@@ -12,6 +12,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 const (
@@ -41,7 +43,7 @@ func (g *Group) sendSnapshot(m *pb.Message) {
 	if err := g.cfg.SendSnapshot(view, m, g.pack); err != nil {
 		g.cfg.Log.Warn("cannot copy the group's state to a node; retrying", "node", m.GetTo(), "err", err)
 		status = raft.SnapshotFailure
-		sleep(view, election)
+		sleep.For(view, election)
 	}
 	g.call(view, func() { g.raft.ReportSnapshot(m.GetTo(), status) })
 }
