@@ -34,12 +34,16 @@ ON_STORES = $(shell grep -rl 'dbtest\.Main' --include='*_test.go' internal | xar
 
 # These run without the race detector. They test the program from outside, or read its
 # source, so the detector would watch little but the test itself. Slowest first.
-PLAIN = ./test/crash ./test/cluster ./test/security ./test/browser ./test/running $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/cli ./internal/arch
+PLAIN = ./test/crash ./test/cluster ./test/security ./test/browser ./test/running ./test/clients ./internal/cli $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/arch
 
-# Slow packages start first, so that none is left to run alone at the end. Three run at a
+# Nor has it anything to watch in packages that, like their tests, use no goroutines or locks.
+CONCURRENT = '"sync|^\s*go |\bchan\b|\.Go\(|AfterFunc|t\.Parallel|httptest|dbtest|pgtest'
+SEQUENTIAL = $(filter-out $(PLAIN),$(shell for d in $$(find ./internal -name '*_test.go' | xargs -n 1 dirname | sort -u); do grep -qE $(CONCURRENT) $$d/*.go || echo $$d; done))
+
+# Slow packages start first, so that none is left to run alone at the end. Several run at a
 # time on two cores, because most of them also wait for clocks and disks.
-SLOW  = ./internal/registry ./internal/audit ./internal/api ./internal/broker ./internal/console ./internal/engine/embedded
-RACED = $(filter-out $(shell $(GO) list $(PLAIN)),$(shell $(GO) list $(SLOW) ./...))
+SLOW  = ./internal/registry ./internal/api ./internal/broker ./internal/console ./internal/engine/embedded ./internal/store/postgres ./test/model
+RACED = $(filter-out $(shell $(GO) list $(PLAIN) $(SEQUENTIAL)),$(shell $(GO) list $(SLOW) ./...))
 TEST  = -vet=off -timeout 40m -p 3
 
 # These run without it too, though their packages run with it. They count memory, which it
@@ -47,9 +51,10 @@ TEST  = -vet=off -timeout 40m -p 3
 UNRACED    = 'Allocate|InBulk|^Test(Damage|InterruptedRepair|CostBeforeConnect)$$'
 UNRACED_IN = $(shell grep -rlE 'func Test(.*Allocate|.*InBulk|(Damage|InterruptedRepair|CostBeforeConnect)\b)' internal | xargs -n 1 dirname | sort -u | sed 's|^|./|')
 
-# The race detector leaves out cryptographic primitives and the database drivers,
-# which it slows down several times over. It watches all of our own code.
-UNWATCHED = $(foreach p,crypto/internal/fips140/... golang.org/x/crypto/argon2 modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory github.com/jackc/pgx/...,'-gcflags=$(p)=-race=false -d=checkptr=0')
+# The race detector leaves out Go's cryptographic primitives and SQLite's translated C,
+# which it slows down several times over. It watches all of our own code. Add to this list with
+# care: the linker may share an unwatched copy of a generic, such as sync.Map, and races look real.
+UNWATCHED = $(foreach p,crypto/internal/fips140/... modernc.org/sqlite/lib,'-gcflags=$(p)=-race=false')
 
 # -race turns on cgo. The tag keeps Pebble on the zstd that we ship, instead of compiling one in C.
 TAGS = -tags pebblegozstd
@@ -63,17 +68,23 @@ setup-test:
 
 .PHONY: test
 test: export KEEPMQ_TEST_PROGRAM = $(CURDIR)/bin/keepmq
+test: export KEEPMQ_TEST_POSTGRES = $(CURDIR)/bin/test/postgres.tar
 test: export GORACE = atexit_sleep_ms=0
 test: ## install what the tests need, lint, then run all tests
 	@$(MAKE) --no-print-directory -j 2 build setup-test # compile while downloading
 	@scripts/check-format
-	@$(MAKE) --no-print-directory -j 2 test-program test-source
-	@$(MAKE) --no-print-directory -j 2 test-packages test-unraced
+	@rm -f "$$KEEPMQ_TEST_POSTGRES" # the schema may have changed
+	@$(MAKE) --no-print-directory -j 3 test-all test-source
 
-# The tests of the whole program spend half their time waiting. The linters get that half.
-.PHONY: test-program test-source test-packages test-unraced
+# The tests of the whole program spend much of their time waiting, so others run beside them.
+# The linters get what is left.
+.PHONY: test-all test-program test-source test-packages test-unraced
+test-all:
+	@$(MAKE) --no-print-directory test-program test-unraced
+	@$(MAKE) --no-print-directory test-packages
+
 test-program:
-	@echo "The whole program:"
+	@echo "The whole program, and the tests that run without the race detector:"
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(PLAIN)
 
 build setup-test test-source test-packages test-unraced: export GOGC = 300
@@ -85,13 +96,13 @@ test-source:
 
 test-packages:
 	@echo "The packages, with the race detector, on PostgreSQL:"
-	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) $(TAGS) -skip $(UNRACED) $(RACED)
+	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) -p 4 $(TAGS) -skip $(UNRACED) $(RACED)
 	@CGO_ENABLED=1 $(GO) test -race $(UNWATCHED) $(TEST) $(TAGS),pkcs11 -run Token $(WITH_TOKEN)
 
 # The packages that keep state, on SQLite, and the tests that the race detector skips.
 test-unraced:
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 $(ON_STORES) ./test/model # with -race, the model ran on one core
-	@KEEPMQ_TEST_STORE=PostgreSQL $(GO) test $(TEST) -p 1 -run $(UNRACED) $(UNRACED_IN)
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
+	@KEEPMQ_TEST_STORE=PostgreSQL $(GO) test $(TEST) -p 1 -run $(UNRACED) $(filter-out $(SEQUENTIAL),$(UNRACED_IN))
 
 .PHONY: packages
 packages: ## build deb, rpm, OCI image, Helm chart, SBOMs and checksums into dist/

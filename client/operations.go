@@ -54,7 +54,7 @@ func (c *Client) AskSupport(ctx context.Context, org string, in NewSupport) (out
 	return out, err
 }
 
-// CancelDeviceJob: do nothing with the devices that are left.
+// CancelDeviceJob: cancel a job for its remaining devices.
 func (c *Client) CancelDeviceJob(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/device-jobs/"+url.PathEscape(id)+"/cancel", nil, nil)
 }
@@ -136,8 +136,8 @@ func (c *Client) ControlRollout(ctx context.Context, org string, id string, in R
 
 // CountRefusedConnectsQuery chooses what CountRefusedConnects does; what is empty is left out.
 type CountRefusedConnectsQuery struct {
-	From  time.Time // Not earlier than the hour of this; 7 days ago unless given. 90 days are kept.
-	Until time.Time // Not later than the hour of this; now unless given.
+	From  time.Time // The first hour to include; default: 7 days ago. 90 days are kept.
+	Until time.Time // The last hour to include; default: now.
 }
 
 // CountRefusedConnects: how many connects the network rules and the policies refused, for each device type.
@@ -346,7 +346,7 @@ func (c *Client) DeleteArtifactRoots(ctx context.Context, org string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/artifact-roots", nil, nil)
 }
 
-// DeleteAuthority: forget an authority; its devices are disconnected.
+// DeleteAuthority: delete an authority; its devices are disconnected.
 func (c *Client) DeleteAuthority(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/authorities/"+url.PathEscape(id), nil, nil)
 }
@@ -454,7 +454,7 @@ func (c *Client) DeleteService(ctx context.Context, org string, service string) 
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/services/"+url.PathEscape(service), nil, nil)
 }
 
-// DeleteSession: sign the caller out somewhere.
+// DeleteSession: end one of the caller's sessions.
 func (c *Client) DeleteSession(ctx context.Context, id string) error {
 	return c.Do(ctx, "DELETE", "/me/sessions/"+url.PathEscape(id), nil, nil)
 }
@@ -515,7 +515,7 @@ func (c *Client) EndSupport(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/support/"+url.PathEscape(id), nil, nil)
 }
 
-// EndTrace: end a trace before its time.
+// EndTrace: stop a trace early.
 func (c *Client) EndTrace(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/traces/"+url.PathEscape(id), nil, nil)
 }
@@ -530,8 +530,8 @@ func (c *Client) Enrol(ctx context.Context, in EnrolRequest) (out Certificate, e
 type ExplainQuery struct {
 	Who    string // device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID.
 	Action string // What it would do.
-	Topic  string // As the client names it; to subscribe, a filter.
-	Client string // Its client identifier; absent: one that it may have.
+	Topic  string // The topic as the client writes it; a filter for subscribe.
+	Client string // Its client identifier; default: any that it may use.
 }
 
 // Explain: check a topic permission, and show the deciding rule.
@@ -582,15 +582,15 @@ func (c *Client) ExplainReach(ctx context.Context, q ExplainReachQuery) (out Rea
 
 // ExportAuditQuery chooses what ExportAudit does; what is empty is left out.
 type ExportAuditQuery struct {
-	Org            string    // Only this organisation. An administrator of the installation who names none gets what concerns that; of an organisation that is not theirs, what administrators did to it.
+	Org            string    // Only this organisation. Without it, an administrator gets the installation's entries. For an organisation they do not belong to, they get what administrators did to it.
 	Actor          string    // Who did it, as kind:org:id.
-	Action         string    // A whole action such as device.create, or all of a kind with a dot at the end: device.
+	Action         string    // An action such as device.create, or a prefix that ends with a dot: device.
 	Target         string    // What it was done to.
 	Address        string    // Where the request came from.
 	Request        string    // The X-Request-Id of the request.
 	From           time.Time // Not earlier than this.
 	Until          time.Time // Earlier than this.
-	Format         string    // Lines of JSON, or CSV that is safe to be opened in a spreadsheet; both can be verified.
+	Format         string    // JSON Lines, or CSV that is safe to open in a spreadsheet. Both can be verified.
 	CheckpointSize []int64   // Prove that the export extends a saved checkpoint of this size. Only an export that leaves out records needs it.
 }
 
@@ -690,7 +690,7 @@ func (c *Client) ForgotPassword(ctx context.Context, in Forgotten) error {
 	return c.Do(ctx, "POST", "/sign-in/forgotten", in, nil)
 }
 
-// GetAlertEmails: to which e-mail addresses alerts go.
+// GetAlertEmails: show the e-mail addresses that get alerts.
 func (c *Client) GetAlertEmails(ctx context.Context, org string) (out AlertEmails, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alert-emails", nil, &out)
 	return out, err
@@ -716,10 +716,10 @@ func (c *Client) GetArtifactProof(ctx context.Context, org string) (out Artifact
 
 // GetAuditCheckpointQuery chooses what GetAuditCheckpoint does; what is empty is left out.
 type GetAuditCheckpointQuery struct {
-	Org string // Asked for by somebody of this organisation. It is the same checkpoint for everybody.
+	Org string // The caller's organisation. The checkpoint is the same for all.
 }
 
-// GetAuditCheckpoint: the signed state of the audit record.
+// GetAuditCheckpoint: get a signed checkpoint of the audit log.
 func (c *Client) GetAuditCheckpoint(ctx context.Context, q GetAuditCheckpointQuery) (out AuditCheckpoint, err error) {
 	v := url.Values{}
 	if q.Org != "" {
@@ -729,7 +729,7 @@ func (c *Client) GetAuditCheckpoint(ctx context.Context, q GetAuditCheckpointQue
 	return out, err
 }
 
-// GetAuditRetention: for how long audit records are kept.
+// GetAuditRetention: show how long audit records are kept.
 func (c *Client) GetAuditRetention(ctx context.Context) (out AuditRetention, err error) {
 	err = c.Do(ctx, "GET", "/audit/retention", nil, &out)
 	return out, err
@@ -891,7 +891,7 @@ func (c *Client) GetMember(ctx context.Context, org string, person string) (out 
 	return out, err
 }
 
-// GetNetwork: from where clients may connect.
+// GetNetwork: show where clients may connect from.
 func (c *Client) GetNetwork(ctx context.Context, org string) (out Network, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/network", nil, &out)
 	return out, err
@@ -1033,7 +1033,7 @@ type ListAlarmsQuery struct {
 	Limit int64 // How many at most.
 }
 
-// ListAlarms: list alarms, standing ones first.
+// ListAlarms: list alarms, active ones first.
 func (c *Client) ListAlarms(ctx context.Context, org string, q ListAlarmsQuery) (out ListAlarm, err error) {
 	v := url.Values{}
 	if q.All {
@@ -1055,7 +1055,7 @@ func (c *Client) ListAlertChoices(ctx context.Context) (out ListOrgAlertChoice, 
 // ListAlertsQuery chooses what ListAlerts does; what is empty is left out.
 type ListAlertsQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 	State string // Only alerts in this state.
 }
 
@@ -1090,7 +1090,7 @@ func (c *Client) ListAppLimits(ctx context.Context, org string, key string) (out
 // ListAppsQuery chooses what ListApps does; what is empty is left out.
 type ListAppsQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListApps: list API keys.
@@ -1130,10 +1130,10 @@ func (c *Client) ListArtifacts(ctx context.Context, org string, q ListArtifactsQ
 // ListAuditQuery chooses what ListAudit does; what is empty is left out.
 type ListAuditQuery struct {
 	Limit   int64     // How many at most.
-	After   string    // The next of the page before; absent for the first.
-	Org     string    // Only this organisation. An administrator of the installation who names none gets what concerns that; of an organisation that is not theirs, what administrators did to it.
+	After   string    // The next value of the previous page; absent for the first.
+	Org     string    // Only this organisation. Without it, an administrator gets the installation's entries. For an organisation they do not belong to, they get what administrators did to it.
 	Actor   string    // Who did it, as kind:org:id.
-	Action  string    // A whole action such as device.create, or all of a kind with a dot at the end: device.
+	Action  string    // An action such as device.create, or a prefix that ends with a dot: device.
 	Target  string    // What it was done to.
 	Address string    // Where the request came from.
 	Request string    // The X-Request-Id of the request.
@@ -1187,7 +1187,7 @@ func (c *Client) ListAuthorities(ctx context.Context, org string) (out ListAutho
 // ListBatchDevicesQuery chooses what ListBatchDevices does; what is empty is left out.
 type ListBatchDevicesQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListBatchDevices: list the devices that enrolled with a batch token.
@@ -1253,11 +1253,11 @@ func (c *Client) ListChannels(ctx context.Context, org string, q ListChannelsQue
 // ListCredentialsQuery chooses what ListCredentials does; what is empty is left out.
 type ListCredentialsQuery struct {
 	Limit                int64  // How many at most.
-	After                string // The next of the page before; absent for the first.
+	After                string // The next value of the previous page; absent for the first.
 	Kind                 string // Only of this kind; device: gateways, too.
-	OlderThanSeconds     int64  // Only tokens that were made so long ago, or longer.
-	UnusedSeconds        int64  // Only those that were not used for so long.
-	ExpiresWithinSeconds int64  // Only those that end within so long, or have ended.
+	OlderThanSeconds     int64  // Only tokens that are at least this old.
+	UnusedSeconds        int64  // Only those unused for this long.
+	ExpiresWithinSeconds int64  // Only those that expire within this time, or have expired.
 	NeverUsed            bool   // Only those that were never used.
 	Two                  bool   // Only where the previous token is still valid.
 }
@@ -1296,7 +1296,7 @@ func (c *Client) ListCredentials(ctx context.Context, org string, q ListCredenti
 // ListDeliveriesQuery chooses what ListDeliveries does; what is empty is left out.
 type ListDeliveriesQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListDeliveries: list a webhook's deliveries, newest first.
@@ -1315,7 +1315,7 @@ func (c *Client) ListDeliveries(ctx context.Context, org string, id string, q Li
 // ListDeviceJobsQuery chooses what ListDeviceJobs does; what is empty is left out.
 type ListDeviceJobsQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListDeviceJobs: list the bulk jobs of the last 30 days, newest first.
@@ -1346,9 +1346,9 @@ func (c *Client) ListDeviceStates(ctx context.Context, org string, typ string, i
 // ListDevicesQuery chooses what ListDevices does; what is empty is left out.
 type ListDevicesQuery struct {
 	Limit    int64  // How many at most.
-	After    string // The next of the page before; absent for the first.
+	After    string // The next value of the previous page; absent for the first.
 	Type     string // Only devices of this type.
-	Prefix   string // Only devices whose id begins so.
+	Prefix   string // Only devices whose id has this prefix.
 	Gateway  string // Only devices attached to this gateway, given as type:id.
 	Disabled string // Only disabled or only enabled devices.
 }
@@ -1387,7 +1387,7 @@ func (c *Client) ListDownloadTokens(ctx context.Context, org string) (out ListDo
 // ListDownloadsQuery chooses what ListDownloads does; what is empty is left out.
 type ListDownloadsQuery struct {
 	Limit   int64  // How many at most.
-	After   string // The next of the page before; absent for the first.
+	After   string // The next value of the previous page; absent for the first.
 	Name    string // Only of this artifact.
 	Version string // Only of this version.
 }
@@ -1414,7 +1414,7 @@ func (c *Client) ListDownloads(ctx context.Context, org string, q ListDownloadsQ
 // ListEdgeDevicesQuery chooses what ListEdgeDevices does; what is empty is left out.
 type ListEdgeDevicesQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListEdgeDevices: list edge devices.
@@ -1439,8 +1439,8 @@ func (c *Client) ListEdgeVersions(ctx context.Context, org string, device string
 // ListEndingCertificatesQuery chooses what ListEndingCertificates does; what is empty is left out.
 type ListEndingCertificatesQuery struct {
 	Limit         int64  // How many at most.
-	After         string // The next of the page before; absent for the first.
-	ExpiresWithin int64  // Only those that end within so many seconds.
+	After         string // The next value of the previous page; absent for the first.
+	ExpiresWithin int64  // Only those that expire within this many seconds.
 	Late          bool   // Only those that should have been renewed by now.
 }
 
@@ -1472,7 +1472,7 @@ func (c *Client) ListGroupDevices(ctx context.Context, org string, group string)
 // ListGroupsQuery chooses what ListGroups does; what is empty is left out.
 type ListGroupsQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListGroups: list resource groups.
@@ -1512,7 +1512,7 @@ func (c *Client) ListInvitations(ctx context.Context, org string) (out ListInvit
 // ListIssuersQuery chooses what ListIssuers does; what is empty is left out.
 type ListIssuersQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListIssuers: list the identity providers whose tokens are accepted.
@@ -1537,7 +1537,7 @@ func (c *Client) ListKindLimits(ctx context.Context, org string, kind string) (o
 // ListLettersQuery chooses what ListLetters does; what is empty is left out.
 type ListLettersQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 	State string // Only e-mails in this state.
 }
 
@@ -1559,7 +1559,7 @@ func (c *Client) ListLetters(ctx context.Context, q ListLettersQuery) (out ListL
 
 // ListLimitEventsQuery chooses what ListLimitEvents does; what is empty is left out.
 type ListLimitEventsQuery struct {
-	Who   string // Only of this one: device:TYPE:ID, application:KEY or user:NAME.
+	Who   string // Only for this client: device:TYPE:ID, application:KEY or user:NAME.
 	Limit int64  // How many at most.
 }
 
@@ -1591,7 +1591,7 @@ func (c *Client) ListLocks(ctx context.Context, org string) (out ListLock, err e
 // ListMembersQuery chooses what ListMembers does; what is empty is left out.
 type ListMembersQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListMembers: list the people of an organisation.
@@ -1622,7 +1622,7 @@ func (c *Client) ListMonitors(ctx context.Context) (out ListMonitor, err error) 
 // ListNonCompliantQuery chooses what ListNonCompliant does; what is empty is left out.
 type ListNonCompliantQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListNonCompliant: list the devices that do not comply with their policy.
@@ -1647,7 +1647,7 @@ func (c *Client) ListOrgServerCertificates(ctx context.Context, org string) (out
 // ListOrgsQuery chooses what ListOrgs does; what is empty is left out.
 type ListOrgsQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListOrgs: list organisations.
@@ -1687,7 +1687,7 @@ func (c *Client) ListQueues(ctx context.Context, org string, q ListQueuesQuery) 
 // ListReadersQuery chooses what ListReaders does; what is empty is left out.
 type ListReadersQuery struct {
 	Topic string // A topic name of the organisation.
-	After string // The next of the page before; absent for the first. A page looks at 1000 who might, and may be short or empty and not the last.
+	After string // The next value of the previous page. Each page checks 1000 candidates, so a short or empty page may not be the last.
 }
 
 // ListReaders: list who may receive a topic.
@@ -1736,7 +1736,7 @@ func (c *Client) ListReadings(ctx context.Context, org string, q ListReadingsQue
 
 // ListRefusalsQuery chooses what ListRefusals does; what is empty is left out.
 type ListRefusalsQuery struct {
-	Who   string // Only of this one: device:TYPE:ID, application:KEY or user:NAME.
+	Who   string // Only for this client: device:TYPE:ID, application:KEY or user:NAME.
 	Limit int64  // How many at most.
 }
 
@@ -1756,7 +1756,7 @@ func (c *Client) ListRefusals(ctx context.Context, org string, q ListRefusalsQue
 // ListRequestDevicesQuery chooses what ListRequestDevices does; what is empty is left out.
 type ListRequestDevicesQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListRequestDevices: list a request's status for each device.
@@ -1775,7 +1775,7 @@ func (c *Client) ListRequestDevices(ctx context.Context, org string, id string, 
 // ListRequestsQuery chooses what ListRequests does; what is empty is left out.
 type ListRequestsQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListRequests: list management requests, newest first.
@@ -1800,7 +1800,7 @@ func (c *Client) ListRoles(ctx context.Context, org string) (out ListRole, err e
 // ListRolloutDevicesQuery chooses what ListRolloutDevices does; what is empty is left out.
 type ListRolloutDevicesQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 	State string // Only devices in this state; problems selects those with a reason.
 }
 
@@ -1877,7 +1877,7 @@ func (c *Client) ListSupport(ctx context.Context, org string) (out ListSupport, 
 	return out, err
 }
 
-// ListTeamMembers: list who is of a team.
+// ListTeamMembers: list the members of a team.
 func (c *Client) ListTeamMembers(ctx context.Context, org string, team string) (out ListMember, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/teams/"+url.PathEscape(team)+"/members", nil, &out)
 	return out, err
@@ -1910,7 +1910,7 @@ func (c *Client) ListTypeLimits(ctx context.Context, org string, typ string) (ou
 // ListTypesQuery chooses what ListTypes does; what is empty is left out.
 type ListTypesQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListTypes: list device types.
@@ -1935,7 +1935,7 @@ func (c *Client) ListUserLimits(ctx context.Context, org string, name string) (o
 // ListUsersQuery chooses what ListUsers does; what is empty is left out.
 type ListUsersQuery struct {
 	Limit int64  // How many at most.
-	After string // The next of the page before; absent for the first.
+	After string // The next value of the previous page; absent for the first.
 }
 
 // ListUsers: list MQTT users.
@@ -2007,7 +2007,7 @@ func (c *Client) ProveAuthority(ctx context.Context, org string, id string, in P
 	return out, err
 }
 
-// PutActionBundle: make or change a bundle of such actions.
+// PutActionBundle: create or change a bundle of custom actions.
 func (c *Client) PutActionBundle(ctx context.Context, org string, id string, in ActionBundle) (out NamedBundle, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/action-bundles/"+url.PathEscape(id), in, &out)
 	return out, err
@@ -2025,7 +2025,7 @@ func (c *Client) PutAlertEmails(ctx context.Context, org string, in AlertEmails)
 	return out, err
 }
 
-// PutDeviceLocation: say where a device is.
+// PutDeviceLocation: set a device's location.
 func (c *Client) PutDeviceLocation(ctx context.Context, org string, typ string, id string, in Place) (out Location, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/location", in, &out)
 	return out, err
@@ -2087,7 +2087,7 @@ func (c *Client) QuarantineArtifact(ctx context.Context, org string, name string
 
 // ReadTraceQuery chooses what ReadTrace does; what is empty is left out.
 type ReadTraceQuery struct {
-	After int64 // Begin behind the event of this number.
+	After int64 // Start after the event with this number.
 }
 
 // ReadTrace: read a trace until it ends: a stream of JSON objects, one a line.
@@ -2133,7 +2133,7 @@ func (c *Client) RequestOwnAuthority(ctx context.Context) (out AuthorityText, er
 	return out, err
 }
 
-// ResendDelivery: send the same to a webhook again, now.
+// ResendDelivery: resend a webhook delivery.
 func (c *Client) ResendDelivery(ctx context.Context, org string, id string, delivery string) (out Delivery, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id)+"/deliveries/"+url.PathEscape(delivery)+"/resend", nil, &out)
 	return out, err
@@ -2284,7 +2284,7 @@ func (c *Client) StartRollout(ctx context.Context, org string, in Plan) (out Rol
 	return out, err
 }
 
-// TakeServerName: take a host name from an organisation.
+// TakeServerName: remove a host name from an organisation.
 func (c *Client) TakeServerName(ctx context.Context, org string, name string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/server-names/"+url.PathEscape(name), nil, nil)
 }
@@ -2322,13 +2322,13 @@ func (c *Client) UpdateApp(ctx context.Context, org string, key string, in AppCh
 	return out, err
 }
 
-// UpdateAppToken: set when an API key's token ends.
+// UpdateAppToken: set when an API key's token expires.
 func (c *Client) UpdateAppToken(ctx context.Context, org string, key string, in TokenEnd) (out TokenEnd, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/apps/"+url.PathEscape(key)+"/token", in, &out)
 	return out, err
 }
 
-// UpdateAuditRetention: set for how long audit records are kept.
+// UpdateAuditRetention: set how long audit records are kept.
 func (c *Client) UpdateAuditRetention(ctx context.Context, in AuditRetentionChange) (out AuditRetention, err error) {
 	err = c.Do(ctx, "PATCH", "/audit/retention", in, &out)
 	return out, err
@@ -2352,13 +2352,13 @@ func (c *Client) UpdateDevice(ctx context.Context, org string, typ string, id st
 	return out, err
 }
 
-// UpdateDeviceToken: set when a device's token ends.
+// UpdateDeviceToken: set when a device's token expires.
 func (c *Client) UpdateDeviceToken(ctx context.Context, org string, typ string, id string, in TokenEnd) (out TokenEnd, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/token", in, &out)
 	return out, err
 }
 
-// UpdateGroupDevices: put devices into a resource group, and take others out.
+// UpdateGroupDevices: add and remove the devices of a resource group.
 func (c *Client) UpdateGroupDevices(ctx context.Context, org string, group string, in GroupChange) (out ListDeviceName, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/groups/"+url.PathEscape(group)+"/devices", in, &out)
 	return out, err
@@ -2445,7 +2445,7 @@ func (c *Client) UpdateService(ctx context.Context, org string, service string, 
 	return out, err
 }
 
-// UpdateTeamMembers: take members into a team, and others out.
+// UpdateTeamMembers: add and remove team members.
 func (c *Client) UpdateTeamMembers(ctx context.Context, org string, team string, in TeamChange) (out ListMember, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/teams/"+url.PathEscape(team)+"/members", in, &out)
 	return out, err
@@ -2469,7 +2469,7 @@ func (c *Client) UpdateUser(ctx context.Context, org string, name string, in Use
 	return out, err
 }
 
-// UpdateUserPassword: set when an MQTT user's password ends.
+// UpdateUserPassword: set when an MQTT user's password expires.
 func (c *Client) UpdateUserPassword(ctx context.Context, org string, name string, in TokenEnd) (out TokenEnd, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/users/"+url.PathEscape(name)+"/password", in, &out)
 	return out, err
@@ -2487,7 +2487,7 @@ func (c *Client) VerifyBackups(ctx context.Context) (out BackupJob, err error) {
 	return out, err
 }
 
-// VerifySession: prove a second factor in this session.
+// VerifySession: verify a second factor in this session.
 func (c *Client) VerifySession(ctx context.Context, in Code) error {
 	return c.Do(ctx, "POST", "/me/verify", in, nil)
 }

@@ -64,12 +64,12 @@ type Alert struct {
 	Advice    string    `json:"advice,omitzero"`  // What to do about it.
 	Changed   time.Time `json:"changed,omitzero"` // When somebody changed its state.
 	ChangedBy string    `json:"changedBy,omitzero"`
-	Count     int64     `json:"count"` // How often it was seen since first.
+	Count     int64     `json:"count"` // How many times it has occurred.
 	First     time.Time `json:"first"`
 	ID        string    `json:"id"`
 	Last      time.Time `json:"last"`
 	Rule      string    `json:"rule"`     // What was noticed.
-	Severity  string    `json:"severity"` // How much alerts of this rule matter.
+	Severity  string    `json:"severity"` // The severity of this rule's alerts.
 	State     string    `json:"state"`
 	Subject   string    `json:"subject"` // Whom or what it is about.
 	Summary   string    `json:"summary"`
@@ -77,7 +77,7 @@ type Alert struct {
 
 // AlertChoice is as the API has it.
 type AlertChoice struct {
-	Often    string `json:"often"`    // Of each at once, or of those of a day together.
+	Often    string `json:"often"`    // One e-mail per alert, or a daily digest.
 	Severity string `json:"severity"` // The least.
 }
 
@@ -92,25 +92,25 @@ type App struct {
 	Disabled    bool      `json:"disabled"`
 	Groups      []string  `json:"groups,omitzero"`  // Resource groups. Not in lists.
 	Key         string    `json:"key"`              // The user name of the application, at MQTT and here.
-	Limited     bool      `json:"limited,omitzero"` // With the devices of groups only.
-	Maker       string    `json:"maker,omitzero"`   // The person or API key that stands behind it: it never may do more than that one. Absent: KeepMQ itself.
+	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Maker       string    `json:"maker,omitzero"`   // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
 	Name        string    `json:"name,omitzero"`
-	Permissions []string  `json:"permissions,omitzero"` // No more than these of the role; absent: all of it.
-	Role        string    `json:"role"`                 // What it may do at most: a role of the organisation.
+	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Role        string    `json:"role"`                 // The role that limits what it may do.
 }
 
 // AppChange is as the API has it.
 type AppChange struct {
 	Disabled *bool      `json:"disabled,omitzero"` // Disabled: connections are closed at once and new ones refused, also those of API keys that were made with it.
-	Rights   *AppRights `json:"rights,omitzero"`   // What it may do, instead of the present rights. The caller stands behind it then.
+	Rights   *AppRights `json:"rights,omitzero"`   // Replaces its rights. The caller becomes its owner.
 }
 
 // AppRights is as the API has it.
 type AppRights struct {
 	Groups      []string `json:"groups,omitzero"`      // Resource groups. Not in lists.
-	Limited     *bool    `json:"limited,omitzero"`     // With the devices of groups only.
-	Permissions []string `json:"permissions,omitzero"` // No more than these of the role; absent: all of it.
-	Role        string   `json:"role"`                 // What it may do at most: a role of the organisation.
+	Limited     *bool    `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
+	Permissions []string `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Role        string   `json:"role"`                 // The role that limits what it may do.
 }
 
 // AppWithToken is as the API has it.
@@ -119,11 +119,11 @@ type AppWithToken struct {
 	Disabled    bool      `json:"disabled"`
 	Groups      []string  `json:"groups,omitzero"`  // Resource groups. Not in lists.
 	Key         string    `json:"key"`              // The user name of the application, at MQTT and here.
-	Limited     bool      `json:"limited,omitzero"` // With the devices of groups only.
-	Maker       string    `json:"maker,omitzero"`   // The person or API key that stands behind it: it never may do more than that one. Absent: KeepMQ itself.
+	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Maker       string    `json:"maker,omitzero"`   // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
 	Name        string    `json:"name,omitzero"`
-	Permissions []string  `json:"permissions,omitzero"` // No more than these of the role; absent: all of it.
-	Role        string    `json:"role"`                 // What it may do at most: a role of the organisation.
+	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Role        string    `json:"role"`                 // The role that limits what it may do.
 	Token       string    `json:"token"`                // Shown this once; the server keeps a hash only.
 }
 
@@ -170,8 +170,8 @@ type Attempt struct {
 // AuditCheckpoint is as the API has it.
 type AuditCheckpoint struct {
 	Checkpoint  string    `json:"checkpoint"`        // A C2SP checkpoint: keep it elsewhere, to prove later that nothing before it was changed.
-	Unchanged   bool      `json:"unchanged"`         // What it found then: every entry is as it was written, and none is missing.
-	Verified    time.Time `json:"verified,omitzero"` // When the server last verified the whole record by itself, as it does every day; absent: not since its start.
+	Unchanged   bool      `json:"unchanged"`         // That check found no changed or missing entry.
+	Verified    time.Time `json:"verified,omitzero"` // When the server last ran its daily check of the audit log; absent: not since it started.
 	VerifierKey string    `json:"verifier_key"`      // The public key of the checkpoints: keep it elsewhere, too.
 }
 
@@ -190,26 +190,26 @@ type AuditEvent struct {
 
 // AuditRetention is as the API has it.
 type AuditRetention struct {
-	Days    int64  `json:"days"`    // What holds: for how many days; 0: for ever. The hashes of records stay for ever, so that the rest can be verified as before.
+	Days    int64  `json:"days"`    // The retention in effect, in days; 0: forever. Hashes are always kept, so the remaining entries can be verified.
 	Default int64  `json:"default"` // What is configured for this server.
 	Set     *int64 `json:"set"`     // What is set here; null: nothing.
 }
 
 // AuditRetentionChange is as the API has it.
 type AuditRetentionChange struct {
-	Days *int64 `json:"days"` // 30 to 36500; 0: for ever; null: as it is configured for this server. Texts that are older go within the hour, and do not come back.
+	Days *int64 `json:"days"` // 30 to 36500; 0: forever; null: the server's default. Older entries are permanently removed within an hour.
 }
 
 // Authority is as the API has it.
 type Authority struct {
 	Active      bool      `json:"active"`
 	Certificate string    `json:"certificate"`   // PEM.
-	Code        string    `json:"code,omitzero"` // Until it is proved: sign a certificate with this as common name, and send it.
+	Code        string    `json:"code,omitzero"` // To prove ownership, sign a certificate with this common name and upload it.
 	Created     time.Time `json:"created"`
 	Expires     time.Time `json:"expires"`
 	ID          string    `json:"id"`
-	KeyID       string    `json:"key_id"` // Its key identifier, as a lock of an authority names it.
-	Made        int64     `json:"made"`   // How many devices it has made known.
+	KeyID       string    `json:"key_id"` // Its key identifier, which you use to lock it.
+	Made        int64     `json:"made"`   // How many devices it has registered.
 	Most        int64     `json:"most"`
 	Name        string    `json:"name"`
 	Proved      time.Time `json:"proved,omitzero"`
@@ -318,14 +318,14 @@ type BatchDevice struct {
 
 // Bridge is as the API has it.
 type Bridge struct {
-	Address     string        `json:"address"`              // host:port of the other broker, where it speaks TLS.
-	Authority   string        `json:"authority,omitzero"`   // Certificates (PEM) that the other broker's is checked with; the system's if absent.
+	Address     string        `json:"address"`              // host:port of the other broker's TLS listener.
+	Authority   string        `json:"authority,omitzero"`   // CA certificates (PEM) for verifying the other broker; default: the system's.
 	Certificate string        `json:"certificate,omitzero"` // A client certificate (PEM) for the other broker.
-	Client      string        `json:"client,omitzero"`      // The client identifier there; one is made if it is absent.
+	Client      string        `json:"client,omitzero"`      // The client identifier at the other broker; generated if absent.
 	Created     time.Time     `json:"created"`
 	Disabled    bool          `json:"disabled"`
-	KeepAlive   int64         `json:"keep_alive,omitzero"` // Seconds without a message, after which it asks whether the other broker is there; 60 if absent.
-	Key         string        `json:"key"`                 // The API key as which it acts here.
+	KeepAlive   int64         `json:"keep_alive,omitzero"` // The keep-alive interval in seconds; default: 60.
+	Key         string        `json:"key"`                 // The API key that the bridge uses locally.
 	Name        string        `json:"name"`
 	Routes      []BridgeRoute `json:"routes"` // The first that matches a message decides.
 	State       BridgeState   `json:"state"`
@@ -336,9 +336,9 @@ type Bridge struct {
 type BridgeRoute struct {
 	Direction string `json:"direction"`       // in: from the other broker to this organisation.
 	Filter    string `json:"filter"`          // A topic filter, without the prefixes.
-	Local     string `json:"local,omitzero"`  // What the topics begin with here.
+	Local     string `json:"local,omitzero"`  // The local topic prefix.
 	QOS       int64  `json:"qos"`             // At most. 1: nothing is lost; 2: nothing is doubled either.
-	Remote    string `json:"remote,omitzero"` // What the same topics begin with there.
+	Remote    string `json:"remote,omitzero"` // The remote topic prefix.
 }
 
 // BridgeState is as the API has it.
@@ -346,9 +346,9 @@ type BridgeState struct {
 	Error   string    `json:"error,omitzero"`   // The last one.
 	Failed  time.Time `json:"failed,omitzero"`  // When that was.
 	In      int64     `json:"in"`               // Messages that came in.
-	Lost    int64     `json:"lost"`             // Messages that one side refuses for good.
-	Out     int64     `json:"out"`              // Messages that the other broker took.
-	Refusal string    `json:"refusal,omitzero"` // Why, of the last one.
+	Lost    int64     `json:"lost"`             // Messages that either side permanently rejected.
+	Out     int64     `json:"out"`              // Messages that the other broker accepted.
+	Refusal string    `json:"refusal,omitzero"` // Why the last one was rejected.
 	Since   time.Time `json:"since,omitzero"`
 	Status  string    `json:"status"` // waiting: it could not connect, and tries again. What is sent meanwhile is kept.
 }
@@ -368,9 +368,9 @@ type CertificateRequest struct {
 // CertificateStanding is as the API has it.
 type CertificateStanding struct {
 	CertificateHours int64  `json:"certificate_hours"` // The lifetime of their certificates.
-	Ended            int64  `json:"ended"`             // Devices whose last one has ended.
-	Good             int64  `json:"good"`              // Devices that have a good one.
-	Late             int64  `json:"late"`              // Of them: those that should have renewed it by now.
+	Ended            int64  `json:"ended"`             // Devices whose latest certificate has expired.
+	Good             int64  `json:"good"`              // Devices with a valid certificate.
+	Late             int64  `json:"late"`              // Those of them that are overdue for renewal.
 	Type             string `json:"type"`
 }
 
@@ -407,8 +407,9 @@ type ClusterGroup struct {
 type ClusterNode struct {
 	Address       string  `json:"address"`
 	Clients       int64   `json:"clients"`
-	ClockOffsetMs int64   `json:"clock_offset_ms"` // How far its clock is ahead of the majority's.
-	Error         string  `json:"error,omitzero"`  // Why it is unreachable.
+	ClockOffsetMs int64   `json:"clock_offset_ms"`  // How far its clock is ahead of the majority's.
+	CutOff        bool    `json:"cut_off,omitzero"` // It cannot reach the leader of group 0, although other nodes can.
+	Error         string  `json:"error,omitzero"`   // Why it is unreachable.
 	FreeBytes     int64   `json:"free_bytes"`
 	ID            int64   `json:"id"`
 	Leads         []int64 `json:"leads"` // The groups that it leads.
@@ -431,7 +432,7 @@ type Code struct {
 
 // CompleteOrgServerCertificateRequest is as the API has it.
 type CompleteOrgServerCertificateRequest struct {
-	Certificate string `json:"certificate"` // PEM: the one made of the request first, then who signed it.
+	Certificate string `json:"certificate"` // PEM: the signed certificate, then its chain.
 }
 
 // Compliance is as the API has it.
@@ -477,11 +478,11 @@ type Containment struct {
 
 // CreateAuthorityRequest is as the API has it.
 type CreateAuthorityRequest struct {
-	Certificate string   `json:"certificate"`   // Of the authority that signs devices itself: PEM, or DER in base64.
-	Most        int64    `json:"most,omitzero"` // How many devices it may make known.
+	Certificate string   `json:"certificate"`   // The certificate of the authority that directly signs the devices: PEM, or DER in base64.
+	Most        int64    `json:"most,omitzero"` // How many devices it may register.
 	Name        string   `json:"name,omitzero"`
-	Types       []string `json:"types,omitzero"`     // Device types of which it makes devices known when they connect.
-	Unchecked   bool     `json:"unchecked,omitzero"` // Let devices in while neither its revocation list nor its OCSP responder can be had.
+	Types       []string `json:"types,omitzero"`     // Device types whose devices it registers when they first connect.
+	Unchecked   bool     `json:"unchecked,omitzero"` // Accept devices while both its revocation list and its OCSP responder are unreachable.
 }
 
 // CreateMonitorRequest is as the API has it.
@@ -493,7 +494,7 @@ type CreateMonitorRequest struct {
 type CreateWebhookRequest struct {
 	Events   string `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
 	Name     string `json:"name"`
-	Severity string `json:"severity,omitzero"` // Send only alerts that matter as much, or more.
+	Severity string `json:"severity,omitzero"` // Send only alerts of at least this severity.
 	URL      string `json:"url"`               // https:// only, on the public internet.
 }
 
@@ -503,12 +504,12 @@ type Credential struct {
 	BeforeLastUse TokenUse  `json:"before_last_use,omitzero"` // Of the token before.
 	BeforeUntil   time.Time `json:"before_until,omitzero"`    // When the previous token expires; absent: there is none.
 	Disabled      bool      `json:"disabled"`
-	Expires       time.Time `json:"expires,omitzero"` // When the present token ends; absent: never.
-	Holder        string    `json:"holder"`           // Of a device or gateway as type:id, else the API key or the name of the user.
+	Expires       time.Time `json:"expires,omitzero"` // When the current token expires; absent: never.
+	Holder        string    `json:"holder"`           // type:id for a device or gateway; otherwise the API key or the user name.
 	Kind          string    `json:"kind"`
-	LastUse       TokenUse  `json:"last_use,omitzero"`       // Of the present token; absent: never.
-	Made          time.Time `json:"made"`                    // When the present token was made.
-	Name          string    `json:"name,omitzero"`           // Of an API key, for people.
+	LastUse       TokenUse  `json:"last_use,omitzero"`       // When the current token was last used; absent: never.
+	Made          time.Time `json:"made"`                    // When the current token was created.
+	Name          string    `json:"name,omitzero"`           // An API key's display name.
 	OtherLastUse  TokenUse  `json:"other_last_use,omitzero"` // With a certificate or an access token instead.
 	Version       int64     `json:"version"`                 // Counts the tokens it was given.
 }
@@ -544,7 +545,7 @@ type Device struct {
 	Gateway   string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
 	ID        string         `json:"id"`
 	Info      DeviceInfo     `json:"info"`
-	Metadata  map[string]any `json:"metadata,omitzero"`  // What programs keep about it.
+	Metadata  map[string]any `json:"metadata,omitzero"`  // Custom metadata.
 	Registers bool           `json:"registers,omitzero"` // The gateway registers and attaches unknown devices of existing types.
 	Type      string         `json:"type"`
 }
@@ -554,9 +555,9 @@ type DeviceCertificate struct {
 	Expires    time.Time `json:"expires"`
 	Generation int64     `json:"generation"` // Counts the renewals since the device enrolled, from 1.
 	Issued     time.Time `json:"issued"`
-	Key        string    `json:"key,omitzero"` // The SHA-256 of its public key, in hexadecimal; a lock can be of it.
+	Key        string    `json:"key,omitzero"` // The SHA-256 of its public key, in hexadecimal, which you use to lock the key.
 	Serial     string    `json:"serial"`
-	Used       time.Time `json:"used,omitzero"` // When the device first came with it.
+	Used       time.Time `json:"used,omitzero"` // When the device first presented it.
 }
 
 // DeviceChange is as the API has it.
@@ -564,8 +565,8 @@ type DeviceChange struct {
 	Disabled  *bool             `json:"disabled,omitzero"` // Disabled: its connection is closed at once and new ones are refused.
 	Gateway   *string           `json:"gateway,omitzero"`  // The gateway it is attached to, as type:id; empty for none.
 	Info      *DeviceInfoChange `json:"info,omitzero"`
-	Metadata  map[string]any    `json:"metadata,omitzero"`  // What programs keep about it, as a whole; up to 8 KiB.
-	Registers *bool             `json:"registers,omitzero"` // Of a gateway: it may register devices by speaking for them.
+	Metadata  map[string]any    `json:"metadata,omitzero"`  // Replaces the custom metadata; up to 8 KiB.
+	Registers *bool             `json:"registers,omitzero"` // Lets a gateway register devices by publishing or subscribing for them.
 }
 
 // DeviceFailure is as the API has it.
@@ -612,12 +613,12 @@ type DeviceInfoChange struct {
 type DeviceJob struct {
 	Action   string          `json:"action"`
 	Created  time.Time       `json:"created"`
-	Done     int64           `json:"done"` // With how many it is done.
+	Done     int64           `json:"done"` // How many devices succeeded.
 	Ended    time.Time       `json:"ended,omitzero"`
-	Failed   int64           `json:"failed"`            // With how many it could not be.
+	Failed   int64           `json:"failed"`            // How many devices failed.
 	Failures []DeviceFailure `json:"failures,omitzero"` // The first 1000 of them; only where one job is shown.
 	ID       string          `json:"id"`
-	Maker    string          `json:"maker"`            // Who began it, as kind:org:id.
+	Maker    string          `json:"maker"`            // Who started it, as kind:org:id.
 	Problem  string          `json:"problem,omitzero"` // Why it was stopped.
 	State    string          `json:"state"`
 	Total    int64           `json:"total,omitzero"` // How many devices there were when it began; absent: that is not known.
@@ -632,10 +633,10 @@ type DeviceName struct {
 // DeviceState is as the API has it.
 type DeviceState struct {
 	Alias     string         `json:"alias,omitzero"` // Its other name.
-	Changed   time.Time      `json:"changed"`        // When it was another the last time.
+	Changed   time.Time      `json:"changed"`        // When it last changed.
 	Interface string         `json:"interface"`      // The id of the logical interface.
 	Name      string         `json:"name"`
-	Time      time.Time      `json:"time"` // When the last event came that it follows from.
+	Time      time.Time      `json:"time"` // When the last event that feeds it arrived.
 	Values    map[string]any `json:"values"`
 }
 
@@ -657,7 +658,7 @@ type DeviceWithToken struct {
 	Gateway   string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
 	ID        string         `json:"id"`
 	Info      DeviceInfo     `json:"info"`
-	Metadata  map[string]any `json:"metadata,omitzero"`  // What programs keep about it.
+	Metadata  map[string]any `json:"metadata,omitzero"`  // Custom metadata.
 	Registers bool           `json:"registers,omitzero"` // The gateway registers and attaches unknown devices of existing types.
 	Token     string         `json:"token"`              // Shown this once; the server keeps a hash only.
 	Type      string         `json:"type"`
@@ -676,7 +677,7 @@ type Disable struct {
 
 // Disown is as the API has it.
 type Disown struct {
-	Link string `json:"link"` // The code at the end of the link in the notice. Good once.
+	Link string `json:"link"` // The one-time code at the end of the link in the notice.
 }
 
 // Dossier is as the API has it.
@@ -833,9 +834,9 @@ type ErrorCode struct {
 type Explanation struct {
 	Allowed bool   `json:"allowed"`
 	Reason  string `json:"reason"`          // In words.
-	Rule    string `json:"rule,omitzero"`   // The rule that decides: the last one that matches. Absent: none does, and so the answer is no.
+	Rule    string `json:"rule,omitzero"`   // The last matching rule, which decides. Absent: no rule matches, so access is denied.
 	Source  string `json:"source,omitzero"` // Where the rule comes from.
-	Topic   string `json:"topic,omitzero"`  // The organisation's, which the one that the client names stands for.
+	Topic   string `json:"topic,omitzero"`  // The organisation's topic that the client's topic maps to.
 }
 
 // Exposure is as the API has it.
@@ -851,7 +852,7 @@ type Exposure struct {
 
 // Factor is as the API has it.
 type Factor struct {
-	Confirmed bool      `json:"confirmed"` // A code of it was seen, and so it counts.
+	Confirmed bool      `json:"confirmed"` // It was confirmed with a code, and is active.
 	Created   time.Time `json:"created"`
 	ID        string    `json:"id"`
 	Kind      string    `json:"kind"` // Passkeys are made in the console.
@@ -861,7 +862,7 @@ type Factor struct {
 
 // FactorWithURL is as the API has it.
 type FactorWithURL struct {
-	Confirmed bool      `json:"confirmed"` // A code of it was seen, and so it counts.
+	Confirmed bool      `json:"confirmed"` // It was confirmed with a code, and is active.
 	Created   time.Time `json:"created"`
 	ID        string    `json:"id"`
 	Kind      string    `json:"kind"` // Passkeys are made in the console.
@@ -902,7 +903,7 @@ type Forgotten struct {
 
 // GrantSupport is as the API has it.
 type GrantSupport struct {
-	Messages bool `json:"messages,omitzero"` // What devices say, too, if it was asked for.
+	Messages bool `json:"messages,omitzero"` // Also grant access to device messages, if that was requested.
 }
 
 // Group is as the API has it.
@@ -927,24 +928,24 @@ type GroupRole struct {
 // HistoryPart is as the API has it.
 type HistoryPart struct {
 	Bytes       int64     `json:"bytes"`        // Of MQTT and HTTP messaging, sent and received.
-	Connections int64     `json:"connections"`  // The most there were at one time.
-	KeptInMs    float64   `json:"kept_in_ms"`   // 99 of 100 times it took no longer to bring messages to disk, on the whole server; 0: none was.
+	Connections int64     `json:"connections"`  // The peak number at one time.
+	KeptInMs    float64   `json:"kept_in_ms"`   // The 99th percentile of the time to write messages to disk, server-wide; 0: none were written.
 	Received    int64     `json:"received"`     // Messages from clients.
 	Sent        int64     `json:"sent"`         // Messages to clients.
-	StoredBytes int64     `json:"stored_bytes"` // What was kept for clients at its end.
+	StoredBytes int64     `json:"stored_bytes"` // What was stored for clients at the end of the interval.
 	Time        time.Time `json:"time"`         // When it began.
 }
 
 // Home is as the API has it.
 type Home struct {
-	Anonymous bool `json:"anonymous,omitzero"` // Clients without a name may watch, and publish nothing.
+	Anonymous bool `json:"anonymous,omitzero"` // Anonymous clients may subscribe but not publish.
 	Prefix    bool `json:"prefix,omitzero"`    // Every topic begins with the organisation's id and a slash. It never changes.
 	V0        bool `json:"v0,omitzero"`        // The topics of version 0 too.
 }
 
 // HomeChange is as the API has it.
 type HomeChange struct {
-	Anonymous *bool `json:"anonymous,omitzero"` // Clients without a name may watch, and publish nothing.
+	Anonymous *bool `json:"anonymous,omitzero"` // Anonymous clients may subscribe but not publish.
 	V0        *bool `json:"v0,omitzero"`        // The topics of version 0 too.
 }
 
@@ -988,7 +989,7 @@ type Invitation struct {
 	Groups      []string  `json:"groups,omitzero"`
 	ID          string    `json:"id"`
 	Limited     bool      `json:"limited,omitzero"`
-	Mail        string    `json:"mail,omitzero"`         // What became of the e-mail with it; absent: its code was handed over.
+	Mail        string    `json:"mail,omitzero"`         // The delivery status of the invitation e-mail; absent: none was sent.
 	MailProblem string    `json:"mail_problem,omitzero"` // Why the latest attempt to send it failed.
 	Role        string    `json:"role"`
 	Teams       []string  `json:"teams,omitzero"`
@@ -996,14 +997,14 @@ type Invitation struct {
 
 // InvitationWithCode is as the API has it.
 type InvitationWithCode struct {
-	Code        string    `json:"code,omitzero"` // Good once, for whoever has it. Shown this once. Absent: it was sent by e-mail.
+	Code        string    `json:"code,omitzero"` // Works once, for anyone who has it, and is shown only once. Absent: it was e-mailed.
 	Created     time.Time `json:"created"`
 	Email       string    `json:"email"` // Who is meant.
 	Expires     time.Time `json:"expires"`
 	Groups      []string  `json:"groups,omitzero"`
 	ID          string    `json:"id"`
 	Limited     bool      `json:"limited,omitzero"`
-	Mail        string    `json:"mail,omitzero"`         // What became of the e-mail with it; absent: its code was handed over.
+	Mail        string    `json:"mail,omitzero"`         // The delivery status of the invitation e-mail; absent: none was sent.
 	MailProblem string    `json:"mail_problem,omitzero"` // Why the latest attempt to send it failed.
 	Role        string    `json:"role"`
 	Teams       []string  `json:"teams,omitzero"`
@@ -1012,11 +1013,11 @@ type InvitationWithCode struct {
 // Issuer is as the API has it.
 type Issuer struct {
 	Algorithms []string  `json:"algorithms"`
-	Audience   string    `json:"audience"` // What its tokens have in aud, maybe with others.
+	Audience   string    `json:"audience"` // A value in the aud claim of its tokens.
 	Changed    time.Time `json:"changed"`
 	Claim      string    `json:"claim"` // The claim that names the client: type:id of a device or gateway, an API key, or the name of a plain MQTT user.
 	Created    time.Time `json:"created"`
-	Issuer     string    `json:"issuer"` // What its tokens have in iss.
+	Issuer     string    `json:"issuer"` // The iss claim of its tokens.
 	JWKS       any       `json:"jwks"`   // Its public keys (RFC 7517).
 	KeyIds     []string  `json:"key_ids"`
 	Name       string    `json:"name"`
@@ -1025,10 +1026,10 @@ type Issuer struct {
 
 // IssuerSettings is as the API has it.
 type IssuerSettings struct {
-	Algorithms []string `json:"algorithms,omitzero"` // With which its tokens may be signed.
-	Audience   *string  `json:"audience,omitzero"`   // What its tokens must have in aud.
+	Algorithms []string `json:"algorithms,omitzero"` // The accepted signature algorithms.
+	Audience   *string  `json:"audience,omitzero"`   // A value that the aud claim of its tokens must contain.
 	Claim      *string  `json:"claim,omitzero"`      // The claim that names the client; sub unless given.
-	Issuer     *string  `json:"issuer,omitzero"`     // What its tokens have in iss.
+	Issuer     *string  `json:"issuer,omitzero"`     // The iss claim of its tokens.
 	JWKS       any      `json:"jwks,omitzero"`       // Its public keys (RFC 7517). Unknown and weak keys are skipped; nothing is fetched.
 }
 
@@ -1047,9 +1048,9 @@ type Letter struct {
 	ID       string    `json:"id"`
 	Kind     string    `json:"kind"`          // What it is about: invitation, address, sign-in, password or notice.
 	Next     time.Time `json:"next,omitzero"` // When it is tried next, while it is waiting.
-	Org      string    `json:"org,omitzero"`  // Whose it is, if it is an organisation's.
+	Org      string    `json:"org,omitzero"`  // The organisation it belongs to, if any.
 	State    string    `json:"state"`
-	To       string    `json:"to"` // The address, without most of its name.
+	To       string    `json:"to"` // The address, partly masked.
 }
 
 // Limit is as the API has it.
@@ -1060,7 +1061,7 @@ type Limit struct {
 	Effective any    `json:"effective"` // The effective limit. A device type's limit cannot exceed its organisation's.
 	Name      string `json:"name"`
 	Set       any    `json:"set"`           // What is set here; null: nothing.
-	Used      int64  `json:"used,omitzero"` // How much of it is used now: of what each connection or session has by itself, by the one that has most; of rates, on average of the last minute. Absent where that is not counted.
+	Used      int64  `json:"used,omitzero"` // Current usage: the highest for per-connection and per-session limits, and the last minute's average for rates. Absent if it is not measured.
 }
 
 // LimitEvent is as the API has it.
@@ -1077,379 +1078,379 @@ type LimitEvent struct {
 
 // LimitPreset is as the API has it.
 type LimitPreset struct {
-	Name string `json:"name"` // watson-standard: what an organisation had in the Standard plan of the Watson IoT Platform, and has at first with the profile iot-2. installation: nothing is set.
+	Name string `json:"name"` // watson-standard: the limits of the Watson IoT Platform's Standard plan, the default for the profile iot-2. installation: the server's defaults.
 }
 
 // ListAlarm is as the API has it.
 type ListAlarm struct {
-	Items []Alarm `json:"items"`         // In the order of their names, or of time.
-	Next  string  `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Alarm `json:"items"`         // Sorted by name or by time.
+	Next  string  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListAlarmRule is as the API has it.
 type ListAlarmRule struct {
-	Items []AlarmRule `json:"items"`         // In the order of their names, or of time.
-	Next  string      `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []AlarmRule `json:"items"`         // Sorted by name or by time.
+	Next  string      `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListAlert is as the API has it.
 type ListAlert struct {
-	Items []Alert `json:"items"`         // In the order of their names, or of time.
-	Next  string  `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Alert `json:"items"`         // Sorted by name or by time.
+	Next  string  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListApp is as the API has it.
 type ListApp struct {
-	Items []App  `json:"items"`         // In the order of their names, or of time.
-	Next  string `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []App  `json:"items"`         // Sorted by name or by time.
+	Next  string `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListArtifact is as the API has it.
 type ListArtifact struct {
-	Items []Artifact `json:"items"`         // In the order of their names, or of time.
-	Next  string     `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Artifact `json:"items"`         // Sorted by name or by time.
+	Next  string     `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListAuditEvent is as the API has it.
 type ListAuditEvent struct {
-	Items []AuditEvent `json:"items"`         // In the order of their names, or of time.
-	Next  string       `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []AuditEvent `json:"items"`         // Sorted by name or by time.
+	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListAuthority is as the API has it.
 type ListAuthority struct {
-	Items []Authority `json:"items"`         // In the order of their names, or of time.
-	Next  string      `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Authority `json:"items"`         // Sorted by name or by time.
+	Next  string      `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListBatch is as the API has it.
 type ListBatch struct {
-	Items []Batch `json:"items"`         // In the order of their names, or of time.
-	Next  string  `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Batch `json:"items"`         // Sorted by name or by time.
+	Next  string  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListBatchDevice is as the API has it.
 type ListBatchDevice struct {
-	Items []BatchDevice `json:"items"`         // In the order of their names, or of time.
-	Next  string        `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []BatchDevice `json:"items"`         // Sorted by name or by time.
+	Next  string        `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListBridge is as the API has it.
 type ListBridge struct {
-	Items []Bridge `json:"items"`         // In the order of their names, or of time.
-	Next  string   `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Bridge `json:"items"`         // Sorted by name or by time.
+	Next  string   `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListCertificateStanding is as the API has it.
 type ListCertificateStanding struct {
-	Items []CertificateStanding `json:"items"`         // In the order of their names, or of time.
-	Next  string                `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []CertificateStanding `json:"items"`         // Sorted by name or by time.
+	Next  string                `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListChannel is as the API has it.
 type ListChannel struct {
-	Items []Channel `json:"items"`         // In the order of their names, or of time.
-	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Channel `json:"items"`         // Sorted by name or by time.
+	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListCompliance is as the API has it.
 type ListCompliance struct {
-	Items []Compliance `json:"items"`         // In the order of their names, or of time.
-	Next  string       `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Compliance `json:"items"`         // Sorted by name or by time.
+	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListCredential is as the API has it.
 type ListCredential struct {
-	Items []Credential `json:"items"`         // In the order of their names, or of time.
-	Next  string       `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Credential `json:"items"`         // Sorted by name or by time.
+	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListDelivery is as the API has it.
 type ListDelivery struct {
-	Items []Delivery `json:"items"`         // In the order of their names, or of time.
-	Next  string     `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Delivery `json:"items"`         // Sorted by name or by time.
+	Next  string     `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListDevice is as the API has it.
 type ListDevice struct {
-	Items []Device `json:"items"`         // In the order of their names, or of time.
-	Next  string   `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Device `json:"items"`         // Sorted by name or by time.
+	Next  string   `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListDeviceCertificate is as the API has it.
 type ListDeviceCertificate struct {
-	Items []DeviceCertificate `json:"items"`         // In the order of their names, or of time.
-	Next  string              `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []DeviceCertificate `json:"items"`         // Sorted by name or by time.
+	Next  string              `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListDeviceJob is as the API has it.
 type ListDeviceJob struct {
-	Items []DeviceJob `json:"items"`         // In the order of their names, or of time.
-	Next  string      `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []DeviceJob `json:"items"`         // Sorted by name or by time.
+	Next  string      `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListDeviceName is as the API has it.
 type ListDeviceName struct {
-	Items []DeviceName `json:"items"`         // In the order of their names, or of time.
-	Next  string       `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []DeviceName `json:"items"`         // Sorted by name or by time.
+	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListDeviceState is as the API has it.
 type ListDeviceState struct {
-	Items []DeviceState `json:"items"`         // In the order of their names, or of time.
-	Next  string        `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []DeviceState `json:"items"`         // Sorted by name or by time.
+	Next  string        `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListDeviceType is as the API has it.
 type ListDeviceType struct {
-	Items []DeviceType `json:"items"`         // In the order of their names, or of time.
-	Next  string       `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []DeviceType `json:"items"`         // Sorted by name or by time.
+	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListDownload is as the API has it.
 type ListDownload struct {
-	Items []Download `json:"items"`         // In the order of their names, or of time.
-	Next  string     `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Download `json:"items"`         // Sorted by name or by time.
+	Next  string     `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListDownloadToken is as the API has it.
 type ListDownloadToken struct {
-	Items []DownloadToken `json:"items"`         // In the order of their names, or of time.
-	Next  string          `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []DownloadToken `json:"items"`         // Sorted by name or by time.
+	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListEdgeDevice is as the API has it.
 type ListEdgeDevice struct {
-	Items []EdgeDevice `json:"items"`         // In the order of their names, or of time.
-	Next  string       `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []EdgeDevice `json:"items"`         // Sorted by name or by time.
+	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListEdgeVersion is as the API has it.
 type ListEdgeVersion struct {
-	Items []EdgeVersion `json:"items"`         // In the order of their names, or of time.
-	Next  string        `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []EdgeVersion `json:"items"`         // Sorted by name or by time.
+	Next  string        `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListEndingCertificate is as the API has it.
 type ListEndingCertificate struct {
-	Items []EndingCertificate `json:"items"`         // In the order of their names, or of time.
-	Next  string              `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []EndingCertificate `json:"items"`         // Sorted by name or by time.
+	Next  string              `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListGroup is as the API has it.
 type ListGroup struct {
-	Items []Group `json:"items"`         // In the order of their names, or of time.
-	Next  string  `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Group `json:"items"`         // Sorted by name or by time.
+	Next  string  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListHistoryPart is as the API has it.
 type ListHistoryPart struct {
-	Items []HistoryPart `json:"items"`         // In the order of their names, or of time.
-	Next  string        `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []HistoryPart `json:"items"`         // Sorted by name or by time.
+	Next  string        `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListIncident is as the API has it.
 type ListIncident struct {
-	Items []Incident `json:"items"`         // In the order of their names, or of time.
-	Next  string     `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Incident `json:"items"`         // Sorted by name or by time.
+	Next  string     `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListInvitation is as the API has it.
 type ListInvitation struct {
-	Items []Invitation `json:"items"`         // In the order of their names, or of time.
-	Next  string       `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Invitation `json:"items"`         // Sorted by name or by time.
+	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListIssuer is as the API has it.
 type ListIssuer struct {
-	Items []Issuer `json:"items"`         // In the order of their names, or of time.
-	Next  string   `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Issuer `json:"items"`         // Sorted by name or by time.
+	Next  string   `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListLetter is as the API has it.
 type ListLetter struct {
-	Items []Letter `json:"items"`         // In the order of their names, or of time.
-	Next  string   `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Letter `json:"items"`         // Sorted by name or by time.
+	Next  string   `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListLimit is as the API has it.
 type ListLimit struct {
-	Items []Limit `json:"items"`         // In the order of their names, or of time.
-	Next  string  `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Limit `json:"items"`         // Sorted by name or by time.
+	Next  string  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListLimitEvent is as the API has it.
 type ListLimitEvent struct {
-	Items []LimitEvent `json:"items"`         // In the order of their names, or of time.
-	Next  string       `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []LimitEvent `json:"items"`         // Sorted by name or by time.
+	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListLock is as the API has it.
 type ListLock struct {
-	Items []Lock `json:"items"`         // In the order of their names, or of time.
-	Next  string `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Lock `json:"items"`         // Sorted by name or by time.
+	Next  string `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListMember is as the API has it.
 type ListMember struct {
-	Items []Member `json:"items"`         // In the order of their names, or of time.
-	Next  string   `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Member `json:"items"`         // Sorted by name or by time.
+	Next  string   `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListMonitor is as the API has it.
 type ListMonitor struct {
-	Items []Monitor `json:"items"`         // In the order of their names, or of time.
-	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Monitor `json:"items"`         // Sorted by name or by time.
+	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListNamedBundle is as the API has it.
 type ListNamedBundle struct {
-	Items []NamedBundle `json:"items"`         // In the order of their names, or of time.
-	Next  string        `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []NamedBundle `json:"items"`         // Sorted by name or by time.
+	Next  string        `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListOrg is as the API has it.
 type ListOrg struct {
-	Items []Org  `json:"items"`         // In the order of their names, or of time.
-	Next  string `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Org  `json:"items"`         // Sorted by name or by time.
+	Next  string `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListOrgAlertChoice is as the API has it.
 type ListOrgAlertChoice struct {
-	Items []OrgAlertChoice `json:"items"`         // In the order of their names, or of time.
-	Next  string           `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []OrgAlertChoice `json:"items"`         // Sorted by name or by time.
+	Next  string           `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListOwnAuthority is as the API has it.
 type ListOwnAuthority struct {
-	Items []OwnAuthority `json:"items"`         // In the order of their names, or of time.
-	Next  string         `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []OwnAuthority `json:"items"`         // Sorted by name or by time.
+	Next  string         `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListProgress is as the API has it.
 type ListProgress struct {
-	Items []Progress `json:"items"`         // In the order of their names, or of time.
-	Next  string     `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Progress `json:"items"`         // Sorted by name or by time.
+	Next  string     `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListQueue is as the API has it.
 type ListQueue struct {
-	Items []Queue `json:"items"`         // In the order of their names, or of time.
-	Next  string  `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Queue `json:"items"`         // Sorted by name or by time.
+	Next  string  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListReader is as the API has it.
 type ListReader struct {
-	Items []Reader `json:"items"`         // In the order of their names, or of time.
-	Next  string   `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Reader `json:"items"`         // Sorted by name or by time.
+	Next  string   `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListReading is as the API has it.
 type ListReading struct {
-	Items []Reading `json:"items"`         // In the order of their names, or of time.
-	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Reading `json:"items"`         // Sorted by name or by time.
+	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListRefusal is as the API has it.
 type ListRefusal struct {
-	Items []Refusal `json:"items"`         // In the order of their names, or of time.
-	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Refusal `json:"items"`         // Sorted by name or by time.
+	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListRequest is as the API has it.
 type ListRequest struct {
-	Items []Request `json:"items"`         // In the order of their names, or of time.
-	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Request `json:"items"`         // Sorted by name or by time.
+	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListRetentionRule is as the API has it.
 type ListRetentionRule struct {
-	Items []RetentionRule `json:"items"`         // In the order of their names, or of time.
-	Next  string          `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []RetentionRule `json:"items"`         // Sorted by name or by time.
+	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListRole is as the API has it.
 type ListRole struct {
-	Items []Role `json:"items"`         // In the order of their names, or of time.
-	Next  string `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Role `json:"items"`         // Sorted by name or by time.
+	Next  string `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListRollout is as the API has it.
 type ListRollout struct {
-	Items []Rollout `json:"items"`         // In the order of their names, or of time.
-	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Rollout `json:"items"`         // Sorted by name or by time.
+	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListRolloutDevice is as the API has it.
 type ListRolloutDevice struct {
-	Items []RolloutDevice `json:"items"`         // In the order of their names, or of time.
-	Next  string          `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []RolloutDevice `json:"items"`         // Sorted by name or by time.
+	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListServerCertificate is as the API has it.
 type ListServerCertificate struct {
-	Items []ServerCertificate `json:"items"`         // In the order of their names, or of time.
-	Next  string              `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []ServerCertificate `json:"items"`         // Sorted by name or by time.
+	Next  string              `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListService is as the API has it.
 type ListService struct {
-	Items []Service `json:"items"`         // In the order of their names, or of time.
-	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Service `json:"items"`         // Sorted by name or by time.
+	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListSession is as the API has it.
 type ListSession struct {
-	Items []Session `json:"items"`         // In the order of their names, or of time.
-	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Session `json:"items"`         // Sorted by name or by time.
+	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListSignInApp is as the API has it.
 type ListSignInApp struct {
-	Items []SignInApp `json:"items"`         // In the order of their names, or of time.
-	Next  string      `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []SignInApp `json:"items"`         // Sorted by name or by time.
+	Next  string      `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListSignInProvider is as the API has it.
 type ListSignInProvider struct {
-	Items []SignInProvider `json:"items"`         // In the order of their names, or of time.
-	Next  string           `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []SignInProvider `json:"items"`         // Sorted by name or by time.
+	Next  string           `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListSupport is as the API has it.
 type ListSupport struct {
-	Items []Support `json:"items"`         // In the order of their names, or of time.
-	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Support `json:"items"`         // Sorted by name or by time.
+	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListTeam is as the API has it.
 type ListTeam struct {
-	Items []Team `json:"items"`         // In the order of their names, or of time.
-	Next  string `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Team `json:"items"`         // Sorted by name or by time.
+	Next  string `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListTrace is as the API has it.
 type ListTrace struct {
-	Items []Trace `json:"items"`         // In the order of their names, or of time.
-	Next  string  `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Trace `json:"items"`         // Sorted by name or by time.
+	Next  string  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListTunnel is as the API has it.
 type ListTunnel struct {
-	Items []Tunnel `json:"items"`         // In the order of their names, or of time.
-	Next  string   `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Tunnel `json:"items"`         // Sorted by name or by time.
+	Next  string   `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListUser is as the API has it.
 type ListUser struct {
-	Items []User `json:"items"`         // In the order of their names, or of time.
-	Next  string `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []User `json:"items"`         // Sorted by name or by time.
+	Next  string `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListWebhook is as the API has it.
 type ListWebhook struct {
-	Items []Webhook `json:"items"`         // In the order of their names, or of time.
-	Next  string    `json:"next,omitzero"` // For after, to get the next page; absent on the last.
+	Items []Webhook `json:"items"`         // Sorted by name or by time.
+	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // Location is as the API has it.
@@ -1484,14 +1485,14 @@ type LogEntry struct {
 
 // LogIn is as the API has it.
 type LogIn struct {
-	Code     string `json:"code,omitzero"` // Of a second factor, or a recovery code; or, where somebody without one is new with this network or program, the code that was sent by e-mail. If one is needed, the refusal has the type urn:keepmq:second-factor or urn:keepmq:mailed-code.
+	Code     string `json:"code,omitzero"` // A second-factor or recovery code, or the code e-mailed for a sign-in from a new network or program. If one is needed, the error has the type urn:keepmq:second-factor or urn:keepmq:mailed-code.
 	Email    string `json:"email"`
 	Password string `json:"password"`
 }
 
 // Managed is as the API has it.
 type Managed struct {
-	Active   time.Time `json:"active"`           // When it said something last, up to an hour late.
+	Active   time.Time `json:"active"`           // When it last reported, accurate to an hour.
 	Dormant  time.Time `json:"dormant,omitzero"` // When its managed state expires, unless it renews it. Absent: never.
 	Firmware Firmware  `json:"firmware"`
 	Supports []string  `json:"supports"` // deviceActions, firmwareActions, and ids of action bundles.
@@ -1500,23 +1501,23 @@ type Managed struct {
 // Me is as the API has it.
 type Me struct {
 	Admin          bool     `json:"admin"`                    // An administrator of the installation.
-	Email          string   `json:"email,omitzero"`           // With which the person signs in.
-	EmailConfirmed bool     `json:"email_confirmed,omitzero"` // The person has read an e-mail there, and gets notices about the account.
-	EmailPending   string   `json:"email_pending,omitzero"`   // The address that waits for the code that was sent there.
+	Email          string   `json:"email,omitzero"`           // The address that the person signs in with.
+	EmailConfirmed bool     `json:"email_confirmed,omitzero"` // The person has confirmed the address, and gets account notices there.
+	EmailPending   string   `json:"email_pending,omitzero"`   // A new address that awaits confirmation.
 	EmailProblem   string   `json:"email_problem,omitzero"`   // Why that code could not be sent, if it could not.
 	ID             string   `json:"id"`
 	Kind           string   `json:"kind"`
 	Name           string   `json:"name,omitzero"`
 	Org            string   `json:"org,omitzero"`      // The only organisation the caller may act in; absent: all of them.
-	Scope          []string `json:"scope,omitzero"`    // Of a signed access token: what it is for. It may do of this what its holder may.
-	Verified       bool     `json:"verified,omitzero"` // This session was proved with a second factor.
+	Scope          []string `json:"scope,omitzero"`    // The scope of a signed access token. It never exceeds the holder's rights.
+	Verified       bool     `json:"verified,omitzero"` // This session was verified with a second factor.
 }
 
 // MeChange is as the API has it.
 type MeChange struct {
-	Email   *string `json:"email,omitzero"` // With which the person signs in. Empty: none. Where the server sends e-mail, it holds once the code that is sent there is confirmed; the same again sends another.
+	Email   *string `json:"email,omitzero"` // The sign-in address; empty: none. If the server sends e-mail, it takes effect once confirmed. Set it again to get a new code.
 	Name    *string `json:"name,omitzero"`
-	Present *string `json:"present,omitzero"` // The present password, if there is one: it takes it to change the address.
+	Present *string `json:"present,omitzero"` // The current password, if there is one. Required to change the address.
 }
 
 // Measures is as the API has it.
@@ -1531,25 +1532,25 @@ type Measures struct {
 type Member struct {
 	Created      time.Time `json:"created"`
 	Disabled     bool      `json:"disabled"`
-	Email        string    `json:"email,omitzero"`   // The person's address, once they have read an e-mail there.
+	Email        string    `json:"email,omitzero"`   // The person's address, once it is confirmed.
 	Expires      time.Time `json:"expires,omitzero"` // When the membership ends; absent: never.
 	Groups       []string  `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Limited      bool      `json:"limited,omitzero"` // With the devices of groups only.
+	Limited      bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
 	Name         string    `json:"name"`
 	Org          string    `json:"org"`
 	Person       string    `json:"person"` // The person's id.
 	Role         string    `json:"role"`
 	SecondFactor bool      `json:"second_factor"`  // The person has a second factor, as a passkey or an authenticator.
-	Teams        []string  `json:"teams,omitzero"` // The teams of which the person is, whose roles they have, too. Not in lists.
+	Teams        []string  `json:"teams,omitzero"` // The person's teams, whose roles they also have. Omitted in lists.
 }
 
 // MemberChange is as the API has it.
 type MemberChange struct {
-	Disabled *bool      `json:"disabled,omitzero"` // Disabled: as if the person were not a member, also for the API keys behind which they stand.
+	Disabled *bool      `json:"disabled,omitzero"` // Suspends the membership, and the API keys that the person owns.
 	Expires  *time.Time `json:"expires,omitzero"`  // When the membership ends; the year 1 (0001-01-01T00:00:00Z): never.
-	Groups   []string   `json:"groups,omitzero"`   // All resource groups, instead of the present ones.
-	Limited  *bool      `json:"limited,omitzero"`  // With the devices of groups only.
-	Role     *string    `json:"role,omitzero"`     // Nobody gives more rights than they have, nor takes them from who has more.
+	Groups   []string   `json:"groups,omitzero"`   // Replaces the resource groups.
+	Limited  *bool      `json:"limited,omitzero"`  // Limit its rights to the devices in groups.
+	Role     *string    `json:"role,omitzero"`     // You cannot grant rights that you lack, or take any from someone who has more than you.
 }
 
 // Moment is as the API has it.
@@ -1565,7 +1566,7 @@ type Moment struct {
 type Monitor struct {
 	Created time.Time `json:"created"`
 	Name    string    `json:"name"`
-	Used    time.Time `json:"used,omitzero"` // When it came last, to the hour; absent: never.
+	Used    time.Time `json:"used,omitzero"` // When it was last used, to the hour; absent: never.
 }
 
 // MonitorWithToken is as the API has it.
@@ -1573,7 +1574,7 @@ type MonitorWithToken struct {
 	Created time.Time `json:"created"`
 	Name    string    `json:"name"`
 	Token   string    `json:"token"`         // For the header Authorization: Bearer of GET /metrics. Shown this once.
-	Used    time.Time `json:"used,omitzero"` // When it came last, to the hour; absent: never.
+	Used    time.Time `json:"used,omitzero"` // When it was last used, to the hour; absent: never.
 }
 
 // NamedBundle is as the API has it.
@@ -1595,18 +1596,18 @@ type Network struct {
 // NetworkCut is as the API has it.
 type NetworkCut struct {
 	Connected int64 `json:"connected"` // Devices, gateways and applications that are connected now; some seconds old.
-	Refused   int64 `json:"refused"`   // Of them: from where they would not be let in.
+	Refused   int64 `json:"refused"`   // Those of them that the rules would refuse.
 }
 
 // NewApp is as the API has it.
 type NewApp struct {
-	Expires     time.Time `json:"expires,omitzero"`     // When its token ends; absent: never.
+	Expires     time.Time `json:"expires,omitzero"`     // When its token expires; absent: never.
 	Groups      []string  `json:"groups,omitzero"`      // Resource groups.
-	Limited     bool      `json:"limited,omitzero"`     // With the devices of groups only.
+	Limited     bool      `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
 	Name        string    `json:"name,omitzero"`        // What the key is for.
-	Permissions []string  `json:"permissions,omitzero"` // No more than these of the role; absent: all of it.
-	Role        string    `json:"role,omitzero"`        // What it may do at most: a role of the organisation. Absent: that of its service account, or else PD_STANDARD_APP. Nobody gives more rights than they have.
-	Service     string    `json:"service,omitzero"`     // The service account that stands behind it, instead of the caller.
+	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Role        string    `json:"role,omitzero"`        // The role that limits what it may do. Default: its service account's role, or else PD_STANDARD_APP. You cannot grant rights that you lack.
+	Service     string    `json:"service,omitzero"`     // The service account that owns it, instead of the caller.
 }
 
 // NewBackup is as the API has it.
@@ -1626,11 +1627,11 @@ type NewBatch struct {
 
 // NewBridge is as the API has it.
 type NewBridge struct {
-	Address     string        `json:"address"`              // host:port of the other broker, where it speaks TLS.
-	Authority   string        `json:"authority,omitzero"`   // Certificates (PEM) that the other broker's is checked with; the system's if absent.
+	Address     string        `json:"address"`              // host:port of the other broker's TLS listener.
+	Authority   string        `json:"authority,omitzero"`   // CA certificates (PEM) for verifying the other broker; default: the system's.
 	Certificate string        `json:"certificate,omitzero"` // A client certificate (PEM) for the other broker.
-	Client      string        `json:"client,omitzero"`      // The client identifier there; one is made if it is absent.
-	KeepAlive   int64         `json:"keep_alive,omitzero"`  // Seconds without a message, after which it asks whether the other broker is there; 60 if absent.
+	Client      string        `json:"client,omitzero"`      // The client identifier at the other broker; generated if absent.
+	KeepAlive   int64         `json:"keep_alive,omitzero"`  // The keep-alive interval in seconds; default: 60.
 	Name        string        `json:"name"`
 	Password    string        `json:"password,omitzero"`    // The password there. It is sealed, and never shown.
 	PrivateKey  string        `json:"private_key,omitzero"` // The key (PEM) of certificate. It is sealed, and never shown.
@@ -1643,8 +1644,8 @@ type NewDevice struct {
 	Gateway   string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
 	ID        string         `json:"id"`
 	Info      DeviceInfo     `json:"info,omitzero"`
-	Metadata  map[string]any `json:"metadata,omitzero"`  // What programs keep about it; up to 8 KiB.
-	Registers bool           `json:"registers,omitzero"` // Of a gateway: it may register devices by speaking for them.
+	Metadata  map[string]any `json:"metadata,omitzero"`  // Custom metadata; up to 8 KiB.
+	Registers bool           `json:"registers,omitzero"` // Lets a gateway register devices by publishing or subscribing for them.
 	Token     string         `json:"token,omitzero"`     // The token that it has already, such as one from another platform; without it, it gets a new one.
 	Type      string         `json:"type"`
 }
@@ -1654,9 +1655,9 @@ type NewDeviceJob struct {
 	Action  string       `json:"action"`           // Lock needs a reason, group a group.
 	Devices []DeviceName `json:"devices,omitzero"` // The devices; absent: all that the filter finds.
 	Filter  DeviceFilter `json:"filter,omitzero"`  // Which devices; an empty one finds all.
-	Group   string       `json:"group,omitzero"`   // The resource group that they are put into.
+	Group   string       `json:"group,omitzero"`   // The resource group to add them to.
 	Reason  string       `json:"reason,omitzero"`  // Why they are locked out; they are told.
-	Until   time.Time    `json:"until,omitzero"`   // When they are let in again; absent: when somebody does that.
+	Until   time.Time    `json:"until,omitzero"`   // When the lock expires; absent: never.
 }
 
 // NewDeviceType is as the API has it.
@@ -1686,7 +1687,7 @@ type NewEnrolment struct {
 
 // NewFactor is as the API has it.
 type NewFactor struct {
-	Name string `json:"name,omitzero"` // To tell it from others.
+	Name string `json:"name,omitzero"` // A name that tells it apart from others.
 }
 
 // NewGroup is as the API has it.
@@ -1707,18 +1708,18 @@ type NewInvitation struct {
 	ByMail     bool     `json:"by_mail,omitzero"` // Send the code to the address, and show it to nobody else. Absent: if the server sends e-mail.
 	Email      string   `json:"email"`            // Who is meant.
 	Groups     []string `json:"groups,omitzero"`
-	Limited    bool     `json:"limited,omitzero"`     // With the devices of groups only.
-	Role       string   `json:"role,omitzero"`        // Nobody gives more rights than they have.
-	Teams      []string `json:"teams,omitzero"`       // Teams that the person will be of. Nobody gives more rights than they have.
+	Limited    bool     `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
+	Role       string   `json:"role,omitzero"`        // You cannot grant rights that you lack.
+	Teams      []string `json:"teams,omitzero"`       // Teams that the person will join. You cannot grant rights that you lack.
 	TtlSeconds int64    `json:"ttl_seconds,omitzero"` // Its lifetime.
 }
 
 // NewIssuer is as the API has it.
 type NewIssuer struct {
-	Algorithms []string `json:"algorithms,omitzero"` // With which its tokens may be signed.
-	Audience   string   `json:"audience,omitzero"`   // What its tokens must have in aud.
+	Algorithms []string `json:"algorithms,omitzero"` // The accepted signature algorithms.
+	Audience   string   `json:"audience,omitzero"`   // A value that the aud claim of its tokens must contain.
 	Claim      string   `json:"claim,omitzero"`      // The claim that names the client; sub unless given.
-	Issuer     string   `json:"issuer,omitzero"`     // What its tokens have in iss.
+	Issuer     string   `json:"issuer,omitzero"`     // The iss claim of its tokens.
 	JWKS       any      `json:"jwks,omitzero"`       // Its public keys (RFC 7517). Unknown and weak keys are skipped; nothing is fetched.
 	Name       string   `json:"name"`
 }
@@ -1727,7 +1728,7 @@ type NewIssuer struct {
 type NewLock struct {
 	Expires time.Time `json:"expires,omitzero"` // Absent: never.
 	Kind    string    `json:"kind"`             // What the target is.
-	Reason  string    `json:"reason"`           // Told to who is locked out, once they have proved who they are.
+	Reason  string    `json:"reason"`           // Shown to the locked-out client after it has authenticated.
 	Target  string    `json:"target"`           // principal: device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID. type: a device type. address: an IP address or a range (CIDR). authority: the authority key identifier of a certificate authority. client: an MQTT client identifier. key: the SHA-256 of the public key in a device's certificate.
 }
 
@@ -1735,21 +1736,21 @@ type NewLock struct {
 type NewOrg struct {
 	Home    Home   `json:"home,omitzero"` // For the profile home only.
 	ID      string `json:"id,omitzero"`   // Made by the server if absent.
-	Name    string `json:"name,omitzero"` // For people; the id if absent.
+	Name    string `json:"name,omitzero"` // The display name; default: the id.
 	Profile string `json:"profile,omitzero"`
 }
 
 // NewPassword is as the API has it.
 type NewPassword struct {
-	Password string `json:"password"`         // At least 10 characters, and none of those that are tried first.
-	Present  string `json:"present,omitzero"` // The present one, if there is one.
+	Password string `json:"password"`         // At least 10 characters, and not a common password.
+	Present  string `json:"present,omitzero"` // The current password, if there is one.
 }
 
 // NewRequest is as the API has it.
 type NewRequest struct {
 	Action         string            `json:"action"` // device/reboot, device/factoryReset, firmware/download, firmware/update, or bundle/action.
 	Devices        []DeviceName      `json:"devices"`
-	Override       bool              `json:"override,omitzero"`        // End what the devices are busy with.
+	Override       bool              `json:"override,omitzero"`        // Cancel the devices' running requests.
 	Parameters     map[string]string `json:"parameters,omitzero"`      // Of firmware/download: uri, name, version and verifier. Of a bundle's action: as it says.
 	TimeoutSeconds int64             `json:"timeout_seconds,omitzero"` // After this, devices that are not done have failed.
 }
@@ -1757,12 +1758,12 @@ type NewRequest struct {
 // NewRole is as the API has it.
 type NewRole struct {
 	Description string   `json:"description,omitzero"`
-	Permissions []string `json:"permissions"` // Their names. Nobody gives more rights than they have.
+	Permissions []string `json:"permissions"` // Permission names. You cannot grant rights that you lack.
 }
 
 // NewServerCertificate is as the API has it.
 type NewServerCertificate struct {
-	Certificate string `json:"certificate,omitzero"` // PEM: the server's own first, then who signed it. Without one, a key and a request to be signed are made.
+	Certificate string `json:"certificate,omitzero"` // PEM: the server's certificate, then its chain. Omit it to generate a key and a signing request.
 	Key         string `json:"key,omitzero"`         // PEM. It is sealed, and never shown again.
 }
 
@@ -1782,9 +1783,9 @@ type NewSupport struct {
 type NewUser struct {
 	Clients      []string `json:"clients,omitzero"` // The client identifiers that %c may stand for in rules; its name if absent. Each belongs to one user.
 	Name         string   `json:"name"`
-	PasswordHash string   `json:"password_hash,omitzero"` // A hash of the password that the user has elsewhere and keeps: bcrypt, PBKDF2 with SHA-512 (as of mosquitto_passwd) or argon2id. Replaced by one of ours at its first connect. Absent: a new password is made.
-	Role         string   `json:"role,omitzero"`          // In a home it must be there. Rules only name there the topics by which older clients know its devices, as in publish on light/#.
-	Rules        []Rule   `json:"rules,omitzero"`         // Without any, the rules of the organisation hold; if it has none either, the user may do everything in it, but on topics that begin with $.
+	PasswordHash string   `json:"password_hash,omitzero"` // An existing password hash: bcrypt, PBKDF2 with SHA-512 (mosquitto_passwd) or argon2id. KeepMQ rehashes it at the first connect. Absent: a password is generated.
+	Role         string   `json:"role,omitzero"`          // Required in a home. Rules there only list the topics that older clients use for its devices, such as publish on light/#.
+	Rules        []Rule   `json:"rules,omitzero"`         // Without any, the organisation's rules apply. If it has none either, the user may use every topic that does not begin with $.
 }
 
 // Org is as the API has it.
@@ -1800,7 +1801,7 @@ type Org struct {
 
 // OrgAlertChoice is as the API has it.
 type OrgAlertChoice struct {
-	Often    string `json:"often"` // Of each at once, or of those of a day together.
+	Often    string `json:"often"` // One e-mail per alert, or a daily digest.
 	Org      string `json:"org"`
 	Severity string `json:"severity"` // The least.
 }
@@ -1839,16 +1840,16 @@ type OrgServerCertificate struct {
 	Ends    time.Time `json:"ends,omitzero"`
 	ID      string    `json:"id"`
 	Issuer  string    `json:"issuer,omitzero"`
-	Names   []string  `json:"names,omitzero"`   // For which it is shown.
+	Names   []string  `json:"names,omitzero"`   // The host names that it is served for.
 	Request string    `json:"request,omitzero"` // The certificate signing request, PEM; none if the key was uploaded.
 	Serial  string    `json:"serial,omitzero"`  // Hexadecimal.
-	State   string    `json:"state"`            // requested: it waits for the certificate that an authority makes of the request. unused: it is for no name of the organisation, or over.
+	State   string    `json:"state"`            // requested: it awaits the signed certificate. unused: it has expired, or matches none of the organisation's host names.
 }
 
 // OrgServerCertificates is as the API has it.
 type OrgServerCertificates struct {
 	Items []OrgServerCertificate `json:"items"`
-	Names []string               `json:"names"` // Under which clients may ask for the organisation.
+	Names []string               `json:"names"` // The host names at which clients reach the organisation.
 }
 
 // Origin is as the API has it.
@@ -1866,14 +1867,14 @@ type Origin struct {
 // OwnAuthority is as the API has it.
 type OwnAuthority struct {
 	Begins  time.Time `json:"begins"`
-	Devices int64     `json:"devices"` // Of a root: how many devices would be cut off without it.
+	Devices int64     `json:"devices"` // For a root: how many devices depend on it.
 	Due     bool      `json:"due"`     // The next one is due, and the owner of the root must sign it.
 	Ends    time.Time `json:"ends"`
 	HasKey  bool      `json:"has_key"` // The server can use its key.
 	Role    string    `json:"role"`
 	Serial  string    `json:"serial"`
 	Shown   bool      `json:"shown"` // The chain of the server's own certificate goes through it.
-	Signs   bool      `json:"signs"` // It signs what is signed now.
+	Signs   bool      `json:"signs"` // It signs new certificates.
 }
 
 // Password is as the API has it.
@@ -1889,7 +1890,7 @@ type Period struct {
 
 // PersonChange is as the API has it.
 type PersonChange struct {
-	Disabled bool `json:"disabled"` // Disabled: signed out everywhere, and refused, with all API keys behind which the person stands.
+	Disabled bool `json:"disabled"` // Signs the person out everywhere, and blocks them and the API keys they own.
 }
 
 // Place is as the API has it.
@@ -1923,8 +1924,8 @@ type Plan struct {
 
 // Policies is as the API has it.
 type Policies struct {
-	Default *string           `json:"default,omitzero"` // For devices of all types that have none of their own: either, token, certificate or both. In a change, absent: as it is.
-	Types   map[string]string `json:"types,omitzero"`   // By device type. In a change, empty: that of the organisation from now on.
+	Default *string           `json:"default,omitzero"` // The default for all device types: either, token, certificate or both. Omit it to keep the current value.
+	Types   map[string]string `json:"types,omitzero"`   // By device type. An empty value resets a type to the organisation's default.
 }
 
 // Progress is as the API has it.
@@ -1970,8 +1971,8 @@ type Reach struct {
 
 // Reader is as the API has it.
 type Reader struct {
-	Client string `json:"client,omitzero"` // A client identifier with which it may.
-	Source string `json:"source"`          // Where the rule comes from that allows it.
+	Client string `json:"client,omitzero"` // A client identifier that has this access.
+	Source string `json:"source"`          // The source of the rule that allows it.
 	Who    string `json:"who"`             // As kind:id.
 }
 
@@ -2006,8 +2007,8 @@ type Recording struct {
 
 // Recovery is as the API has it.
 type Recovery struct {
-	Days  int64 `json:"days"`  // For how many days after its end; 0: none does.
-	Times int64 `json:"times"` // How often one device may, until it is given an enrolment token.
+	Days  int64 `json:"days"`  // How many days after expiry a certificate can be renewed; 0: not at all.
+	Times int64 `json:"times"` // How many times a device may do so before it needs an enrolment token.
 }
 
 // RecoveryCodes is as the API has it.
@@ -2025,21 +2026,21 @@ type Refusal struct {
 	Last   time.Time `json:"last"`
 	Reason string    `json:"reason"` // Of the latest.
 	Topic  string    `json:"topic,omitzero"`
-	Who    string    `json:"who"` // As kind:org:id; to connect: who it said it was.
+	Who    string    `json:"who"` // As kind:org:id. For connect, the identity that the client claimed.
 }
 
 // RefusedConnects is as the API has it.
 type RefusedConnects struct {
 	Network int64  `json:"network"` // By the network rules.
 	Policy  int64  `json:"policy"`  // By the connection policy.
-	Type    string `json:"type"`    // Empty: of applications, users and people.
+	Type    string `json:"type"`    // Empty for applications, users and people.
 }
 
 // Renewals is as the API has it.
 type Renewals struct {
-	Ended   int64 `json:"ended"`   // Devices whose last one has ended.
-	Good    int64 `json:"good"`    // Devices that have a good certificate. They are counted once a minute.
-	Late    int64 `json:"late"`    // Of them: those that should have renewed it by now.
+	Ended   int64 `json:"ended"`   // Devices whose latest certificate has expired.
+	Good    int64 `json:"good"`    // Devices with a valid certificate, counted once a minute.
+	Late    int64 `json:"late"`    // Those of them that are overdue for renewal.
 	Refused int64 `json:"refused"` // Those that were refused or failed.
 	Renewed int64 `json:"renewed"` // Renewals since the start of the server.
 }
@@ -2067,9 +2068,9 @@ type Request struct {
 
 // Reset is as the API has it.
 type Reset struct {
-	Code     string `json:"code,omitzero"` // Of a second factor, or a recovery code. If one is needed, the refusal has the type urn:keepmq:second-factor.
-	Link     string `json:"link"`          // The code at the end of the link that was sent. Good once.
-	Password string `json:"password"`      // At least 10 characters, and none of those that are tried first.
+	Code     string `json:"code,omitzero"` // A second-factor or recovery code. If one is needed, the error has the type urn:keepmq:second-factor.
+	Link     string `json:"link"`          // The one-time code at the end of the e-mailed link.
+	Password string `json:"password"`      // At least 10 characters, and not a common password.
 }
 
 // RetentionRule is as the API has it.
@@ -2099,7 +2100,7 @@ type RevokeCertificatesRequest struct {
 
 // RevokeOwnAuthorityRequest is as the API has it.
 type RevokeOwnAuthorityRequest struct {
-	All     bool   `json:"all,omitzero"`     // Everything that was signed here but roots. Required if no serial is given.
+	All     bool   `json:"all,omitzero"`     // All authorities except roots. Required if no serial is given.
 	Preview bool   `json:"preview,omitzero"` // Only count it.
 	Reason  string `json:"reason"`
 	Serial  string `json:"serial,omitzero"` // Of an issuing authority, or of one of an organisation.
@@ -2159,7 +2160,7 @@ type RolloutDevice struct {
 
 // RootExport is as the API has it.
 type RootExport struct {
-	Recipient string `json:"recipient"` // A public key of age: age1…
+	Recipient string `json:"recipient"` // An age public key: age1…
 }
 
 // RootProof is as the API has it.
@@ -2169,9 +2170,9 @@ type RootProof struct {
 
 // Rotation is as the API has it.
 type Rotation struct {
-	Expires        time.Time `json:"expires,omitzero"`         // When the new one ends. Absent: it lives for as long as the old one was to.
-	Forever        bool      `json:"forever,omitzero"`         // The new one has no end, whatever the old one had.
-	OverlapSeconds int64     `json:"overlap_seconds,omitzero"` // For how long the old one stays good; 0 or absent: it ends at once, and connections made with it.
+	Expires        time.Time `json:"expires,omitzero"`         // When the new one expires. Absent: it gets the old one's lifetime.
+	Forever        bool      `json:"forever,omitzero"`         // The new one never expires.
+	OverlapSeconds int64     `json:"overlap_seconds,omitzero"` // How long the old one stays valid. 0 or absent: it expires at once, and its connections close.
 }
 
 // Rule is as the API has it.
@@ -2183,7 +2184,7 @@ type Rule struct {
 
 // Rules is as the API has it.
 type Rules struct {
-	Rules []Rule `json:"rules"` // The rules for every user. They stand before a user's own, which decide where both match.
+	Rules []Rule `json:"rules"` // The rules for every user. A user's own rules override them.
 }
 
 // SealedRoot is as the API has it.
@@ -2195,12 +2196,12 @@ type SealedRoot struct {
 type Sent struct {
 	Alert    string    `json:"alert,omitzero"` // Absent: a test.
 	Attempts int64     `json:"attempts"`
-	Body     string    `json:"body"` // JSON, to the letter as it is signed and sent.
+	Body     string    `json:"body"` // The exact JSON that is signed and sent.
 	Created  time.Time `json:"created"`
 	Ended    time.Time `json:"ended,omitzero"`
 	Error    string    `json:"error,omitzero"` // Of the latest attempt.
 	ID       string    `json:"id"`             // The webhook-id of every attempt.
-	Log      []Attempt `json:"log"`            // What became of each attempt, the latest first.
+	Log      []Attempt `json:"log"`            // The result of each attempt, latest first.
 	Next     time.Time `json:"next,omitzero"`  // When it is tried next, while it is waiting.
 	State    string    `json:"state"`
 }
@@ -2208,13 +2209,13 @@ type Sent struct {
 // ServerCertificate is as the API has it.
 type ServerCertificate struct {
 	Ends    time.Time `json:"ends,omitzero"`
-	From    string    `json:"from"` // own: of KeepMQ's own authority.
+	From    string    `json:"from"` // own: issued by KeepMQ's own authority.
 	Issuer  string    `json:"issuer,omitzero"`
-	Names   []string  `json:"names,omitzero"` // For which it is shown; none: all for which there is no other.
+	Names   []string  `json:"names,omitzero"` // The host names that it is served for; none: it is the default.
 	Org     string    `json:"org,omitzero"`
 	Problem string    `json:"problem,omitzero"` // Why a newer one is not in use.
 	Serial  string    `json:"serial,omitzero"`  // Hexadecimal; none: there is none yet.
-	Stapled bool      `json:"stapled"`          // An OCSP response is given with it.
+	Stapled bool      `json:"stapled"`          // It is served with a stapled OCSP response.
 }
 
 // Service is as the API has it.
@@ -2224,22 +2225,22 @@ type Service struct {
 	Disabled    bool      `json:"disabled"`
 	Groups      []string  `json:"groups,omitzero"` // Resource groups. Not in lists.
 	ID          string    `json:"id"`
-	Limited     bool      `json:"limited,omitzero"` // With the devices of groups only.
-	Role        string    `json:"role"`             // What its API keys may do at most. Nobody gives more rights than they have.
+	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Role        string    `json:"role"`             // The most that its API keys may do. You cannot grant rights that you lack.
 }
 
 // ServiceGives is as the API has it.
 type ServiceGives struct {
 	Description string   `json:"description,omitzero"`
 	Groups      []string `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Limited     bool     `json:"limited,omitzero"` // With the devices of groups only.
-	Role        string   `json:"role"`             // What its API keys may do at most. Nobody gives more rights than they have.
+	Limited     bool     `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Role        string   `json:"role"`             // The most that its API keys may do. You cannot grant rights that you lack.
 }
 
 // Session is as the API has it.
 type Session struct {
 	Address   string    `json:"address"`      // Where it was signed in from.
-	App       string    `json:"app,omitzero"` // The application that works in the person's name.
+	App       string    `json:"app,omitzero"` // The application that acts on the person's behalf.
 	Created   time.Time `json:"created"`
 	Current   bool      `json:"current"` // The one that this request is made with.
 	Expires   time.Time `json:"expires"`
@@ -2249,7 +2250,7 @@ type Session struct {
 	Used      time.Time `json:"used"`               // When it was last used, within a minute.
 	UsedFrom  string    `json:"used_from,omitzero"` // And from where.
 	UserAgent string    `json:"user_agent,omitzero"`
-	Verified  bool      `json:"verified"` // Proved with a second factor.
+	Verified  bool      `json:"verified"` // Verified with a second factor.
 }
 
 // SignIn is as the API has it.
@@ -2259,7 +2260,7 @@ type SignIn struct {
 
 // SignInApp is as the API has it.
 type SignInApp struct {
-	ClientID    string    `json:"client_id"` // As which OAuth knows it. It has no secret: PKCE proves who began.
+	ClientID    string    `json:"client_id"` // The OAuth client ID. The client uses PKCE and has no secret.
 	Created     time.Time `json:"created"`
 	Disabled    bool      `json:"disabled"`
 	ID          string    `json:"id"`
@@ -2271,14 +2272,14 @@ type SignInApp struct {
 // SignInAppSettings is as the API has it.
 type SignInAppSettings struct {
 	Disabled    bool     `json:"disabled,omitzero"`
-	Name        string   `json:"name,omitzero"` // For the people who approve it; its id unless given.
-	Permissions []string `json:"permissions"`   // What it may be approved for at most.
-	Redirects   []string `json:"redirects"`     // Where a browser may be sent back to, to the letter: https, or http://127.0.0.1 and http://[::1] with any port.
+	Name        string   `json:"name,omitzero"` // Shown to the people who approve it; default: its id.
+	Permissions []string `json:"permissions"`   // The permissions that it may request.
+	Redirects   []string `json:"redirects"`     // The exact redirect URIs: https, or http://127.0.0.1 and http://[::1] with any port.
 }
 
 // SignInCode is as the API has it.
 type SignInCode struct {
-	Code    string    `json:"code"` // Good once. Shown this once.
+	Code    string    `json:"code"` // Works once, and is shown only once.
 	Expires time.Time `json:"expires"`
 }
 
@@ -2300,15 +2301,15 @@ type SignInProvider struct {
 
 // SignInSettings is as the API has it.
 type SignInSettings struct {
-	ClientID     string      `json:"client_id"`     // As which we are registered there, with the redirect URI https://HOST/sign-in/callback.
-	Days         int64       `json:"days,omitzero"` // For how long after a sign-in a membership, and with it the API keys of its person, holds.
+	ClientID     string      `json:"client_id"`     // KeepMQ's client ID at the provider. Register the redirect URI https://HOST/sign-in/callback.
+	Days         int64       `json:"days,omitzero"` // How long a membership, and the member's API keys, stay valid after a sign-in.
 	Disabled     bool        `json:"disabled,omitzero"`
 	GroupsClaim  string      `json:"groups_claim,omitzero"`  // The claim, of the ID token or else of the user info, that lists somebody's groups; groups unless given.
-	Issuer       string      `json:"issuer"`                 // Its URL, https, as its tokens have it in iss.
+	Issuer       string      `json:"issuer"`                 // Its https URL, as in the iss claim of its tokens.
 	Roles        []GroupRole `json:"roles"`                  // Maps groups to roles. The first match wins; people with no match are refused.
-	Scopes       []string    `json:"scopes,omitzero"`        // Asked for beside openid, as profile or groups.
-	SecondFactor []string    `json:"second_factor,omitzero"` // What of the provider's amr or acr counts as a second factor here, as mfa or hwk. Without any, people prove one here where the organisation asks for it.
-	Secret       string      `json:"secret,omitzero"`        // Of that client; it is sealed and never shown. Absent: as it is.
+	Scopes       []string    `json:"scopes,omitzero"`        // Scopes to request besides openid, such as profile or groups.
+	SecondFactor []string    `json:"second_factor,omitzero"` // The amr or acr values that count as a second factor, such as mfa or hwk. Without any, KeepMQ asks for its own second factor where required.
+	Secret       string      `json:"secret,omitzero"`        // The client secret, which is encrypted and never shown. Omit it to keep the current one.
 }
 
 // SignedIn is as the API has it.
@@ -2337,12 +2338,12 @@ type Succession struct {
 // Support is as the API has it.
 type Support struct {
 	Asked    time.Time `json:"asked"`
-	Ended    time.Time `json:"ended,omitzero"` // If it was ended before its time.
+	Ended    time.Time `json:"ended,omitzero"` // When it was ended early.
 	Expires  time.Time `json:"expires"`
 	Granted  time.Time `json:"granted,omitzero"`
 	Grantor  string    `json:"grantor,omitzero"` // Who granted it, as kind:org:id.
 	ID       string    `json:"id"`
-	Messages bool      `json:"messages"` // What devices say may be seen, too.
+	Messages bool      `json:"messages"` // Includes access to device messages.
 	Name     string    `json:"name"`
 	Person   string    `json:"person"` // The operator who gets access.
 	Reason   string    `json:"reason"`
@@ -2355,8 +2356,8 @@ type Team struct {
 	Description string    `json:"description,omitzero"`
 	Groups      []string  `json:"groups,omitzero"` // Resource groups. Not in lists.
 	ID          string    `json:"id"`
-	Limited     bool      `json:"limited,omitzero"` // With the devices of groups only.
-	Role        string    `json:"role"`             // Nobody gives more rights than they have.
+	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Role        string    `json:"role"`             // You cannot grant rights that you lack.
 }
 
 // TeamChange is as the API has it.
@@ -2369,8 +2370,8 @@ type TeamChange struct {
 type TeamGives struct {
 	Description string   `json:"description,omitzero"`
 	Groups      []string `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Limited     bool     `json:"limited,omitzero"` // With the devices of groups only.
-	Role        string   `json:"role"`             // Nobody gives more rights than they have.
+	Limited     bool     `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Role        string   `json:"role"`             // You cannot grant rights that you lack.
 }
 
 // Token is as the API has it.
@@ -2380,7 +2381,7 @@ type Token struct {
 
 // TokenEnd is as the API has it.
 type TokenEnd struct {
-	Expires *time.Time `json:"expires"` // When it ends, and connections made with it; null: never.
+	Expires *time.Time `json:"expires"` // When it expires and its connections close; null: never.
 }
 
 // TokenTerms is as the API has it.
@@ -2428,7 +2429,7 @@ type TraceEvent struct {
 	Connection int64        `json:"connection"`         // A number that tells connections apart.
 	Facts      []TraceFact  `json:"facts,omitzero"`     // What else the packet says.
 	Kind       string       `json:"kind"`               // A packet from the client or to it, or a decision.
-	Number     int64        `json:"number"`             // From 1; events that are missing in between were too many to be kept.
+	Number     int64        `json:"number"`             // Counts from 1; a gap means that events were dropped.
 	OrgTopic   string       `json:"org_topic,omitzero"` // As the organisation names it, if that is something else.
 	Payload    TracePayload `json:"payload,omitzero"`
 	Reason     string       `json:"reason,omitzero"`
@@ -2520,17 +2521,17 @@ type User struct {
 	Disabled bool      `json:"disabled"`
 	Imported bool      `json:"imported,omitzero"` // It has not connected yet since its password was imported.
 	Name     string    `json:"name"`
-	Role     string    `json:"role,omitzero"` // In a home: an actor watches and gives orders, a provider has devices, a bridge does both.
-	Rules    []Rule    `json:"rules"`         // The last rule that matches a topic decides, and before them those of the organisation; where none matches, the answer is no.
+	Role     string    `json:"role,omitzero"` // In a home: an actor watches and sends commands, a provider has devices, a bridge does both.
+	Rules    []Rule    `json:"rules"`         // They follow the organisation's rules. The last match decides, and no match means denied.
 	Username string    `json:"username"`      // The MQTT user name with which it connects: organisation/name.
 }
 
 // UserChange is as the API has it.
 type UserChange struct {
-	Clients  []string `json:"clients,omitzero"`  // All client identifiers that %c may stand for, instead of the present ones.
+	Clients  []string `json:"clients,omitzero"`  // Replaces the client identifiers that %c may stand for.
 	Disabled *bool    `json:"disabled,omitzero"` // Disabled: connections are closed at once and new ones refused.
-	Role     *string  `json:"role,omitzero"`     // Of a user of a home.
-	Rules    []Rule   `json:"rules,omitzero"`    // All rules of its own, instead of the present ones. None: those of the organisation hold alone.
+	Role     *string  `json:"role,omitzero"`     // The user's role in a home.
+	Rules    []Rule   `json:"rules,omitzero"`    // Replaces the user's own rules. If empty, only the organisation's apply.
 }
 
 // UserWithPassword is as the API has it.
@@ -2541,8 +2542,8 @@ type UserWithPassword struct {
 	Imported bool      `json:"imported,omitzero"` // It has not connected yet since its password was imported.
 	Name     string    `json:"name"`
 	Password string    `json:"password,omitzero"` // Shown this once; the server keeps a hash only. Absent where the password was imported.
-	Role     string    `json:"role,omitzero"`     // In a home: an actor watches and gives orders, a provider has devices, a bridge does both.
-	Rules    []Rule    `json:"rules"`             // The last rule that matches a topic decides, and before them those of the organisation; where none matches, the answer is no.
+	Role     string    `json:"role,omitzero"`     // In a home: an actor watches and sends commands, a provider has devices, a bridge does both.
+	Rules    []Rule    `json:"rules"`             // They follow the organisation's rules. The last match decides, and no match means denied.
 	Username string    `json:"username"`          // The MQTT user name with which it connects: organisation/name.
 }
 
@@ -2553,8 +2554,8 @@ type Webhook struct {
 	Events   string    `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
 	ID       string    `json:"id"`
 	Name     string    `json:"name"`
-	Secret   string    `json:"secret,omitzero"` // With what messages are signed (Standard Webhooks). Only in the answer to its creation or replacement.
-	Severity string    `json:"severity"`        // Alerts that matter less are not sent.
+	Secret   string    `json:"secret,omitzero"` // The signing secret (Standard Webhooks). Returned only when it is created or replaced.
+	Severity string    `json:"severity"`        // Less severe alerts are not sent.
 	URL      string    `json:"url"`
 }
 

@@ -172,7 +172,7 @@ func TestPruneEnds(t *testing.T) {
 
 // A stop between saying that texts are removed and removing them, and a reader
 // that is at work, change nothing that can be verified.
-func TestPruneInterrupted(t *testing.T) {
+func TestPruneInterruptedInBulk(t *testing.T) {
 	l := newLog(t, 0)
 	addVaried(t, l, 2*prunePage+200)
 	at := start.Add(10_000*time.Second + MinDays*24*time.Hour)

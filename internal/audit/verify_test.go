@@ -80,10 +80,10 @@ const (
 	closeGap    = `UPDATE audit_event SET seq = seq - 1, record = replace(record, '"seq":' || seq || ',', '"seq":' || (seq - 1) || ',') WHERE seq > 5`
 )
 
-// TestTampering changes what is stored. Each change must be found; those whose
+// TestTamperingInBulk changes what is stored. Each change must be found; those whose
 // author computes all hashes anew as well are found by a checkpoint that was
 // saved before.
-func TestTampering(t *testing.T) {
+func TestTamperingInBulk(t *testing.T) {
 	tests := []struct {
 		name    string
 		do      []string

@@ -114,7 +114,7 @@ func TestDevicePage(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	checkPage(t, "/device", f.do(t, "GET", "/device").is(t, 200).says(t, "The code that it shows").body)
-	f.do(t, "GET", "/device?code=BCDF-GHJK").is(t, 404).says(t, "Nothing waits under this code")
+	f.do(t, "GET", "/device?code=BCDF-GHJK").is(t, 404).says(t, "This code is wrong")
 	device, x, err := f.registry.AskSignIn("192.0.2.7", "<script>alert(1)</script>")
 	must(t, err)
 	page := f.do(t, "GET", "/device?code="+strings.ToLower(x.Code)).is(t, 200).says(t, x.Code).says(t, "192.0.2.7").says(t, "&lt;script&gt;")

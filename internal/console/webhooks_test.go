@@ -69,7 +69,7 @@ func TestWebhooks(t *testing.T) {
 
 	post(at, "do", "save", "name", "pager", "url", "http://x/", "severity", "low").is(t, 422).says(t, "https://").says(t, `value="http://x/"`)
 	post(at, "do", "save", "name", "pager", "url", "https://example.com/", "severity", "low").is(t, http.StatusSeeOther)
-	post(at, "do", "secret").is(t, 200).says(t, "<code>whsec_").says(t, "signs too, for a day")
+	post(at, "do", "secret").is(t, 200).says(t, "<code>whsec_").says(t, "also signs, for a day")
 	post(at, "do", "disable").is(t, http.StatusSeeOther)
 	post(delivery).is(t, 422).says(t, "enable it first")
 	f.do(t, "GET", at+"?org="+org).is(t, 200).says(t, ">Enable<")

@@ -207,7 +207,7 @@ func TestRenewCertificate(t *testing.T) {
 	wantCode(t, err, errs.Denied)
 }
 
-func TestCertificatesAreBounded(t *testing.T) {
+func TestCertificatesAreBoundedInBulk(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	org, _ := w.simple(t)

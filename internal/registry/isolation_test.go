@@ -32,7 +32,7 @@ type twin struct {
 
 // Two organisations do random things with the same names. Whatever the one
 // does, the other neither sees it nor is touched by it.
-func TestOrganisationsNeverMeet(t *testing.T) {
+func TestOrganisationsNeverMeetInBulk(t *testing.T) {
 	w := newWorld(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		ctx := context.Background()

@@ -142,7 +142,7 @@ func TestEveryRefusalIsRecorded(t *testing.T) {
 }
 
 // However often a stranger is refused, the record grows ever less, and counts all.
-func TestRefusalsDoNotFillTheRecord(t *testing.T) {
+func TestRefusalsDoNotFillTheRecordInBulk(t *testing.T) {
 	w := newWorld(t)
 	org := w.newOrg(t, ProfileIoT2)
 	minutes := 3 * 24 * 60

@@ -40,9 +40,10 @@ const (
 
 // A Server is a running PostgreSQL.
 type Server struct {
-	Dir  string // of its socket, which lets in everybody who can enter the folder
-	port int    // in the name of the socket
-	last atomic.Int64
+	Dir    string // of its socket, which lets in everybody who can enter the folder
+	port   int    // in the name of the socket
+	last   atomic.Int64
+	copied bool // from the image, with roles and schema
 
 	mu    sync.Mutex // guards admin
 	admin *pgx.Conn  // makes and drops databases; each connection costs as much as that
@@ -50,8 +51,8 @@ type Server struct {
 
 var shared = sync.OnceValues(func() (*Server, error) {
 	s, err := start(nil)
-	if err != nil {
-		return nil, err
+	if err != nil || s.copied {
+		return s, err
 	}
 	// Every test gets a copy of a database that has the schema already.
 	if err := s.create("template", ""); err != nil {
@@ -61,6 +62,7 @@ var shared = sync.OnceValues(func() (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer s.saveImage()
 	return s, db.Close()
 })
 
@@ -311,8 +313,11 @@ func start(prepare func(dir string, who *syscall.Credential) error, settings ...
 	attr := &syscall.SysProcAttr{Credential: who, Setsid: true}
 	make := exec.Command(initdb, "-D", dir+"/data", "-U", Super, "--no-sync", "-E", "UTF8", "--locale=C", "--auth-local=trust", "--auth-host=scram-sha-256")
 	make.SysProcAttr, make.Dir = attr, dir
-	if out, err := make.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("%w: %s", err, out)
+	copied := prepare == nil && unpackImage(dir)
+	if !copied {
+		if out, err := make.CombinedOutput(); err != nil {
+			return nil, fmt.Errorf("%w: %s", err, out)
+		}
 	}
 	if prepare != nil {
 		if err := prepare(dir, who); err != nil {
@@ -340,7 +345,7 @@ func start(prepare func(dir string, who *syscall.Credential) error, settings ...
 	if err := run.Start(); err != nil {
 		return nil, err
 	}
-	s := &Server{Dir: dir, port: 5432}
+	s := &Server{Dir: dir, port: 5432, copied: copied}
 	for _, line := range settings {
 		_, _ = fmt.Sscanf(line, "port = %d", &s.port) // or it is another line
 	}
@@ -364,12 +369,13 @@ var holdOpen []*os.File
 
 // settle waits until the server answers, and makes its roles.
 func (s *Server) settle() error {
+	var roles []string
+	if !s.copied {
+		roles = []string{`CREATE ROLE ` + Owner + ` LOGIN PASSWORD 'owner secret'`, `CREATE ROLE ` + Role + ` LOGIN PASSWORD '` + Password + `'`}
+	}
 	var err error
 	for range 200 {
-		err = s.exec("postgres",
-			`CREATE ROLE `+Owner+` LOGIN PASSWORD 'owner secret'`,
-			`CREATE ROLE `+Role+` LOGIN PASSWORD '`+Password+`'`)
-		if err == nil {
+		if err = s.exec("postgres", roles...); err == nil {
 			return nil
 		}
 		time.Sleep(50 * time.Millisecond)
