@@ -105,7 +105,7 @@ func TestApprove(t *testing.T) {
 		"allowed":          `"devices: 200"`,
 		"code":             `"` + waiting.UserCode + `"`,
 		"done":             `"The command line is signed in. You can close this page."`,
-		"a second time":    `"Nothing waits under this code: it is wrong, too old, or was used. Begin again where it is shown."`,
+		"a second time":    `"This code is wrong, too old or already used; start the sign-in again."`,
 		"report":           `"In total00"`,
 	})
 	token, err := cli.DeviceAccessToken(ctx, waiting)
