@@ -74,20 +74,20 @@ test: ## install what the tests need, lint, then run all tests
 	@$(MAKE) --no-print-directory -j 2 build setup-test # compile while downloading
 	@scripts/check-format
 	@rm -f "$$KEEPMQ_TEST_POSTGRES" # the schema may have changed
-	@$(MAKE) --no-print-directory -j 3 test-all test-source
+	@$(MAKE) --no-print-directory -j 3 test-main test-rest test-source
 
-# The tests of the whole program spend much of their time waiting, so others run beside them.
-# The linters get what is left.
-.PHONY: test-all test-program test-source test-packages test-unraced
-test-all:
-	@$(MAKE) --no-print-directory test-program test-unraced
+# The main tests spend much of their time waiting, so the rest run beside them.
+# The linters get the time that is left.
+.PHONY: test-main test-program test-source test-packages test-rest
+test-main:
+	@$(MAKE) --no-print-directory test-program
 	@$(MAKE) --no-print-directory test-packages
 
 test-program:
 	@echo "The whole program, and the tests that run without the race detector:"
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(PLAIN)
 
-build setup-test test-source test-packages test-unraced: export GOGC = 300
+build setup-test test-source test-packages test-rest: export GOGC = 300
 test-source:
 	nice -n 19 scripts/golangci-lint run ./...
 	cd bench/consensus && nice -n 19 ../../scripts/golangci-lint run
@@ -96,13 +96,13 @@ test-source:
 
 test-packages:
 	@echo "The packages, with the race detector, on PostgreSQL:"
-	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) -p 4 $(TAGS) -skip $(UNRACED) $(RACED)
-	@CGO_ENABLED=1 $(GO) test -race $(UNWATCHED) $(TEST) $(TAGS),pkcs11 -run Token $(WITH_TOKEN)
+	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) $(TAGS) -skip $(UNRACED) $(RACED)
 
-# The packages that keep state, on SQLite, and the tests that the race detector skips.
-test-unraced:
+# The packages that keep state, on SQLite; what the race detector skips; and PKCS#11.
+test-rest:
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
 	@KEEPMQ_TEST_STORE=PostgreSQL $(GO) test $(TEST) -p 1 -run $(UNRACED) $(filter-out $(SEQUENTIAL),$(UNRACED_IN))
+	@CGO_ENABLED=1 $(GO) test -race $(UNWATCHED) $(TEST) $(TAGS),pkcs11 -run Token $(WITH_TOKEN)
 
 .PHONY: packages
 packages: ## build deb, rpm, OCI image, Helm chart, SBOMs and checksums into dist/

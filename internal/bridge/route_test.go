@@ -98,7 +98,7 @@ func TestExplain(t *testing.T) {
 		want string
 	}{
 		{at(there, fmt.Errorf("connect to x: %w", &net.DNSError{Name: "x", Server: "10.0.0.53:53", Err: "no such host"})), "there: its host name does not resolve"},
-		{at(there, x509.UnknownAuthorityError{}), "there: its certificate is of an authority"},
+		{at(there, x509.UnknownAuthorityError{}), "there: its certificate is from an authority"},
 		{at(here, &client.Refusal{Packet: mqtt.SUBACK, Code: mqtt.NotAuthorized, Reason: "no\x1b[2J"}), "Not authorized (0x87) in SUBACK: no?[2J"},
 		{at(there, errors.New("read tcp 10.1.1.1:5->10.2.2.2:6: reset")), "there: the connection ended"},
 	} {

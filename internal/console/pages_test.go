@@ -194,7 +194,7 @@ func TestLogInWithAPassword(t *testing.T) {
 	post("/account/address", url.Values{"email": {"ann@example.com"}}).is(t, http.StatusOK).says(t, "Saved").says(t, "sends no e-mail")
 	post("/account/password", url.Values{"password": {"short"}}).is(t, http.StatusUnprocessableEntity).says(t, "at least 10 characters")
 	post("/account/password", url.Values{"password": {"purple tractor sings oddly"}}).is(t, http.StatusOK).says(t, "The password is set")
-	post("/account/address", url.Values{"email": {"other@example.com"}}).is(t, http.StatusUnprocessableEntity).says(t, "current password is required")
+	post("/account/address", url.Values{"email": {"other@example.com"}}).is(t, http.StatusUnprocessableEntity).says(t, "present password is needed")
 	f.do(t, "GET", "/forgotten").is(t, http.StatusOK).says(t, "keepmq serve --rescue")
 	post("/forgotten", url.Values{"email": {"ann@example.com"}}).is(t, http.StatusUnprocessableEntity).says(t, "sends no e-mail")
 	f.do(t, "GET", "/reset/x").is(t, http.StatusUnprocessableEntity).says(t, "is wrong, was used or is too old")

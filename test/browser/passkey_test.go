@@ -43,7 +43,7 @@ func TestPasskey(t *testing.T) {
 		"signed in":                 "1",
 		"asked for a second factor": "0",
 		"used":                      "1",
-		"a copy":                    `"This passkey may be there twice and is not accepted; sign in another way, and remove it."`,
+		"a copy":                    `"This passkey may have been cloned and is not accepted; sign in another way, and remove it."`,
 		"removed":                   `"It is removed."`,
 		"with a removed one":        `"The passkey's answer is not valid; begin again."`,
 		"where":                     `"/sign-in"`,

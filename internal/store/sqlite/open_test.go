@@ -205,7 +205,7 @@ func TestDamaged(t *testing.T) {
 
 // TestFullDisk lets the database not grow, which SQLite reports as a full disk.
 func TestFullDisk(t *testing.T) {
-	db := newDB(t, filepath.Join(t.TempDir(), "keepmq.db"))
+	db := newDB(t, olderFile(t))
 	if err := put(t.Context(), db, "before", []byte{1}); err != nil {
 		t.Fatal(err)
 	}
@@ -283,7 +283,7 @@ func TestOpenAtOnce(t *testing.T) {
 }
 
 func TestUpdateInUpdate(t *testing.T) {
-	db := newDB(t, filepath.Join(t.TempDir(), "keepmq.db"))
+	db := newDB(t, olderFile(t))
 	db.waitAt = 10 * time.Millisecond
 	err := db.Update(t.Context(), func(*store.Tx) error { return put(t.Context(), db, "inner", []byte{1}) })
 	refused(t, err, "busy")
@@ -295,7 +295,7 @@ func TestUpdateInUpdate(t *testing.T) {
 // TestAbandoned leaves the connection inside a transaction, as a rollback does
 // that fails, and goes on.
 func TestAbandoned(t *testing.T) {
-	db := newDB(t, filepath.Join(t.TempDir(), "keepmq.db"))
+	db := newDB(t, olderFile(t))
 	conn, err := db.write.Conn(t.Context())
 	if err != nil {
 		t.Fatal(err)
