@@ -72,6 +72,9 @@ type Change struct {
 	Type   string
 }
 
+// ErrOrgDisabled says that every client of an organisation would be refused.
+var ErrOrgDisabled = errors.New("the organisation is disabled")
+
 // A Verifier answers who a client is and what it may do. Its refusals carry
 // errs.Unauthenticated or errs.Denied; any other error is a check that could not
 // be made, which is a refusal too.
@@ -89,7 +92,7 @@ type Verifier interface {
 	// refusal carries errs.NotFound if, and only if, the principal does not exist
 	// any more: then what is kept for it must go. With a Ref that has nothing but
 	// a principal, Renew is asked that alone and always refuses; a principal of
-	// AnyKind stands for its organisation.
+	// AnyKind stands for its organisation, and that refusal may carry ErrOrgDisabled.
 	Renew(ctx context.Context, r Ref) (*Grant, error)
 
 	// Limits returns what is set for an organisation or, unless typ is empty, for

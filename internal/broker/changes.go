@@ -60,7 +60,9 @@ func (b *Broker) changed(ch auth.Change) {
 	}
 	p, conns := ch.Principal, b.covered(ch.Principal)
 	apply := func() {
-		b.renew(conns)
+		if p.Kind != auth.AnyKind || len(conns) <= renewBatch || !b.endIfOrgRefused(p.Org, conns) {
+			b.renew(conns)
+		}
 		// The principal may be gone together with the sessions that nobody holds now.
 		// In a cluster a commit can take seconds, and the next revocation must not wait for it.
 		if b.cfg.Local != nil || b.dropIfGone(b.life, p) != nil {

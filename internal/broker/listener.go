@@ -115,6 +115,7 @@ func (p *peer) shed() {
 
 // Close says goodbye in TLS and closes.
 func (p *peer) Close() error {
+	p.cork()
 	err := p.Conn.Close()
 	p.gone()
 	return err
@@ -129,6 +130,7 @@ func (p *peer) abort() {
 // leave says goodbye in TLS, within the write deadline, and closes. A client that
 // sees the connection cut without it takes that for an attack or an accident.
 func (p *peer) leave() {
+	p.cork()
 	if t, ok := p.Conn.(*tls.Conn); ok {
 		_ = t.CloseWrite() // it is closed in any case
 	}
@@ -136,6 +138,13 @@ func (p *peer) leave() {
 		_ = p.wire.Drain()
 	}
 	p.abort()
+}
+
+// cork saves a packet for each goodbye, which counts when a fleet is disconnected.
+func (p *peer) cork() {
+	if socket, ok := p.wire.(*poll.Conn); ok {
+		socket.Cork()
+	}
 }
 
 func (p *peer) gone() {

@@ -2,12 +2,14 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -56,6 +58,22 @@ func (b *Broker) renew(conns []*conn) {
 	}
 	close(work)
 	wg.Wait()
+}
+
+// endIfOrgRefused ends conns, and reports true, if their organisation is disabled or deleted.
+// That takes one question instead of one for each client.
+func (b *Broker) endIfOrgRefused(org auth.OrgID, conns []*conn) bool {
+	ctx, cancel := context.WithTimeout(b.life, renewTimeout/2) // leaves time to ask about each
+	defer cancel()
+	_, err := b.cfg.Verifier.Renew(ctx, auth.Ref{Principal: auth.Principal{Org: org}})
+	if !errors.Is(err, auth.ErrOrgDisabled) && errs.CodeOf(err) != errs.NotFound {
+		return false
+	}
+	end := revoked(err)
+	for _, c := range conns {
+		c.end(end)
+	}
+	return true
 }
 
 // renewSome asks one question. It returns the connections that the answer left out,

@@ -12,6 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/wire"
 )
 
 func disable(u *user) { u.refused = errs.E(errs.Denied, "disabled") }
@@ -106,4 +108,53 @@ func TestRevokedCrowdIsCleanedUp(t *testing.T) {
 		}
 	}
 	eventually(t, "nothing is left of them", func() bool { return w.b.Snapshot().Open == 0 })
+}
+
+// countedRenewals counts the questions about single clients.
+type countedRenewals struct {
+	auth.Verifier
+	n atomic.Int64
+}
+
+func (v *countedRenewals) Renew(ctx context.Context, r auth.Ref) (*auth.Grant, error) {
+	if r.Client != "" {
+		v.n.Add(1)
+	}
+	g, err := v.Verifier.Renew(ctx, r)
+	return g, wire.ErrorOf(err).Err() // as from another node
+}
+
+func TestDisabledOrgTakesOneQuestion(t *testing.T) {
+	s := newSite(t)
+	v := &countedRenewals{Verifier: s.reg}
+	var logins []*mqtt.Connect
+	for i := range renewBatch + 1 {
+		d, token, err := s.reg.CreateDevice(t.Context(), s.admin, registry.Device{Org: s.org, Type: "t", ID: fmt.Sprint(i)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		logins = append(logins, hello(mqtt.V5, s.clientID(d.ID), func(p *mqtt.Connect) {
+			p.Username, p.Password = mqtt.Some("use-token-auth"), mqtt.Credential(token.Reveal())
+		}))
+	}
+	w := start(t, func(c *Config) { c.Verifier = v })
+	var fleet []*client
+	for _, p := range logins {
+		c, _ := w.try(p)
+		fleet = append(fleet, c)
+	}
+	if w.b.endIfOrgRefused(s.org, w.b.allConns()) {
+		t.Fatal("an enabled organisation was disconnected")
+	}
+	if err := s.reg.SetOrgDisabled(t.Context(), s.admin, s.org, true); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range fleet {
+		if code := c.closed(); code != mqtt.NotAuthorized {
+			t.Errorf("code %v", code)
+		}
+	}
+	if n := v.n.Load(); n > 0 {
+		t.Errorf("%d clients were asked about", n)
+	}
 }

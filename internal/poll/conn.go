@@ -343,6 +343,13 @@ func (c *Conn) SetWriteDeadline(t time.Time) error {
 	return c.writeBy.put(t, nil)
 }
 
+// Cork announces Close. What is written until then shares a packet with the end of the connection.
+func (c *Conn) Cork() {
+	if c.polled.Load() {
+		c.socket.cork()
+	}
+}
+
 // Close closes the connection. Its handler finds that out, whoever calls.
 func (c *Conn) Close() error {
 	c.closed.Store(true)

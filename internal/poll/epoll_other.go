@@ -24,6 +24,7 @@ type socket struct{}
 func (*socket) local() netip.AddrPort     { return netip.AddrPort{} }
 func (*socket) read([]byte) (int, error)  { return 0, errors.ErrUnsupported }
 func (*socket) write([]byte) (int, error) { return 0, errors.ErrUnsupported }
+func (*socket) cork()                     {}
 func (*socket) close()                    {}
 
 func (*Conn) open() error     { return errors.ErrUnsupported }

@@ -14,8 +14,9 @@ import (
 // A socket is a descriptor that is closed when nobody uses it any more: its number
 // may be another connection's from then on.
 type socket struct {
-	fd  int
-	use atomic.Int32 // by how many, and shut
+	fd     int
+	use    atomic.Int32 // by how many, and shut
+	corked atomic.Bool
 }
 
 // shut is added to use by close.
@@ -42,7 +43,18 @@ func (s *socket) release() {
 // close may be called more than once.
 func (s *socket) close() {
 	if s.hold() {
+		if s.corked.Swap(false) { // close alone would drop the held bytes if any are unread
+			_ = unix.Shutdown(s.fd, unix.SHUT_WR)
+		}
 		s.use.Or(shut)
+		s.release()
+	}
+}
+
+func (s *socket) cork() {
+	if s.hold() {
+		s.corked.Store(true)
+		_ = unix.SetsockoptInt(s.fd, unix.IPPROTO_TCP, unix.TCP_CORK, 1) // it only saves work
 		s.release()
 	}
 }

@@ -24,6 +24,7 @@ var sentinels = map[string]error{
 	"no-certificate":    auth.ErrNoCertificate,
 	"certificate":       auth.ErrCertificate,
 	"unknown-authority": auth.ErrUnknownAuthority,
+	"org-disabled":      auth.ErrOrgDisabled,
 	"canceled":          context.Canceled,
 	"deadline":          context.DeadlineExceeded,
 	"broken":            ErrBroken,

@@ -363,6 +363,8 @@ func (r *Service) Renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) 
 		return g, nil
 	case errors.Is(err, refusals.ErrNobody):
 		return nil, errGone
+	case errors.Is(err, auth.ErrOrgDisabled):
+		return nil, because{refusals.ErrRefused, auth.ErrOrgDisabled}
 	case ref == auth.Ref{Principal: ref.Principal} && (errors.Is(err, refusals.ErrCredentialChanged) || errors.Is(err, refusals.ErrNoSession)):
 		return nil, refusals.ErrRefused // it was asked only whether it exists
 	}
@@ -373,8 +375,12 @@ func (r *Service) Renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) 
 // refusal if there is: nobody is let in as a whole organisation.
 func (r *Service) exists(ctx context.Context, org auth.OrgID) error {
 	return r.core.DB.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
-		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+		o, err := records.ReadOrg(ctx, tx, org)
+		if err != nil {
 			return refusals.Nobody(err)
+		}
+		if o.Disabled {
+			return auth.ErrOrgDisabled
 		}
 		return refusals.ErrCredentialChanged
 	})

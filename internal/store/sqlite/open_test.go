@@ -183,7 +183,7 @@ func TestDamaged(t *testing.T) {
 	}
 	for name, damage := range tests {
 		t.Run(name, func(t *testing.T) {
-			path := filepath.Join(t.TempDir(), "keepmq.db")
+			path := olderFile(t)
 			if err := newDB(t, path).Close(); err != nil {
 				t.Fatal(err)
 			}
