@@ -20,7 +20,8 @@ import (
 const changesPause = 400 * time.Millisecond
 
 // maxSweeps is how many changes that concern many connections are handled at a time.
-const maxSweeps = 16
+// Each can cost another one attempt at the same connection, so they must not use up all.
+const maxSweeps = renewAttempts - 2
 
 // watchChanges follows the changes of grants, of which the first are in seq.
 func (b *Broker) watchChanges(seq iter.Seq2[auth.Change, error]) {

@@ -19,6 +19,8 @@ const (
 	renewTimeout = 500 * time.Millisecond
 	renewers     = 16 // questions asked at one time
 	renewBatch   = 64 // the most clients in one call of Config.RenewSome
+
+	renewAttempts = 10 // for a connection whose grant keeps changing meanwhile
 )
 
 // A Renewal is the result of Verifier.Renew.
@@ -107,8 +109,7 @@ func (b *Broker) renewSome(ctx context.Context, conns []*conn) (left []*conn, an
 // the client authenticates again meanwhile, it is the newer grant that counts,
 // and that is asked for. It reports whether the Verifier answered in time.
 func (c *conn) renew(ctx context.Context) (answered bool) {
-	const attempts = 10
-	for range attempts {
+	for range renewAttempts {
 		seen, old := c.b.changes.Load(), c.grant.Load()
 		within, cancel := context.WithTimeout(ctx, renewTimeout)
 		grant, err := c.b.cfg.Verifier.Renew(within, old.Ref())
