@@ -5,7 +5,10 @@ DATA    ?= data
 TIME    ?= 30s
 SOAK    ?= 2m
 export CGO_ENABLED ?= 0
-export GOFLAGS := -trimpath $(GOFLAGS) # for all alike: packages that differ in it are compiled twice
+
+# Every target gets the same flags, so that they share compiled packages. The linker
+# drops debug information from programs and tests, so the compiler need not write it.
+export GOFLAGS := -trimpath -gcflags=all=-dwarf=false $(GOFLAGS)
 
 .PHONY: help
 help: ## list the targets
@@ -33,8 +36,9 @@ run: build ## start a server, with this machine as its first edge device
 ON_STORES = $(shell grep -rl 'dbtest\.Main' --include='*_test.go' internal | xargs -n 1 dirname | sort -u | sed 's|^|./|')
 
 # These run without the race detector. They test the program from outside, or read its
-# source, so the detector would watch little but the test itself. Slowest first.
-PLAIN = ./test/crash ./test/cluster ./test/security ./test/browser ./test/running ./test/clients ./internal/cli $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/arch
+# source, so the detector would watch little but the test itself. Those that wait most
+# start first, so that the last ones keep both cores busy.
+PLAIN = ./test/crash ./test/cluster ./test/security ./test/running ./test/edge ./test/soak ./test/clients ./test/browser ./internal/cli $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/arch
 
 # Nor has it anything to watch in packages that, like their tests, use no goroutines or locks.
 CONCURRENT = '"sync|^\s*go |\bchan\b|\.Go\(|AfterFunc|t\.Parallel|httptest|dbtest|pgtest'
@@ -51,16 +55,19 @@ TEST  = -vet=off -timeout 40m -p 3
 UNRACED    = 'Allocate|InBulk|^Test(Damage|InterruptedRepair|CostBeforeConnect)$$'
 UNRACED_IN = $(shell grep -rlE 'func Test(.*Allocate|.*InBulk|(Damage|InterruptedRepair|CostBeforeConnect)\b)' internal | xargs -n 1 dirname | sort -u | sed 's|^|./|')
 
+# All tests with the race detector share one build, which includes PKCS#11. -race turns on
+# cgo; pebblegozstd keeps Pebble on the zstd that we ship, instead of compiling one in C.
+RACE = -tags pebblegozstd,pkcs11 $(QUICK) $(UNWATCHED)
+
+# Without inlining (-l), that build compiles a third faster and runs as fast. The standard library
+# and SQLite keep it, and SQLite's C library skips the checks of unsafe pointers. For each
+# package, only the last -gcflags that matches applies.
+QUICK = '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false '-gcflags=modernc.org/...=-dwarf=false -d=checkptr=0'
+
 # The race detector leaves out Go's cryptographic primitives and SQLite's translated C,
 # which it slows down several times over. It watches all of our own code. Add to this list with
 # care: the linker may share an unwatched copy of a generic, such as sync.Map, and races look real.
-UNWATCHED = $(foreach p,crypto/internal/fips140/... modernc.org/sqlite/lib,'-gcflags=$(p)=-race=false')
-
-# -race turns on cgo. The tag keeps Pebble on the zstd that we ship, instead of compiling one in C.
-TAGS = -tags pebblegozstd
-
-# The packages that do more when they are built with PKCS#11.
-WITH_TOKEN = ./internal/ca/token ./internal/node
+UNWATCHED = $(foreach p,crypto/internal/fips140/... modernc.org/sqlite/lib,'-gcflags=$(p)=-dwarf=false -race=false')
 
 .PHONY: setup-test
 setup-test:
@@ -92,17 +99,16 @@ test-source:
 	nice -n 19 scripts/golangci-lint run ./...
 	cd bench/consensus && nice -n 19 ../../scripts/golangci-lint run
 	cd deploy/packager && nice -n 19 ../../scripts/golangci-lint run
-	CGO_ENABLED=1 nice -n 19 $(GO) vet -race $(UNWATCHED) $(TAGS),pkcs11 ./...
+	CGO_ENABLED=1 nice -n 19 $(GO) vet -race $(RACE) ./...
 
 test-packages:
 	@echo "The packages, with the race detector, on PostgreSQL:"
-	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(UNWATCHED) $(TEST) $(TAGS) -skip $(UNRACED) $(RACED)
+	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -skip $(UNRACED) $(RACED)
 
-# The packages that keep state, on SQLite; what the race detector skips; and PKCS#11.
+# The packages that keep state, on SQLite, and what the race detector skips.
 test-rest:
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
 	@KEEPMQ_TEST_STORE=PostgreSQL $(GO) test $(TEST) -p 1 -run $(UNRACED) $(filter-out $(SEQUENTIAL),$(UNRACED_IN))
-	@CGO_ENABLED=1 $(GO) test -race $(UNWATCHED) $(TEST) $(TAGS),pkcs11 -run Token $(WITH_TOKEN)
 
 .PHONY: packages
 packages: ## build deb, rpm, OCI image, Helm chart, SBOMs and checksums into dist/
