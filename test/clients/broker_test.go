@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -120,8 +121,16 @@ func (o *other) start() {
 	}
 	go func() { _ = cmd.Wait(); close(over) }()
 	o.cmd, o.over = cmd, over
+	authority, err := os.ReadFile(o.path("cert.pem"))
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	config := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
+	config.RootCAs.AppendCertsFromPEM(authority)
+	// Mosquitto opens its port before its main loop runs, and can miss a signal that arrives
+	// in between. Only the main loop completes a handshake.
 	eventually(o.t, func() error {
-		c, err := net.Dial("tcp", "127.0.0.1:"+strconv.Itoa(o.port))
+		c, err := tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", "127.0.0.1:"+strconv.Itoa(o.port), config)
 		if err == nil {
 			c.Close()
 		}
