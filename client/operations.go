@@ -118,7 +118,7 @@ type ContainIncidentQuery struct {
 	Org string // The organisation. Without it: across all organisations, for administrators only.
 }
 
-// ContainIncident: plan or take the steps that shut out an incident's credentials.
+// ContainIncident: plan or take the steps that contain an incident's credentials.
 func (c *Client) ContainIncident(ctx context.Context, id string, q ContainIncidentQuery, in Measures) (out Containment, err error) {
 	v := url.Values{}
 	if q.Org != "" {
@@ -439,7 +439,7 @@ func (c *Client) DeleteRequest(ctx context.Context, org string, id string) error
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/requests/"+url.PathEscape(id), nil, nil)
 }
 
-// DeleteRole: delete a role that nobody has.
+// DeleteRole: delete an unused role.
 func (c *Client) DeleteRole(ctx context.Context, org string, role string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/roles/"+url.PathEscape(role), nil, nil)
 }
@@ -489,7 +489,7 @@ func (c *Client) DeleteWebhook(ctx context.Context, org string, id string) error
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id), nil, nil)
 }
 
-// DiscoverEdgeSources: have a device find what it can read.
+// DiscoverEdgeSources: discover the data sources that a device can read.
 func (c *Client) DiscoverEdgeSources(ctx context.Context, org string, device string, in EdgeSearch) (out EdgeConfiguration, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/discover", in, &out)
 	return out, err
@@ -1030,7 +1030,7 @@ func (c *Client) ListAlarmRules(ctx context.Context, org string) (out ListAlarmR
 // ListAlarmsQuery chooses what ListAlarms does; what is empty is left out.
 type ListAlarmsQuery struct {
 	All   bool  // Cleared alarms too.
-	Limit int64 // How many at most.
+	Limit int64 // The maximum number of results.
 }
 
 // ListAlarms: list alarms, active ones first.
@@ -1054,7 +1054,7 @@ func (c *Client) ListAlertChoices(ctx context.Context) (out ListOrgAlertChoice, 
 
 // ListAlertsQuery chooses what ListAlerts does; what is empty is left out.
 type ListAlertsQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 	State string // Only alerts in this state.
 }
@@ -1089,7 +1089,7 @@ func (c *Client) ListAppLimits(ctx context.Context, org string, key string) (out
 
 // ListAppsQuery chooses what ListApps does; what is empty is left out.
 type ListAppsQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1129,7 +1129,7 @@ func (c *Client) ListArtifacts(ctx context.Context, org string, q ListArtifactsQ
 
 // ListAuditQuery chooses what ListAudit does; what is empty is left out.
 type ListAuditQuery struct {
-	Limit   int64     // How many at most.
+	Limit   int64     // The maximum number of results.
 	After   string    // The next value of the previous page; absent for the first.
 	Org     string    // Only this organisation. Without it, an administrator gets the installation's entries. For an organisation they do not belong to, they get what administrators did to it.
 	Actor   string    // Who did it, as kind:org:id.
@@ -1186,7 +1186,7 @@ func (c *Client) ListAuthorities(ctx context.Context, org string) (out ListAutho
 
 // ListBatchDevicesQuery chooses what ListBatchDevices does; what is empty is left out.
 type ListBatchDevicesQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1230,7 +1230,7 @@ func (c *Client) ListCertificates(ctx context.Context, org string, typ string, i
 // ListChannelsQuery chooses what ListChannels does; what is empty is left out.
 type ListChannelsQuery struct {
 	Device string // ID or TYPE:ID; in an organisation without devices, a topic.
-	Limit  int64  // How many at most.
+	Limit  int64  // The maximum number of results.
 	After  int64  // The value of next on the page before.
 }
 
@@ -1252,7 +1252,7 @@ func (c *Client) ListChannels(ctx context.Context, org string, q ListChannelsQue
 
 // ListCredentialsQuery chooses what ListCredentials does; what is empty is left out.
 type ListCredentialsQuery struct {
-	Limit                int64  // How many at most.
+	Limit                int64  // The maximum number of results.
 	After                string // The next value of the previous page; absent for the first.
 	Kind                 string // Only of this kind; device: gateways, too.
 	OlderThanSeconds     int64  // Only tokens that are at least this old.
@@ -1295,7 +1295,7 @@ func (c *Client) ListCredentials(ctx context.Context, org string, q ListCredenti
 
 // ListDeliveriesQuery chooses what ListDeliveries does; what is empty is left out.
 type ListDeliveriesQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1314,7 +1314,7 @@ func (c *Client) ListDeliveries(ctx context.Context, org string, id string, q Li
 
 // ListDeviceJobsQuery chooses what ListDeviceJobs does; what is empty is left out.
 type ListDeviceJobsQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1345,7 +1345,7 @@ func (c *Client) ListDeviceStates(ctx context.Context, org string, typ string, i
 
 // ListDevicesQuery chooses what ListDevices does; what is empty is left out.
 type ListDevicesQuery struct {
-	Limit    int64  // How many at most.
+	Limit    int64  // The maximum number of results.
 	After    string // The next value of the previous page; absent for the first.
 	Type     string // Only devices of this type.
 	Prefix   string // Only devices whose id has this prefix.
@@ -1386,7 +1386,7 @@ func (c *Client) ListDownloadTokens(ctx context.Context, org string) (out ListDo
 
 // ListDownloadsQuery chooses what ListDownloads does; what is empty is left out.
 type ListDownloadsQuery struct {
-	Limit   int64  // How many at most.
+	Limit   int64  // The maximum number of results.
 	After   string // The next value of the previous page; absent for the first.
 	Name    string // Only of this artifact.
 	Version string // Only of this version.
@@ -1413,7 +1413,7 @@ func (c *Client) ListDownloads(ctx context.Context, org string, q ListDownloadsQ
 
 // ListEdgeDevicesQuery chooses what ListEdgeDevices does; what is empty is left out.
 type ListEdgeDevicesQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1438,7 +1438,7 @@ func (c *Client) ListEdgeVersions(ctx context.Context, org string, device string
 
 // ListEndingCertificatesQuery chooses what ListEndingCertificates does; what is empty is left out.
 type ListEndingCertificatesQuery struct {
-	Limit         int64  // How many at most.
+	Limit         int64  // The maximum number of results.
 	After         string // The next value of the previous page; absent for the first.
 	ExpiresWithin int64  // Only those that expire within this many seconds.
 	Late          bool   // Only those that should have been renewed by now.
@@ -1471,7 +1471,7 @@ func (c *Client) ListGroupDevices(ctx context.Context, org string, group string)
 
 // ListGroupsQuery chooses what ListGroups does; what is empty is left out.
 type ListGroupsQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1511,7 +1511,7 @@ func (c *Client) ListInvitations(ctx context.Context, org string) (out ListInvit
 
 // ListIssuersQuery chooses what ListIssuers does; what is empty is left out.
 type ListIssuersQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1536,7 +1536,7 @@ func (c *Client) ListKindLimits(ctx context.Context, org string, kind string) (o
 
 // ListLettersQuery chooses what ListLetters does; what is empty is left out.
 type ListLettersQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 	State string // Only e-mails in this state.
 }
@@ -1560,7 +1560,7 @@ func (c *Client) ListLetters(ctx context.Context, q ListLettersQuery) (out ListL
 // ListLimitEventsQuery chooses what ListLimitEvents does; what is empty is left out.
 type ListLimitEventsQuery struct {
 	Who   string // Only for this client: device:TYPE:ID, application:KEY or user:NAME.
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 }
 
 // ListLimitEvents: list who reached which limit, latest first.
@@ -1590,7 +1590,7 @@ func (c *Client) ListLocks(ctx context.Context, org string) (out ListLock, err e
 
 // ListMembersQuery chooses what ListMembers does; what is empty is left out.
 type ListMembersQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1621,7 +1621,7 @@ func (c *Client) ListMonitors(ctx context.Context) (out ListMonitor, err error) 
 
 // ListNonCompliantQuery chooses what ListNonCompliant does; what is empty is left out.
 type ListNonCompliantQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1646,7 +1646,7 @@ func (c *Client) ListOrgServerCertificates(ctx context.Context, org string) (out
 
 // ListOrgsQuery chooses what ListOrgs does; what is empty is left out.
 type ListOrgsQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1671,7 +1671,7 @@ func (c *Client) ListOwnAuthorities(ctx context.Context) (out ListOwnAuthority, 
 
 // ListQueuesQuery chooses what ListQueues does; what is empty is left out.
 type ListQueuesQuery struct {
-	Limit int64 // How many at most.
+	Limit int64 // The maximum number of results.
 }
 
 // ListQueues: list the queues of persistent sessions, fullest first.
@@ -1737,7 +1737,7 @@ func (c *Client) ListReadings(ctx context.Context, org string, q ListReadingsQue
 // ListRefusalsQuery chooses what ListRefusals does; what is empty is left out.
 type ListRefusalsQuery struct {
 	Who   string // Only for this client: device:TYPE:ID, application:KEY or user:NAME.
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 }
 
 // ListRefusals: list refusals, newest first.
@@ -1755,7 +1755,7 @@ func (c *Client) ListRefusals(ctx context.Context, org string, q ListRefusalsQue
 
 // ListRequestDevicesQuery chooses what ListRequestDevices does; what is empty is left out.
 type ListRequestDevicesQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1774,7 +1774,7 @@ func (c *Client) ListRequestDevices(ctx context.Context, org string, id string, 
 
 // ListRequestsQuery chooses what ListRequests does; what is empty is left out.
 type ListRequestsQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1799,7 +1799,7 @@ func (c *Client) ListRoles(ctx context.Context, org string) (out ListRole, err e
 
 // ListRolloutDevicesQuery chooses what ListRolloutDevices does; what is empty is left out.
 type ListRolloutDevicesQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 	State string // Only devices in this state; problems selects those with a reason.
 }
@@ -1822,7 +1822,7 @@ func (c *Client) ListRolloutDevices(ctx context.Context, org string, id string, 
 
 // ListRolloutsQuery chooses what ListRollouts does; what is empty is left out.
 type ListRolloutsQuery struct {
-	Limit int64 // How many at most.
+	Limit int64 // The maximum number of results.
 }
 
 // ListRollouts: list rollouts, open ones first.
@@ -1909,7 +1909,7 @@ func (c *Client) ListTypeLimits(ctx context.Context, org string, typ string) (ou
 
 // ListTypesQuery chooses what ListTypes does; what is empty is left out.
 type ListTypesQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -1934,7 +1934,7 @@ func (c *Client) ListUserLimits(ctx context.Context, org string, name string) (o
 
 // ListUsersQuery chooses what ListUsers does; what is empty is left out.
 type ListUsersQuery struct {
-	Limit int64  // How many at most.
+	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
 }
 
@@ -2159,7 +2159,7 @@ func (c *Client) RestartOrg(ctx context.Context, org string) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/restart", nil, nil)
 }
 
-// RestoreOrg: start to replace an organisation by its backup.
+// RestoreOrg: start restoring an organisation from its backup.
 func (c *Client) RestoreOrg(ctx context.Context, in BackupRestore) (out BackupJob, err error) {
 	err = c.Do(ctx, "POST", "/backups/restore", in, &out)
 	return out, err
@@ -2481,7 +2481,7 @@ func (c *Client) UpdateWebhook(ctx context.Context, org string, id string, in Up
 	return out, err
 }
 
-// VerifyBackups: start to check every backup.
+// VerifyBackups: start verifying every backup.
 func (c *Client) VerifyBackups(ctx context.Context) (out BackupJob, err error) {
 	err = c.Do(ctx, "POST", "/backups/verify", nil, &out)
 	return out, err

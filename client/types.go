@@ -62,7 +62,7 @@ type AlarmRule struct {
 // Alert is as the API has it.
 type Alert struct {
 	Advice    string    `json:"advice,omitzero"`  // What to do about it.
-	Changed   time.Time `json:"changed,omitzero"` // When somebody changed its state.
+	Changed   time.Time `json:"changed,omitzero"` // When its state last changed.
 	ChangedBy string    `json:"changedBy,omitzero"`
 	Count     int64     `json:"count"` // How many times it has occurred.
 	First     time.Time `json:"first"`
@@ -298,7 +298,7 @@ type Batch struct {
 	Created     time.Time `json:"created"`
 	Description string    `json:"description,omitzero"`
 	Devices     int64     `json:"devices"`        // How many may enrol.
-	Ended       time.Time `json:"ended,omitzero"` // When somebody ended it.
+	Ended       time.Time `json:"ended,omitzero"` // When it was revoked.
 	Enrolled    int64     `json:"enrolled"`       // How many have.
 	Expires     time.Time `json:"expires"`
 	ID          string    `json:"id"`
@@ -329,7 +329,7 @@ type Bridge struct {
 	Name        string        `json:"name"`
 	Routes      []BridgeRoute `json:"routes"` // The first that matches a message decides.
 	State       BridgeState   `json:"state"`
-	Username    string        `json:"username,omitzero"` // The user name there.
+	Username    string        `json:"username,omitzero"` // The user name at the other broker.
 }
 
 // BridgeRoute is as the API has it.
@@ -337,7 +337,7 @@ type BridgeRoute struct {
 	Direction string `json:"direction"`       // in: from the other broker to this organisation.
 	Filter    string `json:"filter"`          // A topic filter, without the prefixes.
 	Local     string `json:"local,omitzero"`  // The local topic prefix.
-	QOS       int64  `json:"qos"`             // At most. 1: nothing is lost; 2: nothing is doubled either.
+	QOS       int64  `json:"qos"`             // The maximum QoS. 1: no loss; 2: no loss and no duplicates.
 	Remote    string `json:"remote,omitzero"` // The remote topic prefix.
 }
 
@@ -501,7 +501,7 @@ type CreateWebhookRequest struct {
 // Credential is as the API has it.
 type Credential struct {
 	AgeSeconds    int64     `json:"age_seconds"`
-	BeforeLastUse TokenUse  `json:"before_last_use,omitzero"` // Of the token before.
+	BeforeLastUse TokenUse  `json:"before_last_use,omitzero"` // When the previous token was last used.
 	BeforeUntil   time.Time `json:"before_until,omitzero"`    // When the previous token expires; absent: there is none.
 	Disabled      bool      `json:"disabled"`
 	Expires       time.Time `json:"expires,omitzero"` // When the current token expires; absent: never.
@@ -580,7 +580,7 @@ type DeviceFailure struct {
 type DeviceFilter struct {
 	Gateway string `json:"gateway,omitzero"` // Attached to this gateway, given as type:id.
 	Group   string `json:"group,omitzero"`   // In this resource group.
-	Prefix  string `json:"prefix,omitzero"`  // Whose id begins so.
+	Prefix  string `json:"prefix,omitzero"`  // Only ids with this prefix.
 	State   string `json:"state,omitzero"`   // Away: connected before, and not now.
 	Type    string `json:"type,omitzero"`    // Of this type.
 }
@@ -857,7 +857,7 @@ type Factor struct {
 	ID        string    `json:"id"`
 	Kind      string    `json:"kind"` // Passkeys are made in the console.
 	Name      string    `json:"name"`
-	Used      time.Time `json:"used,omitzero"` // Of a passkey: last.
+	Used      time.Time `json:"used,omitzero"` // When a passkey was last used.
 }
 
 // FactorWithURL is as the API has it.
@@ -868,7 +868,7 @@ type FactorWithURL struct {
 	Kind      string    `json:"kind"` // Passkeys are made in the console.
 	Name      string    `json:"name"`
 	URL       string    `json:"url"`           // otpauth, for the authenticator: as a QR code, or to copy. It has the secret, and is shown this once.
-	Used      time.Time `json:"used,omitzero"` // Of a passkey: last.
+	Used      time.Time `json:"used,omitzero"` // When a passkey was last used.
 }
 
 // Factors is as the API has it.
@@ -958,7 +958,7 @@ type Incident struct {
 	LeadName   string    `json:"lead_name"`
 	Opened     time.Time `json:"opened"`
 	Org        string    `json:"org,omitzero"`
-	Since      time.Time `json:"since"`       // From when on the credential counts as exposed.
+	Since      time.Time `json:"since"`       // When the exposure began.
 	StatusPage string    `json:"status_page"` // Shows the title and the updates to anyone who has the link.
 	Title      string    `json:"title"`
 	UpdateDue  bool      `json:"update_due"`
@@ -1073,7 +1073,7 @@ type LimitEvent struct {
 	Limit     string    `json:"limit"`
 	Outcome   string    `json:"outcome"`
 	Principal string    `json:"principal"` // Who reached it, as kind:org:id.
-	Value     int64     `json:"value"`     // Of the limit, then.
+	Value     int64     `json:"value"`     // The value of the limit at that time.
 }
 
 // LimitPreset is as the API has it.
@@ -1589,7 +1589,7 @@ type NamedBundle struct {
 // Network is as the API has it.
 type Network struct {
 	Countries []string `json:"countries,omitzero"` // ISO 3166-1 alpha-2 codes. They need the server to have a database of countries.
-	Mode      string   `json:"mode"`               // allow: from what is listed only. deny: not from what is listed. off: from everywhere.
+	Mode      string   `json:"mode"`               // allow: only the listed networks. deny: all except the listed networks. off: no restriction.
 	Ranges    []string `json:"ranges,omitzero"`    // IP addresses, or ranges of them (CIDR).
 }
 
@@ -1633,10 +1633,10 @@ type NewBridge struct {
 	Client      string        `json:"client,omitzero"`      // The client identifier at the other broker; generated if absent.
 	KeepAlive   int64         `json:"keep_alive,omitzero"`  // The keep-alive interval in seconds; default: 60.
 	Name        string        `json:"name"`
-	Password    string        `json:"password,omitzero"`    // The password there. It is sealed, and never shown.
+	Password    string        `json:"password,omitzero"`    // The password at the other broker. It is stored encrypted and never shown.
 	PrivateKey  string        `json:"private_key,omitzero"` // The key (PEM) of certificate. It is sealed, and never shown.
 	Routes      []BridgeRoute `json:"routes"`               // The first that matches a message decides.
-	Username    string        `json:"username,omitzero"`    // The user name there.
+	Username    string        `json:"username,omitzero"`    // The user name at the other broker.
 }
 
 // NewDevice is as the API has it.
@@ -1646,7 +1646,7 @@ type NewDevice struct {
 	Info      DeviceInfo     `json:"info,omitzero"`
 	Metadata  map[string]any `json:"metadata,omitzero"`  // Custom metadata; up to 8 KiB.
 	Registers bool           `json:"registers,omitzero"` // Lets a gateway register devices by publishing or subscribing for them.
-	Token     string         `json:"token,omitzero"`     // The token that it has already, such as one from another platform; without it, it gets a new one.
+	Token     string         `json:"token,omitzero"`     // An existing token, such as one from another platform. Default: a generated one.
 	Type      string         `json:"type"`
 }
 
@@ -1654,9 +1654,9 @@ type NewDevice struct {
 type NewDeviceJob struct {
 	Action  string       `json:"action"`           // Lock needs a reason, group a group.
 	Devices []DeviceName `json:"devices,omitzero"` // The devices; absent: all that the filter finds.
-	Filter  DeviceFilter `json:"filter,omitzero"`  // Which devices; an empty one finds all.
+	Filter  DeviceFilter `json:"filter,omitzero"`  // Selects the devices; an empty filter matches all.
 	Group   string       `json:"group,omitzero"`   // The resource group to add them to.
-	Reason  string       `json:"reason,omitzero"`  // Why they are locked out; they are told.
+	Reason  string       `json:"reason,omitzero"`  // The reason for the lock, shown to the devices.
 	Until   time.Time    `json:"until,omitzero"`   // When the lock expires; absent: never.
 }
 
@@ -1774,8 +1774,8 @@ type NewSignInCode struct {
 
 // NewSupport is as the API has it.
 type NewSupport struct {
-	Messages   bool   `json:"messages,omitzero"`    // What devices say, too.
-	Reason     string `json:"reason"`               // For the organisation, and its audit record.
+	Messages   bool   `json:"messages,omitzero"`    // Also request access to device messages.
+	Reason     string `json:"reason"`               // Shown to the organisation and written to its audit log.
 	TtlSeconds int64  `json:"ttl_seconds,omitzero"` // How long, from now on.
 }
 
@@ -1944,7 +1944,7 @@ type ProveAuthorityRequest struct {
 
 // Quarantine is as the API has it.
 type Quarantine struct {
-	Reason string `json:"reason,omitzero"` // Clients that ask for the file are told.
+	Reason string `json:"reason,omitzero"` // Shown to clients that request the file.
 }
 
 // Queue is as the API has it.
@@ -2022,7 +2022,7 @@ type Refusal struct {
 	Client string    `json:"client,omitzero"`
 	Count  int64     `json:"count"` // How often.
 	First  time.Time `json:"first"`
-	ID     string    `json:"id"` // The number that the client was told.
+	ID     string    `json:"id"` // The reference number sent to the client.
 	Last   time.Time `json:"last"`
 	Reason string    `json:"reason"` // Of the latest.
 	Topic  string    `json:"topic,omitzero"`
@@ -2214,7 +2214,7 @@ type ServerCertificate struct {
 	Names   []string  `json:"names,omitzero"` // The host names that it is served for; none: it is the default.
 	Org     string    `json:"org,omitzero"`
 	Problem string    `json:"problem,omitzero"` // Why a newer one is not in use.
-	Serial  string    `json:"serial,omitzero"`  // Hexadecimal; none: there is none yet.
+	Serial  string    `json:"serial,omitzero"`  // Hexadecimal; absent until one is issued.
 	Stapled bool      `json:"stapled"`          // It is served with a stapled OCSP response.
 }
 
@@ -2304,7 +2304,7 @@ type SignInSettings struct {
 	ClientID     string      `json:"client_id"`     // KeepMQ's client ID at the provider. Register the redirect URI https://HOST/sign-in/callback.
 	Days         int64       `json:"days,omitzero"` // How long a membership, and the member's API keys, stay valid after a sign-in.
 	Disabled     bool        `json:"disabled,omitzero"`
-	GroupsClaim  string      `json:"groups_claim,omitzero"`  // The claim, of the ID token or else of the user info, that lists somebody's groups; groups unless given.
+	GroupsClaim  string      `json:"groups_claim,omitzero"`  // The claim in the ID token, or else the user info, that lists the person's groups. Default: groups.
 	Issuer       string      `json:"issuer"`                 // Its https URL, as in the iss claim of its tokens.
 	Roles        []GroupRole `json:"roles"`                  // Maps groups to roles. The first match wins; people with no match are refused.
 	Scopes       []string    `json:"scopes,omitzero"`        // Scopes to request besides openid, such as profile or groups.
@@ -2406,7 +2406,7 @@ type Trace struct {
 	Ends     time.Time `json:"ends"`             // When it ends, or has ended.
 	ID       string    `json:"id"`
 	Minutes  int64     `json:"minutes,omitzero"`  // How long the trace runs.
-	Payloads bool      `json:"payloads,omitzero"` // Keep the payloads of messages too; this takes the permission trace:payload.
+	Payloads bool      `json:"payloads,omitzero"` // Keep the payloads of messages too; this requires the permission trace:payload.
 	Started  time.Time `json:"started"`
 	Topic    string    `json:"topic,omitzero"` // A topic filter, as the client or as the organisation names topics.
 	Who      string    `json:"who,omitzero"`   // A device, API key or user, as device:TYPE:ID, application:KEY or user:NAME.
@@ -2417,7 +2417,7 @@ type TraceChoice struct {
 	Address  string `json:"address,omitzero"`  // An address, or a network such as 10.0.0.0/8.
 	Client   string `json:"client,omitzero"`   // A client identifier.
 	Minutes  int64  `json:"minutes,omitzero"`  // How long the trace runs.
-	Payloads bool   `json:"payloads,omitzero"` // Keep the payloads of messages too; this takes the permission trace:payload.
+	Payloads bool   `json:"payloads,omitzero"` // Keep the payloads of messages too; this requires the permission trace:payload.
 	Topic    string `json:"topic,omitzero"`    // A topic filter, as the client or as the organisation names topics.
 	Who      string `json:"who,omitzero"`      // A device, API key or user, as device:TYPE:ID, application:KEY or user:NAME.
 }
@@ -2439,7 +2439,7 @@ type TraceEvent struct {
 	Time       time.Time    `json:"time"`
 	Topic      string       `json:"topic,omitzero"` // As the client names it.
 	What       string       `json:"what"`           // The type of the packet, or what was decided about: connect, publish, subscribe, deliver, limit or end.
-	Who        string       `json:"who,omitzero"`   // Whose connection it is, as kind:org:id; none: nobody knows.
+	Who        string       `json:"who,omitzero"`   // The client, as kind:org:id; absent if unknown.
 }
 
 // TraceFact is as the API has it.
@@ -2498,7 +2498,7 @@ type UpdateAlertRequest struct {
 
 // UpdateAuthorityRequest is as the API has it.
 type UpdateAuthorityRequest struct {
-	Active    *bool    `json:"active,omitzero"` // false: its devices are disconnected, and not let in.
+	Active    *bool    `json:"active,omitzero"` // false: its devices are disconnected and refused.
 	Most      *int64   `json:"most,omitzero"`
 	Name      *string  `json:"name,omitzero"`
 	Types     []string `json:"types,omitzero"`

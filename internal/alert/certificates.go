@@ -46,9 +46,9 @@ func (s *Service) raiseLate(ctx context.Context, since time.Time) (next time.Tim
 }
 
 func late(l registry.Lateness) Alert {
-	who, end := l.First+" has", "its certificate, which ends at"
+	who, end := l.First+" has", "its certificate, which expires at"
 	if l.Devices > 1 {
-		who, end = fmt.Sprintf("%d devices of this type, %s among them, have", l.Devices, l.First), "their certificates; the first ends at"
+		who, end = fmt.Sprintf("%d devices of this type, %s among them, have", l.Devices, l.First), "their certificates; the first expires at"
 	}
 	return Alert{Org: l.Org, Rule: "certificate.ending", Subject: "type:" + l.Type,
 		Summary: fmt.Sprintf("%s not renewed %s %s.", who, end, l.Ends.UTC().Format(time.RFC3339))}

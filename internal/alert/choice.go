@@ -240,7 +240,7 @@ func (s *Service) sendPerson(ctx context.Context, d Delivery) error {
 
 // contentFor writes what a person is told of alerts.
 func (s *Service) contentFor(all []data, org registry.Org) letter.Content {
-	c := letter.Content{Subject: "KeepMQ alert: " + all[0].Rule, Text: []string{"Something is unusual in the organisation " + letter.Said(org.Name) + " (" + string(org.ID) + ")."},
+	c := letter.Content{Subject: "KeepMQ alert: " + all[0].Rule, Text: []string{"Unusual activity in the organisation " + letter.Said(org.Name) + " (" + string(org.ID) + ")."},
 		After: []string{"See and acknowledge it with: keepmq alert list --org " + string(org.ID)}}
 	if len(all) > 1 {
 		c.Subject = fmt.Sprintf("KeepMQ: %d alerts of the last day", len(all))

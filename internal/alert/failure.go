@@ -50,7 +50,7 @@ func (s *Service) webhookFailed(ctx context.Context, tx *store.Tx, d Delivery, a
 		return nil // two broken webhooks would report each other for ever
 	}
 	return s.raiseIn(ctx, tx, Alert{Org: h.Org, Rule: "webhook.failed", Subject: "webhook:" + h.ID,
-		Summary: fmt.Sprintf("A delivery to the webhook %q was given up after %d attempts: %s.", h.Name, d.Attempts+1, d.Error)})
+		Summary: fmt.Sprintf("A delivery to the webhook %q failed after %d attempts: %s.", h.Name, d.Attempts+1, d.Error)})
 }
 
 func (s *Service) disableGone(ctx context.Context, tx *store.Tx, h Webhook) error {

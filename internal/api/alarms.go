@@ -63,7 +63,7 @@ func (s *server) deleteAlarmRule(ctx context.Context, actor registry.Actor, in *
 func (s *server) listAlarms(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
 	All   bool `query:"all" doc:"Cleared alarms too."`
-	Limit int  `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"How many at most."`
+	Limit int  `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"The maximum number of results."`
 }) (*body[list[alarm.Alarm]], error) {
 	all, err := s.alarms.List(ctx, actor, in.org(), in.All, in.Limit)
 	return &body[list[alarm.Alarm]]{Body: list[alarm.Alarm]{Items: append([]alarm.Alarm{}, all...)}}, err

@@ -20,7 +20,7 @@ type Alert struct {
 	Count     int64      `json:"count" doc:"How many times it has occurred."`
 	First     time.Time  `json:"first"`
 	Last      time.Time  `json:"last"`
-	Changed   *time.Time `json:"changed,omitempty" doc:"When somebody changed its state."`
+	Changed   *time.Time `json:"changed,omitempty" doc:"When its state last changed."`
 	ChangedBy string     `json:"changedBy,omitempty"`
 }
 

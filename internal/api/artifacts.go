@@ -49,7 +49,7 @@ func (s *server) deleteArtifact(ctx context.Context, actor registry.Actor, in *I
 
 // Quarantine says why a version must not be used.
 type Quarantine struct {
-	Reason string `json:"reason,omitempty" doc:"Clients that ask for the file are told."`
+	Reason string `json:"reason,omitempty" doc:"Shown to clients that request the file."`
 }
 
 func (s *server) quarantineArtifact(ctx context.Context, actor registry.Actor, in *struct {

@@ -110,7 +110,7 @@ func (s *server) updateAuthority(ctx context.Context, actor registry.Actor, in *
 	InAuthority
 	Body struct {
 		Name      *string  `json:"name,omitempty" maxLength:"100"`
-		Active    *bool    `json:"active,omitempty" doc:"false: its devices are disconnected, and not let in."`
+		Active    *bool    `json:"active,omitempty" doc:"false: its devices are disconnected and refused."`
 		Unchecked *bool    `json:"unchecked,omitempty"`
 		Types     []string `json:"types,omitempty" maxItems:"1000"`
 		Most      *int64   `json:"most,omitempty" minimum:"0" maximum:"1000000"`

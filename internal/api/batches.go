@@ -27,7 +27,7 @@ type Batch struct {
 	Maker       string     `json:"maker" doc:"Its creator, as kind:org:id. It stops working if they lose that permission."`
 	Created     time.Time  `json:"created"`
 	Expires     time.Time  `json:"expires"`
-	Ended       *time.Time `json:"ended,omitempty" doc:"When somebody ended it."`
+	Ended       *time.Time `json:"ended,omitempty" doc:"When it was revoked."`
 	Token       string     `json:"token,omitempty" doc:"Only in the answer to its creation; the server keeps a hash only."`
 }
 

@@ -14,7 +14,7 @@ import (
 type BridgeRoute struct {
 	Direction string `json:"direction" enum:"in,out,both" doc:"in: from the other broker to this organisation."`
 	Filter    string `json:"filter" minLength:"1" maxLength:"768" doc:"A topic filter, without the prefixes."`
-	QoS       int    `json:"qos" minimum:"0" maximum:"2" default:"1" doc:"At most. 1: nothing is lost; 2: nothing is doubled either."`
+	QoS       int    `json:"qos" minimum:"0" maximum:"2" default:"1" doc:"The maximum QoS. 1: no loss; 2: no loss and no duplicates."`
 	Local     string `json:"local,omitempty" maxLength:"768" doc:"The local topic prefix."`
 	Remote    string `json:"remote,omitempty" maxLength:"768" doc:"The remote topic prefix."`
 }
@@ -24,7 +24,7 @@ type BridgeSettings struct {
 	Name        string        `json:"name" minLength:"1" maxLength:"28" pattern:"^[A-Za-z0-9._-]+$" patternDescription:"letters, digits, dot, underscore and hyphen"`
 	Address     string        `json:"address" minLength:"3" maxLength:"260" doc:"host:port of the other broker's TLS listener."`
 	Client      string        `json:"client,omitempty" maxLength:"1000" doc:"The client identifier at the other broker; generated if absent."`
-	Username    string        `json:"username,omitempty" maxLength:"1000" doc:"The user name there."`
+	Username    string        `json:"username,omitempty" maxLength:"1000" doc:"The user name at the other broker."`
 	Authority   string        `json:"authority,omitempty" maxLength:"16000" doc:"CA certificates (PEM) for verifying the other broker; default: the system's."`
 	Certificate string        `json:"certificate,omitempty" maxLength:"16000" doc:"A client certificate (PEM) for the other broker."`
 	KeepAlive   int           `json:"keep_alive,omitempty" minimum:"5" maximum:"3600" doc:"The keep-alive interval in seconds; default: 60."`
@@ -34,7 +34,7 @@ type BridgeSettings struct {
 // NewBridge is what a bridge is made from, with its secrets.
 type NewBridge struct {
 	BridgeSettings
-	Password   string `json:"password,omitempty" maxLength:"1000" doc:"The password there. It is sealed, and never shown."`
+	Password   string `json:"password,omitempty" maxLength:"1000" doc:"The password at the other broker. It is stored encrypted and never shown."`
 	PrivateKey string `json:"private_key,omitempty" maxLength:"16000" doc:"The key (PEM) of certificate. It is sealed, and never shown."`
 }
 

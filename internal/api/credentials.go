@@ -116,7 +116,7 @@ type Credential struct {
 	Expires    *time.Time `json:"expires,omitempty" doc:"When the current token expires; absent: never."`
 	LastUse    *TokenUse  `json:"last_use,omitempty" doc:"When the current token was last used; absent: never."`
 	Before     *time.Time `json:"before_until,omitempty" doc:"When the previous token expires; absent: there is none."`
-	LastBefore *TokenUse  `json:"before_last_use,omitempty" doc:"Of the token before."`
+	LastBefore *TokenUse  `json:"before_last_use,omitempty" doc:"When the previous token was last used."`
 	LastOther  *TokenUse  `json:"other_last_use,omitempty" doc:"With a certificate or an access token instead."`
 }
 

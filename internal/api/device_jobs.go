@@ -12,7 +12,7 @@ import (
 // DeviceFilter chooses devices. What is absent does not matter.
 type DeviceFilter struct {
 	Type    string `json:"type,omitempty" maxLength:"36" doc:"Of this type."`
-	Prefix  string `json:"prefix,omitempty" maxLength:"36" doc:"Whose id begins so."`
+	Prefix  string `json:"prefix,omitempty" maxLength:"36" doc:"Only ids with this prefix."`
 	Gateway string `json:"gateway,omitempty" maxLength:"73" doc:"Attached to this gateway, given as type:id."`
 	Group   string `json:"group,omitempty" maxLength:"100" doc:"In this resource group."`
 	State   string `json:"state,omitempty" enum:"connected,away,disabled" doc:"Away: connected before, and not now."`
@@ -22,10 +22,10 @@ type DeviceFilter struct {
 type NewDeviceJob struct {
 	Action  string        `json:"action" enum:"disable,enable,lock,delete,group,restart" doc:"Lock needs a reason, group a group."`
 	Group   string        `json:"group,omitempty" maxLength:"36" doc:"The resource group to add them to."`
-	Reason  string        `json:"reason,omitempty" maxLength:"200" doc:"Why they are locked out; they are told."`
+	Reason  string        `json:"reason,omitempty" maxLength:"200" doc:"The reason for the lock, shown to the devices."`
 	Until   *time.Time    `json:"until,omitempty" doc:"When the lock expires; absent: never."`
 	Devices []DeviceName  `json:"devices,omitempty" maxItems:"1000" doc:"The devices; absent: all that the filter finds."`
-	Filter  *DeviceFilter `json:"filter,omitempty" doc:"Which devices; an empty one finds all."`
+	Filter  *DeviceFilter `json:"filter,omitempty" doc:"Selects the devices; an empty filter matches all."`
 }
 
 // DeviceJob is one thing that is done with many devices.

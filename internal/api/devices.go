@@ -82,7 +82,7 @@ type NewDevice struct {
 
 	Registers bool `json:"registers,omitempty" doc:"Lets a gateway register devices by publishing or subscribing for them."`
 
-	Token    string         `json:"token,omitempty" minLength:"8" maxLength:"36" doc:"The token that it has already, such as one from another platform; without it, it gets a new one."`
+	Token    string         `json:"token,omitempty" minLength:"8" maxLength:"36" doc:"An existing token, such as one from another platform. Default: a generated one."`
 	Info     *DeviceInfo    `json:"info,omitempty"`
 	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata; up to 8 KiB."`
 }

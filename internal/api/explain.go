@@ -65,7 +65,7 @@ func (s *server) listReaders(ctx context.Context, actor registry.Actor, in *stru
 
 // Refusal is that somebody was refused something, once or many times.
 type Refusal struct {
-	ID     string    `json:"id" doc:"The number that the client was told."`
+	ID     string    `json:"id" doc:"The reference number sent to the client."`
 	Who    string    `json:"who" doc:"As kind:org:id. For connect, the identity that the client claimed."`
 	Client string    `json:"client,omitempty"`
 	Action string    `json:"action" enum:"connect,publish,subscribe"`
@@ -97,7 +97,7 @@ func (in InWho) who() (auth.Principal, error) {
 func (s *server) listRefusals(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
 	InWho
-	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"How many at most."`
+	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"The maximum number of results."`
 }) (*body[list[Refusal]], error) {
 	who, err := in.who()
 	if err != nil {

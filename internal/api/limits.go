@@ -196,7 +196,7 @@ type LimitEvent struct {
 	Principal string    `json:"principal" doc:"Who reached it, as kind:org:id."`
 	Client    string    `json:"client,omitempty" doc:"Its MQTT client identifier; absent if it has no session."`
 	Limit     string    `json:"limit"`
-	Value     int64     `json:"value" doc:"Of the limit, then."`
+	Value     int64     `json:"value" doc:"The value of the limit at that time."`
 	Outcome   string    `json:"outcome" enum:"refused,delayed,dropped,ended"`
 	Count     int64     `json:"count" doc:"How often."`
 	First     time.Time `json:"first"`
@@ -206,7 +206,7 @@ type LimitEvent struct {
 func (s *server) listLimitEvents(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
 	InWho
-	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"How many at most."`
+	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"The maximum number of results."`
 }) (*body[list[LimitEvent]], error) {
 	who, err := in.who()
 	if err != nil {

@@ -25,7 +25,7 @@ func (s *server) metrics(w http.ResponseWriter, r *http.Request) {
 
 func (s *server) metricsFor(r *http.Request) (http.Handler, error) {
 	if s.numbers == nil {
-		return nil, errs.E(errs.NotFound, "this server counts nothing")
+		return nil, errs.E(errs.NotFound, "this server collects no metrics")
 	}
 	if token, ok := bearer(r); ok {
 		if err := s.registry.CheckMonitor(r.Context(), token); errs.CodeOf(err) != errs.Unauthenticated {

@@ -9,7 +9,7 @@ import (
 // Network says from where clients may connect to an organisation's messaging. The
 // console and the API are not concerned.
 type Network struct {
-	Mode      string   `json:"mode" enum:"off,allow,deny" doc:"allow: from what is listed only. deny: not from what is listed. off: from everywhere."`
+	Mode      string   `json:"mode" enum:"off,allow,deny" doc:"allow: only the listed networks. deny: all except the listed networks. off: no restriction."`
 	Ranges    []string `json:"ranges,omitempty" maxItems:"1000" doc:"IP addresses, or ranges of them (CIDR)."`
 	Countries []string `json:"countries,omitempty" maxItems:"300" doc:"ISO 3166-1 alpha-2 codes. They need the server to have a database of countries."`
 }

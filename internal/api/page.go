@@ -10,7 +10,7 @@ import (
 // InPage is the parameters of every list. Inputs that are embedded in others, as
 // it is, have to be exported: unexported ones would be left out without a word.
 type InPage struct {
-	Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"How many at most."`
+	Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of results."`
 	After string `query:"after" maxLength:"1024" doc:"The next value of the previous page; absent for the first."`
 }
 

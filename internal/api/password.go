@@ -63,7 +63,7 @@ type Factor struct {
 	Name      string     `json:"name"`
 	Confirmed bool       `json:"confirmed" doc:"It was confirmed with a code, and is active."`
 	Created   time.Time  `json:"created"`
-	Used      *time.Time `json:"used,omitempty" doc:"Of a passkey: last."`
+	Used      *time.Time `json:"used,omitempty" doc:"When a passkey was last used."`
 }
 
 func factor(f registry.Factor) Factor {

@@ -35,7 +35,7 @@ type InQueue struct {
 
 func (s *server) listQueues(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
-	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"How many at most."`
+	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"The maximum number of results."`
 }) (*body[list[Queue]], error) {
 	all, err := s.queues.List(ctx, actor, in.org(), in.Limit)
 	if err != nil {

@@ -100,7 +100,7 @@ func (in InReadings) period() (from, to time.Time) {
 
 func (s *server) listChannels(ctx context.Context, actor registry.Actor, in *struct {
 	InSource
-	Limit int `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"How many at most."`
+	Limit int `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of results."`
 	After int `query:"after" minimum:"0" doc:"The value of next on the page before."`
 }) (*body[list[Channel]], error) {
 	r, err := s.history.Reader(ctx, actor, in.org())

@@ -16,7 +16,7 @@ type (
 
 func (s *server) listRollouts(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
-	Limit int `query:"limit" minimum:"1" maximum:"1000" default:"30" doc:"How many at most."`
+	Limit int `query:"limit" minimum:"1" maximum:"1000" default:"30" doc:"The maximum number of results."`
 }) (*body[list[rollout.Rollout]], error) {
 	all, err := s.rollouts.List(ctx, actor, in.org(), in.Limit)
 	return pageWith(all, ""), err

@@ -279,7 +279,7 @@ func (s *server) accessRoutes(a huma.API) {
 	remove(s, a, "/orgs/{org}/queues/{id}", "delete-queue", "End a persistent session, with its subscriptions and messages", s.deleteQueue)
 	get(s, a, "/orgs/{org}/roles", "list-roles", "List the roles that can be given", s.listRoles)
 	replace(s, a, "/orgs/{org}/roles/{role}", "put-role", "Create or change a custom role", s.putRole)
-	remove(s, a, "/orgs/{org}/roles/{role}", "delete-role", "Delete a role that nobody has", s.deleteRole)
+	remove(s, a, "/orgs/{org}/roles/{role}", "delete-role", "Delete an unused role", s.deleteRole)
 
 	get(s, a, "/orgs/{org}/members", "list-members", "List the people of an organisation", s.listMembers)
 	single(s, a, "/orgs/{org}/members/{person}", "get-member", "Show a member", s.getMember)
@@ -382,7 +382,7 @@ func (s *server) incidentRoutes(a huma.API) {
 	single(s, a, "/incidents/{id}", "get-incident", "Show an incident", s.getIncident)
 	update(s, a, "/incidents/{id}", "update-incident", "Change an incident's lead or the start of its exposure", s.updateIncident)
 	get(s, a, "/incidents/{id}/dossier", "get-incident-dossier", "Show an incident's steps, timeline and reach", s.getDossier)
-	act(s, a, "/incidents/{id}/contain", "contain-incident", "Plan or take the steps that shut out an incident's credentials", s.containIncident)
+	act(s, a, "/incidents/{id}/contain", "contain-incident", "Plan or take the steps that contain an incident's credentials", s.containIncident)
 	act(s, a, "/incidents/{id}/undo", "undo-incident-step", "Reverse one step of containment", s.undoIncidentStep)
 	act(s, a, "/incidents/{id}/updates", "send-incident-update", "Send an update to the people affected and to the status page", s.sendIncidentUpdate)
 	act(s, a, "/incidents/{id}/notes", "add-incident-note", "Add an internal note to the timeline", s.addIncidentNote)
@@ -397,7 +397,7 @@ func (s *server) edgeRoutes(mux *http.ServeMux, a huma.API) {
 	get(s, a, edgeVersions, "list-edge-versions", "List the versions of a device's configuration", s.listEdgeVersions)
 	create(s, a, edgeVersions, "create-edge-version", "Check a configuration, and send it to the device", s.createEdgeVersion)
 	get(s, a, edgeVersions+"/{number}", "get-edge-version", "Show a version of a device's configuration", s.getEdgeVersion)
-	act(s, a, "/orgs/{org}/edge/{device}/discover", "discover-edge-sources", "Have a device find what it can read", s.discoverEdgeSources)
+	act(s, a, "/orgs/{org}/edge/{device}/discover", "discover-edge-sources", "Discover the data sources that a device can read", s.discoverEdgeSources)
 	mux.HandleFunc("GET "+link.Path, s.edgeLink)
 
 	get(s, a, "/orgs/{org}/tunnels", "list-tunnels", "List current and recent tunnels", s.listTunnels)
@@ -460,8 +460,8 @@ func (s *server) artifactRoutes(mux *http.ServeMux, a huma.API) {
 func (s *server) backupRoutes(a huma.API) {
 	get(s, a, "/backups", "get-backups", "Show the places for backups, and their last results", s.getBackups)
 	act(s, a, "/backups", "create-backup", "Start a backup", s.createBackup)
-	act(s, a, "/backups/verify", "verify-backups", "Start to check every backup", s.verifyBackups)
-	act(s, a, "/backups/restore", "restore-org", "Start to replace an organisation by its backup", s.restoreOrg)
+	act(s, a, "/backups/verify", "verify-backups", "Start verifying every backup", s.verifyBackups)
+	act(s, a, "/backups/restore", "restore-org", "Start restoring an organisation from its backup", s.restoreOrg)
 	get(s, a, "/backups/jobs/{id}", "get-backup-job", "Show whether a job is done", s.getBackupJob)
 	end(s, a, "/backups/key", "set-backup-key", "Set the public key for backups", s.setBackupKey)
 	end(s, a, "/backups/retention", "set-backup-retention", "Set how many backups are kept", s.setBackupRetention)

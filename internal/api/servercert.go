@@ -13,7 +13,7 @@ type ServerCertificate struct {
 	From    string     `json:"from" enum:"own,file,acme,organisation" doc:"own: issued by KeepMQ's own authority."`
 	Org     string     `json:"org,omitempty"`
 	Names   []string   `json:"names,omitempty" doc:"The host names that it is served for; none: it is the default."`
-	Serial  string     `json:"serial,omitempty" doc:"Hexadecimal; none: there is none yet."`
+	Serial  string     `json:"serial,omitempty" doc:"Hexadecimal; absent until one is issued."`
 	Issuer  string     `json:"issuer,omitempty"`
 	Ends    *time.Time `json:"ends,omitempty"`
 	Stapled bool       `json:"stapled" doc:"It is served with a stapled OCSP response."`

@@ -66,7 +66,7 @@ type SignInSettings struct {
 	ClientID     string      `json:"client_id" minLength:"1" maxLength:"500" doc:"KeepMQ's client ID at the provider. Register the redirect URI https://HOST/sign-in/callback."`
 	Secret       string      `json:"secret,omitempty" maxLength:"1000" doc:"The client secret, which is encrypted and never shown. Omit it to keep the current one."`
 	Scopes       []string    `json:"scopes,omitempty" maxItems:"20" doc:"Scopes to request besides openid, such as profile or groups."`
-	GroupsClaim  string      `json:"groups_claim,omitempty" maxLength:"200" doc:"The claim, of the ID token or else of the user info, that lists somebody's groups; groups unless given."`
+	GroupsClaim  string      `json:"groups_claim,omitempty" maxLength:"200" doc:"The claim in the ID token, or else the user info, that lists the person's groups. Default: groups."`
 	Roles        []GroupRole `json:"roles" minItems:"1" maxItems:"50" doc:"Maps groups to roles. The first match wins; people with no match are refused."`
 	SecondFactor []string    `json:"second_factor,omitempty" maxItems:"20" doc:"The amr or acr values that count as a second factor, such as mfa or hwk. Without any, KeepMQ asks for its own second factor where required."`
 	Days         int         `json:"days,omitempty" minimum:"1" maximum:"90" default:"30" doc:"How long a membership, and the member's API keys, stay valid after a sign-in."`

@@ -47,9 +47,9 @@ func (s *server) listSupport(ctx context.Context, actor registry.Actor, in *InOr
 
 // NewSupport is what is asked for.
 type NewSupport struct {
-	Reason     string `json:"reason" minLength:"1" maxLength:"200" doc:"For the organisation, and its audit record."`
+	Reason     string `json:"reason" minLength:"1" maxLength:"200" doc:"Shown to the organisation and written to its audit log."`
 	TTLSeconds int64  `json:"ttl_seconds,omitempty" minimum:"900" maximum:"259200" default:"14400" doc:"How long, from now on."`
-	Messages   bool   `json:"messages,omitempty" doc:"What devices say, too."`
+	Messages   bool   `json:"messages,omitempty" doc:"Also request access to device messages."`
 }
 
 func (s *server) askSupport(ctx context.Context, actor registry.Actor, in *struct {

@@ -27,7 +27,7 @@ type TraceChoice struct {
 	Address  string `json:"address,omitempty" maxLength:"64" doc:"An address, or a network such as 10.0.0.0/8."`
 	Topic    string `json:"topic,omitempty" maxLength:"1024" doc:"A topic filter, as the client or as the organisation names topics."`
 	Minutes  int    `json:"minutes,omitempty" minimum:"1" maximum:"30" default:"5" doc:"How long the trace runs."`
-	Payloads bool   `json:"payloads,omitempty" doc:"Keep the payloads of messages too; this takes the permission trace:payload."`
+	Payloads bool   `json:"payloads,omitempty" doc:"Keep the payloads of messages too; this requires the permission trace:payload."`
 }
 
 // Trace is a trace that runs, or can still be read.
@@ -76,7 +76,7 @@ type TraceEvent struct {
 	Number     int64         `json:"number" doc:"Counts from 1; a gap means that events were dropped."`
 	Time       time.Time     `json:"time"`
 	Connection uint64        `json:"connection" doc:"A number that tells connections apart."`
-	Who        string        `json:"who,omitempty" doc:"Whose connection it is, as kind:org:id; none: nobody knows."`
+	Who        string        `json:"who,omitempty" doc:"The client, as kind:org:id; absent if unknown."`
 	Client     string        `json:"client,omitempty"`
 	Address    string        `json:"address,omitempty"`
 	Kind       string        `json:"kind" enum:"received,sent,decided" doc:"A packet from the client or to it, or a decision."`

@@ -21,7 +21,7 @@ const (
 	selectRoots = `SELECT metadata FROM artifact_root WHERE org = $1 ORDER BY version`
 )
 
-var errUnsigned = errs.E(errs.NotFound, "this organisation's artifacts are not signed yet; an owner starts that with keepmq artifact root create")
+var errUnsigned = errs.E(errs.NotFound, "this organisation's artifacts are not signed yet; an owner can turn on signing with keepmq artifact root create")
 
 // signed is cached metadata. It is current while the stored version is the same.
 type signed struct {

@@ -79,7 +79,7 @@ func appendEvent(ctx context.Context, tx *store.Tx, e Event, now time.Time, salt
 		return fmt.Errorf("take number: %w", err)
 	}
 	if indexed != size { // the number within the organisation would be wrong for ever
-		return errs.E(errs.Unavailable, "the audit record is not open yet")
+		return errs.E(errs.Unavailable, "the audit log is not open yet")
 	}
 	const count = `INSERT INTO audit_org (org, size) VALUES ($1, 1) ON CONFLICT (org) DO UPDATE SET size = audit_org.size + 1 RETURNING size`
 	if err := tx.QueryRowContext(ctx, count, string(e.Org)).Scan(&number); err != nil {

@@ -20,7 +20,7 @@ import (
 const signerPurpose = "audit signer"
 
 // ErrTampered is in every error that says that the record is not what it was.
-var ErrTampered = errors.New("the audit record was tampered with")
+var ErrTampered = errors.New("the audit log was tampered with")
 
 // tampered says what was found. It is not a refusal of a request but a finding
 // about the data, so the message may be shown.
@@ -62,13 +62,13 @@ func Open(ctx context.Context, db store.DB, ring *keyring.Ring) (*Log, error) {
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("open audit record: signing key: %w", err)
+		return nil, fmt.Errorf("open audit log: signing key: %w", err)
 	}
 	if l.signer, err = note.NewSigner(key); err != nil {
-		return nil, errors.New("open audit record: the signing key is damaged; restore a backup") // the cause could quote it
+		return nil, errors.New("open audit log: the signing key is damaged; restore a backup") // the cause could quote it
 	}
 	if err := l.indexOld(ctx); err != nil {
-		return nil, fmt.Errorf("open audit record: %w", err)
+		return nil, fmt.Errorf("open audit log: %w", err)
 	}
 	return l, nil
 }

@@ -56,7 +56,7 @@ func Days(ctx context.Context, tx *store.Tx) (*int, error) {
 const prunePage = 500
 
 // ErrReading says that texts could not be removed now: somebody reads them.
-var ErrReading = errors.New("the audit record is being exported or verified")
+var ErrReading = errors.New("the audit log is being exported or verified")
 
 // Prune removes the texts of records that are older than the days that were set
 // or, if none were, configured. Their hashes stay, so that checkpoints and proofs

@@ -188,7 +188,7 @@ func (p Page) check() (limit int, after place, err error) {
 	if p.After != "" {
 		var ok bool
 		if after, ok = parsePlace(p.After); !ok {
-			return 0, after, errs.E(errs.Invalid, "after is not a position in this list; begin again without it")
+			return 0, after, errs.E(errs.Invalid, "after is not a position in this list; start again without it")
 		}
 	}
 	return limit, after, nil

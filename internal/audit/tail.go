@@ -33,16 +33,16 @@ func (l *Log) CheckTail(ctx context.Context, saved string) error {
 			return err
 		}
 		if old.N > tree.N {
-			return tampered("the audit record had %d entries and has only %d left", old.N, tree.N)
+			return tampered("the audit log had %d entries and has only %d left", old.N, tree.N)
 		}
 		hash, err := tlog.TreeHash(old.N, hashReader(ctx, tx))
 		if err == nil && hash != old.Hash {
-			return tampered("the first %d entries of the audit record have changed", old.N)
+			return tampered("the first %d entries of the audit log have changed", old.N)
 		}
 		return err
 	})
 	if errors.Is(err, sql.ErrNoRows) {
-		return tampered("hashes are missing at the end of the audit record")
+		return tampered("hashes are missing at the end of the audit log")
 	}
 	return err
 }
@@ -58,7 +58,7 @@ func checkNewest(ctx context.Context, tx *store.Tx, size int64) error {
 		return err
 	}
 	if size > 0 && (len(numbers) == 0 || numbers[len(numbers)-1] != size-1) { // Prune never removes the last one
-		return tampered("entry %d, the last of the audit record, is missing", size-1)
+		return tampered("entry %d, the last of the audit log, is missing", size-1)
 	}
 	for i, seq := range numbers {
 		stored, err := hashReader(ctx, tx).ReadHashes([]int64{tlog.StoredHashIndex(0, seq)})
@@ -66,7 +66,7 @@ func checkNewest(ctx context.Context, tx *store.Tx, size int64) error {
 			return err
 		}
 		if stored[0] != hashes[i] {
-			return tampered("entry %d of the audit record does not match its hash", seq)
+			return tampered("entry %d of the audit log does not match its hash", seq)
 		}
 	}
 	return nil

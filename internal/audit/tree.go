@@ -62,7 +62,7 @@ func formatTree(origin string, t tlog.Tree) string {
 
 // openCheckpoint checks the signature of a checkpoint and reads it.
 func openCheckpoint(signed string, v note.Verifier) (tlog.Tree, error) {
-	invalid := errs.E(errs.Invalid, "not a checkpoint of this audit record")
+	invalid := errs.E(errs.Invalid, "not a checkpoint of this audit log")
 	if len(signed) > checkpointLimit {
 		return tlog.Tree{}, invalid
 	}
@@ -97,7 +97,7 @@ type verification struct {
 func newVerification(verifierKey string, saved []string) (*verification, error) {
 	v, err := note.NewVerifier(verifierKey)
 	if err != nil {
-		return nil, errs.Wrap(errs.Invalid, err, "not a verifier key of an audit record")
+		return nil, errs.Wrap(errs.Invalid, err, "not a verifier key of an audit log")
 	}
 	c := &verification{saved: map[int64]tlog.Hash{}, numbers: numbers{}}
 	for _, s := range saved {

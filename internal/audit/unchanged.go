@@ -39,7 +39,7 @@ func (l *Log) Unchanged(ctx context.Context, org auth.OrgID) (context.Context, *
 		return err
 	})
 	if err != nil {
-		return ctx, nil, errs.Wrap(errs.Unavailable, fmt.Errorf("read length of record: %w", err), "the audit record cannot be read now; try again")
+		return ctx, nil, errs.Wrap(errs.Unavailable, fmt.Errorf("read length of record: %w", err), "the audit log cannot be read now; try again")
 	}
 	return context.WithValue(ctx, unchangedKey{}, u), u, nil
 }

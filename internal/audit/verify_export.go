@@ -36,7 +36,7 @@ type Verified struct {
 func VerifyExport(r io.Reader, verifierKey string, saved ...string) (Verified, error) {
 	in, err := newLineReader(r)
 	if err != nil {
-		return Verified{}, errs.E(errs.Invalid, "not an export of an audit record")
+		return Verified{}, errs.E(errs.Invalid, "not an export of an audit log")
 	}
 	head, err := readHead(in)
 	if err != nil {
@@ -61,13 +61,13 @@ func readHead(in *lineReader) (exportHead, error) {
 	var head exportHead
 	text, beside, err := in.next()
 	if err != nil || json.Unmarshal(text, &head) != nil || head.Format == 0 {
-		return head, errs.E(errs.Invalid, "not an export of an audit record")
+		return head, errs.E(errs.Invalid, "not an export of an audit log")
 	}
 	if head.Format != firstExport && head.Format != exportFormat {
 		return head, errs.E(errs.Invalid, "the export has format %d, which this program does not know; use a newer KeepMQ", head.Format)
 	}
 	if again, err := head.text(); head.Format != firstExport && (err != nil || !bytes.Equal(again, text)) {
-		return head, errs.E(errs.Invalid, "not an export of an audit record as it was written")
+		return head, errs.E(errs.Invalid, "not an export of an audit log as it was written")
 	}
 	return head, checkBeside(beside, nil)
 }

@@ -321,7 +321,7 @@ func (c *conn) pubrec(a *mqtt.Ack) error {
 		return c.slow(1, 0)
 	case m.qos != 2:
 		o.mu.Unlock()
-		return protocolError(mqtt.ProtocolError, "pubrec: the message has not QoS 2 (4.3.3)")
+		return protocolError(mqtt.ProtocolError, "pubrec: the message is not QoS 2 (4.3.3)")
 	case a.Code.IsError() && !m.released:
 		c.settleLocked(a.PacketID) // the client does not want it
 		o.mu.Unlock()

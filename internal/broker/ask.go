@@ -20,7 +20,7 @@ type Answerer interface {
 // may, and before the question is acknowledged.
 func (c *conn) ask(grant *auth.Grant, answer topic.Name) error {
 	if c.b.cfg.Answerer == nil {
-		return errs.E(errs.Denied, "nobody answers on this topic")
+		return errs.E(errs.Denied, "no service answers on this topic")
 	}
 	c.block()
 	m := &c.work.message

@@ -229,7 +229,7 @@ func (c *conn) takeWill(grant *auth.Grant, limits *quota.Limits, p *mqtt.Connect
 		return err
 	}
 	if grant.Asks(name) != (topic.Name{}) {
-		return errs.E(errs.Denied, "a will asks nothing")
+		return errs.E(errs.Denied, "a will cannot be a request")
 	}
 	if w.Retain && !grant.Retain() {
 		if p.Version >= mqtt.V5 {

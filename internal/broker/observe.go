@@ -297,7 +297,7 @@ func (e ending) words() string {
 	case e.msg != "":
 		return e.msg
 	case e.clean:
-		return "the client said goodbye"
+		return "the client sent DISCONNECT"
 	case e.quiet && e.err == nil:
 		return "the client disconnected, and asked for its will to be published"
 	case errors.Is(e.err, io.EOF), errors.Is(e.err, io.ErrUnexpectedEOF):
@@ -317,12 +317,12 @@ func (c *conn) showLetIn(present bool) {
 		return
 	}
 	grant := c.grant.Load()
-	s := "let in as " + grant.Principal().String()
+	s := "accepted as " + grant.Principal().String()
 	if with, _, _ := strings.Cut(grant.Ref().Credential, ","); with != "" {
 		s += " with " + with
 	}
 	if present {
-		s += "; its session goes on"
+		s += "; its session is resumed"
 	} else {
 		s += "; its session is new"
 	}

@@ -122,12 +122,12 @@ func TestObserve(t *testing.T) {
 		}
 	}
 	compareLines(t, in,
-		"1 < CONNECT ", "1 connect refused=false  by= rule= 0x00 let in as user:abc123:little with password:1; its session is new",
+		"1 < CONNECT ", "1 connect refused=false  by= rule= 0x00 accepted as user:abc123:little with password:1; its session is new",
 		"1 < SUBSCRIBE ", "1 subscribe refused=true # by= rule= 0x87 not allowed", "1 subscribe refused=false mine/+ by= rule=mine/+ 0x00 ",
 		"1 < PUBLISH 17 mine/a=mine/a false", "1 publish refused=false mine/a by= rule=mine/# 0x00 ",
 		"1 < PUBLISH 10 mine/a=mine/a false", "1 publish refused=false mine/a by= rule=mine/# 0x00 ",
 		"1 < PUBLISH ", "1 publish refused=true theirs by= rule= 0x87 not allowed to publish",
-		"1 < PINGREQ 2", "1 < DISCONNECT ", "1 end refused=false  by=client rule= 0x00 the client said goodbye")
+		"1 < PINGREQ 2", "1 < DISCONNECT ", "1 end refused=false  by=client rule= 0x00 the client sent DISCONNECT")
 	slices.Sort(out)
 	compareLines(t, out, "1 > CONNACK ", "1 > PINGRESP 2", "1 > PUBACK ", "1 > PUBACK ", "1 > PUBLISH 13 mine/a=mine/a", "1 > PUBLISH 14 mine/a=mine/a", "1 > SUBACK ")
 
@@ -166,5 +166,5 @@ func TestObserveConnected(t *testing.T) {
 	}
 	compareLines(t, some, "1 publish refused=true a by= rule=# 0x97 client.payload is 10", "1 limit refused=true  by= rule= 0x00 client.payload is 10",
 		"2 connect refused=false  by= rule= 0x00 it takes the session over from its connection from 127.0.0.1",
-		"1 end refused=true  by=server rule= 0x8e ", "2 connect refused=false  by= rule= 0x00 let in as user:abc123:u")
+		"1 end refused=true  by=server rule= 0x8e ", "2 connect refused=false  by= rule= 0x00 accepted as user:abc123:u")
 }

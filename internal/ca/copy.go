@@ -65,7 +65,7 @@ func (c *CA) believed() error {
 	if c.from == nil || c.clock().Sub(c.from.Checked()).Abs() < copyAge {
 		return nil
 	}
-	return errs.E(errs.Unavailable, "the certificate authority cannot be reached since %s: nobody knows which certificates are revoked", c.from.Checked().UTC().Format(time.DateTime))
+	return errs.E(errs.Unavailable, "the certificate authority has been unreachable since %s, so revocation cannot be checked", c.from.Checked().UTC().Format(time.DateTime))
 }
 
 // away is where the keys of a copy are: in another process.

@@ -45,7 +45,7 @@ func (c *CA) issueDevice(ctx context.Context, r Request) ([]*x509.Certificate, e
 		ttl = DefaultTTL
 	}
 	if ttl < MinTTL || ttl > MaxTTL {
-		return nil, errs.E(errs.Invalid, "a certificate must be good for %v to %v, not %v", MinTTL, MaxTTL, ttl)
+		return nil, errs.E(errs.Invalid, "a certificate must be valid for %v to %v, not %v", MinTTL, MaxTTL, ttl)
 	}
 	n, err := namesOf(r.Principal)
 	if err != nil {
@@ -130,7 +130,7 @@ func stands(ctx context.Context, tx *store.Tx, issuer *x509.Certificate) error {
 		return fmt.Errorf("look for revocation of the authority: %w", err)
 	}
 	if revoked > 0 {
-		return errs.E(errs.Unavailable, "the certificate authority was revoked in this moment; try again")
+		return errs.E(errs.Unavailable, "the certificate authority has just been revoked; try again")
 	}
 	return nil
 }

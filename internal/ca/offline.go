@@ -139,7 +139,7 @@ func (c *CA) RequestIssuing(ctx context.Context, by audit.Event) ([]byte, error)
 	var request []byte
 	err := c.change(ctx, func(tx *store.Tx, s *state) error {
 		if !s.rootAway {
-			return errs.E(errs.Conflict, "the key of the root is here; make the next issuing authority with: keepmq ca rotate")
+			return errs.E(errs.Conflict, "the root key is on this server; create the next issuing authority with: keepmq ca rotate")
 		}
 		if err := c.drop(ctx, tx, `role = $1`, roleRequested); err != nil { // only the latest counts
 			return err

@@ -92,7 +92,7 @@ func (c *CA) Rotate(ctx context.Context, by audit.Event, root bool) error {
 			}
 			by.Target, add = roleRoot, c.addRoot
 		} else if s.rootAway {
-			return errs.E(errs.Unavailable, "the key of the root, which signs issuing authorities, is not here")
+			return errs.E(errs.Unavailable, "the root key, which signs issuing authorities, is not on this server")
 		}
 		if err := add(ctx, tx, s); err != nil {
 			return err
@@ -118,14 +118,14 @@ func (c *CA) Retire(ctx context.Context, by audit.Event, serial string) error {
 		case -1:
 			return errs.E(errs.NotFound, "there is no root %q", serial)
 		case 0:
-			return errs.E(errs.Conflict, "this is the newest root; replace it first, and retire it when nobody depends on it any more")
+			return errs.E(errs.Conflict, "this is the newest root; replace it first, and retire it when no device depends on it")
 		}
 		d, err := c.dependents(ctx, tx, serial)
 		if err != nil {
 			return err
 		}
 		if d.count > 0 {
-			return errs.E(errs.Conflict, "%d devices would be cut off, such as %s, whose certificate ends on %s; wait until they have renewed, or revoke their certificates",
+			return errs.E(errs.Conflict, "%d devices would be cut off, such as %s, whose certificate expires on %s; wait until they have renewed, or revoke their certificates",
 				d.count, d.last, d.ends.UTC().Format(time.DateTime))
 		}
 		if err := c.drop(ctx, tx, `serial IN `+ofRoot, serial); err != nil {

@@ -47,10 +47,10 @@ func alarmCreate(e *env) *cobra.Command {
 	f.StringVar(&channel, "channel", "", "the channel to watch")
 	f.StringVar(&device, "device", "", "watch only this device (default: all)")
 	f.StringVar(&severity, "severity", "medium", "low, medium or high")
-	f.Var(&delay, "for", "ring only when the condition has held this long")
-	f.Var(&silent, "silent", "ring after this long without a reading")
-	for name, help := range map[string]string{"above": "ring above this value", "below": "ring below this value; with --above, outside the range",
-		"rate": "ring when the value changes by more than this per minute", "hysteresis": "clear only when the value is back by this much"} {
+	f.Var(&delay, "for", "trigger only when the condition has held this long")
+	f.Var(&silent, "silent", "trigger after this long without a reading")
+	for name, help := range map[string]string{"above": "trigger above this value", "below": "trigger below this value; with --above, outside the range",
+		"rate": "trigger when the value changes by more than this per minute", "hysteresis": "clear only when the value is back by this much"} {
 		numbers[name] = f.Float64(name, 0, help)
 	}
 	return c

@@ -52,7 +52,7 @@ type rights struct {
 }
 
 func (x *rights) flags(c *cobra.Command, role string) {
-	c.Flags().StringVar(&x.role, "role", role, "what it may do at most (keepmq role list)")
+	c.Flags().StringVar(&x.role, "role", role, "the role that limits its permissions (keepmq role list)")
 	c.Flags().StringSliceVar(&x.groups, "group", nil, "a resource group it is limited to; repeatable")
 	c.Flags().BoolVar(&x.limited, "limited", false, "only with the devices of its resource groups, even if it has none")
 }

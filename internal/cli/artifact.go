@@ -75,7 +75,7 @@ func artifactQuarantine(e *env) *cobra.Command {
 			return one(c.Context(), e, c.remote, http.MethodPost, c.artifactPath(a)+"/quarantine", in, e.artifactFacts)
 		}),
 	}
-	c.Flags().StringVar(&in.Reason, "reason", "", "why; clients that ask for the file are told")
+	c.Flags().StringVar(&in.Reason, "reason", "", "the reason, shown to clients that request the file")
 	return c
 }
 

@@ -67,7 +67,7 @@ func artifactPull(e *env) *cobra.Command {
 				return err
 			}
 			if x.State != artifact.Available {
-				return hint("keepmq artifact release ends that", "%s", printable(x.Name+"@"+x.Version+" is "+x.State+": "+x.Reason))
+				return hint("to lift the quarantine, run keepmq artifact release", "%s", printable(x.Name+"@"+x.Version+" is "+x.State+": "+x.Reason))
 			}
 			if name, version := artifact.Split(strings.Join(a, "@")); x.Name != name || version != x.Version && version != artifact.Latest || artifact.CheckName("", x.Version) != nil {
 				return errors.New("the server answered with another artifact")

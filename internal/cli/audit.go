@@ -39,9 +39,9 @@ func auditCheckpoint(e *env) *cobra.Command {
 				}
 				e.note("verifier key: %s", p.VerifierKey)
 				if p.Verified != nil && p.Unchanged {
-					e.note("the server verified its record at %s: nothing was changed", p.Verified.UTC().Format(time.DateTime))
+					e.note("the server verified its audit log at %s: nothing was changed", p.Verified.UTC().Format(time.DateTime))
 				} else if p.Verified != nil {
-					e.note("the record was changed, or could not be verified, at %s: the server's log says why", p.Verified.UTC().Format(time.DateTime))
+					e.note("the audit log was changed, or could not be verified, at %s: the server's log says why", p.Verified.UTC().Format(time.DateTime))
 				}
 				_, err := io.WriteString(e.out, p.Checkpoint)
 				return err

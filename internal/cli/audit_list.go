@@ -51,7 +51,7 @@ func auditList(e *env) *cobra.Command {
 			if err := e.search(c.Context(), r, &p, names); err != nil || org != "" || e.key != "" {
 				return err
 			}
-			e.note("This is what concerns the installation. What happened in an organisation: keepmq audit list --org ID")
+			e.note("These are the installation's entries. For an organisation's: keepmq audit list --org ID")
 			return nil
 		},
 	}

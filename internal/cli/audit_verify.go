@@ -67,7 +67,7 @@ func (e *env) verify(in io.Reader, key string, kept []string, part bool) error {
 	case err != nil:
 		return err
 	case v.Part && !part:
-		return hint("add --part to check only what is in it", "NOT VERIFIED: the export was chosen by a filter, so that records may be missing")
+		return hint("add --part to check only what is in it", "NOT VERIFIED: the export is filtered, so records may be missing")
 	case e.json:
 		return json.NewEncoder(e.out).Encode(map[string]any{"verified": true, "records": v.Records, "removed": v.Removed,
 			"withheld": v.Withheld, "org": v.Org, "part": v.Part, "checkpoint": v.Checkpoint})
@@ -81,10 +81,10 @@ func (e *env) verify(in io.Reader, key string, kept []string, part bool) error {
 		return err
 	}
 	if _, err = fmt.Fprintf(e.out, "Verified: %d records %s, none changed, removed, inserted or reordered.\n", v.Records, what); err == nil && v.Withheld > 0 {
-		_, err = fmt.Fprintf(e.out, "%d more are of organisations and not shown: they are unchanged and in their place, too.\n", v.Withheld)
+		_, err = fmt.Fprintf(e.out, "%d more belong to organisations and are not shown; they are unchanged and in order too.\n", v.Withheld)
 	}
 	if err == nil && v.Removed > 0 {
-		_, err = fmt.Fprintf(e.out, "%d records before them are no longer kept, as the record itself says.\n", v.Removed)
+		_, err = fmt.Fprintf(e.out, "%d earlier records were pruned, which the log itself records.\n", v.Removed)
 	}
 	return err
 }
@@ -96,7 +96,7 @@ func (e *env) verifierKey(c *cobra.Command, given string) (string, error) {
 	}
 	s, err := e.load()
 	if err != nil || s.Audit == "" {
-		return "", usage(c, "--verifier-key is needed: this computer has kept none")
+		return "", usage(c, "give --verifier-key: none is saved on this computer")
 	}
 	return s.Audit, nil
 }

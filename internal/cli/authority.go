@@ -50,7 +50,7 @@ func (e *env) printAuthority(x ownAuthority) error {
 	if len(x.Types) > 0 {
 		makes = fmt.Sprintf("%d of at most %d, of types %s", x.Made, x.Most, strings.Join(x.Types, ", "))
 	}
-	err := e.facts("Authority", x.ID, "Name", x.Name, "Subject", x.Subject, "Key", x.KeyID, "Good until", day(x.Expires), "State", x.state(), "Made known", makes, "Code", x.Code)
+	err := e.facts("Authority", x.ID, "Name", x.Name, "Subject", x.Subject, "Key", x.KeyID, "Valid until", day(x.Expires), "State", x.state(), "Registered devices", makes, "Code", x.Code)
 	if err == nil && x.Code != "" {
 		e.note("Prove that you hold its key: have it sign a certificate with the code as common name, then: keepmq authority prove %s FILE", x.ID)
 	}
@@ -112,7 +112,7 @@ func authorityCreate(e *env) *cobra.Command {
 	var f authorityFlags
 	c := &cobra.Command{
 		Use: "create FILE", Short: "Upload the certificate of an authority (PEM or DER)", Args: args(1, 1),
-		Long: "It must be the authority that signs the devices itself. Their certificates name them as d:TYPE:ID or g:TYPE:ID,\n" +
+		Long: "It must directly sign the device certificates, which name each device as d:TYPE:ID or g:TYPE:ID,\n" +
 			"in the common name or as an e-mail address in the alternative names.",
 		RunE: func(c *cobra.Command, a []string) error {
 			text, err := certificateText(a[0])

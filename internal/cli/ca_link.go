@@ -29,7 +29,7 @@ func caInvite(e *env) *cobra.Command {
 			if e.json {
 				return json.NewEncoder(e.out).Encode(map[string]string{"code": code.Reveal()})
 			}
-			fmt.Fprintf(e.errw, "Good for one server and %v. Where its data folder is, run: keepmq ca join HOST:PORT\n", rpc.InvitationTime)
+			fmt.Fprintf(e.errw, "Valid for one server and %v. On that server, run: keepmq ca join HOST:PORT\n", rpc.InvitationTime)
 			fmt.Fprintln(e.out, code.Reveal())
 			return nil
 		},
@@ -44,8 +44,8 @@ func caJoin(e *env) *cobra.Command {
 	var fromStdin bool
 	cmd := &cobra.Command{
 		Use: "join HOST:PORT", Short: "Pair this server with a standalone CA", Args: args(1, 1),
-		Long: `Have a certificate authority that is a process of its own, from before the first
-start on. The server in the data folder must not be running.
+		Long: `Pair a server with a standalone certificate authority before the server's first
+start. The server in the data folder must not be running.
 
 The code, which "keepmq ca invite" prints there, is read from standard input
 (--code-stdin), from $KEEPMQ_CA_CODE, or asked for.`,

@@ -15,7 +15,7 @@ func caMove(e *env) *cobra.Command {
 	var data, file string
 	cmd := &cobra.Command{
 		Use: "move FOLDER HOST:PORT", Short: "Move a server's CA into a standalone process", Args: args(2, 2),
-		Long: `Make the certificate authority of a server a process of its own. The server must
+		Long: `Move a server's certificate authority into a standalone process. The server must
 not be running. The signing keys and the ledger go into the new FOLDER, for you to
 carry to the machine that will answer at HOST:PORT. Clients notice nothing.`,
 	}

@@ -37,7 +37,7 @@ func caRootExport(e *env) *cobra.Command {
 		Use: "export FILE", Short: "Export the root key under a passphrase and destroy the server's copy", Args: args(1, 1),
 		Long: "The file is sealed with age; age -d opens it, too. Keep it, and a copy, away from the server. It is needed every few\n" +
 			"years, when keepmq ca show says that an issuing authority is due. Backups of the server that were made before have\n" +
-			"the key still, sealed under the master key.",
+			"the key in them, encrypted with the master key.",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, err := e.remote()
 			if err != nil {

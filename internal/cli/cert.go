@@ -162,7 +162,7 @@ func inspectFile(e *env, text []byte) error {
 	case now.After(c.NotAfter):
 		state = "ended"
 	case now.After(x.Renew):
-		state = "good; it should be renewed now"
+		state = "valid; due for renewal"
 	}
 	return e.facts("For", x.Subject, "Names", strings.Join(x.Names, " "), "Signed by", x.Issuer, "Serial", x.Serial, "Key", x.Key+" ("+x.Algorithm+")",
 		"From", x.NotBefore.Format(time.RFC3339), "Renew from", x.Renew.Format(time.RFC3339), "Until", x.Expires.Format(time.RFC3339), "State", state)
@@ -186,7 +186,7 @@ func certRecovery(e *env) *cobra.Command {
 				return err
 			}
 			print := func(x recoveryPolicy) error {
-				return e.facts("Days after the end", strconv.Itoa(x.Days), "Times for each device", strconv.Itoa(x.Times))
+				return e.facts("Days after expiry", strconv.Itoa(x.Days), "Times for each device", strconv.Itoa(x.Times))
 			}
 			if !c.Flags().Changed("days") && !c.Flags().Changed("times") {
 				return one(c.Context(), e, r, http.MethodGet, org+"/recovery", nil, print)

@@ -14,7 +14,7 @@ func certRevoke(e *env) *cobra.Command {
 	var all, yes bool
 	c := &cobra.Command{
 		Use: "revoke --reason REASON [--serial N | --type TYPE [--device ID] | --authority KEY | --all]", Short: "Revoke device certificates and close their connections", Args: args(0, 0),
-		Long: "It says first how many certificates that is, and asks. REASON is key-compromise, superseded, cessation,\n" +
+		Long: "It shows the number of certificates and asks first. REASON is key-compromise, superseded, cessation,\n" +
 			"affiliation-changed, privilege-withdrawn or unspecified; others read it in revocation lists. An authority\n" +
 			"is named by its key identifier (openssl x509 -ext authorityKeyIdentifier).",
 		Example: "  keepmq cert revoke --type pump --device p-7 --reason key-compromise",

@@ -106,7 +106,7 @@ func credentialReport(e *env) *cobra.Command {
 		Use: "list", Aliases: []string{"report"}, Short: "List tokens with their age, expiry and last use", Args: args(0, 0),
 		Example: "  keepmq credential list --older-than 8760h          # a year\n" +
 			"  keepmq credential list --never-used --kind device\n" +
-			"  keepmq credential list --two                      # rotated, and the old one is still good",
+			"  keepmq credential list --two                      # rotated, and the old one is still valid",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -32,7 +32,7 @@ type device struct {
 func (e *env) printDevice(d device) error {
 	registers := "" // left out where it is empty
 	if d.Registers {
-		registers = "devices that it speaks for"
+		registers = "devices that it acts for"
 	}
 	i := d.Info
 	return e.facts("Device", d.Type+" "+d.ID, "Class", d.Class, "Description", i.Description, "Manufacturer", i.Manufacturer, "Model", i.Model,

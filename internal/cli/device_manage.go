@@ -43,7 +43,7 @@ func deviceAsk(e *env, use, short, action string) *cobra.Command {
 	var k asking
 	c := &cobra.Command{
 		Use: use + " TYPE ID...", Short: short, Args: args(2, 501),
-		Long: short + ".\n\nThe devices must be managed and say that they support it. It is done when they are back.",
+		Long: short + ".\n\nThe devices must be managed and say that they support it. The request completes when they reconnect.",
 		RunE: func(c *cobra.Command, a []string) error { return k.ask(e, c, action, nil, a[0], a[1:]) },
 	}
 	k.flags(c)

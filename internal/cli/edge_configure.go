@@ -47,7 +47,7 @@ func (x *edgeChange) send(ctx context.Context, e *env, r *remote, path, text str
 		failure := json.Unmarshal(raw, &d)
 		switch {
 		case failure != nil || d.Wanted != v.Number:
-			return cmp.Or(failure, fmt.Errorf("someone has replaced it by version %d", d.Wanted))
+			return cmp.Or(failure, fmt.Errorf("it was replaced by version %d", d.Wanted))
 		case d.Progress == "rolled-back":
 			failure = fmt.Errorf("version %d was rolled back: %s", v.Number, printable(d.Reason))
 		case d.Progress == "applied" || x.noWait:

@@ -50,7 +50,7 @@ func enrolmentCreate(e *env) *cobra.Command {
 			}
 			in := map[string]any{"types": a, "devices": devices, "names": names, "description": description, "ttl_seconds": int(life / time.Second)}
 			return one(c.Context(), e, r, http.MethodPost, org+"/enrolments", in, func(b batch) error {
-				return e.facts("Enrolment", b.ID, "Token", b.Token, "Devices", fmt.Sprint(b.Devices), "Good until", day(b.Expires))
+				return e.facts("Enrolment", b.ID, "Token", b.Token, "Devices", fmt.Sprint(b.Devices), "Valid until", day(b.Expires))
 			})
 		},
 	}
@@ -113,7 +113,7 @@ func enrolmentEnd(e *env) *cobra.Command {
 			if err := r.call(c.Context(), http.MethodDelete, join(org+"/enrolments", a[0]), nil, nil); err != nil {
 				return err
 			}
-			return e.done("Ended the enrolment token %s.", a[0])
+			return e.done("Revoked the enrolment token %s.", a[0])
 		},
 	}
 }

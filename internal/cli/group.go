@@ -73,7 +73,7 @@ func groupDevices(e *env) *cobra.Command {
 func deviceRow(d deviceName) []string { return []string{d.Type, d.ID} }
 
 func groupChange(e *env, what string) *cobra.Command {
-	short := map[string]string{"add": "Put devices into a resource group", "remove": "Take devices out of a resource group"}[what]
+	short := map[string]string{"add": "Add devices to a resource group", "remove": "Remove devices from a resource group"}[what]
 	return &cobra.Command{
 		Use: what + " ID TYPE:DEVICE...", Short: short, Args: cobra.MinimumNArgs(2),
 		RunE: func(c *cobra.Command, a []string) error {

@@ -59,7 +59,7 @@ func (e *env) mover(ctx context.Context, dry bool) (*mover, error) {
 		return nil, err
 	}
 	if is.Profile != "plain" {
-		return nil, hint("make one with: keepmq org create NAME --profile plain; and name it with --org", "organisation %s has the profile %q, and MQTT users with topics of their choice need plain", is.ID, is.Profile)
+		return nil, hint("make one with: keepmq org create NAME --profile plain; and name it with --org", "organisation %s has the profile %q, but MQTT users with their own topics need the profile plain", is.ID, is.Profile)
 	}
 	return &mover{e: e, r: r, org: org, dry: dry}, nil
 }

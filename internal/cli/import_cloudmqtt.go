@@ -52,10 +52,10 @@ func importCloudMQTT(e *env) *cobra.Command {
 			return m.report(m.take(c.Context(), mosquitto.FromCloud(names, rules)))
 		},
 	}
-	c.Flags().BoolVar(&dry, "dry-run", false, "say what would be done, and do nothing")
+	c.Flags().BoolVar(&dry, "dry-run", false, "show the planned changes without making them")
 	c.Flags().BoolVar(&stdin, "api-key-stdin", false, "read the instance's API key from standard input")
-	c.Flags().StringVar(&api, "api", cloudMQTT, "where the instance's API is")
-	c.Flags().StringVar(&authority, "authority", "", "PEM file with the authority of that (default: the system's)")
+	c.Flags().StringVar(&api, "api", cloudMQTT, "the URL of the instance's API")
+	c.Flags().StringVar(&authority, "authority", "", "PEM file with the CA of that API (default: the system's)")
 	return c
 }
 
@@ -105,7 +105,7 @@ func (c *cloud) get(ctx context.Context, path string, out any) error {
 	case err != nil:
 		return fmt.Errorf("read CloudMQTT's answer: %w", err)
 	case res.StatusCode == http.StatusUnauthorized:
-		return hint("it is on the instance's page Details", "CloudMQTT does not accept the API key")
+		return hint("find it on the instance's Details page", "CloudMQTT does not accept the API key")
 	case res.StatusCode != http.StatusOK:
 		return fmt.Errorf("CloudMQTT answered %s", res.Status)
 	}

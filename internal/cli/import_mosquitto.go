@@ -17,7 +17,7 @@ func importMosquitto(e *env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "mosquitto [mosquitto.conf]", Short: "Import Mosquitto's users, passwords, ACLs and bridges", Args: args(0, 1),
 		Long: "Reads the configuration and the files that it names, or only those that flags name. Users keep their passwords;\n" +
-			"they connect as ORG/NAME. What has no counterpart is listed and left out, as is a user who could do more\nwithout it. What is there already stays as it is, so that the command can be run again.",
+			"they connect as ORG/NAME. What has no counterpart is listed and left out, as is a user who could do more\nwithout it. Existing users stay unchanged, so you can run it again.",
 		Example: "  keepmq import mosquitto /etc/mosquitto/mosquitto.conf --dry-run\n  keepmq import mosquitto --password-file passwd --acl-file acl --org plants",
 		RunE: func(c *cobra.Command, a []string) error {
 			if len(a) > 0 {

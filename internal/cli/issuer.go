@@ -15,7 +15,7 @@ import (
 )
 
 func issuerCommand(e *env) *cobra.Command {
-	return group("issuer", "Identity providers whose tokens let clients in (OAUTHBEARER)",
+	return group("issuer", "Identity providers whose tokens authenticate clients (OAUTHBEARER)",
 		issuerCreate(e), issuerList(e), issuerShow(e), issuerUpdate(e), issuerDelete(e))
 }
 
@@ -106,7 +106,7 @@ func issuerUpdate(e *env) *cobra.Command {
 				return err
 			}
 			if len(in) == 0 {
-				return &hintError{errors.New("nothing to change was given"), "give one or more of --iss, --aud, --claim, --alg and --jwks"}
+				return &hintError{errors.New("there is nothing to change"), "give one or more of --iss, --aud, --claim, --alg and --jwks"}
 			}
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

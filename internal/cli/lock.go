@@ -100,7 +100,7 @@ func lockDelete(e *env, all *bool) *cobra.Command {
 			if err := r.call(c.Context(), http.MethodDelete, join(path, a[0]), nil, nil); err != nil {
 				return err
 			}
-			return e.done("Lock %s is open.", a[0])
+			return e.done("Deleted lock %s.", a[0])
 		},
 	}
 }

@@ -31,7 +31,7 @@ func meUpdate(e *env) *cobra.Command {
 				in["email"] = email
 			}
 			if len(in) == 0 {
-				return usage(c, "nothing to change was given")
+				return usage(c, "there is nothing to change")
 			}
 			r, err := e.remote()
 			if err != nil {
@@ -63,7 +63,7 @@ func (e *env) printMe(p person) error {
 		return err
 	}
 	if p.Pending != "" {
-		e.note("a code is on its way to %s; type it with: keepmq me confirm-email", p.Pending)
+		e.note("a code is being sent to %s; enter it with: keepmq me confirm-email", p.Pending)
 	}
 	if p.Problem != "" {
 		e.note("it could not be sent yet: %s", p.Problem)
@@ -230,7 +230,7 @@ func meVerify(e *env) *cobra.Command {
 			if err := r.call(c.Context(), http.MethodPost, "/me/verify", map[string]string{"code": code.Reveal()}, nil); err != nil {
 				return err
 			}
-			return e.done("This session is proved.")
+			return e.done("This session is verified.")
 		},
 	}
 }

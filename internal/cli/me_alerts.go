@@ -16,8 +16,8 @@ func meAlerts(e *env) *cobra.Command {
 	var severity, often string
 	c := &cobra.Command{
 		Use: "alerts", Short: "Show or set which alerts you get by e-mail", Args: args(0, 0),
-		Long: "Without --often it shows what you chose for each of your organisations. What happens to your own account is\n" +
-			"told in any case.",
+		Long: "Without --often it shows what you chose for each of your organisations. Security notices about your own account are\n" +
+			"always sent.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if often == "" {
 				if c.Flags().Changed("severity") {

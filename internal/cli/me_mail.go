@@ -58,7 +58,7 @@ func meForgotten(e *env) *cobra.Command {
 			if err := r.open(c.Context(), http.MethodPost, "/sign-in/forgotten", map[string]string{"email": a[0]}, nil); err != nil {
 				return err
 			}
-			return e.done("If somebody has confirmed this address here, a link is on its way to it. Open it, or give it to: keepmq me reset")
+			return e.done("If this is the confirmed address of an account, it will get a reset link. Open it, or give it to: keepmq me reset")
 		},
 	}
 }
@@ -67,7 +67,7 @@ func meReset(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "reset", Short: "Set a new password with the link that was sent to you", Args: args(0, 0),
 		Long: "Asks for the link and the new password. Without a terminal both come on standard input, one on each\n" +
-			"line, and on a third the code of your second factor, if you have one. You are signed out everywhere then.",
+			"line, and on a third the code of your second factor, if you have one. This signs you out everywhere.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.stranger(c)
 			if err != nil {
@@ -101,7 +101,7 @@ func meReset(e *env) *cobra.Command {
 func meDisown(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "disown", Short: "Report activity that was not yours, with the link from the notice", Args: args(0, 0),
-		Long: "You are signed out everywhere, and a link for a new password is sent to you.",
+		Long: "You are signed out everywhere, and get a password reset link.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := e.stranger(c)
 			if err != nil {
@@ -117,7 +117,7 @@ func meDisown(e *env) *cobra.Command {
 			if err := r.open(c.Context(), http.MethodPost, "/sign-in/disown", map[string]string{"link": linkCode(link)}, nil); err != nil {
 				return err
 			}
-			return e.done("You are signed out everywhere, and a link for a new password is on its way to you.")
+			return e.done("You are signed out everywhere, and will get a password reset link.")
 		},
 	}
 }

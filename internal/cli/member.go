@@ -103,7 +103,7 @@ func memberUpdate(e *env) *cobra.Command {
 				in["expires"] = time.Time{}
 			}
 			if len(in) == 0 {
-				return usage(c, "nothing to change was given")
+				return usage(c, "there is nothing to change")
 			}
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -114,7 +114,7 @@ func memberUpdate(e *env) *cobra.Command {
 	}
 	x.flags(c, "")
 	c.Flags().BoolVar(&disable, "disable", false, "suspend the member")
-	c.Flags().BoolVar(&enable, "enable", false, "let them in again")
+	c.Flags().BoolVar(&enable, "enable", false, "end the suspension")
 	c.Flags().DurationVar(&until, "for", 0, "how long the membership lasts from now, for example 72h")
 	c.Flags().BoolVar(&forever, "forever", false, "the membership has no end")
 	c.MarkFlagsMutuallyExclusive("disable", "enable")

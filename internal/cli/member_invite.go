@@ -26,7 +26,7 @@ func memberInvite(e *env) *cobra.Command {
 	var byHand bool
 	c := &cobra.Command{
 		Use: "invite EMAIL", Aliases: []string{"create"}, Short: "Invite a person by e-mail or with a one-time code", Args: args(1, 1),
-		Long: "Where the server sends e-mail, the person gets a link. Else, and with --by-hand, the code is printed, and you\n" +
+		Long: "If the server sends e-mail, the person gets a link. Otherwise, or with --by-hand, the code is printed, and you\n" +
 			"give it to them. Whoever has the code becomes a member: with keepmq member join if they have signed in already,\nelse with keepmq login --join NAME.",
 		RunE: func(c *cobra.Command, a []string) error {
 			in := x.in()
@@ -44,11 +44,11 @@ func memberInvite(e *env) *cobra.Command {
 			}
 			err = one(c.Context(), e, r, http.MethodPost, org+"/invitations", in, func(i invitation) error {
 				mailed = i.Mail != ""
-				return e.facts("Invitation", i.ID, "For", i.Email, "Role", i.Role, "Teams", strings.Join(i.Teams, " "), "Good until", i.Expires.UTC().Format(time.RFC3339), "Code", i.Code)
+				return e.facts("Invitation", i.ID, "For", i.Email, "Role", i.Role, "Teams", strings.Join(i.Teams, " "), "Valid until", i.Expires.UTC().Format(time.RFC3339), "Code", i.Code)
 			})
 			if err == nil && !e.json {
 				if mailed {
-					e.note("It is on its way by e-mail; see with keepmq member invitations whether it arrived.")
+					e.note("The e-mail is queued; keepmq member invitations shows its delivery status.")
 				} else {
 					e.note("The code is shown only once and works once. Give it to this person only.")
 				}

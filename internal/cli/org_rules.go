@@ -17,7 +17,7 @@ func orgRules(e *env) *cobra.Command {
 				return err
 			}
 			if none && len(rules) > 0 {
-				return usage(c, "--none goes without rules")
+				return usage(c, "give rules or --none, not both")
 			}
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

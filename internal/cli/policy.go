@@ -44,7 +44,7 @@ func policySet(e *env, preview bool) *cobra.Command {
 	var typ string
 	c := &cobra.Command{
 		Use: "set either|token|certificate|both|default", Short: "Change the policy of the organisation, or of a device type", Args: args(1, 1),
-		Long: "Devices that are connected without what it asks for are disconnected: look with keepmq policy preview first.\n" +
+		Long: "Devices that do not meet it are disconnected, so run keepmq policy preview first.\n" +
 			"default, with --type: the type has the policy of the organisation.",
 		RunE: func(c *cobra.Command, a []string) error {
 			in := map[string]any{"default": a[0]}

@@ -55,9 +55,9 @@ func providerSet(e *env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "set NAME --issuer URL --client-id ID --role GROUP=ROLE", SuggestFor: []string{"create"}, Short: "Create or replace a provider", Args: args(1, 1),
 		Long: "Register KeepMQ there with the redirect URI https://HOST/sign-in/callback, where HOST is as people type it,\n" +
-			"with the port. People begin at https://HOST/sign-in/organisation?org=ORG. Of several groups that somebody\n" +
-			"is in, the first --role counts. The client's secret is asked for with --secret, or read from standard\n" +
-			"input with --secret-stdin; without either, the one there is stays.",
+			"with the port. People sign in at https://HOST/sign-in/organisation?org=ORG. If a person is in several\n" +
+			"groups, the first matching --role applies. The client's secret is asked for with --secret, or read from standard\n" +
+			"input with --secret-stdin; without either, the current secret stays.",
 		Example: "  keepmq sign-in-provider set corp --issuer https://id.example.com --client-id keepmq --secret \\\n" +
 			"    --scope profile --role fleet-admins=manager --role engineers=member --second-factor mfa",
 		RunE: func(c *cobra.Command, a []string) error {

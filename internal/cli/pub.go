@@ -51,7 +51,7 @@ func pubCommand(e *env) *cobra.Command {
 	}
 	l.flags(c)
 	c.Flags().StringVarP(&file, "file", "f", "", "publish this file's content; - is standard input")
-	c.Flags().BoolVarP(&retain, "retain", "r", false, "let the server keep the message for those who subscribe later")
+	c.Flags().BoolVarP(&retain, "retain", "r", false, "retain the message for later subscribers")
 	return c
 }
 

@@ -123,7 +123,7 @@ func requestDelete(e *env) *cobra.Command {
 			if err := r.call(c.Context(), http.MethodDelete, join(org+"/requests", a[0]), nil, nil); err != nil {
 				return err
 			}
-			return e.done("Request %s is forgotten.", a[0])
+			return e.done("Deleted request %s.", a[0])
 		},
 	}
 }

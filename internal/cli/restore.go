@@ -62,7 +62,7 @@ func restoreCommand(e *env) *cobra.Command {
 func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Source, yes bool) error {
 	a, err := from.access()
 	if err == nil && !yes {
-		err = e.confirmed(fmt.Sprintf("Replace organisation %s by its backup of %s? All that it has stored since is lost.", src.Orgs()[0], day(src.Time)), "nothing was restored")
+		err = e.confirmed(fmt.Sprintf("Replace organisation %s with its backup of %s? Everything stored since then will be lost.", src.Orgs()[0], day(src.Time)), "nothing was restored")
 	}
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func backupDrill(e *env) *cobra.Command {
 	var from sourceFlags
 	var dir string
 	c := &cobra.Command{
-		Use: "drill", Short: "Restore the last backup aside, start it and check it", Args: args(0, 0),
+		Use: "drill", Short: "Restore the last backup to a temporary folder and check it", Args: args(0, 0),
 		Long: "Restore a backup into a temporary folder on this machine, start the copy without a\n" +
 			"network, check it, and delete it. The server records the result.\n\n" + placeHelp,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -79,5 +79,5 @@ func roleSet(e *env) *cobra.Command {
 }
 
 func roleDelete(e *env) *cobra.Command {
-	return deletion(e, "role", "delete NAME", "Delete a role that nobody has", "roles")
+	return deletion(e, "role", "delete NAME", "Delete an unused role", "roles")
 }

@@ -16,7 +16,7 @@ import (
 
 func rolloutCommand(e *env) *cobra.Command {
 	return group("rollout", "Update devices in phases that stop at a failure", alias("create", rolloutStart(e)), alias("show", rolloutStatus(e)), rolloutList(e), rolloutDevices(e),
-		rolloutControl(e, "pause", "Start no more devices"), rolloutControl(e, "resume", "Go on, and try failed devices again"),
+		rolloutControl(e, "pause", "Start no more devices"), rolloutControl(e, "resume", "Resume, and retry failed devices"),
 		rolloutControl(e, "back", "Return updated devices to their earlier version"), rolloutControl(e, "cancel", "End a rollout, and leave devices as they are"))
 }
 
@@ -97,7 +97,7 @@ func (c orgCall) rolloutPath(a []string) (string, error) {
 	return join(c.path+"/rollouts", first(append(all, a...)...)), nil
 }
 
-var errSeveralRollouts = errors.New("several rollouts could be meant")
+var errSeveralRollouts = errors.New("several rollouts match")
 
 func startOf(all []client.Rollout, id string) time.Time {
 	return all[slices.IndexFunc(all, func(r client.Rollout) bool { return r.ID == id })].Started

@@ -29,7 +29,7 @@ func root(e *env) *cobra.Command {
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usage(c, "%v", err) })
 	cmd.PersistentPreRunE = expandFolders
 	f := cmd.PersistentFlags()
-	f.BoolVar(&e.json, "json", false, "print JSON, one stable form for programs")
+	f.BoolVar(&e.json, "json", false, "print JSON in a stable format for scripts")
 	f.StringVar(&e.org, "org", "", "organisation, by id or name (default: $KEEPMQ_ORG, else the default one)")
 	f.StringVar(&e.server, "server", "", "address of the server, as https://host:port (default: $KEEPMQ_SERVER, else where you are signed in)")
 	f.StringVar(&e.ca, "ca", "", "PEM file with the authorities that signed the server's certificate (default: $KEEPMQ_CA)")

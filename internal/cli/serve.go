@@ -27,8 +27,8 @@ func serveCommand(e *env) *cobra.Command {
 		Long: `Start the server in a data folder, with defaults for everything.
 
 The first start creates the authorities, the keys, the first organisation and
-the first administrator, and prints how to sign in, once. Later starts go on
-with what is there. Ctrl-C stops it gracefully.
+the first administrator, and prints how to sign in, once. Later starts use
+the existing data. Ctrl-C stops it gracefully.
 
 A configuration file (--config) holds what the flags set, and more; the flags
 win. The keys, with their defaults:

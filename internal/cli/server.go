@@ -59,7 +59,7 @@ func serverRenewals(e *env) *cobra.Command {
 			type numbers struct{ Good, Late, Ended, Renewed, Refused int64 }
 			return one(c.Context(), e, r, http.MethodGet, "/server/renewals", nil, func(x numbers) error {
 				n := func(n int64) string { return strconv.FormatInt(n, 10) }
-				return e.facts("Devices with a good certificate", n(x.Good), "Of them late", n(x.Late), "Devices whose certificate has expired", n(x.Ended),
+				return e.facts("Devices with a valid certificate", n(x.Good), "Of them late", n(x.Late), "Devices whose certificate has expired", n(x.Ended),
 					"Renewed since the start", n(x.Renewed), "Refused or failed", n(x.Refused))
 			})
 		},

@@ -163,7 +163,7 @@ func readPEM(name string) (string, error) {
 
 func serverName(e *env, give bool) *cobra.Command {
 	c := &cobra.Command{
-		Use: "give-name ORG NAME", Short: "Give an organisation a host name: its clients may ask for it, others may not", Args: args(2, 2),
+		Use: "give-name ORG NAME", Short: "Assign a host name that only this organisation's clients may use", Args: args(2, 2),
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, _, err := e.namedOrg(c.Context(), a)
 			if err != nil {

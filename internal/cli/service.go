@@ -90,7 +90,7 @@ func serviceDisable(e *env, off bool) *cobra.Command {
 		},
 	}
 	if !off {
-		c.Use, c.Short = "enable NAME", "Let its API keys in again"
+		c.Use, c.Short = "enable NAME", "Let its API keys connect again"
 	}
 	return c
 }

@@ -34,8 +34,8 @@ func signInAppSet(e *env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "set ID --redirect URL --may PERMISSION", SuggestFor: []string{"create"}, Short: "Create or replace an OAuth application", Args: args(1, 1),
 		Long: "The application sends people to the server's /authorize (OAuth 2.1, authorization code with PKCE),\n" +
-			"where they are asked whether it may work in their name. What it finds at\n" +
-			"/.well-known/oauth-authorization-server is all it needs beside its client id. It has no secret.",
+			"where they approve its access. The metadata at\n" +
+			"/.well-known/oauth-authorization-server and its client id are all it needs. It has no secret.",
 		Example: "  keepmq sign-in-app set dashboard --name 'Plant dashboard' --redirect https://plant.example.com/callback \\\n" +
 			"    --may device:read,event:receive",
 		RunE: func(c *cobra.Command, a []string) error {

@@ -39,7 +39,7 @@ func traceCommand(e *env) *cobra.Command {
 	f.StringVar(&t.Who, "who", "", "device:TYPE:ID, application:KEY or user:NAME")
 	f.StringVar(&t.Address, "address", "", "clients from this address, or a network such as 10.0.0.0/8")
 	f.StringVar(&t.Topic, "topic", "", "only topics that match this filter")
-	f.BoolVar(&t.Payloads, "payloads", false, "show payloads too; this takes the permission trace:payload")
+	f.BoolVar(&t.Payloads, "payloads", false, "show payloads too; this requires the permission trace:payload")
 	f.DurationVar(&last, "for", 5*time.Minute, "how long, in whole minutes up to 30m")
 	f.IntVarP(&t.count, "count", "n", 0, "stop after this many lines; 0: no limit")
 	return c

@@ -14,7 +14,7 @@ func userCreate(e *env) *cobra.Command {
 		Use: "create NAME", Short: "Create an MQTT user and print its password once", Args: args(1, 1),
 		Long: "Without a rule, the organisation's rules apply. If there are none, the user may use every\ntopic that does not begin with $.\n" + ruleHelp + "\n" +
 			"With --password-hash-stdin the user keeps the password that it has elsewhere: standard input has its\n" +
-			"hash, which can be a line's second part of mosquitto_passwd, or of bcrypt or argon2id.",
+			"hash, from mosquitto_passwd (the part after the colon), bcrypt or argon2id.",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

@@ -8,8 +8,8 @@ import (
 
 func userRole(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "role NAME ROLE", Hidden: true, Short: "Give a user of a home another role: actor, provider or bridge", Args: args(2, 2),
-		Long: "An actor watches everything and gives orders. A provider has devices, and says what they are and do.\n" +
+		Use: "role NAME ROLE", Hidden: true, Short: "Change the role of a home user: actor, provider or bridge", Args: args(2, 2),
+		Long: "An actor sees everything and sends commands. A provider announces devices and reports their state.\n" +
 			"A bridge does both.",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())

@@ -20,8 +20,8 @@ type rule struct {
 const ruleHelp = `A rule is "allow" or "deny", then "publish", "subscribe", "receive", "write" (publish)
 or "read" (subscribe and receive), then a topic filter, in which %u stands for the
 user's name and %c for the client identifier, if it belongs to the user:
-"allow publish sensors/%u/#". The last rule that matches decides; where none does,
-the answer is no. Rules for every user (keepmq org rules) stand before a user's own.`
+"allow publish sensors/%u/#". The last matching rule decides, and no match means
+denied. The organisation's rules (keepmq org rules) come before a user's own.`
 
 func userRules(e *env) *cobra.Command {
 	return &cobra.Command{

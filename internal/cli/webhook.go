@@ -82,7 +82,7 @@ func webhookTest(e *env) *cobra.Command {
 				return err
 			}
 			return one(c.Context(), e, r, http.MethodPost, join(org+"/webhooks", a[0])+"/test", nil, func(d delivery) error {
-				return e.done("Delivery %s is on its way; see it with: keepmq webhook deliveries %s", d.ID, a[0])
+				return e.done("Queued delivery %s; check it with: keepmq webhook deliveries %s", d.ID, a[0])
 			})
 		},
 	}
@@ -149,7 +149,7 @@ func webhookResend(e *env) *cobra.Command {
 				return err
 			}
 			return one(c.Context(), e, r, http.MethodPost, join(join(org+"/webhooks", a[0])+"/deliveries", a[1])+"/resend", nil, func(d delivery) error {
-				return e.done("Delivery %s is on its way again; see it with: keepmq webhook delivery %s %s", d.ID, a[0], d.ID)
+				return e.done("Queued delivery %s again; check it with: keepmq webhook delivery %s %s", d.ID, a[0], d.ID)
 			})
 		},
 	}

@@ -146,7 +146,7 @@ func (w welcome) text() string {
 	}
 	if w.edge {
 		line("")
-		line("This machine reads its own sensors as a device of the type edge: its readings are on the console already.")
+		line("This machine publishes its own sensors as an edge device; the console shows its readings.")
 	}
 	line("")
 	return b.String()

@@ -21,6 +21,17 @@ func Ellipsis(s string, n int) string {
 	return strings.ToValidUTF8(s[:n], "") + "…"
 }
 
+// Chars is Ellipsis with n in characters.
+func Chars(s string, n int) string {
+	for i := range s {
+		if n == 0 {
+			return s[:i] + "…"
+		}
+		n--
+	}
+	return s
+}
+
 // Line returns at most n characters of s, with "?" for ASCII control characters and
 // invalid UTF-8.
 func Line(s string, n int) string {

@@ -8,6 +8,8 @@ func TestClip(t *testing.T) {
 		{Bytes("a\x00\xffb", 9), "ab"},
 		{Ellipsis("aä", 3), "aä"},
 		{Ellipsis("aä", 2), "a…"},
+		{Chars("aä", 2), "aä"},
+		{Chars("äab", 2), "äa…"},
 		{Line("ä\n\xff\x7fbc", 5), "ä???b"},
 		{Printable("ä\u202ebc", 3), "ä?b"},
 	} {

@@ -146,7 +146,7 @@ func TestTLS(t *testing.T) {
 		acme + "[]}}":                             "tls.acme.names: must be 1 to 100",
 		acme + "['*.example.org']}}":              "tls.acme.names[0]:",
 		acme + "[a.example.org, Upper.org]}}":     "tls.acme.names[1]:",
-		acme + "[a.example.org, a.example.org]}}": "there twice",
+		acme + "[a.example.org, a.example.org]}}": "appears twice",
 		acme + "[192.0.2.1]}}":                    "tls.acme.names[0]:",
 		acme + "[localhost]}}":                    "tls.acme.names[0]:",
 		"tls: {acme: {names: [a.example.org]}}":   "tls.acme.directory:",

@@ -53,7 +53,7 @@ func (c Config) validateRoles(fail func(format string, args ...any)) {
 	for i, r := range c.Roles {
 		switch {
 		case !slices.Contains(known, r) || slices.Contains(c.Roles[:i], r):
-			fail("roles[%d]: %q is not one of %s, or is there twice", i, r, strings.Join(known, ", "))
+			fail("roles[%d]: %q is not one of %s, or appears twice", i, r, strings.Join(known, ", "))
 		case len(c.Roles) == 1, r == RoleServer, r == RoleCA:
 		case c.Has(RoleServer):
 			fail("roles[%d]: server already includes %s", i, r)

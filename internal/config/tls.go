@@ -67,7 +67,7 @@ func (t TLS) validate(fail func(format string, args ...any)) {
 		fail("tls.acme.directory: %q is not a URL that begins with https://", a.Directory)
 	}
 	if !a.AcceptTerms {
-		fail("tls.acme.accept_terms: read the authority's terms of service, and say true if you agree")
+		fail("tls.acme.accept_terms: read the authority's terms of service, and set it to true if you agree")
 	}
 	if len(a.Names) == 0 || len(a.Names) > maxACMENames {
 		fail("tls.acme.names: must be 1 to %d host names, are %d", maxACMENames, len(a.Names))
@@ -78,7 +78,7 @@ func (t TLS) validate(fail func(format string, args ...any)) {
 		case !hostName(n) || n != strings.ToLower(n) || len(labels) < 2 || strings.Trim(labels[len(labels)-1], "0123456789") == "":
 			fail("tls.acme.names[%d]: %q is not a host name in lower case; wildcards and addresses are not supported", i, n)
 		case slices.Contains(a.Names[:i], n):
-			fail("tls.acme.names[%d]: %q is there twice", i, n)
+			fail("tls.acme.names[%d]: %q appears twice", i, n)
 		}
 	}
 	if p, err := mail.ParseAddress(a.Email); a.Email != "" && (err != nil || p.Address != a.Email) {

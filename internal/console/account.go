@@ -120,7 +120,7 @@ func (s *server) changeAddress(ctx context.Context, r *http.Request, actor regis
 	me, err := s.registry.SetMe(ctx, actor, registry.PersonChange{Email: &email, Present: secret.New(r.PostFormValue("present"))})
 	p.Done = "Saved"
 	if s.registry.SendsMail() && email != "" && !(me.Confirmed && strings.EqualFold(me.Email, strings.TrimSpace(email))) {
-		p.Done = "A code is on its way to the address. Type it below"
+		p.Done = "We are sending a code to the address. Enter it below"
 	}
 	return err
 }

@@ -176,7 +176,7 @@ func (s *server) showTold(w http.ResponseWriter, r *http.Request, actor registry
 	if err != nil {
 		return err
 	}
-	p.Emails = input{Name: "emails", Label: "Addresses, one on each line", Type: "area", Value: strings.Join(emails, "\n"), Optional: true, Max: 6000}
+	p.Emails = input{Name: "emails", Label: "Addresses, one per line", Type: "area", Value: strings.Join(emails, "\n"), Optional: true, Max: 6000}
 	if typed != nil {
 		p.Emails.Value = *typed
 	}

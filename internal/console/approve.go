@@ -86,7 +86,7 @@ var authorizeFields = []string{"response_type", "client_id", "redirect_uri", "sc
 func (s *server) readAuthorization(w http.ResponseWriter, r *http.Request, q url.Values) (x registry.Authorization, done bool, err error) {
 	for _, name := range authorizeFields {
 		if len(q[name]) > 1 {
-			return x, false, errs.E(errs.Invalid, "The application's request is not well formed: %s appears twice.", name)
+			return x, false, errs.E(errs.Invalid, "The application's request is malformed: %s appears twice.", name)
 		}
 	}
 	x, err = s.registry.ReadAuthorization(r.Context(), registry.AuthorizationRequest{Type: q.Get("response_type"), ClientID: q.Get("client_id"),
@@ -127,7 +127,7 @@ func (s *server) authorize(w http.ResponseWriter, r *http.Request, actor registr
 	}
 	to, err := url.Parse(x.Redirect)
 	if err != nil {
-		return errs.E(errs.Invalid, "The application's request is not well formed.")
+		return errs.E(errs.Invalid, "The application's request is malformed.")
 	}
 	p := authorizePage{Person: me.Name, App: x.App, Host: to.Host, May: permission.About(x.Scope)}
 	for _, name := range authorizeFields {
@@ -140,7 +140,7 @@ func (s *server) authorize(w http.ResponseWriter, r *http.Request, actor registr
 // authorized takes the answer.
 func (s *server) authorized(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
 	if err := r.ParseForm(); err != nil {
-		return errs.E(errs.Invalid, "This is no form.")
+		return errs.E(errs.Invalid, "The request is not a form.")
 	}
 	x, done, err := s.readAuthorization(w, r, r.PostForm)
 	if err != nil || done {
@@ -190,7 +190,7 @@ func (s *server) deviceDecided(w http.ResponseWriter, r *http.Request, actor reg
 	if err != nil {
 		return err
 	}
-	p, status := devicePageData{Person: me.Name, Done: "It was refused. Nobody was signed in."}, http.StatusOK
+	p, status := devicePageData{Person: me.Name, Done: "The sign-in was denied."}, http.StatusOK
 	yes := r.PostFormValue("answer") == "yes"
 	if yes {
 		p.Done = "The command line is signed in. You can close this page."

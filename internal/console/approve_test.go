@@ -113,7 +113,7 @@ func TestSentToAPage(t *testing.T) {
 func TestDevicePage(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
-	checkPage(t, "/device", f.do(t, "GET", "/device").is(t, 200).says(t, "The code that it shows").body)
+	checkPage(t, "/device", f.do(t, "GET", "/device").is(t, 200).says(t, "Code shown in the terminal").body)
 	f.do(t, "GET", "/device?code=BCDF-GHJK").is(t, 404).says(t, "This code is wrong")
 	device, x, err := f.registry.AskSignIn("192.0.2.7", "<script>alert(1)</script>")
 	must(t, err)
@@ -155,7 +155,7 @@ func TestOperatorLooksIn(t *testing.T) {
 	_, err = f.registry.GrantSupport(ctx, f.admin, org, asked.ID, false)
 	must(t, err)
 	for _, path := range paths {
-		a := f.do(t, "GET", path+"?org="+string(org)).is(t, 200).says(t, "Olga, who operates this server, may look into this organisation, but not at messages").says(t, "ticket 7")
+		a := f.do(t, "GET", path+"?org="+string(org)).is(t, 200).says(t, "Olga, who operates this server, can view this organisation, except for messages").says(t, "ticket 7")
 		checkPage(t, path, a.body)
 	}
 }

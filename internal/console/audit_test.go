@@ -30,17 +30,17 @@ func TestAuditState(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	path := "/audit?org=" + string(f.first.Org.ID)
-	f.do(t, "GET", path).is(t, 200).says(t, "soon after its start")
+	f.do(t, "GET", path).is(t, 200).says(t, "soon after it starts")
 	if c := f.record.Check(t.Context()); c.Err != nil {
 		t.Fatal(c.Err)
 	}
-	checkPage(t, path, f.do(t, "GET", path).is(t, 200).says(t, "every entry is as it was written").body)
+	checkPage(t, path, f.do(t, "GET", path).is(t, 200).says(t, "no entry is changed or missing").body)
 	must(t, f.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(t.Context(), `UPDATE audit_event SET record = replace(record, 'bootstrap', 'nobody')`)
 		return err
 	}))
 	f.record.Check(t.Context())
-	checkPage(t, path, f.do(t, "GET", path).is(t, 200).says(t, "This record was changed or shortened").body)
+	checkPage(t, path, f.do(t, "GET", path).is(t, 200).says(t, "changed or truncated this log").body)
 }
 
 func TestAuditPage(t *testing.T) {

@@ -40,9 +40,9 @@ func (s *server) authorities(w http.ResponseWriter, r *http.Request, actor regis
 	}
 	const file = "PEM, with the lines BEGIN and END CERTIFICATE."
 	p.Form = []input{
-		{Name: "certificate", Label: "Its certificate", Type: "area", Max: 10_000, Hint: "The one that signs the devices itself. " + file, Value: r.PostFormValue("certificate")},
+		{Name: "certificate", Label: "Its certificate", Type: "area", Max: 10_000, Hint: "The CA that directly signs the device certificates. " + file, Value: r.PostFormValue("certificate")},
 		{Name: "name", Label: "Name", Optional: true, Max: 100, Value: r.PostFormValue("name")},
-		{Name: "unchecked", Label: "If the revocation status is unknown", Choices: []choice{{"", "keep its device out"}, {"yes", "let its device in"}}, Value: r.PostFormValue("unchecked")},
+		{Name: "unchecked", Label: "If the revocation status is unknown", Choices: []choice{{"", "refuse the device"}, {"yes", "accept the device"}}, Value: r.PostFormValue("unchecked")},
 	}
 	p.Proof = input{Name: "proof", Label: "The certificate that it signed", Type: "area", Max: 10_000, Hint: file}
 	s.render(w, r, p.status(), "authorities.html", p)

@@ -86,7 +86,7 @@ func (s *server) deviceRefused(w http.ResponseWriter, r *http.Request, actor reg
 }
 
 // lockTimes are for how long somebody is locked out.
-var lockTimes = []choice{{"1", "an hour"}, {"24", "a day"}, {"168", "a week"}, {"0", "until it is let in again"}}
+var lockTimes = []choice{{"1", "an hour"}, {"24", "a day"}, {"168", "a week"}, {"0", "until it is unlocked"}}
 
 // Changes are what the person may do with the device, each of which asks first.
 func (p devicePage) Changes() (all []confirm) {
@@ -98,17 +98,17 @@ func (p devicePage) Changes() (all []confirm) {
 		}
 	}
 	if p.Device.Disabled {
-		add("device:write", confirm{Ask: "Enable", Text: "It can connect again, with the token and the certificates that it has.", Do: "Enable it", Action: "enable"})
+		add("device:write", confirm{Ask: "Enable", Text: "It can connect again with its existing token and certificates.", Do: "Enable it", Action: "enable"})
 	} else {
 		add("device:write", confirm{Ask: "Disable", Text: "Its connection ends at once, and it cannot reconnect. It keeps its token and its certificates for when you enable it again.", Do: "Disable it", Action: "disable"})
 	}
 	if p.Lock != nil {
-		add("lock:write", confirm{Ask: "Let in again", Text: "The lock is lifted.", Do: "Let it in", Action: "unlock"})
+		add("lock:write", confirm{Ask: "Unlock", Text: "It can connect again.", Do: "Unlock it", Action: "unlock"})
 	} else {
 		add("lock:write", confirm{Ask: "Lock out", Text: "Its connection ends at once, and it cannot reconnect until the lock ends.", Do: "Lock it out", Action: "lock",
-			Inputs: []input{{Name: "reason", Label: "Why", Hint: "The device is told.", Max: 200}, {Name: "hours", Label: "For", Value: "24", Choices: lockTimes}}})
+			Inputs: []input{{Name: "reason", Label: "Reason", Hint: "Shown to the device.", Max: 200}, {Name: "hours", Label: "For", Value: "24", Choices: lockTimes}}})
 	}
-	add("device:credential", confirm{Ask: "New token", Text: "It gets another token, which is shown once. Connections made with the old one end when that stops working.", Do: "Create a new token", Action: "rotate",
+	add("device:credential", confirm{Ask: "New token", Text: "The new token is shown once. Connections that use the old one close when it expires.", Do: "Create a new token", Action: "rotate",
 		Inputs: []input{overlapInput}})
 	add("device:write", confirm{Ask: "Delete", Text: "This deletes it with its token, its certificates and its details. This cannot be undone.", Do: "Delete " + p.Device.ID, Action: "delete"})
 	return all

@@ -79,7 +79,7 @@ func (s *server) findForm(r *http.Request, actor registry.Actor, p devicesPage) 
 	}
 	form = append(form, input{Name: "type", Label: "Type", Value: p.Filter.Type, Choices: anyOf(types), Optional: true})
 	form = append(form, input{Name: "state", Label: "State", Value: p.Filter.State, Optional: true,
-		Choices: anyOf([]choice{{fleet.Connected, "Connected"}, {fleet.Away, "Not connected any more"}, {fleet.Disabled, "Disabled"}})})
+		Choices: anyOf([]choice{{fleet.Connected, "Connected"}, {fleet.Away, "Disconnected"}, {fleet.Disabled, "Disabled"}})})
 	if p.Filter.Gateway != "" {
 		return append(form, input{Name: "gateway", Label: "Behind gateway", Value: p.Filter.Gateway, Max: 73, Optional: true}), nil
 	}
@@ -142,7 +142,7 @@ func (p devicesPage) nothing() empty {
 	case p.Chosen || p.Pages.First != "":
 		return empty{Title: "No matching devices", Text: "The search matches the start of a name and is case-sensitive.", Action: "Show all", Address: "/devices?org=" + string(p.Org.ID)}
 	case !p.May("device:write"):
-		return empty{Title: "No devices yet", Text: "There are no devices that you may see."}
+		return empty{Title: "No devices yet", Text: "You have access to no devices."}
 	}
 	return empty{Title: "No devices yet", Text: "Create the first one, and see its first message a minute later.", Action: "Add a device", Address: "/devices/new?org=" + string(p.Org.ID),
 		Command: "keepmq device create sensor kitchen --org " + string(p.Org.ID)}

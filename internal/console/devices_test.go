@@ -190,7 +190,7 @@ func TestReaderOfDevices(t *testing.T) {
 	}
 	f.do(t, "GET", "/devices/new?org="+string(org)).is(t, http.StatusForbidden)
 	f.post(t, "/devices/new", url.Values{"org": {string(org)}, "type": {"sensor"}, "id": {"x"}}).is(t, http.StatusForbidden)
-	f.post(t, "/devices/types/make", url.Values{"org": {string(org)}, "type": {"x"}}).is(t, http.StatusUnprocessableEntity).says(t, "takes the permission")
+	f.post(t, "/devices/types/make", url.Values{"org": {string(org)}, "type": {"x"}}).is(t, http.StatusUnprocessableEntity).says(t, "requires the permission")
 	if _, err := f.registry.Device(context.Background(), f.admin, org, "sensor", "x"); err == nil {
 		t.Error("a reader made a device")
 	}

@@ -192,7 +192,7 @@ func (s *server) allowed(ctx context.Context, who reader) error {
 		return err
 	}
 	if now.Principal != who.actor.Principal {
-		return errs.E(errs.Unauthenticated, "somebody else is signed in now")
+		return errs.E(errs.Unauthenticated, "a different user has signed in")
 	}
 	if err := who.may(ctx, now, who.org); err != nil {
 		return err

@@ -133,7 +133,7 @@ func (s *server) join(w http.ResponseWriter, r *http.Request) error {
 		if actor, err = s.session(r); err == nil {
 			_, err = s.registry.Accept(r.Context(), actor, code)
 		} else if errs.CodeOf(err) == errs.Unauthenticated {
-			err = errs.E(errs.Denied, "nobody is signed in in this browser: sign in first, then open the link again")
+			err = errs.E(errs.Denied, "you are not signed in: sign in first, then open the link again")
 		}
 	}
 	if code := errs.CodeOf(err); err != nil {

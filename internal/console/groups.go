@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -98,7 +99,7 @@ func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor registr
 	}
 	p.Pages, p.Form = pageAfter(r, next), aboutGroup(p.Group)
 	p.Gateway = auth.CheckName("group", id) != nil // nobody can make one of such a name
-	p.Add = input{Name: "devices", Label: "Put devices into it", Value: r.PostFormValue("devices"), Type: "area", Max: 12000, Hint: "As type:name, one per line."}
+	p.Add = input{Name: "devices", Label: "Add devices", Value: r.PostFormValue("devices"), Type: "area", Max: 12000, Hint: "As type:name, one per line."}
 	s.render(w, r, p.status(), "group.html", p)
 	return nil
 }
@@ -149,7 +150,7 @@ func deviceNames(text string) (all []registry.DeviceName, err error) {
 	for word := range strings.FieldsSeq(text) {
 		typ, id, ok := strings.Cut(word, ":")
 		if !ok || auth.CheckName("type", typ) != nil || auth.CheckName("name", id) != nil {
-			return nil, errs.E(errs.Invalid, "%q is not a device: write type:name", clip(word))
+			return nil, errs.E(errs.Invalid, "%q is not a device: write type:name", clip.Chars(word, maxText))
 		}
 		all = append(all, registry.DeviceName{Type: typ, ID: id})
 	}

@@ -15,7 +15,7 @@ func TestGroups(t *testing.T) {
 	org := string(f.first.Org.ID)
 	of := url.Values{"org": {org}, "group": {"floor-3"}}
 	make := f.changing(t, "/groups", of)
-	a := make("", "name", "<b>Third floor", "description", "All rooms").is(t, 200).says(t, "&lt;b&gt;Third floor").says(t, "None that you may see")
+	a := make("", "name", "<b>Third floor", "description", "All rooms").is(t, 200).says(t, "&lt;b&gt;Third floor").says(t, "No devices that you have access to")
 	checkPage(t, "/groups/one", a.body)
 	make("").is(t, http.StatusUnprocessableEntity).says(t, "exists")
 	checkPage(t, "/groups", f.do(t, "GET", "/groups?org="+org).is(t, 200).says(t, "&lt;b&gt;Third floor").body)

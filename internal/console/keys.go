@@ -62,7 +62,7 @@ func (s *server) keys(w http.ResponseWriter, r *http.Request, actor registry.Act
 		return err
 	}
 	p.Pages = pageAfter(r, next)
-	p.Empty = empty{Title: "No API keys yet", Text: "An application connects with one, and calls the API: a dashboard, a database, a script."}
+	p.Empty = empty{Title: "No API keys yet", Text: "Applications such as dashboards, databases and scripts use one to connect and to call the API."}
 	if p.May("application:write") {
 		p.Empty.Action, p.Empty.Address = "Create an API key", pageOf("/keys/new", p.Org.ID)
 	}
@@ -125,7 +125,7 @@ func (s *server) showNewKey(w http.ResponseWriter, r *http.Request, actor regist
 	if !p.May("application:write") {
 		return errs.E(errs.Denied, "Your role does not allow you to create API keys.")
 	}
-	p.Name = input{Name: "name", Label: "Name", Value: a.Name, Max: 100, Hint: "What it is for, so that others know, too."}
+	p.Name = input{Name: "name", Label: "Name", Value: a.Name, Max: 100, Hint: "Say what the key is for."}
 	p.Ends = input{Name: "days", Label: "Expires", Value: r.PostFormValue("days"), Choices: keyEnds}
 	if p.Rights, err = s.rightsFor(r.Context(), actor, p.frame, a.Role, a.Limited, a.Groups); err != nil {
 		return err
@@ -200,7 +200,7 @@ func (p keyPage) Changes() (all []confirm) {
 		c.Action, c.Fields = "/keys/one/"+c.Action, [][2]string{{"org", string(p.Org.ID)}, {"key", p.Key}}
 		all = append(all, c)
 	}
-	add(confirm{Ask: "New token", Text: "It gets another token, which is shown once. Connections made with the old one end when that stops working.", Do: "Create a new token", Action: "rotate", Inputs: []input{overlapInput}})
+	add(confirm{Ask: "New token", Text: "The new token is shown once. Connections that use the old one close when it expires.", Do: "Create a new token", Action: "rotate", Inputs: []input{overlapInput}})
 	if p.Disabled {
 		add(confirm{Ask: "Enable", Text: "Its token will work again.", Do: "Enable it", Action: "enable"})
 	} else {

@@ -15,7 +15,7 @@ func TestLimitsPage(t *testing.T) {
 	path := "/limits?org=" + string(f.first.Org.ID)
 	f.do(t, "GET", path).is(t, http.StatusUnauthorized)
 	f.signIn(t)
-	a := f.do(t, "GET", path).is(t, 200).says(t, "None, since").says(t, "org.connections").says(t, ">1,000,000<").says(t, ">64 MiB/s<")
+	a := f.do(t, "GET", path).is(t, 200).says(t, "None since").says(t, "org.connections").says(t, ">1,000,000<").says(t, ">64 MiB/s<")
 	checkPage(t, path, a.body)
 	ctx := context.Background()
 	_, err := f.registry.SetOrgLimits(ctx, f.admin, f.first.Org.ID, map[string]any{"org.connections": 77})

@@ -23,10 +23,10 @@ type deed struct {
 }
 
 var deeds = []deed{
-	{fleet.Disable, "Disable", "Their connections end at once, and they cannot reconnect until somebody enables them again.", "Disabling devices", true},
+	{fleet.Disable, "Disable", "Their connections end at once, and they cannot reconnect until you enable them again.", "Disabling devices", true},
 	{fleet.Enable, "Enable", "They can connect again with their existing tokens and certificates.", "Enabling devices", false},
 	{fleet.Lock, "Lock out", "Their connections end at once, and they cannot reconnect until the lock ends.", "Locking devices out", true},
-	{fleet.Group, "Put into a group", "People and keys limited to the group gain access to them.", "Putting devices into a group", false},
+	{fleet.Group, "Add to a group", "People and keys limited to the group gain access to them.", "Adding devices to a group", false},
 	{fleet.Restart, "Restart", "They are asked to restart, if they are managed: now, or when they connect next.", "Restarting devices", false},
 	{fleet.Delete, "Delete", "This deletes them with their tokens, their certificates and their details. This cannot be undone.", "Deleting devices", true},
 }
@@ -96,7 +96,7 @@ func wanted(q url.Values) (n fleet.NewJob, err error) {
 		return n, nil
 	}
 	if n.Devices, err = deviceNames(strings.Join(q["device"], "\n")); err == nil && len(n.Devices) == 0 {
-		err = errs.E(errs.Invalid, "choose devices first, or all that are found")
+		err = errs.E(errs.Invalid, "select devices first, or choose all matches")
 	}
 	return n, err
 }
@@ -120,7 +120,7 @@ func (s *server) showMany(w http.ResponseWriter, r *http.Request, actor registry
 	p.All, p.Devices, p.Filter = q.Get("all") != "", q["device"], hiddenFilter(n.Filter)
 	switch n.Action.Do {
 	case fleet.Lock:
-		p.Inputs = []input{{Name: "reason", Label: "Why", Value: n.Action.Reason, Hint: "The devices are told.", Max: 200}, {Name: "hours", Label: "For", Value: cmp.Or(q.Get("hours"), "24"), Choices: lockTimes}}
+		p.Inputs = []input{{Name: "reason", Label: "Reason", Value: n.Action.Reason, Hint: "Shown to the devices.", Max: 200}, {Name: "hours", Label: "For", Value: cmp.Or(q.Get("hours"), "24"), Choices: lockTimes}}
 	case fleet.Group:
 		groups, more, err := s.registry.Groups(ctx, actor, p.Org.ID, registry.Page{Limit: maxChoices})
 		if err != nil {

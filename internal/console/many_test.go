@@ -72,7 +72,7 @@ func TestManyDevices(t *testing.T) {
 	if got := disabled(); got != "b1 " {
 		t.Errorf("all that are found: %s", got)
 	}
-	ask(url.Values{"do": {"restart"}, "device": {"sensor:a1"}}).says(t, "with 1 it could not be done").says(t, ">failed<").says(t, ">a1</a>")
+	ask(url.Values{"do": {"restart"}, "device": {"sensor:a1"}}).says(t, "; 1 failed").says(t, ">failed<").says(t, ">a1</a>")
 	ask(url.Values{"do": {"lock"}, "device": {"sensor:a1"}}, "reason", "stolen", "hours", "0")
 	if locks, err := f.registry.Locks(ctx, f.admin, org); err != nil || len(locks) != 1 {
 		t.Errorf("locks: %+v, %v", locks, err)
@@ -80,7 +80,7 @@ func TestManyDevices(t *testing.T) {
 	f.do(t, "GET", "/devices/jobs?org="+string(org)).is(t, 200).says(t, "Disabling devices").says(t, "Locking devices out").says(t, "a1 and 1 more").says(t, "all with name a")
 
 	many := "/devices/many?org=" + string(org)
-	f.do(t, "GET", many+"&do=disable").is(t, 400).says(t, "Choose devices first")
+	f.do(t, "GET", many+"&do=disable").is(t, 400).says(t, "Select devices first")
 	f.do(t, "GET", many+"&do=eat&all=yes").is(t, 403)
 	f.post(t, "/devices/many", url.Values{"org": {string(org)}, "do": {"lock"}, "device": {"sensor:a1"}}).is(t, http.StatusUnprocessableEntity).says(t, "Reason must explain")
 	f.becomes(t, org, "PD_READER_USER")

@@ -83,7 +83,7 @@ func (s *server) deviceRights(r *http.Request, actor registry.Actor, p *devicePa
 	usual := []answered{
 		{About: "Send events", Action: "publish", Topic: "iot-2/evt/status/fmt/json"},
 		{About: "Be sent commands", Action: "subscribe", Topic: "iot-2/cmd/+/fmt/+"},
-		{About: "Send events in the name of another device", Action: "publish", Topic: "iot-2/type/" + p.Device.Type + "/id/another/evt/status/fmt/json"},
+		{About: "Send events as another device", Action: "publish", Topic: "iot-2/type/" + p.Device.Type + "/id/another/evt/status/fmt/json"},
 		{About: "See what all others send", Action: "subscribe", Topic: "iot-2/type/+/id/+/evt/+/fmt/+"},
 	}
 	if p.Device.Class == registry.ClassGateway {

@@ -50,7 +50,7 @@ func TestMembers(t *testing.T) {
 	if link == nil {
 		t.Fatalf("no link on the page: %s", a.body)
 	}
-	a = f.do(t, "GET", "/members?org="+org).is(t, 200).says(t, "ann@example.com").says(t, "handed over as a link").says(t, "One person belongs")
+	a = f.do(t, "GET", "/members?org="+org).is(t, 200).says(t, "ann@example.com").says(t, "shared as a link").says(t, "One person belongs")
 	checkPage(t, "members", a.body)
 	if strings.Contains(a.body, link[1]) {
 		t.Error("the list shows the link again")
@@ -74,7 +74,7 @@ func TestMembers(t *testing.T) {
 	post(at, "do", "save", "role", "none", "until", "").is(t, 422).says(t, "not found")
 	post(at, "do", "save", "role", "member", "until", "soon").is(t, 422).says(t, "like 2027-01-31")
 	post(at, "do", "suspend").is(t, http.StatusSeeOther)
-	f.do(t, "GET", at+"?org="+org).is(t, 200).says(t, "Let in again")
+	f.do(t, "GET", at+"?org="+org).is(t, 200).says(t, "Restore access")
 	post(at, "do", "resume").is(t, http.StatusSeeOther)
 	post(at, "do", "nothing").is(t, 404)
 	post(at, "do", "remove").is(t, http.StatusSeeOther)

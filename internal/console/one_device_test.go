@@ -28,11 +28,11 @@ func TestPageOfOneDevice(t *testing.T) {
 	f.signIn(t)
 	a := f.do(t, "GET", path).is(t, 200).says(t, "<h1>sensor-1</h1>").says(t, "d:"+org+":sensor:sensor-1").says(t, "never connected")
 	checkPage(t, path, a.body)
-	a = f.do(t, "GET", path+"&show=limits").is(t, 200).says(t, `<td class="number">4,242</td><td class="number">100,000</td>`).says(t, "None, since")
+	a = f.do(t, "GET", path+"&show=limits").is(t, 200).says(t, `<td class="number">4,242</td><td class="number">100,000</td>`).says(t, "None since")
 	if strings.Contains(a.body, "org.connections") {
 		t.Error("limits of the organisation are shown as the device's")
 	}
-	f.do(t, "GET", path+"&show=activity").is(t, 200).says(t, "Nothing, since")
+	f.do(t, "GET", path+"&show=activity").is(t, 200).says(t, "None since")
 	for _, id := range []string{"sensor-1", "sensor-2"} {
 		who := "device:" + org + ":sensor:" + id
 		f.events.Add(quota.Event{Org: org, Principal: who, Client: id + "<script>alert(1)</script>", Limit: quota.ClientSubscriptions, Outcome: quota.Refused})
@@ -45,8 +45,8 @@ func TestPageOfOneDevice(t *testing.T) {
 		"limits":       {"sensor-1&lt;script&gt;"},
 		"activity":     {"sensor-1&#34;&gt;&lt;img", "No rule allows it.", "Connected from 192.0.2.7", "device.disable", "<td data-label=\"Who\">Administrator (person)</td>"},
 		"certificates": {"It has none"},
-		"rights":       {"It is not let in"},
-		"diagnostics":  {"not said that it is managed", "Nothing in the last week"},
+		"rights":       {"It cannot connect"},
+		"diagnostics":  {"not registered for device management", "Nothing in the last week"},
 	} {
 		a = f.do(t, "GET", path+"&show="+part).is(t, 200)
 		checkPage(t, part, a.body)
@@ -116,7 +116,7 @@ func TestChangeADevice(t *testing.T) {
 	}
 	f.post(t, "/devices/one/lock", of("hours", "24")).is(t, http.StatusUnprocessableEntity).says(t, "Reason must explain")
 	f.post(t, "/devices/one/lock", of("hours", "x", "reason", "y")).is(t, http.StatusUnprocessableEntity)
-	follow("lock", of("hours", "24", "reason", "<i>lost")).says(t, "&lt;i&gt;lost").says(t, "Let it in")
+	follow("lock", of("hours", "24", "reason", "<i>lost")).says(t, "&lt;i&gt;lost").says(t, "Unlock it")
 	if locks, err := f.registry.Locks(ctx, f.admin, org); err != nil || len(locks) != 1 || locks[0].Target != "device:sensor:sensor-1" || locks[0].Expires.IsZero() {
 		t.Errorf("locks %+v, %v", locks, err)
 	}
@@ -141,7 +141,7 @@ func TestChangeADevice(t *testing.T) {
 	if strings.Contains(a.body, `action="/devices`) {
 		t.Error("a reader is offered a change")
 	}
-	f.post(t, "/devices/one/delete", of()).is(t, http.StatusUnprocessableEntity).says(t, "takes the permission")
+	f.post(t, "/devices/one/delete", of()).is(t, http.StatusUnprocessableEntity).says(t, "requires the permission")
 	must(t, f.registry.DeleteDevice(ctx, f.admin, org, "sensor", "sensor-1"))
 	f.post(t, "/devices/one/disable", of()).is(t, 404)
 }
@@ -212,5 +212,5 @@ func TestSessionOfADevice(t *testing.T) {
 	kept := make(chan error, 1)
 	f.engine.Publish(t.Context(), &engine.Message{Org: f.first.Org.ID, Topic: name, QoS: 1, From: auth.Principal{Org: f.first.Org.ID, Kind: auth.Application, ID: "x"}}, func(err error) { kept <- err })
 	must(t, <-kept)
-	f.do(t, "GET", path).is(t, 200).says(t, "stays while it is away; 1 subscribed, 1 waiting for it")
+	f.do(t, "GET", path).is(t, 200).says(t, "persists while it is offline; 1 subscribed, 1 waiting for it")
 }

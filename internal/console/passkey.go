@@ -47,7 +47,7 @@ func (s *server) beginCeremony(w http.ResponseWriter, c ceremony, options []byte
 
 // endCeremony returns what the browser kept, once, and its answer.
 func (s *server) endCeremony(w http.ResponseWriter, r *http.Request, person string) (c ceremony, answer []byte, err error) {
-	over := errs.E(errs.Denied, "this took too long, or began elsewhere; begin again")
+	over := errs.E(errs.Denied, "this request has expired, or started in another browser; start again")
 	http.SetCookie(w, &http.Cookie{Name: ceremonyCookie, Path: "/", MaxAge: -1, Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode})
 	cookie, err := r.Cookie(ceremonyCookie)
 	if err != nil || s.seal == nil {

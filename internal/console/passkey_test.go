@@ -25,7 +25,7 @@ func TestPasskeyCeremonies(t *testing.T) {
 			t.Errorf("%s, want %s", a.body, says)
 		}
 	}
-	refused(take(), "began elsewhere")
+	refused(take(), "started in another browser")
 	ask := f.post(t, "/sign-in/passkey/ask", nil).is(t, http.StatusOK)
 	var options struct{ RPID, Challenge string }
 	if err := json.Unmarshal([]byte(ask.body), &options); err != nil || options.RPID != "localhost" || len(options.Challenge) < 40 {
@@ -34,16 +34,16 @@ func TestPasskeyCeremonies(t *testing.T) {
 	here, _ := url.Parse(f.url)
 	kept := f.client.Jar.Cookies(here)
 	refused(take(), "is not valid")
-	refused(take(), "began elsewhere")
+	refused(take(), "started in another browser")
 	f.client.Jar.SetCookies(here, kept)
-	refused(take(), "began elsewhere") // the same again
+	refused(take(), "started in another browser") // the same again
 
 	f.post(t, "/account/passkey/make", nil).is(t, http.StatusUnauthorized)
 	f.signIn(t)
 	f.post(t, "/sign-in/passkey/ask", nil).is(t, http.StatusOK)
-	refused(f.post(t, "/account/passkey/keep", nil), "began elsewhere") // one that signs in makes none
+	refused(f.post(t, "/account/passkey/keep", nil), "started in another browser") // one that signs in makes none
 	f.post(t, "/account/passkey/make", nil).is(t, http.StatusOK)
-	refused(take(), "began elsewhere")
+	refused(take(), "started in another browser")
 	f.post(t, "/account/passkey/make", nil).is(t, http.StatusOK)
 	refused(f.post(t, "/account/passkey/keep?name=x", nil), "is not valid")
 	f.post(t, "/sign-in/passkey/ask", nil, "Sec-Fetch-Site", "cross-site").is(t, http.StatusForbidden)

@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 const (
@@ -80,7 +82,7 @@ func (r *reading) readText(payload []byte) {
 		r.Note = "not text"
 		return
 	}
-	r.Fields = []field{{Name: "value", Value: clip(strings.TrimSpace(string(payload)))}}
+	r.Fields = []field{{Name: "value", Value: clip.Chars(strings.TrimSpace(string(payload)), maxText)}}
 }
 
 // add appends the values in v, objects flattened to dotted names.
@@ -96,9 +98,9 @@ func (r *reading) add(name string, v any, depth int) {
 		}
 		sort.Strings(keys) // so that rows keep their places from one reading to the next
 		for _, k := range keys {
-			n := clip(k)
+			n := clip.Chars(k, maxText)
 			if name != "" {
-				n = clip(name + "." + k)
+				n = clip.Chars(name+"."+k, maxText)
 			}
 			r.add(n, v[k], depth+1)
 		}
@@ -109,10 +111,10 @@ func (r *reading) add(name string, v any, depth int) {
 	case bool:
 		r.put(name, v)
 	case string:
-		r.put(name, clip(v))
+		r.put(name, clip.Chars(v, maxText))
 	case []any:
 		if b, err := json.Marshal(v); err == nil {
-			r.put(name, clip(string(b)))
+			r.put(name, clip.Chars(string(b), maxText))
 		}
 	}
 }
@@ -136,16 +138,4 @@ func when(v any) (time.Time, bool) {
 		}
 	}
 	return time.Time{}, false
-}
-
-// clip shortens s to what a page has room for.
-func clip(s string) string {
-	n := 0
-	for i := range s {
-		if n == maxText {
-			return s[:i] + "…"
-		}
-		n++
-	}
-	return s
 }

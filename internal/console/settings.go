@@ -102,7 +102,7 @@ type networksPage struct {
 	Countries input
 }
 
-var networkModes = []choice{{registry.NetworkOff, "from everywhere"}, {registry.NetworkAllow, "only from what is listed"}, {registry.NetworkDeny, "from everywhere but what is listed"}}
+var networkModes = []choice{{registry.NetworkOff, "from everywhere"}, {registry.NetworkAllow, "only from the listed networks"}, {registry.NetworkDeny, "from everywhere except the listed networks"}}
 
 func (s *server) networks(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
 	return s.showNetworks(w, r, actor, networksPage{said: newSaid(r)})
@@ -121,7 +121,7 @@ func (s *server) showNetworks(w http.ResponseWriter, r *http.Request, actor regi
 		p.Network = now
 	}
 	p.Mode = input{Name: "mode", Label: "Clients may connect", Value: p.Network.Mode, Choices: networkModes}
-	p.Ranges = input{Name: "ranges", Label: "Addresses, and ranges of them", Type: "area", Value: strings.Join(p.Network.Ranges, "\n"), Optional: true, Hint: "One per line, such as 192.0.2.7, 192.0.2.0/24 or 2001:db8::/32"}
+	p.Ranges = input{Name: "ranges", Label: "Addresses and ranges", Type: "area", Value: strings.Join(p.Network.Ranges, "\n"), Optional: true, Hint: "One per line, such as 192.0.2.7, 192.0.2.0/24 or 2001:db8::/32"}
 	p.Countries = input{Name: "countries", Label: "Countries", Value: strings.Join(p.Network.Countries, " "), Optional: true, Max: 1000, Hint: "Two capital letters each, such as SE NO"}
 	s.render(w, r, p.status(), "networks.html", p)
 	return nil

@@ -67,9 +67,9 @@ func TestPoliciesAreLookedAtFirst(t *testing.T) {
 	post := func(do, all, sensor string) answer {
 		return f.post(t, "/settings/policies", url.Values{"org": {string(org)}, "do": {do}, "default": {all}, "type.sensor": {sensor}})
 	}
-	a := post("look", "certificate", "").is(t, 200).says(t, "1 device could not connect any more").says(t, `<input type="hidden" name="default" value="certificate">`)
+	a := post("look", "certificate", "").is(t, 200).says(t, "1 device would be refused").says(t, `<input type="hidden" name="default" value="certificate">`)
 	checkPage(t, path, a.body)
-	post("look", "certificate", "token").is(t, 200).says(t, "Every device has what this asks for")
+	post("look", "certificate", "token").is(t, 200).says(t, "Every device meets this policy")
 	if p, err := f.registry.Policies(ctx, f.admin, org); err != nil || p.Default != registry.PolicyEither || len(p.Types) != 0 {
 		t.Errorf("looking changed the policies: %+v, %v", p, err)
 	}

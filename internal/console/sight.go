@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/trace"
 )
 
@@ -84,7 +85,7 @@ func shortOf(e *trace.Event) string {
 			some = append(some, f.Name+" "+f.Value)
 		}
 	}
-	return clip(strings.Join(some, ", "))
+	return clip.Chars(strings.Join(some, ", "), maxText)
 }
 
 // readable shows a payload of size bytes, of which b are the first: JSON with its lines,

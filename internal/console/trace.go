@@ -52,7 +52,7 @@ func (s *server) showTraces(w http.ResponseWriter, r *http.Request, actor regist
 	}
 	p.By = input{Name: "by", Label: "Choose by", Value: r.FormValue("by"), Choices: traceBy}
 	p.What = input{Name: "what", Label: "Which one", Value: r.FormValue("what"), Wrong: what.Wrong}
-	p.Topic = input{Name: "topic", Label: "Only about topics like", Value: r.FormValue("topic"), Optional: true}
+	p.Topic = input{Name: "topic", Label: "Topic filter", Value: r.FormValue("topic"), Optional: true}
 	p.Minutes = input{Name: "minutes", Label: "For", Value: r.FormValue("minutes"), Choices: []choice{{"5", "5 minutes"}, {"1", "a minute"}, {"15", "15 minutes"}, {"30", "half an hour"}}}
 	all, err := s.traces.List(r.Context(), actor, p.Org.ID)
 	if err != nil {

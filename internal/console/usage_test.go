@@ -15,7 +15,7 @@ func TestUsagePage(t *testing.T) {
 	path := "/usage?org=" + org
 	f.do(t, "GET", path).is(t, http.StatusUnauthorized)
 	f.signIn(t)
-	checkPage(t, path, f.do(t, "GET", path).is(t, 200).says(t, "Nothing was used").body)
+	checkPage(t, path, f.do(t, "GET", path).is(t, 200).says(t, "No usage this month").body)
 	ctx := context.Background()
 	must(t, f.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		for day, bytes := range map[time.Time]int64{time.Date(2024, 2, 3, 0, 0, 0, 0, time.UTC): 4_200_000, time.Date(2024, 2, 4, 0, 0, 0, 0, time.UTC): 999_999} {

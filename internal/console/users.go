@@ -68,7 +68,7 @@ func (p usersPage) nothing(asked bool) empty {
 	e := empty{Title: "No MQTT users yet", Text: "Anything that speaks MQTT connects as one, and uses the topics that its rules allow."}
 	switch {
 	case p.Org.Profile == registry.ProfileIoT2:
-		return empty{Title: "This organisation has devices", Text: "MQTT users are for organisations in which topics are free.", Action: "Go to the devices", Address: pageOf("/devices", p.Org.ID)}
+		return empty{Title: "This organisation has devices", Text: "MQTT users need an organisation with the plain or home profile.", Action: "Go to the devices", Address: pageOf("/devices", p.Org.ID)}
 	case asked:
 		return empty{Title: "No matching users", Text: "Search by the start of the name.", Action: "Show all", Address: pageOf("/users", p.Org.ID)}
 	case p.May("user:write"):
@@ -97,7 +97,7 @@ func (s *server) userRows(ctx context.Context, actor registry.Actor, f frame, al
 // userRoles are the roles of users in homes.
 var userRoles = []choice{{"actor", "Actor: sees everything, and sends commands"}, {"provider", "Provider: reports the state of its devices"}, {"bridge", "Bridge: a provider with many devices"}}
 
-const rulesHint = `One per line: allow or deny; publish, subscribe, receive, write (publish) or read (subscribe and receive); and a topic filter, in which %u stands for the user's name. The last that matches decides, and where none does the answer is no.`
+const rulesHint = `One per line: allow or deny; publish, subscribe, receive, write (publish) or read (subscribe and receive); and a topic filter, in which %u stands for the user's name. The last matching rule decides, and no match means denied.`
 
 // A userPage shows one MQTT user, or asks for a new one.
 type userPage struct {
@@ -202,9 +202,9 @@ func (p userPage) Changes() (all []confirm) {
 		c.Action, c.Fields = "/users/one/"+c.Action, [][2]string{{"org", string(p.Org.ID)}, {"name", p.Name}}
 		all = append(all, c)
 	}
-	add(confirm{Ask: "New password", Text: "It gets another password, which is shown once. Connections made with the old one end when that stops working.", Do: "Create a new password", Action: "rotate", Inputs: []input{overlapInput}})
+	add(confirm{Ask: "New password", Text: "The new password is shown once. Connections that use the old one close when it expires.", Do: "Create a new password", Action: "rotate", Inputs: []input{overlapInput}})
 	if p.Disabled {
-		add(confirm{Ask: "Enable", Text: "It can connect again, with the password that it has.", Do: "Enable it", Action: "enable"})
+		add(confirm{Ask: "Enable", Text: "It can connect again with its existing password.", Do: "Enable it", Action: "enable"})
 	} else {
 		add(confirm{Ask: "Disable", Text: "Its connections end at once, and it cannot reconnect until you enable it again.", Do: "Disable it", Action: "disable"})
 	}

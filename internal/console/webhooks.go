@@ -103,7 +103,7 @@ func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor regis
 	p.Name = input{Name: "name", Label: "Name", Value: cmp.Or(typed.Name, p.Webhook.Name), Max: 100}
 	p.URL = input{Name: "url", Label: "URL", Type: "url", Value: cmp.Or(typed.URL, p.Webhook.URL), Max: 1000, Hint: "It begins with https:// and is on the public internet, or where the server's operator allows."}
 	p.Events = refill(r, input{Name: "events", Label: "Events too", Hint: "Such as artifact.pushed,rollout.*", Value: p.Webhook.Events, Max: 500, Optional: true})[0]
-	p.Severity = input{Name: "severity", Label: "What is sent there", Value: string(cmp.Or(typed.Severity, p.Webhook.Severity)), Choices: severityChoices}
+	p.Severity = input{Name: "severity", Label: "What to send", Value: string(cmp.Or(typed.Severity, p.Webhook.Severity)), Choices: severityChoices}
 	s.render(w, r, p.status(), "webhook.html", p)
 	return nil
 }

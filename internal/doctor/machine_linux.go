@@ -31,7 +31,7 @@ func folder(path string) []Finding {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return []Finding{warn(about, path+" is not there", "the first keepmq serve makes it; or name another one with --data")}
+		return []Finding{warn(about, path+" does not exist", "keepmq serve creates it; or choose another with --data")}
 	case err != nil:
 		return []Finding{bad(about, err.Error(), "run the doctor as the user that runs the server")}
 	case !info.IsDir():
@@ -39,16 +39,16 @@ func folder(path string) []Finding {
 	case info.Mode().Perm()&0o077 != 0:
 		return []Finding{bad(about, fmt.Sprintf("others may read or write %s, where the master key is (mode %04o)", path, info.Mode().Perm()), "chmod 700 "+path)}
 	}
-	all := []Finding{good(about, path+" is there, and for its owner only")}
+	all := []Finding{good(about, path+" exists, and only its owner can access it")}
 	var s unix.Statfs_t
 	if err := unix.Statfs(path, &s); err != nil {
 		return append(all, bad("disk", err.Error(), ""))
 	}
 	if name, ok := notKept[int64(s.Type)]; ok {
-		return append(all, bad("disk", "the data folder is on "+name+": all is gone when the machine stops", "use a disk"))
+		return append(all, bad("disk", "the data folder is on "+name+": all data is lost when the machine stops", "use a disk"))
 	}
 	if name, ok := overNetwork[int64(s.Type)]; ok {
-		all = append(all, warn("disk", "the data folder is on "+name+", where locks and syncing depend on the other end", "use a disk of this machine"))
+		all = append(all, warn("disk", "the data folder is on "+name+", where locks and syncing depend on the other end", "use a local disk"))
 	}
 	free, size := s.Bavail*uint64(s.Bsize), s.Blocks*uint64(s.Bsize)
 	if said := fmt.Sprintf("%.1f of %.1f GiB are free", float64(free)/(1<<30), float64(size)/(1<<30)); free < leastFree {
@@ -75,7 +75,7 @@ func syncing(path string) Finding {
 			return bad(about, err.Error(), "")
 		}
 		if err := unix.Fdatasync(int(f.Fd())); err != nil {
-			return bad(about, err.Error(), "the disk fails: replace it")
+			return bad(about, err.Error(), "the disk is failing: replace it")
 		}
 		took = append(took, time.Since(begun))
 	}

@@ -70,16 +70,16 @@ func port(ctx context.Context, about, listen string, t *tls.Config) (Finding, bo
 	c, err := (&tls.Dialer{Config: t}).DialContext(ctx, "tcp", at)
 	switch wrong := new(tls.CertificateVerificationError); {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return warn(about, "nobody answers at "+at, "start the server with keepmq serve, or name its configuration with --config"), false
+		return warn(about, "nothing answers at "+at, "start the server with keepmq serve, or name its configuration with --config"), false
 	case errors.As(err, &wrong):
 		return bad(about, fmt.Sprintf("clients refuse the certificate at %s: %v", at, wrong.Err), "see keepmq server certificates, and domain and names in the configuration"), true
 	case err != nil:
-		return bad(about, err.Error(), "is it another program that listens there?"), false
+		return bad(about, err.Error(), "check whether another program uses that port"), false
 	}
 	defer c.Close()
 	seen := c.(*tls.Conn).ConnectionState()
 	ends := seen.PeerCertificates[0].NotAfter
-	said := fmt.Sprintf("answers at %s with %s; its certificate ends on %s", at, tls.VersionName(seen.Version), ends.UTC().Format("2006-01-02 15:04 UTC"))
+	said := fmt.Sprintf("answers at %s with %s; its certificate expires on %s", at, tls.VersionName(seen.Version), ends.UTC().Format("2006-01-02 15:04 UTC"))
 	if time.Until(ends) < soon {
 		return bad(about, said, "it should have been renewed: the server's log says why not"), true
 	}
@@ -102,9 +102,9 @@ func ready(ctx context.Context, listen string, t *tls.Config) Finding {
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
-		return bad(about, "cannot do its work now", "its log says why: it needs its database and its data folder")
+		return bad(about, "is not ready", "its log says why: it needs its database and its data folder")
 	}
-	return good(about, "can do its work")
+	return good(about, "is ready")
 }
 
 // name looks the installation's name up, as devices do.

@@ -112,7 +112,7 @@ var ErrBusy = errors.New("too many credentials from this address were refused")
 // Why a guest was closed.
 var (
 	errQueue   = errors.New("waited too long for a turn")
-	errTimeout = errors.New("did not say anything in time")
+	errTimeout = errors.New("sent nothing in time")
 	errLong    = errors.New("handshake is too long")
 	errNotTLS  = errors.New("does not speak TLS")
 	errRoom    = errors.New("kept the server waiting, and made room for others")

@@ -280,7 +280,7 @@ func TestOneAgentPerFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	c, _ := config(dir, "good")
-	wantProblem(t, Run(context.Background(), c), "another agent works in this folder", "--dir")
+	wantProblem(t, Run(context.Background(), c), "another agent is using this folder", "--dir")
 	lock.Close()
 }
 

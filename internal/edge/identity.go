@@ -73,7 +73,7 @@ func keyIn(d disk, name string) (*ecdsa.PrivateKey, error) {
 	}
 	block, _ := pem.Decode(b)
 	if block == nil {
-		return nil, damagedKey(name, errors.New("it is no PEM"))
+		return nil, damagedKey(name, errors.New("it is not PEM"))
 	}
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {

@@ -13,7 +13,7 @@ const anyMode = true
 // that is open cannot be removed.
 func (f *folder) lock() (*os.File, error) {
 	if err := ignoreMissing(f.root.Remove("lock")); err != nil {
-		return nil, &Problem{"another agent works in this folder", "stop it, or give this one a folder of its own with --dir", err}
+		return nil, &Problem{"another agent is using this folder", "stop it, or give this one a folder of its own with --dir", err}
 	}
 	return f.root.OpenFile("lock", os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 }

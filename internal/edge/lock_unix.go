@@ -20,7 +20,7 @@ func (f *folder) lock() (*os.File, error) {
 	}
 	if err := syscall.Flock(int(h.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		h.Close() //nolint:errcheck // nothing was written
-		return nil, &Problem{"another agent works in this folder", "stop it, or give this one a folder of its own with --dir", fmt.Errorf("lock: %w", err)}
+		return nil, &Problem{"another agent is using this folder", "stop it, or give this one a folder of its own with --dir", fmt.Errorf("lock: %w", err)}
 	}
 	return h, nil
 }

@@ -71,7 +71,7 @@ func (r *renewer) retry(b *backoff, end, now time.Time, err error) time.Duration
 	left := end.Sub(now)
 	if left <= 0 {
 		wait := b.next()
-		r.log.Error("the device's certificate has expired and is not renewed; readings are kept on disk. If this stays so: "+askForToken,
+		r.log.Error("the device's certificate has expired and is not renewed; readings are kept on disk. If this persists: "+askForToken,
 			"expired", end, "retry_in", wait, "err", err)
 		return wait
 	}

@@ -53,7 +53,7 @@ func loadSettings(d disk) (settings, error) {
 		return s, &Problem{"the file " + settingsFile + " in the agent's folder is damaged", "remove it and give --server, --broker and --ca again", err}
 	}
 	if s.Version != settingsVersion {
-		return s, &Problem{fmt.Sprintf("the agent's folder is of version %d, which this program does not know", s.Version), "use a newer keepmq", nil}
+		return s, &Problem{fmt.Sprintf("the agent's folder has version %d, which this program does not know", s.Version), "use a newer keepmq", nil}
 	}
 	return s, nil
 }

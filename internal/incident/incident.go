@@ -81,7 +81,7 @@ type Incident struct {
 	Credential string     `json:"credential"`
 	Lead       string     `json:"lead" doc:"Who is reminded to send updates."`
 	LeadName   string     `json:"lead_name"`
-	Since      time.Time  `json:"since" doc:"From when on the credential counts as exposed."`
+	Since      time.Time  `json:"since" doc:"When the exposure began."`
 	Opened     time.Time  `json:"opened"`
 	Updated    time.Time  `json:"updated" doc:"When the last update was sent."`
 	Closed     time.Time  `json:"closed,omitzero" required:"false"`
@@ -183,7 +183,7 @@ func (s *Service) toChange(ctx context.Context, a registry.Actor, org auth.OrgID
 	return x, err
 }
 
-var errSelf = errs.E(errs.Denied, "a credential cannot lead the incident about itself; sign in as somebody else")
+var errSelf = errs.E(errs.Denied, "a credential cannot lead the incident about itself; sign in with another account")
 
 func checkText(field string, text *string, most int) error {
 	*text = strings.TrimSpace(strings.ReplaceAll(*text, "\r\n", "\n"))

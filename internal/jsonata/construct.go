@@ -83,7 +83,7 @@ func (c constructor) build(r *run, s *scope, items []item) any {
 			if !known {
 				keys = append(keys, key)
 			} else if g.pair != i {
-				panic(fail("the field %.100q is there twice", key))
+				panic(fail("the field %.100q appears twice", key))
 			}
 			groups[key] = group{i, append(g.items, it)}
 		}

@@ -26,7 +26,7 @@ const (
 	together = 8 // letters at one time
 	look     = 5 * time.Second
 	keep     = 30 * 24 * time.Hour // for how long it is to be seen what became of one
-	noText   = "the mail server could not be reached, or did not take it; the server's log says why"
+	noText   = "the mail server could not be reached, or rejected the e-mail; the server's log says why"
 )
 
 // A Sent is what is to be seen of a letter: not what it says.
@@ -121,7 +121,7 @@ func (p *Post) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		n, err := p.sendDue(ctx)
 		if err != nil && ctx.Err() == nil {
-			p.Log.Error("letters cannot be sent", "err", err)
+			p.Log.Error("cannot send e-mail", "err", err)
 		}
 		if now := p.Now(); now.Sub(tidied) > time.Hour {
 			tidied = now

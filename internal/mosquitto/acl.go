@@ -93,7 +93,7 @@ func (i *Import) acl(file, text string) {
 				continue
 			}
 			if strings.Contains(a.filter, "%c") {
-				i.leaveAt(at, "%%c in %q stands for client ids that belong to the user; tell which with: keepmq user clients", clip.Ellipsis(a.filter, maxQuoted))
+				i.leaveAt(at, "%%c in %q stands for client ids that belong to the user; assign them with: keepmq user set --client", clip.Ellipsis(a.filter, maxQuoted))
 			}
 			i.Rules = append(i.Rules, a.rules()...)
 		default:
@@ -107,7 +107,7 @@ func (i *Import) acl(file, text string) {
 		everybody = true
 	}
 	if everybody {
-		i.leave("all users: a line that holds for everybody could not be carried over, and without it they could do more (%s)", file)
+		i.leave("all users: a line that applies to everyone could not be imported, and without it they could do more (%s)", file)
 		i.Users, i.Rules = nil, nil
 	}
 	i.give(of, refused)
@@ -122,7 +122,7 @@ func (i *Import) give(of map[string][]Rule, refused map[string]bool) {
 		delete(of, u.Name)
 		switch {
 		case refused[u.Name]:
-			i.leave("user %q: one of its rules that deny something could not be carried over", u.Name)
+			i.leave("user %q: one of its deny rules could not be imported", u.Name)
 		case len(u.Rules) > maxRules:
 			i.leave("user %q: it has more than %d rules", u.Name, maxRules)
 		default:

@@ -140,7 +140,7 @@ func topicFields(value string) (fields []string) {
 // add takes the bridge into c, or says why not.
 func (b *section) add(c *Import) {
 	if !b.tls {
-		b.bad = append(b.bad, "it does not use TLS, and every bridge does here; have the other broker speak it, and use: keepmq bridge add")
+		b.bad = append(b.bad, "it does not use TLS, which KeepMQ requires; turn on TLS at the other broker, then run: keepmq bridge create")
 	}
 	if len(b.addresses) == 0 {
 		b.bad = append(b.bad, "it has no address")
@@ -150,7 +150,7 @@ func (b *section) add(c *Import) {
 			b.Address = net.JoinHostPort(strings.Trim(b.Address, "[]"), "1883")
 		}
 		if len(b.addresses) > 1 {
-			b.notes = append(b.notes, "a bridge has one address here, the first is taken")
+			b.notes = append(b.notes, "a bridge can have only one address; the first is used")
 		}
 	}
 	if len(b.Routes) == 0 {

@@ -88,7 +88,7 @@ func dynamic(file, text string) (Import, error) {
 			continue
 		}
 		if c.Password+c.Encoded == "" || seen[c.Name] {
-			i.leaveAt(at, "user %q: it has no password, or is there twice", c.Name)
+			i.leaveAt(at, "user %q: it has no password, or appears twice", c.Name)
 			continue
 		}
 		seen[c.Name] = true

@@ -104,7 +104,7 @@ pattern read news/#
 	if !i.may(t, "ann", "receive", "with a space/x") {
 		t.Error("a topic with spaces is another")
 	}
-	left(t, i.Left, `"plain"`, `"ann": it is there twice`, `"å"`, "line 9", "anonymous clients", `user "eve": "%u/x"`, `user "eve": one of`, `user "gone"`)
+	left(t, i.Left, `"plain"`, `"ann": it appears twice`, `"å"`, "line 9", "anonymous clients", `user "eve": "%u/x"`, `user "eve": one of`, `user "gone"`)
 }
 
 // Where a refusal for everybody cannot be said, nobody is taken over.

@@ -23,7 +23,7 @@ func (i *Import) passwords(file, text string) {
 		case !strings.HasPrefix(hash, "$6$") && !strings.HasPrefix(hash, "$7$") && !strings.HasPrefix(hash, "$argon2id$"):
 			i.leaveAt(at, "user %q: its password is not hashed by mosquitto_passwd", name)
 		case seen[name]:
-			i.leaveAt(at, "user %q: it is there twice; the first is taken", name)
+			i.leaveAt(at, "user %q: it appears twice; the first entry is used", name)
 		default:
 			seen[name] = true
 			i.Users = append(i.Users, User{Name: name, Hash: hash})

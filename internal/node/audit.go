@@ -29,7 +29,7 @@ func (n *Node) keepAudit(ctx context.Context) {
 		removed, err := n.audit.Prune(ctx, n.config.Audit.KeepDays)
 		switch {
 		case errors.Is(err, audit.ErrReading):
-			n.log.Info("old audit records stay for now: the record is being exported", "removed", removed)
+			n.log.Info("old audit records stay for now: the log is being exported", "removed", removed)
 		case err != nil && ctx.Err() == nil:
 			n.log.Error("old audit records could not be removed", "removed", removed, "err", err)
 		case removed > 0:

@@ -158,10 +158,10 @@ func (n *Node) keepCertificate(ctx context.Context) {
 			return
 		case <-tick.C:
 			if err := n.renewCertificate(ctx); err != nil && ctx.Err() == nil {
-				n.log.Error("the server certificate could not be checked; the present one stays in use", "err", err)
+				n.log.Error("the server certificate could not be checked; the current one stays in use", "err", err)
 			}
 			if err := n.renewTickets(ctx, time.Now()); err != nil && ctx.Err() == nil {
-				n.log.Error("the keys of session tickets could not be renewed; the present ones stay in use", "err", err)
+				n.log.Error("the keys of session tickets could not be renewed; the current ones stay in use", "err", err)
 			}
 			if _, err := n.ca.Prune(ctx); err != nil && ctx.Err() == nil {
 				n.log.Error("the ledger of certificates could not be pruned", "err", err)

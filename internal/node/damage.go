@@ -89,7 +89,7 @@ func (n *Node) checkState(ctx context.Context) error {
 		err = f.reportOnce(damage.Report{File: "database", Problem: errs.Message(err) + "; restore a backup of the database if you have a newer one", To: time.Now(),
 			Losses: []damage.Loss{{What: "possibly audit entries and the changes they record; check your latest revocations"}}})
 	case errs.CodeOf(err) == errs.Invalid:
-		err = f.report(damage.Report{File: auditTailFile, Problem: "this copy of the audit record's hash was unreadable and has been replaced"})
+		err = f.report(damage.Report{File: auditTailFile, Problem: "this copy of the audit log's hash was unreadable and has been replaced"})
 	}
 	if err != nil {
 		return err

@@ -42,7 +42,7 @@ func (n *Node) keepEdge(ctx context.Context) {
 		if time.Since(began) > edgeMaxPause {
 			pause = edgeMinPause
 		}
-		n.log.Warn("the edge agent ended; it is started again", "err", err, "pause", pause)
+		n.log.Warn("the edge agent exited; restarting it", "err", err, "pause", pause)
 		select {
 		case <-ctx.Done():
 		case <-time.After(pause):

@@ -92,7 +92,7 @@ func (f *folder) checkFormat() error {
 	case err != nil || n < 1:
 		return errs.E(errs.Invalid, "data folder %s: the file format is damaged; restore a backup", f.path)
 	case n > formatVersion:
-		return errs.E(errs.Invalid, "data folder %s: it was written by a newer KeepMQ (format %d, this program knows %d); start the newer program, or restore a backup of before", f.path, n, formatVersion)
+		return errs.E(errs.Invalid, "data folder %s: it was written by a newer KeepMQ (format %d, this program knows %d); start the newer program, or restore an earlier backup", f.path, n, formatVersion)
 	case n < formatVersion: // each store upgrades its own files when it opens
 		return f.writeFormat()
 	}

@@ -118,7 +118,7 @@ func (f *folder) greetIdentity(nc net.Conn) error {
 	named := fmt.Sprintf("%x", id)
 	if own, err := f.readOrCreate(installationFile, named); err != nil || own != named {
 		_, _ = nc.Write([]byte{0})
-		return errors.Join(err, errors.New("identity is of another installation"))
+		return errors.Join(err, errors.New("the identity role belongs to another installation"))
 	}
 	_, err := nc.Write([]byte{greetingAccepted})
 	return err

@@ -122,7 +122,7 @@ func (c *Client) Finish(ctx context.Context, p Provider, a Attempt, answer url.V
 		return ""
 	}
 	if a.State == "" || subtle.ConstantTimeCompare([]byte(one("state")), []byte(a.State)) != 1 {
-		return Identity{}, errs.E(errs.Denied, "this answer belongs to another attempt to sign in; begin again")
+		return Identity{}, errs.E(errs.Denied, "this answer belongs to another attempt to sign in; start again")
 	}
 	ctx, done, err := c.turn(ctx)
 	if err != nil {
@@ -158,7 +158,7 @@ func (c *Client) redeem(ctx context.Context, p Provider, a Attempt, there *oidc.
 	t, err := p.config(there).Exchange(ctx, code, oauth2.VerifierOption(a.Verifier))
 	if err != nil {
 		if refused := (*oauth2.RetrieveError)(nil); errors.As(err, &refused) && refused.ErrorCode != "" {
-			return Identity{}, errs.Wrap(errs.Denied, err, "the provider does not take the code: "+word(refused.ErrorCode))
+			return Identity{}, errs.Wrap(errs.Denied, err, "the provider rejected the code: "+word(refused.ErrorCode))
 		}
 		return Identity{}, unreachable(err)
 	}
@@ -254,7 +254,7 @@ func (c *Client) discover(ctx context.Context, issuer string) (*oidc.Provider, e
 // unreachable says that a provider did not answer as it should, and nothing of
 // what there is at an address that may not be asked.
 func unreachable(err error) error {
-	return errs.Wrap(errs.Unavailable, err, "the sign-in provider cannot be reached, or does not answer as it should; try again, or tell who administers it")
+	return errs.Wrap(errs.Unavailable, err, "the sign-in provider cannot be reached, or sent an invalid answer; try again, or contact its administrator")
 }
 
 // word keeps what a provider says to what can be shown.

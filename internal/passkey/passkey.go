@@ -116,7 +116,7 @@ func both(options, session any) (o, s []byte, err error) {
 	return o, s, err
 }
 
-var errAnswer = errs.E(errs.Denied, "the passkey's answer is not valid; begin again")
+var errAnswer = errs.E(errs.Denied, "the passkey's answer is not valid; start again")
 
 // Created checks what the browser made.
 func (p *Party) Created(h Holder, kept, answer []byte) (Made, error) {
@@ -178,7 +178,7 @@ func (p *Party) Answered(kept, answer []byte, find func(credential []byte) (Hold
 			return nil, failed
 		}
 		if string(handle) != who.ID {
-			return nil, errors.New("the passkey is another's")
+			return nil, errors.New("the passkey belongs to another account")
 		}
 		return newHolder(who)
 	}, session, parsed)

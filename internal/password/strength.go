@@ -43,7 +43,7 @@ func Strong(p secret.String, personal ...string) error {
 	case !utf8.ValidString(s):
 		return errs.E(errs.Invalid, "password must be UTF-8")
 	case n < minLength:
-		return errs.E(errs.Invalid, "password must have at least %d characters, has %d; four words that have nothing to do with each other are a good one", minLength, n)
+		return errs.E(errs.Invalid, "password must have at least %d characters, has %d; try four unrelated words", minLength, n)
 	case n > maxLength:
 		return errs.E(errs.Invalid, "password must have at most %d characters, has %d", maxLength, n)
 	case strings.ContainsFunc(s, unicode.IsControl):

@@ -35,7 +35,7 @@ var roles = []Role{
 	{Owner, "Everything in the organisation", All},
 	{Manager, "Everything except changing the organisation itself and granting support access", All.Without(OrgWrite, SupportWrite)},
 	{"member", "Works with devices, users and messages", inspect | standard | 1<<AlertWrite | 1<<Trace},
-	{"auditor", "Sees everything, the audit record too, but no messages; changes nothing", inspect | 1<<AuditRead},
+	{"auditor", "Read-only access to everything except messages, including the audit log", inspect | 1<<AuditRead},
 
 	{"PD_ADMIN_USER", "Watson administrator: everything in the organisation", All},
 	{"PD_OPERATOR_USER", "Watson operator: devices, their groups and messages", see | devices | messages | 1<<GroupWrite | 1<<LockRead |

@@ -19,7 +19,7 @@ func Why(profile string, id Identity, r auth.Rule) string {
 	case p.Kind == auth.User:
 		return fmt.Sprintf("the role %q of the user", id.Role)
 	case p.Kind == auth.Anonymous:
-		return "what clients without a name may do in this organisation"
+		return "what anonymous clients may do in this organisation"
 	case p.Kind == auth.Device:
 		return "what every device may do, with its own topics only"
 	case p.Kind == auth.Gateway:

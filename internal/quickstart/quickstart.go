@@ -71,7 +71,7 @@ func (v *Verifier) Renew(ctx context.Context, r auth.Ref) (*auth.Grant, error) {
 	case r.Principal.Org != Org:
 		return v.others.Renew(ctx, r)
 	case r.Credential != credential:
-		return nil, errs.E(errs.Unauthenticated, "nobody is known here")
+		return nil, errs.E(errs.Unauthenticated, "the organisation quickstart has no registered clients")
 	}
 	return grant(r.Client, r.Address)
 }

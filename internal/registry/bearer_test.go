@@ -186,7 +186,7 @@ func TestBearerRefused(t *testing.T) {
 	if len(answers) != 1 {
 		t.Errorf("answers tell refusals apart: %v", answers)
 	}
-	for _, why := range []string{"its issuer is not registered here", "somebody else's", "signature is wrong", "has expired", "wrong audience"} {
+	for _, why := range []string{"its issuer is not registered here", "belongs to another client", "signature is wrong", "has expired", "wrong audience"} {
 		if !strings.Contains(s.log.String(), why) {
 			t.Errorf("the log does not say: %s", why)
 		}

@@ -178,7 +178,7 @@ func (r *Registry) Reissue(ctx context.Context) (BootstrapResult, error) {
 		case err != nil:
 			return core.Effect{}, fmt.Errorf("read installation: %w", err)
 		case first.Valid:
-			return core.Effect{}, errs.E(errs.Conflict, "somebody has signed in already; ask an administrator for a sign-in code")
+			return core.Effect{}, errs.E(errs.Conflict, "the first sign-in has already happened; ask an administrator for a sign-in code")
 		}
 		if b.Administrator, err = records.ReadPerson(ctx, tx, b.Administrator.ID); err != nil {
 			return core.Effect{}, err

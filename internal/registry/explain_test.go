@@ -108,7 +108,7 @@ func TestExplainIsForWhoMay(t *testing.T) {
 	if errs.Message(err) != msg {
 		t.Errorf("%q, and before %q", errs.Message(err), msg)
 	}
-	if r, err := s.Refused(ctx, s.admin, s.iot, id); err != nil || r.Reason != "nobody has this name" || r.Count != 2 {
+	if r, err := s.Refused(ctx, s.admin, s.iot, id); err != nil || r.Reason != "no client has this name" || r.Count != 2 {
 		t.Errorf("%+v %v", r, err)
 	}
 }

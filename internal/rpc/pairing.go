@@ -65,7 +65,7 @@ func parseCode(text string) (authority ed25519.PublicKey, pass []byte, err error
 	}
 	sum := sha256.Sum256(b[:codeSize-codeSum])
 	if !bytes.Equal(sum[:codeSum], b[codeSize-codeSum:]) {
-		return nil, nil, errs.E(errs.Invalid, "the code has a typing error")
+		return nil, nil, errs.E(errs.Invalid, "the code has a typo")
 	}
 	return b[:ed25519.PublicKeySize], b[ed25519.PublicKeySize : codeSize-codeSum], nil
 }

@@ -168,7 +168,7 @@ func (a *authority) get(ctx context.Context, mu *sync.Mutex, name string) bool {
 	}
 	a.log.Log.Info("a certificate of the ACME authority is in use", "name", name, "ends", cert.Leaf.NotAfter)
 	if err := a.record(ctx, name, cert.Leaf); err != nil && ctx.Err() == nil {
-		a.log.Log.Error("a new certificate of the ACME authority is not on the audit record", "name", name, "err", err)
+		a.log.Log.Error("a new certificate of the ACME authority is not in the audit log", "name", name, "err", err)
 	}
 	return true
 }

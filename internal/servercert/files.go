@@ -146,9 +146,9 @@ func checkLeaf(c *x509.Certificate, now time.Time) error {
 	case len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) > 0 && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny):
 		return errs.E(errs.Invalid, "it is not for servers: its extended key usage lacks serverAuth")
 	case now.After(c.NotAfter):
-		return errs.E(errs.Invalid, "it ended on %s", c.NotAfter.UTC().Format(time.DateTime))
+		return errs.E(errs.Invalid, "it expired on %s", c.NotAfter.UTC().Format(time.DateTime))
 	case now.Before(c.NotBefore):
-		return errs.E(errs.Invalid, "it begins on %s", c.NotBefore.UTC().Format(time.DateTime))
+		return errs.E(errs.Invalid, "it is not valid until %s", c.NotBefore.UTC().Format(time.DateTime))
 	}
 	return nil
 }

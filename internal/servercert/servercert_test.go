@@ -215,10 +215,10 @@ func TestUnusableFiles(t *testing.T) {
 		"needs 2048":    func() (_, _ []byte) { return p.leaf(t, small, nil, "a.example.org") },
 		"P-224":         func() (_, _ []byte) { return p.leaf(t, p224, nil, "a.example.org") },
 		"names no host": func() (_, _ []byte) { return p.leaf(t, ecKey(t), nil) },
-		"it ended on": func() (_, _ []byte) {
+		"it expired on": func() (_, _ []byte) {
 			return p.leaf(t, ecKey(t), func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }, "a.org")
 		},
-		"it begins on": func() (_, _ []byte) {
+		"it is not valid until": func() (_, _ []byte) {
 			return p.leaf(t, ecKey(t), func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Minute) }, "a.org")
 		},
 		"lacks serverAuth": func() (_, _ []byte) {

@@ -59,7 +59,7 @@ func Open(ctx context.Context, c Config) (*Teller, error) {
 		return nil, fmt.Errorf("open the way to the collector: %w", err)
 	}
 	// The library has one place for errors, in the whole process.
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { c.Log.Warn("spans are lost: the collector does not take them", "err", err) }))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { c.Log.Warn("spans are lost: the collector rejects them", "err", err) }))
 	p := sdk.NewTracerProvider(sdk.WithBatcher(out), sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(c.Ratio))),
 		sdk.WithResource(resource.NewSchemaless(attribute.String("service.name", "keepmq"), attribute.String("service.version", c.Version))))
 	return &Teller{p, p.Tracer("github.com/keepmq/keepmq")}, nil

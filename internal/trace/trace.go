@@ -295,7 +295,7 @@ func (s *Service) endAll(ctx context.Context, over func(*running) bool) {
 	clock := registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "trace"}}
 	for _, t := range all {
 		if err := s.end(store.ForOrg(ctx, string(t.Org)), clock, t, s.Now()); err != nil {
-			s.Log.Error("the end of a trace is not on the audit record", "org", t.Org, "trace", t.ID, "err", err)
+			s.Log.Error("the end of a trace is not in the audit log", "org", t.Org, "trace", t.ID, "err", err)
 		}
 	}
 }

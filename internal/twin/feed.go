@@ -127,7 +127,7 @@ func (s *Service) open(ctx context.Context, org auth.OrgID) (*feed, error) {
 			return nil, err
 		}
 	}
-	return nil, errors.New("the session is not there")
+	return nil, errors.New("the session does not exist")
 }
 
 // position returns the name of an organisation's session and how far it is worked off.

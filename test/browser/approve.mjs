@@ -29,7 +29,7 @@ fact("allowed", await page.locator("body").textContent());
 await page.goto(params.device);
 fact("code", await page.locator("#code").textContent());
 await shot(page, "device");
-await page.getByRole("button", { name: "Sign it in" }).click();
+await page.getByRole("button", { name: "Approve" }).click();
 fact("done", await page.locator("#done").textContent());
 await shot(page, "device-done");
 await page.goto(params.device);

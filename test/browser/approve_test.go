@@ -108,6 +108,9 @@ func TestApprove(t *testing.T) {
 		"a second time":    `"This code is wrong, too old or already used; start the sign-in again."`,
 		"report":           `"In total00"`,
 	})
+	if t.Failed() {
+		return // or the command line would wait ten minutes for its approval
+	}
 	token, err := cli.DeviceAccessToken(ctx, waiting)
 	if err != nil {
 		t.Fatal(err)

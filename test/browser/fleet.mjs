@@ -11,7 +11,7 @@ await page.getByRole("heading", { level: 1, name: "Devices" }).waitFor();
 await page.getByRole("link", { name: "Add a device" }).click();
 await page.locator("input[name=id]").fill("kitchen-1");
 await page.locator("input[name=type]").fill("thermostat");
-await page.getByRole("button", { name: "Add it" }).click();
+await page.getByRole("button", { name: "Add device" }).click();
 await page.getByRole("heading", { level: 1, name: "kitchen-1 is ready" }).waitFor();
 const [id, , token] = await page.locator(".secret code").allTextContents();
 for (const name of ["kitchen-2", "hall-1"]) {

@@ -19,7 +19,7 @@ await page.locator("#devices").waitFor();
 await page.getByRole("link", { name: "sensor-1" }).click();
 await page.getByRole("heading", { level: 1, name: "sensor-1" }).waitFor();
 await page.locator(".tabs").getByRole("link", { name: "Limits" }).click();
-await page.getByRole("heading", { name: "Limits that it reached" }).waitFor();
+await page.getByRole("heading", { name: "Limits reached" }).waitFor();
 report("of a device", [path(page), await page.locator("tr", { has: page.locator("th", { hasText: /^client.queue$/ }) }).locator("td").allTextContents().then((all) => all.slice(0, 2))]);
 await shot(page, "device");
 await page.setViewportSize({ width: 360, height: 800 });

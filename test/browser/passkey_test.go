@@ -45,7 +45,7 @@ func TestPasskey(t *testing.T) {
 		"used":                      "1",
 		"a copy":                    `"This passkey may have been cloned and is not accepted; sign in another way, and remove it."`,
 		"removed":                   `"It is removed."`,
-		"with a removed one":        `"The passkey's answer is not valid; begin again."`,
+		"with a removed one":        `"The passkey's answer is not valid; start again."`,
 		"where":                     `"/sign-in"`,
 		"violations":                "[]",
 	})

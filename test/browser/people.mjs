@@ -79,7 +79,7 @@ await away.goto(at("/forgotten"));
 await shot(away, "forgotten");
 await away.getByLabel("E-mail address").fill("nobody@example.com");
 await away.getByRole("button", { name: "Send me a link" }).click();
-fact("asked again", (await away.locator("#done").textContent()).startsWith("If somebody"));
+fact("asked again", (await away.locator("#done").textContent()).startsWith("If this is the confirmed address"));
 await shot(away, "forgotten-done");
 await away.goto(reset);
 fact("used link", (await away.locator("#why").textContent()).includes("was used"));

@@ -19,7 +19,7 @@ func TestPeople(t *testing.T) {
 	api.Call(http.MethodPost, "/orgs/"+s.Org+"/invitations", map[string]any{"email": "bob@example.com", "role": "auditor"}, nil)
 	facts := run(t, s, "people.mjs", map[string]any{"letters": letters})
 	compare(t, facts, map[string]string{
-		"asked for the address": `"A code is on its way to the address. Type it below."`,
+		"asked for the address": `"We are sending a code to the address. Enter it below."`,
 		"confirmed":             `"The address is confirmed."`,
 		"on a new device":       `"Is it you?"`,
 		"a wrong code":          `"The e-mail address, the password or the code is wrong."`,

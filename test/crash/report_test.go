@@ -193,7 +193,7 @@ func TestLostChanges(t *testing.T) {
 	d.keepmq("problem +stored data: .*the database is damaged", "doctor", "--data", d.dir)
 	run(t, "rm", db+"-sums")
 	d.start()
-	d.logs(`the audit record had \d+ entries and has only`)
+	d.logs(`the audit log had \d+ entries and has only`)
 	if a := d.alert("plain1", "storage.damaged"); !strings.Contains(a, "revocations") {
 		t.Errorf("alert: %q", a)
 	}

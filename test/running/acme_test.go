@@ -241,7 +241,7 @@ func TestCertificateFile(t *testing.T) {
 	conf := filepath.Join(dir, "keepmq.yaml")
 	must(t, os.WriteFile(conf, fmt.Appendf(nil, "tls: {certificate: %s, key: %s}\n", filepath.Join(dir, "cert"), filepath.Join(dir, "key")), 0o600))
 	write(1, -time.Minute)
-	if _, err := server.Try(t, filepath.Join(dir, "data"), "--config", conf); err == nil || !strings.Contains(err.Error(), "it ended on") {
+	if _, err := server.Try(t, filepath.Join(dir, "data"), "--config", conf); err == nil || !strings.Contains(err.Error(), "it expired on") {
 		t.Errorf("started with a certificate that has ended: %v", err)
 	}
 	first := write(2, time.Hour)

@@ -242,7 +242,7 @@ func TestAuthorityRefuses(t *testing.T) {
 		wrong[60] = 'A' // codes are in base32
 	}
 	for name, tt := range map[string]struct{ code, want string }{
-		"typing error": {string(wrong), "typing error"},
+		"typing error": {string(wrong), "has a typo"},
 		"no code":      {"open sesame", "not a CA pairing code"},
 	} {
 		if out, exit := join(t, filepath.Join(base, "new"), i.address, tt.code); exit == 0 || !strings.Contains(out, tt.want) {

@@ -43,8 +43,8 @@ func TestDoctor(t *testing.T) {
 	if !content {
 		t.Errorf("of a server that is well it says %q", found)
 	}
-	for about, words := range map[string]string{"data folder": "for its owner only", "syncing": "to sync a write", "open files": "room for",
-		"port of MQTT": "TLS 1.3", "port of the console": "TLS 1.3", "server": "can do its work"} {
+	for about, words := range map[string]string{"data folder": "only its owner can access it", "syncing": "to sync a write", "open files": "room for",
+		"port of MQTT": "TLS 1.3", "port of the console": "TLS 1.3", "server": "is ready"} {
 		if !strings.HasPrefix(found[about], "ok: ") || !strings.Contains(found[about], words) {
 			t.Errorf("%s: %q, want %q", about, found[about], words)
 		}
@@ -69,7 +69,7 @@ func TestDoctor(t *testing.T) {
 	}
 	must(t, os.Chmod(data, 0o700))
 	s.Stop()
-	if found, content := examine(t, conf); !content || !strings.Contains(found["port of MQTT"], "warning: nobody answers") {
+	if found, content := examine(t, conf); !content || !strings.Contains(found["port of MQTT"], "warning: nothing answers") {
 		t.Errorf("of a server that is not running it says %q", found)
 	}
 }

@@ -28,12 +28,12 @@ var (
 	ErrForm      = errors.New("the token is not a signed one, or its algorithm is not allowed")
 	ErrKey       = errors.New("the token names no key of its issuer")
 	ErrSignature = errors.New("the token's signature is wrong")
-	ErrClaims    = errors.New("the token's claims are not well formed")
+	ErrClaims    = errors.New("the token's claims are malformed")
 	ErrIssuer    = errors.New("the token is from another issuer")
 	ErrAudience  = errors.New("the token has the wrong audience")
 	ErrExpired   = errors.New("the token has expired")
 	ErrEarly     = errors.New("the token is not valid yet")
-	ErrSubject   = errors.New("the token names nobody")
+	ErrSubject   = errors.New("the token has no subject")
 )
 
 // Rules are what a token has to satisfy. With none of them every token is

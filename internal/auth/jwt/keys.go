@@ -82,7 +82,7 @@ func ParseKeys(document []byte) (Keys, error) {
 				skipped = fmt.Sprintf("; key %d: %s", i+1, errs.Message(err))
 			}
 		case k.collides(key):
-			return Keys{}, errs.E(errs.Invalid, "key %d: there is another one with the same kid and algorithm", i+1)
+			return Keys{}, errs.E(errs.Invalid, "key %d: another key has the same kid and algorithm", i+1)
 		default:
 			k.add(key)
 		}

@@ -24,8 +24,8 @@ var (
 	errLong      = errors.New("the message is too long")
 	errHeader    = errors.New("the message does not begin with n,, or y,, or a name between the commas")
 	errBinding   = errors.New("channel binding is not offered")
-	errName      = errors.New("the name is not well formed")
-	errForm      = errors.New("the message is not well formed")
+	errName      = errors.New("the name is malformed")
+	errForm      = errors.New("the message is malformed")
 	errMandatory = errors.New("the message requires an unknown extension")
 )
 

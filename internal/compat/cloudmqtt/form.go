@@ -25,7 +25,7 @@ func read(c *compat.Call, into any) error {
 	for name, values := range c.Request.PostForm {
 		switch {
 		case len(values) != 1:
-			return errs.E(errs.Invalid, "%q is there more than once", name)
+			return errs.E(errs.Invalid, "%q appears more than once", name)
 		case name != "read" && name != "write":
 			fields[name] = values[0]
 		case values[0] == "true" || values[0] == "false":

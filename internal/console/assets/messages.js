@@ -108,7 +108,7 @@ async function connect() {
   say("wait", "Connecting");
   try {
     const answer = await fetch("/live/pass", { method: "POST", body: new URLSearchParams({ org: live.dataset.org }), redirect: "manual" });
-    if (answer.status === 401 || answer.status === 403) return say("over", "You may not see this any more; reload the page");
+    if (answer.status === 401 || answer.status === 403) return say("over", "You have lost access to this page; reload it");
     if (!answer.ok) throw new Error("the server cannot be asked now");
     client = await Client.connect(`wss://${location.host}/live/mqtt`, await answer.json());
     client.onMessage = take;
@@ -180,7 +180,7 @@ at("publish")?.addEventListener("submit", async (e) => {
   sent.className = "";
   sent.textContent = "";
   try {
-    if (!client) throw new Error("There is no connection now; try again in a moment");
+    if (!client) throw new Error("Not connected; try again in a moment");
     await client.publish(topic.value.trim(), payload.value, { qos: Number(qos.value), retain: retain.checked });
     sent.textContent = qos.value === "0" ? "Sent" : "The server has it";
   } catch (err) {

@@ -52,7 +52,7 @@ if (box && window.PublicKeyCredential?.parseCreationOptionsFromJSON) {
       const answer = await way.begin();
       await way.end(JSON.stringify(answer.toJSON()));
     } catch (err) {
-      says.textContent = err.name === "NotAllowedError" ? "Nothing was done: it was cancelled, or there is no passkey for this page." : err.message;
+      says.textContent = err.name === "NotAllowedError" ? "The request was cancelled, or you have no passkey for this site." : err.message;
     } finally {
       button.disabled = false;
     }

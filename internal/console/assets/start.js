@@ -17,7 +17,7 @@ function show(reading) {
     row.append(Object.assign(document.createElement("dt"), { textContent: name }), Object.assign(document.createElement("dd"), { textContent: String(value) }));
     return row;
   }));
-  say("live", "It works: this has just arrived");
+  say("live", "It works: this just arrived");
   document.getElementById("first-next").hidden = false;
 }
 

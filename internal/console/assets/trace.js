@@ -79,7 +79,7 @@ function listen() {
   source.addEventListener("bye", (e) => {
     if (JSON.parse(e.data) !== "signed-out") return; // the browser connects again by itself
     source.close();
-    say("over", "You may not see this any more; reload the page");
+    say("over", "You have lost access to this page; reload it");
   });
   source.addEventListener("error", () => {
     say("wait", "Connection lost; trying again");

@@ -76,7 +76,7 @@ func (b *board) run(ctx context.Context) {
 		began := b.fault.set(localPort.ReplaceAllString(err.Error(), ""), time.Now())
 		b.mu.Unlock()
 		if began {
-			b.log.Warn("a source fails; the others go on", "address", b.place(), "err", err)
+			b.log.Warn("a source is failing; the others are still being read", "address", b.place(), "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -124,7 +124,7 @@ func (b *board) report(samples []plan.Sample) {
 	}
 	for _, x := range failing[:min(len(failing), 10)] {
 		p := &b.source.Points[x.Point]
-		b.log.Warn("a point fails; the others go on", "point", p.Name, "place", p.Place(), "err", x.Fault)
+		b.log.Warn("a point is failing; the others are still being read", "point", p.Name, "place", p.Place(), "err", x.Fault)
 	}
 	if len(fields) > 0 {
 		b.keep(b.source.Name, at, fields)

@@ -33,7 +33,7 @@ func testQueueKept(t *testing.T, s Store) {
 		e = s.Open(t)
 		c = claim(t, e, id, time.Hour)
 		if !c.claimed.Present {
-			t.Fatal("the session is not there")
+			t.Fatal("the session does not exist")
 		}
 		all := c.wantRead(want...)
 		c.ack(all[:50])

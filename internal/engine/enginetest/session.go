@@ -128,7 +128,7 @@ func testExpiryZero(t *testing.T, s Store) {
 		publish(t, e, "a", "t", "1", 1)
 		c = claim(t, e, sid("a", "c"), 0)
 		if !c.claimed.Present {
-			t.Fatal("the session is not there")
+			t.Fatal("the session does not exist")
 		}
 		publish(t, e, "a", "t", "2", 1)
 		c.wantRead("1", "2")

@@ -42,7 +42,7 @@ func (r *Guard) PermitAs(ctx context.Context, a core.Actor, org auth.OrgID, p pe
 		if h.Unverified {
 			return ctx, h, ErrUnverified
 		}
-		return ctx, h, errs.E(errs.Denied, "this takes the permission %q in organisation %q", p, string(org))
+		return ctx, h, errs.E(errs.Denied, "this requires the permission %q in organisation %q", p, string(org))
 	}
 	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: a.Principal.Org, Class: refusals.RefusedOrg, Who: a.Principal.String(), Address: a.Address})
 	return ctx, h, core.NoOrg(org)
@@ -406,7 +406,7 @@ func ComesFrom(a core.Actor, org auth.OrgID, m Membership) Membership {
 }
 
 // ErrUnverified shuts out who has not proved a second factor where one is needed.
-var ErrUnverified = errs.E(errs.Denied, "this organisation asks for a second factor: add one to your account, or prove it in this session")
+var ErrUnverified = errs.E(errs.Denied, "this organisation requires a second factor: add one to your account, or verify it in this session")
 
 // serviceHolds returns what the API keys of a service account may do at most now.
 func serviceHolds(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Membership, error) {

@@ -152,7 +152,7 @@ func orNone(s []string) []string {
 func (r *Service) ProveAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id string, proof *x509.Certificate) (ClientAuthority, error) {
 	return r.changeAuthority(ctx, a, org, id, "authority.prove", func(tx *store.Tx, x *ClientAuthority) error {
 		if !x.Proved.IsZero() {
-			return errs.E(errs.Conflict, "this authority is proved already")
+			return errs.E(errs.Conflict, "this authority is already verified")
 		}
 		if r.core.Now().Sub(x.Created) > maxCodeAge {
 			return errs.E(errs.Invalid, "the code is too old; delete the authority, and upload it again")

@@ -214,7 +214,7 @@ func (l *lists) revoked(org auth.OrgID, p records.OutsideProof, now time.Time) (
 // was known.
 func (r *Service) fetchList(ctx context.Context, key listKey, x *revocationList) (more bool, err error) {
 	if r.core.Fetch == nil {
-		return false, errs.E(errs.Unavailable, "nothing is fetched here")
+		return false, errs.E(errs.Unavailable, "this server does not fetch revocation lists")
 	}
 	file, err := r.core.Fetch(ctx, x.url, r.lists.room(key))
 	if err != nil {

@@ -179,7 +179,7 @@ func (r *Service) storedStatus(ctx context.Context, key statusKey, x *certStatus
 // askStatus asks the responder about one certificate, and stores what it says.
 func (r *Service) askStatus(ctx context.Context, key statusKey, x *certStatus) error {
 	if r.core.Ask == nil {
-		return errs.E(errs.Unavailable, "nobody is asked here")
+		return errs.E(errs.Unavailable, "this server does not query OCSP responders")
 	}
 	now := r.core.Clock()
 	r.statuses.mu.Lock()

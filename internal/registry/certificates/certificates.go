@@ -155,7 +155,7 @@ func (r *Service) roomForCertificate(ctx context.Context, tx *store.Tx, p auth.P
 		return fmt.Errorf("count certificates: %w", err)
 	}
 	if n >= MaxCertificates {
-		return errs.E(errs.Exhausted, "device %q has %d certificates; wait until one ends, or revoke one", id, n)
+		return errs.E(errs.Exhausted, "device %q has %d certificates; wait until one expires, or revoke one", id, n)
 	}
 	return nil
 }

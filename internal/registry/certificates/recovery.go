@@ -96,7 +96,7 @@ func (r *Service) mayRecover(ctx context.Context, p auth.Principal, serial strin
 			return err
 		}
 		if days := time.Duration(policy.Days) * 24 * time.Hour; !r.core.Now().Before(ended.Add(days)) {
-			return errs.E(errs.Denied, "the certificate ended at %s, and devices of this organisation renew one for %d days after its end; enrol again, with a new token",
+			return errs.E(errs.Denied, "the certificate expired at %s, and this organisation allows renewal for %d days after expiry; enrol again with a new token",
 				ended.Format(time.RFC3339), policy.Days)
 		}
 		return nil

@@ -35,7 +35,7 @@ func (r *Service) ChangeGatewayGroup(ctx context.Context, a core.Actor, org auth
 			return true, err
 		}
 		if now.Gateway != "" && now.Gateway != gateway {
-			return true, errs.E(errs.Conflict, "device %q of type %q is attached to gateway %s; take it from that first", d.ID, d.Type, now.Gateway)
+			return true, errs.E(errs.Conflict, "device %q of type %q is attached to gateway %s; detach it first", d.ID, d.Type, now.Gateway)
 		}
 	}
 	for _, d := range in {

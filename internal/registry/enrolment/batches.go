@@ -85,11 +85,11 @@ func (b Batch) check(life time.Duration) error {
 func (b Batch) allows(name records.DeviceName, now time.Time) error {
 	switch {
 	case !b.Ended.IsZero():
-		return errs.E(errs.Unauthenticated, "this enrolment token was ended; ask for a new one")
+		return errs.E(errs.Unauthenticated, "this enrolment token was revoked; ask for a new one")
 	case !now.Before(b.Expires):
 		return errs.E(errs.Unauthenticated, "this enrolment token has expired; ask for a new one")
 	case name == records.DeviceName{}:
-		return errs.E(errs.Invalid, "this enrolment token is for many devices: say which one this is")
+		return errs.E(errs.Invalid, "this enrolment token is for many devices: give the device's type and id")
 	}
 	if err := auth.CheckName("device id", name.ID); err != nil {
 		return err

@@ -41,7 +41,7 @@ func (r *Service) CreateLock(ctx context.Context, a core.Actor, l records.Lock) 
 		return records.Lock{}, err
 	}
 	if a.Principal.Kind != auth.System && access.NewLockSet([]records.Lock{l}).Find(access.LockedActor(a, l.Org), l.Created) != nil {
-		return records.Lock{}, errs.E(errs.Invalid, "this lock would apply to yourself; ask another member at another address to create it")
+		return records.Lock{}, errs.E(errs.Invalid, "this lock would apply to you; ask another member at another address to create it")
 	}
 	l.Maker = a.Principal.String()
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {

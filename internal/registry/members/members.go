@@ -192,7 +192,7 @@ func ownerLeft(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 		return fmt.Errorf("count owners: %w", err)
 	}
 	if n == 0 {
-		return errs.E(errs.Conflict, "organisation %q would have no owner then; make somebody else one first", string(org))
+		return errs.E(errs.Conflict, "organisation %q would have no owner; make another member an owner first", string(org))
 	}
 	return nil
 }

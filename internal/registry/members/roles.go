@@ -40,7 +40,7 @@ func Within(h permission.Holder, rights permission.Rights) error {
 		return nil
 	}
 	if lacks := rights.Set &^ h.Rights.Set(); lacks != 0 {
-		return errs.E(errs.Denied, "nobody can give more rights than they have; you lack: %s", lacks)
+		return errs.E(errs.Denied, "you cannot grant more rights than you have; you lack: %s", lacks)
 	}
 	return errs.E(errs.Denied, "your rights are limited to resource groups; you can give rights in these only")
 }

@@ -22,10 +22,10 @@ func OAuthCode(err error) string {
 
 // The refusals of the token endpoint that clients act upon.
 var (
-	errPending     = errs.Wrap(errs.Denied, oauthCode("authorization_pending"), "nobody has approved it yet; ask again")
-	errTooFast     = errs.Wrap(errs.Exhausted, oauthCode("slow_down"), "you ask too often")
+	errPending     = errs.Wrap(errs.Denied, oauthCode("authorization_pending"), "the sign-in is not approved yet; poll again")
+	errTooFast     = errs.Wrap(errs.Exhausted, oauthCode("slow_down"), "you are polling too often")
 	errNotApproved = errs.Wrap(errs.Denied, oauthCode("access_denied"), "it was refused")
-	errOldDevice   = errs.Wrap(errs.Denied, oauthCode("expired_token"), "the code is unknown, was used or is too old; begin again")
+	errOldDevice   = errs.Wrap(errs.Denied, oauthCode("expired_token"), "the code is unknown, was used or is too old; start again")
 	errGrant       = errs.Wrap(errs.Denied, oauthCode("invalid_grant"), "the code or refresh token is wrong, used or expired")
 	errClient      = errs.Wrap(errs.Unauthenticated, oauthCode("invalid_client"), "there is no such client")
 )

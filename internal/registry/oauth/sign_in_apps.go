@@ -64,7 +64,7 @@ func (x *SignInApp) check() error {
 	scope, err := permission.Parse(x.Permissions)
 	bad.Add(err)
 	if err == nil && scope == 0 {
-		bad.Add(errs.E(errs.Invalid, "permissions must say what the application may do in somebody's name"))
+		bad.Add(errs.E(errs.Invalid, "permissions must list what the application may do on a person's behalf"))
 	}
 	x.Permissions = scope.Names()
 	if len(x.Redirects) == 0 || len(x.Redirects) > maxRedirects {

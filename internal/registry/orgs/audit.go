@@ -27,7 +27,7 @@ func (r *Service) MayReadAudit(ctx context.Context, a core.Actor, org auth.OrgID
 		org = a.Principal.Org
 	}
 	if org == "" {
-		return audit.Scope{}, errs.E(errs.Denied, "only an administrator may read the whole record; name an organisation")
+		return audit.Scope{}, errs.E(errs.Denied, "only an administrator may read the whole audit log; name an organisation")
 	}
 	_, h, err := r.access.PermitAs(ctx, a, org, permission.AuditRead)
 	if err == nil {

@@ -184,7 +184,7 @@ func (r *Service) askAddress(ctx context.Context, tx *store.Tx, person, email st
 	}
 	_, err = r.core.Post.Queue(ctx, tx, letter.Letter{Person: person, Kind: LetterAddress, To: email, Until: r.core.Now().Add(AddressCodeLife), Content: letter.Content{
 		Subject: "Confirm your e-mail address",
-		Text:    []string{"To confirm this e-mail address, enter this code on the page Your account within a day:"},
+		Text:    []string{"To confirm this e-mail address, enter this code under Your account within a day:"},
 		Code:    code.Reveal(),
 		After:   []string{"If you did not ask for this, ignore this message."}}})
 	return err

@@ -126,7 +126,7 @@ func (r *Service) externalPerson(ctx context.Context, tx *store.Tx, p SignInProv
 	if err == nil {
 		person, err := records.ReadPerson(ctx, tx, id)
 		if err == nil && person.Disabled {
-			err = errs.E(errs.Denied, "this person is shut out of the installation")
+			err = errs.E(errs.Denied, "this account is disabled")
 		}
 		return person, err
 	}
@@ -171,7 +171,7 @@ func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, p
 	until := r.core.Now().Add(time.Duration(p.Days) * 24 * time.Hour)
 	switch {
 	case there && provider != p.uid:
-		return errs.E(errs.Denied, "you are a member by an invitation; sign in as you did before"), nil
+		return errs.E(errs.Denied, "you joined by invitation; sign in as you did before"), nil
 	case disabled:
 		return errs.E(errs.Denied, "your membership is disabled"), nil
 	case role == "" && there:

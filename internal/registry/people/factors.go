@@ -425,7 +425,7 @@ func (r *Service) SetSecondFactor(ctx context.Context, a core.Actor, org auth.Or
 		return err
 	}
 	if needed && a.Principal.Kind == auth.Person && !a.Verified {
-		return errs.E(errs.Denied, "add a second factor yourself first, and prove it in this session")
+		return errs.E(errs.Denied, "add a second factor yourself first, and verify it in this session")
 	}
 	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
 		e := core.Effect{Org: org, Action: "org.second_factor", Target: string(org), Detail: map[string]any{"needed": needed}}

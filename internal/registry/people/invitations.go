@@ -182,7 +182,7 @@ func (r *Service) mailInvitation(ctx context.Context, tx *store.Tx, i Invitation
 		Subject: "You are invited to an organisation at KeepMQ",
 		Text:    []string{"You are invited to join an organisation on this KeepMQ server."},
 		Facts: []letter.Fact{{Name: "Organisation", Value: letter.Said(o.Name) + " (" + string(o.ID) + ")"}, {Name: "Invited by", Value: by},
-			{Name: "Role", Value: letter.Said(i.Role)}, {Name: "Good until", Value: i.Expires.Format("2006-01-02 15:04") + " UTC"}},
+			{Name: "Role", Value: letter.Said(i.Role)}, {Name: "Valid until", Value: i.Expires.Format("2006-01-02 15:04") + " UTC"}},
 		Button: "See the invitation", Link: "/join/" + code.Reveal(),
 		After: []string{"If you do not know the sender, ignore this message."}}})
 }
@@ -388,7 +388,7 @@ func (r *Service) SetPersonDisabled(ctx context.Context, a core.Actor, person st
 		return err
 	}
 	if a.Principal.Kind == auth.Person && a.Principal.ID == person {
-		return errs.E(errs.Invalid, "nobody can disable themselves")
+		return errs.E(errs.Invalid, "you cannot disable your own account")
 	}
 	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
 		e := core.Effect{Action: core.EnableAction("person", disabled), Target: person}

@@ -335,7 +335,7 @@ func (r *Service) SetPassword(ctx context.Context, a core.Actor, old, fresh secr
 		if err := core.Found(res, err, errs.E(errs.Conflict, "the password was changed meanwhile")); err != nil {
 			return e, err
 		}
-		if err := Tell(ctx, r, tx, p, a, Notice{Subject: "Your password was changed", Text: "Your account has a new password. You are signed out everywhere but where it was set."}); err != nil {
+		if err := Tell(ctx, r, tx, p, a, Notice{Subject: "Your password was changed", Text: "Your account has a new password. All your other sessions have ended."}); err != nil {
 			return e, err
 		}
 		return e, EndOthers(ctx, r, tx, a, &e)

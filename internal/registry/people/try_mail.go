@@ -37,7 +37,7 @@ func (r *Service) TryMail(ctx context.Context, a core.Actor) (to string, err err
 			return e, err
 		}
 		if to = p.Email; !p.Confirmed {
-			return e, errs.E(errs.Conflict, "your e-mail address is missing or not confirmed; see the page Your account")
+			return e, errs.E(errs.Conflict, "your e-mail address is missing or not confirmed; check it under Your account")
 		}
 		_, err = r.core.Post.Queue(ctx, tx, letter.Letter{Person: p.ID, Kind: LetterTest, To: to, Until: r.core.Now().Add(time.Hour), Content: letter.Content{
 			Subject: "KeepMQ can send e-mail", Text: []string{"This is the test message you asked for."}}})

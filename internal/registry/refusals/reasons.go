@@ -8,7 +8,7 @@ import (
 )
 
 // ErrNobody says that there is no such account.
-var ErrNobody = errors.New("nobody has this name")
+var ErrNobody = errors.New("no client has this name")
 
 // ErrWrong says that an account is not accepted with what was presented.
 var ErrWrong = errors.New("wrong token")
@@ -20,7 +20,7 @@ var ErrVoucher = errors.New("the enrolment token is not valid")
 var (
 	ErrToken    = errors.New("the token is not accepted")
 	ErrNoIssuer = errors.New("its issuer is not registered here")
-	ErrSubject  = errors.New("it is somebody else's")
+	ErrSubject  = errors.New("it belongs to another client")
 )
 
 // Why a claim is refused. These go to the log only.
@@ -29,7 +29,7 @@ var (
 	ErrNoProof     = errors.New("neither a password nor a certificate was presented")
 	ErrUnknownCert = errors.New("the certificate is from an unknown authority, and there is no password")
 	ErrServerName  = errors.New("the server name belongs to another organisation")
-	ErrOtherName   = errors.New("the certificate is another's")
+	ErrOtherName   = errors.New("the certificate belongs to another client")
 	ErrPassword    = errors.New("a password is required")
 	ErrStrayCert   = errors.New("a certificate does not go with this user name")
 	ErrNoClientKey = errors.New("the user name has an unknown format")
@@ -86,7 +86,7 @@ var ErrRefused = errs.E(errs.Unauthenticated, "the client id, user name, passwor
 // Why somebody well-formed is refused. These go to the log only.
 var (
 	ErrDisabled          = errors.New("it or its organisation is disabled")
-	ErrEnded             = errors.New("the credential has ended")
+	ErrEnded             = errors.New("the credential has expired")
 	ErrCertificateBad    = auth.ErrCertificate
 	ErrNotMember         = errors.New("the person may not act in this organisation")
 	ErrNoRights          = errors.New("it has no rights, or whoever made it has none")

@@ -278,12 +278,12 @@ func (r *Service) KeepRefusals(ctx context.Context) {
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 			defer cancel()
 			if err := r.RecordRefusals(last, true); err != nil {
-				r.core.Log.Error("the last refusals are not on the audit record", "err", err)
+				r.core.Log.Error("the last refusals are not in the audit log", "err", err)
 			}
 			return
 		case <-tick.C:
 			if err := r.RecordRefusals(ctx, false); err != nil && ctx.Err() == nil {
-				r.core.Log.Error("refusals could not be put on the audit record; they stay counted", "err", err)
+				r.core.Log.Error("refusals could not be written to the audit log; they stay counted", "err", err)
 			}
 		}
 	}

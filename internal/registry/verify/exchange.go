@@ -15,7 +15,7 @@ var (
 	errOver       = errors.New("the exchange is over")
 	errLong       = errors.New("the message is too long")
 	errOtherUser  = errors.New("CONNECT and the authentication method name two users")
-	errActAs      = errors.New("the client asks to act as somebody else")
+	errActAs      = errors.New("the client asks to act as another identity")
 	errStrayToken = errors.New("a password does not go with an authentication method")
 )
 

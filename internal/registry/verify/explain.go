@@ -103,7 +103,7 @@ func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) 
 		if code := errs.CodeOf(err); code != errs.Internal && code != errs.Denied {
 			return Explanation{}, err
 		}
-		return Explanation{Reason: "it is not let in: " + why(err)}, nil
+		return Explanation{Reason: "it cannot connect: " + why(err)}, nil
 	}
 	e, d, err := decide(g, q)
 	if err != nil {
@@ -112,7 +112,7 @@ func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) 
 	id := acc.Identity(ref)
 	switch e.Allowed = d.Allowed; {
 	case d.Rule.Filter.String() == "":
-		e.Reason = "no rule matches, and so the answer is no"
+		e.Reason = "no rule matches, so access is denied"
 	default:
 		e.Rule = users.Describe([]records.Rule{{Action: d.Rule.Action.String(), Filter: d.Rule.Filter.String(), Deny: d.Rule.Deny}})[0]
 		e.Source = profile.Why(acc.Profile, id, d.Rule)

@@ -38,7 +38,7 @@ func check(ctx context.Context, db *sql.DB) error {
 	case version < 150000:
 		return errs.E(errs.Unavailable, "the database is older than PostgreSQL 15; upgrade it")
 	case encoding != "UTF8" || (name != "c" && name != "posix" && name != "c.utf8"):
-		return errs.E(errs.Unavailable, "the database sorts by %s in %s; create it anew: createdb --template template0 --encoding UTF8 --locale C", collation, encoding)
+		return errs.E(errs.Unavailable, "the database sorts by %s in %s; create it again: createdb --template template0 --encoding UTF8 --locale C", collation, encoding)
 	case commit == "off":
 		return errs.E(errs.Unavailable, "synchronous_commit is off, so that a crash would lose what was acknowledged; switch it on for this role")
 	case powerful:
@@ -136,7 +136,7 @@ func isolated(ctx context.Context, db *sql.DB) error {
 		return errs.E(errs.Unavailable, "%d tables of the database do not keep organisations apart; start it once with the owner's URL", open)
 	}
 	if owned > 0 {
-		return errs.E(errs.Unavailable, "the role of the database URL owns tables, or is a member of their owner; take another one")
+		return errs.E(errs.Unavailable, "the role of the database URL owns tables, or is a member of their owner; use another role")
 	}
 	return nil
 }

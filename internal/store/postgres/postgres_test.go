@@ -150,7 +150,7 @@ func TestUnfitDatabase(t *testing.T) {
 	pgtest.Exec(t, c, `CREATE DATABASE sorted TEMPLATE template0 ENCODING 'LATIN1' LOCALE 'C'`)
 	defer pgtest.Exec(t, c, `DROP DATABASE sorted WITH (FORCE)`)
 	_, err = postgres.Open(t.Context(), pgtest.Shared(t).Config("sorted"))
-	wantUnavailable(t, err, "create it anew")
+	wantUnavailable(t, err, "create it again")
 }
 
 // A transaction that meets the change of another process is repeated, and the
