@@ -103,11 +103,11 @@ test-source:
 
 test-packages:
 	@echo "The packages, with the race detector, on PostgreSQL:"
-	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -skip $(UNRACED) $(RACED)
+	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -p 4 -skip $(UNRACED) $(RACED)
 
 # The packages that keep state, on SQLite, and what the race detector skips.
 test-rest:
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
 	@KEEPMQ_TEST_STORE=PostgreSQL $(GO) test $(TEST) -p 1 -run $(UNRACED) $(filter-out $(SEQUENTIAL),$(UNRACED_IN))
 
 .PHONY: packages
