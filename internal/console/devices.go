@@ -142,7 +142,7 @@ func (p devicesPage) nothing() empty {
 	case p.Chosen || p.Pages.First != "":
 		return empty{Title: "No matching devices", Text: "The search matches the start of a name and is case-sensitive.", Action: "Show all", Address: "/devices?org=" + string(p.Org.ID)}
 	case !p.May("device:write"):
-		return empty{Title: "No devices yet", Text: "You have access to no devices."}
+		return empty{Title: "No devices yet", Text: "You do not have access to any devices."}
 	}
 	return empty{Title: "No devices yet", Text: "Create the first one, and see its first message a minute later.", Action: "Add a device", Address: "/devices/new?org=" + string(p.Org.ID),
 		Command: "keepmq device create sensor kitchen --org " + string(p.Org.ID)}

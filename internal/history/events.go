@@ -15,7 +15,7 @@ import (
 
 const (
 	maxNotices      = 20 // of an organisation in an hour
-	tooManyChannels = "New channels are not recorded: a device may have 2,000, and an organisation 200,000. Existing ones still are. " +
+	tooManyChannels = "New channels are not recorded: a device may have 2,000, and an organisation 200,000. Existing channels keep recording. " +
 		"Keep changing values out of field names, and make room with keepmq history delete."
 )
 
