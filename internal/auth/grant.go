@@ -72,8 +72,12 @@ type Spec struct {
 	// registered, which it asks for by doing it.
 	Registrable []Rule
 	Questions   []Question
-	Retain      bool   // the client may set retained messages
-	Shared      string // every subscription is shared in this group
+	// AlarmDetails are the topics on which the client sees who acknowledged an alarm,
+	// and their comment.
+	AlarmDetails []topic.Filter
+
+	Retain bool   // the client may set retained messages
+	Shared string // every subscription is shared in this group
 	// Named is a level, from 0, at which a filter that the client subscribes to must
 	// have a name: who does not know it sees nothing. 0: wildcards may stand anywhere.
 	Named    int
@@ -97,6 +101,8 @@ type Grant struct {
 	named    int
 	rules    *ruleSets
 	own      *own // nil: it has no Common
+
+	alarmDetails []topic.Filter
 	// One copy for all who have the same.
 	orgLimits, typeLimits unique.Handle[quota.Limits]
 }
@@ -105,7 +111,7 @@ type Grant struct {
 func NewGrant(s Spec) *Grant {
 	g := &Grant{
 		ref: s.Ref, rewrites: s.Rewrites, guarded: s.Guarded, register: s.Registrable, asks: s.Questions, retain: s.Retain, shared: s.Shared, separate: s.Separate, named: s.Named,
-		orgLimits: one(&s.OrgLimits), typeLimits: one(&s.TypeLimits),
+		orgLimits: one(&s.OrgLimits), typeLimits: one(&s.TypeLimits), alarmDetails: s.AlarmDetails,
 	}
 	if c := s.Common; c != nil {
 		o := c.own(s.Own)

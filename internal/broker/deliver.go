@@ -139,7 +139,7 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 		c.showWithheld(grant, m.Topic, "the client may not receive this topic")
 		return false
 	}
-	s := mqtt.Shared{Topic: grant.Present(m.Topic), Payload: m.Payload, Carried: m.Properties}
+	s := mqtt.Shared{Topic: grant.Present(m.Topic), Payload: grant.Payload(m.From, m.Topic, m.Payload), Carried: m.Properties}
 	p := mqtt.Delivery{QoS: d.QoS, Dup: dup, Retain: d.Retain, PacketID: id, SubscriptionIDs: d.IDs}
 	if !m.Expires.IsZero() {
 		left := m.Expires.Sub(c.b.cfg.Now())

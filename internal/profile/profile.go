@@ -8,6 +8,8 @@
 package profile
 
 import (
+	"strings"
+
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
@@ -57,7 +59,37 @@ func Grant(profile string, id Identity) (*auth.Grant, error) {
 	if err != nil {
 		return nil, err
 	}
+	spec.AlarmDetails, err = id.alarmDetails(profile)
+	if err != nil {
+		return nil, err
+	}
 	return auth.NewGrant(spec), nil
+}
+
+// alarmDetails returns the topics of the alarms for which id has alert:read.
+func (id Identity) alarmDetails(profile string) ([]topic.Filter, error) {
+	var filters []topic.Filter
+	for _, x := range id.parts() {
+		if !x.Rights.Set.Has(permission.AlertRead) {
+			continue
+		}
+		if !x.Rights.Limited {
+			all, err := topic.ParseFilter("#")
+			return []topic.Filter{all}, err
+		}
+		if profile != IoT2 {
+			continue // free topics belong to no group
+		}
+		for _, d := range x.Devices {
+			typ, device, _ := strings.Cut(d, ":")
+			f, err := topic.ParseFilter("iot-2/" + part(typ, device) + "alarm")
+			if err != nil {
+				return nil, err
+			}
+			filters = append(filters, f)
+		}
+	}
+	return filters, nil
 }
 
 // A Part is what somebody may do from one side.
