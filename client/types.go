@@ -83,7 +83,8 @@ type AlertChoice struct {
 
 // AlertEmails is as the API has it.
 type AlertEmails struct {
-	Emails []string `json:"emails"` // E-mail addresses.
+	Emails   []string `json:"emails"`            // E-mail addresses.
+	Withheld string   `json:"withheld,omitzero"` // Space-separated permissions that somebody who added an address lacks. The e-mails leave out the details that need them.
 }
 
 // App is as the API has it.
@@ -2196,7 +2197,7 @@ type SealedRoot struct {
 type Sent struct {
 	Alert    string    `json:"alert,omitzero"` // Absent: a test.
 	Attempts int64     `json:"attempts"`
-	Body     string    `json:"body"` // The exact JSON that is signed and sent.
+	Body     string    `json:"body"` // The exact JSON that is signed and sent, unless the caller may not read all of it.
 	Created  time.Time `json:"created"`
 	Ended    time.Time `json:"ended,omitzero"`
 	Error    string    `json:"error,omitzero"` // Of the latest attempt.
@@ -2557,6 +2558,7 @@ type Webhook struct {
 	Secret   string    `json:"secret,omitzero"` // The signing secret (Standard Webhooks). Returned only when it is created or replaced.
 	Severity string    `json:"severity"`        // Less severe alerts are not sent.
 	URL      string    `json:"url"`
+	Withheld string    `json:"withheld,omitzero"` // Space-separated permissions that whoever set the URL lacks. Alerts leave out the details that need them.
 }
 
 // WebhookSecret is as the API has it.

@@ -111,25 +111,44 @@ func (a Alarm) alert() alert.Alert {
 }
 
 // List returns the standing alarms and then, if asked, the cleared ones, each newest first.
+// A caller who is limited to resource groups gets those of the devices in them.
 func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, cleared bool, limit int) ([]Alarm, error) {
-	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertRead); err != nil {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, permission.AlertRead)
+	if err != nil {
 		return nil, err
 	}
-	return s.selectAlarms(store.ForOrg(ctx, string(org)), `org = $1 AND (cleared_at = 0 OR $2) ORDER BY cleared_at <> 0, raised_at DESC LIMIT $3`, org, cleared, limit)
+	readings, err := s.receivable(ctx, a, org)
+	if err != nil {
+		return nil, err
+	}
+	within, args := withinReach(reach, org, cleared, limit)
+	all, err := s.selectAlarms(ctx, `org = $1 AND (cleared_at = 0 OR $2) AND `+within+` ORDER BY cleared_at <> 0, raised_at DESC LIMIT $3`, args...)
+	if err != nil {
+		return nil, err
+	}
+	for i := range all {
+		all[i].redact(readings)
+	}
+	return all, nil
 }
 
 // Acknowledge notes that somebody has seen an alarm. It stands until its condition ends.
 func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.OrgID, id, comment string) (x Alarm, err error) {
-	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertWrite); err != nil {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, permission.AlertWrite)
+	if err != nil {
 		return x, err
 	}
 	if !plain(comment, 500) || !plain(id, 100) {
 		return x, errs.E(errs.Invalid, "the comment must be one line of at most 500 characters")
 	}
-	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+	readings, err := s.receivable(ctx, a, org)
+	if err != nil {
+		return x, err
+	}
+	within, args := withinReach(reach, org, strings.ToLower(id), time.Now().UnixMicro(), a.Principal.String(), comment)
+	err = s.DB.Update(ctx, func(tx *store.Tx) error {
 		all, err := queryAlarms(ctx, tx, `UPDATE alarm SET acked_at = $3, acked_by = $4, comment = CASE WHEN $5 = '' THEN comment ELSE $5 END,
-			state = CASE WHEN cleared_at = 0 THEN 'acknowledged' ELSE state END WHERE org = $1 AND id = $2 RETURNING `+columns,
-			org, strings.ToLower(id), time.Now().UnixMicro(), a.Principal.String(), comment)
+			state = CASE WHEN cleared_at = 0 THEN 'acknowledged' ELSE state END WHERE org = $1 AND id = $2 AND `+within+` RETURNING `+columns, args...)
 		if err != nil {
 			return err
 		}
@@ -144,5 +163,12 @@ func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.Or
 		tx.OnCommit(s.wake)
 		return a.Record(ctx, tx, org, "alarm.acknowledge", x.ID, map[string]any{"rule": x.Rule, "comment": comment})
 	})
-	return x, err
+	if err != nil {
+		return Alarm{}, err
+	}
+	x.redact(readings)
+	if comment == "" && !s.mayRead(ctx, a, x) {
+		x.Comment = "" // somebody else wrote it
+	}
+	return x, nil
 }

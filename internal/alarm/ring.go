@@ -18,7 +18,7 @@ const (
 	applyChunk  = 50     // changes in one transaction, so that a storm delays no revocation
 )
 
-var self = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "alarm"}}
+var self = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: auth.AlarmService}}
 
 func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) error {
 	for chunk := range slices.Chunk(changes, applyChunk) {
@@ -46,7 +46,7 @@ func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) e
 
 func (s *Service) ring(ctx context.Context, tx *store.Tx, org auth.OrgID, c change) error {
 	a := Alarm{org: org, ID: strings.ToLower(rand.Text()[:10]), Rule: c.rule.Name, Source: c.source, Severity: string(c.rule.Severity),
-		Summary: c.rule.Condition() + "; the reading was " + number(c.value) + "."}
+		Summary: alert.QuoteReading(c.rule.Condition(), number(c.value))}
 	if c.rule.Silent != 0 {
 		// A deleted device is silent on purpose, and so is everything while history is off.
 		typ, id, _ := strings.Cut(c.source, ":")

@@ -16,12 +16,18 @@ import (
 
 const maxRules = 500 // of an organisation
 
-// Rules returns an organisation's rules by name.
+// Rules returns an organisation's rules by name. A caller who is limited to resource
+// groups gets those that apply to the devices in them.
 func (s *Service) Rules(ctx context.Context, a registry.Actor, org auth.OrgID) ([]Rule, error) {
-	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertRead); err != nil {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, permission.AlertRead)
+	if err != nil {
 		return nil, err
 	}
-	return s.rules(ctx, org)
+	all, err := s.rules(ctx, org)
+	if err != nil {
+		return nil, err
+	}
+	return s.rulesWithinReach(ctx, org, reach, all)
 }
 
 func (s *Service) rules(ctx context.Context, org auth.OrgID) (all []Rule, err error) {

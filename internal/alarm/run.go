@@ -110,7 +110,7 @@ func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
 }
 
 func (s *Service) publish(ctx context.Context, name string, a Alarm) (err error) {
-	m := &engine.Message{Org: a.org, QoS: 1, From: auth.Principal{Org: a.org, Kind: auth.System, ID: "alarm"}}
+	m := &engine.Message{Org: a.org, QoS: 1, From: auth.Principal{Org: a.org, Kind: auth.System, ID: auth.AlarmService}}
 	if m.Topic, err = topic.ParseName(name); err != nil {
 		return err
 	}

@@ -239,7 +239,7 @@ func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, now time.T
 		return err
 	}
 	sent := map[string]bool{}
-	for _, address := range append(to, s.Recipients...) {
+	for _, address := range append(to.Addresses, s.Recipients...) {
 		if k := strings.ToLower(address); sent[k] {
 			continue
 		} else {
@@ -283,7 +283,18 @@ func (s *Service) Alerts(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		before = "~" // after every id
 	}
 	const q = `SELECT ` + alertColumns + ` FROM alert WHERE org = $1 AND ($2 = '' OR state = $2) AND id < $3 ORDER BY id DESC LIMIT $4`
-	return view[Alert](store.ForOrg(ctx, string(org)), s.DB, q, org, state, before, limit)
+	all, err := view[Alert](store.ForOrg(ctx, string(org)), s.DB, q, org, state, before, limit)
+	if err != nil {
+		return nil, err
+	}
+	withheld, err := s.withheld(ctx, a, org)
+	if err != nil {
+		return nil, err
+	}
+	for i, x := range all {
+		all[i].Summary = redact(x.Rule, x.Summary, withheld)
+	}
+	return all, nil
 }
 
 func view[T any, P interface {
@@ -309,8 +320,12 @@ func (s *Service) SetState(ctx context.Context, a registry.Actor, org auth.OrgID
 	if state != Open && state != Acknowledged && state != Resolved {
 		return Alert{}, errs.E(errs.Invalid, "state must be %q, %q or %q", Open, Acknowledged, Resolved)
 	}
+	withheld, err := s.withheld(ctx, a, org)
+	if err != nil {
+		return Alert{}, err
+	}
 	var now Alert
-	err := s.change(ctx, a, org, "alert."+state, id, nil, func(tx *store.Tx) error {
+	err = s.change(ctx, a, org, "alert."+state, id, nil, func(tx *store.Tx) error {
 		const q = `UPDATE alert SET state = $3, changed_at = $4, changed_by = $5 WHERE org = $1 AND id = $2 RETURNING ` + alertColumns
 		all, err := collect[Alert](ctx, tx, q, org, id, state, s.Now().UnixMicro(), a.Principal.String())
 		if err != nil {
@@ -320,6 +335,7 @@ func (s *Service) SetState(ctx context.Context, a registry.Actor, org auth.OrgID
 			return errs.E(errs.NotFound, "alert %q not found", clip.Printable(id, maxText))
 		}
 		now = all[0]
+		now.Summary = redact(now.Rule, now.Summary, withheld)
 		return nil
 	})
 	return now, err

@@ -319,8 +319,8 @@ func TestOrganisationsStayApart(t *testing.T) {
 	_, errE := w.RotateSecret(t.Context(), w.admin, other, h.ID)
 	_, errF := w.Test(t.Context(), stranger, w.org, h.ID)
 	_, errG := w.UpdateWebhook(t.Context(), w.admin, other, h.ID, WebhookChange{})
-	for i, err := range []error{errA, errB, errC, errD, errE, errF, errG, w.DeleteWebhook(t.Context(), w.admin, other, h.ID),
-		w.SetEmails(t.Context(), stranger, w.org, nil)} {
+	_, errH := w.SetEmails(t.Context(), stranger, w.org, nil)
+	for i, err := range []error{errA, errB, errC, errD, errE, errF, errG, errH, w.DeleteWebhook(t.Context(), w.admin, other, h.ID)} {
 		if errs.CodeOf(err) != errs.NotFound || err == nil {
 			t.Errorf("%d: %v", i, err)
 		}
@@ -352,7 +352,7 @@ func TestRefused(t *testing.T) {
 	if _, _, err := w.CreateWebhook(t.Context(), w.admin, Webhook{Org: w.org, Name: "h", URL: "https://example.com/"}); errs.CodeOf(err) != errs.Exhausted {
 		t.Errorf("one too many: %v", err)
 	}
-	if err := w.SetEmails(t.Context(), w.admin, w.org, []string{"a@example.com", "A <b@example.com>"}); errs.CodeOf(err) != errs.Invalid {
+	if _, err := w.SetEmails(t.Context(), w.admin, w.org, []string{"a@example.com", "A <b@example.com>"}); errs.CodeOf(err) != errs.Invalid {
 		t.Errorf("a bad address: %v", err)
 	}
 }

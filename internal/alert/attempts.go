@@ -53,7 +53,7 @@ func noteAttempt(ctx context.Context, tx *store.Tx, d Delivery, x Attempt) error
 // A Sent is a delivery with what was sent, and what became of each attempt.
 type Sent struct {
 	Delivery
-	Body     string    // JSON, as it is signed and sent
+	Body     string    // JSON, as it is signed and sent, but for what the caller may not read
 	Attempts []Attempt // the latest first
 }
 
@@ -74,15 +74,36 @@ func (s *Service) OneDelivery(ctx context.Context, a registry.Actor, org auth.Or
 	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertRead); err != nil {
 		return Sent{}, err
 	}
+	allowed, err := s.Registry.AllowedForAll(ctx, a, org)
+	if err != nil {
+		return Sent{}, err
+	}
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
 		if x.Delivery, err = readDelivery(ctx, tx, org, hook, id); err != nil {
 			return err
 		}
-		x.Body = x.body
+		h, err := readWebhook(ctx, tx, org, hook)
+		if err != nil {
+			return err
+		}
+		if x.Body, err = x.shownBody(h, allowed); err != nil {
+			return err
+		}
 		x.Attempts, err = collect[Attempt](ctx, tx, `SELECT number, made_at, took, status, error FROM webhook_attempt WHERE org = $1 AND delivery = $2 ORDER BY number DESC`, org, id)
 		return err
 	})
 	return x, outage.Wrap(err)
+}
+
+// shownBody returns the body of a delivery to h, for somebody with the allowed permissions.
+func (d Delivery) shownBody(h Webhook, allowed permission.Set) (string, error) {
+	if d.Event() == "" {
+		return redactBody(d.body, h.Withheld|withheldFrom(allowed))
+	}
+	if refusal := mayReadEvent(allowed, d.Event()); refusal != nil {
+		return withoutData(d.body, refusal)
+	}
+	return d.body, nil
 }
 
 // Resend has something sent to a webhook again: now, with the same id, and with as many

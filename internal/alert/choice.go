@@ -214,7 +214,7 @@ func (s *Service) sendPerson(ctx context.Context, d Delivery) error {
 	if len(wanted) == 0 {
 		return errs.E(errs.NotFound, "the recipient has unsubscribed")
 	}
-	to, org, err := s.Registry.AlertReader(ctx, d.Org, d.Target)
+	to, err := s.Registry.AlertReader(ctx, d.Org, d.Target)
 	if err != nil {
 		return err
 	}
@@ -229,7 +229,11 @@ func (s *Service) sendPerson(ctx context.Context, d Delivery) error {
 	if err != nil {
 		return fmt.Errorf("read delivery: %w", err)
 	}
-	c := s.contentFor(all, org)
+	withheld := withheldFrom(to.Allowed)
+	for i, a := range all {
+		all[i].Summary = redact(a.Rule, a.Summary, withheld)
+	}
+	c := s.contentFor(all, to.Org)
 	c.Unsubscribe = "/unsubscribe/" + string(d.Org) + "/" + d.Target + "/" + s.unsubscribe(d.Org, d.Target)
 	e, err := c.Render(d.ID, s.Server(), d.Created)
 	if err != nil {

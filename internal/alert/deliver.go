@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -234,7 +235,7 @@ func (s *Service) attempt(ctx context.Context, d Delivery) error {
 func (s *Service) send(ctx context.Context, d Delivery) (_ webhook.Answer, err error) {
 	switch d.Kind {
 	case kindMail:
-		return webhook.Answer{}, s.sendMail(ctx, d)
+		return webhook.Answer{}, s.sendListed(ctx, d)
 	case kindOwner:
 		return webhook.Answer{}, s.sendOwner(ctx, d)
 	case kindPerson, kindDigest:
@@ -251,15 +252,50 @@ func (s *Service) send(ctx context.Context, d Delivery) (_ webhook.Answer, err e
 	if h.Disabled {
 		return webhook.Answer{}, errs.E(errs.NotFound, "the webhook is disabled")
 	}
+	body, err := d.bodyFor(h)
+	if err != nil {
+		return webhook.Answer{}, err
+	}
 	now := s.Now()
 	secrets, err := s.secrets(ctx, h, now)
 	if err != nil {
 		return webhook.Answer{}, err
 	}
-	return s.Webhooks.Send(ctx, h.URL, webhook.Message{ID: d.ID, Body: []byte(d.body), Secrets: secrets}, now)
+	return s.Webhooks.Send(ctx, h.URL, webhook.Message{ID: d.ID, Body: []byte(body), Secrets: secrets}, now)
 }
 
-func (s *Service) sendMail(ctx context.Context, d Delivery) error {
+// bodyFor returns what is sent to h as it is now. Somebody with fewer permissions may have
+// changed its URL since the delivery was queued.
+func (d Delivery) bodyFor(h Webhook) (string, error) {
+	if d.Event() == "" {
+		return redactBody(d.body, h.Withheld)
+	}
+	if !wants(h.Events, d.Event()) {
+		return "", errs.E(errs.NotFound, "the webhook no longer asks for the event %s", d.Event())
+	}
+	return d.body, nil
+}
+
+// sendListed e-mails an address of the organisation's list, or of the server's configuration.
+func (s *Service) sendListed(ctx context.Context, d Delivery) error {
+	var list EmailList
+	err := s.DB.View(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) (err error) {
+		list, err = readEmails(ctx, tx, d.Org)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if slices.Contains(list.Addresses, d.Target) {
+		return s.sendMail(ctx, d, list.Withheld)
+	}
+	if slices.Contains(s.Recipients, d.Target) {
+		return s.sendMail(ctx, d, withheldFrom(0)) // the operator has no permissions in the organisation
+	}
+	return errs.E(errs.NotFound, "the address no longer gets alerts")
+}
+
+func (s *Service) sendMail(ctx context.Context, d Delivery, withheld permission.Set) error {
 	if s.Mail == nil {
 		return errs.E(errs.NotFound, "this server sends no e-mail")
 	}
@@ -275,5 +311,5 @@ func (s *Service) sendMail(ctx context.Context, d Delivery) error {
 		return fmt.Errorf("read organisation: %w", err)
 	}
 	return s.Mail.Send(ctx, d.Target, mail.Message{ID: d.ID, Org: string(d.Org), OrgName: name, Rule: p.Data.Rule,
-		Subject: p.Data.Subject, Summary: p.Data.Summary, At: p.Timestamp})
+		Subject: p.Data.Subject, Summary: redact(p.Data.Rule, p.Data.Summary, withheld), At: p.Timestamp})
 }

@@ -3,12 +3,14 @@ package alert
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -41,6 +43,50 @@ func checkEvents(list string) error {
 		}
 	}
 	return nil
+}
+
+// eventPermissions says what it takes to read the data of an event, by the first part of its type.
+var eventPermissions = map[string]permission.Permission{
+	"artifact": permission.ArtifactRead,
+	"rollout":  permission.DeviceRead,
+}
+
+// mayReadEvent returns an error unless allowed covers the data of an event.
+func mayReadEvent(allowed permission.Set, event string) error {
+	subject, _, _ := strings.Cut(event, ".")
+	needs, known := eventPermissions[subject]
+	if !known {
+		return errs.E(errs.Denied, "the event %s is unknown", event)
+	}
+	if !allowed.Has(needs) {
+		return errs.E(errs.Denied, "the event %s requires the permission %q, without a limit to resource groups", event, needs)
+	}
+	return nil
+}
+
+// mayAddEvents checks that allowed covers each event that the patterns in after match and
+// those in before do not.
+func mayAddEvents(allowed permission.Set, before, after string) error {
+	for _, event := range events {
+		if !wants(after, event) || wants(before, event) {
+			continue
+		}
+		if err := mayReadEvent(allowed, event); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withoutData returns the body of an event's delivery with a reason in place of its data.
+func withoutData(body string, reason error) (string, error) {
+	var fields map[string]any
+	if err := json.Unmarshal([]byte(body), &fields); err != nil {
+		return "", fmt.Errorf("read delivery: %w", err)
+	}
+	fields["data"] = map[string]string{"withheld": errs.Message(reason)}
+	text, err := json.Marshal(fields)
+	return string(text), err
 }
 
 // Announce queues an event, within the caller's transaction, for the webhooks that

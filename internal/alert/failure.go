@@ -118,10 +118,10 @@ func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now 
 
 // sendOwner e-mails an owner who still may read the organisation's alerts.
 func (s *Service) sendOwner(ctx context.Context, d Delivery) error {
-	to, _, err := s.Registry.AlertReader(ctx, d.Org, d.Target)
+	to, err := s.Registry.AlertReader(ctx, d.Org, d.Target)
 	if err != nil {
 		return err
 	}
 	d.Target = to.Email
-	return s.sendMail(ctx, d)
+	return s.sendMail(ctx, d, withheldFrom(to.Allowed))
 }

@@ -3,14 +3,10 @@ package alert
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/alert/mail"
 	"github.com/keepmq/keepmq/internal/alert/webhook"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/clip"
@@ -23,7 +19,6 @@ import (
 
 const (
 	maxWebhooks = 20
-	maxEmails   = 20
 	maxName     = 100
 	// formerLife is for how long a former secret signs beside the new one.
 	formerLife = 24 * time.Hour
@@ -39,17 +34,22 @@ type Webhook struct {
 	Events   string   // comma-separated patterns of the events that are sent too
 	Disabled bool
 	Created  time.Time
+	// Withheld is the permissions whose details are left out of the alerts that are sent,
+	// because whoever set the URL did not have them.
+	Withheld permission.Set
 
 	sealed, former []byte
 	formerUntil    time.Time
 }
 
-const webhookColumns = `org, id, name, url, secret, former, former_until, disabled, created_at, severity, events`
+const webhookColumns = `org, id, name, url, secret, former, former_until, disabled, created_at, severity, events, withheld`
 
 func (h *Webhook) scan(row scanner) error {
 	var created, until int64
-	err := row.Scan(&h.Org, &h.ID, &h.Name, &h.URL, &h.sealed, &h.former, &until, &h.Disabled, &created, &h.Severity, &h.Events)
+	var withheld string
+	err := row.Scan(&h.Org, &h.ID, &h.Name, &h.URL, &h.sealed, &h.former, &until, &h.Disabled, &created, &h.Severity, &h.Events, &withheld)
 	h.Created, h.formerUntil = stored(created), stored(until)
+	h.Withheld = permission.Stored(withheld)
 	return err
 }
 
@@ -110,7 +110,14 @@ func (s *Service) CreateWebhook(ctx context.Context, a registry.Actor, h Webhook
 	if err := s.checkWebhook(h); err != nil {
 		return Webhook{}, none, err
 	}
-	var err error
+	allowed, err := s.Registry.AllowedForAll(ctx, a, h.Org)
+	if err != nil {
+		return Webhook{}, none, err
+	}
+	if err := mayAddEvents(allowed, "", h.Events); err != nil {
+		return Webhook{}, none, err
+	}
+	h.Withheld = withheldFrom(allowed)
 	if h.ID, err = newID(); err != nil {
 		return Webhook{}, none, err
 	}
@@ -119,7 +126,8 @@ func (s *Service) CreateWebhook(ctx context.Context, a registry.Actor, h Webhook
 		return Webhook{}, none, err
 	}
 	h.Created = s.Now().UTC().Truncate(time.Microsecond)
-	err = s.change(ctx, a, h.Org, "webhook.create", h.ID, map[string]any{"name": h.Name, "url": h.URL, "severity": string(h.Severity), "events": h.Events}, func(tx *store.Tx) error {
+	detail := map[string]any{"name": h.Name, "url": h.URL, "severity": string(h.Severity), "events": h.Events, "withheld": h.Withheld.String()}
+	err = s.change(ctx, a, h.Org, "webhook.create", h.ID, detail, func(tx *store.Tx) error {
 		var n int
 		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM webhook WHERE org = $1`, h.Org).Scan(&n); err != nil {
 			return fmt.Errorf("count webhooks: %w", err)
@@ -127,8 +135,9 @@ func (s *Service) CreateWebhook(ctx context.Context, a registry.Actor, h Webhook
 		if n >= maxWebhooks {
 			return errs.E(errs.Exhausted, "an organisation may have %d webhooks; delete one first", maxWebhooks)
 		}
-		const q = `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at, severity, events) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
-		_, err := tx.ExecContext(ctx, q, h.Org, h.ID, h.Name, h.URL, h.sealed, h.Disabled, h.Created.UnixMicro(), string(h.Severity), h.Events)
+		const q = `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at, severity, events, withheld)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
+		_, err := tx.ExecContext(ctx, q, h.Org, h.ID, h.Name, h.URL, h.sealed, h.Disabled, h.Created.UnixMicro(), string(h.Severity), h.Events, h.Withheld.String())
 		return err
 	})
 	if err != nil {
@@ -176,22 +185,30 @@ type WebhookChange struct {
 	Events    *string
 }
 
-// UpdateWebhook changes a webhook.
+// UpdateWebhook changes a webhook. Whoever changes its URL must be allowed to read its
+// events, and from then on it gets no details of alerts that they may not read.
 func (s *Service) UpdateWebhook(ctx context.Context, a registry.Actor, org auth.OrgID, id string, c WebhookChange) (Webhook, error) {
 	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertWrite); err != nil {
 		return Webhook{}, err
 	}
+	allowed, err := s.Registry.AllowedForAll(ctx, a, org)
+	if err != nil {
+		return Webhook{}, err
+	}
 	var h Webhook
 	detail := map[string]any{}
-	err := s.change(ctx, a, org, "webhook.update", id, detail, func(tx *store.Tx) (err error) {
+	err = s.change(ctx, a, org, "webhook.update", id, detail, func(tx *store.Tx) (err error) {
 		if h, err = readWebhook(ctx, tx, org, id); err != nil {
 			return err
 		}
+		approved := h.Events // for this URL
 		if c.Name != nil {
 			h.Name = *c.Name
 		}
-		if c.URL != nil {
-			h.URL = *c.URL
+		if c.URL != nil && *c.URL != h.URL {
+			h.URL, h.Withheld = *c.URL, withheldFrom(allowed)
+			approved = ""
+			detail["withheld"] = h.Withheld.String()
 		}
 		if c.Severity != nil {
 			h.Severity = *c.Severity
@@ -205,8 +222,13 @@ func (s *Service) UpdateWebhook(ctx context.Context, a registry.Actor, org auth.
 		if err := s.checkWebhook(h); err != nil {
 			return err
 		}
+		if err := mayAddEvents(allowed, approved, h.Events); err != nil {
+			return err
+		}
 		detail["name"], detail["url"], detail["severity"], detail["disabled"] = h.Name, h.URL, string(h.Severity), h.Disabled
-		_, err = tx.ExecContext(ctx, `UPDATE webhook SET name = $3, url = $4, disabled = $5, severity = $6, events = $7, paused_until = 0 WHERE org = $1 AND id = $2`, org, id, h.Name, h.URL, h.Disabled, string(h.Severity), h.Events)
+		const q = `UPDATE webhook SET name = $3, url = $4, disabled = $5, severity = $6, events = $7, withheld = $8, paused_until = 0
+			WHERE org = $1 AND id = $2`
+		_, err = tx.ExecContext(ctx, q, org, id, h.Name, h.URL, h.Disabled, string(h.Severity), h.Events, h.Withheld.String())
 		return err
 	})
 	return h, err
@@ -280,52 +302,4 @@ func (s *Service) Test(ctx context.Context, a registry.Actor, org auth.OrgID, id
 		s.kick()
 	}
 	return d, err
-}
-
-// Emails returns to which addresses the alerts of an organisation go.
-func (s *Service) Emails(ctx context.Context, a registry.Actor, org auth.OrgID) (all []string, err error) {
-	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertRead); err != nil {
-		return nil, err
-	}
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
-		all, err = readEmails(ctx, tx, org)
-		return err
-	})
-	return all, outage.Wrap(err)
-}
-
-func readEmails(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]string, error) {
-	var text string
-	err := tx.QueryRowContext(ctx, `SELECT emails FROM alert_setting WHERE org = $1`, org).Scan(&text)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read addresses: %w", err)
-	}
-	var all []string
-	return all, json.Unmarshal([]byte(text), &all)
-}
-
-// SetEmails replaces to which addresses the alerts of an organisation go.
-func (s *Service) SetEmails(ctx context.Context, a registry.Actor, org auth.OrgID, all []string) error {
-	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertWrite); err != nil {
-		return err
-	}
-	if len(all) > maxEmails {
-		return errs.E(errs.Invalid, "emails may have %d addresses, has %d", maxEmails, len(all))
-	}
-	for i, e := range all {
-		if err := mail.CheckAddress(e); err != nil {
-			return errs.E(errs.Invalid, "emails[%d]: %s", i, errs.Message(err))
-		}
-	}
-	text, err := json.Marshal(all)
-	if err != nil {
-		return err
-	}
-	return s.change(ctx, a, org, "alert.emails", string(org), map[string]any{"emails": strings.Join(all, " ")}, func(tx *store.Tx) error {
-		_, err := tx.ExecContext(ctx, `INSERT INTO alert_setting (org, emails) VALUES ($1, $2) ON CONFLICT (org) DO UPDATE SET emails = $2`, org, string(text))
-		return err
-	})
 }

@@ -71,24 +71,31 @@ func (s *server) updateAlert(ctx context.Context, actor registry.Actor, in *stru
 // AlertEmails is to which addresses alerts go.
 type AlertEmails struct {
 	Emails []string `json:"emails" maxItems:"20" doc:"E-mail addresses."`
+
+	Withheld string `json:"withheld,omitempty" readOnly:"true" doc:"Space-separated permissions that somebody who added an address lacks. The e-mails leave out the details that need them."`
+}
+
+func alertEmailsOf(l alert.EmailList) *body[AlertEmails] {
+	return &body[AlertEmails]{Body: AlertEmails{Emails: append([]string{}, l.Addresses...), Withheld: l.Withheld.String()}}
 }
 
 func (s *server) getAlertEmails(ctx context.Context, actor registry.Actor, in *InOrg) (*body[AlertEmails], error) {
-	all, err := s.alerts.Emails(ctx, actor, in.org())
+	list, err := s.alerts.Emails(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
-	return &body[AlertEmails]{Body: AlertEmails{Emails: append([]string{}, all...)}}, nil
+	return alertEmailsOf(list), nil
 }
 
 func (s *server) putAlertEmails(ctx context.Context, actor registry.Actor, in *struct {
 	InOrg
 	Body AlertEmails
 }) (*body[AlertEmails], error) {
-	if err := s.alerts.SetEmails(ctx, actor, in.org(), in.Body.Emails); err != nil {
+	list, err := s.alerts.SetEmails(ctx, actor, in.org(), in.Body.Emails)
+	if err != nil {
 		return nil, err
 	}
-	return &body[AlertEmails]{Body: in.Body}, nil
+	return alertEmailsOf(list), nil
 }
 
 // Webhook is a receiver of alerts.
@@ -99,12 +106,14 @@ type Webhook struct {
 	Severity string    `json:"severity" enum:"low,medium,high" doc:"Less severe alerts are not sent."`
 	Events   string    `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
 	Disabled bool      `json:"disabled"`
+	Withheld string    `json:"withheld,omitempty" doc:"Space-separated permissions that whoever set the URL lacks. Alerts leave out the details that need them."`
 	Created  time.Time `json:"created"`
 	Secret   string    `json:"secret,omitempty" doc:"The signing secret (Standard Webhooks). Returned only when it is created or replaced."`
 }
 
 func webhookOf(h alert.Webhook) Webhook {
-	return Webhook{ID: h.ID, Name: h.Name, URL: h.URL, Severity: string(h.Severity), Events: h.Events, Disabled: h.Disabled, Created: utc(h.Created)}
+	return Webhook{ID: h.ID, Name: h.Name, URL: h.URL, Severity: string(h.Severity), Events: h.Events, Disabled: h.Disabled,
+		Withheld: h.Withheld.String(), Created: utc(h.Created)}
 }
 
 func (s *server) listWebhooks(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Webhook]], error) {
@@ -201,7 +210,7 @@ type InDelivery struct {
 // Sent is a delivery with what was sent, and each attempt.
 type Sent struct {
 	Delivery
-	Body string    `json:"body" doc:"The exact JSON that is signed and sent."`
+	Body string    `json:"body" doc:"The exact JSON that is signed and sent, unless the caller may not read all of it."`
 	Log  []Attempt `json:"log" doc:"The result of each attempt, latest first."`
 }
 

@@ -8,7 +8,7 @@ import (
 
 // Alerts configures how people are told of what is unusual.
 type Alerts struct {
-	// Recipients get the alerts of all organisations by e-mail.
+	// Recipients get the alerts of all organisations by e-mail, without readings.
 	Recipients []string `yaml:"recipients"`
 	Mail       Mail     `yaml:"mail"`
 	// WebhookAllow are ranges (CIDR) of addresses outside the public internet that

@@ -129,6 +129,7 @@ type toldPage struct {
 	Often    input
 	Severity input
 	Emails   input
+	Withheld string // permissions whose details those addresses do not get
 	Webhooks []alert.Webhook
 }
 
@@ -176,7 +177,8 @@ func (s *server) showTold(w http.ResponseWriter, r *http.Request, actor registry
 	if err != nil {
 		return err
 	}
-	p.Emails = input{Name: "emails", Label: "Addresses, one per line", Type: "area", Value: strings.Join(emails, "\n"), Optional: true, Max: 6000}
+	p.Emails = input{Name: "emails", Label: "Addresses, one per line", Type: "area", Value: strings.Join(emails.Addresses, "\n"), Optional: true, Max: 6000}
+	p.Withheld = emails.Withheld.String()
 	if typed != nil {
 		p.Emails.Value = *typed
 	}
@@ -213,7 +215,8 @@ func (s *server) tell(w http.ResponseWriter, r *http.Request, actor registry.Act
 		err = s.alerts.Choose(r.Context(), actor, alert.Choice{Org: f.Org.ID, Severity: alert.Severity(r.PostFormValue("severity")), Often: r.PostFormValue("often")})
 	case "emails":
 		text := r.PostFormValue("emails")
-		typed, err = &text, s.alerts.SetEmails(r.Context(), actor, f.Org.ID, strings.Fields(text))
+		typed = &text
+		_, err = s.alerts.SetEmails(r.Context(), actor, f.Org.ID, strings.Fields(text))
 	default:
 		return s.notFound(w, r)
 	}

@@ -55,8 +55,8 @@ func TestWhoIsTold(t *testing.T) {
 	}
 	post(url.Values{"do": {"emails"}, "emails": {"ops@example.com\nnobody"}}).is(t, 422).says(t, "Emails[1]")
 	post(url.Values{"do": {"emails"}, "emails": {"ops@example.com\r\nnight@example.com"}}).is(t, http.StatusSeeOther)
-	if all, err := f.alerts.Emails(context.Background(), f.admin, f.first.Org.ID); err != nil || len(all) != 2 {
-		t.Errorf("%q %v", all, err)
+	if all, err := f.alerts.Emails(context.Background(), f.admin, f.first.Org.ID); err != nil || len(all.Addresses) != 2 {
+		t.Errorf("%+v %v", all, err)
 	}
 	post(url.Values{"do": {"me"}, "often": {"now"}, "severity": {"high"}}).is(t, 422).says(t, "sends no e-mail")
 	post(url.Values{"do": {"nothing"}}).is(t, 404)

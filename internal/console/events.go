@@ -44,7 +44,13 @@ func (s *server) events(w http.ResponseWriter, r *http.Request, actor registry.A
 	if err != nil {
 		return err
 	}
-	may := s.registry.MayReceive
+	f := newFeed()
+	// The check is repeated while the stream runs, so the feed follows changes of groups.
+	may := func(ctx context.Context, a registry.Actor, org auth.OrgID) error {
+		devices, err := s.registry.Receivable(ctx, a, org)
+		f.limit(devices) // to none after an error
+		return err
+	}
 	one := registry.DeviceName{Type: r.URL.Query().Get("type"), ID: r.URL.Query().Get("id")}
 	if one != (registry.DeviceName{}) {
 		may = func(ctx context.Context, a registry.Actor, org auth.OrgID) error {
@@ -62,7 +68,6 @@ func (s *server) events(w http.ResponseWriter, r *http.Request, actor registry.A
 	}
 	defer s.streams.leave(actor.Principal.ID)
 
-	f := newFeed()
 	closeSession, err := s.subscribe(r.Context(), org, one, f)
 	if err != nil {
 		return err

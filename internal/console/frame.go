@@ -26,7 +26,8 @@ type frame struct {
 	Nav      []navSection
 	Here     string // the path of the page
 
-	may permission.Set // in Org, with some devices at least
+	may       permission.Set // in Org, with some devices at least
+	mayForAll permission.Set // in Org, without a limit to resource groups
 }
 
 // framed is implemented by the data of every page with a frame.
@@ -39,6 +40,13 @@ func (f frame) around() frame { return f }
 func (f frame) May(name string) bool {
 	p, err := permission.Parse([]string{name})
 	return err == nil && f.may.Covers(p)
+}
+
+// MayForAll is May for what concerns the whole organisation, and so is refused to a
+// person who is limited to resource groups.
+func (f frame) MayForAll(name string) bool {
+	p, err := permission.Parse([]string{name})
+	return err == nil && f.mayForAll.Covers(p)
 }
 
 // frame returns what is around a page: the organisation is the one that the request
@@ -66,13 +74,16 @@ func (s *server) frame(r *http.Request, actor registry.Actor) (frame, error) {
 		if f.may, err = s.registry.Allowed(ctx, actor, f.Org.ID); err != nil {
 			return frame{}, err
 		}
+		if f.mayForAll, err = s.registry.AllowedForAll(ctx, actor, f.Org.ID); err != nil {
+			return frame{}, err
+		}
 		f.Support, err = s.registry.OpenSupport(ctx, actor, f.Org.ID)
 		// Who may not see the organisation can have a page of their own all the same.
 		if err != nil && errs.CodeOf(err) != errs.Denied {
 			return frame{}, err
 		}
 	}
-	f.Nav = navigate(f.Here, f.Org, id != "", f.may, actor.Admin)
+	f.Nav = f.navigate(id != "")
 	return f, nil
 }
 

@@ -13,6 +13,41 @@ import (
 type navRow struct {
 	Words, Path string
 	Needs       permission.Permission
+	Scope       scope
+}
+
+// A scope says whether a page serves a person who is limited to resource groups.
+type scope uint8
+
+const (
+	wholeOrg scope = iota // it does not
+	anyGroup              // it does
+)
+
+// offers reports whether the person can open the page of a row.
+func (f frame) offers(row navRow) bool {
+	if slices.Contains(lacks[f.Org.Profile], row.Path) {
+		return false
+	}
+	// Free topics belong to no group.
+	freeTopics := row.Needs == permission.EventReceive && f.Org.Profile != registry.ProfileIoT2
+	if row.Scope == wholeOrg || freeTopics {
+		return f.mayForAll.Has(row.Needs)
+	}
+	return f.may.Has(row.Needs)
+}
+
+// Offers reports whether the navigation leads the person to the page at path, so that
+// other pages link to it only then.
+func (f frame) Offers(path string) bool {
+	for _, section := range navigation {
+		for _, row := range section.Rows {
+			if row.Path == path {
+				return f.offers(row)
+			}
+		}
+	}
+	return false
 }
 
 // lacks lists the pages that a profile has no use for.
@@ -28,53 +63,53 @@ var navigation = []struct {
 	Words string
 	Rows  []navRow
 }{
-	{"Overview", []navRow{{"Overview", "/", permission.DeviceRead}}},
+	{"Overview", []navRow{{"Overview", "/", permission.DeviceRead, anyGroup}}},
 	{"Devices", []navRow{
-		{"All devices", "/devices", permission.DeviceRead},
-		{"Types", "/devices/types", permission.TypeRead},
-		{"Groups", "/groups", permission.GroupRead},
-		{"Jobs", "/devices/jobs", permission.DeviceRead},
-		{"Rollouts", "/rollouts", permission.DeviceRead},
-		{"Edge", "/edge", permission.DeviceRead},
-		{"Remote access", "/tunnels", permission.DeviceRead},
-		{"MQTT users", "/users", permission.UserRead},
-		{"Shared rules", "/users/rules", permission.RuleRead},
-		{"Artifacts", "/artifacts", permission.ArtifactRead},
-		{"Connect", "/connect", permission.OrgRead},
+		{"All devices", "/devices", permission.DeviceRead, anyGroup},
+		{"Types", "/devices/types", permission.TypeRead, anyGroup},
+		{"Groups", "/groups", permission.GroupRead, anyGroup},
+		{"Jobs", "/devices/jobs", permission.DeviceRead, anyGroup},
+		{"Rollouts", "/rollouts", permission.DeviceRead, wholeOrg},
+		{"Edge", "/edge", permission.DeviceRead, anyGroup},
+		{"Remote access", "/tunnels", permission.DeviceRead, anyGroup},
+		{"MQTT users", "/users", permission.UserRead, anyGroup},
+		{"Shared rules", "/users/rules", permission.RuleRead, anyGroup},
+		{"Artifacts", "/artifacts", permission.ArtifactRead, wholeOrg},
+		{"Connect", "/connect", permission.OrgRead, anyGroup},
 	}},
 	{"Messages", []navRow{
-		{"Live", "/live", permission.EventReceive},
-		{"Dashboards", "/dashboards", permission.EventReceive},
-		{"Trace", "/trace", permission.Trace},
-		{"Bridges", "/bridges", permission.BridgeRead},
+		{"Live", "/live", permission.EventReceive, anyGroup},
+		{"Dashboards", "/dashboards", permission.EventReceive, anyGroup},
+		{"Trace", "/trace", permission.Trace, wholeOrg},
+		{"Bridges", "/bridges", permission.BridgeRead, anyGroup},
 	}},
 	{"Alerts", []navRow{
-		{"All alerts", "/alerts", permission.AlertRead},
-		{"Alarms", "/alarms", permission.AlertRead},
-		{"Incidents", "/incidents", permission.AuditRead},
-		{"Notifications", "/alerts/told", permission.AlertRead},
-		{"Webhooks", "/webhooks", permission.AlertRead},
+		{"All alerts", "/alerts", permission.AlertRead, wholeOrg},
+		{"Alarms", "/alarms", permission.AlertRead, anyGroup},
+		{"Incidents", "/incidents", permission.AuditRead, wholeOrg},
+		{"Notifications", "/alerts/told", permission.AlertRead, wholeOrg},
+		{"Webhooks", "/webhooks", permission.AlertRead, wholeOrg},
 	}},
 	{"Access", []navRow{
-		{"API keys", "/keys", permission.ApplicationRead},
-		{"Tokens", "/credentials", permission.CredentialRead},
-		{"Certificates", "/certificates", permission.CredentialRead},
-		{"Authorities", "/certificates/authorities", permission.IssuerRead},
-		{"Policies", "/settings/policies", permission.NetworkRead},
-		{"Networks", "/settings/networks", permission.NetworkRead},
-		{"Refusals", "/compliance", permission.NetworkRead},
+		{"API keys", "/keys", permission.ApplicationRead, anyGroup},
+		{"Tokens", "/credentials", permission.CredentialRead, wholeOrg},
+		{"Certificates", "/certificates", permission.CredentialRead, wholeOrg},
+		{"Authorities", "/certificates/authorities", permission.IssuerRead, anyGroup},
+		{"Policies", "/settings/policies", permission.NetworkRead, wholeOrg},
+		{"Networks", "/settings/networks", permission.NetworkRead, anyGroup},
+		{"Refusals", "/compliance", permission.NetworkRead, wholeOrg},
 	}},
 	{"People", []navRow{
-		{"Members", "/members", permission.MemberRead},
-		{"Teams", "/teams", permission.MemberRead},
-		{"Roles", "/roles", permission.RoleRead},
-		{"Single sign-on", "/providers", permission.IssuerRead},
+		{"Members", "/members", permission.MemberRead, anyGroup},
+		{"Teams", "/teams", permission.MemberRead, anyGroup},
+		{"Roles", "/roles", permission.RoleRead, anyGroup},
+		{"Single sign-on", "/providers", permission.IssuerRead, anyGroup},
 	}},
 	{"Organisation", []navRow{
-		{"Settings", "/settings", permission.OrgRead},
-		{"Usage", "/usage", permission.LimitRead},
-		{"Limits", "/limits", permission.LimitRead},
-		{"Audit log", "/audit", permission.AuditRead},
+		{"Settings", "/settings", permission.OrgRead, anyGroup},
+		{"Usage", "/usage", permission.LimitRead, wholeOrg},
+		{"Limits", "/limits", permission.LimitRead, anyGroup},
+		{"Audit log", "/audit", permission.AuditRead, wholeOrg},
 	}},
 }
 
@@ -97,17 +132,18 @@ func (s navSection) Here() bool {
 	return slices.ContainsFunc(s.Links, func(t tab) bool { return t.Here })
 }
 
-// navigate returns the navigation for the page at path. named says that the request
+// navigate returns the navigation for the current page. named says that the request
 // named an organisation; without one, an administrator gets the server's page.
-func navigate(path string, org registry.Org, named bool, may permission.Set, admin bool) []navSection {
+func (f frame) navigate(named bool) []navSection {
+	path, admin := f.Here, f.Operator
 	var all []navSection
 	current := listedPage(path)
 	ofServer := admin && !named && slices.ContainsFunc(installation, func(row navRow) bool { return row.Path == cmp.Or(current, path) })
 	for _, section := range navigation {
 		var links []tab
 		for _, row := range section.Rows {
-			if may.Has(row.Needs) && !slices.Contains(lacks[org.Profile], row.Path) {
-				links = append(links, tab{row.Words, pageOf(row.Path, org.ID), row.Path == current && !ofServer})
+			if f.offers(row) {
+				links = append(links, tab{row.Words, pageOf(row.Path, f.Org.ID), row.Path == current && !ofServer})
 			}
 		}
 		if len(links) > 0 {

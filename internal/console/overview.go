@@ -12,6 +12,7 @@ const maxDevices = 200 // on one page
 type overviewPage struct {
 	frame
 	New     bool // the person has nothing to sign in with again
+	Live    bool // the person may receive readings
 	Summary summary
 	Devices []registry.Device
 	Last    []reading // one for each of Devices
@@ -32,6 +33,7 @@ func (s *server) overview(w http.ResponseWriter, r *http.Request, actor registry
 		return err
 	}
 	if p.Org.ID != "" {
+		p.Live = p.Offers("/live")
 		if p.Summary, err = s.summary(r.Context(), actor, p.Org.ID); err != nil {
 			return err
 		}

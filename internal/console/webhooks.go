@@ -97,7 +97,7 @@ func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor regis
 		if after != "" {
 			p.Pages.First = pageOf(at, p.Org.ID)
 		}
-	} else if !p.May("alert:write") {
+	} else if !p.MayForAll("alert:write") {
 		return errs.E(errs.Denied, "Your role does not allow you to add webhooks.")
 	}
 	p.Name = input{Name: "name", Label: "Name", Value: cmp.Or(typed.Name, p.Webhook.Name), Max: 100}
@@ -132,7 +132,8 @@ func newSecret(plain secret.String) *shown {
 }
 
 func typedWebhook(r *http.Request, org auth.OrgID) alert.Webhook {
-	return alert.Webhook{Org: org, Name: r.PostFormValue("name"), URL: r.PostFormValue("url"), Severity: alert.Severity(r.PostFormValue("severity"))}
+	return alert.Webhook{Org: org, Name: r.PostFormValue("name"), URL: r.PostFormValue("url"), Severity: alert.Severity(r.PostFormValue("severity")),
+		Events: posted(r, "events")}
 }
 
 // changeWebhook makes one change to a webhook, or has a test sent to it.
@@ -153,7 +154,7 @@ func (s *server) changeWebhook(w http.ResponseWriter, r *http.Request, actor reg
 	case "save":
 		h := typedWebhook(r, org)
 		h.ID = id
-		p.Webhook, err = h, set(alert.WebhookChange{Name: &h.Name, URL: &h.URL, Severity: &h.Severity, Events: new(posted(r, "events"))})
+		p.Webhook, err = h, set(alert.WebhookChange{Name: &h.Name, URL: &h.URL, Severity: &h.Severity, Events: &h.Events})
 	case "disable":
 		err = set(alert.WebhookChange{Disabled: &yes})
 	case "enable":

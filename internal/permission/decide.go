@@ -154,3 +154,15 @@ func Allow(h Holder) Set {
 	}
 	return s
 }
+
+// AllowForAll returns everything that h may do without a limit to resource groups.
+func AllowForAll(h Holder) Set {
+	s := Allow(h)
+	for p := range count {
+		limited, _ := h.Reach(p)
+		if limited {
+			s = s.Without(p)
+		}
+	}
+	return s
+}

@@ -3,6 +3,7 @@ package registry
 import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry/access"
 	"github.com/keepmq/keepmq/internal/registry/applications"
 	"github.com/keepmq/keepmq/internal/registry/authorities"
 	"github.com/keepmq/keepmq/internal/registry/certificates"
@@ -26,6 +27,9 @@ import (
 )
 
 // The names that callers need, so that they import this package alone.
+
+// DeviceSet is a type of package access.
+type DeviceSet = access.DeviceSet
 
 // Types of package core.
 type (

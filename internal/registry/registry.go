@@ -163,11 +163,12 @@ type (
 type Rights interface {
 	Exists(ctx context.Context, p auth.Principal) (bool, error)
 	May(ctx context.Context, a Actor, org auth.OrgID, p permission.Permission) error
-	MayReceive(ctx context.Context, a Actor, org auth.OrgID) error
+	Receivable(ctx context.Context, a Actor, org auth.OrgID) (DeviceSet, error)
 	MayReceiveFrom(ctx context.Context, a Actor, org auth.OrgID, d DeviceName) error
-	AlertReader(ctx context.Context, org auth.OrgID, person string) (p Person, o Org, err error)
+	AlertReader(ctx context.Context, org auth.OrgID, person string) (access.AlertRecipient, error)
 	MayAlert(ctx context.Context, a Actor, org auth.OrgID, p permission.Permission) error
 	Allowed(ctx context.Context, a Actor, org auth.OrgID) (permission.Set, error)
+	AllowedForAll(ctx context.Context, a Actor, org auth.OrgID) (permission.Set, error)
 }
 
 // New returns the registry of c.DB. Each part uses only those built before it.

@@ -259,7 +259,11 @@ func TestResourceGroups(t *testing.T) {
 	}
 	_, _, err := h.CreateDevice(ctx, key, Device{Org: h.org, Type: "t", ID: "new"})
 	wantCode(t, err, errs.Denied)
-	wantCode(t, h.MayReceive(ctx, key, h.org), errs.Denied)
+	receivable, err := h.Receivable(ctx, key, h.org)
+	check(t, err)
+	if !receivable.Has("t:d") || receivable.Has("t:other") {
+		t.Errorf("the key may receive %+v", receivable)
+	}
 
 	may := func() [4]bool {
 		g, err := h.grant(t)
@@ -402,7 +406,7 @@ func TestAdministratorsDoNotLookIn(t *testing.T) {
 		"device":  second(h.Device(ctx, operator, h.org, "t", "d")),
 		"members": third(h.Members(ctx, operator, h.org, Page{})),
 		"invite":  third(h.Invite(ctx, operator, Invitation{Org: h.org, Email: "o@example.com", Role: permission.Owner}, 0)),
-		"receive": h.MayReceive(ctx, operator, h.org),
+		"receive": second(h.Receivable(ctx, operator, h.org)),
 		"key":     second(h.CreateApplicationRights(ctx, operator, Application{Org: h.org})),
 	} {
 		t.Run(name, func(t *testing.T) { wantCode(t, err, errs.Denied) })

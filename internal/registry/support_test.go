@@ -37,7 +37,7 @@ func TestSupport(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	check(t, look())
-	wantCode(t, h.MayReceive(ctx, operator, h.org), errs.Denied)
+	wantCode(t, second(h.Receivable(ctx, operator, h.org)), errs.Denied)
 	for name, err := range map[string]error{
 		"change":   h.SetDeviceDisabled(ctx, operator, h.org, "t", "d", true),
 		"key":      second(h.CreateApplicationRights(ctx, operator, Application{Org: h.org, Role: permission.Reader})),
@@ -57,7 +57,7 @@ func TestSupport(t *testing.T) {
 
 	s = ask(true)
 	check(t, second(h.GrantSupport(ctx, h.admin, h.org, s.ID, true)))
-	check(t, h.MayReceive(ctx, operator, h.org))
+	check(t, second(h.Receivable(ctx, operator, h.org)))
 	h.clock.move(time.Hour)
 	wantCode(t, look(), errs.Denied)
 	s = ask(false)

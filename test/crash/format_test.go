@@ -2,11 +2,14 @@ package crash
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	keepmq "github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/server"
 )
@@ -44,6 +47,40 @@ func TestFormat3(t *testing.T) {
 	d.hasOldMessages()
 	if !strings.Contains(d.s.Log(), "starting as a cluster node") {
 		t.Error("the server is not a cluster")
+	}
+}
+
+// Commit f921f4f wrote this folder, and a backup of it. It has a webhook and an address
+// for alerts, which go on getting every detail.
+func TestFormat4(t *testing.T) {
+	d := unpack(t, "format4")
+	d.hasOldDestinations()
+	d.hasOldMessages()
+	d.dir += "-restored"
+	run(t, server.Program(t), "restore", "--from", d.home+"/backup", "--identity", d.home+"/key.txt", "--data", d.dir)
+	d.hasOldDestinations()
+	d.hasOldMessages()
+}
+
+func (d *desk) hasOldDestinations() {
+	t := d.t
+	apiKey, err := os.ReadFile(filepath.Join(d.home, "apikey"))
+	d.must(err)
+	key, token, _ := strings.Cut(strings.TrimSpace(string(apiKey)), ":")
+	d.start()
+	defer d.s.Kill()
+	transport := &http.Transport{TLSClientConfig: d.tls}
+	defer transport.CloseIdleConnections()
+	api := keepmq.Client{Server: fmt.Sprint("https://localhost:", d.s.HTTPSPort), Key: key, Token: token, HTTP: &http.Client{Transport: transport}}
+	hooks, err := api.ListWebhooks(t.Context(), "plain1")
+	d.must(err)
+	if len(hooks.Items) != 1 || hooks.Items[0].Events != "artifact.*" || hooks.Items[0].Withheld != "" {
+		t.Errorf("webhooks: %+v", hooks.Items)
+	}
+	list, err := api.GetAlertEmails(t.Context(), "plain1")
+	d.must(err)
+	if !slices.Equal(list.Emails, []string{"ops@example.com"}) || list.Withheld != "" {
+		t.Errorf("addresses: %+v", list)
 	}
 }
 

@@ -250,7 +250,9 @@ if (list) {
     search.closest("label").hidden = false;
     search.addEventListener("input", filter);
   }
-  say("wait", "Connecting");
-  setInterval(() => rows.forEach(age), 1000);
-  listen();
+  if (state) { // the page has none for somebody who may not receive readings
+    say("wait", "Connecting");
+    setInterval(() => rows.forEach(age), 1000);
+    listen();
+  }
 }

@@ -97,20 +97,6 @@ func Unlimited(h permission.Holder) error {
 	return nil
 }
 
-// MayReceive checks that a may receive what all devices or users of org send.
-func (r *Guard) MayReceive(ctx context.Context, a core.Actor, org auth.OrgID) error {
-	for _, p := range []permission.Permission{permission.EventReceive, permission.CommandReceive} {
-		_, h, err := r.PermitAs(ctx, a, org, p)
-		if err == nil {
-			err = Unlimited(h)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // MayReceiveFrom checks that a may receive what one device sends.
 func (r *Guard) MayReceiveFrom(ctx context.Context, a core.Actor, org auth.OrgID, d records.DeviceName) error {
 	_, err := r.Device(ctx, a, permission.EventReceive, org, d.Type, d.ID)
@@ -315,21 +301,29 @@ func AffectHolders(ctx context.Context, tx *store.Tx, org auth.OrgID, e *core.Ef
 	})
 }
 
-// AlertReader returns somebody who is to be told of the alerts of org by e-mail, and
-// org, if they may read them now and have confirmed their address. No session stands
+// An AlertRecipient is a person who gets the alerts of an organisation by e-mail.
+type AlertRecipient struct {
+	Email   string
+	Org     records.Org
+	Allowed permission.Set // in the whole organisation
+}
+
+// AlertReader returns somebody who is to be told of the alerts of org by e-mail,
+// if they may read them now and have confirmed their address. No session stands
 // behind it: where org asks for a second factor, having one is enough.
-func (r *Guard) AlertReader(ctx context.Context, org auth.OrgID, person string) (p records.Person, o records.Org, err error) {
+func (r *Guard) AlertReader(ctx context.Context, org auth.OrgID, person string) (to AlertRecipient, err error) {
 	ctx = core.ForOrg(ctx, org)
 	none := errs.E(errs.NotFound, "they may not read the alerts of this organisation, or have confirmed no address")
 	err = r.core.View(ctx, func(tx *store.Tx) error {
-		if o, err = records.ReadOrg(ctx, tx, org); err != nil {
+		if to.Org, err = records.ReadOrg(ctx, tx, org); err != nil {
 			return err
 		}
 		m, err := r.Membership(ctx, tx, org, person)
 		if err != nil {
 			return err
 		}
-		if p, err = records.ReadPerson(ctx, tx, person); err != nil {
+		p, err := records.ReadPerson(ctx, tx, person)
+		if err != nil {
 			return err
 		}
 		factor, err := records.HasFactor(ctx, tx, person)
@@ -337,8 +331,8 @@ func (r *Guard) AlertReader(ctx context.Context, org auth.OrgID, person string) 
 			return err
 		}
 		h := permission.Holder{Member: m.Holds, Rights: RightsIn(m.Parts), Unverified: m.Factor && !factor}
-		limited, _ := h.Reach(permission.AlertRead)
-		if permission.Decide(h, permission.AlertRead) != permission.Allowed || limited || !p.Confirmed {
+		to.Email, to.Allowed = p.Email, allowedForAll(h, to.Org)
+		if !to.Allowed.Has(permission.AlertRead) || !p.Confirmed {
 			return none
 		}
 		return nil
@@ -346,7 +340,7 @@ func (r *Guard) AlertReader(ctx context.Context, org auth.OrgID, person string) 
 	if err == nil {
 		err = r.UnlockedActor(ctx, core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: person}}, org)
 	}
-	return p, o, err
+	return to, err
 }
 
 // MayAlert checks that a may do p, which is about alerts, in org. They are of all

@@ -1,0 +1,76 @@
+package alarm
+
+import (
+	"context"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+// devicesInReach returns a query for the devices that reach covers, as TYPE:ID, and args
+// with its own arguments appended. The first argument must be the organisation.
+func devicesInReach(reach registry.Reach, args ...any) (string, []any) {
+	where, args := reach.Where("d", args)
+	return `SELECT d.type || ':' || d.id FROM device d WHERE d.org = $1 AND ` + where, args
+}
+
+// withinReach is devicesInReach as a condition on the table alarm. Without a limit it also
+// holds for topics and deleted devices.
+func withinReach(reach registry.Reach, args ...any) (string, []any) {
+	if reach.All() == nil {
+		return "TRUE", args
+	}
+	devices, args := devicesInReach(reach, args...)
+	return `source IN (` + devices + `)`, args
+}
+
+// rulesWithinReach removes the rules that name a device outside reach.
+func (s *Service) rulesWithinReach(ctx context.Context, org auth.OrgID, reach registry.Reach, rules []Rule) ([]Rule, error) {
+	if reach.All() == nil {
+		return rules, nil
+	}
+	query, args := devicesInReach(reach, org)
+	var devices []string
+	err := s.DB.View(ctx, func(tx *store.Tx) (err error) {
+		devices, err = store.Column[string](ctx, tx, query, args...)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(rules, func(r Rule) bool {
+		return r.Source != "" && !slices.Contains(devices, r.Source)
+	}), nil
+}
+
+// receivable returns the devices whose readings a may see, which may be none.
+func (s *Service) receivable(ctx context.Context, a registry.Actor, org auth.OrgID) (registry.DeviceSet, error) {
+	set, err := s.Registry.Receivable(ctx, a, org)
+	if errs.CodeOf(err) == errs.Denied {
+		return registry.DeviceSet{}, nil
+	}
+	return set, err
+}
+
+// redact removes the quoted reading, unless the alarm's device is in receivable.
+func (a *Alarm) redact(receivable registry.DeviceSet) {
+	if !receivable.Has(a.Source) {
+		a.Summary = alert.WithoutReading(a.Summary)
+	}
+}
+
+// mayRead reports whether a has alert:read for an alarm. If the check fails, the answer is no.
+func (s *Service) mayRead(ctx context.Context, a registry.Actor, x Alarm) bool {
+	ctx, reach, err := s.Registry.Reach(ctx, a, x.org, permission.AlertRead)
+	if err != nil {
+		return false
+	}
+	within, args := withinReach(reach, x.org, x.ID)
+	found, err := s.selectAlarms(ctx, `org = $1 AND id = $2 AND `+within, args...)
+	return err == nil && len(found) == 1
+}

@@ -1,0 +1,91 @@
+package alert
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/registry"
+)
+
+// Alerts are stored whole, and details are removed when they are shown or sent. So the
+// recipient's present permissions decide, also for alerts that were raised earlier.
+
+// A protectedDetail is a part of an alert's summary that alert:read alone does not cover.
+type protectedDetail struct {
+	needs  permission.Permission
+	remove func(summary string) string
+}
+
+// protectedDetails has an entry for each rule whose summary quotes protected data.
+var protectedDetails = map[string]protectedDetail{
+	"alarm.low":    {permission.EventReceive, WithoutReading},
+	"alarm.medium": {permission.EventReceive, WithoutReading},
+	"alarm.high":   {permission.EventReceive, WithoutReading},
+	"history.input": {permission.EventReceive, func(string) string {
+		return "A message could not be recorded as it was sent. The details require the permission event:receive."
+	}},
+	"incident.reminder": {permission.AuditRead, func(string) string {
+		return "An incident has had no update lately. The details require the permission audit:read."
+	}},
+}
+
+const readingPrefix = "; the reading was "
+
+var quotedReading = regexp.MustCompile(readingPrefix + `\S*`)
+
+// QuoteReading returns the summary of an alarm, in the form that WithoutReading knows.
+// The reading must not contain spaces.
+func QuoteReading(condition, reading string) string {
+	return condition + readingPrefix + reading + "."
+}
+
+// WithoutReading removes the reading that QuoteReading put into a summary.
+func WithoutReading(summary string) string {
+	return quotedReading.ReplaceAllLiteralString(summary, "; the reading requires the permission event:receive.")
+}
+
+// withheldFrom returns the permissions that protect details of alerts and are not in allowed.
+func withheldFrom(allowed permission.Set) permission.Set {
+	var protecting permission.Set
+	for _, d := range protectedDetails {
+		protecting |= permission.Of(d.needs)
+	}
+	return protecting &^ allowed
+}
+
+// withheld is withheldFrom for what a may do in org now.
+func (s *Service) withheld(ctx context.Context, a registry.Actor, org auth.OrgID) (permission.Set, error) {
+	allowed, err := s.Registry.AllowedForAll(ctx, a, org)
+	if err != nil {
+		return 0, err
+	}
+	return withheldFrom(allowed), nil
+}
+
+// redact returns the summary of an alert of a rule without the withheld details.
+func redact(rule, summary string, withheld permission.Set) string {
+	d, ok := protectedDetails[rule]
+	if !ok || !withheld.Has(d.needs) {
+		return summary
+	}
+	return d.remove(summary)
+}
+
+// redactBody is redact for the stored body of an alert's delivery.
+func redactBody(body string, withheld permission.Set) (string, error) {
+	var p payload
+	if err := json.Unmarshal([]byte(body), &p); err != nil {
+		return "", fmt.Errorf("read delivery: %w", err)
+	}
+	summary := redact(p.Data.Rule, p.Data.Summary, withheld)
+	if summary == p.Data.Summary {
+		return body, nil
+	}
+	p.Data.Summary = summary
+	text, err := json.Marshal(p)
+	return string(text), err
+}

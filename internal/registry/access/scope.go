@@ -1,0 +1,86 @@
+package access
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/profile"
+	"github.com/keepmq/keepmq/internal/registry/core"
+	"github.com/keepmq/keepmq/internal/registry/records"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+// A DeviceSet is all devices of an organisation, or some of them. The zero value is empty.
+type DeviceSet struct {
+	all   bool
+	names map[string]bool
+}
+
+// Has reports whether the set contains a device, named TYPE:ID. Where topics take the
+// place of devices, a set contains every topic or none.
+func (s DeviceSet) Has(name string) bool { return s.all || s.names[name] }
+
+// Receivable returns the devices whose events a may receive now. It returns an error if
+// a lacks the permission altogether.
+func (r *Guard) Receivable(ctx context.Context, a core.Actor, org auth.OrgID) (DeviceSet, error) {
+	ctx, h, err := r.PermitAs(ctx, a, org, permission.EventReceive)
+	if err != nil {
+		return DeviceSet{}, err
+	}
+	var o records.Org
+	var names []string
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		o, err = records.ReadOrg(ctx, tx, org)
+		if err != nil {
+			return err
+		}
+		names, err = devicesOf(ctx, tx, org, permission.Rights{Limited: h.Limited, Groups: h.Groups})
+		return err
+	})
+	if err != nil {
+		return DeviceSet{}, err
+	}
+	if o.Profile != profile.IoT2 {
+		// Free topics belong to no group, and carry commands as well as events.
+		if err := Unlimited(h); err != nil {
+			return DeviceSet{}, err
+		}
+		if err := r.MayAlert(ctx, a, org, permission.CommandReceive); err != nil {
+			return DeviceSet{}, err
+		}
+	}
+	set := DeviceSet{all: !h.Limited, names: make(map[string]bool, len(names))}
+	for _, name := range names {
+		set.names[name] = true
+	}
+	return set, nil
+}
+
+// AllowedForAll returns what a may do now in the whole organisation, not only in some
+// resource groups.
+func (r *Guard) AllowedForAll(ctx context.Context, a core.Actor, org auth.OrgID) (permission.Set, error) {
+	h, err := r.Holder(ctx, a, org)
+	if err != nil {
+		return 0, err
+	}
+	var o records.Org
+	err = r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+		o, err = records.ReadOrg(ctx, tx, org)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return allowedForAll(h, o), nil
+}
+
+// allowedForAll returns what h may do in the whole of o. As in Receivable, receiving the
+// events on free topics also takes the permission to receive commands.
+func allowedForAll(h permission.Holder, o records.Org) permission.Set {
+	set := permission.AllowForAll(h)
+	if o.Profile != profile.IoT2 && !set.Has(permission.CommandReceive) {
+		return set.Without(permission.EventReceive)
+	}
+	return set
+}
