@@ -337,10 +337,12 @@ func (r *Guard) AlertReader(ctx context.Context, org auth.OrgID, person string) 
 		}
 		return nil
 	})
-	if err == nil {
-		err = r.UnlockedActor(ctx, core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: person}}, org)
+	if err != nil {
+		return AlertRecipient{}, err
 	}
-	return to, err
+	// A recipient has no network address, so locks on addresses do not apply.
+	recipient := LockedPrincipal(auth.Principal{Org: org, Kind: auth.Person, ID: person})
+	return to, core.Outage.Wrap(r.Unlocked(ctx, recipient))
 }
 
 // MayAlert checks that a may do p, which is about alerts, in org. They are of all
