@@ -44,11 +44,18 @@ type server struct {
 	foreign *http.CrossOriginProtection
 }
 
+// Faces returns the API of one instance and that of the account, with their tables of routes.
+func Faces(c Config) (instance, account compat.Face) {
+	s := &server{Config: c, foreign: http.NewCrossOriginProtection()}
+	instance = compat.Face{Base: ofInstance, Routes: s.routes(), Registry: c.Registry, Log: c.Log, Who: s.key, Refuse: refuse}
+	account = compat.Face{Base: ofAccount, Routes: s.accountRoutes(), Registry: c.Registry, Log: c.Log, Who: s.administrator, Refuse: refuse}
+	return instance, account
+}
+
 // New returns the handler for /cloudmqtt/ and /api/instances, with everything below.
 func New(c Config) http.Handler {
-	s := &server{Config: c, foreign: http.NewCrossOriginProtection()}
-	instance := compat.Face{Base: ofInstance, Routes: s.routes(), Registry: c.Registry, Log: c.Log, Who: s.key, Refuse: refuse}.Handler()
-	account := compat.Face{Base: ofAccount, Routes: s.accountRoutes(), Registry: c.Registry, Log: c.Log, Who: s.administrator, Refuse: refuse}.Handler()
+	instanceFace, accountFace := Faces(c)
+	instance, account := instanceFace.Handler(), accountFace.Handler()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == ofAccount || strings.HasPrefix(r.URL.Path, ofAccount+"/") {
 			account.ServeHTTP(w, r)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/compat"
+	"github.com/keepmq/keepmq/internal/permission"
 )
 
 // A Connection is a client that is connected.
@@ -14,7 +15,11 @@ type Connection struct {
 	Protocol string `json:"protocol"` // "5.0"
 }
 
-func (s *server) listConnections(_ context.Context, c *compat.Call) (any, error) {
+func (s *server) listConnections(ctx context.Context, c *compat.Call) (any, error) {
+	// The list has every client, so it is not for a key that is limited to resource groups.
+	if err := s.Registry.MayAlert(ctx, c.Actor, c.Org, permission.UserRead); err != nil {
+		return nil, err
+	}
 	if all := s.Connections(c.Org); all != nil {
 		return all, nil
 	}

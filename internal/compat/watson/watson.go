@@ -46,9 +46,12 @@ type server struct {
 }
 
 // New returns the handler for /api/v0002 and everything below it.
-func New(c Config) http.Handler {
+func New(c Config) http.Handler { return Face(c).Handler() }
+
+// Face returns the API with its table of routes.
+func Face(c Config) compat.Face {
 	s := &server{Config: c}
-	return compat.Face{Base: base, Routes: s.routes(), Registry: c.Registry, Log: c.Log, Who: s.who, Refuse: refuse}.Handler()
+	return compat.Face{Base: base, Routes: s.routes(), Registry: c.Registry, Log: c.Log, Who: s.who, Refuse: refuse}
 }
 
 // who authenticates an API key: by its token, or by an access token that it got for
