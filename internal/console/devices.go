@@ -141,7 +141,7 @@ func (p devicesPage) nothing() empty {
 		return empty{Title: "None here", Text: "There may be some on the next page."}
 	case p.Chosen || p.Pages.First != "":
 		return empty{Title: "No matching devices", Text: "The search matches the start of a name and is case-sensitive.", Action: "Show all", Address: "/devices?org=" + string(p.Org.ID)}
-	case !p.May("device:write"):
+	case !p.MayForAll("device:write"):
 		return empty{Title: "No devices yet", Text: "You do not have access to any devices."}
 	}
 	return empty{Title: "No devices yet", Text: "Create the first one, and see its first message a minute later.", Action: "Add a device", Address: "/devices/new?org=" + string(p.Org.ID),

@@ -70,7 +70,7 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor reg
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if !p.May("device:write") {
+	if !p.MayForAll("device:write") {
 		return errs.E(errs.Denied, "Your role does not allow you to create devices.")
 	}
 	if p.Types, err = s.typeChoices(r, actor, p.frame); err != nil {
