@@ -1,0 +1,135 @@
+package access
+
+import (
+	"archive/zip"
+	"encoding/json"
+	"fmt"
+	"html"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+// A rawBody is the body of a request that is not JSON.
+type rawBody struct{ contentType, content string }
+
+// An answer is a response that has been read.
+type answer struct {
+	status      int
+	contentType string
+	body        string
+	cookies     []*http.Cookie
+}
+
+// isPage reports whether an address belongs to the console.
+func isPage(address string) bool {
+	return !strings.HasPrefix(address, "/api/") && !strings.HasPrefix(address, "/cloudmqtt/") && !strings.HasPrefix(address, "/ota/")
+}
+
+// newRequest returns a request with the account's credential for that part of the server.
+func (a *account) newRequest(method, address string, in any) *http.Request {
+	body, isRaw := in.(rawBody)
+	if in != nil && !isRaw {
+		text, err := json.Marshal(in)
+		a.site.must(err)
+		body = rawBody{"application/json", string(text)}
+	}
+	req, err := http.NewRequest(method, fmt.Sprint("https://localhost:", a.site.HTTPSPort, address), strings.NewReader(body.content))
+	a.site.must(err)
+	if in != nil {
+		req.Header.Set("Content-Type", body.contentType)
+	}
+	switch {
+	case isPage(address):
+		if a.cookie != nil {
+			req.AddCookie(a.cookie)
+		}
+	case a.bearer != "":
+		req.Header.Set("Authorization", "Bearer "+a.bearer)
+	case strings.HasPrefix(address, "/cloudmqtt/"):
+		req.SetBasicAuth("", a.key+"-"+a.token)
+	case a.key != "":
+		req.SetBasicAuth(a.key, a.token)
+	}
+	return req
+}
+
+// send makes a request. It unpacks ZIP files, and reads nothing of a stream without an end.
+func (s *site) send(req *http.Request) answer {
+	s.t.Helper()
+	res, err := s.http.Do(req)
+	s.must(err)
+	defer res.Body.Close()
+	x := answer{status: res.StatusCode, contentType: res.Header.Get("Content-Type"), cookies: res.Cookies()}
+	if strings.HasPrefix(x.contentType, "text/event-stream") {
+		return x
+	}
+	body, err := io.ReadAll(res.Body)
+	s.must(err)
+	x.body = string(body)
+	if x.contentType == "application/zip" {
+		x.body = s.unzip(x.body)
+	}
+	return x
+}
+
+func (s *site) unzip(content string) string {
+	archive, err := zip.NewReader(strings.NewReader(content), int64(len(content)))
+	s.must(err)
+	var all strings.Builder
+	for _, f := range archive.File {
+		r, err := f.Open()
+		s.must(err)
+		_, err = io.Copy(&all, r)
+		s.must(err)
+		s.must(r.Close())
+	}
+	return all.String()
+}
+
+// call makes a request that must succeed, and reads its answer into out unless that is nil.
+func (a *account) call(method, address string, in, out any) {
+	a.site.t.Helper()
+	x := a.site.send(a.newRequest(method, address, in))
+	if x.status >= http.StatusMultipleChoices {
+		a.site.t.Fatalf("%s: %s %s: %d %s", a.name, method, address, x.status, x.body)
+	}
+	if out != nil {
+		a.site.must(json.Unmarshal([]byte(x.body), out))
+	}
+}
+
+// submit posts a form to the console.
+func (a *account) submit(path string, form url.Values) answer {
+	return a.site.send(a.newRequest(http.MethodPost, path, rawBody{"application/x-www-form-urlencoded", form.Encode()}))
+}
+
+// look makes a request that may be refused, and notes the answer as seen.
+func (a *account) look(method, address string, in any) answer {
+	x := a.site.send(a.newRequest(method, address, in))
+	place := method + " " + address
+	if isPage(address) {
+		place = viaPage + address
+	}
+	a.note(place, x.body)
+	return x
+}
+
+var link = regexp.MustCompile(`<a [^>]*href="(/[^"#]*)`)
+
+// links returns the addresses of the console to which a page leads.
+func (x answer) links() []string {
+	if x.status != http.StatusOK || !strings.HasPrefix(x.contentType, "text/html") {
+		return nil
+	}
+	var all []string
+	for _, m := range link.FindAllStringSubmatch(x.body, -1) {
+		address := html.UnescapeString(m[1])
+		if isPage(address) {
+			all = append(all, address)
+		}
+	}
+	return all
+}
