@@ -20,7 +20,7 @@ import (
 const damaged = "the stored file is damaged; push it again"
 
 func checkLine(field, text string, most int) error {
-	if clip.Printable(text, most) != text {
+	if !clip.IsLine(text, most) {
 		return errs.E(errs.Invalid, "%s must be one line of at most %d characters", field, most)
 	}
 	return nil

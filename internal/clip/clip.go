@@ -1,5 +1,6 @@
-// Package clip shortens untrusted text for messages, logs and stored records. It never
-// cuts a character in half. It does not escape anything.
+// Package clip defines which characters free text may contain, and checks, masks and
+// shortens untrusted text for messages, logs and stored records. It never cuts a
+// character in half.
 package clip
 
 import (
@@ -32,14 +33,15 @@ func Chars(s string, n int) string {
 	return s
 }
 
-// Line returns at most n characters of s, with "?" for ASCII control characters and
-// invalid UTF-8.
+// Line returns at most n characters of s, with "?" for those that IsText forbids and
+// for invalid UTF-8.
 func Line(s string, n int) string {
-	return mask(s, n, func(c rune) bool { return c >= ' ' && c != 0x7f && c != unicode.ReplacementChar })
+	return mask(s, n, func(c rune) bool { return IsText(c) && c != unicode.ReplacementChar })
 }
 
-// Printable returns at most n characters of s, with "?" for all that do not print.
-func Printable(s string, n int) string { return mask(s, n, unicode.IsPrint) }
+// Printable returns at most n characters of s, with "?" for those that IsText forbids.
+// Invalid UTF-8 becomes U+FFFD.
+func Printable(s string, n int) string { return mask(s, n, IsText) }
 
 func mask(s string, n int, keep func(rune) bool) string {
 	out := make([]rune, 0, min(n, len(s)))

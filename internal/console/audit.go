@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 )
@@ -135,7 +136,7 @@ func newAuditRow(r audit.Record) auditRow {
 // nothing of it is markup is for the templates to see to.
 func visible(s string) string {
 	return strings.Map(func(c rune) rune {
-		if !unicode.IsPrint(c) {
+		if !clip.IsText(c) {
 			return unicode.ReplacementChar
 		}
 		return c

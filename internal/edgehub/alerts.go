@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/edge/link"
 )
 
@@ -29,6 +30,6 @@ func alertsFor(old, now link.State) (all []alert.Alert) {
 
 func consentAlert(t Tunnel) alert.Alert {
 	return alert.Alert{Rule: "edge.consent", Org: t.device.org, Subject: t.Device + " " + t.ID,
-		Summary: fmt.Sprintf("%s asks for %s of access to %s. To allow it: keepmq edge tunnel approve %s. Their reason: %q",
-			t.Requester, t.Duration(), t.Target, t.ID, t.Reason)}
+		Summary: fmt.Sprintf("%s asks for %s of access to %s. To allow it: keepmq edge tunnel approve %s. Their reason: %s",
+			t.Requester, t.Duration(), t.Target, t.ID, clip.Quote(t.Reason))}
 }

@@ -15,11 +15,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -150,7 +149,7 @@ func (s *Service) find(ctx context.Context, a registry.Actor, org auth.OrgID, na
 const maxLine = 200
 
 func oneLine(s string) bool {
-	return utf8.ValidString(s) && utf8.RuneCountInString(s) <= maxLine && !strings.ContainsFunc(s, unicode.IsControl)
+	return clip.IsLine(s, maxLine)
 }
 
 // collect runs a query, and scans each row with scan.

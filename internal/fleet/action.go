@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/manage"
 	"github.com/keepmq/keepmq/internal/permission"
@@ -41,8 +42,8 @@ func (a Action) check() error {
 	if _, ok := Actions[a.Do]; !ok {
 		return errs.E(errs.Invalid, "action must be %q, %q, %q, %q, %q or %q, is %q", Disable, Enable, Lock, Delete, Group, Restart, a.Do)
 	}
-	if a.Do == Lock && (strings.TrimSpace(a.Reason) == "" || len(a.Reason) > 200) {
-		return errs.E(errs.Invalid, "reason must explain the lock, in at most 200 bytes")
+	if a.Do == Lock && (strings.TrimSpace(a.Reason) == "" || !clip.IsLine(a.Reason, 200)) {
+		return errs.E(errs.Invalid, "reason must explain the lock, in one line of at most 200 characters")
 	}
 	if a.Do == Group && a.Group == "" {
 		return errs.E(errs.Invalid, "group must name the group to add them to")

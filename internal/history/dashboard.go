@@ -4,12 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/series"
@@ -66,8 +64,8 @@ func (s *Service) Pin(ctx context.Context, a registry.Actor, org auth.OrgID, nam
 	if err != nil {
 		return err
 	}
-	if n := utf8.RuneCountInString(name); n == 0 || n > 60 || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
-		return errs.E(errs.Invalid, "a dashboard's name must have 1 to 60 characters")
+	if name == "" || !clip.IsLine(name, 60) {
+		return errs.E(errs.Invalid, "a dashboard's name must have 1 to 60 characters, without control characters")
 	}
 	if add {
 		c, err := r.Channel(ctx, plot.Source, plot.Channel)

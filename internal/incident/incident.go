@@ -187,8 +187,11 @@ var errSelf = errs.E(errs.Denied, "a credential cannot lead the incident about i
 
 func checkText(field string, text *string, most int) error {
 	*text = strings.TrimSpace(strings.ReplaceAll(*text, "\r\n", "\n"))
-	control := func(c rune) bool { return c < ' ' && (field == "title" || c != '\n' && c != '\t') }
-	if n := utf8.RuneCountInString(*text); n == 0 || n > most || !utf8.ValidString(*text) || strings.ContainsFunc(*text, control) {
+	valid := clip.IsMultiline
+	if field == "title" {
+		valid = clip.IsLine
+	}
+	if n := utf8.RuneCountInString(*text); n == 0 || !valid(*text, most) {
 		return errs.E(errs.Invalid, "%s must be 1 to %d characters of plain text, has %d", field, most, n)
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/letter"
 	"github.com/keepmq/keepmq/internal/reach"
@@ -56,7 +57,7 @@ func (s *Service) announce(ctx context.Context, a registry.Actor, x Incident, ki
 		}
 		for _, org := range orgs {
 			news := alert.Alert{Org: org, Rule: "incident.update", Subject: "incident:" + x.ID,
-				Summary: fmt.Sprintf("%s (%s): %s Status page: %s", x.Title, x.Credential, strings.Join(strings.Fields(text), " "), x.StatusPage)}
+				Summary: fmt.Sprintf("%s (%s): %s Status page: %s", x.Title, x.Credential, clip.JoinLines(text), x.StatusPage)}
 			err := s.raise(ctx, tx, news)
 			if err == nil && kind == "close" {
 				err = s.Alerts.Follow(ctx, tx, news, alert.Resolved)
@@ -82,7 +83,7 @@ func (s *Service) raise(ctx context.Context, tx *store.Tx, a alert.Alert) error 
 
 func reminder(x Incident) alert.Alert {
 	return alert.Alert{Org: x.Org, Rule: "incident.reminder", Subject: "incident:" + x.ID,
-		Summary: fmt.Sprintf("%s: the incident %q has had no update since %s UTC.", x.LeadName, x.Title, x.Updated.Format("2006-01-02 15:04"))}
+		Summary: fmt.Sprintf("%s: the incident %s has had no update since %s UTC.", x.LeadName, clip.Quote(x.Title), x.Updated.Format("2006-01-02 15:04"))}
 }
 
 // Run sends reminders until ctx ends.

@@ -156,6 +156,7 @@ func TestSaid(t *testing.T) {
 	for in, want := range map[string]string{
 		"Ann":                          "Ann",
 		" a\r\nBcc: x ":                "a??Bcc:\u2060 x",
+		"山田\u3000می\u200cشود":          "山田\u3000می\u200cشود",
 		"evil.example":                 "evil.\u2060example",
 		"\u202egnp.exe":                "?gnp.\u2060exe",
 		strings.Repeat("x", maxSaid+5): strings.Repeat("x", maxSaid) + "…",

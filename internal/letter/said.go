@@ -2,7 +2,8 @@ package letter
 
 import (
 	"strings"
-	"unicode"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // maxSaid is how much of what somebody typed is repeated.
@@ -23,7 +24,7 @@ func Said(s string) string {
 			b.WriteRune('…')
 			break
 		}
-		if !unicode.IsPrint(c) { // this includes what turns the direction of writing
+		if !clip.IsText(c) {
 			c = '?'
 		}
 		b.WriteRune(c)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/rollout"
 )
@@ -66,7 +67,7 @@ func parseFeedback(body io.Reader) (x rollout.Result, final bool, err error) {
 	if err := decode(body, &in); err != nil {
 		return x, false, err
 	}
-	x = rollout.Result{Failed: strings.EqualFold(in.Status.Result.Finished, "failure"), Reason: strings.Join(strings.Fields(strings.Join(in.Status.Details, " ")), " ")}
+	x = rollout.Result{Failed: strings.EqualFold(in.Status.Result.Finished, "failure"), Reason: clip.JoinLines(strings.Join(in.Status.Details, " "))}
 	switch strings.ToLower(in.Status.Execution) {
 	case "closed":
 		return x, true, nil

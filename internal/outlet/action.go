@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/fetch"
 	"github.com/keepmq/keepmq/internal/jsonata"
@@ -112,7 +113,7 @@ func (a *Action) check(s *Service) error {
 	}
 	for _, h := range append([]Header{{"Content-Type", r.ContentType}}, r.Headers...) {
 		name := variable.ReplaceAllString(h.Name, "x")
-		if name == "" || strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(`()<>@,;:\"/[]?={}`, c) }) || !plain(h.Value, 2000) || strings.ContainsAny(h.Value, "\n") {
+		if name == "" || strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(`()<>@,;:\"/[]?={}`, c) }) || !clip.IsMultiline(h.Value, 2000) || strings.ContainsAny(h.Value, "\n") {
 			return errs.E(errs.Invalid, "a header must have a name of letters, digits and -, and a value without control characters")
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/fetch"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -66,7 +67,7 @@ func (r *Remote) check(s *Service) error {
 		return err
 	}
 	c := r.Credentials
-	if !plain(c.Username, 256) || !plain(c.Password, 1024) || !plain(c.Token, 8000) || strings.ContainsAny(c.Token, "\n\t ") {
+	if !clip.IsMultiline(c.Username, 256) || !clip.IsMultiline(c.Password, 1024) || !clip.IsMultiline(c.Token, 8000) || strings.ContainsAny(c.Token, "\n\t ") {
 		return errs.E(errs.Invalid, "user name, password or token have control characters, or are too long")
 	}
 	if r.Kind == Cloudant && (c.Username == "" || c.Password == "") {
@@ -182,7 +183,7 @@ func (r *Rule) check(c *Connector) error {
 	if r.Event == "" {
 		r.Event = "*"
 	}
-	if !plain(r.Event, 200) || strings.ContainsAny(r.Event, "/+#") {
+	if !clip.IsMultiline(r.Event, 200) || strings.ContainsAny(r.Event, "/+#") {
 		return errs.E(errs.Invalid, "eventId must be an event name as used in topics, or *")
 	}
 	return nil

@@ -11,10 +11,9 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/permission"
@@ -60,14 +59,10 @@ func (i *Item) by(a registry.Actor, now time.Time) {
 }
 
 func (i *Item) checkItem() error {
-	if strings.TrimSpace(i.Name) == "" || !plain(i.Name, maxName) || !plain(i.Description, maxDescription) {
+	if strings.TrimSpace(i.Name) == "" || !clip.IsMultiline(i.Name, maxName) || !clip.IsMultiline(i.Description, maxDescription) {
 		return errs.E(errs.Invalid, "the name must have 1 to %d characters, the description at most %d, and no control characters", maxName, maxDescription)
 	}
 	return nil
-}
-
-func plain(s string, most int) bool {
-	return utf8.ValidString(s) && utf8.RuneCountInString(s) <= most && !strings.ContainsFunc(s, func(c rune) bool { return c != '\n' && c != '\t' && unicode.IsControl(c) })
 }
 
 // A record is what is stored: what may be read there, and what is sealed.
@@ -240,7 +235,7 @@ func (s *Service) remove(ctx context.Context, a registry.Actor, org auth.OrgID, 
 			return fmt.Errorf("look for connectors: %w", err)
 		}
 		if used {
-			return errs.E(errs.Conflict, "a connector uses service %q; delete the connector first", r.item().Name)
+			return errs.E(errs.Conflict, "a connector uses service %s; delete the connector first", clip.Quote(r.item().Name))
 		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM outlet WHERE org = $1 AND id = $2`, org, id)
 		return errs.While("delete "+r.kind(), err)

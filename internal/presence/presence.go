@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
@@ -137,7 +138,7 @@ const timeFormat = "2006-01-02T15:04:05.000Z"
 // printable keeps a text on its line.
 func printable(s string) string {
 	return strings.Map(func(c rune) rune {
-		if c < ' ' || c == 0x7f {
+		if !clip.IsText(c) {
 			return -1
 		}
 		return c

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/edge/plan"
@@ -34,12 +33,7 @@ func (d *draft) note(where string, err error) {
 
 // comment makes text safe behind a #. YAML also breaks lines at U+0085 and U+2028.
 func comment(text string, most int) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return '?'
-	}, clip.Bytes(text, most))
+	return clip.Mask(clip.Bytes(text, most))
 }
 
 func (d *draft) full() bool { return d.points >= plan.MaxPoints || d.text.Len() > plan.MaxSize-32<<10 }

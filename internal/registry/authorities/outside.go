@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/ca"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry/access"
 	"github.com/keepmq/keepmq/internal/registry/certificates"
@@ -207,7 +208,7 @@ func Provision(ctx context.Context, r *Service, cl records.Claim, by *ClientAuth
 		}
 		const q = `UPDATE client_authority SET made = made + 1 WHERE org = $1 AND id = $2 AND made < most AND active`
 		res, err := tx.ExecContext(ctx, q, d.Org, by.ID)
-		return e, core.Found(res, err, errs.E(errs.Denied, "the authority %q has reached its limit of registered devices", by.Name))
+		return e, core.Found(res, err, errs.E(errs.Denied, "the authority %s has reached its limit of registered devices", clip.Quote(by.Name)))
 	})
 	switch errs.CodeOf(err) {
 	case errs.Conflict:

@@ -5,6 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 )
 
@@ -27,8 +28,8 @@ func (m Mistakes) Err() error {
 	return errs.E(errs.Invalid, "%s", strings.Join(m, "; "))
 }
 
-// CheckText checks a text meant for people. Control characters are refused
-// because such texts end on terminals and pages.
+// CheckText checks one line of free text, in any language. Control characters are
+// refused because such texts end on terminals and pages.
 func CheckText(field, s string, limit int) error {
 	if !utf8.ValidString(s) {
 		return errs.E(errs.Invalid, "%s must be UTF-8", field)
@@ -36,8 +37,22 @@ func CheckText(field, s string, limit int) error {
 	if n := utf8.RuneCountInString(s); n > limit {
 		return errs.E(errs.Invalid, "%s must have at most %d characters, has %d", field, limit, n)
 	}
-	if strings.ContainsFunc(s, func(c rune) bool { return !unicode.IsPrint(c) }) {
+	if !clip.IsLine(s, limit) {
 		return errs.E(errs.Invalid, "%s must not contain control characters or line breaks", field)
+	}
+	return nil
+}
+
+// CheckIdentifier is CheckText for a value that programs compare. It also refuses
+// invisible characters, with which two different values would look the same.
+func CheckIdentifier(field, s string, limit int) error {
+	if err := CheckText(field, s, limit); err != nil {
+		return err
+	}
+	for _, c := range s {
+		if !unicode.IsPrint(c) {
+			return errs.E(errs.Invalid, "%s must not contain the invisible character %U; remove it", field, c)
+		}
 	}
 	return nil
 }

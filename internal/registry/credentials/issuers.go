@@ -72,7 +72,7 @@ func (i *Issuer) check() error {
 		if f.value == "" {
 			bad.Add(errs.E(errs.Invalid, "%s must not be empty", f.name))
 		}
-		bad.Add(core.CheckText(f.name, f.value, f.most))
+		bad.Add(core.CheckIdentifier(f.name, f.value, f.most))
 	}
 	var err error
 	i.Algorithms, err = jwt.ParseAlgorithms(i.Algorithms)

@@ -19,7 +19,7 @@ import (
 // It checks no permission.
 func (r *Service) FindCredential(ctx context.Context, org auth.OrgID, text string) (auth.Principal, error) {
 	text = strings.TrimSpace(text)
-	if err := core.CheckText("credential", text, 300); err != nil {
+	if err := core.CheckIdentifier("credential", text, 300); err != nil {
 		return auth.Principal{}, err
 	}
 	kind, name, _ := strings.Cut(text, ":")

@@ -80,7 +80,7 @@ func (x *SignInApp) check() error {
 // one of the person's own computer, where a program listens for it (RFC 8252 §7.3).
 func checkRedirect(s string) error {
 	u, err := url.Parse(s)
-	if err != nil || len(s) > 500 || strings.ContainsAny(s, " #\"<>\\") || core.CheckText("redirect", s, 500) != nil || u.Host == "" || u.User != nil || u.Hostname() == "" ||
+	if err != nil || len(s) > 500 || strings.ContainsAny(s, " #\"<>\\") || core.CheckIdentifier("redirect", s, 500) != nil || u.Host == "" || u.User != nil || u.Hostname() == "" ||
 		u.Scheme != "https" && (u.Scheme != "http" || !ownComputer(u)) {
 		return errs.E(errs.Invalid, "redirects: %q must begin with https://, or with http://127.0.0.1 or http://[::1] for a program on the person's own computer, and have no fragment", core.Clip(s))
 	}

@@ -70,7 +70,7 @@ func (r *Service) SignInThrough(ctx context.Context, org auth.OrgID, name string
 // SignInExternal signs in whom a provider asserts x of. Their membership is what
 // their groups stand for now; without one it ends, and they are refused.
 func (r *Service) SignInExternal(ctx context.Context, through SignInProvider, x External, address, userAgent string) (secret.String, core.Actor, error) {
-	if x.Subject == "" || len(x.Subject) > 255 || core.CheckText("subject", x.Subject, 255) != nil {
+	if x.Subject == "" || len(x.Subject) > 255 || core.CheckIdentifier("subject", x.Subject, 255) != nil {
 		return secret.String{}, core.Actor{}, errs.E(errs.Invalid, "the provider does not say who you are (sub)")
 	}
 	token := tokens.NewToken()

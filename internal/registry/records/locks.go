@@ -109,7 +109,7 @@ func (l *Lock) checkTarget() error {
 		if l.Target == "" || len(l.Target) > 256 {
 			return errs.E(errs.Invalid, "target must be a client identifier of 1 to 256 bytes")
 		}
-		return core.CheckText("target", l.Target, 256)
+		return core.CheckIdentifier("target", l.Target, 256)
 	}
 	return errs.E(errs.Invalid, "kind must be %q, %q, %q, %q, %q or %q, is %q", LockPrincipal, LockType, LockAddress, LockAuthority, LockClient, LockKey, core.Clip(l.Kind))
 }

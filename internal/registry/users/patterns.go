@@ -74,7 +74,7 @@ func checkClients(clients []string) error {
 	var bad core.Mistakes
 	for i, c := range clients {
 		switch {
-		case len(c) > maxClient || !profile.Harmless(c) || !utf8.ValidString(c) || core.CheckText("", c, maxClient) != nil:
+		case len(c) > maxClient || !profile.Harmless(c) || !utf8.ValidString(c) || core.CheckIdentifier("", c, maxClient) != nil:
 			bad.Add(errs.E(errs.Invalid, "client id %d must have 1 to %d bytes and none of + # / %% $ and control characters", i+1, maxClient))
 		case slices.Contains(clients[:i], c):
 			bad.Add(errs.E(errs.Invalid, "client id %d appears twice", i+1))
