@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 	"time"
-	"unicode"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/store"
 )
@@ -272,6 +272,7 @@ func TestPartialExportInBulk(t *testing.T) {
 // hostile is what does something in a spreadsheet or on a terminal.
 var hostile = []string{
 	`=1+1`, `+1`, `-1`, `@SUM(A1)`, "\t=1", "\r=1", "\n=1", ` =1`, `'=1`, "\u3000=1", "\uff1d1", `=cmd|' /C calc'!A0`, `";=1;"`, `a";"=1`, `a,=1`, "a;=1", "a\t=1",
+	"a|=1", "a =1", `a,\u003d`, "電池が\u3000減る",
 	"\x1b[2J", "\u009b31m", "\x07", "\u202e", "\x00", "a\r\nb", "\ufeff=1", `<script>alert(1)</script>`, "\u2028",
 }
 
@@ -299,13 +300,13 @@ func TestExportIsHarmless(t *testing.T) {
 			if v, err := VerifyExport(strings.NewReader(text), l.VerifierKey()); err != nil || v.Records != int64(len(hostile)) {
 				t.Errorf("%s: %+v, %v", kind, v, err)
 			}
-			if i := strings.IndexFunc(text, func(c rune) bool { return c != '\n' && !unicode.IsPrint(c) }); i >= 0 {
+			if i := strings.IndexFunc(text, func(c rune) bool { return c != '\n' && !clip.IsText(c) }); i >= 0 {
 				t.Errorf("%s: %q", kind, text[i:min(len(text), i+20)])
 			}
 			if kind == JSONLines {
 				continue
 			}
-			for _, comma := range ",;\t" {
+			for _, comma := range ",;\t| " {
 				c := csv.NewReader(strings.NewReader(text))
 				c.Comma, c.LazyQuotes, c.FieldsPerRecord = comma, true, -1
 				rows, err := c.ReadAll()

@@ -11,11 +11,14 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/csvcell"
 )
 
 // lineLimit bounds a line of an export. In a CSV one a record is there twice,
-// with every quotation mark doubled.
-const lineLimit = 6*recordLimit + 64<<10
+// with every quotation mark doubled and some characters escaped.
+const lineLimit = 8*recordLimit + 64<<10
 
 // A lineWriter writes the lines of an export.
 type lineWriter interface {
@@ -43,11 +46,10 @@ func (c csvWriter) line(r *Record, text []byte) error {
 			return err
 		}
 	}
-	return c.cells(append(columns(r), string(text)))
+	return c.cells(append(columns(r), csvcell.EscapeJSON(string(text))))
 }
 
-// cells writes a row. Every cell is quoted, so that none begins anew behind a
-// semicolon where that is what separates cells.
+// cells writes a row, with every cell quoted.
 func (c csvWriter) cells(cells []string) error {
 	for i, s := range cells {
 		sep := ","
@@ -61,8 +63,22 @@ func (c csvWriter) cells(cells []string) error {
 	return nil
 }
 
-// columns returns what the columns before the last say of a record.
+// columns returns the cells before the last one for a record. Neither a terminal nor a
+// spreadsheet acts on them.
 func columns(r *Record) []string {
+	cells := rawColumns(r)
+	for i, s := range cells {
+		if csvHead[i] == "detail" {
+			cells[i] = csvcell.EscapeJSON(clip.Mask(s))
+		} else {
+			cells[i] = csvcell.Escape(clip.Mask(s))
+		}
+	}
+	return cells
+}
+
+// rawColumns returns the content of those cells before escaping.
+func rawColumns(r *Record) []string {
 	if r == nil {
 		return make([]string, len(csvHead)-1)
 	}
@@ -74,18 +90,12 @@ func columns(r *Record) []string {
 		b, _ := json.Marshal(r.Detail) // it was read from JSON
 		detail = string(b)
 	}
-	cells := []string{strconv.FormatInt(r.Seq, 10), r.Time.UTC().Format(time.RFC3339Nano), string(r.Org), number,
+	return []string{strconv.FormatInt(r.Seq, 10), r.Time.UTC().Format(time.RFC3339Nano), string(r.Org), number,
 		r.Actor, r.Action, r.Target, r.Address, r.RequestID, detail}
-	for i := range cells {
-		cells[i] = harmless(cells[i])
-	}
-	return cells
 }
 
-// harmless returns s so that no terminal and no spreadsheet does anything with
-// it: without control characters, and with an apostrophe before what would begin
-// a formula, also where semicolons separate cells.
-func harmless(s string) string {
+// legacyCell escapes s as earlier releases did, whose exports must still verify.
+func legacyCell(s string) string {
 	s = strings.Map(func(c rune) rune {
 		if c == '\n' || unprintable(c) {
 			return '?'
@@ -133,7 +143,7 @@ func (l *lineReader) next() (text []byte, beside []string, err error) {
 		return nil, nil, err
 	}
 	last := len(row) - 1
-	return []byte(row[last]), row[:last], nil
+	return []byte(csvcell.UnescapeJSON(row[last])), row[:last], nil
 }
 
 // row reads a row of CSV, which is one line: no cell has an end of line in it.
@@ -171,9 +181,10 @@ func checkBeside(beside []string, r *Record) error {
 	if beside == nil {
 		return nil
 	}
+	raw := rawColumns(r)
 	for i, want := range columns(r) {
 		switch {
-		case beside[i] == want:
+		case beside[i] == want, beside[i] == legacyCell(raw[i]):
 		case r == nil:
 			return tampered("a line that is not a record has extra cells")
 		default:

@@ -15,14 +15,16 @@ import (
 	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 const (
 	maxDevices  = 100_000
-	maxMistakes = 20  // that are reported
-	maxInfo     = 500 // characters, as the API allows
+	maxColumns  = 1000 // that have a title
+	maxMistakes = 20   // that are reported
+	maxInfo     = 500  // characters, as the API allows
 )
 
 // A Device is one row. Its JSON form is the API's request to create it.
@@ -46,6 +48,9 @@ func Parse(file []byte, defaultType string) (List, error) {
 	text, err := userfile.Sheet(file)
 	if err != nil {
 		return List{}, err
+	}
+	if line, columns := userfile.OversizedRow(text); line > 0 {
+		return List{}, tooManyColumns(line, columns)
 	}
 	h, err := findHeader(text)
 	if err != nil {
@@ -93,6 +98,11 @@ func Parse(file []byte, defaultType string) (List, error) {
 	return l, nil
 }
 
+func tooManyColumns(line, columns int) error {
+	return fmt.Errorf("line %d has %d columns, but a file may have at most %d; remove those that the import does not use",
+		line, columns, maxColumns)
+}
+
 func newReader(text string, separator rune) *csv.Reader {
 	r := csv.NewReader(strings.NewReader(text))
 	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
@@ -116,7 +126,11 @@ func (h header) device(cells []string, defaultType string) (Device, error) {
 		case utf8.RuneCountInString(cell) > maxInfo:
 			return Device{}, fmt.Errorf("%s has more than %d characters", h.fields[i], maxInfo)
 		default: // a cell may have several lines, a device's details may not
-			values[h.fields[i]] = strings.Join(strings.Fields(cell), " ")
+			text := clip.JoinLines(cell)
+			if !clip.IsLine(text, maxInfo) {
+				return Device{}, fmt.Errorf("%s has control characters; remove them", h.fields[i])
+			}
+			values[h.fields[i]] = text
 		}
 	}
 	take := func(field string) string {

@@ -53,3 +53,27 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestTooManyColumns(t *testing.T) {
+	for _, columns := range []int{1001, 20_000} {
+		file := "type,id" + strings.Repeat(",x", columns-2) + "\nt,a"
+		want := fmt.Sprintf("line 1 has %d columns, but a file may have at most 1000", columns)
+		if _, err := Parse([]byte(file), ""); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+	if _, err := Parse([]byte("type,id"+strings.Repeat(",", 16_382)+"\nt,a"), ""); err != nil {
+		t.Errorf("a sheet's empty columns: %v", err)
+	}
+}
+
+func TestDetailsInAnyLanguage(t *testing.T) {
+	const place = "第3\u3000工場\u00a0می\u200cشود"
+	l, err := Parse([]byte("id,place\na,"+place), "pump")
+	if err != nil || l.Devices[0].Info["descriptive_location"] != place {
+		t.Errorf("%+v, %v", l, err)
+	}
+	if _, err := Parse([]byte("id,place\na,x\u202ey"), "pump"); !strings.Contains(fmt.Sprint(err), "line 2: descriptive_location has control") {
+		t.Errorf("a bidi override: %v", err)
+	}
+}

@@ -53,7 +53,14 @@ func findHeader(text string) (header, error) {
 }
 
 func (h *header) mapColumns() error {
+	titled := 0
 	for _, title := range h.titles {
+		if strings.TrimSpace(title) != "" {
+			titled++
+		}
+		if titled > maxColumns {
+			return tooManyColumns(h.line, len(h.titles))
+		}
 		field := fieldOf(title)
 		if field != "" && slices.Contains(h.fields, field) {
 			return fmt.Errorf("line %d: two columns mean %s; rename or remove one", h.line, field)

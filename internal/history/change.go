@@ -39,7 +39,7 @@ func (s *Service) Import(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	}
 	refused, err := s.Store.Append(ctx, org, readings, nil)
 	if err == nil && len(refused) > 0 {
-		return errs.E(errs.Conflict, "%.60q: %s", refused[0].Channel, tooManyChannels)
+		return errs.E(errs.Conflict, "%s: %s", reading.QuoteChannel(refused[0].Channel), tooManyChannels)
 	}
 	return err
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/csvcell"
 )
 
 var (
@@ -27,14 +29,16 @@ var (
 // Escape returns a text as a cell that a spreadsheet will neither run nor turn into
 // a number or a date. ParseCSV undoes it.
 func Escape(text string) string {
+	cell := csvcell.Escape(text)
+	if strings.HasPrefix(cell, "'") {
+		return cell
+	}
 	first, _ := utf8.DecodeRuneInString(text)
 	if _, word := words[strings.ToLower(text)]; word || !unicode.IsLetter(first) {
-		return "'" + text
+		return "'" + cell
 	}
-	return text
+	return cell
 }
-
-func unescape(cell string) string { return strings.TrimPrefix(cell, "'") }
 
 // decimalMark returns the decimal mark that a cell proves, or the cell if it can be read both ways.
 func decimalMark(cell string) (proved, doubtful string) {
@@ -71,7 +75,7 @@ func parseCell(cell, decimal string) (number float64, text string, err error) {
 	if cell == "'" {
 		return 0, cell, nil
 	}
-	return 0, unescape(cell), nil
+	return 0, csvcell.Unescape(cell), nil
 }
 
 // dateOrder returns the order that a date proves, or the date if it can be read both ways.

@@ -10,10 +10,17 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/csvcell"
 	"github.com/keepmq/keepmq/internal/userfile"
 )
 
-const maxMistakes = 20 // that are reported
+const (
+	maxMistakes = 20 // that are reported
+
+	// MaxChannelColumns is how many columns with readings a file may have. It equals the
+	// number of channels that a device may have.
+	MaxChannelColumns = 2000
+)
 
 // CSVOptions say what a file cannot say by itself.
 type CSVOptions struct {
@@ -57,9 +64,15 @@ func ParseCSV(file []byte, o CSVOptions) (map[string][]Value, error) {
 	if err != nil {
 		return nil, err
 	}
+	if line, columns := userfile.OversizedRow(text); line > 0 {
+		return nil, tooManyColumns(line, columns)
+	}
 	s, err := findSheet(text)
 	if err != nil {
 		return nil, err
+	}
+	if len(s.values) > MaxChannelColumns {
+		return nil, tooManyColumns(s.line, len(s.header))
 	}
 	if _, ok := s.columns["device"]; !ok && o.Device == "" {
 		return nil, fmt.Errorf(`line %d: there is no column "device"; add one, or give --device`, s.line)
@@ -67,7 +80,7 @@ func ParseCSV(file []byte, o CSVOptions) (map[string][]Value, error) {
 	var dates, decimal evidence
 	if err := s.each(func(row []string) error {
 		dates.add(dateOrder(s.when(row)))
-		for _, i := range s.values {
+		for _, i := range s.valuesIn(row) {
 			decimal.add(decimalMark(row[i]))
 		}
 		return nil
@@ -93,8 +106,13 @@ func ParseCSV(file []byte, o CSVOptions) (map[string][]Value, error) {
 	return all, nil
 }
 
+func tooManyColumns(line, columns int) error {
+	return fmt.Errorf("line %d has %d columns, but a file may have at most %d besides time and device; "+
+		"remove columns, or split the file by device", line, columns, MaxChannelColumns)
+}
+
 func (s *sheet) addRow(all map[string][]Value, row []string, o CSVOptions) error {
-	device := cmp.Or(unescape(s.cell(row, "device")), o.Device)
+	device := cmp.Or(csvcell.Unescape(s.cell(row, "device")), o.Device)
 	if device == "" {
 		return errors.New("the device is missing")
 	}
@@ -102,11 +120,11 @@ func (s *sheet) addRow(all map[string][]Value, row []string, o CSVOptions) error
 	if err != nil {
 		return err
 	}
-	for _, i := range s.values {
+	for _, i := range s.valuesIn(row) {
 		if row[i] == "" {
 			continue
 		}
-		v := Value{Channel: cmp.Or(unescape(s.cell(row, "channel")), s.header[i]), Time: at.UnixMilli()}
+		v := Value{Channel: cmp.Or(csvcell.Unescape(s.cell(row, "channel")), s.header[i]), Time: at.UnixMilli()}
 		if v.Number, v.Text, err = parseCell(row[i], o.Decimal); cmp.Or(err, v.Check()) != nil {
 			return cmp.Or(err, v.Check())
 		}
@@ -150,10 +168,16 @@ func (s *sheet) reader(text string) *csv.Reader {
 }
 
 func (s *sheet) cell(row []string, holds string) string {
-	if i, ok := s.columns[holds]; ok {
+	if i, ok := s.columns[holds]; ok && i < len(row) {
 		return row[i]
 	}
 	return ""
+}
+
+// valuesIn returns the columns with readings that a row has. It may be shorter than the header.
+func (s *sheet) valuesIn(row []string) []int {
+	n, _ := slices.BinarySearch(s.values, len(row))
+	return s.values[:n]
 }
 
 func (s *sheet) when(row []string) string {
@@ -178,8 +202,7 @@ func (s *sheet) each(fn func(row []string) error) error {
 		if strings.Join(row, "") == "" || slices.Equal(row, s.header) {
 			continue
 		}
-		row = append(row, make([]string, max(0, len(s.header)-len(row)))...)
-		if strings.Join(row[len(s.header):], "") != "" {
+		if len(row) > len(s.header) && strings.Join(row[len(s.header):], "") != "" {
 			err = errors.New("the row has more cells than the header; put numbers with a decimal comma in quotes")
 		} else {
 			err = fn(row)

@@ -15,6 +15,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // Limits of a reading.
@@ -199,7 +201,7 @@ func (e *Event) add(name string, v any, at int64) {
 			}
 			x.Text = ""
 		} else if decimalComma.MatchString(v) {
-			e.problem("comma", "The channel %.60q has a comma in its number. It is recorded as text, which plots and alarms ignore. Send a JSON number, as in 21.5.", name)
+			e.problem("comma", "The channel %s has a comma in its number. It is recorded as text, which plots and alarms ignore. Send a JSON number, as in 21.5.", QuoteChannel(name))
 		}
 	}
 	if err := x.Check(); err != nil {
@@ -209,15 +211,18 @@ func (e *Event) add(name string, v any, at int64) {
 	e.Values = append(e.Values, x)
 }
 
+// QuoteChannel returns the name of a channel as it appears in a message.
+func QuoteChannel(name string) string { return clip.Quote(clip.Chars(name, 60)) }
+
 // Check reports why v cannot be stored.
 func (v Value) Check() error {
 	switch {
 	case v.Channel == "" || len(v.Channel) > MaxName || !utf8.ValidString(v.Channel) || strings.ContainsFunc(v.Channel, unicode.IsControl):
-		return fmt.Errorf("the channel name %.60q must have 1 to %d bytes and no control characters", v.Channel, MaxName)
+		return fmt.Errorf("the channel name %s must have 1 to %d bytes and no control characters", QuoteChannel(v.Channel), MaxName)
 	case len(v.Text) > MaxText:
-		return fmt.Errorf("a text of %.60q has more than %d bytes", v.Channel, MaxText)
+		return fmt.Errorf("a text of %s has more than %d bytes", QuoteChannel(v.Channel), MaxText)
 	case math.IsNaN(v.Number) || math.Abs(v.Number) > MaxNumber:
-		return fmt.Errorf("%.60q is NaN, infinite or beyond ±1e100", v.Channel)
+		return fmt.Errorf("%s is NaN, infinite or beyond ±1e100", QuoteChannel(v.Channel))
 	}
 	return nil
 }

@@ -91,3 +91,32 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestWideFiles(t *testing.T) {
+	wide := func(columns int) string {
+		var header strings.Builder
+		for i := range columns {
+			fmt.Fprintf(&header, ",c%d", i)
+		}
+		return "time" + header.String() + "\n"
+	}
+	o := CSVOptions{Device: "d", Zone: time.UTC}
+	for file, want := range map[string]string{
+		wide(2001) + "2024-01-01,1":                             "line 1 has 2002 columns, but a file may have at most 2000",
+		wide(20_000) + strings.Repeat("1700000000,1\n", 20_000): "line 1 has 20001 columns",
+		wide(1) + "2024-01-01" + strings.Repeat(",", 100_000):   "line 2 has 100001 columns",
+	} {
+		if _, err := ParseCSV([]byte(file), o); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%.30q: %v, want %s", file, err, want)
+		}
+	}
+	for _, file := range []string{
+		wide(2000) + "2024-01-01,1\n2024-01-02",
+		"time,c0" + strings.Repeat(",", 16_382) + "\n2024-01-01,1", // a sheet's empty columns
+		"time,value,channel,device\n2024-01-01,1\n2024-01-02",
+	} {
+		if got, err := ParseCSV([]byte(file), o); len(got["d"]) != 1 {
+			t.Errorf("%.30q: %v, %v", file, got, err)
+		}
+	}
+}
