@@ -1995,6 +1995,12 @@ func (c *Client) PreviewCompliance(ctx context.Context, org string, in Policies)
 	return out, err
 }
 
+// PreviewImport: preview how many channels an import would add.
+func (c *Client) PreviewImport(ctx context.Context, org string, in ImportPlan) (out ImportPreview, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings/preview", in, &out)
+	return out, err
+}
+
 // PreviewNetwork: preview which clients new network rules would disconnect.
 func (c *Client) PreviewNetwork(ctx context.Context, org string, in Network) (out NetworkCut, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/network/preview", in, &out)

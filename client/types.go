@@ -551,6 +551,13 @@ type Device struct {
 	Type      string         `json:"type"`
 }
 
+// DeviceCapacity is as the API has it.
+type DeviceCapacity struct {
+	Available int64  `json:"available"` // How many more channels the device may have.
+	Device    string `json:"device"`    // TYPE:ID, or a topic.
+	New       int64  `json:"new"`       // How many of the named channels do not exist yet.
+}
+
 // DeviceCertificate is as the API has it.
 type DeviceCertificate struct {
 	Expires    time.Time `json:"expires"`
@@ -948,6 +955,25 @@ type Home struct {
 type HomeChange struct {
 	Anonymous *bool `json:"anonymous,omitzero"` // Anonymous clients may subscribe but not publish.
 	V0        *bool `json:"v0,omitzero"`        // The topics of version 0 too.
+}
+
+// ImportChannels is as the API has it.
+type ImportChannels struct {
+	Channels []string `json:"channels"`
+	Device   string   `json:"device"` // ID or TYPE:ID; in an organisation without devices, a topic.
+}
+
+// ImportPlan is as the API has it.
+type ImportPlan struct {
+	Devices []ImportChannels `json:"devices"`
+}
+
+// ImportPreview is as the API has it.
+type ImportPreview struct {
+	Available   int64            `json:"available"`    // How many more channels the organisation may have.
+	DeviceLimit int64            `json:"device_limit"` // How many channels a device may have.
+	Devices     []DeviceCapacity `json:"devices"`      // In the order of the request.
+	Limit       int64            `json:"limit"`        // How many channels an organisation may have.
 }
 
 // Incident is as the API has it.
