@@ -185,6 +185,9 @@ func (s *server) showKey(w http.ResponseWriter, r *http.Request, actor registry.
 		return err
 	}
 	p.keyRow = rows[0]
+	if r.PathValue("what") == "rights" { // the form was refused, and comes back as it was sent
+		a.Role, a.Limited, a.Groups = given(r)
+	}
 	if p.Own = p.May("application:write") && a.Maker.Kind != auth.Service && len(a.Permissions) == 0; p.Own {
 		if p.Rights, err = s.rightsFor(ctx, actor, p.frame, a.Role, a.Limited, a.Groups); err != nil {
 			return err

@@ -18,6 +18,8 @@ type memberPage struct {
 	Until  input
 	Me     bool // it is the person who looks
 	Now    time.Time
+
+	UnlimitedTeams []registry.Team // that give a limited member all devices nevertheless
 }
 
 // Ends reports whether the membership is over.
@@ -39,13 +41,24 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor regist
 		return err
 	}
 	m := p.Member
+	if m.Limited && p.May("member:read") {
+		if p.UnlimitedTeams, err = s.unlimitedTeams(ctx, actor, p.Org.ID, m.Teams); err != nil {
+			return err
+		}
+	}
+	refused := r.PostFormValue("do") == "save" // the form comes back as it was sent
+	if refused {
+		m.Role, m.Limited, m.Groups = given(r)
+	}
 	if p.May("member:write") {
 		if p.Rights, err = s.rightsFor(ctx, actor, p.frame, m.Role, m.Limited, m.Groups); err != nil {
 			return err
 		}
 	}
 	p.Until = input{Name: "until", Label: "Member until the end of", Type: "date", Optional: true, Hint: "At midnight UTC. Leave empty for no expiry."}
-	if !m.Expires.IsZero() {
+	if refused {
+		p.Until.Value = r.PostFormValue("until")
+	} else if !m.Expires.IsZero() {
 		p.Until.Value = m.Expires.Add(-time.Microsecond).UTC().Format(time.DateOnly)
 	}
 	s.render(w, r, p.status(), "member.html", p)

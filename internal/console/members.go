@@ -1,6 +1,8 @@
 package console
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -92,7 +94,12 @@ func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor regist
 		return err
 	}
 	for _, t := range teams {
-		p.Teams = append(p.Teams, tick{"team", t.ID, t.ID, slices.Contains(i.Teams, t.ID)})
+		devices := "all devices"
+		if t.Limited {
+			devices = "some devices"
+		}
+		words := fmt.Sprintf("%s: adds the role %s, with %s", t.ID, roleWords(t.Role), devices)
+		p.Teams = append(p.Teams, tick{"team", t.ID, words, slices.Contains(i.Teams, t.ID)})
 	}
 	s.render(w, r, p.status(), "invite.html", p)
 	return nil
@@ -111,6 +118,9 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request, actor registry.A
 	if err != nil || days < 1 || days > 30 {
 		err = errs.E(errs.Invalid, "an invitation is valid for 1 to 30 days")
 	}
+	if err == nil {
+		err = s.checkTeamsKeepLimit(r.Context(), actor, i)
+	}
 	var code secret.String
 	if err == nil {
 		_, code, err = s.registry.Invite(r.Context(), actor, i, time.Duration(days)*24*time.Hour)
@@ -127,7 +137,20 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request, actor registry.A
 		return nil
 	}
 	p.Link = &shown{"Give this link to " + i.Email, s.reached().URL + "/join/" + code.Reveal()}
-	return s.showInvite(w, r, actor, p, registry.Invitation{Role: i.Role})
+	return s.showInvite(w, r, actor, p, registry.Invitation{Role: i.Role, Limited: i.Limited, Groups: i.Groups})
+}
+
+// checkTeamsKeepLimit refuses an invitation whose limit to groups one of its teams would undo.
+func (s *server) checkTeamsKeepLimit(ctx context.Context, actor registry.Actor, i registry.Invitation) error {
+	if !i.Limited {
+		return nil
+	}
+	teams, err := s.unlimitedTeams(ctx, actor, i.Org, i.Teams)
+	if err != nil || len(teams) == 0 {
+		return err
+	}
+	return errs.E(errs.Invalid, "the team %s gives access to all devices, whichever groups you tick; "+
+		"clear the team, or add them to it after they have joined", teams[0].ID)
 }
 
 // changeMembers makes one change that concerns no single member.

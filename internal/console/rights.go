@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -16,7 +17,7 @@ import (
 // "rights" shows it.
 type rights struct {
 	Role    input
-	Limited input
+	Limited bool   // "All devices" is not ticked
 	Groups  []tick // resource groups; there may be none
 }
 
@@ -56,10 +57,7 @@ func (s *server) rightsFor(ctx context.Context, actor registry.Actor, f frame, r
 		}
 		x.Role.Choices = append(x.Role.Choices, choice{r.Name, words})
 	}
-	x.Limited = input{Name: "limited", Label: "With", Choices: []choice{{"", "all devices"}, {"yes", "the devices in these groups only"}}}
-	if limited {
-		x.Limited.Value = "yes"
-	}
+	x.Limited = limited
 	var known []registry.Group
 	if f.May("group:read") {
 		if known, _, err = s.registry.Groups(ctx, actor, f.Org.ID, registry.Page{Limit: 1000}); err != nil {
@@ -89,11 +87,27 @@ func roleAbout(r registry.Role) string {
 	return strings.ToLower(about[:1]) + about[1:]
 }
 
-// given reads what a form with rights gives.
+// given reads what a form with rights gives. A ticked group always limits access.
+//
+// A form that offers a choice of devices sends "limited", and only its tick "all" lifts
+// that. So clearing the last group leaves no devices rather than all of them.
 func given(r *http.Request) (role string, limited bool, groups []string) {
-	role, limited = r.PostFormValue("role"), r.PostFormValue("limited") != ""
-	if limited {
-		groups = r.PostForm["group"]
+	role = r.PostFormValue("role")
+	groups = r.PostForm["group"]
+	if len(groups) > 0 {
+		return role, true, groups
 	}
-	return role, limited, groups
+	return role, r.PostFormValue("limited") != "" && r.PostFormValue("all") == "", nil
+}
+
+// unlimitedTeams returns those of the named teams whose role covers all devices.
+func (s *server) unlimitedTeams(ctx context.Context, actor registry.Actor, org auth.OrgID, names []string) ([]registry.Team, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	teams, err := s.registry.Teams(ctx, actor, org)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(teams, func(t registry.Team) bool { return t.Limited || !slices.Contains(names, t.ID) }), nil
 }

@@ -1,9 +1,12 @@
 package console
 
 import (
+	"context"
 	"net/http"
+	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/presence"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -134,12 +137,13 @@ func (s *server) changeNetworks(w http.ResponseWriter, r *http.Request, actor re
 		return err
 	}
 	p := networksPage{Network: registry.Network{Mode: r.PostFormValue("mode"), Ranges: strings.Fields(r.PostFormValue("ranges")), Countries: strings.Fields(r.PostFormValue("countries"))}}
-	if r.PostFormValue("do") == "set" {
+	err = s.checkListsApply(r.Context(), actor, f.Org.ID, p.Network)
+	if err == nil && r.PostFormValue("do") == "set" {
 		if _, err = s.registry.SetNetwork(r.Context(), actor, f.Org.ID, p.Network); err == nil {
 			leadTo(w, r, "/settings/networks", f.Org.ID, "saved")
 			return nil
 		}
-	} else {
+	} else if err == nil {
 		var cut presence.Cut
 		if cut, err = s.fleet.Presence.CutOff(r.Context(), actor, f.Org.ID, p.Network); err == nil {
 			p.Cut = &cut
@@ -151,6 +155,26 @@ func (s *server) changeNetworks(w http.ResponseWriter, r *http.Request, actor re
 		}
 	}
 	return s.showNetworks(w, r, actor, p)
+}
+
+// checkListsApply refuses new ranges or countries while clients may connect from
+// everywhere, where they would have no effect. Turning rules off may keep their lists.
+func (s *server) checkListsApply(ctx context.Context, actor registry.Actor, org auth.OrgID, typed registry.Network) error {
+	entries := slices.Concat(typed.Ranges, typed.Countries)
+	if typed.Mode != registry.NetworkOff || len(entries) == 0 {
+		return nil
+	}
+	stored, err := s.registry.Network(ctx, actor, org)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if !slices.Contains(stored.Ranges, entry) && !slices.Contains(stored.Countries, entry) {
+			return errs.E(errs.Invalid, "%.60q has no effect while clients may connect from everywhere; "+
+				"choose whether to allow or to block the listed networks", entry)
+		}
+	}
+	return nil
 }
 
 // A policiesPage shows what devices must present, or what a change would do.

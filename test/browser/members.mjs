@@ -37,6 +37,23 @@ await owner.getByRole("button", { name: "Suspend" }).click();
 report("suspended", await owner.getByText("suspended", { exact: true }).count());
 await ann.reload();
 report("ann sees", await ann.locator("h1").textContent());
+
+// A ticked group and "All devices" exclude each other, and no tick is not all devices.
+await owner.goto(at("/groups"));
+await owner.getByLabel("Short name").fill("hall");
+await Promise.all([owner.waitForNavigation(), owner.getByRole("button", { name: "Create", exact: true }).click()]);
+await owner.goto(at("/members/invite"));
+const all = owner.getByLabel("All devices"), hall = owner.getByLabel("hall");
+const ticks = async () => [await all.isChecked(), await hall.isChecked()];
+await hall.check();
+report("group ticked", await ticks());
+await shot(owner, "invite-group");
+await hall.uncheck();
+report("group cleared", await ticks());
+await hall.check();
+await all.check();
+report("all ticked", await ticks());
+
 await owner.goto(at("/teams"));
 report("teams", path(owner));
 report("complaints", owner.complaints);

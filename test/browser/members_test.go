@@ -17,6 +17,9 @@ func TestMembers(t *testing.T) {
 		"and then":       `1`,
 		"suspended":      `1`,
 		"ann sees":       `"Not found"`,
+		"group ticked":   `[false,true]`,
+		"group cleared":  `[false,false]`,
+		"all ticked":     `[true,false]`,
 		"teams":          `"/teams"`,
 		"complaints":     `[]`,
 	})

@@ -20,6 +20,14 @@ for (const button of document.querySelectorAll("[data-copy]")) {
   });
 }
 
+// "All devices" and the groups exclude each other. Without this script, a ticked group wins.
+document.addEventListener("change", (e) => {
+  const scope = e.target.closest("fieldset.scope");
+  if (!scope || !e.target.checked) return;
+  const others = e.target.name === "all" ? "[name=group]" : "[name=all]";
+  for (const box of scope.querySelectorAll(others)) box.checked = false;
+});
+
 // The navigation may be longer than the window, and tabs wider: where somebody is in them,
 // is to be seen.
 for (const here of document.querySelectorAll(".links [aria-current], .tabs [aria-current]")) here.scrollIntoView({ block: "nearest", inline: "nearest" });

@@ -132,7 +132,7 @@ func Given(ctx context.Context, tx *store.Tx, org auth.OrgID, role string, limit
 		rights.Set = x.Set
 	}
 	if !limited && len(groups) > 0 {
-		return rights, errs.E(errs.Invalid, "groups apply only to rights that are limited to groups")
+		return rights, errs.E(errs.Invalid, "groups apply only to rights that are limited to groups; set limited to true, or leave out groups")
 	}
 	if len(groups) > records.MaxGroupsOf {
 		return rights, errs.E(errs.Invalid, "groups must be at most %d, are %d", records.MaxGroupsOf, len(groups))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry/access"
@@ -89,20 +90,20 @@ func (p *SignInProvider) check() error {
 	if err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || len(p.Issuer) > 500 {
 		bad.Add(errs.E(errs.Invalid, "issuer must be a URL that begins with https://, without a query, of at most 500 bytes"))
 	}
-	bad.Add(core.CheckText("client_id", p.ClientID, 500))
+	bad.Add(core.CheckIdentifier("client_id", p.ClientID, 500))
 	if p.ClientID == "" {
 		bad.Add(errs.E(errs.Invalid, "client_id must not be empty"))
 	}
 	if p.GroupsClaim == "" {
 		p.GroupsClaim = "groups"
 	}
-	bad.Add(core.CheckText("groups_claim", p.GroupsClaim, 200))
+	bad.Add(core.CheckIdentifier("groups_claim", p.GroupsClaim, 200))
 	for field, list := range map[string][]string{"scopes": p.Scopes, "second_factor": p.SecondFactor} {
 		if len(list) > maxScopes {
 			bad.Add(errs.E(errs.Invalid, "%s must be at most %d, are %d", field, maxScopes, len(list)))
 		}
 		for _, s := range list {
-			if s == "" || len(s) > 200 || strings.ContainsAny(s, " \"\\") || core.CheckText(field, s, 200) != nil {
+			if s == "" || len(s) > 200 || strings.ContainsAny(s, " \"\\") || core.CheckIdentifier(field, s, 200) != nil {
 				bad.Add(errs.E(errs.Invalid, "%s: %q is not one word", field, core.Clip(s)))
 			}
 		}
@@ -116,7 +117,13 @@ func (p *SignInProvider) check() error {
 	if len(p.Roles) == 0 || len(p.Roles) > maxProviderRoles {
 		bad.Add(errs.E(errs.Invalid, "roles must map 1 to %d groups to roles, not %d", maxProviderRoles, len(p.Roles)))
 	}
+	roleOf := map[string]string{}
 	for _, g := range p.Roles {
+		if earlier, ok := roleOf[g.Group]; ok && earlier != g.Role {
+			bad.Add(errs.E(errs.Invalid, "roles: the group %s has two roles, and only the first would count; remove one",
+				clip.Quote(core.Clip(g.Group))))
+		}
+		roleOf[g.Group] = g.Role
 		if g.Group == "" {
 			bad.Add(errs.E(errs.Invalid, "roles: a group must not be empty"))
 		}
