@@ -73,11 +73,12 @@ func (r Record) text() ([]byte, error) {
 
 // tame escapes in a JSON text what does something on a terminal or, as semicolons
 // do where they separate cells, in a spreadsheet. Both can be in its strings only.
-func tame(text string) string { return strings.ReplaceAll(EscapeJSON(text), ";", `\u003b`) }
+func tame(text string) string { return strings.ReplaceAll(escapeJSON(text), ";", `\u003b`) }
 
-// EscapeJSON escapes in a JSON text what is not printable, which can be in its
-// strings only, but for the ends of lines between them.
-func EscapeJSON(text string) string {
+// escapeJSON escapes in a JSON text what is not printable, which can be in its
+// strings only, but for the ends of lines between them. Its result is hashed, so
+// it cannot follow clip.IsText.
+func escapeJSON(text string) string {
 	if !strings.ContainsFunc(text, unprintable) {
 		return text
 	}

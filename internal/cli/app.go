@@ -55,11 +55,15 @@ func (x *rights) flags(c *cobra.Command, role string) {
 	c.Flags().StringVar(&x.role, "role", role, "the role that limits its permissions (keepmq role list)")
 	c.Flags().StringSliceVar(&x.groups, "group", nil, "a resource group it is limited to; repeatable")
 	c.Flags().BoolVar(&x.limited, "limited", false, "only with the devices of its resource groups, even if it has none")
+	refuseEmpty(c, "group")
 }
+
+// isLimited reports whether the rights cover only the devices of groups.
+func (x *rights) isLimited() bool { return x.limited || len(x.groups) > 0 }
 
 // in returns the rights as the API takes them.
 func (x *rights) in() map[string]any {
-	m := map[string]any{"role": x.role, "limited": x.limited || len(x.groups) > 0, "groups": x.groups}
+	m := map[string]any{"role": x.role, "limited": x.isLimited(), "groups": x.groups}
 	if len(x.only) > 0 {
 		m["permissions"] = x.only
 	}

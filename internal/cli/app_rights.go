@@ -15,11 +15,15 @@ func appRights(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return one(c.Context(), e, r, http.MethodPatch, join(org+"/apps", a[0]), map[string]any{"rights": x.in()}, e.printApp)
+			path := join(org+"/apps", a[0])
+			return e.replaceRights(c, r, path, x, func() error {
+				return one(c.Context(), e, r, http.MethodPatch, path, map[string]any{"rights": x.in()}, e.printApp)
+			})
 		},
 	}
 	x.flags(c, "")
 	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
+	refuseEmpty(c, "only")
 	_ = c.MarkFlagRequired("role") // it is there
 	return c
 }

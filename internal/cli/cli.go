@@ -10,13 +10,15 @@ package cli
 import (
 	"io"
 	"os"
+
+	"github.com/keepmq/keepmq/internal/terminal"
 )
 
 // An env is what a command works with.
 type env struct {
 	in     io.Reader
-	out    io.Writer
-	errw   io.Writer
+	out    *terminal.Writer
+	errw   *terminal.Writer
 	getenv func(string) string
 
 	// Flags that every command has.
@@ -29,5 +31,5 @@ type env struct {
 }
 
 func newEnv(in io.Reader, out, errw io.Writer) *env {
-	return &env{in: in, out: out, errw: errw, getenv: os.Getenv}
+	return &env{in: in, out: terminal.NewWriter(out), errw: terminal.NewWriter(errw), getenv: os.Getenv}
 }

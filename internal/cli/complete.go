@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 // completeIn bounds how long a shell waits for names that the server knows.
@@ -98,7 +100,7 @@ func (e *env) proposals(ctx context.Context, s source, given []string, typed str
 	for _, item := range l.Items {
 		name, _ := item[s.field].(string)
 		if about, _ := item[s.about].(string); about != "" {
-			name += "\t" + printable(strings.Join(strings.Fields(about), " "))
+			name += "\t" + printable(clip.JoinLines(about))
 		}
 		if strings.HasPrefix(name, typed) {
 			all = append(all, name)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/devicelist"
 	"github.com/keepmq/keepmq/internal/userfile"
 )
@@ -33,7 +34,7 @@ func deviceImport(e *env) *cobra.Command {
 				return hint("nothing was created; correct the file and run the command again", "%s: %w", a[0], err)
 			}
 			for _, title := range l.Ignored {
-				e.note("column %q is ignored; --help lists the known ones", title)
+				e.note("column %s is ignored; --help lists the known ones", clip.Quote(title))
 			}
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {

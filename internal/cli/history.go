@@ -5,13 +5,11 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 )
 
 func historyCommand(e *env) *cobra.Command {
@@ -150,7 +148,7 @@ func historyExport(e *env) *cobra.Command {
 			if err := p.add(c, q); err != nil {
 				return err
 			}
-			if f, ok := e.out.(*os.File); ok && file == "" && q.Get("format") == "parquet" && term.IsTerminal(int(f.Fd())) {
+			if file == "" && q.Get("format") == "parquet" && e.out.IsTerminal() {
 				return usage(c, "Parquet is binary; give --file, or redirect the output")
 			}
 			r, org, err := e.inOrg(c.Context())

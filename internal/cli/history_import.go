@@ -17,8 +17,12 @@ import (
 	"github.com/keepmq/keepmq/internal/userfile"
 )
 
-// importBytes keeps a request below the API's limit on its size.
-const importBytes = 60_000
+const (
+	// importBytes keeps a request below the API's limit on its size.
+	importBytes = 60_000
+	// maxJSONGrowth is how many bytes JSON needs at most for one byte of text, as in \u003c.
+	maxJSONGrowth = 6
+)
 
 func historyImport(e *env) *cobra.Command {
 	var o reading.CSVOptions
@@ -60,7 +64,8 @@ func (e *env) parseReadings(file []byte, o reading.CSVOptions) (map[string][]rea
 		var ask *reading.AmbiguityError
 		if !errors.As(err, &ask) {
 			if err != nil {
-				return nil, mistakes(err)
+				return nil, hint("nothing was imported; correct the file and run the command again",
+					"the file has mistakes:\n  %s", strings.ReplaceAll(err.Error(), "\n", "\n  "))
 			}
 			return all, nil
 		}
@@ -77,14 +82,11 @@ func (e *env) importReadings(ctx context.Context, all map[string][]reading.Value
 	if err != nil {
 		return err
 	}
-	devices := slices.Sorted(maps.Keys(all))
-	for _, device := range devices { // so that an unknown one stops the import before it starts
-		if err := r.call(ctx, http.MethodPost, org+"/readings", client.ReadingImport{Device: device}, nil); err != nil {
-			return err
-		}
+	if err := checkCapacity(ctx, r, org, all); err != nil {
+		return err
 	}
 	sent, oldest := 0, time.Now().UnixMilli()
-	for _, device := range devices {
+	for _, device := range slices.Sorted(maps.Keys(all)) {
 		values := all[device]
 		slices.SortStableFunc(values, func(a, b reading.Value) int { return strings.Compare(a.Channel, b.Channel) })
 		for len(values) > 0 {
@@ -92,10 +94,14 @@ func (e *env) importReadings(ctx context.Context, all map[string][]reading.Value
 			for size := 0; len(values) > 0 && values[0].Channel == part.Channel && size < importBytes; values = values[1:] {
 				v := values[0]
 				part.Times, part.Values, part.Texts = append(part.Times, v.Time), append(part.Values, v.Number), append(part.Texts, v.Text)
-				size, oldest = size+20+len(decimal(v.Number, -1))+6*len(v.Text), min(oldest, v.Time)
+				size, oldest = size+20+len(decimal(v.Number, -1))+maxJSONGrowth*len(v.Text), min(oldest, v.Time)
 			}
 			if err := r.call(ctx, http.MethodPost, org+"/readings", part, nil); err != nil {
-				return hint("run the import again; it skips readings that are already stored", "stopped after %d readings: %v", sent, err)
+				advice := "run the import again; it skips readings that are already stored"
+				if hasStatus(err, http.StatusConflict) { // channels were added since the check
+					advice = "make room, then " + advice
+				}
+				return hint(advice, "stopped after %d readings: %v", sent, err)
 			}
 			sent += len(part.Times)
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/userfile"
 )
@@ -51,7 +52,9 @@ func (e *incidents) verifyReport() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return e.result(x, func() error { return e.done("The report on %q (incident %s) is genuine and unchanged.", x.Title, x.ID) })
+			return e.result(x, func() error {
+				return e.done("The report on %s (incident %s) is genuine and unchanged.", clip.Quote(x.Title), x.ID)
+			})
 		},
 	}
 	c.Flags().StringVar(&given, "verifier-key", "", "the server's audit key, from audit checkpoint (default: the one saved at sign-in)")

@@ -9,7 +9,7 @@ import (
 // Each recovery code has a line of its own: they are shown once, to be copied.
 func TestPrintRecovery(t *testing.T) {
 	var out bytes.Buffer
-	e := &env{out: &out, errw: io.Discard}
+	e := newEnv(nil, &out, io.Discard)
 	if err := e.printRecovery(recovery{Codes: []string{"ABCD-EFGH", "2345-6789"}}); err != nil {
 		t.Fatal(err)
 	}

@@ -91,7 +91,7 @@ func memberUpdate(e *env) *cobra.Command {
 				in["role"] = x.role
 			}
 			if flag("group") || flag("limited") {
-				in["limited"], in["groups"] = x.limited || len(x.groups) > 0, append([]string{}, x.groups...)
+				in["limited"], in["groups"] = x.isLimited(), append([]string{}, x.groups...)
 			}
 			if disable || enable {
 				in["disabled"] = disable
@@ -109,7 +109,15 @@ func memberUpdate(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return one(c.Context(), e, r, http.MethodPatch, join(org+"/members", a[0]), in, e.printMember)
+			path := join(org+"/members", a[0])
+			if err := one(c.Context(), e, r, http.MethodPatch, path, in, e.printMember); err != nil {
+				return err
+			}
+			var changed member
+			if x.isLimited() && r.call(c.Context(), http.MethodGet, path, nil, &changed) == nil {
+				e.warnOfWiderTeams(c.Context(), r, org, changed.Teams)
+			}
+			return nil
 		},
 	}
 	x.flags(c, "")

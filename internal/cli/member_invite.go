@@ -12,6 +12,8 @@ type invitation struct {
 	ID      string    `json:"id"`
 	Email   string    `json:"email"`
 	Role    string    `json:"role"`
+	Limited bool      `json:"limited"`
+	Groups  []string  `json:"groups"`
 	Teams   []string  `json:"teams"`
 	Expires time.Time `json:"expires"`
 	Code    string    `json:"code"`
@@ -44,8 +46,12 @@ func memberInvite(e *env) *cobra.Command {
 			}
 			err = one(c.Context(), e, r, http.MethodPost, org+"/invitations", in, func(i invitation) error {
 				mailed = i.Mail != ""
-				return e.facts("Invitation", i.ID, "For", i.Email, "Role", i.Role, "Teams", strings.Join(i.Teams, " "), "Valid until", i.Expires.UTC().Format(time.RFC3339), "Code", i.Code)
+				return e.facts("Invitation", i.ID, "For", i.Email, "Role", i.Role, "Devices", inGroups(i.Limited, i.Groups),
+					"Teams", strings.Join(i.Teams, " "), "Valid until", i.Expires.UTC().Format(time.RFC3339), "Code", i.Code)
 			})
+			if err == nil && x.isLimited() {
+				e.warnOfWiderTeams(c.Context(), r, org, teams)
+			}
 			if err == nil && !e.json {
 				if mailed {
 					e.note("The e-mail is queued; keepmq member invitations shows its delivery status.")

@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 var orgIDForm = regexp.MustCompile(`^[a-z0-9]{6}$`)
@@ -32,11 +34,11 @@ func (r *remote) findOrg(ctx context.Context, given string) (string, error) {
 	}
 	switch len(ids) {
 	case 0:
-		return "", hint("keepmq org list shows ids and names", "there is no organisation called %q", given)
+		return "", hint("keepmq org list shows ids and names", "there is no organisation called %s", clip.Quote(given))
 	case 1:
 		return ids[0], nil
 	}
-	return "", hint("give its id instead", "several organisations are called %q: %s", given, printable(strings.Join(ids, ", ")))
+	return "", hint("give its id instead", "several organisations are called %s: %s", clip.Quote(given), printable(strings.Join(ids, ", ")))
 }
 
 // keepDefaultOrg saves the only organisation as the default before a second one is

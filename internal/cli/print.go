@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"strings"
 	"text/tabwriter"
 	"time"
-	"unicode"
 
-	"github.com/keepmq/keepmq/internal/audit"
+	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/terminal"
 )
 
 // printJSON prints an answer of the server as it is, indented. What would move
@@ -21,7 +20,7 @@ func (e *env) printJSON(raw []byte) error {
 		return fmt.Errorf("the server's answer is not JSON: %w", err)
 	}
 	b.WriteByte('\n')
-	_, err := io.WriteString(e.out, audit.EscapeJSON(b.String()))
+	_, err := e.out.Write(terminal.Escape(b.Bytes()))
 	return err
 }
 
@@ -65,14 +64,7 @@ func (e *env) note(format string, a ...any) {
 
 // printable replaces what would move the cursor or worse: names and messages
 // come from others.
-func printable(s string) string {
-	return strings.Map(func(c rune) rune {
-		if c == unicode.ReplacementChar || !unicode.IsPrint(c) {
-			return '?'
-		}
-		return c
-	}, s)
-}
+func printable(s string) string { return clip.Mask(s) }
 
 func day(t time.Time) string { return t.Local().Format("2006-01-02 15:04") }
 

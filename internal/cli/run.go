@@ -11,19 +11,20 @@ import (
 // the exit code. It ends early when ctx does.
 func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) int {
 	e := newEnv(in, out, errw)
+	defer func() { _, _ = e.out.Flush(), e.errw.Flush() }() // nowhere is left to report a failure
 	cmd := root(e)
 	cmd.SetArgs(args)
 	cmd.SetIn(in)
-	cmd.SetOut(out)
-	cmd.SetErr(errw)
+	cmd.SetOut(e.out)
+	cmd.SetErr(e.errw)
 	err := cmd.ExecuteContext(ctx)
 	if err == nil {
 		return 0
 	}
 	message, hint := explain(err)
-	fmt.Fprintln(errw, "keepmq: "+message)
+	fmt.Fprintln(e.errw, "keepmq: "+message)
 	if hint != "" {
-		fmt.Fprintln(errw, "  "+hint)
+		fmt.Fprintln(e.errw, "  "+hint)
 	}
 	if u := new(usageError); errors.As(err, &u) {
 		return 2

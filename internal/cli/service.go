@@ -69,7 +69,10 @@ func serviceSet(e *env) *cobra.Command {
 			if about != "" {
 				in["description"] = about
 			}
-			return one(c.Context(), e, r, http.MethodPut, join(org+"/services", a[0]), in, e.printService)
+			path := join(org+"/services", a[0])
+			return e.replaceRights(c, r, path, x, func() error {
+				return one(c.Context(), e, r, http.MethodPut, path, in, e.printService)
+			})
 		},
 	}
 	x.flags(c, "")

@@ -5,15 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/client"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -92,7 +90,7 @@ type printed struct {
 // printMessage prints one message on one line.
 func (e *env) printMessage(m client.Message, at time.Time) error {
 	if !e.json {
-		_, err := fmt.Fprintln(e.out, quoteSome(m.Topic)+" "+quoteSome(string(m.Payload)))
+		_, err := fmt.Fprintln(e.out, clip.Escape(m.Topic)+" "+clip.Escape(string(m.Payload)))
 		return err
 	}
 	p := printed{Time: at.UTC(), Topic: m.Topic, QoS: m.QoS, Retain: m.Retain}
@@ -102,23 +100,4 @@ func (e *env) printMessage(m client.Message, at time.Time) error {
 		p.Base64 = m.Payload
 	}
 	return json.NewEncoder(e.out).Encode(p)
-}
-
-// quoteSome leaves text as it is and escapes what is none, so that a message is
-// one line and cannot tell a terminal what to do.
-func quoteSome(s string) string {
-	var b strings.Builder
-	for len(s) > 0 {
-		c, n := utf8.DecodeRuneInString(s)
-		if c == utf8.RuneError && n == 1 {
-			fmt.Fprintf(&b, `\x%02x`, s[0])
-		} else if unicode.IsPrint(c) {
-			b.WriteString(s[:n])
-		} else {
-			q := strconv.QuoteRuneToASCII(c)
-			b.WriteString(q[1 : len(q)-1])
-		}
-		s = s[n:]
-	}
-	return b.String()
 }

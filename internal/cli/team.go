@@ -74,7 +74,10 @@ func teamSet(e *env) *cobra.Command {
 			if about != "" {
 				in["description"] = about
 			}
-			return one(c.Context(), e, r, http.MethodPut, join(org+"/teams", a[0]), in, e.printTeam)
+			path := join(org+"/teams", a[0])
+			return e.replaceRights(c, r, path, x, func() error {
+				return one(c.Context(), e, r, http.MethodPut, path, in, e.printTeam)
+			})
 		},
 	}
 	x.flags(c, "")

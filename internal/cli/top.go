@@ -7,13 +7,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 )
 
 // topCommand shows what a server does, again and again.
@@ -108,8 +106,6 @@ func (e *env) watch(ctx context.Context, r *remote, every time.Duration, count i
 	if err != nil {
 		return err
 	}
-	f, ok := e.out.(*os.File)
-	screen := ok && !e.json && term.IsTerminal(int(f.Fd()))
 	for n := 0; count == 0 || n < count; n++ {
 		select {
 		case <-ctx.Done():
@@ -120,7 +116,7 @@ func (e *env) watch(ctx context.Context, r *remote, every time.Duration, count i
 		if err != nil {
 			return err
 		}
-		if err := e.printLook(r.server, before, now, screen); err != nil {
+		if err := e.printLook(r.server, before, now); err != nil {
 			return err
 		}
 		before = now
@@ -128,13 +124,10 @@ func (e *env) watch(ctx context.Context, r *remote, every time.Duration, count i
 	return nil
 }
 
-func (e *env) printLook(server string, before, now look, screen bool) error {
+func (e *env) printLook(server string, before, now look) error {
 	took := now.at.Sub(before.at).Seconds()
 	object := map[string]any{"time": now.at.UTC().Format(time.RFC3339)}
 	var view strings.Builder
-	if screen {
-		view.WriteString("\x1b[H\x1b[2J") // an empty screen, from its top
-	}
 	fmt.Fprintf(&view, "%s  %s\n\n", server, now.at.Format(time.TimeOnly))
 	for _, l := range topLines {
 		n, per := now.numbers[l.metric], ""
@@ -153,6 +146,9 @@ func (e *env) printLook(server string, before, now look, screen bool) error {
 	if e.json {
 		object["storage_ok"] = now.numbers["keepmq_storage_ok"] == 1
 		return json.NewEncoder(e.out).Encode(object)
+	}
+	if err := e.out.ClearScreen(); err != nil {
+		return err
 	}
 	_, err := fmt.Fprintln(e.out, view.String())
 	return err

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/clip"
 )
 
 func traceCommand(e *env) *cobra.Command {
@@ -152,11 +154,11 @@ func (t *traced) print(line []byte) error {
 		if who == "" {
 			who = "somebody"
 		}
-		if _, err := fmt.Fprintf(t.e.out, "#%d is %s with client identifier %s from %s\n", x.Connection, quoteSome(who), quoteSome(x.Client), x.Address); err != nil {
+		if _, err := fmt.Fprintf(t.e.out, "#%d is %s with client identifier %s from %s\n", x.Connection, clip.Escape(who), clip.Escape(x.Client), x.Address); err != nil {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(t.e.out, "%s #%d %-8s %s\n", x.Time.Local().Format("15:04:05.000"), x.Connection, x.Kind, quoteSome(x.words()))
+	_, err := fmt.Fprintf(t.e.out, "%s #%d %-8s %s\n", x.Time.Local().Format("15:04:05.000"), x.Connection, x.Kind, clip.Escape(x.words()))
 	return err
 }
 

@@ -18,12 +18,15 @@ import (
 	"github.com/keepmq/keepmq/internal/edge"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/terminal"
 	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // Run is the program keepmq-edge. It returns the exit code: 0 for done, 1 for
 // failed, and 2 for a command that was not understood.
 func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) int {
+	stdout, stderr := terminal.NewWriter(out), terminal.NewWriter(errw)
+	defer func() { _, _ = stdout.Flush(), stderr.Flush() }() // nowhere is left to report a failure
 	cmd := Agent()
 	cmd.Use, cmd.Version = "keepmq-edge", edge.Version()
 	cmd.AddCommand(Check(), Discover(nil), Password())
@@ -44,15 +47,15 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) 
 	}
 	cmd.SetArgs(args)
 	cmd.SetIn(in)
-	cmd.SetOut(out)
-	cmd.SetErr(errw)
+	cmd.SetOut(stdout)
+	cmd.SetErr(stderr)
 	err := cmd.ExecuteContext(ctx)
 	if err == nil {
 		return 0
 	}
-	fmt.Fprintln(errw, "keepmq-edge:", err)
+	fmt.Fprintln(stderr, "keepmq-edge:", err)
 	if p := new(edge.Problem); errors.As(err, &p) && p.Do != "" {
-		fmt.Fprintln(errw, "  "+p.Do)
+		fmt.Fprintln(stderr, "  "+p.Do)
 	}
 	return code
 }

@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/reading"
+)
+
+// previewDevices is how many devices the API previews in one request.
+const previewDevices = 500
+
+// checkCapacity stops an import before it stores anything if a device is unknown, or if a
+// device or the organisation would get more channels than it may have.
+func checkCapacity(ctx context.Context, r *remote, org string, all map[string][]reading.Value) error {
+	const remedy = "nothing was imported; remove channels from the file, or make room with keepmq history delete"
+	var preview client.ImportPreview
+	var total int64
+	added := map[string]int64{} // by the device's full name
+	for plan := range importPlans(all) {
+		if err := r.call(ctx, http.MethodPost, org+"/readings/preview", plan, &preview); err != nil {
+			return err
+		}
+		for _, d := range preview.Devices {
+			added[d.Device] += d.New
+			total += d.New
+			if added[d.Device] > d.Available {
+				return hint(remedy, "the file has too many new channels for %s: a device may have %d, and this one has room for %d more",
+					d.Device, preview.DeviceLimit, d.Available)
+			}
+		}
+		if total > preview.Available {
+			return hint(remedy, "the file has too many new channels: an organisation may have %d, and this one has room for %d more",
+				preview.Limit, preview.Available)
+		}
+	}
+	return nil
+}
+
+// importPlans lists each device's channels once, in parts that fit into a request.
+func importPlans(all map[string][]reading.Value) iter.Seq[client.ImportPlan] {
+	return func(yield func(client.ImportPlan) bool) {
+		var parts []client.ImportChannels
+		size := 0
+		for _, device := range slices.Sorted(maps.Keys(all)) {
+			for i, channel := range channelNames(all[device]) {
+				if size > importBytes || len(parts) == previewDevices {
+					if !yield(client.ImportPlan{Devices: parts}) {
+						return
+					}
+					parts, size = nil, 0
+				}
+				if i == 0 || len(parts) == 0 {
+					parts = append(parts, client.ImportChannels{Device: device})
+					size += len(`{"device":"","channels":[]},`) + maxJSONGrowth*len(device)
+				}
+				last := &parts[len(parts)-1]
+				last.Channels = append(last.Channels, channel)
+				size += len(`"",`) + maxJSONGrowth*len(channel)
+			}
+		}
+		if len(parts) > 0 {
+			yield(client.ImportPlan{Devices: parts})
+		}
+	}
+}
+
+// channelNames returns the distinct channels of values, sorted.
+func channelNames(values []reading.Value) []string {
+	names := map[string]bool{}
+	for _, v := range values {
+		names[v.Channel] = true
+	}
+	return slices.Sorted(maps.Keys(names))
+}

@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// refuseEmpty makes c refuse an empty value for flags that narrow what it grants. Leaving
+// such a flag out grants more, and an unset shell variable must not have that effect.
+func refuseEmpty(c *cobra.Command, flags ...string) {
+	previous := c.PreRunE
+	c.PreRunE = func(c *cobra.Command, args []string) error {
+		for _, name := range flags {
+			f := c.Flag(name)
+			if value := f.Value.String(); f.Changed && (value == "" || value == "[]") {
+				return usage(c, "--%s is empty, so it would restrict nothing; give it a value, or leave it out", name)
+			}
+		}
+		if previous == nil {
+			return nil
+		}
+		return previous(c, args)
+	}
+}
+
+// replaceRights runs a request that replaces the rights of the API key, team or service
+// account at path with x. It warns if that lifts a limit which the user did not mention.
+func (e *env) replaceRights(c *cobra.Command, r *remote, path string, x rights, request func() error) error {
+	var before struct {
+		Limited     bool
+		Groups      []string
+		Permissions []string
+	}
+	// It may be new, or hidden from the user. Any other failure will recur in the request.
+	_ = r.call(c.Context(), http.MethodGet, path, nil, &before)
+	if err := request(); err != nil {
+		return err
+	}
+	if before.Limited && len(x.groups) == 0 && !c.Flags().Changed("limited") {
+		e.note("It now covers all devices; before: %s. To limit it, repeat the command with --group.", inGroups(true, before.Groups))
+	}
+	if len(before.Permissions) > 0 && len(x.only) == 0 {
+		e.note("It now has the whole role; before: %s. To limit it, repeat the command with --only.", strings.Join(before.Permissions, " "))
+	}
+	return nil
+}
+
+// warnOfWiderTeams tells a user who has limited a person to groups that a team of that
+// person still covers all devices.
+func (e *env) warnOfWiderTeams(ctx context.Context, r *remote, org string, teams []string) {
+	if len(teams) == 0 {
+		return
+	}
+	var all list[team]
+	if err := r.call(ctx, http.MethodGet, org+"/teams", nil, &all); err != nil {
+		e.note("The limit does not apply to the roles of their teams: %s.", strings.Join(teams, ", "))
+		return
+	}
+	for _, t := range all.Items {
+		if !t.Limited && slices.Contains(teams, t.ID) {
+			e.note("The team %s still gives them the role %s with all devices.", t.ID, t.Role)
+		}
+	}
+}
