@@ -57,6 +57,16 @@ func (r *Guard) Receivable(ctx context.Context, a core.Actor, org auth.OrgID) (D
 	return set, nil
 }
 
+// PermitForAll is Permit for a change that gives access to every device, such as trusting
+// an identity provider. It refuses an actor who is limited to resource groups.
+func (r *Guard) PermitForAll(ctx context.Context, a core.Actor, org auth.OrgID, p permission.Permission) (context.Context, error) {
+	ctx, h, err := r.PermitAs(ctx, a, org, p)
+	if err != nil {
+		return ctx, err
+	}
+	return ctx, Unlimited(h)
+}
+
 // AllowedForAll returns what a may do now in the whole organisation, not only in some
 // resource groups.
 func (r *Guard) AllowedForAll(ctx context.Context, a core.Actor, org auth.OrgID) (permission.Set, error) {

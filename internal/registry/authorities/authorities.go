@@ -100,7 +100,7 @@ func textHash(b []byte) string {
 
 // CreateAuthority takes in an authority, which lets nobody in before it is proved.
 func (r *Service) CreateAuthority(ctx context.Context, a core.Actor, x ClientAuthority) (ClientAuthority, error) {
-	ctx, err := r.access.Permit(ctx, a, x.Org, permission.IssuerWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, x.Org, permission.IssuerWrite)
 	if err != nil {
 		return ClientAuthority{}, err
 	}
@@ -207,7 +207,7 @@ func set[T any](to, from *T) {
 
 // changeAuthority makes one change to one authority, which do is given as it was.
 func (r *Service) changeAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id, action string, do func(*store.Tx, *ClientAuthority) error) (ClientAuthority, error) {
-	ctx, err := r.access.Permit(ctx, a, org, permission.IssuerWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, org, permission.IssuerWrite)
 	if err != nil {
 		return ClientAuthority{}, err
 	}
@@ -250,7 +250,7 @@ func (r *Service) Authorities(ctx context.Context, a core.Actor, org auth.OrgID)
 // DeleteAuthority forgets an authority. Its clients are disconnected; the devices
 // that it has made known stay.
 func (r *Service) DeleteAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
-	ctx, err := r.access.Permit(ctx, a, org, permission.IssuerWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, org, permission.IssuerWrite)
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func ChangeToken(ctx context.Context, r *Service, a core.Actor, p auth.Principal
 				return do(tx, p, e)
 			})
 	case auth.User:
-		ctx, err := r.access.Permit(ctx, a, p.Org, permission.UserWrite)
+		ctx, err := r.access.PermitForAll(ctx, a, p.Org, permission.UserWrite)
 		if err != nil {
 			return err
 		}

@@ -101,7 +101,7 @@ func (i *Issuer) encoded() (algorithms, keys string, err error) {
 
 // CreateIssuer has an organisation accept the tokens of an issuer.
 func (r *Service) CreateIssuer(ctx context.Context, a core.Actor, i Issuer) (Issuer, error) {
-	ctx, err := r.access.Permit(ctx, a, i.Org, permission.IssuerWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, i.Org, permission.IssuerWrite)
 	if err != nil {
 		return Issuer{}, err
 	}
@@ -195,7 +195,7 @@ func readIssuer(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) 
 // was let in by a token of it has to authenticate again: what the token was
 // checked against is not there any more.
 func (r *Service) UpdateIssuer(ctx context.Context, a core.Actor, to Issuer) (Issuer, error) {
-	ctx, err := r.access.Permit(ctx, a, to.Org, permission.IssuerWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, to.Org, permission.IssuerWrite)
 	if err != nil {
 		return Issuer{}, err
 	}
@@ -254,7 +254,7 @@ func (i *Issuer) take(to Issuer) {
 // DeleteIssuer has an organisation accept no token of an issuer any more.
 // Connections that were made with one end.
 func (r *Service) DeleteIssuer(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
-	ctx, err := r.access.Permit(ctx, a, org, permission.IssuerWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, org, permission.IssuerWrite)
 	if err != nil {
 		return err
 	}

@@ -158,7 +158,7 @@ func (r *Service) OpenSupport(ctx context.Context, a core.Actor, org auth.OrgID)
 // says whether what devices say may be seen; it may be less than was asked for, and
 // never more.
 func (r *Service) GrantSupport(ctx context.Context, a core.Actor, org auth.OrgID, id string, messages bool) (Support, error) {
-	ctx, err := r.access.Permit(ctx, a, org, permission.SupportWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, org, permission.SupportWrite)
 	if err != nil {
 		return Support{}, err
 	}

@@ -46,7 +46,7 @@ func (r *Service) SetOrgRules(ctx context.Context, a core.Actor, org auth.OrgID,
 // ChangeOrgRules is SetOrgRules with what to makes of the present rules, which nobody
 // else changes meanwhile. to may be called more than once.
 func (r *Service) ChangeOrgRules(ctx context.Context, a core.Actor, org auth.OrgID, to func([]records.Rule) ([]records.Rule, error)) error {
-	ctx, err := r.access.Permit(ctx, a, org, permission.RuleWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, org, permission.RuleWrite)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func replaceClients(ctx context.Context, tx *store.Tx, org auth.OrgID, name stri
 // rules of a user. It may connect with any other too, and then gets nothing from
 // rules with %c.
 func (r *Service) SetUserClients(ctx context.Context, a core.Actor, org auth.OrgID, name string, clients []string) error {
-	ctx, err := r.access.Permit(ctx, a, org, permission.UserWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, org, permission.UserWrite)
 	if err != nil {
 		return err
 	}

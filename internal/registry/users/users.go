@@ -46,7 +46,7 @@ func (r *Service) CreateUserWith(ctx context.Context, a core.Actor, u records.Us
 
 // createUser creates a user with the token or the hash that makes returns.
 func (r *Service) createUser(ctx context.Context, a core.Actor, u records.User, makes func() (tokens.Fresh, error)) (records.User, secret.String, error) {
-	ctx, err := r.access.Permit(ctx, a, u.Org, permission.UserWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, u.Org, permission.UserWrite)
 	if err != nil {
 		return records.User{}, secret.String{}, err
 	}
@@ -162,7 +162,7 @@ func (r *Service) User(ctx context.Context, a core.Actor, org auth.OrgID, name s
 
 // changeUser makes one change to one user: query with args behind org and name.
 func (r *Service) changeUser(ctx context.Context, a core.Actor, org auth.OrgID, name, action, query string, args ...any) error {
-	ctx, err := r.access.Permit(ctx, a, org, permission.UserWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, org, permission.UserWrite)
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (r *Service) SetUserRules(ctx context.Context, a core.Actor, org auth.OrgID
 // ChangeUserRules is SetUserRules with what to makes of the present rules, which
 // nobody else changes meanwhile. to may be called more than once.
 func (r *Service) ChangeUserRules(ctx context.Context, a core.Actor, org auth.OrgID, name string, to func([]records.Rule) ([]records.Rule, error)) error {
-	ctx, err := r.access.Permit(ctx, a, org, permission.UserWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, org, permission.UserWrite)
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (r *Service) SetUserDisabled(ctx context.Context, a core.Actor, org auth.Or
 
 // DeleteUser deletes a user.
 func (r *Service) DeleteUser(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
-	ctx, err := r.access.Permit(ctx, a, org, permission.UserWrite)
+	ctx, err := r.access.PermitForAll(ctx, a, org, permission.UserWrite)
 	if err != nil {
 		return err
 	}
