@@ -14,6 +14,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/history"
@@ -138,7 +139,7 @@ func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.Or
 	if err != nil {
 		return x, err
 	}
-	if !plain(comment, 500) || !plain(id, 100) {
+	if !clip.IsLine(comment, 500) || !clip.IsLine(id, 100) {
 		return x, errs.E(errs.Invalid, "the comment must be one line of at most 500 characters")
 	}
 	readings, err := s.receivable(ctx, a, org)

@@ -6,10 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/alert"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/reading"
 )
@@ -32,10 +31,6 @@ type Rule struct {
 	Created    time.Time      `json:"created"`
 }
 
-func plain(s string, most int) bool {
-	return utf8.ValidString(s) && utf8.RuneCountInString(s) <= most && !strings.ContainsFunc(s, unicode.IsControl)
-}
-
 func (r Rule) check() error {
 	kinds := 0
 	for _, given := range []bool{r.Above != nil || r.Below != nil, r.Rate != nil, r.Silent != 0} {
@@ -53,8 +48,8 @@ func (r Rule) check() error {
 	}
 	var problem string
 	switch {
-	case strings.Trim(r.Name, ". ") == "" || !plain(r.Name, 80):
-		problem = "the name must have 1 to 80 characters"
+	case strings.Trim(r.Name, ". ") == "" || !clip.IsLine(r.Name, 80):
+		problem = "the name must have 1 to 80 characters, without control characters"
 	case kinds != 1:
 		problem = "give one condition: above, below, both for a range, rate, or silent"
 	case r.Above != nil && r.Below != nil && *r.Below+r.Hysteresis > *r.Above-r.Hysteresis:

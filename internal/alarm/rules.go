@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -72,7 +73,7 @@ func (s *Service) Create(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		}
 		_, err := tx.ExecContext(ctx, `INSERT INTO alarm_rule (org, name, definition) VALUES ($1, $2, $3)`, org, r.Name, string(text))
 		if store.IsUnique(err) {
-			return errs.E(errs.Conflict, "an alarm rule %q exists; delete it or choose another name", r.Name)
+			return errs.E(errs.Conflict, "an alarm rule %s exists; delete it or choose another name", clip.Quote(r.Name))
 		} else if err != nil {
 			return err
 		}
@@ -85,8 +86,8 @@ func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertWrite); err != nil {
 		return err
 	}
-	missing := errs.E(errs.NotFound, "alarm rule %.80q not found; keepmq alarm rules shows them", name)
-	if !plain(name, 80) {
+	missing := errs.E(errs.NotFound, "alarm rule %s not found; keepmq alarm rules shows them", clip.Quote(clip.Chars(name, 80)))
+	if name != clip.Bytes(name, len(name)) { // no store can hold it
 		return missing
 	}
 	return s.changeRules(ctx, org, func(tx *store.Tx) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/alert/webhook"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/store"
@@ -50,7 +51,7 @@ func (s *Service) webhookFailed(ctx context.Context, tx *store.Tx, d Delivery, a
 		return nil // two broken webhooks would report each other for ever
 	}
 	return s.raiseIn(ctx, tx, Alert{Org: h.Org, Rule: "webhook.failed", Subject: "webhook:" + h.ID,
-		Summary: fmt.Sprintf("A delivery to the webhook %q failed after %d attempts: %s.", h.Name, d.Attempts+1, d.Error)})
+		Summary: fmt.Sprintf("A delivery to the webhook %s failed after %d attempts: %s.", clip.Quote(h.Name), d.Attempts+1, d.Error)})
 }
 
 func (s *Service) disableGone(ctx context.Context, tx *store.Tx, h Webhook) error {
@@ -58,7 +59,7 @@ func (s *Service) disableGone(ctx context.Context, tx *store.Tx, h Webhook) erro
 		return fmt.Errorf("disable webhook: %w", err)
 	}
 	err := s.raiseIn(ctx, tx, Alert{Org: h.Org, Rule: "webhook.gone", Subject: "webhook:" + h.ID,
-		Summary: fmt.Sprintf("The webhook %q answered 410 Gone and was disabled.", h.Name)})
+		Summary: fmt.Sprintf("The webhook %s answered 410 Gone and was disabled.", clip.Quote(h.Name))})
 	if err != nil {
 		return err
 	}

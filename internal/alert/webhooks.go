@@ -58,7 +58,7 @@ func noWebhook(id string) error {
 }
 
 func (s *Service) checkWebhook(h Webhook) error {
-	if h.Name == "" || len(h.Name) > maxName || clip.Printable(h.Name, maxText) != h.Name {
+	if h.Name == "" || !clip.IsLine(h.Name, maxName) {
 		return errs.E(errs.Invalid, "name must have 1 to %d characters, without control characters", maxName)
 	}
 	if ranks[h.Severity] == 0 {

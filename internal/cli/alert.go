@@ -74,12 +74,14 @@ func alertEmails(e *env) *cobra.Command {
 				method, in = http.MethodPut, map[string]any{"emails": append([]string{}, a...)}
 			}
 			type emails struct {
-				Emails []string `json:"emails"`
+				Emails   []string `json:"emails"`
+				Withheld string   `json:"withheld"`
 			}
 			return one(c.Context(), e, r, method, org+"/alert-emails", in, func(l emails) error {
 				if len(l.Emails) == 0 {
 					e.note("this organisation has no e-mail addresses for alerts")
 				}
+				e.noteWithheld("these addresses", l.Withheld)
 				rows := make([][]string, 0, len(l.Emails))
 				for _, address := range l.Emails {
 					rows = append(rows, []string{address})

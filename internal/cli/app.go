@@ -55,7 +55,7 @@ func (x *rights) flags(c *cobra.Command, role string) {
 	c.Flags().StringVar(&x.role, "role", role, "the role that limits its permissions (keepmq role list)")
 	c.Flags().StringSliceVar(&x.groups, "group", nil, "a resource group it is limited to; repeatable")
 	c.Flags().BoolVar(&x.limited, "limited", false, "only with the devices of its resource groups, even if it has none")
-	refuseEmpty(c, "group")
+	warnOfEmpty(c, "group")
 }
 
 // isLimited reports whether the rights cover only the devices of groups.

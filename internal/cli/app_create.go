@@ -42,6 +42,6 @@ func appCreate(e *env) *cobra.Command {
 	c.Flags().StringVar(&service, "service", "", "the service account that owns the key and supplies its default permissions")
 	c.Flags().DurationVar(&life, "for", 0, "how long its token is valid, for example 2160h (default: no expiry)")
 	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
-	refuseEmpty(c, "only", "service")
+	warnOfEmpty(c, "only", "service")
 	return c
 }

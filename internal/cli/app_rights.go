@@ -23,7 +23,7 @@ func appRights(e *env) *cobra.Command {
 	}
 	x.flags(c, "")
 	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
-	refuseEmpty(c, "only")
+	warnOfEmpty(c, "only")
 	_ = c.MarkFlagRequired("role") // it is there
 	return c
 }

@@ -58,7 +58,7 @@ func enrolmentCreate(e *env) *cobra.Command {
 	c.Flags().StringVar(&names, "names", "", "what their ids must look like: * is any characters, ? is one (default: anything)")
 	c.Flags().StringVar(&description, "description", "", "what it is for")
 	c.Flags().DurationVar(&life, "for", 7*24*time.Hour, "how long it is valid, 1m to 8784h")
-	refuseEmpty(c, "names")
+	warnOfEmpty(c, "names")
 	_ = c.MarkFlagRequired("devices") // it is there
 	return c
 }

@@ -9,21 +9,21 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// refuseEmpty makes c refuse an empty value for flags that narrow what it grants. Leaving
-// such a flag out grants more, and an unset shell variable must not have that effect.
-func refuseEmpty(c *cobra.Command, flags ...string) {
-	previous := c.PreRunE
-	c.PreRunE = func(c *cobra.Command, args []string) error {
+// warnOfEmpty makes c warn of an empty value for flags that narrow what it grants. Such a
+// value counts as no flag, which grants more, and may come from an unset shell variable.
+func warnOfEmpty(c *cobra.Command, flags ...string) {
+	previous := c.PreRun
+	c.PreRun = func(c *cobra.Command, args []string) {
+		if previous != nil {
+			previous(c, args)
+		}
 		for _, name := range flags {
 			f := c.Flag(name)
-			if value := f.Value.String(); f.Changed && (value == "" || value == "[]") {
-				return usage(c, "--%s is empty, so it would restrict nothing; give it a value, or leave it out", name)
+			value := f.Value.String()
+			if f.Changed && (value == "" || value == "[]") {
+				c.PrintErrf("Warning: --%s is empty, so it restricts nothing.\n", name)
 			}
 		}
-		if previous == nil {
-			return nil
-		}
-		return previous(c, args)
 	}
 }
 

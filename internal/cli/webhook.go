@@ -20,8 +20,17 @@ type webhook struct {
 	Name     string `json:"name"`
 	URL      string `json:"url"`
 	Severity string `json:"severity"`
+	Events   string `json:"events"`
 	Disabled bool   `json:"disabled"`
+	Withheld string `json:"withheld"`
 	Secret   string `json:"secret"`
+}
+
+// noteWithheld says which details of alerts a destination does not get, if there are any.
+func (e *env) noteWithheld(destination, withheld string) {
+	if withheld != "" {
+		e.note("Alerts to %s leave out the details that require: %s.", destination, withheld)
+	}
 }
 
 func webhookCreate(e *env) *cobra.Command {
@@ -40,6 +49,7 @@ func webhookCreate(e *env) *cobra.Command {
 				}
 			}
 			return one(c.Context(), e, r, http.MethodPost, org+"/webhooks", map[string]any{"name": name, "url": a[0], "severity": severity, "events": events}, func(h webhook) error {
+				e.noteWithheld("this webhook", h.Withheld)
 				return e.facts("Webhook", h.ID, "Name", h.Name, "URL", h.URL, "Secret", h.Secret)
 			})
 		},
@@ -58,8 +68,8 @@ func webhookList(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return showAll(c.Context(), e, r, org+"/webhooks", []string{"ID", "NAME", "URL", "DISABLED", "SEVERITY"}, func(h webhook) []string {
-				return []string{h.ID, h.Name, h.URL, strconv.FormatBool(h.Disabled), h.Severity}
+			return showAll(c.Context(), e, r, org+"/webhooks", []string{"ID", "NAME", "URL", "DISABLED", "SEVERITY", "EVENTS", "WITHHELD"}, func(h webhook) []string {
+				return []string{h.ID, h.Name, h.URL, strconv.FormatBool(h.Disabled), h.Severity, h.Events, h.Withheld}
 			})
 		},
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry/access"
@@ -117,13 +116,7 @@ func (p *SignInProvider) check() error {
 	if len(p.Roles) == 0 || len(p.Roles) > maxProviderRoles {
 		bad.Add(errs.E(errs.Invalid, "roles must map 1 to %d groups to roles, not %d", maxProviderRoles, len(p.Roles)))
 	}
-	roleOf := map[string]string{}
 	for _, g := range p.Roles {
-		if earlier, ok := roleOf[g.Group]; ok && earlier != g.Role {
-			bad.Add(errs.E(errs.Invalid, "roles: the group %s has two roles, and only the first would count; remove one",
-				clip.Quote(core.Clip(g.Group))))
-		}
-		roleOf[g.Group] = g.Role
 		if g.Group == "" {
 			bad.Add(errs.E(errs.Invalid, "roles: a group must not be empty"))
 		}
