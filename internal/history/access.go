@@ -46,6 +46,9 @@ func (s *Service) reader(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	return &Reader{all[org], s, org, reach}, nil
 }
 
+// Org returns the organisation whose history this is.
+func (r *Reader) Org() auth.OrgID { return r.org }
+
 // All refuses a caller whose rights cover only some devices.
 func (r *Reader) All() error { return r.reach.All() }
 

@@ -2,8 +2,6 @@ package prom
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -17,57 +15,28 @@ import (
 	"github.com/keepmq/keepmq/internal/series"
 )
 
-// A source is the history as the storage of one query.
+// A source is the history as the storage of one query. It keeps the query within its budget.
 type source struct {
-	reader   *history.Reader
-	channels []labelled // nil until needed
-	loaded   int        // samples
-	failure  error
+	reader *history.Reader
+	budget budget
+	plan   *plan  // nil if the request only lists channels
+	stop   func() // stops the engine
+
+	channels []history.Channel      // all within reach
+	names    map[string]metricNames // by channel; nil until the channels are listed
+	loaded   int                    // samples
+	memory   float64                // bytes held, apart from the engine's
+	failure  error                  // the first that Select met
 }
 
-type labelled struct {
-	history.Channel
-	labels labels.Labels
+// charge adds to the memory that the source holds.
+func (s *source) charge(bytes int) error {
+	s.memory += float64(bytes)
+	return s.budget.checkMemory(s.memory)
 }
 
-// metricName turns motor.rpm[0] into motor_rpm_0. The label "channel" has the exact name.
-func metricName(channel string) string {
-	name := strings.Join(strings.FieldsFunc(channel, func(r rune) bool {
-		return r != '_' && (r < '0' || r > '9') && (r|0x20 < 'a' || r|0x20 > 'z')
-	}), "_")
-	if name == "" || name[0] <= '9' {
-		return "_" + name
-	}
-	return name
-}
-
-// match returns the channels that any of the selectors matches, sorted by labels.
-func (s *source) match(ctx context.Context, selectors ...[]*labels.Matcher) (found []labelled, err error) {
-	if s.channels == nil {
-		all, err := s.reader.Channels(ctx, "")
-		if err != nil {
-			return nil, err
-		}
-		for _, c := range all {
-			from := []string{"topic", c.Source}
-			if typ, id, _ := strings.Cut(c.Source, ":"); s.reader.Devices {
-				from = []string{"device", id, "type", typ}
-			}
-			s.channels = append(s.channels, labelled{c, labels.FromStrings(append(from, model.MetricNameLabel, metricName(c.Channel), "channel", c.Channel)...)})
-		}
-	}
-	for _, c := range s.channels {
-		if slices.ContainsFunc(selectors, func(all []*labels.Matcher) bool {
-			return !slices.ContainsFunc(all, func(m *labels.Matcher) bool {
-				return m.Name != "step" && m.Name != "aggregate" && !m.Matches(c.labels.Get(m.Name))
-			})
-		}) {
-			found = append(found, c)
-		}
-	}
-	slices.SortFunc(found, func(a, b labelled) int { return labels.Compare(a.labels, b.labels) })
-	return found, ctx.Err()
-}
+// check refuses the query if evaluating it over the series loaded so far could exceed the budget.
+func (s *source) check() error { return s.plan.check(s.budget, s.memory) }
 
 // Querier implements storage.Queryable.
 func (s *source) Querier(_, _ int64) (storage.Querier, error) {
@@ -81,12 +50,20 @@ type querier struct {
 }
 
 func (q querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints, matchers ...*labels.Matcher) storage.SeriesSet {
-	set, err := q.s.load(ctx, hints.Start, hints.End+1, matchers)
+	if q.s.failure != nil {
+		return storage.ErrSeriesSet(q.s.failure)
+	}
+	selected, err := q.s.load(ctx, hints.Start, hints.End+1, matchers)
+	if err == nil {
+		q.s.plan.addSelection(matchers, selected)
+		err = q.s.check()
+	}
 	if err != nil {
 		q.s.failure = err
+		q.s.stop()
 		return storage.ErrSeriesSet(err)
 	}
-	return set
+	return &seriesSet{rest: selected}
 }
 
 var aggregates = map[string]func(series.Point) float64{
@@ -97,8 +74,9 @@ var aggregates = map[string]func(series.Point) float64{
 	"count": func(p series.Point) float64 { return float64(p.Count) },
 }
 
-// load reads the series of one selector. {step="1h", aggregate="max"} selects aggregates.
-func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Matcher) (*seriesSet, error) {
+// load returns those series of one selector that have readings.
+// {step="1h", aggregate="max"} selects aggregates.
+func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Matcher) ([]promql.Series, error) {
 	step, value := int64(1), series.Point.Mean
 	for _, m := range matchers {
 		switch m.Name {
@@ -115,38 +93,59 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 		}
 	}
 	found, err := s.match(ctx, matchers)
-	set := &seriesSet{}
-	for i := 0; i < len(found) && err == nil; i++ {
-		err = found[i].Read(ctx, func(v series.View) error {
-			room := min(maxSamples-s.loaded, maxSamples/5)
-			points, err := v.Aggregate(from, to, step, room)
-			if s.loaded += len(points); err != nil {
-				return err
-			}
-			if len(points) > room {
-				return errs.E(errs.Invalid, `the query needs too many readings; shorten its range, or select aggregates as in celsius{step="1h"}`)
-			}
-			floats := make([]promql.FPoint, len(points))
-			for k, p := range points {
-				floats[k] = promql.FPoint{T: p.Time, F: value(p)}
-			}
-			set.rest = append(set.rest, promql.NewStorageSeries(promql.Series{Metric: found[i].labels, Floats: floats}))
-			return ctx.Err()
-		})
+	if err != nil {
+		return nil, err
 	}
-	return set, err
+	var selected []promql.Series
+	for _, c := range found {
+		points, err := s.read(ctx, c.Channel, from, to, step)
+		if err != nil {
+			return nil, err
+		}
+		if len(points) == 0 {
+			continue
+		}
+		floats := make([]promql.FPoint, len(points))
+		for i, p := range points {
+			floats[i] = promql.FPoint{T: p.Time, F: value(p)}
+		}
+		selected = append(selected, promql.Series{Metric: c.labels, Floats: floats})
+	}
+	return selected, nil
+}
+
+// read returns the points of one channel, and charges for them.
+func (s *source) read(ctx context.Context, c history.Channel, from, to, step int64) ([]series.Point, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	room := min(maxSamples-s.loaded, s.budget.readings)
+	var points []series.Point
+	err := c.Read(ctx, func(v series.View) (err error) {
+		points, err = v.Aggregate(from, to, step, room)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(points) > room {
+		return nil, overBudget(`the query needs more than %d readings, or %d of one channel; `+
+			`shorten its range, or select aggregates as in celsius{step="1h"}`, maxSamples, s.budget.readings)
+	}
+	s.loaded += len(points)
+	return points, s.charge(pointBytes * len(points))
 }
 
 type seriesSet struct {
 	at   storage.Series
-	rest []storage.Series
+	rest []promql.Series
 }
 
 func (s *seriesSet) Next() bool {
 	if len(s.rest) == 0 {
 		return false
 	}
-	s.at, s.rest = s.rest[0], s.rest[1:]
+	s.at, s.rest = promql.NewStorageSeries(s.rest[0]), s.rest[1:]
 	return true
 }
 

@@ -1,0 +1,150 @@
+package prom
+
+import (
+	"context"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/history"
+)
+
+func TestTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		turns := newTurns(4, 2)
+		ctx, cancel := context.WithCancel(t.Context())
+		var served []auth.OrgID
+		var releases []func()
+		var mu sync.Mutex
+		for _, org := range []auth.OrgID{"a", "a", "a", "a", "b", "b", "c", "c", "d"} {
+			go func() {
+				release, err := turns.take(ctx, org)
+				if err != nil {
+					if errs.CodeOf(err) != errs.Unavailable {
+						t.Error(err)
+					}
+					return
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				served, releases = append(served, org), append(releases, release)
+			}()
+			synctest.Wait()
+		}
+		expect := func(want ...auth.OrgID) {
+			t.Helper()
+			synctest.Wait()
+			if !slices.Equal(served, want) {
+				t.Fatalf("served %v, want %v", served, want)
+			}
+		}
+		expect("a", "a", "b", "c") // the last turns are kept for those who have none
+		releases[2]()
+		expect("a", "a", "b", "c", "d") // although b asked again before d did
+		releases[0]()
+		expect("a", "a", "b", "c", "d", "b")
+
+		cancel()
+		synctest.Wait()
+		for _, i := range []int{1, 3, 4, 5} {
+			releases[i]()
+		}
+		if turns.free != 4 || len(turns.queue) != 0 {
+			t.Errorf("in the end %d turns are free, and %d organisations are queued", turns.free, len(turns.queue))
+		}
+	})
+}
+
+// await returns once n requests hold a turn or wait for one.
+func (t *turns) await(ctx context.Context, n int) {
+	for ctx.Err() == nil {
+		t.mu.Lock()
+		have := 0
+		for _, q := range t.queue {
+			have += q.held + len(q.waiting)
+		}
+		t.mu.Unlock()
+		if have >= n {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// A stalledWriter is a caller that does not read its answer.
+type stalledWriter struct {
+	*httptest.ResponseRecorder
+	writing *atomic.Int32
+	gone    <-chan struct{}
+}
+
+func (w stalledWriter) Write([]byte) (int, error) {
+	w.writing.Add(1)
+	<-w.gone
+	return 0, context.Canceled
+}
+
+// Five organisations fill every turn for large queries, with queries that do not end or with
+// answers that nobody reads. A sixth is answered while all of those are still there.
+func TestSlowQueriesDelayNobodyElse(t *testing.T) {
+	const heavyOrgs, each = 5, 2
+	for name, query := range map[string]string{
+		"slow queries": `quantile_over_time(0.5, vector(time())[200d:1m])[100d:1m]`,
+		"slow readers": `vector(1e300)[15d:1m]`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := start(t)
+			f.small.time = time.Minute // so that a busy machine does not make the quick query a large one
+			f.small.memory = 1 << 20
+			var heavy []*history.Reader
+			for range heavyOrgs {
+				heavy = append(heavy, f.org())
+			}
+			other := f.org(fleet(1, 1)...)
+
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			var running sync.WaitGroup
+			var ended, writing atomic.Int32
+			for _, org := range slices.Repeat(heavy, each) {
+				running.Go(func() {
+					w := stalledWriter{httptest.NewRecorder(), &writing, ctx.Done()}
+					_ = f.serve(ctx, w, org, "query", instant(query)) // it is cancelled below
+					ended.Add(1)
+				})
+			}
+			f.large.await(ctx, heavyOrgs*each)
+			for name == "slow readers" && writing.Load() < 4 && ctx.Err() == nil {
+				time.Sleep(time.Millisecond)
+			}
+
+			if got := f.ask(other, instant("celsius")); !strings.Contains(got, "hall0-0") {
+				t.Errorf("the other organisation got %s", got)
+			}
+			if ended.Load() > 0 || writing.Load() > 4 {
+				t.Errorf("%d slow queries ended before that answer, and %d hold theirs", ended.Load(), writing.Load())
+			}
+			cancel()
+			running.Wait()
+		})
+	}
+}
+
+func TestSlowQueryMovesToTheLargeLane(t *testing.T) {
+	f := start(t)
+	org := f.org(fleet(1, 1)...)
+	f.small.time = 0
+	if got := f.ask(org, instant("celsius")); !strings.Contains(got, "hall0-0") {
+		t.Errorf("after its first try: %s", got)
+	}
+	f.large.time = 0
+	if got := f.ask(org, instant("celsius")); !strings.Contains(got, "did not end within 25s") {
+		t.Errorf("after its second try: %s", got)
+	}
+}
