@@ -27,7 +27,6 @@ const (
 	MaxSources = 64
 	MaxPoints  = 1900 // the history keeps 2,000 channels of a device, the machine's own included
 
-	maxNodes    = 60_000
 	maxMistakes = 10 // that one error lists
 )
 
@@ -49,8 +48,8 @@ func Parse(text string) (Plan, error) {
 	}
 	p := Plan{Host: true, Backlog: "live-first", Trial: time.Minute}
 	text = Clean(text)
-	if tree := new(yaml.Node); yaml.Unmarshal([]byte(text), tree) == nil && !modest(tree, 0, new(maxNodes)) {
-		return p, errs.E(errs.Invalid, "the configuration has too many keys or levels; a device may have %d points, each an item of a list", MaxPoints)
+	if err := checkExpansion(text); err != nil {
+		return p, err
 	}
 	d := yaml.NewDecoder(strings.NewReader(text))
 	d.KnownFields(true)
@@ -60,9 +59,11 @@ func Parse(text string) (Plan, error) {
 	case errors.Is(err, io.EOF):
 		m.add(`it is empty; to read no sources, write "sources: []"`)
 	case errors.As(err, &wrong):
-		for _, e := range wrong.Errors {
+		listed := wrong.Errors[:min(len(wrong.Errors), maxMistakes)]
+		for _, e := range listed {
 			m.add("%s", reword(e))
 		}
+		m.more = len(wrong.Errors) - len(listed)
 	case err != nil:
 		m.add("%s", strings.TrimPrefix(err.Error(), "yaml: "))
 	case !errors.Is(d.Decode(new(yaml.Node)), io.EOF):
@@ -71,15 +72,6 @@ func Parse(text string) (Plan, error) {
 		p.check(&m)
 	}
 	return p, m.err()
-}
-
-// modest reports whether a tree, with its aliases expanded, is cheap to decode. The
-// decoder compares each key of a mapping with every other.
-func modest(n *yaml.Node, depth int, budget *int) bool {
-	if *budget--; *budget < 0 || depth > 16 || n.Kind == yaml.MappingNode && len(n.Content) > 2*24 {
-		return false
-	}
-	return !slices.ContainsFunc(cmp.Or(n.Alias, n).Content, func(c *yaml.Node) bool { return !modest(c, depth+1, budget) })
 }
 
 var indent = regexp.MustCompile(`(?m)^ *\t[ \t]*`)
