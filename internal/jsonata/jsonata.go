@@ -11,6 +11,8 @@ package jsonata
 import (
 	"errors"
 	"fmt"
+
+	"github.com/keepmq/keepmq/internal/regexcost"
 )
 
 // MaxLength is the most bytes an expression may have.
@@ -26,7 +28,14 @@ var ErrTooMuch = errors.New("the expression needs too much time or memory")
 type Expression struct {
 	root  node
 	paths []Path
+	size  int
 }
+
+// bytesPerByte is about the most memory that one byte of an expression compiles to.
+const bytesPerByte = 100
+
+// Size returns about the most bytes that the compiled expression takes.
+func (e *Expression) Size() int { return e.size }
 
 // A Path is a property of a variable that an expression reads, as far as its names are
 // known: $event.d.t is {"event", ["d", "t"]}.
@@ -53,7 +62,8 @@ func Compile(text string, variables ...string) (_ *Expression, err error) {
 	if t := p.peek(); t.kind != end {
 		panic(t.unexpected())
 	}
-	return &Expression{root, p.resolve(variables)}, nil
+	size := len(text)*bytesPerByte + p.compiled*regexcost.BytesPerPart
+	return &Expression{root, p.resolve(variables), size}, nil
 }
 
 // Eval returns what the expression yields, and takes what that costs from b. Values are

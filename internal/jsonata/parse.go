@@ -12,6 +12,7 @@ type parser struct {
 	names    *names
 	uses     []use
 	patterns int // the size of all regular expressions so far
+	compiled int // what compiling them has cost, in the parts of package regexcost
 }
 
 // powers say how tightly infix and postfix operators bind.

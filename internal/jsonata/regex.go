@@ -7,10 +7,15 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/regexcost"
 )
 
 // maxPatterns bounds the regular expressions of one expression, roughly in instructions.
 const maxPatterns = 5000
+
+// fixedParts is what even the shortest regular expression costs to compile.
+const fixedParts = 15
 
 // A pattern is a compiled regular expression.
 type pattern struct {
@@ -34,10 +39,12 @@ func (p *parser) regex(t token) *function {
 	if err != nil {
 		panic(t.fail("%.120v; lookaround and backreferences are not supported", err))
 	}
-	size := patternSize(tree)
+	size := regexcost.Size(tree)
 	p.patterns += size
+	p.compiled += size + fixedParts
 	if strings.Contains(flags, "i") {
 		p.patterns += 500 * len(wideRange.FindAllString(source, -1))
+		p.compiled += regexcost.Folding(source)
 	}
 	if p.patterns > maxPatterns {
 		panic(t.fail("the regular expressions have more than %d parts with their repeats written out; use + or * for {n,m}", maxPatterns))
@@ -56,17 +63,6 @@ func (p *parser) regex(t token) *function {
 
 // wideRange finds ranges that end beyond ASCII. Folding their case is slow.
 var wideRange = regexp.MustCompile(`-(\\x\{|[^\x00-\x7f])`)
-
-func patternSize(re *syntax.Regexp) int {
-	n := 1
-	if re.Op == syntax.OpLiteral {
-		n = len(re.Rune)
-	}
-	for _, sub := range re.Sub {
-		n += patternSize(sub)
-	}
-	return n * max(re.Min, re.Max, 1)
-}
 
 // toRE2 rewrites what means something else in JavaScript, and refuses what only RE2 has.
 func toRE2(t token, source string) string {

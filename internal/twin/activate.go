@@ -3,6 +3,7 @@ package twin
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -20,6 +21,9 @@ import (
 
 // maxActive is how many bytes of schemas the active configuration of a type may have.
 const maxActive = 512 << 10
+
+// maxProblems is how many problems a validation lists.
+const maxProblems = 100
 
 // parts are a Type with all that it refers to.
 type parts struct {
@@ -92,9 +96,22 @@ func (p *parts) rules(logical string) (all []Item) {
 	return all
 }
 
-// problems returns why p cannot be active, in sentences; none: it can.
-func (p *parts) problems() (all []string) {
-	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+// problems returns why p cannot be active, in sentences; none: it can. It stops listing
+// after more than maxProblems. It also returns the estimated memory of the compiled type.
+func (p *parts) problems() (all []string, memory int) {
+	add := func(format string, args ...any) {
+		if len(all) <= maxProblems {
+			all = append(all, fmt.Sprintf(format, args...))
+		}
+	}
+	m, err := p.compiled(0, everyView, maxTypeMemory)
+	if errors.Is(err, errTypeMemory) {
+		add("The type is too large: %v.", err)
+		return all, 0
+	}
+	if err == nil { // other errors are described below
+		memory = m.size
+	}
 	size := 0
 	for _, i := range p.items[Schema] {
 		size += len(i.Content)
@@ -150,7 +167,7 @@ func (p *parts) problems() (all []string) {
 			wrong(fmt.Sprintf("Rule %q", r.Name), r.Condition, map[string]*schema{"state": form})
 		}
 	}
-	return all
+	return all, memory
 }
 
 // events returns the forms of what the states of p follow from.
@@ -163,7 +180,7 @@ func (p *parts) events(add func(string, ...any)) map[string]*schema {
 	}
 	events := map[string]*schema{}
 	for _, e := range p.items[Physical][p.Physical].Events {
-		if s, err := compile(p.items[Schema][p.items[EventType][e.Type].Schema].Content); err == nil {
+		if s, err := parseSchema(p.items[Schema][p.items[EventType][e.Type].Schema].Content); err == nil {
 			events[e.ID] = s
 		}
 	}
@@ -227,7 +244,12 @@ func (s *Service) Validate(ctx context.Context, a registry.Actor, org auth.OrgID
 			if err != nil {
 				return err
 			}
-			all = append(all, p.problems()...)
+			problems, _ := p.problems()
+			all = append(all, problems...)
+			if len(all) > maxProblems {
+				all = append(all[:maxProblems], "There are more problems. Correct these, and validate again.")
+				break
+			}
 		}
 		return err
 	})
@@ -240,15 +262,35 @@ func (s *Service) Activate(ctx context.Context, a registry.Actor, org auth.OrgID
 	target := t.Type + t.Logical
 	err := s.change(ctx, a, org, "interfaces.activate", clip.Bytes(target, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		types, err := t.types(ctx, tx, org, false)
-		if err == nil && len(types) == 0 {
-			err = errs.E(errs.Conflict, "no type has this logical interface")
+		if err != nil {
+			return nil, err
+		}
+		if len(types) == 0 {
+			return nil, errs.E(errs.Conflict, "no type has this logical interface")
+		}
+		used, err := s.activeMemory(ctx, tx, org, types)
+		if err != nil {
+			return nil, err
 		}
 		for _, typ := range types {
-			if err == nil {
-				err = s.activate(ctx, tx, org, typ)
+			p, err := gather(ctx, tx, org, typ)
+			if err != nil {
+				return nil, err
+			}
+			wrong, memory := p.problems()
+			if len(wrong) > 0 {
+				return nil, errs.E(errs.Invalid, "%s cannot be activated: %s", called(typ), wrong[0])
+			}
+			used += memory
+			if used > maxOrgMemory {
+				return nil, errs.E(errs.Invalid, "%s cannot be activated: all active types together may take %d MiB of memory; deactivate some, or %s",
+					called(typ), maxOrgMemory>>20, useLess)
+			}
+			if err := s.activate(ctx, tx, org, typ, p); err != nil {
+				return nil, err
 			}
 		}
-		return map[string]any{"types": types}, err
+		return map[string]any{"types": types}, nil
 	})
 	if err == nil {
 		s.look(ctx)
@@ -256,14 +298,7 @@ func (s *Service) Activate(ctx context.Context, a registry.Actor, org auth.OrgID
 	return err
 }
 
-func (s *Service) activate(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) error {
-	p, err := gather(ctx, tx, org, typ)
-	if err != nil {
-		return err
-	}
-	if wrong := p.problems(); len(wrong) > 0 {
-		return errs.E(errs.Invalid, "%s cannot be activated: %s", called(typ), wrong[0])
-	}
+func (s *Service) activate(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, p parts) error {
 	now := s.now().UnixMicro()
 	text, err := json.Marshal(p.Type)
 	if err != nil {
@@ -398,8 +433,11 @@ func readActive(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (
 	})
 }
 
+func everyView(Item) bool { return true }
+
 // compiled returns p as a model, of which views are left out that only does not choose.
-func (p *parts) compiled(activated int64, only func(Item) bool) (*model, error) {
+// It stops with errTypeMemory beyond limit bytes. What is active already has no limit.
+func (p *parts) compiled(activated int64, only func(Item) bool, limit int) (*model, error) {
 	m := &model{activated: activated, thing: p.Thing}
 	for _, id := range p.Logical {
 		li := p.items[Logical][id]
@@ -412,6 +450,10 @@ func (p *parts) compiled(activated int64, only func(Item) bool) (*model, error) 
 		}
 		v.activated = activated
 		m.views = append(m.views, v)
+		m.size += v.size
+		if m.size > limit {
+			return nil, errTypeMemory
+		}
 	}
 	return m, nil
 }

@@ -65,6 +65,7 @@ func (m *Mapping) check() error {
 	if len(m.Events) > maxEvents {
 		return errs.E(errs.Exhausted, "there may be mappings for %d events", maxEvents)
 	}
+	size := 0
 	for _, event := range slices.Sorted(maps.Keys(m.Events)) {
 		properties := m.Events[event]
 		if len(properties) > maxProperties {
@@ -74,8 +75,13 @@ func (m *Mapping) check() error {
 			if name == "" || !plain(name, maxName) {
 				return errs.E(errs.Invalid, "a property must have a name of at most %d characters", maxName)
 			}
-			if _, err := jsonata.Compile(properties[name], variables...); err != nil {
+			x, err := jsonata.Compile(properties[name], variables...)
+			if err != nil {
 				return errs.Wrap(errs.Invalid, err, fmt.Sprintf("the expression for %q of event %q is invalid: %v", clip.Bytes(name, maxQuoted), clip.Bytes(event, maxQuoted), err))
+			}
+			size += x.Size()
+			if size > maxTypeMemory {
+				return errTypeMemory
 			}
 		}
 	}

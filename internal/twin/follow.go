@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -120,6 +121,7 @@ func (s *Service) set(org auth.OrgID, f *feed) {
 	defer s.mu.Unlock()
 	if f == nil {
 		delete(s.feeds, org)
+		delete(s.footprints, org)
 		return
 	}
 	s.feeds[org] = f
@@ -129,16 +131,10 @@ func (s *Service) set(org auth.OrgID, f *feed) {
 // could when it was activated, is left out; the others go on.
 func (s *Service) models(ctx context.Context, org auth.OrgID) (map[string]*model, error) {
 	all := map[string]*parts{}
-	activated := map[string]int64{}
-	err := s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+	var activated map[string]int64
+	err := s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
 		clear(all)
-		err := each(ctx, tx, `SELECT type, activated_at FROM twin_model WHERE org = $1 AND active <> ''`, []any{org}, func(scan func(...any) error) error {
-			var typ string
-			var at int64
-			err := scan(&typ, &at)
-			activated[typ] = at
-			return err
-		})
+		activated, err = activeTypes(ctx, tx, org)
 		for typ := range activated {
 			if err != nil {
 				return err
@@ -154,12 +150,13 @@ func (s *Service) models(ctx context.Context, org auth.OrgID) (map[string]*model
 	}
 	models := make(map[string]*model, len(all))
 	for typ, p := range all {
-		m, err := p.compiled(activated[typ], func(Item) bool { return true })
+		m, err := p.compiled(activated[typ], everyView, math.MaxInt)
 		if err != nil {
 			s.Log.Error("an active configuration cannot be used", "org", string(org), "type", typ, "err", err)
 			continue
 		}
 		models[typ] = m
 	}
+	s.noteFootprints(org, models)
 	return models, nil
 }

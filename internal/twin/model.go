@@ -19,11 +19,14 @@ const (
 	maxFits  = 50_000    // parts of a schema times values of a state that are compared with them
 )
 
+var errTooManyValues = errors.New("the state has too many values for a schema of this size")
+
 // A model is what is active of a type, compiled.
 type model struct {
 	activated int64
 	views     []*view
 	thing     *ThingType // nil: it is one of devices
+	size      int        // estimated bytes of memory
 }
 
 // A view is one logical interface of a device type.
@@ -34,6 +37,7 @@ type view struct {
 	form      *schema
 	events    map[string][]property
 	rules     []rule
+	size      int // estimated bytes of memory
 }
 
 // A property of a state, and the expression that it follows from.
@@ -48,7 +52,7 @@ func newView(t *Type, li Item, schema string, rules []Item) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &view{id: li.ID, alias: li.Alias, notify: Never, form: form, events: map[string][]property{}}
+	v := &view{id: li.ID, alias: li.Alias, notify: Never, form: form, events: map[string][]property{}, size: form.size}
 	if i := t.mapping(li.ID); i >= 0 {
 		v.notify = t.Mappings[i].Notify
 		for event, properties := range t.Mappings[i].Events {
@@ -58,6 +62,7 @@ func newView(t *Type, li Item, schema string, rules []Item) (*view, error) {
 					return nil, fmt.Errorf("property %q: %w", name, err)
 				}
 				v.events[event] = append(v.events[event], property{name, x})
+				v.size += x.Size()
 			}
 		}
 	}
@@ -67,6 +72,7 @@ func newView(t *Type, li Item, schema string, rules []Item) (*view, error) {
 			return nil, fmt.Errorf("rule %s: %w", r.ID, err)
 		}
 		v.rules = append(v.rules, rule{r.ID, x, r.When})
+		v.size += x.Size()
 	}
 	return v, nil
 }
@@ -107,7 +113,7 @@ func (v *view) next(b *jsonata.Budget, before State, event string, values map[st
 		return before, false, fmt.Errorf("the state is nested more than %d deep", maxDepth)
 	}
 	if n*v.form.weight > maxFits {
-		return before, false, errors.New("the state has too many values for a schema of this size")
+		return before, false, errTooManyValues
 	}
 	was, err := json.Marshal(before.Values)
 	if err != nil {

@@ -8,25 +8,41 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/regexcost"
 )
 
 // maxWeight is how many schemas a schema may be made of, each counted as often as it is
 // referred to: a value is compared with all of them.
 const maxWeight = 2000
 
+// maxNesting is how deep the JSON of a schema may be. Checking it takes quadratic memory.
+const maxNesting = 200
+
+// What a compiled schema takes, in bytes, at most.
+const (
+	bytesPerByte = 50   // of its text
+	bytesPerPart = 1000 // of its weight
+)
+
 // A schema is the form of an event or of a state, which is an object.
 type schema struct {
 	document map[string]any
 	form     *jsonschema.Schema
 	weight   int // of how many parts it is made
+	size     int // estimated bytes of memory
+
+	mu       sync.Mutex // guards patterns, which form charges while it validates
+	patterns patternMeter
 }
 
-// compile reads a JSON Schema. It may refer to its own parts and to nothing outside.
-func compile(text string) (*schema, error) {
+// parseSchema reads a JSON Schema. It may refer to its own parts and to nothing outside.
+// The result has no form, so it cannot check values.
+func parseSchema(text string) (*schema, error) {
 	if len(text) > maxSchema {
 		return nil, errs.E(errs.Invalid, "a schema must have at most %d bytes, has %d", maxSchema, len(text))
 	}
@@ -37,6 +53,9 @@ func compile(text string) (*schema, error) {
 	if t, ok := s.document["type"]; ok && t != "object" {
 		return nil, errs.E(errs.Invalid, "the schema must describe an object")
 	}
+	if _, depth := measure(s.document); depth > maxNesting {
+		return nil, errs.E(errs.Invalid, "the schema is nested more than %d deep", maxNesting)
+	}
 	delete(s.document, "id")
 	delete(s.document, "$id")
 	w := weigher{document: s.document, known: map[string]int{}}
@@ -45,6 +64,15 @@ func compile(text string) (*schema, error) {
 		return nil, errs.Wrap(errs.Invalid, err, "the schema is not allowed: "+err.Error())
 	}
 	s.weight = weight
+	return s, nil
+}
+
+// compile reads a JSON Schema that can check values.
+func compile(text string) (*schema, error) {
+	s, err := parseSchema(text)
+	if err != nil {
+		return nil, err
+	}
 	// What is required is missing until an event has brought it.
 	form := map[string]any{}
 	for k, v := range s.document {
@@ -56,12 +84,17 @@ func compile(text string) (*schema, error) {
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft4)
 	c.UseLoader(nowhere{})
+	c.UseRegexpEngine(s.patterns.compile)
 	if err = c.AddResource(place, form); err == nil {
 		s.form, err = c.Compile(place)
+	}
+	if s.patterns.err != nil {
+		err = s.patterns.err
 	}
 	if err != nil {
 		return nil, errs.Wrap(errs.Invalid, err, "the schema is invalid: "+brief(err))
 	}
+	s.size = len(text)*bytesPerByte + s.weight*bytesPerPart + s.patterns.parts*regexcost.BytesPerPart
 	return s, nil
 }
 
@@ -83,9 +116,22 @@ func brief(err error) string {
 	return strings.ToValidUTF8(text[:min(len(text), 200)], "")
 }
 
-// fits refuses a value that has another form.
+// fits refuses a value that has another form, or that would take too long to check.
 func (s *schema) fits(v map[string]any) error {
-	if err := s.form.Validate(v); err != nil {
+	// Events meet a stricter limit. This one is for defaults, and for states that were kept
+	// under an earlier schema.
+	if n, _ := measure(v); n*s.weight > 4*maxFits {
+		return errTooManyValues
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.patterns.reset()
+	defer s.patterns.reset() // drops what "format": "regex" has compiled
+	err := s.form.Validate(v)
+	if s.patterns.err != nil {
+		return s.patterns.err
+	}
+	if err != nil {
 		return errors.New(brief(err))
 	}
 	return nil
@@ -149,6 +195,9 @@ func (w *weigher) weigh(v map[string]any) (n int, err error) {
 	n = 1
 	var all []any
 	for k, x := range v {
+		if k == "dependencies" || k == "dependentRequired" {
+			n += listed(x)
+		}
 		switch {
 		case k == "$ref":
 			text, _ := x.(string)
@@ -191,6 +240,16 @@ func (w *weigher) weigh(v map[string]any) (n int, err error) {
 		return 0, fmt.Errorf("it is made of more than %d parts", maxWeight)
 	}
 	return n, nil
+}
+
+// listed counts the names in the lists of an object such as {"a": ["b", "c"]}.
+func listed(v any) (n int) {
+	lists, _ := v.(map[string]any)
+	for _, x := range lists {
+		names, _ := x.([]any)
+		n += len(names)
+	}
+	return n
 }
 
 // follow weighs what a reference means.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/clip"
@@ -77,7 +78,7 @@ func findView(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, name strin
 	if err := tx.QueryRowContext(ctx, `SELECT activated_at FROM twin_model WHERE org = $1 AND type = $2 AND active <> ''`, org, typ).Scan(&activated); err != nil {
 		return nil, noRow("read activation", err, missing)
 	}
-	m, err := p.compiled(activated, func(i Item) bool { return i.ID == name || name != "" && i.Alias == name })
+	m, err := p.compiled(activated, func(i Item) bool { return i.ID == name || name != "" && i.Alias == name }, math.MaxInt)
 	if err != nil {
 		return nil, err
 	}

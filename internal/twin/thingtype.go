@@ -240,7 +240,7 @@ func (p *parts) partEvents(add func(string, ...any)) map[string]*schema {
 		add("The schema of the thing type has no properties, which are the parts of things.")
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Thing.Parts)) {
-		form, err := compile(p.seen[name])
+		form, err := parseSchema(p.seen[name])
 		if p.Thing.Parts[name] == "" || err != nil {
 			add("The part %q needs a $logicalInterfaceRef that is the id or alias of a logical interface.", name)
 			continue

@@ -55,8 +55,9 @@ type Service struct {
 
 	claimed map[auth.OrgID]bool // who may have a session in the engine; used by Run only
 
-	mu    sync.Mutex // guards feeds
-	feeds map[auth.OrgID]*feed
+	mu         sync.Mutex // guards the fields below
+	feeds      map[auth.OrgID]*feed
+	footprints map[auth.OrgID]map[string]footprint // by type
 }
 
 // New returns the Service of c.DB.
@@ -65,7 +66,7 @@ func New(c Config) *Service {
 		c.Now = time.Now
 	}
 	return &Service{Config: c, wake: make(chan chan struct{}), lost: make(chan struct{}, 1), claimed: map[auth.OrgID]bool{},
-		busy: make(chan struct{}, runtime.GOMAXPROCS(0)), feeds: map[auth.OrgID]*feed{}}
+		busy: make(chan struct{}, runtime.GOMAXPROCS(0)), feeds: map[auth.OrgID]*feed{}, footprints: map[auth.OrgID]map[string]footprint{}}
 }
 
 // now returns the time as precisely as it is stored.
