@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -199,27 +200,26 @@ func (t *Trigger) follows(x told) bool {
 	return t.Enabled && is(t.Interface, x.Interface) && is(t.Rule, x.Rule) && is(t.Kind, x.Kind) && is(t.Type, x.Type) && is(t.Instance, x.Instance)
 }
 
-// plan returns the requests that messages of rules are to be answered with.
-func (a *Action) plan(all []message) (requests []request, failed []error) {
-	for _, m := range all {
-		var x told
-		var event map[string]any
-		if json.Unmarshal(m.payload, &x) != nil || json.Unmarshal(m.payload, &event) != nil {
-			continue // nobody but the rules tells on these topics
-		}
-		for i := range a.Triggers {
-			if !a.Triggers[i].follows(x) {
-				continue
+// plan yields the requests that messages of rules are to be answered with.
+func (a *Action) plan(all []message) iter.Seq2[request, error] {
+	return func(yield func(request, error) bool) {
+		for _, m := range all {
+			var x told
+			var event map[string]any
+			if json.Unmarshal(m.payload, &x) != nil || json.Unmarshal(m.payload, &event) != nil {
+				continue // nobody but the rules tells on these topics
 			}
-			r, err := a.request(&a.Triggers[i], event, m)
-			if err != nil {
-				failed = append(failed, err)
-				continue
+			for i := range a.Triggers {
+				if !a.Triggers[i].follows(x) {
+					continue
+				}
+				r, err := a.request(&a.Triggers[i], event, m)
+				if !yield(request{Request: r}, err) {
+					return
+				}
 			}
-			requests = append(requests, request{Request: r})
 		}
 	}
-	return requests, failed
 }
 
 // request returns what is sent for one message and trigger.
@@ -239,8 +239,8 @@ func (a *Action) request(t *Trigger, event map[string]any, m message) (fetch.Req
 			values[name] = v
 		}
 	}
-	r := a.Request
-	out := fetch.Request{Method: r.Method, URL: fill(r.URL, values, inURL), Header: http.Header{}, Body: m.payload}
+	r, f := a.Request, &filler{values: values}
+	out := fetch.Request{Method: r.Method, URL: f.fill(r.URL, inURL), Header: http.Header{}, Body: m.payload}
 	inLine := func(s string) string {
 		return strings.Map(func(c rune) rune {
 			if c < ' ' || c == 0x7f {
@@ -250,7 +250,7 @@ func (a *Action) request(t *Trigger, event map[string]any, m message) (fetch.Req
 		}, s)
 	}
 	for _, h := range r.Headers {
-		out.Header.Set(fill(h.Name, values, inLine), fill(h.Value, values, inLine))
+		out.Header.Set(f.fill(h.Name, inLine), f.fill(h.Value, inLine))
 	}
 	out.Header.Set("Content-Type", r.ContentType)
 	if r.Username != "" || r.Password != "" {
@@ -265,7 +265,10 @@ func (a *Action) request(t *Trigger, event map[string]any, m message) (fetch.Req
 				return string(b[1 : len(b)-1])
 			}
 		}
-		out.Body = []byte(fill(r.Body, values, escape))
+		out.Body = []byte(f.fill(r.Body, escape))
+	}
+	if f.filled > maxFilled {
+		return fetch.Request{}, fmt.Errorf("the variables add more than %d MiB to the request; use smaller values, or use them less often", maxFilled>>20)
 	}
 	return out, nil
 }
@@ -273,12 +276,21 @@ func (a *Action) request(t *Trigger, event map[string]any, m message) (fetch.Req
 // inURL escapes all that could mean something in a path or a query.
 func inURL(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
-// fill puts the values of variables into a text. Texts are escaped, unless the variable
+// maxFilled is how many bytes variables may add to one request.
+const maxFilled = 1 << 20
+
+// A filler puts the values of variables into the texts of one request.
+type filler struct {
+	values map[string]any
+	filled int // bytes; beyond maxFilled it adds no more, and the request must not be sent
+}
+
+// fill returns a text with its variables replaced. Texts are escaped, unless the variable
 // has three braces.
-func fill(text string, values map[string]any, escape func(string) string) string {
+func (f *filler) fill(text string, escape func(string) string) string {
 	return variable.ReplaceAllStringFunc(text, func(x string) string {
-		v, ok := values[strings.Trim(x, "{} \t")]
-		if !ok || v == nil {
+		v, ok := f.values[strings.Trim(x, "{} \t")]
+		if !ok || v == nil || f.filled > maxFilled {
 			return ""
 		}
 		s, isText := v.(string)
@@ -289,9 +301,11 @@ func fill(text string, values map[string]any, escape func(string) string) string
 			}
 			s = string(b)
 		}
+		unescaped := len(s)
 		if isText && !strings.HasPrefix(x, "{{{") {
-			return escape(s)
+			s = escape(s)
 		}
+		f.filled += max(len(s), unescaped)
 		return s
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"iter"
 	"net/http"
 	"net/url"
 	"slices"
@@ -254,43 +255,59 @@ func (r *Rule) takes(d document) bool {
 }
 
 // plan returns a request for each destination that gets some of the messages.
-func (c *Connector) plan(all []message) (requests []request, failed []error) {
-	for _, to := range c.Destinations {
-		var some []document
-		for _, m := range all {
-			d, ok := m.read()
-			if ok && slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Destination == to.Name && r.takes(d) }) {
-				some = append(some, d)
+func (c *Connector) plan(all []message) iter.Seq2[request, error] {
+	return func(yield func(request, error) bool) {
+		for _, to := range c.Destinations {
+			requests, failed := c.planFor(to, all)
+			for _, err := range failed {
+				if !yield(request{}, err) {
+					return
+				}
+			}
+			for _, r := range requests {
+				if !yield(r, nil) {
+					return
+				}
 			}
 		}
-		if len(some) == 0 {
-			continue
-		}
-		if c.Kind == Cloudant {
-			more, err := c.keep(to, some)
-			if err != nil {
-				failed = append(failed, err)
-			}
-			requests = append(requests, more...)
-			continue
-		}
-		var parts []part
-		for _, d := range some {
-			if body, err := json.Marshal(d); err != nil {
-				failed = append(failed, err)
-			} else {
-				parts = append(parts, part{d.ID, body})
-			}
-		}
-		name, _ := json.Marshal(to.Name) // a string always encodes
-		r := fetch.Request{Method: http.MethodPost, URL: to.at(c.remote.Credentials.URL), Header: http.Header{"Content-Type": {"application/json"}}}
-		if x := c.remote.Credentials; x.Token != "" {
-			r.Header.Set("Authorization", "Bearer "+x.Token)
-		} else if x.Username != "" || x.Password != "" {
-			r.Header.Set("Authorization", basic(x.Username, x.Password))
-		}
-		requests = append(requests, request{Request: r, head: `{"destination":` + string(name) + `,"messages":`}.with(parts...))
 	}
+}
+
+// planFor returns the requests for one destination, and what cannot be sent there.
+func (c *Connector) planFor(to Destination, all []message) (requests []request, failed []error) {
+	var some []document
+	for _, m := range all {
+		d, ok := m.read()
+		if ok && slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Destination == to.Name && r.takes(d) }) {
+			some = append(some, d)
+		}
+	}
+	if len(some) == 0 {
+		return nil, nil
+	}
+	if c.Kind == Cloudant {
+		requests, err := c.keep(to, some)
+		if err != nil {
+			return nil, []error{err}
+		}
+		return requests, nil
+	}
+	var parts []part
+	for _, d := range some {
+		if body, err := json.Marshal(d); err != nil {
+			failed = append(failed, err)
+		} else {
+			parts = append(parts, part{d.ID, body})
+		}
+	}
+	name, _ := json.Marshal(to.Name) // a string always encodes
+	r := fetch.Request{Method: http.MethodPost, URL: to.at(c.remote.Credentials.URL), Header: http.Header{"Content-Type": {"application/json"}}}
+	if x := c.remote.Credentials; x.Token != "" {
+		r.Header.Set("Authorization", "Bearer "+x.Token)
+	} else if x.Username != "" || x.Password != "" {
+		r.Header.Set("Authorization", basic(x.Username, x.Password))
+	}
+	requests = append(requests, request{Request: r, head: `{"destination":` + string(name) + `,"messages":`}.with(parts...))
 	return requests, failed
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ import (
 
 const (
 	atOnce     = 50      // messages that are worked off together
+	maxBatch   = 1 << 20 // bytes of the messages in one request
 	maxWaiting = 4 << 20 // bytes of messages with QoS 0 that wait for one outlet; more is lost
 	overhead   = 256     // bytes that a message takes beside its payload, about
 
@@ -36,8 +38,9 @@ type message struct {
 // A job says what an outlet does with messages.
 type job interface {
 	filters() []string
-	// plan returns the requests that are to be made, and what cannot be.
-	plan([]message) ([]request, []error)
+	// plan yields the requests that are to be made, and an error for each that cannot be.
+	// It builds them one at a time, because together they can be far larger than the messages.
+	plan([]message) iter.Seq2[request, error]
 }
 
 // A State says how an outlet is doing since this server has begun it, or it was changed.
@@ -290,14 +293,33 @@ func (w *worker) messages(entries []engine.Entry) (all []message) {
 // bring makes all requests that follow from messages, and reports whether it has come to
 // the end of them.
 func (w *worker) bring(all []message) bool {
-	requests, failed := w.job.plan(all)
-	for _, err := range failed {
-		w.note(errs.Wrap(errs.Invalid, err, err.Error()), true)
-	}
-	for _, r := range requests {
-		w.deliver(r)
+	for len(all) > 0 {
+		n := batchLength(all)
+		for r, err := range w.job.plan(all[:n]) {
+			if w.own.Err() != nil {
+				return false
+			}
+			if err != nil {
+				w.note(errs.Wrap(errs.Invalid, err, err.Error()), true)
+				continue
+			}
+			w.deliver(r)
+		}
+		all = all[n:]
 	}
 	return w.own.Err() == nil
+}
+
+// batchLength returns how many of the messages fit into maxBatch, and at least one.
+func batchLength(all []message) int {
+	size := 0
+	for i, m := range all {
+		size += len(m.payload)
+		if size > maxBatch && i > 0 {
+			return i
+		}
+	}
+	return len(all)
 }
 
 func (w *worker) pause(d time.Duration) {
