@@ -3,6 +3,7 @@ package manage
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
+	"github.com/keepmq/keepmq/internal/regexcost"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
 )
@@ -21,6 +23,7 @@ const (
 	maxBundle     = 64 << 10 // bytes as JSON
 	maxActions    = 50
 	maxParameters = 50
+	maxPatterns   = 20_000 // parts of the regular expressions of one action
 )
 
 // A Bundle is actions that an organisation has thought of for its devices. Its JSON
@@ -73,16 +76,37 @@ func (b Bundle) check() error {
 				return errs.E(errs.Invalid, "the parameters of action %q must have unique names of 1 to 100 bytes", id)
 			}
 			seen[p.Name] = true
-			if _, err := p.pattern(); err != nil {
-				return errs.Wrap(errs.Invalid, err, "parameter "+clip.Bytes(p.Name, maxQuoted)+": value must be a regular expression (RE2)")
-			}
+		}
+		if _, err := a.patterns(); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func (p BundleParameter) pattern() (*regexp.Regexp, error) {
-	return regexp.Compile(`\A(?:` + p.Pattern + `)\z`)
+// patterns compiles the regular expressions of the parameters that have one, by name.
+func (a BundleAction) patterns() (map[string]*regexp.Regexp, error) {
+	all := map[string]*regexp.Regexp{}
+	room := maxPatterns
+	for _, p := range a.Parameters {
+		if p.Pattern == "" {
+			continue
+		}
+		name, whole := clip.Bytes(p.Name, maxQuoted), `\A(?:`+p.Pattern+`)\z`
+		cost, err := regexcost.Of(whole, room)
+		if errors.Is(err, regexcost.ErrTooLarge) {
+			return nil, errs.E(errs.Invalid, "parameter %s: the regular expressions of an action may have %d parts "+
+				"with their repeats written out; use + or * for {n,m}", name, maxPatterns)
+		}
+		if err == nil {
+			all[p.Name], err = regexp.Compile(whole)
+		}
+		if err != nil {
+			return nil, errs.Wrap(errs.Invalid, err, "parameter "+name+": value must be a regular expression (RE2)")
+		}
+		room -= cost.Compile
+	}
+	return all, nil
 }
 
 // complete checks what an action is given, and adds what it takes for granted.
@@ -93,6 +117,10 @@ func (a BundleAction) complete(given []Parameter) ([]Parameter, error) {
 			return nil, errs.E(errs.Invalid, "parameter %q is given twice", clip.Bytes(p.Name, maxQuoted))
 		}
 		values[p.Name] = p.Value
+	}
+	patterns, err := a.patterns()
+	if err != nil {
+		return nil, err
 	}
 	all := make([]Parameter, 0, len(a.Parameters))
 	for _, p := range a.Parameters {
@@ -107,10 +135,8 @@ func (a BundleAction) complete(given []Parameter) ([]Parameter, error) {
 		if !ok {
 			continue
 		}
-		if p.Pattern != "" {
-			if r, err := p.pattern(); err != nil || !r.MatchString(v) {
-				return nil, errs.E(errs.Invalid, "parameter %q must match %q", clip.Bytes(p.Name, maxQuoted), clip.Bytes(p.Pattern, maxQuoted))
-			}
+		if r := patterns[p.Name]; r != nil && !r.MatchString(v) {
+			return nil, errs.E(errs.Invalid, "parameter %q must match %q", clip.Bytes(p.Name, maxQuoted), clip.Bytes(p.Pattern, maxQuoted))
 		}
 		all = append(all, Parameter{p.Name, v})
 	}
