@@ -15,7 +15,11 @@ type tally struct {
 	*Lineage
 	from, until int64
 	open        map[connKey]*connection
+	held        int // uses of the open connections
 }
+
+// maxHeld bounds tally.held. Connections that began before the period count too.
+const maxHeld = 5 * maxListed
 
 type connKey struct {
 	credential int
@@ -26,18 +30,16 @@ type connKey struct {
 type connection struct {
 	address, proof string
 	sent, received uint64
-	used           []use
+	used           []use         // in order, each once
+	first          map[use]int64 // when each came first
 }
 
-type use struct {
-	action, what string
-	at           int64
-}
+type use struct{ action, what string }
 
 var actions = map[activity.Kind]string{activity.Publish: "publish", activity.Subscribe: "subscribe", activity.Request: "request"}
 
 func newTally(l *Lineage, during period.Period) *tally {
-	return &tally{l, during.From.UnixMicro(), during.Until.UnixMicro(), map[connKey]*connection{}}
+	return &tally{Lineage: l, from: during.From.UnixMicro(), until: during.Until.UnixMicro(), open: map[connKey]*connection{}}
 }
 
 func timeOf(us int64) time.Time { return time.UnixMicro(us).UTC() }
@@ -67,12 +69,36 @@ func (t *tally) add(e *activity.Event) {
 		t.open[k] = c
 	}
 	if action, ok := actions[e.Kind]; ok && e.At < t.until {
-		c.used = append(c.used, use{action, strings.Clone(e.What), e.At})
+		t.hold(c, i, use{action, e.What}, e.At)
 	}
 	if e.Kind == activity.Disconnect || e.Since == 0 {
 		c.sent, c.received = e.Sent, e.Received
 		t.end(k, e.At, false)
 	}
+}
+
+// hold remembers a use until its connection ends.
+func (t *tally) hold(c *connection, credential int, u use, at int64) {
+	if first, ok := c.first[u]; ok {
+		if at < first { // the clock was set back
+			c.first[use{u.action, strings.Clone(u.what)}] = at
+		}
+		return
+	}
+	if credential >= maxDetailed && u.what != "" {
+		return // it would not be listed
+	}
+	if t.held >= maxHeld {
+		t.gap("The open connections used more than %d topics. Further ones are not listed.", maxHeld)
+		return
+	}
+	if c.first == nil {
+		c.first = map[use]int64{}
+	}
+	u.what = strings.Clone(u.what)
+	c.used = append(c.used, u)
+	c.first[u] = at
+	t.held++
 }
 
 func (t *tally) endAll(at int64, open bool) {
@@ -85,6 +111,7 @@ func (t *tally) endAll(at int64, open bool) {
 func (t *tally) end(k connKey, at int64, open bool) {
 	c := t.open[k]
 	delete(t.open, k)
+	t.held -= len(c.used)
 	first, last, latest := timeOf(cmp.Or(k.since, at)), timeOf(at), timeOf(at)
 	if k.since == 0 { // it stands for all equal requests of its minute
 		latest = last.Truncate(time.Minute).Add(time.Minute - time.Microsecond)
@@ -113,7 +140,7 @@ func (t *tally) end(k connKey, at int64, open bool) {
 		if u.what == "" {
 			t.gap("%s used more topics on one connection than are recorded.", t.Credentials[k.credential].Credential)
 		} else {
-			t.did(deedKey{k.credential, u.action, u.what, c.address}, timeOf(u.at), last)
+			t.did(deedKey{k.credential, u.action, u.what, c.address}, timeOf(c.first[u]), last)
 		}
 	}
 }
