@@ -2,7 +2,6 @@ package authorities
 
 import (
 	"context"
-	"crypto/x509"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -29,6 +28,9 @@ const (
 	listsAtOnce   = 64 // concurrent refreshes
 	listsOfOrg    = 4  // concurrent refreshes for one organisation
 	newListsOfOrg = 16 // concurrent first fetches for one organisation
+
+	// A parsed list takes up to 40 times its size, so large ones are parsed one at a time.
+	largeList = 256 << 10
 
 	// unreadable stands for where a certificate says its status is, and we cannot ask;
 	// byResponder for a responder, which is asked about this one certificate.
@@ -64,6 +66,7 @@ type lists struct {
 	all   map[listKey]*revocationList
 	busy  map[auth.OrgID]bool // organisations whose lists are being refreshed
 	turns chan struct{}       // one entry for each running refresh; set with the first list
+	large chan struct{}       // has an entry while a large list is parsed; set likewise
 }
 
 // know makes a list known that was not: as it was fetched last, or else from url.
@@ -100,7 +103,7 @@ func (l *lists) know(ctx context.Context, r *Service, by *ClientAuthority, id, u
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		r.core.Log.ErrorContext(ctx, "a revocation list cannot be read; it is fetched", "org", string(by.Org), "err", err)
 	}
-	if list, err := ca.ReadList(stored, by.Certificate, point, r.core.Clock()); err == nil && l.reserve(key, x, len(list.Raw)) {
+	if list, err := l.read(ctx, stored, x, r.core.Clock()); err == nil && l.reserve(key, x, len(list.der)) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		x.take(list)
@@ -140,25 +143,50 @@ func (l *lists) enter(key listKey, x *revocationList) (_ *revocationList, first 
 	}
 	if l.all == nil {
 		l.busy, l.turns = map[auth.OrgID]bool{}, make(chan struct{}, listsAtOnce)
-		l.all = map[listKey]*revocationList{}
+		l.all, l.large = map[listKey]*revocationList{}, make(chan struct{}, 1)
 	}
 	l.all[key] = x
 	return x, true, nil
 }
 
+// A parsedList is what is kept of a revocation list.
+type parsedList struct {
+	der     []byte
+	ends    time.Time
+	serials map[string]struct{}
+}
+
+// read parses and checks a new version of x.
+func (l *lists) read(ctx context.Context, file []byte, x *revocationList, now time.Time) (parsedList, error) {
+	if len(file) > largeList {
+		select {
+		case l.large <- struct{}{}:
+			defer func() { <-l.large }()
+		case <-ctx.Done():
+			return parsedList{}, errs.E(errs.Unavailable, "other large revocation lists are being read; try again")
+		}
+	}
+	list, err := ca.ReadList(file, x.by.Certificate, x.point, now)
+	if err != nil {
+		return parsedList{}, err
+	}
+	serials := make(map[string]struct{}, len(list.RevokedCertificateEntries))
+	for _, e := range list.RevokedCertificateEntries {
+		serials[fmt.Sprintf("%032x", e.SerialNumber)] = struct{}{}
+	}
+	return parsedList{der: list.Raw, ends: list.NextUpdate, serials: serials}, nil
+}
+
 // take takes over what a list says, and reports whether more is revoked than was
 // known. The caller holds mu.
-func (x *revocationList) take(list *x509.RevocationList) (more bool) {
-	before := x.serials
-	x.serials = make(map[string]struct{}, len(list.RevokedCertificateEntries))
-	for _, e := range list.RevokedCertificateEntries {
-		serial := fmt.Sprintf("%032x", e.SerialNumber)
-		if _, known := before[serial]; !known {
+func (x *revocationList) take(list parsedList) (more bool) {
+	for serial := range list.serials {
+		if _, known := x.serials[serial]; !known {
 			more = true
+			break
 		}
-		x.serials[serial] = struct{}{}
 	}
-	x.size, x.ends, x.told = int64(len(list.Raw)), list.NextUpdate, false
+	x.serials, x.size, x.ends, x.told = list.serials, int64(len(list.der)), list.ends, false
 	return more
 }
 
@@ -221,11 +249,11 @@ func (r *Service) fetchList(ctx context.Context, key listKey, x *revocationList)
 		return false, err
 	}
 	now := r.core.Clock()
-	list, err := ca.ReadList(file, x.by.Certificate, x.point, now)
+	list, err := r.lists.read(ctx, file, x, now)
 	if err != nil {
 		return false, err
 	}
-	if !r.lists.reserve(key, x, len(list.Raw)) {
+	if !r.lists.reserve(key, x, len(list.der)) {
 		return false, errs.E(errs.Exhausted, "the revocation lists of an organisation may have %d MiB together", maxOfOrg>>20)
 	}
 	err = r.core.DB.Update(core.ForOrg(ctx, key.org), func(tx *store.Tx) error {
@@ -234,7 +262,7 @@ func (r *Service) fetchList(ctx context.Context, key listKey, x *revocationList)
 		}
 		const q = `INSERT INTO client_list (org, authority, id, url, list, fetched_at, ends_at) VALUES ($1, $2, $3, $4, $5, $6, $7)
 			ON CONFLICT (org, authority, id) DO UPDATE SET list = excluded.list, fetched_at = excluded.fetched_at, ends_at = excluded.ends_at`
-		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.id, x.url, list.Raw, core.Micros(now), core.Micros(list.NextUpdate))
+		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.id, x.url, list.der, core.Micros(now), core.Micros(list.ends))
 		return errs.While("store revocation list", err)
 	})
 	if err != nil {
@@ -242,7 +270,7 @@ func (r *Service) fetchList(ctx context.Context, key listKey, x *revocationList)
 	}
 	r.lists.mu.Lock()
 	defer r.lists.mu.Unlock()
-	x.next = now.Add(min(ListsFor, list.NextUpdate.Sub(now)/2))
+	x.next = now.Add(min(ListsFor, list.ends.Sub(now)/2))
 	return x.take(list), nil
 }
 
