@@ -223,6 +223,9 @@ func (r *recorder) record(ctx context.Context) (more bool, err error) {
 				readings, at = r.parse(readings, e.Message), uint64(e.Offset)
 			}
 			offsets, r.read = append(offsets, e.Offset), e.Offset
+			if len(readings) >= 2*batchReadings {
+				break // one event can have a whole batch of readings; the rest is read again
+			}
 		}
 		if more = len(entries) > 0; !more {
 			break
