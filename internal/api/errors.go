@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 )
@@ -97,6 +99,12 @@ func (p *problem) write(w http.ResponseWriter) {
 	_ = json.NewEncoder(w).Encode(p.ErrorModel) // the caller may be gone: nobody is left to be told
 }
 
+// Limits of the errors in a problem document.
+const (
+	maxDetails  = 100
+	maxLocation = 300 // bytes; it has the caller's keys
+)
+
 // hideValues finishes the problem documents that the checks against the
 // document make: they get the number of the request, and lose the values they
 // repeat, which can be secrets.
@@ -107,8 +115,11 @@ func hideValues(ctx huma.Context, _ string, v any) (any, error) {
 	}
 	clean := *m
 	clean.Errors = nil
-	for _, e := range m.Errors {
-		clean.Errors = append(clean.Errors, &huma.ErrorDetail{Message: e.Message, Location: e.Location})
+	for _, e := range m.Errors[:min(len(m.Errors), maxDetails)] {
+		clean.Errors = append(clean.Errors, &huma.ErrorDetail{Message: e.Message, Location: clip.Ellipsis(e.Location, maxLocation)})
+	}
+	if len(m.Errors) > maxDetails {
+		clean.Detail += fmt.Sprintf("; the first %d of %d errors are listed", maxDetails, len(m.Errors))
 	}
 	if id := requestID(ctx.Context()); id != "" {
 		clean.Instance = "urn:uuid:" + id
