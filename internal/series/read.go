@@ -99,15 +99,13 @@ func (v *view) Last() (last Point, ok bool, err error) {
 func (v *view) Aggregate(from, to, step int64, limit int) ([]Point, error) {
 	from, to = clamp(from, to)
 	from, to = clamp(floor(from, step), floor(to+step-1, step))
-	periods, enough := map[int64]Point{}, errors.New("enough")
+	var periods periodSet
+	enough := errors.New("enough")
 	add := func(points []Point) error {
 		for _, p := range fold(points, step) {
-			if old, ok := periods[p.Time]; ok {
-				p.add(old)
-			}
-			periods[p.Time] = p
+			periods.add(p)
 		}
-		if len(periods) > limit {
+		if periods.len() > limit {
 			return enough
 		}
 		return nil
@@ -121,7 +119,40 @@ func (v *view) Aggregate(from, to, step int64, limit int) ([]Point, error) {
 	if errors.Is(err, enough) {
 		err = nil
 	}
-	return slices.SortedFunc(maps.Values(periods), byTime), err
+	return periods.sorted(), err
+}
+
+// A periodSet adds up points by their time. Most come in order, and a slice holds those in
+// a third of the memory of a map.
+type periodSet struct {
+	ordered []Point
+	late    map[int64]Point // at times that ordered has passed, and does not have
+}
+
+func (s *periodSet) add(p Point) {
+	if n := len(s.ordered); n == 0 || s.ordered[n-1].Time < p.Time {
+		s.ordered = append(s.ordered, p)
+		return
+	}
+	if same := &s.ordered[search(s.ordered, p.Time)]; same.Time == p.Time {
+		same.add(p)
+		return
+	}
+	if old, ok := s.late[p.Time]; ok {
+		p.add(old)
+	}
+	if s.late == nil {
+		s.late = map[int64]Point{}
+	}
+	s.late[p.Time] = p
+}
+
+func (s *periodSet) len() int { return len(s.ordered) + len(s.late) }
+
+func (s *periodSet) sorted() []Point {
+	all := slices.AppendSeq(s.ordered, maps.Values(s.late))
+	slices.SortFunc(all, byTime)
+	return all
 }
 
 // unflushed calls fn with the readings that the hourly aggregates do not include yet.
