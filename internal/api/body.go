@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 
@@ -12,10 +13,17 @@ import (
 // would take a thousand times the size of the body.
 const maxPaths = 16 << 20
 
-// jsonFormat is huma's own, with that limit.
+// maxTokens bounds a body of more than maxBody bytes. Such a body is large for one long text,
+// and as many small values it would take fifty times its size.
+const maxTokens = 1000
+
+// jsonFormat is huma's own, with these limits.
 var jsonFormat = huma.Format{Marshal: huma.DefaultJSONFormat.Marshal, Unmarshal: unmarshalBody}
 
 func unmarshalBody(data []byte, v any) error {
+	if len(data) > maxBody && !fewTokens(data) {
+		return fmt.Errorf("a body of more than %d KiB may have %d keys, values and brackets", maxBody>>10, maxTokens)
+	}
 	if err := json.Unmarshal(data, v); err != nil {
 		return err
 	}
@@ -25,6 +33,18 @@ func unmarshalBody(data []byte, v any) error {
 		return fmt.Errorf("the body has more than %d MiB with the path of each value written out; use shorter keys or less nesting", maxPaths>>20)
 	}
 	return nil
+}
+
+// fewTokens reports whether JSON ends, or has a syntax error, within maxTokens.
+func fewTokens(data []byte) bool {
+	d := json.NewDecoder(bytes.NewReader(data))
+	d.UseNumber() // else a huge number would end the count
+	for range maxTokens + 1 {
+		if _, err := d.Token(); err != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // pathBytes adds up the paths of a value and all within it. Its own path has n bytes.

@@ -50,6 +50,8 @@ func (c *Call) Read(into any) error {
 		return nil
 	case errors.As(err, new(*http.MaxBytesError)):
 		return errTooLarge
+	case errs.CodeOf(err) == errs.Invalid: // from the type's own UnmarshalJSON
+		return err
 	case errors.As(err, &wrong) && wrong.Field != "":
 		return errs.Wrap(errs.Invalid, err, wrong.Field+" has the wrong type") // and its value is not repeated
 	}

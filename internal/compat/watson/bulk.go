@@ -2,6 +2,7 @@ package watson
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"time"
 
@@ -14,6 +15,23 @@ const (
 	maxBulk   = 512 << 10       // bytes of a request about many devices
 	bulkSpare = 3 * time.Second // what is left to answer in, when there is no time for all of them
 )
+
+// maxBulkItems is more than the valid devices that fit into maxBulk. Empty items are ten
+// times shorter, but take as much memory.
+const maxBulkItems = 20_000
+
+// A bulk is the list of a request about many devices.
+type bulk[T any] []T
+
+// UnmarshalJSON implements json.Unmarshaler. It counts the items before it reads them.
+func (b *bulk[T]) UnmarshalJSON(data []byte) error {
+	var items []struct{}
+	_ = json.Unmarshal(data, &items) // reading them reports any mistake
+	if len(items) > maxBulkItems {
+		return errs.E(errs.Invalid, "the list has more than %d devices; send several requests", maxBulkItems)
+	}
+	return json.Unmarshal(data, (*[]T)(b))
+}
 
 // A deviceName names a device in a list.
 type deviceName struct {
@@ -40,7 +58,7 @@ func partial(c *compat.Call, all []bulkResult) (any, error) {
 }
 
 func (s *server) addDevices(ctx context.Context, c *compat.Call) (any, error) {
-	var in []newDevice
+	var in bulk[newDevice]
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
@@ -94,7 +112,7 @@ func each[T any](ctx context.Context, c *compat.Call, in []T, name func(T) devic
 // removeDevices deletes devices. One that is not there, or not for this caller, counts
 // as deleted.
 func (s *server) removeDevices(ctx context.Context, c *compat.Call) (any, error) {
-	var in []deviceName
+	var in bulk[deviceName]
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
@@ -112,7 +130,7 @@ func (s *server) updateDevices(ctx context.Context, c *compat.Call) (any, error)
 		deviceName
 		deviceChange
 	}
-	var in []change
+	var in bulk[change]
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
