@@ -23,6 +23,7 @@ import (
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/turns"
 )
 
 // A Config is what a Service works with. All fields are required.
@@ -38,6 +39,8 @@ type Config struct {
 type Service struct {
 	Config
 	busy sync.WaitGroup // links and tunnels, which the HTTP server does not wait for
+
+	parsing turns.Queue // of configurations, which take a hundred times their size
 
 	mu      sync.Mutex // guards the fields below
 	running bool

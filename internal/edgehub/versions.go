@@ -39,6 +39,18 @@ func scanVersion(rows *sql.Rows) (v EdgeVersion, err error) {
 	return v, err
 }
 
+// checkConfiguration returns a valid configuration as it is to be stored.
+func (s *Service) checkConfiguration(ctx context.Context, org auth.OrgID, text string) (string, error) {
+	release, err := s.parsing.Take(ctx, org)
+	if err != nil {
+		return "", err
+	}
+	defer release()
+	text = plan.Clean(text)
+	_, err = plan.Parse(text)
+	return text, err
+}
+
 // Configure checks a configuration and makes it the version that the device should run.
 // If the newest version has the same text and is applied, it returns that one.
 func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgID, name, text, comment string) (v EdgeVersion, err error) {
@@ -49,8 +61,8 @@ func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgI
 	if !oneLine(comment) {
 		return v, errs.E(errs.Invalid, "the comment must be one line of at most %d characters", maxLine)
 	}
-	text = plan.Clean(text)
-	if _, err := plan.Parse(text); err != nil {
+	text, err = s.checkConfiguration(ctx, org, text)
+	if err != nil {
 		return v, err
 	}
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {

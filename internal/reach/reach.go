@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/period"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/turns"
 )
 
 // DefaultPeriod is how far back a question goes that names no start.
@@ -91,12 +92,14 @@ type Moment struct {
 	Address string    `json:"address,omitempty"`
 }
 
-// A Service answers questions about reach. All fields are required.
+// A Service answers questions about reach. All exported fields are required.
 type Service struct {
 	Registry *registry.Registry
 	Audit    *audit.Log
 	Activity *activity.Log
 	Now      func() time.Time
+
+	finding turns.Queue
 }
 
 // May checks that a may investigate in org, or with "" across organisations.
@@ -139,6 +142,11 @@ func (s *Service) Explain(ctx context.Context, a registry.Actor, org auth.OrgID,
 // other than org get details; nil is none.
 func (s *Service) Find(ctx context.Context, org auth.OrgID, credential string, during period.Period, shown func(auth.OrgID) bool) (Reach, error) {
 	r := Reach{Credential: credential, Since: during.From, Until: during.Until}
+	release, err := s.finding.Take(ctx, org)
+	if err != nil {
+		return r, err
+	}
+	defer release()
 	all, err := s.Follow(ctx, org, credential, during)
 	if err != nil {
 		return r, err

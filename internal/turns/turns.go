@@ -1,6 +1,9 @@
-package prom
+// Package turns limits how much heavy work runs at once, and shares it among organisations.
+// A budget for one request bounds the server's memory only together with such a limit.
+package turns
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -9,15 +12,23 @@ import (
 	"github.com/keepmq/keepmq/internal/errs"
 )
 
-// turns is a semaphore that organisations share. Those that wait are served round robin.
+// The limits of a zero Queue.
+const (
+	defaultTotal  = 4
+	defaultPerOrg = 2
+)
+
+// A Queue is a semaphore that organisations share. Those that wait are served round robin.
 // An organisation gets a further turn only while it holds fewer than are free, so the
 // last free turn always goes to one that has none.
-type turns struct {
-	perOrg int
+//
+// The zero Queue has four turns, and at most two for one organisation.
+type Queue struct {
+	Total, PerOrg int
 
-	mu    sync.Mutex // guards the fields below and the queues
-	free  int
-	queue []*orgQueue // organisations that hold a turn or wait, the next to be served first
+	mu   sync.Mutex // guards the fields below, and what is in them
+	held int
+	orgs []*orgQueue // those that hold a turn or wait, the next to be served first
 }
 
 // An orgQueue is the requests of one organisation.
@@ -27,10 +38,9 @@ type orgQueue struct {
 	waiting []chan struct{} // each is closed when it gets its turn
 }
 
-func newTurns(total, perOrg int) *turns { return &turns{free: total, perOrg: perOrg} }
-
-// take waits for a turn, and returns the function that gives it back.
-func (t *turns) take(ctx context.Context, org auth.OrgID) (release func(), err error) {
+// Take waits for a turn, and returns the function that gives it back. Authorise the
+// caller first, or a stranger can use up the turns of an organisation.
+func (t *Queue) Take(ctx context.Context, org auth.OrgID) (release func(), err error) {
 	granted := make(chan struct{})
 	q := t.join(org, granted)
 	release = func() { t.leave(q, granted) }
@@ -39,60 +49,70 @@ func (t *turns) take(ctx context.Context, org auth.OrgID) (release func(), err e
 		return release, nil
 	case <-ctx.Done():
 		release()
-		return nil, errs.E(errs.Unavailable, "too many queries are running; try again")
+		return nil, errs.E(errs.Unavailable, "too many large requests are running; try again")
 	}
 }
 
-func (t *turns) join(org auth.OrgID, granted chan struct{}) *orgQueue {
+// Len returns how many requests hold a turn or wait for one.
+func (t *Queue) Len() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	i := slices.IndexFunc(t.queue, func(q *orgQueue) bool { return q.org == org })
-	if i < 0 {
-		i = len(t.queue)
-		t.queue = append(t.queue, &orgQueue{org: org})
+	n := t.held
+	for _, q := range t.orgs {
+		n += len(q.waiting)
 	}
-	q := t.queue[i]
+	return n
+}
+
+func (t *Queue) join(org auth.OrgID, granted chan struct{}) *orgQueue {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	i := slices.IndexFunc(t.orgs, func(q *orgQueue) bool { return q.org == org })
+	if i < 0 {
+		i = len(t.orgs)
+		t.orgs = append(t.orgs, &orgQueue{org: org})
+	}
+	q := t.orgs[i]
 	q.waiting = append(q.waiting, granted)
 	t.grant()
 	return q
 }
 
 // leave ends a request, whether it holds a turn or still waits.
-func (t *turns) leave(q *orgQueue, granted chan struct{}) {
+func (t *Queue) leave(q *orgQueue, granted chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if i := slices.Index(q.waiting, granted); i >= 0 {
 		q.waiting = slices.Delete(q.waiting, i, i+1)
 	} else {
 		q.held--
-		t.free++
+		t.held--
 	}
 	t.moveToBack(q)
 	t.grant()
 }
 
 // grant hands out the free turns.
-func (t *turns) grant() {
+func (t *Queue) grant() {
 	for {
-		i := slices.IndexFunc(t.queue, func(q *orgQueue) bool {
-			return len(q.waiting) > 0 && q.held < min(t.perOrg, t.free)
-		})
+		most := min(cmp.Or(t.PerOrg, defaultPerOrg), cmp.Or(t.Total, defaultTotal)-t.held)
+		i := slices.IndexFunc(t.orgs, func(q *orgQueue) bool { return len(q.waiting) > 0 && q.held < most })
 		if i < 0 {
 			return
 		}
-		q := t.queue[i]
+		q := t.orgs[i]
 		close(q.waiting[0])
 		q.waiting = q.waiting[1:]
 		q.held++
-		t.free--
+		t.held++
 		t.moveToBack(q)
 	}
 }
 
 // moveToBack puts an organisation behind all others, or forgets it if it has no requests.
-func (t *turns) moveToBack(q *orgQueue) {
-	t.queue = slices.DeleteFunc(t.queue, func(other *orgQueue) bool { return other == q })
+func (t *Queue) moveToBack(q *orgQueue) {
+	t.orgs = slices.DeleteFunc(t.orgs, func(other *orgQueue) bool { return other == q })
 	if q.held > 0 || len(q.waiting) > 0 {
-		t.queue = append(t.queue, q)
+		t.orgs = append(t.orgs, q)
 	}
 }

@@ -12,7 +12,7 @@ import (
 type budget struct {
 	memory   float64 // bytes, as estimated
 	work     float64 // operations in a loop where the engine does not check its context
-	readings int     // of one channel; reading them takes ten times the memory of keeping them
+	readings int     // of one channel; reading them takes eight times the memory of keeping them
 	answer   int     // bytes
 	time     time.Duration
 }

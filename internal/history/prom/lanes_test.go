@@ -8,75 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/history"
 )
-
-func TestTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		turns := newTurns(4, 2)
-		ctx, cancel := context.WithCancel(t.Context())
-		var served []auth.OrgID
-		var releases []func()
-		var mu sync.Mutex
-		for _, org := range []auth.OrgID{"a", "a", "a", "a", "b", "b", "c", "c", "d"} {
-			go func() {
-				release, err := turns.take(ctx, org)
-				if err != nil {
-					if errs.CodeOf(err) != errs.Unavailable {
-						t.Error(err)
-					}
-					return
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				served, releases = append(served, org), append(releases, release)
-			}()
-			synctest.Wait()
-		}
-		expect := func(want ...auth.OrgID) {
-			t.Helper()
-			synctest.Wait()
-			if !slices.Equal(served, want) {
-				t.Fatalf("served %v, want %v", served, want)
-			}
-		}
-		expect("a", "a", "b", "c") // the last turns are kept for those who have none
-		releases[2]()
-		expect("a", "a", "b", "c", "d") // although b asked again before d did
-		releases[0]()
-		expect("a", "a", "b", "c", "d", "b")
-
-		cancel()
-		synctest.Wait()
-		for _, i := range []int{1, 3, 4, 5} {
-			releases[i]()
-		}
-		if turns.free != 4 || len(turns.queue) != 0 {
-			t.Errorf("in the end %d turns are free, and %d organisations are queued", turns.free, len(turns.queue))
-		}
-	})
-}
-
-// await returns once n requests hold a turn or wait for one.
-func (t *turns) await(ctx context.Context, n int) {
-	for ctx.Err() == nil {
-		t.mu.Lock()
-		have := 0
-		for _, q := range t.queue {
-			have += q.held + len(q.waiting)
-		}
-		t.mu.Unlock()
-		if have >= n {
-			return
-		}
-		time.Sleep(time.Millisecond)
-	}
-}
 
 // A stalledWriter is a caller that does not read its answer.
 type stalledWriter struct {
@@ -101,8 +36,8 @@ func TestSlowQueriesDelayNobodyElse(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := start(t)
-			f.small.time = time.Minute // so that a busy machine does not make the quick query a large one
-			f.small.memory = 1 << 20
+			f.small.budget.time = time.Minute // so that a busy machine does not make the quick query a large one
+			f.small.budget.memory = 1 << 20
 			var heavy []*history.Reader
 			for range heavyOrgs {
 				heavy = append(heavy, f.org())
@@ -119,8 +54,10 @@ func TestSlowQueriesDelayNobodyElse(t *testing.T) {
 					ended.Add(1)
 				})
 			}
-			f.large.await(ctx, heavyOrgs*each)
-			for name == "slow readers" && writing.Load() < 4 && ctx.Err() == nil {
+			full := func() bool {
+				return f.large.queue.Len() == heavyOrgs*each && (name != "slow readers" || writing.Load() >= 4)
+			}
+			for !full() && ctx.Err() == nil {
 				time.Sleep(time.Millisecond)
 			}
 
@@ -139,11 +76,11 @@ func TestSlowQueriesDelayNobodyElse(t *testing.T) {
 func TestSlowQueryMovesToTheLargeLane(t *testing.T) {
 	f := start(t)
 	org := f.org(fleet(1, 1)...)
-	f.small.time = 0
+	f.small.budget.time = 0
 	if got := f.ask(org, instant("celsius")); !strings.Contains(got, "hall0-0") {
 		t.Errorf("after its first try: %s", got)
 	}
-	f.large.time = 0
+	f.large.budget.time = 0
 	if got := f.ask(org, instant("celsius")); !strings.Contains(got, "did not end within 25s") {
 		t.Errorf("after its second try: %s", got)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/history"
+	"github.com/keepmq/keepmq/internal/turns"
 )
 
 const (
@@ -36,14 +37,14 @@ type API struct {
 	engine *promql.Engine
 	parser parser.Parser
 
-	requests     *turns // held until the answer is sent
+	requests     *turns.Queue // held until the answer is sent
 	small, large lane
 }
 
 // A lane runs a few queries at a time, each within the same budget.
 type lane struct {
-	*turns
-	budget
+	queue  *turns.Queue
+	budget budget
 }
 
 // New returns an API.
@@ -61,9 +62,9 @@ func New() *API {
 	return &API{
 		engine:   engine,
 		parser:   p,
-		requests: newTurns(128, 8),
-		small:    lane{newTurns(8, 2), smallBudget},
-		large:    lane{newTurns(4, 2), largeBudget},
+		requests: &turns.Queue{Total: 128, PerOrg: 8},
+		small:    lane{&turns.Queue{Total: 8, PerOrg: 2}, smallBudget},
+		large:    lane{&turns.Queue{Total: 4, PerOrg: 2}, largeBudget},
 	}
 }
 
@@ -72,7 +73,7 @@ func New() *API {
 func (a *API) Serve(w http.ResponseWriter, r *http.Request, from *history.Reader, path string) error {
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
-	release, err := a.requests.take(ctx, from.Org())
+	release, err := a.requests.Take(ctx, from.Org())
 	if err != nil {
 		return err
 	}
@@ -87,7 +88,7 @@ func (a *API) Serve(w http.ResponseWriter, r *http.Request, from *history.Reader
 		return reply(w, body, err)
 	}
 	// A large answer keeps its turn until it is sent, so slow readers hold little memory.
-	releaseLarge, err := a.large.take(ctx, from.Org())
+	releaseLarge, err := a.large.queue.Take(ctx, from.Org())
 	if err != nil {
 		return err
 	}
@@ -104,7 +105,7 @@ type request struct {
 }
 
 func (a *API) runSmall(ctx context.Context, req request) ([]byte, error) {
-	release, err := a.small.take(ctx, req.reader.Org())
+	release, err := a.small.queue.Take(ctx, req.reader.Org())
 	if err != nil {
 		return nil, err
 	}
