@@ -63,29 +63,33 @@ func (s *source) listChannels(ctx context.Context) error {
 }
 
 // match returns the channels that any of the selectors matches, sorted by labels.
-func (s *source) match(ctx context.Context, selectors ...[]*labels.Matcher) ([]labelled, error) {
+func (s *source) match(ctx context.Context, matchers ...[]*labels.Matcher) ([]labelled, error) {
 	if err := s.listChannels(ctx); err != nil {
 		return nil, err
 	}
-	spelled := make([]map[string]bool, len(selectors))
-	for i, selector := range selectors {
-		spelled[i] = spelledNames(selector)
+	var selectors []selector
+	for _, list := range matchers {
+		selector, err := newSelector(list)
+		if err != nil {
+			return nil, err
+		}
+		selectors = append(selectors, selector)
 	}
 	var found []labelled
 	var builder labels.ScratchBuilder
 	var set []labels.Label
 	for _, c := range s.channels {
 		names := s.names[c.Channel]
-		for i, selector := range selectors {
+		for _, selector := range selectors {
 			if err := ctx.Err(); err != nil {
 				return nil, err
 			}
 			name := names.name
-			if names.alias != "" && spelled[i][names.alias] {
+			if names.alias != "" && selector.spelled[names.alias] {
 				name = names.alias
 			}
 			set = s.appendLabels(set[:0], c, name)
-			if !matches(selector, set) {
+			if !selector.matches(set) {
 				continue
 			}
 			builder.Reset()
@@ -103,22 +107,6 @@ func (s *source) match(ctx context.Context, selectors ...[]*labels.Matcher) ([]l
 	return found, nil
 }
 
-// spelledNames returns the metric names that a selector spells out, as in x or
-// {__name__=~"x|y"}. Only these select a channel by its alias.
-func spelledNames(selector []*labels.Matcher) map[string]bool {
-	names := map[string]bool{}
-	for _, m := range selector {
-		if m.Name != model.MetricNameLabel {
-			continue
-		}
-		names[m.Value] = true
-		for _, name := range m.SetMatches() {
-			names[name] = true
-		}
-	}
-	return names
-}
-
 // appendLabels appends the labels of a channel, sorted by name.
 func (s *source) appendLabels(set []labels.Label, c history.Channel, name string) []labels.Label {
 	set = append(set, labels.Label{Name: model.MetricNameLabel, Value: name}, labels.Label{Name: "channel", Value: c.Channel})
@@ -127,23 +115,4 @@ func (s *source) appendLabels(set []labels.Label, c history.Channel, name string
 	}
 	typ, id, _ := strings.Cut(c.Source, ":")
 	return append(set, labels.Label{Name: "device", Value: id}, labels.Label{Name: "type", Value: typ})
-}
-
-// matches reports whether labels fit a selector. Its step and aggregate are not labels.
-func matches(selector []*labels.Matcher, set []labels.Label) bool {
-	for _, m := range selector {
-		if m.Name == "step" || m.Name == "aggregate" {
-			continue
-		}
-		value := ""
-		for _, l := range set {
-			if l.Name == m.Name {
-				value = l.Value
-			}
-		}
-		if !m.Matches(value) {
-			return false
-		}
-	}
-	return true
 }

@@ -101,6 +101,26 @@ func TestChannelsInOtherScripts(t *testing.T) {
 	}
 }
 
+func TestRegexMatchers(t *testing.T) {
+	f := start(t)
+	org := f.org(reading(1, strings.Repeat("a", 200), 0, 1), reading(1, "b.c", 0, 1))
+	for matcher, want := range map[string]int{
+		`=~".+"`:                               2,
+		`=~"a"`:                                0,
+		`=~"a+|x"`:                             1,
+		`!~"a+"`:                               1,
+		`!~"(x|b\\.c)"`:                        1,
+		`=~"(?i)B.C"`:                          1,
+		`=~"\\Qb.c"`:                           1,
+		`=~"` + nest(".*a(%s)", "b", 12) + `"`: 0, // it would never end if it backtracked
+	} {
+		got := f.ask(org, instant(`{type="pump", channel`+matcher+`}`))
+		if !strings.Contains(got, "success") || strings.Count(got, `"metric"`) != want {
+			t.Errorf("%s: %.300s, want %d series", matcher, got, want)
+		}
+	}
+}
+
 // The estimate is an upper bound, but it must not refuse what dashboards ask of a large fleet.
 func TestDashboardQueries(t *testing.T) {
 	f := start(t)
