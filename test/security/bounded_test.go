@@ -171,6 +171,7 @@ func heavyEvents(t *testing.T, x tenant) {
 	}
 	x.connect(t, x.asGateway().packet()).publish("iot-2/type/hubs/id/hub/evt/e/fmt/json", `{"celsius":20}`, false)
 	eventually(t, "the events are recorded", func() bool { return strings.Contains(x.promql("celsius").body, `"20"`) })
+	x.promql(`count_over_time({channel=~"k+.0."}[1h] offset -1m)`).is(t, http.StatusOK, `"40"`)
 }
 
 func heavyQueries(t *testing.T, x tenant) {
