@@ -159,11 +159,19 @@ func (s *server) exportReadings(ctx context.Context, actor registry.Actor, in *s
 	} else {
 		x.Channels[0], err = r.Channel(ctx, in.Device, in.Channel)
 	}
+	if err != nil {
+		return nil, err
+	}
+	release, err := r.ExportTurn(ctx)
+	if err != nil {
+		return nil, err
+	}
 	write, kind := x.WriteCSV, "text/csv; charset=utf-8"
 	if in.Format == "parquet" {
 		write, kind = x.WriteParquet, "application/vnd.apache.parquet"
 	}
 	return &huma.StreamResponse{Body: func(ctx huma.Context) {
+		defer release()
 		r, w := humago.Unwrap(ctx)
 		out := &rechecked{w: &lasting{w: w, rc: http.NewResponseController(w), kind: kind}, check: func() error {
 			actor, err := s.caller(r)
@@ -176,7 +184,7 @@ func (s *server) exportReadings(ctx context.Context, actor registry.Actor, in *s
 			s.log.InfoContext(r.Context(), "export of readings cut short", "request", requestID(r.Context()), "err", err)
 			panic(http.ErrAbortHandler)
 		}
-	}}, err
+	}}, nil
 }
 
 // rechecked is a long answer that ends when its caller's credential is revoked.

@@ -146,7 +146,7 @@ func (r *Reader) Channel(ctx context.Context, source, name string) (Channel, err
 	if !r.Enabled {
 		remedy = "history is off in this organisation: keepmq history enable"
 	}
-	return Channel{}, errs.E(errs.NotFound, "%.80q has no channel %.80q; %s", source, name, remedy)
+	return Channel{}, errs.E(errs.NotFound, "%.80q has no channel %s; %s", source, reading.QuoteChannel(name), remedy)
 }
 
 // Read calls fn with the channel's data, unless it was deleted meanwhile.

@@ -65,9 +65,18 @@ type parquetRow struct {
 	Text    string   `parquet:"text,optional"`
 }
 
+// parquetGroupRows is how many rows a Parquet export holds in memory.
+const parquetGroupRows = 50_000
+
+// ExportTurn waits until another export of the reader's organisation may start. Call
+// release when it has ended.
+func (r *Reader) ExportTurn(ctx context.Context) (release func(), err error) {
+	return r.s.exports.Take(ctx, r.org)
+}
+
 // WriteParquet writes a Parquet file.
 func (x Export) WriteParquet(ctx context.Context, w io.Writer) error {
-	out := parquet.NewGenericWriter[parquetRow](w, parquet.Compression(&parquet.Snappy), parquet.MaxRowsPerRowGroup(500_000))
+	out := parquet.NewGenericWriter[parquetRow](w, parquet.Compression(&parquet.Snappy), parquet.MaxRowsPerRowGroup(parquetGroupRows))
 	err := x.each(ctx, func(name series.Name, p series.Point) error {
 		row := parquetRow{Time: p.Time, Device: name.Source, Channel: name.Channel, Text: p.Text}
 		if p.Text == "" {

@@ -20,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/turns"
 )
 
 // A Config is what a Service works with. All fields are required.
@@ -39,7 +40,8 @@ type Config struct {
 type Service struct {
 	Config
 
-	behind chan struct{} // tells Run that a recorder could not be started
+	behind  chan struct{} // tells Run that a recorder could not be started
+	exports *turns.Queue
 
 	following sync.Mutex // guards the fields below
 	recorders map[auth.OrgID]*recorder
@@ -48,7 +50,8 @@ type Service struct {
 
 // New returns a Service. Start it before clients connect, then call Run.
 func New(c Config) *Service {
-	return &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{}}
+	return &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{},
+		exports: &turns.Queue{Total: 32, PerOrg: 8}}
 }
 
 // startPatience is how long Start waits for the engine of one organisation.

@@ -127,11 +127,11 @@ func (p *parts) problems() (all []string, memory int) {
 		li := p.items[Logical][id]
 		form, err := compile(p.items[Schema][li.Schema].Content)
 		if err != nil {
-			add("The schema of logical interface %q cannot be used.", li.Name)
+			add("The schema of logical interface %s cannot be used.", clip.Quote(li.Name))
 			continue
 		}
 		if err := form.fits(form.initial()); err != nil {
-			add("The defaults in the schema of logical interface %q do not fit it: %v.", li.Name, err)
+			add("The defaults in the schema of logical interface %s do not fit it: %v.", clip.Quote(li.Name), err)
 		}
 		wrong := func(where, text string, known map[string]*schema) {
 			x, err := jsonata.Compile(text, variables...)
@@ -157,14 +157,14 @@ func (p *parts) problems() (all []string, memory int) {
 				}
 				for _, name := range slices.Sorted(maps.Keys(m[event])) {
 					if !form.has([]string{name}) {
-						add("There is a mapping for property %q, which logical interface %q does not have.", name, li.Name)
+						add("There is a mapping for property %q, which logical interface %s does not have.", name, clip.Quote(li.Name))
 					}
 					wrong(fmt.Sprintf("The mapping for property %q of event %q", name, event), m[event][name], map[string]*schema{"event": events[event], "state": form})
 				}
 			}
 		}
 		for _, r := range p.rules(id) {
-			wrong(fmt.Sprintf("Rule %q", r.Name), r.Condition, map[string]*schema{"state": form})
+			wrong("Rule "+clip.Quote(r.Name), r.Condition, map[string]*schema{"state": form})
 		}
 	}
 	return all, memory

@@ -221,7 +221,9 @@ func heavyReports(t *testing.T, x tenant) {
 	x.get(x.api+"/channels").is(t, http.StatusOK, "celsius")
 	x.get(x.api+"/readings?device=hub&channel=celsius&step=1&since="+ever).is(t, http.StatusOK, "20")
 	x.get(x.api+"/readings/export?since="+ever).is(t, http.StatusOK, "celsius")
-	x.get(x.api+"/readings/export?format=parquet&since="+ever).is(t, http.StatusOK, "PAR1")
+	for range 10 { // more than an organisation has turns, so each must give its turn back
+		x.get(x.api+"/readings/export?format=parquet&since="+ever).is(t, http.StatusOK, "PAR1")
+	}
 }
 
 // repeat joins n items with commas. A %d in item is its number.
