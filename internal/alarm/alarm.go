@@ -140,7 +140,7 @@ func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.Or
 		return x, err
 	}
 	if !clip.IsLine(comment, 500) || !clip.IsLine(id, 100) {
-		return x, errs.E(errs.Invalid, "the comment must be one line of at most 500 characters")
+		return x, errs.E(errs.Invalid, "the comment must be one line of at most 500 characters, without control characters")
 	}
 	readings, err := s.receivable(ctx, a, org)
 	if err != nil {

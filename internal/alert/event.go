@@ -59,7 +59,7 @@ func mayReadEvent(allowed permission.Set, event string) error {
 		return errs.E(errs.Denied, "the event %s is unknown", event)
 	}
 	if !allowed.Has(needs) {
-		return errs.E(errs.Denied, "the event %s requires the permission %q, without a limit to resource groups", event, needs)
+		return errs.E(errs.Denied, "the event %s requires the permission %q for the whole organisation", event, needs)
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func CheckName(field, s string) error {
 		switch {
 		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '.', c == '_', c == '-':
 		default:
-			return errs.E(errs.Invalid, "%s may contain letters, digits, dot, underscore and hyphen only", field)
+			return errs.E(errs.Invalid, "%s may contain letters (A to Z, a to z), digits, dot, underscore and hyphen only", field)
 		}
 	}
 	return nil

@@ -31,6 +31,7 @@ func TestNavigationWithinGroup(t *testing.T) {
 	f.signIn(t)
 	all := f.navigable(t)
 	f.joinHall(t, permission.Manager)
+	f.do(t, "GET", "/").is(t, http.StatusOK).says(t, "No active alarms")
 	fewer := f.navigable(t)
 	for address := range all {
 		_, offered := fewer[address]
@@ -98,4 +99,5 @@ func TestOverviewWithoutReadings(t *testing.T) {
 		t.Error("the page has the state of a connection")
 	}
 	f.do(t, "GET", "/events?org="+string(f.first.Org.ID)).is(t, http.StatusForbidden)
+	f.do(t, "GET", "/start/device").leadsTo(t, "/") // they cannot create one
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
@@ -33,6 +34,8 @@ type summary struct {
 	Alerts       []alert.Alert
 	MoreAlerts   bool
 	Watched      bool // there would be alerts
+	OwnAlarms    bool // the person may see the alarms of some devices, but no alerts
+	Alarms       []alarm.Alarm
 	Certificates *registry.CertificateStanding
 }
 
@@ -68,6 +71,13 @@ func (s *server) summary(ctx context.Context, actor registry.Actor, org auth.Org
 		if x.MoreAlerts = len(x.Alerts) > maxOpen; x.MoreAlerts {
 			x.Alerts = x.Alerts[:maxOpen]
 		}
+	}
+	if !x.Watched {
+		x.Alarms, err = s.alarms.List(ctx, actor, org, false, maxOpen)
+		if optional(err) != nil {
+			return x, err
+		}
+		x.OwnAlarms = err == nil
 	}
 	all, err := s.registry.CertificateStandings(ctx, actor, org)
 	if err != nil {

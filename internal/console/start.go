@@ -91,7 +91,12 @@ func (s *server) showStart(w http.ResponseWriter, r *http.Request, actor registr
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Step == "device" && p.Org.ID == "" {
+	needs := "user:write"
+	if p.Org.Profile == registry.ProfileIoT2 {
+		needs = "device:write"
+	}
+	pointless := p.Wrong == "" && !p.MayForAll(needs) // after a refusal, the page gives the reason
+	if p.Step == "device" && (p.Org.ID == "" || pointless) {
 		http.Redirect(w, r, "/", http.StatusSeeOther) // which says what they can do
 		return nil
 	}

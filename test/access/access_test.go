@@ -141,7 +141,7 @@ func (a *account) checkWrites() {
 	}
 }
 
-// sweep makes every request. For the built-in roles of people, it also checks that no page
+// sweep makes every request. For the usual roles of people, it also checks that no page
 // links to one that is refused.
 func (a *account) sweep(addresses []string) {
 	statuses := map[string]int{}

@@ -20,7 +20,7 @@ type account struct {
 	site   *site
 	name   string
 	rights permission.Held
-	custom bool // its role is not built in
+	custom bool // its role was made to find one marker, and may lack what pages need
 
 	person, email string
 	bearer        string // of the operator, for the API
@@ -67,7 +67,10 @@ func (s *site) newAccounts() []*account {
 			all[len(all)-1].custom = true
 		}
 	}
-	return append(all, s.newMixedAccount())
+	// The role that the manual gives as an example.
+	shift := permission.Of(permission.OrgRead, permission.DeviceRead, permission.EventReceive, permission.AlertRead, permission.AlertWrite)
+	s.operator.call(http.MethodPut, s.path("/roles/night-shift"), object{"permissions": shift.Names()}, nil)
+	return append(all, s.newAccount("night-shift", "night-shift", hallOnly(shift)), s.newMixedAccount())
 }
 
 func hallOnly(set permission.Set) permission.Rights {

@@ -78,7 +78,13 @@ func (a *API) Serve(w http.ResponseWriter, r *http.Request, from *history.Reader
 		return err
 	}
 	defer release()
-	if err := r.ParseForm(); err != nil {
+	err = r.ParseForm()
+	var tooLarge *http.MaxBytesError
+	if errors.As(err, &tooLarge) {
+		const text = "a request may have %d KiB once it is URL-encoded; shorten the query, or select by a label such as type"
+		return reply(w, nil, errs.E(errs.Invalid, text, tooLarge.Limit>>10))
+	}
+	if err != nil {
 		return reply(w, nil, invalid(err))
 	}
 	req := request{from, path, r.Form}

@@ -167,6 +167,8 @@ func TestRefusals(t *testing.T) {
 		want string
 	}{
 		{"tiny step", instant(`max_over_time(rate(celsius[5m])[1y:1ms])`), "[1y:1ms] has more than 1000000 steps"},
+		{"unquoted name", instant(`давление`), "in quotes and braces"},
+		{"too many steps", ranged(one, 11_001), "larger step"},
 		{"no series", instant(`vector(1)[10y:1s]`), "steps"},
 		{"default step", instant(`vector(1)[200y:]`), "[200y:1m]"},
 		{"computed step", instant(`vector(1)[1d:1s/1000]`), "steps"},

@@ -3,9 +3,11 @@ package prom
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -25,7 +27,7 @@ func (a *API) query(ctx context.Context, s *source, req request, out *encoder) e
 	}
 	q, err := a.prepare(ctx, s, req.path == "query_range", req.form)
 	if err != nil {
-		return invalid(err)
+		return invalid(withQuotingHint(err))
 	}
 	defer q.Close()
 	statement, ok := q.Statement().(*parser.EvalStmt)
@@ -59,6 +61,14 @@ func (a *API) query(ctx context.Context, s *source, req request, out *encoder) e
 	return nil
 }
 
+// withQuotingHint adds the remedy to the error for a metric name beyond ASCII without quotes.
+func withQuotingHint(err error) error {
+	if strings.Contains(err.Error(), "unexpected character") && !isASCII(err.Error()) {
+		return fmt.Errorf(`%w; put a name beyond ASCII in quotes and braces, as in {"température"}`, err)
+	}
+	return err
+}
+
 func (a *API) prepare(ctx context.Context, s *source, ranged bool, form url.Values) (promql.Query, error) {
 	if !ranged {
 		at, err := parseTime(form.Get("time"))
@@ -76,8 +86,15 @@ func (a *API) prepare(ctx context.Context, s *source, ranged bool, form url.Valu
 	if err := errors.Join(badStart, badEnd, badStep); err != nil {
 		return nil, err
 	}
-	if ms := time.Duration(step).Milliseconds(); ms < 1 || end.Before(start) || (end.UnixMilli()-start.UnixMilli())/ms > maxSteps {
-		return nil, errors.New("start must not be after end, and at most 11,000 steps of at least 1ms may lie between them")
+	ms := time.Duration(step).Milliseconds()
+	if ms < 1 {
+		return nil, errors.New("step must be at least 1ms")
+	}
+	if end.Before(start) {
+		return nil, errors.New("start must not be after end")
+	}
+	if (end.UnixMilli()-start.UnixMilli())/ms > maxSteps {
+		return nil, errors.New("a query may have at most 11,000 steps; choose a larger step or a shorter range")
 	}
 	return a.engine.NewRangeQuery(ctx, s, nil, form.Get("query"), start, end, time.Duration(step))
 }

@@ -103,7 +103,7 @@ func (r *Service) mayMake(ctx context.Context, tx *store.Tx, h permission.Holder
 			return err
 		}
 		if more := scope &^ rights.Set; more != 0 {
-			return errs.E(errs.Invalid, "permissions: role %q does not have %s", p.Role, more)
+			return errs.E(errs.Invalid, "permissions: role %q does not have %s; choose a role that does", p.Role, more)
 		}
 		rights.Set &= scope
 	}
