@@ -46,6 +46,8 @@ await Promise.all([page.waitForNavigation(), page.getByRole("button", { name: "C
 for (let i = 0; i < 500 && !(await page.getByLabel("Comment").count()); i++) await page.reload();
 await look("alarms");
 await page.getByLabel("Comment").fill("on my way");
+// The list refreshes itself, and keeps the comment.
+await page.evaluate(() => new Promise((done) => document.addEventListener("htmx:afterSettle", done, { once: true })));
 await page.getByRole("button", { name: "Acknowledge" }).click();
 await page.getByText("on my way").waitFor();
 

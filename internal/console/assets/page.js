@@ -47,3 +47,18 @@ document.addEventListener("keydown", (e) => {
   open.open = false;
   open.querySelector("summary").focus();
 });
+
+// A part of a page that refreshes itself keeps what has been typed into it. htmx's own
+// hx-preserve writes markup, which the content security policy forbids.
+let typed = [];
+document.addEventListener("htmx:beforeSwap", () => {
+  typed = [...document.querySelectorAll("input[data-keep]")].map((input) => [input.id, input.value, input.selectionStart]);
+});
+document.addEventListener("htmx:afterSwap", () => {
+  for (const [id, value, cursor] of typed) {
+    const input = document.getElementById(id);
+    if (!input || !value) continue;
+    input.value = value;
+    input.setSelectionRange(cursor, cursor);
+  }
+});
