@@ -174,6 +174,7 @@ func (s *site) catchUp() {
 // restoreAlone restores a backup of the cluster as a single server.
 func (s *site) restoreAlone() {
 	place, n, alone := s.t.TempDir(), s.nodes[0], s.newNode()
+	alone.program = n.program // an earlier release may not know the backup's format
 	n.keepmq("backup", "key")
 	n.keepmq("backup", "create", "--to", place)
 	n.keepmq("restore", "--from", place, "--data", alone.data)

@@ -179,8 +179,9 @@ func (n *node) run(args ...string) (string, error) {
 	must(n.t, os.WriteFile(filepath.Join(n.home, "login.json"), login, 0o600))
 	ctx, cancel := context.WithTimeout(n.t.Context(), patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, server.Program(n.t), args...)
+	cmd := exec.CommandContext(ctx, n.program, args...)
 	cmd.Dir, cmd.Env = n.home, []string{"KEEPMQ_CONFIG_DIR=" + n.home, "KEEPMQ_CA=" + filepath.Join(n.data, "ca.pem")}
+	cmd.Env = append(cmd.Env, "CLOCK_FILE="+filepath.Join(n.files, "clock"))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
