@@ -80,9 +80,12 @@ func (n *node) checkReadings(pattern string) {
 func (n *node) checkData() {
 	n.served(n)
 	for _, user := range n.users {
-		away, c := n.client(user.resuming("away")), n.client(user.as("reader"))
+		// The queue comes first: retained publishes a mark with QoS 0, which could overtake it.
+		away := n.client(user.resuming("away"))
+		must(n.t, errors.Join(away.receives("retained in "+user.org), away.receives("queued"), away.Close()))
+		c := n.client(user.as("reader"))
 		value, err := c.retained("kept")
-		must(n.t, errors.Join(err, matches("retained in "+user.org, value), away.receives(value), away.receives("queued"), away.Close(), c.Close()))
+		must(n.t, errors.Join(err, matches("retained in "+user.org, value), c.Close()))
 	}
 	n.checkReadings(`^\[\{1\} \{2\}\]$`)
 	for _, version := range []string{"1", "2"} {
