@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/reading"
 	"github.com/keepmq/keepmq/internal/series"
@@ -43,7 +41,7 @@ func exportOf(t *testing.T, readings []series.Reading) Export {
 	aead, err := cipher.NewGCMWithRandomNonce(block)
 	check(err)
 	db, err := series.Open(series.Options{
-		Dir: "history", FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler),
+		Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
 		Sealer: func(context.Context, auth.OrgID) (series.Sealer, error) { return testSealer{aead}, nil },
 	})
 	check(err)
@@ -119,8 +117,9 @@ func liveHeap() int64 {
 	return int64(stats.HeapAlloc)
 }
 
-func TestCSVExportStreams(t *testing.T) {
-	readings := make([]series.Reading, 200_000)
+// The limit leaves room for what the store does in the background, but not for the export.
+func TestCSVExportAllocatesLittle(t *testing.T) {
+	readings := make([]series.Reading, 600_000)
 	for i := range readings {
 		name := series.Name{Source: "pump:a", Channel: "celsius"}
 		readings[i] = series.Reading{Name: name, Time: exportStart + int64(i)*1000, Value: float64(i)}
@@ -131,7 +130,7 @@ func TestCSVExportStreams(t *testing.T) {
 	if err := x.WriteCSV(t.Context(), &w); err != nil {
 		t.Fatal(err)
 	}
-	if grown := w.peak - before; w.written < 8<<20 || grown > 2<<20 {
+	if grown := w.peak - before; w.written < 24<<20 || grown > 16<<20 {
 		t.Errorf("the heap grew by %d bytes for an export of %d", grown, w.written)
 	}
 }

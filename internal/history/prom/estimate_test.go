@@ -37,7 +37,7 @@ func peakHeap(fn func()) float64 {
 
 // Each query grows until it is refused. Until then the engine must stay near the budget,
 // so a new version of it that allocates more fails here.
-func TestEstimateCoversTheEngine(t *testing.T) {
+func TestEngineAllocatesWithinEstimate(t *testing.T) {
 	f := start(t)
 	org := f.org(fleet(500, 1)...)
 	b := largeBudget
