@@ -73,7 +73,7 @@ type lostAnswer struct {
 	lost atomic.Bool
 }
 
-func (s *lostAnswer) Append(ctx context.Context, org auth.OrgID, all []series.Reading, at *uint64) ([]series.Name, error) {
+func (s *lostAnswer) Append(ctx context.Context, org auth.OrgID, all []series.Reading, at *uint64) ([]series.Outcome, error) {
 	refused, err := s.Database.Append(ctx, org, all, at)
 	if !s.lost.Swap(true) {
 		return nil, errs.E(errs.Unavailable, "the link broke")

@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/audit"
@@ -32,14 +33,14 @@ func (s *Service) Import(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		if v.Time <= 0 || v.Time > time.Now().Add(reading.MaxAhead).UnixMilli() {
 			return errs.E(errs.Invalid, "reading %d: its time must be after 1970 and not in the future", i+1)
 		}
-		readings[i] = series.Reading{Name: series.Name{Source: source, Channel: v.Channel}, Time: v.Time, Value: v.Number, Text: v.Text}
+		readings[i] = series.Reading{Name: series.Name{Source: source, Channel: v.Channel}, Time: v.Time, Nanos: v.Nanos, Value: v.Number, Residue: v.Residue, Text: v.Text}
 	}
 	if err := s.audit(ctx, event(a, org, "history.import", source, map[string]any{"readings": len(values)})); err != nil {
 		return err
 	}
-	refused, err := s.Store.Append(ctx, org, readings, nil)
-	if err == nil && len(refused) > 0 {
-		return errs.E(errs.Conflict, "%s: %s", reading.QuoteChannel(refused[0].Channel), tooManyChannels)
+	outcomes, err := s.Store.Append(ctx, org, readings, nil)
+	if i := slices.Index(outcomes, series.NoChannel); err == nil && i >= 0 {
+		return errs.E(errs.Conflict, "%s: %s", reading.QuoteChannel(readings[i].Channel), tooManyChannels)
 	}
 	return err
 }

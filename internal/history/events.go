@@ -41,7 +41,7 @@ func (r *recorder) parse(dst []series.Reading, m *engine.Message) []series.Readi
 	}
 	for _, v := range e.Values {
 		dst = append(dst, series.Reading{Name: series.Name{Source: source, Channel: v.Channel},
-			Time: cmp.Or(v.Time, m.Received), Arrival: v.Time == 0, Value: v.Number, Text: v.Text})
+			Time: cmp.Or(v.Time, m.Received), Arrival: v.Time == 0, Arrived: m.Received, Value: v.Number, Text: v.Text})
 	}
 	return dst
 }

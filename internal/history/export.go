@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/csv"
 	"io"
-	"strconv"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
@@ -43,17 +42,28 @@ func (x Export) WriteCSV(ctx context.Context, w io.Writer) error {
 	out := csv.NewWriter(w)
 	_ = out.Write([]string{"time", "device", "channel", "value"}) // Error reports it
 	err := x.each(ctx, func(name series.Name, p series.Point) error {
-		value := strconv.FormatFloat(p.Sum, 'f', -1, 64)
+		value := reading.FormatNumber(p.Sum, p.Residue)
 		if p.Text != "" {
 			value = reading.Escape(p.Text)
 		}
-		return out.Write([]string{time.UnixMilli(p.Time).UTC().Format("2006-01-02T15:04:05.000Z"), reading.Escape(name.Source), reading.Escape(name.Channel), value})
+		return out.Write([]string{exportTime(p), reading.Escape(name.Source), reading.Escape(name.Channel), value})
 	})
 	if err != nil {
 		return err
 	}
 	out.Flush()
 	return out.Error()
+}
+
+// exportTime writes a reading's time with milliseconds, microseconds or nanoseconds, as it needs.
+func exportTime(p series.Point) string {
+	switch {
+	case p.Nanos == 0:
+		return p.At().Format("2006-01-02T15:04:05.000Z")
+	case p.Nanos%1000 == 0:
+		return p.At().Format("2006-01-02T15:04:05.000000Z")
+	}
+	return p.At().Format("2006-01-02T15:04:05.000000000Z")
 }
 
 // A parquetRow is one reading in a Parquet file.
@@ -63,6 +73,8 @@ type parquetRow struct {
 	Channel string   `parquet:"channel,dict"`
 	Value   *float64 `parquet:"value,optional"`
 	Text    string   `parquet:"text,optional"`
+	Nanos   int32    `parquet:"nanos"`           // to be added to Time
+	Digits  string   `parquet:"digits,optional"` // of an integer that Value rounds
 }
 
 // parquetGroupRows is how many rows a Parquet export holds in memory.
@@ -78,9 +90,12 @@ func (r *Reader) ExportTurn(ctx context.Context) (release func(), err error) {
 func (x Export) WriteParquet(ctx context.Context, w io.Writer) error {
 	out := parquet.NewGenericWriter[parquetRow](w, parquet.Compression(&parquet.Snappy), parquet.MaxRowsPerRowGroup(parquetGroupRows))
 	err := x.each(ctx, func(name series.Name, p series.Point) error {
-		row := parquetRow{Time: p.Time, Device: name.Source, Channel: name.Channel, Text: p.Text}
+		row := parquetRow{Time: p.Time, Device: name.Source, Channel: name.Channel, Text: p.Text, Nanos: p.Nanos}
 		if p.Text == "" {
 			row.Value = &p.Sum
+		}
+		if p.Residue != 0 {
+			row.Digits = reading.FormatNumber(p.Sum, p.Residue)
 		}
 		_, err := out.Write([]parquetRow{row})
 		return err

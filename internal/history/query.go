@@ -26,7 +26,7 @@ func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Durati
 		if step == 0 {
 			return v.Readings(from.UnixMilli(), to.UnixMilli(), add)
 		}
-		points, err := v.Aggregate(from.UnixMilli(), to.UnixMilli(), step.Milliseconds(), MaxPoints)
+		points, err := v.Aggregate(from.UnixMilli(), to.UnixMilli(), series.Grid{Step: step.Milliseconds()}, MaxPoints)
 		if err != nil {
 			return err
 		}

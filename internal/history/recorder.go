@@ -266,15 +266,17 @@ func (r *recorder) store(ctx context.Context, readings []series.Reading, at uint
 	if err := r.s.Observe(ctx, r.org, readings); err != nil {
 		return err
 	}
-	refused, err := r.s.Store.Append(ctx, r.org, readings, &at)
+	outcomes, err := r.s.Store.Append(ctx, r.org, readings, &at)
 	if err != nil {
 		r.located = false // a store in another process may have committed them
 		return err
 	}
 	// Commit point: the readings and the position are durable.
 	r.stored = at
-	for _, name := range refused {
-		r.notices.add(name.Source, "channels", tooManyChannels)
+	for i, outcome := range outcomes {
+		if outcome == series.NoChannel {
+			r.notices.add(readings[i].Source, "channels", tooManyChannels)
+		}
 	}
 	return nil
 }

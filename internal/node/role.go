@@ -155,7 +155,8 @@ func (r *Role) openBroker(ctx context.Context) error {
 
 func (r *Role) openHistory() error {
 	f, server := r.folder, new(seriesremote.Server)
-	db, err := series.Open(series.Options{Dir: f.join(historyFolder), Log: r.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder), Sealer: server.Sealer})
+	db, err := series.Open(series.Options{Dir: f.join(historyFolder), Log: r.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
+		Sealer: server.Sealer, Quota: server.Quota})
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/quickstart"
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/usage"
@@ -27,6 +28,10 @@ func (n *Node) usage(ctx context.Context, org auth.OrgID, typ string) (map[quota
 	if err != nil {
 		return nil, err
 	}
+	recorded, err := n.series.Bytes(ctx, org)
+	if err != nil && errs.CodeOf(err) != errs.Unavailable { // the rest is of use while the history role is away
+		return nil, err
+	}
 	return map[quota.Limit]int64{
 		quota.OrgConnections:   u.Connections,
 		quota.OrgMessageRate:   u.Rate.Messages,
@@ -39,6 +44,7 @@ func (n *Node) usage(ctx context.Context, org auth.OrgID, typ string) (map[quota
 		quota.OrgRetainedBytes: kept.RetainedBytes,
 		quota.OrgWillBytes:     u.WillBytes,
 		quota.OrgArtifactBytes: stored,
+		quota.OrgHistoryBytes:  recorded,
 	}, nil
 }
 

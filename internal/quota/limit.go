@@ -51,6 +51,7 @@ const (
 	OrgWillBytes
 	OrgArtifactBytes
 	OrgRequestRate
+	OrgHistoryBytes
 
 	count
 )
@@ -161,6 +162,9 @@ var table = [count]struct {
 	OrgRequestRate: {"org.request_rate", 1000, 1, 1_000_000,
 		"requests a second to the APIs for managing it, in bursts of two seconds' worth",
 		"the request is refused: HTTP 429, with the time after which to try again"},
+	OrgHistoryBytes: {"org.history_bytes", 100 * gib, kib, 100_000 * gib,
+		"bytes of stored readings and their aggregates",
+		"new readings are left out, with an alert; events are still delivered, and alarms still see them"},
 }
 
 // All returns all limits, in the order of the table.

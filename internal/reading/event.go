@@ -35,7 +35,9 @@ const (
 type Value struct {
 	Channel string
 	Time    int64 // Unix milliseconds; 0 if the event has no usable time
+	Nanos   int32 // within that millisecond
 	Number  float64
+	Residue int16 // a 64-bit integer is exactly Number+Residue
 	Text    string
 }
 

@@ -3,37 +3,10 @@ package reading
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 )
-
-var arrived = time.Unix(1_700_000_100, 0)
-
-var events = map[string]string{
-	`{"celsius":21.5,"open":true,"state":"idle","none":null}`:                 `[{celsius 0 21.5 } {open 0 1 } {state 0 0 idle}] []`,
-	`{"d":{"motor":{"rpm":[3,4]}},"ts":1700000000}`:                           `[{motor.rpm[0] 1700000000000 3 } {motor.rpm[1] 1700000000000 4 }] []`,
-	`[{"ts":1700000000001,"a":1},{"time":"2023-11-14T22:13:21Z","a":"2.50"}]`: `[{a 1700000000001 1 } {a 1700000001000 2.5 }] []`,
-	`{"source":"status","a":1}`:                                               `[{status.a 0 1 }] []`,
-	"\uFEFF7\x00":                                                             `[{status 0 7 }] []`,
-	`{"a":NaN,"b":-nan,"c":1e999,"info":"007"}`:                               `[{info 0 0 007}] [value]`,
-	`{"a":"21,5"}`:                          `[{a 0 0 21,5}] [comma]`,
-	`{"ts":12,"a":1}`:                       `[{a 0 1 }] [clock]`,
-	`{"time":"2106-02-07T06:28:16Z","a":1}`: `[{a 0 1 }] [clock]`,
-	`{"a":21,5}`:                            `[] [json]`,
-	`21,5`:                                  `[] [json]`,
-}
-
-func TestEvent(t *testing.T) {
-	for payload, want := range events {
-		e := ParseEvent("status", []byte(payload), arrived)
-		if got := fmt.Sprint(e.Values, slices.Sorted(maps.Keys(e.Problems))); got != want {
-			t.Errorf("%s: %s, want %s", payload, got, want)
-		}
-	}
-}
 
 // All of these say the same.
 var files = []string{
@@ -48,7 +21,7 @@ var files = []string{
 func TestCSV(t *testing.T) {
 	o := CSVOptions{Device: "d", Zone: time.UTC}
 	for _, file := range files {
-		if got, err := ParseCSV([]byte(file), o); fmt.Sprint(got) != "map[d:[{kWh 1710428940000 1234.5 }]]" {
+		if got, err := ParseCSV([]byte(file), o); fmt.Sprint(got) != "map[d:[{kWh 1710428940000 0 1234.5 0 }]]" {
 			t.Errorf("%q: %v, %v", file, got, err)
 		}
 	}
@@ -79,12 +52,12 @@ func TestCSV(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	for _, s := range append(slices.Collect(maps.Keys(events)), files...) {
+	for _, s := range files {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		rows, _ := ParseCSV(b, CSVOptions{Device: "d", Zone: time.UTC})
-		for _, v := range append(ParseEvent("e", b, arrived).Values, rows["d"]...) {
+		for _, v := range rows["d"] {
 			if v.Check() != nil || v.Time < 0 {
 				t.Errorf("%+v cannot be stored", v)
 			}

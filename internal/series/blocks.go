@@ -1,35 +1,72 @@
 package series
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/keepmq/keepmq/internal/auth"
 )
 
 // endOfTime is later than every reading, and leaves the top byte of a key's time for the tier.
 const endOfTime = 1 << 48
 
-// blocks reads and rewrites the blocks of one channel. Within a tier they do not overlap.
+// blocks reads and rewrites the blocks of one channel. Within a tier they do not overlap,
+// and all readings at one time are in one block.
 type blocks struct {
 	o       *org
 	it      *pebble.Iterator
 	channel int64
+	grown   int64                 // bytes written, less those deleted
+	cache   [days + 1]cachedBlock // the last one that load returned, by tier
 }
 
-func (x blocks) key(t tier, at int64) []byte {
-	return key(x.o.id, keyBlock, x.channel, int64(t)<<56|at)
+// A cachedBlock is a decoded block with the period whose points belong in it.
+type cachedBlock struct {
+	points   []Point
+	from, to instant
+}
+
+func newBlocks(o *org, it *pebble.Iterator, channel int64) *blocks {
+	return &blocks{o: o, it: it, channel: channel}
+}
+
+// key ends with the block's tier and millisecond, and then its nanoseconds unless they are 0.
+func (x *blocks) key(t tier, at instant) []byte {
+	k := key(x.o.id, keyBlock, x.channel, int64(t)<<56|at.milli)
+	if at.nanos == 0 {
+		return k
+	}
+	return binary.BigEndian.AppendUint32(k, uint32(at.nanos))
+}
+
+// splitBlockKey returns a block's key up to its tier, and the time of its first point.
+func splitBlockKey(id auth.OrgID, k []byte) (prefix []byte, start instant) {
+	at := 2 + len(id) + 1 + 8 // version, length, organisation, kind, channel
+	start.milli = int64(binary.BigEndian.Uint64(k[at:])) & (endOfTime - 1)
+	if nanos := k[at+8:]; len(nanos) == 4 {
+		start.nanos = int32(binary.BigEndian.Uint32(nanos))
+	}
+	return k[:at+1], start
 }
 
 // start returns the time of the first point in the current block.
-func (x blocks) start() int64 { return lastNumber(x.it.Key()) & (endOfTime - 1) }
-
-// seek moves to the block where a point at that time belongs, if the tier has any.
-func (x blocks) seek(t tier, at int64) bool {
-	x.it.SetBounds(x.key(t, 0), x.key(t, endOfTime))
-	return x.it.SeekLT(x.key(t, at+1)) || x.it.Error() == nil && x.it.First()
+func (x *blocks) start() instant {
+	_, start := splitBlockKey(x.o.id, x.it.Key())
+	return start
 }
 
-func (x blocks) read(t tier) ([]Point, error) {
+// size returns the bytes of the current block.
+func (x *blocks) size() int64 { return int64(len(x.it.Key()) + len(x.it.Value())) }
+
+// seek moves to the block where a point at that time belongs, if the tier has any.
+func (x *blocks) seek(t tier, at instant) bool {
+	x.it.SetBounds(x.key(t, instant{}), x.key(t, instant{milli: endOfTime}))
+	return x.it.SeekLT(x.key(t, at.next())) || x.it.Error() == nil && x.it.First()
+}
+
+func (x *blocks) read(t tier) ([]Point, error) {
 	b, err := x.o.sealer.Open(nil, x.it.Value(), x.it.Key())
 	if err != nil {
 		return nil, err
@@ -37,50 +74,81 @@ func (x blocks) read(t tier) ([]Point, error) {
 	return decodeBlock(t, b)
 }
 
-// each calls fn with the points of a tier from one time to before another, block by block.
-func (x blocks) each(t tier, from, to int64, fn func([]Point) error) error {
-	if from >= to {
-		return nil
+// load returns the block where a point at that time belongs, and the start of the next one.
+// The caller must not change the points.
+func (x *blocks) load(t tier, at instant) (points []Point, next instant, err error) {
+	if c := x.cache[t]; !at.before(c.from) && at.before(c.to) {
+		return c.points, c.to, nil
 	}
-	for ok := x.seek(t, from); ok && x.start() < to; ok = x.it.Next() {
-		points, err := x.read(t)
+	c := cachedBlock{to: instant{milli: endOfTime}}
+	if x.seek(t, at) {
+		if start := x.start(); !at.before(start) {
+			c.from = start
+		}
+		if c.points, err = x.read(t); err != nil {
+			return nil, c.to, err
+		}
+		if x.it.Next() {
+			c.to = x.start()
+		}
+	}
+	if err := x.it.Error(); err != nil {
+		return nil, c.to, err
+	}
+	x.cache[t] = c
+	return c.points, c.to, nil
+}
+
+// each calls fn with the points of a tier from one time to before another, block by block.
+// fn may use x, and must not change the points.
+func (x *blocks) each(t tier, from, to int64, fn func([]Point) error) error {
+	for at := (instant{milli: from}); at.milli < min(to, endOfTime); {
+		points, next, err := x.load(t, at)
 		if err != nil {
 			return err
 		}
-		if points = points[search(points, from):search(points, to)]; len(points) > 0 {
+		if points = between(points, from, to); len(points) > 0 {
 			if err := fn(points); err != nil {
 				return err
 			}
 		}
+		at = next
 	}
-	return x.it.Error()
+	return nil
 }
 
-func (x blocks) write(b *pebble.Batch, t tier, points []Point) {
+func (x *blocks) write(b *pebble.Batch, t tier, points []Point) {
 	size := blockPoints
 	if t == hours {
 		size /= 8 // the last block is rewritten at every flush
 	}
-	for part := range slices.Chunk(points, size) {
-		x.o.set(b, x.key(t, part[0].Time), encodeBlock(t, part))
+	for len(points) > 0 {
+		last := points[min(size, len(points))-1]
+		n := searchInstant(points, last.instant().next())
+		x.grown += x.o.set(b, x.key(t, points[0].instant()), encodeBlock(t, points[:n]))
+		points = points[n:]
 	}
 }
 
-// merge adds sorted points to a tier, and returns those at a new time. Aggregates of
-// the same period add up; of two readings at one time the stored one stays.
-func (x blocks) merge(b *pebble.Batch, t tier, points []Point) (added []Point, err error) {
+// remove deletes the current block.
+func (x *blocks) remove(b *pebble.Batch) {
+	x.grown -= x.size()
+	_ = b.Delete(x.it.Key(), nil) // fails only on a closed batch
+}
+
+// merge adds sorted points to a tier, and returns those that are new. Aggregates of the
+// same period add up.
+func (x *blocks) merge(b *pebble.Batch, t tier, points []Point) (added []Point, err error) {
 	for len(points) > 0 {
 		var old []Point
 		n := len(points)
-		if x.seek(t, points[0].Time) {
+		if x.seek(t, points[0].instant()) {
 			if old, err = x.read(t); err != nil {
 				return nil, err
 			}
-			if points[0].Time < x.start() {
-				_ = b.Delete(x.it.Key(), nil)
-			}
+			x.remove(b)
 			if x.it.Next() {
-				n = search(points, x.start())
+				n = searchInstant(points, x.start())
 			}
 		}
 		if err := x.it.Error(); err != nil {
@@ -97,48 +165,109 @@ func (x blocks) merge(b *pebble.Batch, t tier, points []Point) (added []Point, e
 	return added, nil
 }
 
-// union merges two sorted lists, and returns also the points of more that are at a new time.
-func union(old, more []Point, add bool) (all, fresh []Point) {
-	if len(old) == 0 || len(more) == 0 || old[len(old)-1].Time < more[0].Time {
-		return append(old, more...), slices.Clip(more)
-	}
-	all = make([]Point, 0, len(old)+len(more))
-	for _, p := range more {
-		n := search(old, p.Time+1)
-		all, old = append(all, old[:n]...), old[n:]
-		if last := len(all) - 1; last < 0 || all[last].Time != p.Time {
-			all, fresh = append(all, p), append(fresh, p)
-		} else if add {
-			all[last].add(p)
-		}
-	}
-	return append(all, old...), fresh
-}
-
 // cut removes the points of a tier before a time, and returns them folded by step.
-func (x blocks) cut(b *pebble.Batch, t tier, before, step int64) (removed []Point, err error) {
-	for ok := x.seek(t, 0); ok && x.start() < before; ok = x.it.Next() {
+func (x *blocks) cut(b *pebble.Batch, t tier, before, step int64) (removed []Point, err error) {
+	for ok := x.seek(t, instant{}); ok && x.start().milli < before; ok = x.it.Next() {
 		points, err := x.read(t)
 		if err != nil {
 			return nil, err
 		}
 		n := search(points, before)
-		_ = b.Delete(x.it.Key(), nil)
+		x.remove(b)
 		x.write(b, t, points[n:])
 		removed = append(removed, fold(points[:n], step)...)
 	}
 	return fold(removed, step), x.it.Error()
 }
 
-// pending returns the readings in a head, sorted and without repeats, and the time of its last one.
-func pending(head []byte, since int64) ([]Point, int64) {
+// union merges two sorted lists, and returns also the points of more that are new.
+// With add, the lists hold aggregates, and those of one period add up.
+func union(old, more []Point, add bool) (all, fresh []Point) {
+	if len(old) == 0 || len(more) == 0 || byTime(old[len(old)-1], more[0]) < 0 {
+		return append(slices.Clip(old), more...), slices.Clip(more)
+	}
+	all = make([]Point, 0, len(old)+len(more))
+	for len(more) > 0 {
+		at := more[0].instant()
+		earlier := searchInstant(old, at)
+		all = append(all, old[:earlier]...)
+		var had, got []Point
+		had, old = splitAtOneTime(old[earlier:], at)
+		got, more = splitAtOneTime(more, at)
+		if add && len(had) > 0 {
+			sum := had[0]
+			sum.add(got[0])
+			all = append(all, sum)
+			continue
+		}
+		merged, added := unionAtOneTime(had, got)
+		all = append(all, merged...)
+		fresh = append(fresh, added...)
+	}
+	return append(all, old...), fresh
+}
+
+// splitAtOneTime returns the first points, as far as they are at one time, and the rest.
+func splitAtOneTime(points []Point, at instant) (same, rest []Point) {
+	n := 0
+	for n < len(points) && points[n].instant() == at {
+		n++
+	}
+	return points[:n], points[n:]
+}
+
+// unionAtOneTime is union for readings at one time. A value that came again takes its later
+// place, so that the last value is the one that was sent last.
+func unionAtOneTime(old, more []Point) (all, fresh []Point) {
+	if len(old) == 0 {
+		return more, more
+	}
+	if len(more) == 0 {
+		return old, nil
+	}
+	later := make(map[Point]bool, len(more)) // false once old has it too
+	for _, p := range more {
+		later[p] = true
+	}
+	for _, p := range old {
+		if later[p] {
+			later[p] = false
+		} else {
+			all = append(all, p)
+		}
+	}
+	for _, p := range more {
+		if later[p] {
+			fresh = append(fresh, p)
+		}
+	}
+	return append(all, more...), fresh
+}
+
+// pending returns the readings in a head, sorted and without repeats.
+func pending(head []byte, since int64) []Point {
 	points := make([]Point, 0, len(head)/4)
+	increasing := true
 	for d := (decoder{b: head}); len(d.b) > 0; {
 		p := d.reading(since)
+		if n := len(points); n > 0 && byTime(points[n-1], p) >= 0 {
+			increasing = false
+		}
 		points, since = append(points, p), p.Time
 	}
-	if !slices.IsSortedFunc(points, byTime) {
-		slices.SortStableFunc(points, byTime)
+	if increasing {
+		return points
 	}
-	return slices.CompactFunc(points, func(a, b Point) bool { return a.Time == b.Time }), since
+	slices.SortStableFunc(points, byTime)
+	unique := points[:0]
+	for len(points) > 0 {
+		var same []Point
+		same, points = splitAtOneTime(points, points[0].instant())
+		for i, p := range same {
+			if !slices.Contains(same[i+1:], p) {
+				unique = append(unique, p)
+			}
+		}
+	}
+	return unique
 }

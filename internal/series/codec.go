@@ -4,16 +4,18 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
 )
 
-// A block holds up to blockPoints points, column by column. Sensors send short
-// decimal fractions, which are noise as binary floats. So numbers are scaled to
-// integers where that is exact, and their differences are compressed.
+// A block holds blockPoints points, and any more at the time of the last, column by column.
+// Sensors send short decimal fractions, which are noise as binary floats. So numbers are
+// scaled to integers where that is exact, and their differences are compressed.
 const (
 	blockVersion = 1
+	blockPrecise = 2 // a version with two more columns: nanoseconds and residues
 	blockPoints  = 1024
 	maxColumn    = 1 << 20 // bytes, unpacked
 	maxScale     = 9       // decimal places
@@ -35,7 +37,11 @@ var (
 )
 
 func encodeBlock(t tier, points []Point) []byte {
-	b := binary.AppendUvarint([]byte{blockVersion}, uint64(len(points)))
+	version := byte(blockVersion)
+	if slices.ContainsFunc(points, Point.precise) {
+		version = blockPrecise
+	}
+	b := binary.AppendUvarint([]byte{version}, uint64(len(points)))
 	column := make([]int64, len(points))
 	for i := range points {
 		column[i] = points[i].Time
@@ -50,7 +56,11 @@ func encodeBlock(t tier, points []Point) []byte {
 				texts, last = appendText(binary.AppendUvarint(texts, uint64(i-last)), points[i].Text), i
 			}
 		}
-		return appendPacked(b, texts)
+		b = appendPacked(b, texts)
+		if version == blockPrecise {
+			b = appendPrecision(b, column, points)
+		}
+		return b
 	}
 	b = appendFloats(b, column, func(i int) float64 { return tidy(points[i].Sum) })
 	b = appendFloats(b, column, func(i int) float64 { return points[i].Min })
@@ -61,10 +71,25 @@ func encodeBlock(t tier, points []Point) []byte {
 	return appendInts(b, column)
 }
 
+// precise reports whether a point needs more than milliseconds and a float.
+func (p Point) precise() bool { return p.Nanos != 0 || p.Residue != 0 }
+
+// appendPrecision writes the nanoseconds and residues. It uses column as scratch space.
+func appendPrecision(b []byte, column []int64, points []Point) []byte {
+	for i := range points {
+		column[i] = int64(points[i].Nanos)
+	}
+	b = appendInts(b, column)
+	for i := range points {
+		column[i] = int64(points[i].Residue)
+	}
+	return appendInts(b, column)
+}
+
 func decodeBlock(t tier, b []byte) ([]Point, error) {
 	d := decoder{b: b}
 	version, n := d.number(), d.number()
-	if version != blockVersion || n == 0 || n > blockPoints {
+	if version != blockVersion && version != blockPrecise || n == 0 || n > blockPoints+8*MaxPerTime {
 		return nil, errRecord
 	}
 	points := make([]Point, n)
@@ -82,6 +107,10 @@ func decodeBlock(t tier, b []byte) ([]Point, error) {
 			return nil, errRecord
 		}
 		points[i] = pointOf(points[i].Time, 0, texts.text())
+	}
+	if version == blockPrecise {
+		d.ints(n, func(i uint64, v int64) { points[i].Nanos = int32(v) })
+		d.ints(n, func(i uint64, v int64) { points[i].Residue = int16(v) })
 	}
 	return points, errors.Join(d.err, texts.err)
 }
@@ -209,10 +238,15 @@ const (
 	asHundredths = iota
 	asFloat
 	asText
+	asPrecise // the nanoseconds; the residue follows, and then one of the other forms
 )
 
 func appendReading(b []byte, since int64, p Point) []byte {
 	b = binary.AppendVarint(b, p.Time-since)
+	if p.precise() {
+		b = binary.AppendVarint(b, int64(p.Nanos)<<2+asPrecise)
+		b = binary.AppendVarint(b, int64(p.Residue))
+	}
 	switch n := math.Round(p.Sum * 100); {
 	case p.Text != "":
 		return appendText(append(b, asText<<1), p.Text)
@@ -224,6 +258,17 @@ func appendReading(b []byte, since int64, p Point) []byte {
 
 func (d *decoder) reading(since int64) Point {
 	t, v := since+d.signed(), d.signed()
+	if v&3 != asPrecise {
+		return d.value(t, v)
+	}
+	residue := d.signed()
+	p := d.value(t, d.signed())
+	p.Nanos, p.Residue = int32(v>>2), int16(residue)
+	return p
+}
+
+// value reads the rest of a reading whose form and first number are in v.
+func (d *decoder) value(t, v int64) Point {
 	switch v & 3 {
 	case asText:
 		return pointOf(t, 0, d.text())

@@ -10,8 +10,9 @@ import (
 // A Database is a Store in this process or another. Store documents the methods.
 type Database interface {
 	Upkeep
-	Append(ctx context.Context, id auth.OrgID, readings []Reading, at *uint64) (refused []Name, err error)
+	Append(ctx context.Context, id auth.OrgID, readings []Reading, at *uint64) ([]Outcome, error)
 	Position(ctx context.Context, id auth.OrgID) (uint64, error)
+	Bytes(ctx context.Context, id auth.OrgID) (int64, error)
 	Names(ctx context.Context, id auth.OrgID, source string) ([]Name, error)
 	Read(ctx context.Context, id auth.OrgID, name Name, fn func(View) error) (found bool, err error)
 	Delete(ctx context.Context, id auth.OrgID, name Name) error
@@ -36,10 +37,12 @@ type Records = func(add func(key, value []byte) error) error
 type View interface {
 	// Readings calls fn with the readings of a period, in order, some at a time.
 	Readings(from, to int64, fn func([]Point) error) error
-	// Aggregate returns the numbers of a period by steps. It stops once it has more than limit.
-	Aggregate(from, to, step int64, limit int) ([]Point, error)
+	// Aggregate returns the numbers of a period by the periods of a grid. It stops once it has more than limit.
+	Aggregate(from, to int64, grid Grid, limit int) ([]Point, error)
 	// Last returns the latest reading, if any is left.
 	Last() (last Point, ok bool, err error)
+	// Live returns the reading that arrived last in an event. Imports do not change it.
+	Live() (last Reading, ok bool, err error)
 }
 
 // A Snapshot is a whole Database at one moment. Close it first.

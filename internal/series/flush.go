@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,45 +21,112 @@ const tendChunk = 128
 // kept at least as long as a finer one.
 type Retention struct{ Raw, Minutes, Hours, Days int64 }
 
-// A frozen channel is a channel with its head as it was when a flush began.
+// A frozen channel is a channel as it was when a rewrite of its blocks began.
 type frozen struct {
-	*channel
-	part []byte
+	c       *channel
+	next    state // to be stored
+	head    []byte
+	since   int64
+	until   int64
+	lastID  int64 // of the journal's records that the head includes
+	flushed bool
 }
 
-func (o *org) freeze() (all []frozen, lastID int64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, source := range o.sources {
-		for _, c := range source {
-			all = append(all, frozen{c, c.head})
-		}
+// freeze begins a rewrite of a channel's blocks. The caller holds mu.
+func (o *org) freeze(c *channel) *frozen {
+	return &frozen{c: c, next: c.state, head: c.head, since: c.since, until: c.until, lastID: o.lastID}
+}
+
+// flush merges the head into the readings and the hourly aggregates.
+func (f *frozen) flush(b *pebble.Batch, x *blocks) error {
+	added, err := x.merge(b, raw, pending(f.head, f.since))
+	if err != nil {
+		return err
 	}
-	slices.SortFunc(all, func(a, b frozen) int { return cmp.Compare(a.id, b.id) })
-	return all, o.lastID
+	_, err = x.merge(b, hours, fold(added, hour))
+	f.next.through, f.flushed = f.lastID, true
+	return err
 }
 
-// rewrite lets fn change the blocks of each channel. Appends go on meanwhile.
-// The commits are not synced: the journal still has what they add.
-func (o *org) rewrite(ctx context.Context, all []frozen, fn func(*pebble.Batch, blocks, frozen) error, committed func([]frozen)) error {
-	for chunk := range slices.Chunk(all, tendChunk) {
-		it, err := o.s.db.NewIter(nil)
+// save writes the channel's record, if the rewrite has changed it.
+func (f *frozen) save(b *pebble.Batch, x *blocks) {
+	if f.flushed || x.grown != 0 {
+		f.next.bytes += x.grown
+		x.o.set(b, key(x.o.id, keyChannel, f.c.id), f.c.record(f.next))
+	}
+}
+
+// settle brings a channel up to date with a rewrite that is committed. The caller holds mu.
+func (o *org) settle(f *frozen) {
+	c := f.c
+	o.bytes -= c.size()
+	c.bytes, c.through = f.next.bytes, f.next.through
+	if f.flushed {
+		c.head, c.since = bytes.Clone(c.head[len(f.head):]), f.until
+		c.dirty = len(c.head) > 0 || c.live != f.next.live
+	}
+	o.bytes += c.size()
+}
+
+// all returns the channels in the order of their keys. The caller holds mu.
+func (o *org) all() (all []*channel) {
+	for _, source := range o.sources {
+		all = slices.AppendSeq(all, maps.Values(source))
+	}
+	slices.SortFunc(all, func(a, b *channel) int { return cmp.Compare(a.id, b.id) })
+	return all
+}
+
+// A rewriter changes the blocks of one channel.
+type rewriter func(*frozen, *pebble.Batch, *blocks) error
+
+// rewrite applies fn to each channel. Appends go on meanwhile.
+func (o *org) rewrite(ctx context.Context, all []*channel, fn rewriter) error {
+	for channels := range slices.Chunk(all, tendChunk) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		chunk := make([]*frozen, len(channels))
+		o.mu.Lock()
+		for i, c := range channels {
+			c.busy = true
+			chunk[i] = o.freeze(c)
+		}
+		o.mu.Unlock()
+
+		err := o.rewriteChunk(chunk, fn)
+
+		o.mu.Lock()
+		for _, f := range chunk {
+			f.c.busy = false
+			if err == nil {
+				o.settle(f)
+			}
+		}
+		o.mu.Unlock()
 		if err != nil {
 			return err
 		}
-		b := o.s.db.NewBatch()
-		for _, c := range chunk {
-			err = cmp.Or(err, fn(b, blocks{o, it, c.id}, c))
-		}
-		if err := errors.Join(err, it.Close(), ctx.Err()); err != nil {
-			return err
-		}
-		if err := o.s.commit(b, pebble.NoSync); err != nil {
-			return err
-		}
-		committed(chunk)
 	}
 	return nil
+}
+
+// rewriteChunk makes one commit. It is not synced: the journal still has what it adds.
+func (o *org) rewriteChunk(chunk []*frozen, fn rewriter) error {
+	it, err := o.s.db.NewIter(nil)
+	if err != nil {
+		return err
+	}
+	defer it.Close()
+	b := o.s.db.NewBatch()
+	for _, f := range chunk {
+		x := newBlocks(o, it, f.c.id)
+		if err := fn(f, b, x); err != nil {
+			return err
+		}
+		f.save(b, x)
+	}
+	return o.s.commit(b, pebble.NoSync)
 }
 
 // Flush moves an organisation's readings from the journal into blocks.
@@ -72,38 +139,28 @@ func (s *Store) Flush(ctx context.Context, id auth.OrgID) error {
 }
 
 func (o *org) flush(ctx context.Context) error {
-	if o.unflushed.Load() == 0 {
+	o.mu.Lock()
+	dirty := slices.DeleteFunc(o.all(), func(c *channel) bool { return !c.dirty })
+	last, journal := o.lastID, o.unflushed.Load()
+	o.mu.Unlock()
+	if len(dirty) == 0 && journal == 0 {
 		return nil
 	}
 	if err := o.s.needRoom(); err != nil {
 		return err
 	}
-	all, last := o.freeze()
-	all = slices.DeleteFunc(all, func(c frozen) bool { return len(c.part) == 0 })
-	var ends []int64
-	err := o.rewrite(ctx, all, func(b *pebble.Batch, x blocks, c frozen) error {
-		points, end := pending(c.part, c.since)
-		ends = append(ends, end)
-		added, err := x.merge(b, raw, points)
-		if err == nil {
-			_, err = x.merge(b, hours, fold(added, hour))
-		}
-		return err
-	}, func(chunk []frozen) {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		for i, c := range chunk {
-			c.head, c.since = bytes.Clone(c.head[len(c.part):]), ends[i]
-			o.account(-len(c.part))
-		}
-		clear(chunk)
-		ends = ends[:0]
-	})
-	if err != nil {
+	if err := o.rewrite(ctx, dirty, (*frozen).flush); err != nil {
 		return err
 	}
 	b := o.s.db.NewBatch()
-	return errors.Join(b.DeleteRange(key(o.id, keyJournal), key(o.id, keyJournal, last+1), nil), o.s.commit(b, pebble.Sync))
+	for _, kind := range [...]byte{keyJournal4, keyJournal} {
+		_ = b.DeleteRange(key(o.id, kind), key(o.id, kind, last+1), nil) // fails only on a closed batch
+	}
+	if err := o.s.commit(b, pebble.Sync); err != nil {
+		return err
+	}
+	o.account(-journal)
+	return nil
 }
 
 // Expire flushes an organisation, then applies its retention in whole days.
@@ -112,11 +169,12 @@ func (s *Store) Expire(ctx context.Context, id auth.OrgID, keep Retention, now t
 	return s.with(ctx, id, func(o *org) error {
 		o.tending.Lock()
 		defer o.tending.Unlock()
-		// A reading that is folded while the journal still has it would count twice after a crash.
 		if err := o.flush(ctx); err != nil {
 			return err
 		}
+		var all []*channel
 		err := o.locked(func() error {
+			all = o.all()
 			b := s.db.NewBatch()
 			if horizon := before(keep.Minutes); horizon > o.horizon {
 				o.horizon = horizon
@@ -124,7 +182,6 @@ func (s *Store) Expire(ctx context.Context, id auth.OrgID, keep Retention, now t
 			}
 			return s.commit(b, pebble.NoSync)
 		})
-		all, _ := o.freeze()
 		for _, step := range []struct {
 			from, into  tier
 			days, width int64
@@ -132,13 +189,13 @@ func (s *Store) Expire(ctx context.Context, id auth.OrgID, keep Retention, now t
 			if err != nil {
 				break
 			}
-			err = o.rewrite(ctx, all, func(b *pebble.Batch, x blocks, _ frozen) error {
+			err = o.rewrite(ctx, all, func(_ *frozen, b *pebble.Batch, x *blocks) error {
 				removed, err := x.cut(b, step.from, before(step.days), step.width)
 				if err == nil && step.into != 0 {
 					_, err = x.merge(b, step.into, removed)
 				}
 				return err
-			}, func([]frozen) {})
+			})
 		}
 		return err
 	})

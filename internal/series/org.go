@@ -18,9 +18,10 @@ import (
 const (
 	keyVersion = 1
 
-	keyChannel  = 'c' // channel: its name
-	keyHorizon  = 'h' // before this time only hours and days are left
-	keyJournal  = 'j' // sequence number
+	keyChannel  = 'c' // channel: its name and state
+	keyHorizon  = 'h' // before this time no minutes are left
+	keyJournal4 = 'j' // sequence number, up to stored format 4
+	keyJournal  = 'k' // sequence number
 	keyPosition = 'p'
 	keyBlock    = 'x' // channel, tier, time of the first point
 	keyEnd      = 0xff
@@ -47,7 +48,7 @@ func orgOfKey(key []byte) []byte {
 type org struct {
 	s         *Store
 	id        auth.OrgID
-	unflushed atomic.Int64
+	unflushed atomic.Int64 // bytes of the journal
 
 	tending sync.Mutex // held during Flush, Expire and Delete; taken before mu
 
@@ -55,18 +56,10 @@ type org struct {
 	sealer   Sealer     // nil until loaded
 	sources  map[string]map[string]*channel
 	channels int
+	bytes    int64 // the sizes of all channels
 	lastID   int64 // of channels and journal records
 	position uint64
 	horizon  int64
-}
-
-type channel struct {
-	Name
-	id      int64
-	head    []byte // readings that are only in the journal, in order of arrival
-	since   int64  // the time that the first of them counts from
-	until   int64  // the time of the last of them
-	arrival int64  // the last time given to a reading without one
 }
 
 // with runs fn with an organisation, which it loads on first use.
@@ -104,42 +97,43 @@ func (o *org) load(ctx context.Context) error {
 		return nil
 	}
 	sealer, err := o.s.options.Sealer(ctx, o.id)
-	if err == nil {
-		err = o.read(sealer)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		o.sealer = sealer
+	o.sealer = sealer
+	if err := o.read(); err != nil {
+		o.sealer = nil
+		return err
 	}
-	return err
+	return nil
 }
 
 // read replaces what is in memory by what is stored.
-func (o *org) read(sealer Sealer) error {
+func (o *org) read() error {
 	it, err := o.s.db.NewIter(&pebble.IterOptions{LowerBound: key(o.id, 0), UpperBound: key(o.id, keyBlock)})
 	if err != nil {
 		return err
 	}
-	o.sources, o.channels, o.position, o.horizon = map[string]map[string]*channel{}, 0, 0, 0
-	o.account(-int(o.unflushed.Load()))
+	o.sources, o.channels, o.bytes, o.position, o.horizon = map[string]map[string]*channel{}, 0, 0, 0, 0
+	o.account(-o.unflushed.Load())
 	byID := map[int64]*channel{}
 	for it.First(); it.Valid() && err == nil; it.Next() {
 		var d decoder
-		d.b, d.err = sealer.Open(nil, it.Value(), it.Key())
-		switch it.Key()[2+len(o.id)] {
+		d.b, d.err = o.sealer.Open(nil, it.Value(), it.Key())
+		switch kind := it.Key()[2+len(o.id)]; kind {
 		case keyChannel:
-			c := &channel{id: lastNumber(it.Key()), Name: Name{d.text(), d.text()}}
-			byID[c.id], o.lastID = c, max(o.lastID, c.id)
-			o.add(c)
+			id := lastNumber(it.Key())
+			byID[id] = o.readChannel(&d, id)
 		case keyHorizon:
 			o.horizon = d.signed()
-		case keyJournal:
-			o.lastID = max(o.lastID, lastNumber(it.Key()))
-			for id, p := int64(0), (Point{}); len(d.b) > 0; {
-				id, p = id+d.signed(), d.reading(p.Time)
-				if c := byID[id]; c != nil { // otherwise it was deleted
-					c.arrival = p.Time
-					o.account(c.remember(p))
-				}
+		case keyJournal4, keyJournal:
+			number := lastNumber(it.Key())
+			o.lastID = max(o.lastID, number)
+			o.account(int64(len(d.b)))
+			if kind == keyJournal4 {
+				o.replayFormat4(&d, number, byID)
+			} else {
+				o.replay(&d, number, byID)
 			}
 		case keyPosition:
 			o.position = d.number()
@@ -149,26 +143,36 @@ func (o *org) read(sealer Sealer) error {
 	return errors.Join(err, it.Close())
 }
 
+// readChannel adds the channel of a record. It leaves an error in d.
+func (o *org) readChannel(d *decoder, id int64) *channel {
+	c := &channel{id: id, Name: Name{d.text(), d.text()}}
+	if len(d.b) > 0 {
+		c.state = d.state()
+	} else if d.err == nil {
+		d.err = o.measure(c)
+	}
+	o.lastID = max(o.lastID, id, c.through)
+	o.add(c)
+	return c
+}
+
 func (o *org) add(c *channel) {
 	if o.sources[c.Source] == nil {
 		o.sources[c.Source] = map[string]*channel{}
 	}
 	o.sources[c.Source][c.Channel] = c
 	o.channels++
+	o.bytes += c.size()
 }
 
-func (o *org) account(bytes int) {
-	o.unflushed.Add(int64(bytes))
-	o.s.unflushed.Add(int64(bytes))
+func (o *org) account(bytes int64) {
+	o.unflushed.Add(bytes)
+	o.s.unflushed.Add(bytes)
 }
 
-func (o *org) set(b *pebble.Batch, key, value []byte) {
-	_ = b.Set(key, o.sealer.Seal(nil, value, key), nil) // fails only on a closed batch
-}
-
-// remember adds a reading to the head, and returns the bytes that took.
-func (c *channel) remember(p Point) int {
-	before := len(c.head)
-	c.head, c.until = appendReading(c.head, c.until, p), p.Time
-	return len(c.head) - before
+// set seals and writes a record, and returns its size.
+func (o *org) set(b *pebble.Batch, key, value []byte) int64 {
+	sealed := o.sealer.Seal(nil, value, key)
+	_ = b.Set(key, sealed, nil) // fails only on a closed batch
+	return int64(len(key) + len(sealed))
 }

@@ -13,7 +13,7 @@ func TestPeriodSetTakesAnyOrder(t *testing.T) {
 		var all []Point
 		for range random.IntN(50) {
 			p := pointOf(random.Int64N(20), float64(random.IntN(9)), "")
-			set.add(p)
+			set.add(bucket{p.Time, p})
 			all = append(all, p)
 		}
 		slices.SortFunc(all, byTime)

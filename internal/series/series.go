@@ -5,8 +5,8 @@
 // Flush merges them into each channel's blocks and hourly aggregates, then deletes
 // the journal. Expire folds old readings into minutes, and old hours into days.
 //
-// A channel has at most one reading per millisecond, and the first one stays. That
-// makes replaying the journal, and sending a reading twice, harmless.
+// Times have nanoseconds. A channel can have several values at one time, but each of them
+// only once, which makes sending a reading twice harmless.
 //
 // The package does not decide who may read or write.
 package series
@@ -14,7 +14,7 @@ package series
 import (
 	"cmp"
 	"math"
-	"slices"
+	"sort"
 	"time"
 )
 
@@ -22,6 +22,7 @@ import (
 const (
 	MaxPerSource = 2000
 	MaxPerOrg    = 200_000
+	MaxPerTime   = 1024 // different values of one channel
 )
 
 // A Name identifies a channel within an organisation.
@@ -34,17 +35,56 @@ type Name struct {
 type Reading struct {
 	Name
 	Time    int64 // Unix milliseconds
+	Nanos   int32 // within that millisecond
 	Value   float64
+	Residue int16 // a 64-bit integer is exactly Value+Residue
 	Text    string
-	Arrival bool // Time is only when it arrived, and may move so as not to collide
+	Arrival bool  // Time is only when it arrived, and may move by nanoseconds so as not to collide
+	Arrived int64 // when its event arrived, in Unix milliseconds; 0 if it is imported
+}
+
+func (r *Reading) point() Point {
+	p := pointOf(r.Time, r.Value, r.Text)
+	p.Nanos = r.Nanos
+	if r.Text == "" {
+		p.Residue = r.Residue
+	}
+	return p
 }
 
 // A Point is a reading, or the aggregate of the numbers in a period that starts at Time.
 type Point struct {
 	Time          int64 // Unix milliseconds
+	Nanos         int32 // of a reading, as in Reading
+	Residue       int16 // likewise
 	Sum, Min, Max float64
 	Count         int64 // 0 for a text
 	Text          string
+}
+
+// At returns the point's time in UTC.
+func (p Point) At() time.Time { return time.UnixMilli(p.Time).Add(time.Duration(p.Nanos)).UTC() }
+
+const nanosPerMilli = 1_000_000
+
+// An instant is the exact time of a point.
+type instant struct {
+	milli int64
+	nanos int32
+}
+
+func (p Point) instant() instant { return instant{p.Time, p.Nanos} }
+
+func (t instant) before(u instant) bool {
+	return t.milli < u.milli || t.milli == u.milli && t.nanos < u.nanos
+}
+
+// next returns the nanosecond after t.
+func (t instant) next() instant {
+	if t.nanos == nanosPerMilli-1 {
+		return instant{milli: t.milli + 1}
+	}
+	return instant{t.milli, t.nanos + 1}
 }
 
 func pointOf(t int64, v float64, text string) Point {
@@ -59,7 +99,7 @@ func (p Point) Mean() float64 {
 	if p.Min == p.Max {
 		return p.Min
 	}
-	return tidy(p.Sum / float64(p.Count))
+	return min(max(tidy(p.Sum/float64(p.Count)), p.Min), p.Max)
 }
 
 func (p *Point) add(q Point) {
@@ -85,6 +125,9 @@ const (
 	days
 )
 
+// span returns the length of the period that one point of the tier covers.
+func (t tier) span() int64 { return [...]int64{1, minute, hour, day}[t] }
+
 // Lengths of time in milliseconds.
 const (
 	minute = int64(time.Minute / time.Millisecond)
@@ -100,6 +143,7 @@ func fold(points []Point, step int64) (out []Point) {
 		if p.Time = floor(p.Time, step); p.Count == 0 {
 			continue
 		}
+		p.Nanos, p.Residue = 0, 0
 		if n := len(out); n > 0 && out[n-1].Time == p.Time {
 			out[n-1].add(p)
 		} else {
@@ -109,10 +153,29 @@ func fold(points []Point, step int64) (out []Point) {
 	return out
 }
 
-func byTime(a, b Point) int { return cmp.Compare(a.Time, b.Time) }
+// countOf returns how many numbers the points stand for.
+func countOf(points []Point) (n int64) {
+	for i := range points {
+		n += points[i].Count
+	}
+	return n
+}
+
+func byTime(a, b Point) int {
+	if a.Time != b.Time {
+		return cmp.Compare(a.Time, b.Time)
+	}
+	return cmp.Compare(a.Nanos, b.Nanos)
+}
 
 // search returns the index of the first of sorted points at or after t.
-func search(points []Point, t int64) int {
-	i, _ := slices.BinarySearchFunc(points, Point{Time: t}, byTime)
-	return i
+func search(points []Point, t int64) int { return searchInstant(points, instant{milli: t}) }
+
+func searchInstant(points []Point, t instant) int {
+	return sort.Search(len(points), func(i int) bool { return !points[i].instant().before(t) })
+}
+
+// between returns those of sorted points from one time to before another.
+func between(points []Point, from, to int64) []Point {
+	return points[search(points, from):search(points, to)]
 }

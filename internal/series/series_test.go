@@ -60,20 +60,62 @@ func read(t *testing.T, s *Store, org auth.OrgID, step int64) (all []Point) {
 		if step == 0 {
 			return v.Readings(0, math.MaxInt64, func(p []Point) error { all = append(all, p...); return nil })
 		}
-		all, err = v.Aggregate(0, math.MaxInt64, step, math.MaxInt)
+		all, err = v.Aggregate(0, math.MaxInt64, Grid{Step: step}, math.MaxInt)
 		return err
 	})
 	must(t, err)
 	return all
 }
 
+// randomReading returns a reading within ten days. Times and values often repeat.
+func randomReading(r *rand.Rand) Reading {
+	x := Reading{Name: celsius, Time: 100*day + r.Int64N(2000)*410_000, Value: float64(r.IntN(4)-2) / 8}
+	switch r.IntN(20) {
+	case 0:
+		x.Text, x.Value = "off", 0
+	case 1, 2, 3:
+		x.Nanos = r.Int32N(3) * 499_999
+	case 4:
+		x.Residue = 1
+	case 5, 6, 7, 8, 9, 10:
+		x.Time += r.Int64N(410_000)
+	}
+	return x
+}
+
+// A model holds the values at each time, in order.
+type model map[instant][]Point
+
+// add returns the outcome that Append must have for a reading.
+func (m model) add(x Reading) Outcome {
+	p := x.point()
+	same := m[p.instant()]
+	i := slices.Index(same, p)
+	outcome := Stored
+	if i >= 0 {
+		outcome = Returned
+		if i == len(same)-1 {
+			outcome = Repeated
+		}
+		same = slices.Delete(same, i, i+1)
+	}
+	m[p.instant()] = append(same, p)
+	return outcome
+}
+
+func (m model) points() []Point {
+	all := slices.Concat(slices.Collect(maps.Values(m))...)
+	slices.SortStableFunc(all, byTime)
+	return all
+}
+
 // Late, repeated and shuffled readings survive flushes and power cuts exactly once.
 func TestAgainstModel(t *testing.T) {
 	r, fs := rand.New(rand.NewPCG(1, 1)), vfs.NewCrashableMem()
-	s, model := open(t, fs), map[int64]Point{}
+	s, sent := open(t, fs), model{}
 	for round := range uint64(40) {
 		var flush sync.WaitGroup
-		if s := s; r.IntN(3) == 0 {
+		if s := s; r.IntN(6) == 0 {
 			flush.Go(func() {
 				if err := s.Flush(t.Context(), "a"); err != nil {
 					t.Error(err)
@@ -81,23 +123,22 @@ func TestAgainstModel(t *testing.T) {
 			})
 		}
 		var batch []Reading
-		for range r.IntN(300) {
-			x := Reading{Name: celsius, Time: 100*day + r.Int64N(20_000)*41_000, Value: float64(r.IntN(4000)-2000) / 8}
-			if r.IntN(20) == 0 {
-				x.Text = "off"
-			}
-			if _, there := model[x.Time]; !there {
-				model[x.Time] = pointOf(x.Time, x.Value, x.Text)
-			}
+		var expected []Outcome
+		for range r.IntN(1200) {
+			x := randomReading(r)
 			batch = append(batch, x)
+			expected = append(expected, sent.add(x))
 		}
-		_, err := s.Append(t.Context(), "a", batch, &round)
+		outcomes, err := s.Append(t.Context(), "a", batch, &round)
 		must(t, err)
+		if !slices.Equal(outcomes, expected) {
+			t.Fatalf("round %d: the outcomes differ", round)
+		}
 		if r.IntN(5) == 0 {
 			fs = fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(round, 0))})
 			s = open(t, fs)
 		}
-		want := slices.SortedFunc(maps.Values(model), byTime)
+		want := sent.points()
 		if at, _ := s.Position(t.Context(), "a"); at != round || !slices.Equal(read(t, s, "a", 0), want) {
 			t.Fatalf("round %d: position %v, or the readings differ", round, at)
 		}
@@ -117,6 +158,7 @@ func TestAgainstModel(t *testing.T) {
 			t.Fatal("the aggregates do not outlive the readings as the retention says")
 		}
 	}
+	checkBytes(t, s)
 	if got := read(t, s, "b", 0); got != nil || s.Unflushed() != 0 {
 		t.Errorf("another organisation reads %d points; %d bytes are unflushed", len(got), s.Unflushed())
 	}
@@ -129,8 +171,9 @@ func TestSealedAndBounded(t *testing.T) {
 	for i := range 10_000 {
 		batch = append(batch, Reading{Name: Name{"t:flood", fmt.Sprint(i)}})
 	}
-	refused, err := s.Append(t.Context(), "a", append(batch, Reading{Name: Name{"t:other", "x"}}), nil)
+	outcomes, err := s.Append(t.Context(), "a", append(batch, Reading{Name: Name{"t:other", "x"}}), nil)
 	must(t, err)
+	refused := slices.DeleteFunc(outcomes, Outcome.Kept)
 	if got := read(t, s, "a", 0); len(refused) != 10_000-MaxPerSource || len(got) != 2 {
 		t.Errorf("%d refused; two readings of one millisecond became %v", len(refused), got)
 	}
@@ -164,6 +207,7 @@ func FuzzBlock(f *testing.F) {
 		_, _ = decodeBlock(raw, b)
 		_, _ = decodeBlock(hours, b)
 		pending(b, 0)
+		(&decoder{b: b}).state()
 		want := []Point{pointOf(0, 0.1, "")}
 		for ; len(b) >= 8 && len(want) < blockPoints; b = b[8:] {
 			if v := math.Float64frombits(binary.BigEndian.Uint64(b)); !math.IsNaN(v) {
@@ -171,10 +215,11 @@ func FuzzBlock(f *testing.F) {
 			}
 		}
 		var c channel
-		for _, p := range want {
-			c.remember(p)
+		for i := range want {
+			want[i].Nanos, want[i].Residue = int32(len(b)*i), int16(-len(b))
+			new(org).apply(&c, entry{point: want[i], store: true})
 		}
-		head, _ := pending(c.head, 0)
+		head := pending(c.head, 0)
 		if got, err := decodeBlock(raw, encodeBlock(raw, head)); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%v came back as %v, %v", want, got, err)
 		}

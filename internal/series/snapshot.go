@@ -42,8 +42,14 @@ func (s *snapshot) Export(id auth.OrgID) func(add func(key, value []byte) error)
 			}
 		}
 		const growing = endOfTime
-		dayOf := func(k []byte) int64 { return floor(lastNumber(k)&(endOfTime-1), day) }
-		tierOf := func(k []byte) []byte { return k[:len(k)-7] }
+		dayOf := func(k []byte) int64 {
+			_, start := splitBlockKey(id, k)
+			return floor(start.milli, day)
+		}
+		tierOf := func(k []byte) []byte {
+			prefix, _ := splitBlockKey(id, k)
+			return prefix
+		}
 		next := map[int64][][]byte{} // the next block of each channel's tier, by its day
 		for it.Valid() {
 			k := bytes.Clone(it.Key())
@@ -104,6 +110,6 @@ func (s *Store) Import(ctx context.Context, id auth.OrgID, records func(func(key
 		if err == nil {
 			err = s.commit(b, pebble.Sync)
 		}
-		return errors.Join(err, o.read(o.sealer))
+		return errors.Join(err, o.read())
 	})
 }

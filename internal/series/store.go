@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,11 +30,12 @@ type Sealer interface {
 	Open(dst, sealed, additional []byte) ([]byte, error)
 }
 
-// Options say where a Store keeps its data. All but FS and Replica are required.
+// Options say where a Store keeps its data. All but FS, Quota and Replica are required.
 type Options struct {
 	Dir     string
 	FS      vfs.FS // nil: the disk
 	Sealer  func(context.Context, auth.OrgID) (Sealer, error)
+	Quota   func(context.Context, auth.OrgID) (int64, error) // the bytes that an organisation may use; nil: any
 	Log     *slog.Logger
 	Aside   string                    // the folder that damaged files are moved to
 	Damaged func(damage.Report) error // is told of each during Open
@@ -52,7 +54,7 @@ type Store struct {
 	options   Options
 	db        *pebble.DB
 	witness   *salvage.Witness
-	unflushed atomic.Int64 // bytes of readings in memory
+	unflushed atomic.Int64 // bytes of all journals
 
 	life context.Context // ends when the store fails
 	stop context.CancelCauseFunc
@@ -70,6 +72,9 @@ type Store struct {
 func Open(o Options) (*Store, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
+	}
+	if o.Quota == nil {
+		o.Quota = func(context.Context, auth.OrgID) (int64, error) { return math.MaxInt64, nil }
 	}
 	s := &Store{options: o, orgs: map[auth.OrgID]*org{}}
 	s.life, s.stop = context.WithCancelCause(context.Background())

@@ -122,7 +122,7 @@ func (s *source) read(ctx context.Context, c history.Channel, from, to, step int
 	room := min(maxSamples-s.loaded, s.budget.readings)
 	var points []series.Point
 	err := c.Read(ctx, func(v series.View) (err error) {
-		points, err = v.Aggregate(from, to, step, room)
+		points, err = v.Aggregate(from, to, series.Grid{Step: step}, room)
 		return err
 	})
 	if err != nil {

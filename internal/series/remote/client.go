@@ -18,6 +18,7 @@ import (
 // fails with errs.Unavailable may have been made.
 type Client struct {
 	dial    wire.Dial
+	quota   func(context.Context, auth.OrgID) (int64, error)
 	mux     wire.Mux
 	imports sources
 	handles atomic.Uint64
@@ -29,9 +30,9 @@ type Client struct {
 	closed bool
 }
 
-// NewClient returns a Client that lends the server ring's keys of readings.
-func NewClient(dial wire.Dial, ring *keyring.Ring) *Client {
-	c := &Client{dial: dial}
+// NewClient returns a Client that lends the server ring's keys of readings. quota is as in series.Options.
+func NewClient(dial wire.Dial, ring *keyring.Ring, quota func(context.Context, auth.OrgID) (int64, error)) *Client {
+	c := &Client{dial: dial, quota: quota}
 	lend.Handle(&c.mux, ring, keyring.Readings)
 	records.Handle(&c.mux, c.imports.send)
 	return c
@@ -83,8 +84,17 @@ func (c *Client) Close() error {
 }
 
 // Append implements series.Database.
-func (c *Client) Append(ctx context.Context, id auth.OrgID, all []series.Reading, at *uint64) ([]series.Name, error) {
-	return call(ctx, c, appendTo, request{Org: id, Readings: all, At: at})
+func (c *Client) Append(ctx context.Context, id auth.OrgID, all []series.Reading, at *uint64) ([]series.Outcome, error) {
+	quota, err := c.quota(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return call(ctx, c, appendTo, request{Org: id, Readings: all, At: at, Quota: quota})
+}
+
+// Bytes implements series.Database.
+func (c *Client) Bytes(ctx context.Context, id auth.OrgID) (int64, error) {
+	return call(ctx, c, usedBytes, request{Org: id})
 }
 
 // Position implements series.Database.
@@ -190,8 +200,8 @@ func (v view) Readings(from, to int64, fn func([]series.Point) error) error {
 	return nil
 }
 
-func (v view) Aggregate(from, to, step int64, limit int) ([]series.Point, error) {
-	v.q.From, v.q.To, v.q.Step, v.q.Limit = from, to, step, limit
+func (v view) Aggregate(from, to int64, grid series.Grid, limit int) ([]series.Point, error) {
+	v.q.From, v.q.To, v.q.Grid, v.q.Limit = from, to, grid, limit
 	return aggregate.Call(v.ctx, v.conn, v.q)
 }
 
@@ -201,4 +211,12 @@ func (v view) Last() (series.Point, bool, error) {
 		return series.Point{}, false, err
 	}
 	return *p, true, nil
+}
+
+func (v view) Live() (series.Reading, bool, error) {
+	r, err := live.Call(v.ctx, v.conn, v.q)
+	if r == nil {
+		return series.Reading{}, false, err
+	}
+	return *r, true, nil
 }

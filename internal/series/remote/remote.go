@@ -17,37 +17,41 @@ type none struct{}
 
 // A request has the arguments of any call.
 type request struct {
-	Org            auth.OrgID
-	Name           series.Name
-	From, To, Step int64
-	Limit          int
-	Readings       []series.Reading
-	At             *uint64
-	Keep           series.Retention
-	Now            time.Time
-	Handle         uint64 // of a snapshot or an import; the client chooses it
+	Org      auth.OrgID
+	Name     series.Name
+	From, To int64
+	Grid     series.Grid
+	Limit    int
+	Readings []series.Reading
+	At       *uint64
+	Quota    int64
+	Keep     series.Retention
+	Now      time.Time
+	Handle   uint64 // of a snapshot or an import; the client chooses it
 }
 
 type record struct{ Key, Value []byte }
 
 const (
-	appendTo  wire.Method[request, []series.Name]  = "series.append"
-	position  wire.Method[request, uint64]         = "series.position"
-	names     wire.Method[request, []series.Name]  = "series.names"
-	exists    wire.Method[request, bool]           = "series.exists"
-	readings  wire.Stream[request, []series.Point] = "series.readings"
-	aggregate wire.Method[request, []series.Point] = "series.aggregate"
-	last      wire.Method[request, *series.Point]  = "series.last"
-	remove    wire.Method[request, none]           = "series.delete"
-	orgs      wire.Method[request, []auth.OrgID]   = "series.orgs"
-	unflushed wire.Method[request, int64]          = "series.unflushed"
-	flush     wire.Method[request, none]           = "series.flush"
-	expire    wire.Method[request, none]           = "series.expire"
-	drop      wire.Method[request, none]           = "series.drop"
-	hold      wire.Method[request, none]           = "series.snapshot"
-	release   wire.Method[request, none]           = "series.release"
-	replace   wire.Method[request, none]           = "series.import"
-	records   wire.Stream[request, record]         = "series.records" // of a snapshot or, from the client, of an import
+	appendTo  wire.Method[request, []series.Outcome] = "series.add"
+	usedBytes wire.Method[request, int64]            = "series.bytes"
+	position  wire.Method[request, uint64]           = "series.position"
+	names     wire.Method[request, []series.Name]    = "series.names"
+	exists    wire.Method[request, bool]             = "series.exists"
+	readings  wire.Stream[request, []series.Point]   = "series.readings"
+	aggregate wire.Method[request, []series.Point]   = "series.periods"
+	live      wire.Method[request, *series.Reading]  = "series.live"
+	last      wire.Method[request, *series.Point]    = "series.last"
+	remove    wire.Method[request, none]             = "series.delete"
+	orgs      wire.Method[request, []auth.OrgID]     = "series.orgs"
+	unflushed wire.Method[request, int64]            = "series.unflushed"
+	flush     wire.Method[request, none]             = "series.flush"
+	expire    wire.Method[request, none]             = "series.expire"
+	drop      wire.Method[request, none]             = "series.drop"
+	hold      wire.Method[request, none]             = "series.snapshot"
+	release   wire.Method[request, none]             = "series.release"
+	replace   wire.Method[request, none]             = "series.import"
+	records   wire.Stream[request, record]           = "series.records" // of a snapshot or, from the client, of an import
 )
 
 var errClosed = errs.E(errs.Unavailable, "the link to the history role is closed")

@@ -6,13 +6,12 @@ import (
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/keyring/lend"
 	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/wire"
 )
 
-// A Server offers a Store to one client at a time. Open the Store with its Sealer.
+// A Server offers a Store to one client at a time. Open the Store with its Sealer and Quota.
 type Server struct {
 	taking sync.Mutex // one change of client at a time
 	mu     sync.Mutex // guards conn
@@ -22,6 +21,14 @@ type Server struct {
 // Sealer is for series.Options.
 func (s *Server) Sealer(ctx context.Context, org auth.OrgID) (series.Sealer, error) {
 	return lend.Sealer(ctx, s.client, org)
+}
+
+type quotaKey struct{}
+
+// Quota is for series.Options. It returns what the client has sent with the readings.
+func (*Server) Quota(ctx context.Context, _ auth.OrgID) (int64, error) {
+	quota, _ := ctx.Value(quotaKey{}).(int64)
+	return quota, nil
 }
 
 func (s *Server) client(context.Context) (*wire.Conn, error) {
@@ -60,8 +67,8 @@ func (s *Server) Serve(ctx context.Context, nc net.Conn, db series.Database) {
 }
 
 func handleChanges(m *wire.Mux, db series.Database) {
-	appendTo.Handle(m, func(ctx context.Context, q request) ([]series.Name, error) {
-		return db.Append(ctx, q.Org, q.Readings, q.At)
+	appendTo.Handle(m, func(ctx context.Context, q request) ([]series.Outcome, error) {
+		return db.Append(context.WithValue(ctx, quotaKey{}, q.Quota), q.Org, q.Readings, q.At)
 	})
 	remove.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Delete(ctx, q.Org, q.Name) })
 	flush.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Flush(ctx, q.Org) })
@@ -75,6 +82,7 @@ func handleQueries(m *wire.Mux, db series.Database) {
 	orgs.Handle(m, func(context.Context, request) ([]auth.OrgID, error) { return db.Orgs() })
 	unflushed.Handle(m, func(context.Context, request) (int64, error) { return db.Unflushed(), nil })
 	position.Handle(m, func(ctx context.Context, q request) (uint64, error) { return db.Position(ctx, q.Org) })
+	usedBytes.Handle(m, func(ctx context.Context, q request) (int64, error) { return db.Bytes(ctx, q.Org) })
 	names.Handle(m, func(ctx context.Context, q request) ([]series.Name, error) {
 		return db.Names(ctx, q.Org, q.Name.Source)
 	})
@@ -86,11 +94,8 @@ func handleQueries(m *wire.Mux, db series.Database) {
 		return err
 	})
 	aggregate.Handle(m, func(ctx context.Context, q request) (points []series.Point, err error) {
-		if q.Step < 1 {
-			return nil, errs.E(errs.Invalid, "step must be at least 1 ms")
-		}
 		_, err = db.Read(ctx, q.Org, q.Name, func(v series.View) (err error) {
-			points, err = v.Aggregate(q.From, q.To, q.Step, q.Limit)
+			points, err = v.Aggregate(q.From, q.To, q.Grid, q.Limit)
 			return err
 		})
 		return points, err
@@ -100,6 +105,16 @@ func handleQueries(m *wire.Mux, db series.Database) {
 			p, ok, err := v.Last()
 			if ok {
 				found = &p
+			}
+			return err
+		})
+		return found, err
+	})
+	live.Handle(m, func(ctx context.Context, q request) (found *series.Reading, err error) {
+		_, err = db.Read(ctx, q.Org, q.Name, func(v series.View) error {
+			r, ok, err := v.Live()
+			if ok {
+				found = &r
 			}
 			return err
 		})

@@ -1,0 +1,50 @@
+package reading
+
+import (
+	"math"
+	"math/big"
+	"strconv"
+	"strings"
+)
+
+// maxExact is the largest whole number up to which a float64 holds all of them.
+const maxExact = 1 << 53
+
+// ParseNumber is strconv.ParseFloat that keeps the digits of 64-bit integers: such a one is
+// exactly number+residue. exact is false if a larger whole number was rounded.
+func ParseNumber(text string) (number float64, residue int16, exact bool, err error) {
+	number, err = strconv.ParseFloat(text, 64)
+	if err != nil || math.Abs(number) < maxExact {
+		return number, 0, true, err
+	}
+	digits, fraction, _ := strings.Cut(text, ".")
+	whole, ok := new(big.Int).SetString(digits, 10)
+	if !ok || strings.Trim(fraction, "0") != "" {
+		return number, 0, true, nil // it was written as a floating-point number
+	}
+	number, residue, exact = splitInteger(whole)
+	return number, residue, exact, nil
+}
+
+// splitInteger returns the results of ParseNumber for a whole number.
+func splitInteger(whole *big.Int) (number float64, residue int16, exact bool) {
+	number, _ = whole.Float64()
+	if math.IsInf(number, 0) {
+		return number, 0, false
+	}
+	if whole.BitLen() > 64 {
+		return number, 0, FormatNumber(number, 0) == whole.String()
+	}
+	nearest, _ := big.NewFloat(number).Int(nil)
+	return number, int16(nearest.Sub(whole, nearest).Int64()), true
+}
+
+// FormatNumber returns all digits of a number from ParseNumber, without an exponent.
+func FormatNumber(number float64, residue int16) string {
+	size := math.Abs(number)
+	if size >= maxExact && (size < 1<<64 || size == 1<<64 && residue != 0) {
+		whole, _ := big.NewFloat(number).Int(nil)
+		return whole.Add(whole, big.NewInt(int64(residue))).String()
+	}
+	return strconv.FormatFloat(number, 'f', -1, 64)
+}
