@@ -53,6 +53,8 @@ var rules = []About{
 	{"incident.reminder", "An incident is waiting for an update", Low, "Its lead should send an update or close it on the Incidents page."},
 	{"alarm.low", "Alarm", Low, "Check the device, and acknowledge the alarm on the Alarms page."},
 	{"history.input", "Readings could not be recorded as sent", Low, "Correct what the device sends. Its messages were still delivered."},
+	{"history.full", "The history is full", High,
+		"New readings are left out. Raise the limit org.history_bytes, shorten the retention, or delete channels."},
 	{"limit.reached", "A limit was reached", Low,
 		"The Limits page shows who reached it. Reduce their traffic, or raise the limit."},
 	{"connect.frequency", "A client keeps reconnecting", Low,

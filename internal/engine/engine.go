@@ -73,8 +73,11 @@ type Message struct {
 	From       auth.Principal
 	Expires    time.Time // zero: never
 	// Received is when the engine took the message, in Unix milliseconds. It is set
-	// only on messages queued for a part of the server, which may read them much later.
+	// only on messages for a part of the server, which may read them much later.
 	Received int64
+	// Sequence is set with Received. A delivered message was published before a queued one
+	// if its Sequence is less, and otherwise after it.
+	Sequence uint64
 }
 
 // A Subscription is one topic filter of a session. Filter and Group together
@@ -256,7 +259,8 @@ type Session interface {
 	Publish(ctx context.Context, m *Message, packetID uint16, done func(error))
 
 	// Forget removes a recorded packet identifier, for PUBREL; done is called
-	// when that is durable.
+	// when that is durable. In a persistent session, all that was published before
+	// can then be read, so with 0 it only waits for that.
 	Forget(packetID uint16, done func(error))
 
 	// Read appends to dst queued entries after the given offset, in order, at

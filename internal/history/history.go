@@ -1,4 +1,4 @@
-// Package history records the values in an organisation's JSON events, and lets
+// Package history records the values in an organisation's events, and lets
 // those who may receive the events read them later.
 //
 // It reads events through a persistent session, and acknowledges them after it has

@@ -2,16 +2,18 @@ package history
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/series"
+	"github.com/keepmq/keepmq/internal/reading"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/topic"
 )
@@ -39,11 +41,12 @@ type recorder struct {
 	fresh   bool           // the session is new, and the position not yet reset
 	read    engine.Offset
 	notices notices
+	clocks  map[string]reading.Clock // of sources whose times are wrong
 
 	mu       sync.Mutex // guards the fields below
 	volatile []engine.Message
 	bytes    int
-	skipped  bool
+	skipped  int // events with QoS 0 that found no room
 }
 
 func owner(org auth.OrgID) auth.Principal {
@@ -127,10 +130,11 @@ func (r *recorder) Deliver(m *engine.Message, _ engine.Delivery) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.bytes > maxVolatile {
-		r.skipped = true
+		r.skipped++
 		return
 	}
-	r.volatile = append(r.volatile, engine.Message{Topic: m.Topic, Payload: bytes.Clone(m.Payload), From: m.From, Received: time.Now().UnixMilli()})
+	r.volatile = append(r.volatile, engine.Message{Topic: m.Topic, Payload: bytes.Clone(m.Payload), From: m.From,
+		Received: cmp.Or(m.Received, time.Now().UnixMilli()), Sequence: m.Sequence})
 	r.bytes += sizeOf(m)
 	r.Wake()
 }
@@ -139,7 +143,7 @@ func (r *recorder) Deliver(m *engine.Message, _ engine.Delivery) {
 func (r *recorder) Skipped(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.skipped = r.skipped || n > 0
+	r.skipped += n
 }
 
 func sizeOf(m *engine.Message) int { return len(m.Payload) + len(m.Topic.String()) + 200 }
@@ -165,6 +169,10 @@ func (r *recorder) run(ctx context.Context) {
 			r.s.try(ctx, "record the events of "+string(r.org), err)
 			reported = true
 		}
+		var update <-chan time.Time
+		if r.notices.send(context.WithoutCancel(ctx), r.raise, r.org, time.Now(), stopping) {
+			update = time.After(firstUpdate)
+		}
 		pause := time.Second
 		switch {
 		case stopping:
@@ -185,6 +193,7 @@ func (r *recorder) run(ctx context.Context) {
 		if err == nil {
 			select {
 			case <-r.wake:
+			case <-update:
 			case <-ctx.Done():
 			}
 		}
@@ -209,74 +218,149 @@ func (r *recorder) record(ctx context.Context) (more bool, err error) {
 	if err := r.locate(ctx); err != nil {
 		return false, err
 	}
-	var readings []series.Reading
-	var offsets []engine.Offset
-	at := r.stored
-	for len(readings)+len(offsets) < batchReadings {
+	b := &batch{position: r.stored}
+	if more, err = r.gather(ctx, b); err != nil {
+		return false, err
+	}
+	if len(b.readings) > 0 {
+		if err := r.store(ctx, b); err != nil {
+			return false, err
+		}
+	}
+	for _, o := range b.offsets {
+		r.session.Ack(o)
+	}
+	r.release(b.volatile)
+	now := time.Now()
+	for _, p := range b.problems {
+		r.notices.add(p, now)
+	}
+	return more, nil
+}
+
+// gather fills a batch with events in the order in which they were published, and reports
+// whether more may be waiting. Those with QoS 0 wait in memory, and the others in the queue.
+func (r *recorder) gather(ctx context.Context, b *batch) (more bool, err error) {
+	// An event appears in the queue only once it is on disk, so one with QoS 0 can be here
+	// before an earlier one. After the wait, none can have come before the first settled ones.
+	settled := len(r.waiting())
+	if settled > 0 {
+		r.awaitQueue()
+	}
+	for b.size() < batchReadings {
 		entries, err := r.session.Read(ctx, r.read, make([]engine.Entry, 0, 32))
 		if err != nil {
 			return false, err
 		}
+		waiting := r.waiting()
+		if len(entries) == 0 {
+			for b.volatile < settled && b.size() < batchReadings {
+				r.parseVolatile(b, waiting)
+			}
+			return b.volatile < settled, nil
+		}
 		for _, e := range entries {
-			// One that was never sent is new, even if damage has set the queue's offsets back.
-			if !e.Sent || uint64(e.Offset) > at {
-				readings, at = r.parse(readings, e.Message), uint64(e.Offset)
-			}
-			offsets, r.read = append(offsets, e.Offset), e.Offset
-			if len(readings) >= 2*batchReadings {
-				break // one event can have a whole batch of readings; the rest is read again
+			if !r.parseQueued(b, e, waiting) {
+				return true, nil // the rest is read again
 			}
 		}
-		if more = len(entries) > 0; !more {
-			break
-		}
 	}
-	readings, left := r.takeVolatile(readings)
-	if len(readings) > 0 {
-		if err := r.store(ctx, readings, at); err != nil {
-			return false, err
-		}
-	}
-	for _, o := range offsets {
-		r.session.Ack(o)
-	}
-	r.notices.send(ctx, r.s, r.org)
-	return more || left, nil
+	return true, nil
 }
 
-func (r *recorder) takeVolatile(readings []series.Reading) (_ []series.Reading, more bool) {
-	r.mu.Lock()
-	waiting := r.volatile
-	r.mu.Unlock()
-	n, size := 0, 0
-	for most := len(readings) + batchReadings; n < len(waiting) && len(readings) < most; n++ {
-		readings, size = r.parse(readings, &waiting[n]), size+sizeOf(&waiting[n])
+// parseQueued adds a queued event, after the waiting ones that were published before it.
+// It reports whether the batch had room: one event can have a whole batch of readings.
+func (r *recorder) parseQueued(b *batch, e engine.Entry, waiting []engine.Message) bool {
+	for b.size() < 2*batchReadings {
+		if e.Message != nil && b.volatile < len(waiting) && waiting[b.volatile].Sequence < e.Message.Sequence {
+			r.parseVolatile(b, waiting)
+			continue
+		}
+		// One that was never sent is new, even if damage has set the queue's offsets back.
+		if !e.Sent || uint64(e.Offset) > b.position {
+			r.parse(b, e.Message)
+			b.position = uint64(e.Offset)
+		}
+		b.offsets = append(b.offsets, e.Offset)
+		r.read = e.Offset
+		return true
 	}
+	return false
+}
+
+func (r *recorder) parseVolatile(b *batch, waiting []engine.Message) {
+	r.parse(b, &waiting[b.volatile])
+	b.volatile++
+}
+
+// awaitQueue waits until the queue has all that was published so far. If the engine fails
+// or hangs, the events with QoS 0 are recorded all the same.
+func (r *recorder) awaitQueue() {
+	done := make(chan error, 1)
+	r.session.Forget(0, func(err error) { done <- err })
+	select {
+	case <-done:
+	case <-time.After(time.Second):
+	}
+}
+
+// waiting returns the events with QoS 0 that are not stored yet.
+func (r *recorder) waiting() []engine.Message {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.skipped {
-		r.notices.add("history", "overload", "Events with QoS 0 arrived faster than they could be recorded, and some were left out. Send with QoS 1 to lose none.")
-	}
-	clear(r.volatile[:n])
-	r.volatile, r.bytes, r.skipped = r.volatile[n:], r.bytes-size, false
-	return readings, n < len(waiting)
+	return r.volatile
 }
 
-func (r *recorder) store(ctx context.Context, readings []series.Reading, at uint64) error {
-	if err := r.s.Observe(ctx, r.org, readings); err != nil {
+// release frees the first n waiting events, and reports those that found no room.
+func (r *recorder) release(n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range n {
+		r.bytes -= sizeOf(&r.volatile[i])
+	}
+	clear(r.volatile[:n])
+	r.volatile = r.volatile[n:]
+	if r.skipped > 0 {
+		overload := reading.Problem{Text: "Events with QoS 0 arrived faster than they could be recorded. Send with QoS 1 to lose none.", Lost: r.skipped}
+		r.notices.add(problem{wholeHistory, "overload", overload}, time.Now())
+		r.skipped = 0
+	}
+}
+
+func (r *recorder) store(ctx context.Context, b *batch) error {
+	if err := r.s.Observe(ctx, r.org, b.readings); err != nil {
 		return err
 	}
-	outcomes, err := r.s.Store.Append(ctx, r.org, readings, &at)
+	outcomes, err := r.s.Store.Append(ctx, r.org, b.readings, &b.position)
 	if err != nil {
-		r.located = false // a store in another process may have committed them
+		// A store in another process may have committed them. So the position is read again, and
+		// events with QoS 0, which have none, are given up rather than recorded twice.
+		r.located = false
+		r.giveUp(b)
 		return err
 	}
 	// Commit point: the readings and the position are durable.
-	r.stored = at
+	r.stored = b.position
 	for i, outcome := range outcomes {
-		if outcome == series.NoChannel {
-			r.notices.add(readings[i].Source, "channels", tooManyChannels)
+		if p, ok := problemOf(&b.readings[i], outcome); ok {
+			b.problems = append(b.problems, p)
 		}
 	}
 	return nil
+}
+
+// giveUp reports the events with QoS 0 in a batch that could not be stored.
+func (r *recorder) giveUp(b *batch) {
+	if b.volatile == 0 {
+		return
+	}
+	failed := reading.Problem{Text: "Events with QoS 0 could not be stored. Check the server's disk, and send with QoS 1 to lose none.", Lost: b.volatile}
+	r.notices.add(problem{wholeHistory, "storage", failed}, time.Now())
+	r.release(b.volatile)
+}
+
+func (r *recorder) raise(ctx context.Context, a alert.Alert) error {
+	err := r.s.Alerts.Raise(ctx, a)
+	r.s.try(ctx, "report bad input", err)
+	return err
 }

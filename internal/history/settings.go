@@ -46,7 +46,7 @@ func (s Settings) filters() []string {
 	case !s.Enabled:
 		return nil
 	case s.Devices:
-		return []string{"iot-2/type/+/id/+/evt/+/fmt/json"}
+		return []string{"iot-2/type/+/id/+/evt/+/fmt/+"}
 	case len(s.Topics) == 0:
 		return []string{"#"}
 	}
@@ -58,7 +58,7 @@ func (s Settings) check() error {
 		return errs.E(errs.Invalid, "retention must be 1 to %d days, and must not shrink from raw (%d) to minutes (%d), hours (%d) and days (%d)", maxDays, k.Raw, k.Minutes, k.Hours, k.Days)
 	}
 	if s.Devices && len(s.Topics) > 0 {
-		return errs.E(errs.Invalid, "topics: this organisation records the JSON events of all its devices; leave them out")
+		return errs.E(errs.Invalid, "topics: this organisation records the events of all its devices; leave them out")
 	}
 	for _, t := range s.Topics {
 		if _, err := topic.ParseFilter(t); err != nil || len(s.Topics) > maxTopics || strings.Contains(t, "\n") || strings.HasPrefix(t, "$") {

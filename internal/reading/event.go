@@ -1,9 +1,10 @@
-// Package reading turns what devices and people send into readings: JSON events,
-// and CSV files as spreadsheets save them. It stores nothing.
+// Package reading turns what devices send into readings: JSON, CBOR, SenML, InfluxDB
+// line protocol and bare values. It stores nothing.
 package reading
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -41,70 +42,118 @@ type Value struct {
 	Text    string
 }
 
+// A Message is a payload with what is known about it.
+type Message struct {
+	Name    string // of the event; it names a bare value
+	Format  string // as the topic states it, if it does
+	Payload []byte
+	Arrived time.Time
+	Clock   Clock // from the source's last Event
+}
+
 // An Event is the readings in one message.
 type Event struct {
-	Values []Value
-	// Problems says, by kind, what was wrong and what to do. It quotes no values.
-	Problems map[string]string
+	Values   []Value            // in the order of their times
+	Problems map[string]Problem // by kind
+	Clock    Clock              // for the source's next Message
 
 	name    string
 	arrived time.Time
 }
 
+// A Problem is a way in which a message could not be recorded as it was sent.
+type Problem struct {
+	Text string // what was wrong and what to do; it quotes no values
+	Lost int    // values that were left out; a message that is not understood counts as one
+}
+
 var (
-	// bareWord finds the non-numbers that C and Python print, and skips strings.
-	bareWord     = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|(?i:-?(?:nan|infinity|inf))`)
-	decimalComma = regexp.MustCompile(`^-?\d+,\d+$`)
-	plainNumber  = regexp.MustCompile(`^(?:-?(?:0|[1-9]\d{0,14})(?:\.\d+)?|(?i:-?(?:nan|infinity|inf)))$`)
+	decimalComma = regexp.MustCompile(`^ *[-+]?\d+,\d+ *$`)
+	// numberInText takes an exponent only after a point or with a sign, because 12e3 may be hexadecimal.
+	numberInText = regexp.MustCompile(`^[-+]? *(?:(?:\d+\.\d*|\.\d+)(?:[eE][-+]?\d+)?|\d+(?:[eE][-+]\d+)?|(?i:nan|infinity|inf))$`)
 )
 
-// ParseEvent reads a JSON payload. name is the event's, and names a bare value.
-func ParseEvent(name string, payload []byte, arrived time.Time) Event {
-	e := Event{name: name, arrived: arrived}
-	payload = bytes.TrimRight(bytes.TrimPrefix(payload, []byte("\uFEFF")), "\x00")
-	var v any
-	err := json.Unmarshal(payload, &v)
-	if err != nil {
-		d := json.NewDecoder(bytes.NewReader(bareWord.ReplaceAllFunc(payload, func(word []byte) []byte {
-			if word[0] == '"' {
-				return word
-			}
-			return []byte(`"NaN"`)
-		})))
-		d.UseNumber() // so that 1e999 spoils only itself
-		if v = nil; d.Decode(&v) != nil || d.More() {
-			e.problem("json", "An event is not valid JSON, and was not recorded. Check the device's payload.")
-			return e
-		}
+// ParseEvent reads a payload in any format that it knows.
+func ParseEvent(m Message) Event {
+	e := Event{Clock: m.Clock, name: m.Name, arrived: m.Arrived}
+	if !e.parse(m) {
+		e.problem("json", 1, `A payload of %d bytes, which begins with the bytes % x, is not understood. `+
+			`Send JSON such as {"celsius":21.5}, a bare value such as 21.5 or ON, SenML, CBOR or line protocol.`,
+			len(m.Payload), m.Payload[:min(4, len(m.Payload))])
 	}
-	batch, _ := v.([]any)
-	if len(batch) == 0 || slices.ContainsFunc(batch, func(x any) bool { field, _ := timeIn(x); return field == "" }) {
-		batch = []any{v} // not a list of events with their own times
-	}
-	for _, x := range batch {
-		e.addEvent(x)
-	}
+	arrived := m.Arrived.UnixMilli()
+	slices.SortStableFunc(e.Values, func(a, b Value) int {
+		return cmp.Or(cmp.Compare(cmp.Or(a.Time, arrived), cmp.Or(b.Time, arrived)), cmp.Compare(a.Nanos, b.Nanos))
+	})
 	return e
 }
 
-func (e *Event) problem(kind, format string, a ...any) {
-	if e.Problems == nil {
-		e.Problems = map[string]string{}
+// parse reports whether it knows the payload's format.
+func (e *Event) parse(m Message) bool {
+	if looksLikeCBOR(m.Payload) || strings.Contains(strings.ToLower(m.Format), "cbor") {
+		if v, ok := decodeCBOR(m.Payload); ok {
+			e.addDocument(v, cborLabels)
+			return true
+		}
 	}
-	if e.Problems[kind] == "" {
-		e.Problems[kind] = fmt.Sprintf(format, a...)
+	text := bytes.TrimPrefix(m.Payload, []byte("\uFEFF"))
+	text = bytes.TrimSpace(bytes.TrimRight(text, "\x00")) // C programs often send a string's final NUL
+	if len(text) == 0 {
+		return len(bytes.Trim(m.Payload, "\x00")) > 0 // blank, or binary zeros
+	}
+	if v, ok := decodeJSON(text); ok {
+		e.addDocument(v, nil)
+		return true
+	}
+	if !utf8.Valid(text) || bytes.ContainsAny(text[:1], `{["`) {
+		return false
+	}
+	if e.addLineProtocol(text) {
+		return true
+	}
+	if len(text) > MaxText || bytes.ContainsFunc(text, unicode.IsControl) {
+		return false
+	}
+	e.add(e.name, string(text), time.Time{})
+	return true
+}
+
+func (e *Event) problem(kind string, lost int, format string, a ...any) {
+	if e.Problems == nil {
+		e.Problems = map[string]Problem{}
+	}
+	p := e.Problems[kind]
+	if p.Text == "" {
+		p.Text = fmt.Sprintf(format, a...)
+	}
+	p.Lost += lost
+	e.Problems[kind] = p
+}
+
+// addDocument adds decoded JSON or CBOR. labels is as in senMLRecords.
+func (e *Event) addDocument(v any, labels map[string]string) {
+	list, _ := v.([]any)
+	if records, ok := senMLRecords(list, labels); ok {
+		e.addSenML(records)
+		return
+	}
+	if len(list) == 0 || slices.ContainsFunc(list, lacksTime) {
+		list = []any{v} // not a list of events with their own times
+	}
+	for _, x := range list {
+		e.addEvent(x)
 	}
 }
 
 func (e *Event) addEvent(v any) {
 	fields, ok := v.(map[string]any)
 	if !ok {
-		e.add(e.name, v, 0)
+		e.add(e.name, v, time.Time{})
 		return
 	}
 	at, prefix := e.takeTime(fields), ""
 	if inner, ok := fields["d"].(map[string]any); ok && len(fields) == 1 { // Watson's envelope
-		if fields = inner; at == 0 {
+		if fields = inner; at.IsZero() {
 			at = e.takeTime(fields)
 		}
 	}
@@ -115,59 +164,18 @@ func (e *Event) addEvent(v any) {
 	e.add(prefix, fields, at)
 }
 
-// takeTime removes the event's own time from fields, and returns it if it is plausible.
-func (e *Event) takeTime(fields map[string]any) int64 {
-	field, t := timeIn(fields)
-	if field == "" {
-		return 0
-	}
-	delete(fields, field)
-	if t.After(e.arrived.Add(MaxAhead)) || t.Before(e.arrived.Add(-MaxBehind)) {
-		e.problem("clock", "The field %q says %s, more than 10 minutes ahead or a year behind. Readings are recorded at their time of arrival. Set the device's clock.",
-			field, t.UTC().Format(time.RFC3339))
-		return 0
-	}
-	return t.UnixMilli()
-}
+// opaque is a value that is neither a number nor a text, such as a CBOR byte string.
+type opaque struct{}
 
-// timeIn returns the field of an object that holds its time, or "".
-func timeIn(v any) (string, time.Time) {
-	fields, _ := v.(map[string]any)
-	for _, name := range [...]string{"ts", "time", "timestamp"} {
-		switch x := fields[name].(type) {
-		case float64:
-			return name, fromEpoch(x)
-		case string, json.Number:
-			s := fmt.Sprint(x)
-			if t, err := time.Parse(time.RFC3339, strings.Replace(s, " ", "T", 1)); err == nil {
-				return name, t
-			}
-			if n, err := strconv.ParseFloat(s, 64); err == nil && !math.IsNaN(n) {
-				return name, fromEpoch(n)
-			}
-		}
-	}
-	return "", time.Time{}
-}
-
-// fromEpoch reads seconds, milliseconds, microseconds or nanoseconds since 1970.
-func fromEpoch(n float64) time.Time {
-	n = min(max(n, 0), 1e19)
-	if n < 1e11 {
-		n *= 1000
-	}
-	for n >= 1e14 {
-		n /= 1000
-	}
-	return time.UnixMilli(int64(math.Round(n)))
-}
-
-func (e *Event) add(name string, v any, at int64) {
+// add adds the values in v. A zero time means that they have none of their own.
+func (e *Event) add(name string, v any, at time.Time) {
 	if len(name) > MaxName || len(e.Values) >= maxValues {
-		e.problem("size", "Part of an event was not recorded: names may have %d bytes, and an event %d values.", MaxName, maxValues)
+		if lost := countValues(v); lost > 0 {
+			e.problem("size", lost, "A channel's name may have %d bytes, and an event %d values. Use shorter names, or split the event.", MaxName, maxValues)
+		}
 		return
 	}
-	x := Value{Channel: name, Time: at}
+	x := Value{Channel: name}
 	switch v := v.(type) {
 	case map[string]any:
 		if name != "" {
@@ -191,26 +199,77 @@ func (e *Event) add(name string, v any, at int64) {
 	case float64:
 		x.Number = v
 	case json.Number:
-		x.Number, _ = v.Float64()
+		e.setNumber(&x, v)
 	case string:
-		if x.Text = v; v == "" || len(v) > MaxText {
-			return // not a reading, and no mistake either
+		if v == "" {
+			return // like null, it says that there is no value
 		}
-		if plainNumber.MatchString(v) {
-			var err error
-			if x.Number, err = strconv.ParseFloat(v, 64); err != nil { // "-nan"
-				x.Number = math.NaN()
-			}
-			x.Text = ""
-		} else if decimalComma.MatchString(v) {
-			e.problem("comma", "The channel %s has a comma in its number. It is recorded as text, which plots and alarms ignore. Send a JSON number, as in 21.5.", QuoteChannel(name))
-		}
-	}
-	if err := x.Check(); err != nil {
-		e.problem("value", "A reading was not recorded: %v. The event's other readings were. Check the sensor.", err)
+		e.setText(&x, v)
+	default:
+		e.problem("binary", 1, "The channel %s has binary data, which is not recorded. Send a number or a text.", QuoteChannel(name))
 		return
 	}
+	if len(x.Text) > MaxText {
+		e.problem("text", 1, "The channel %s has a text of more than %d bytes. Send a shorter one.", QuoteChannel(name), MaxText)
+		return
+	}
+	if err := x.Check(); err != nil {
+		e.problem("value", 1, "A reading was not recorded: %v. The event's other readings were. Check the sensor.", err)
+		return
+	}
+	if !at.IsZero() {
+		x.Time, x.Nanos = at.UnixMilli(), int32(at.Nanosecond()%1e6)
+	}
 	e.Values = append(e.Values, x)
+}
+
+func (e *Event) setNumber(x *Value, text json.Number) {
+	var exact bool
+	x.Number, x.Residue, exact, _ = ParseNumber(string(text)) // too large a number is infinite, which Check refuses
+	if !exact && math.Abs(x.Number) <= MaxNumber {
+		e.problem("digits", 0, "The channel %s has a whole number beyond 64 bits, which is rounded to 16 digits. Put it in quotes to keep it as text.", QuoteChannel(x.Channel))
+	}
+}
+
+// setText sets a number if the text is one, however it is padded or signed.
+func (e *Event) setText(x *Value, text string) {
+	trimmed := strings.TrimSpace(text)
+	if len(text) > MaxText || !numberInText.MatchString(trimmed) {
+		x.Text = text
+		if decimalComma.MatchString(text) {
+			e.problem("comma", 0, "The channel %s has a comma in its number. It is recorded as text, which plots and alarms ignore. Send a JSON number, as in 21.5.", QuoteChannel(x.Channel))
+		}
+		return
+	}
+	number, residue, exact, err := ParseNumber(strings.ReplaceAll(trimmed, " ", ""))
+	switch {
+	case err != nil: // "-nan", or too large
+		x.Number = math.NaN()
+	case !exact: // an identifier, such as that of a SIM card
+		x.Text = text
+	default:
+		x.Number, x.Residue = number, residue
+	}
+}
+
+// countValues returns how many values there are in v.
+func countValues(v any) (n int) {
+	switch v := v.(type) {
+	case map[string]any:
+		for _, field := range v {
+			n += countValues(field)
+		}
+	case []any:
+		for _, item := range v {
+			n += countValues(item)
+		}
+	case nil:
+	default:
+		if v != "" {
+			n = 1
+		}
+	}
+	return n
 }
 
 // QuoteChannel returns the name of a channel as it appears in a message.

@@ -10,11 +10,14 @@ import (
 // maxExact is the largest whole number up to which a float64 holds all of them.
 const maxExact = 1 << 53
 
+// maxDigits is more than any finite float64 has before its point. Reading a big integer takes quadratic time.
+const maxDigits = 400
+
 // ParseNumber is strconv.ParseFloat that keeps the digits of 64-bit integers: such a one is
 // exactly number+residue. exact is false if a larger whole number was rounded.
 func ParseNumber(text string) (number float64, residue int16, exact bool, err error) {
 	number, err = strconv.ParseFloat(text, 64)
-	if err != nil || math.Abs(number) < maxExact {
+	if err != nil || math.Abs(number) < maxExact || len(text) > maxDigits {
 		return number, 0, true, err
 	}
 	digits, fraction, _ := strings.Cut(text, ".")

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/topic"
 )
@@ -31,9 +32,16 @@ func (t *target) delivery(m *engine.Message) engine.Delivery {
 
 // deliver hands a message that is not queued to whoever holds the session.
 func (t *target) deliver(m *engine.Message) {
-	if h := t.s.holder.Load(); h != nil {
-		h.sink.Deliver(m, t.delivery(m))
+	h := t.s.holder.Load()
+	if h == nil {
+		return
 	}
+	if t.s.id.Owner.Kind == auth.System {
+		e, stamped := t.s.o.e, *m
+		stamped.Received, stamped.Sequence = millis(e.now()), e.numbers.Load()
+		m = &stamped
+	}
+	h.sink.Deliver(m, t.delivery(m))
 }
 
 // maxMatches bounds the topics a session remembers.

@@ -333,6 +333,9 @@ func (p *publication) prepare(ctx context.Context, m *engine.Message) error {
 	}
 	if p.retains || p.packetID != 0 || p.heldTarget() {
 		p.message = cloneMessage(m)
+		if m.Received != 0 {
+			p.message.Sequence = p.number
+		}
 	}
 	return nil
 }

@@ -208,7 +208,11 @@ func (o *org) unseal(ctx context.Context, number uint64, sealed []byte) (*engine
 	if err != nil {
 		return nil, fmt.Errorf("open sealed message: %w", err)
 	}
-	return parseMessage(o.id, plain)
+	m, err := parseMessage(o.id, plain)
+	if err == nil && m.Received != 0 {
+		m.Sequence = number
+	}
+	return m, err
 }
 
 // Ack removes an entry that was read and not acknowledged yet.

@@ -1,0 +1,202 @@
+package reading
+
+import (
+	"encoding/json"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// timeFields are the names of an event's time, in order of preference, in any letter case.
+var timeFields = [...]string{"ts", "time", "timestamp"}
+
+// timeLayouts are ISO 8601 with an offset, once a blank after the date has become T.
+var timeLayouts = [...]string{
+	time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05 Z0700", "2006-01-02T15:04:05 Z07:00",
+	"2006-01-02T15:04:05 UTC", "2006-01-02T15:04Z07:00", "20060102T150405Z0700",
+}
+
+// A Clock is what is known of a source whose times are wrong. The zero Clock knows nothing.
+//
+// Many devices send their uptime in milliseconds as a timestamp. On the 20th day, that passes for
+// a time in seconds within the last year. A Clock recognises it as the same counter.
+type Clock struct {
+	count   float64 // the last number that was not a plausible time
+	arrived int64   // Unix milliseconds
+}
+
+// maxUptimeLead is how much more than the time between their arrivals two uptimes may differ,
+// because messages wait in devices.
+const maxUptimeLead = time.Hour
+
+// continues reports whether a number is the clock's count of milliseconds or microseconds, later on.
+func (c Clock) continues(count float64, arrived time.Time) bool {
+	if c.arrived == 0 || count < c.count {
+		return false
+	}
+	step, elapsed := count-c.count, float64(arrived.UnixMilli()-c.arrived)
+	inMilliseconds := step <= elapsed+float64(maxUptimeLead.Milliseconds())
+	inMicroseconds := math.Abs(step/1000-elapsed) <= 5000
+	return inMilliseconds || inMicroseconds
+}
+
+// plausible returns t if it can be the time of a reading, and otherwise reports it and returns the
+// zero time. count is the number that t was read from, or NaN.
+func (e *Event) plausible(field string, t time.Time, count float64) time.Time {
+	off := t.Sub(e.arrived)
+	switch {
+	case off.Abs() <= MaxAhead:
+		e.Clock = Clock{}
+		return t
+	case off > MaxAhead || off < -MaxBehind:
+		if !math.IsNaN(count) {
+			e.Clock = Clock{count, e.arrived.UnixMilli()}
+		}
+		e.problem("clock", 0, "The field %s says %s, more than 10 minutes ahead or a year behind. Readings are recorded at their time of arrival. Set the device's clock.",
+			QuoteChannel(field), t.UTC().Format(time.RFC3339))
+	case e.Clock.continues(count, e.arrived):
+		e.problem("clock", 0, "The field %s counts from the device's start. Readings are recorded at their time of arrival. Send the time since 1970, or rename the field.",
+			QuoteChannel(field))
+	default:
+		return t
+	}
+	return time.Time{}
+}
+
+// takeTime removes the event's own time from fields, and returns it if it is plausible.
+func (e *Event) takeTime(fields map[string]any) time.Time {
+	field, t := timeIn(fields)
+	if field == "" {
+		return time.Time{}
+	}
+	count := countOf(fields[field])
+	delete(fields, field)
+	return e.plausible(field, t, count)
+}
+
+// timeIn returns the field that holds an event's time, or "".
+func timeIn(fields map[string]any) (string, time.Time) {
+	for _, name := range timeFields {
+		if t, ok := timeOf(fields[name]); ok {
+			return name, t
+		}
+	}
+	var others []string
+	for name, v := range fields {
+		if isTimeField(name, v) {
+			others = append(others, name)
+		}
+	}
+	slices.Sort(others)
+	for _, name := range others {
+		if t, ok := timeOf(fields[name]); ok {
+			return name, t
+		}
+	}
+	return "", time.Time{}
+}
+
+// smallestTime is in September 2001, as seconds since 1970.
+const smallestTime = 1e9
+
+// isTimeField reports whether a field is meant as the event's time. With capital letters, a small
+// number is not: a machine's "Time": 35 is more likely a duration, and stays a channel.
+func isTimeField(name string, v any) bool {
+	for _, known := range timeFields {
+		if len(name) != len(known) || !strings.EqualFold(name, known) {
+			continue
+		}
+		duration := name != known && countOf(v) < smallestTime
+		return v != nil && !duration
+	}
+	return false
+}
+
+// lacksTime reports whether v is anything but an object with a field for its time.
+func lacksTime(v any) bool {
+	fields, _ := v.(map[string]any)
+	for name, value := range fields {
+		if isTimeField(name, value) {
+			return false
+		}
+	}
+	return true
+}
+
+// timeOf reads a number since 1970, or a date and time with its offset.
+func timeOf(v any) (time.Time, bool) {
+	if t, ok := epochTime(v); ok {
+		return t, true
+	}
+	text, ok := v.(string)
+	if !ok || len(text) > MaxText {
+		return time.Time{}, false
+	}
+	text = strings.ToUpper(strings.TrimSpace(text))
+	if date := len(time.DateOnly); len(text) > date && text[date] == ' ' {
+		text = text[:date] + "T" + text[date+1:]
+	}
+	for _, layout := range timeLayouts {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// countOf returns a number, which may be in quotes, or NaN for anything else.
+func countOf(v any) float64 {
+	if text, ok := v.(string); ok {
+		if n, err := strconv.ParseFloat(strings.TrimSpace(text), 64); err == nil {
+			return n
+		}
+	}
+	if !isNumber(v) {
+		return math.NaN()
+	}
+	return floatOf(v)
+}
+
+// epochTime reads seconds, milliseconds, microseconds or nanoseconds since 1970, by their size.
+func epochTime(v any) (time.Time, bool) {
+	count := countOf(v)
+	if math.IsNaN(count) {
+		return time.Time{}, false
+	}
+	whole, fraction := splitCount(v, min(max(count, 0), 9e18))
+	perSecond := int64(1)
+	for whole/perSecond >= 1e11 {
+		perSecond *= 1000
+	}
+	return time.Unix(whole/perSecond, (whole%perSecond*1e9+fraction)/perSecond), true
+}
+
+// splitCount returns the whole part of a number and its fraction in billionths. It takes the
+// digits of v as they were written if it can, and else those of count.
+func splitCount(v any, count float64) (whole, fraction int64) {
+	var text string
+	switch v := v.(type) {
+	case string:
+		text = strings.TrimSpace(v)
+	case json.Number:
+		text = string(v)
+	}
+	if text == "" || count >= 9e18 || strings.Trim(strings.Replace(text, ".", "", 1), "0123456789") != "" {
+		if count == math.Trunc(count) {
+			return int64(count), 0
+		}
+		text = strconv.FormatFloat(count, 'f', -1, 64)
+	}
+	before, after, _ := strings.Cut(text, ".")
+	whole, _ = strconv.ParseInt("0"+before, 10, 64)
+	fraction, _ = strconv.ParseInt((after + "000000000")[:9], 10, 64)
+	return whole, fraction
+}
+
+// fromEpoch is epochTime for a number.
+func fromEpoch(n float64) time.Time {
+	t, _ := epochTime(n)
+	return t
+}

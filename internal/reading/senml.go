@@ -1,0 +1,194 @@
+package reading
+
+import (
+	"encoding/json"
+	"math"
+	"math/big"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// cborLabels has the fields of a SenML record (RFC 8428) by their keys in CBOR.
+var cborLabels = map[string]string{
+	"-1": "bver", "-2": "bn", "-3": "bt", "-4": "bu", "-5": "bv", "-6": "bs",
+	"0": "n", "1": "u", "2": "v", "3": "vs", "4": "vb", "5": "s", "6": "t", "7": "ut", "8": "vd",
+}
+
+var (
+	senMLValues = []string{"v", "vs", "vb", "vd", "vlo"} // vlo is LwM2M's link to an object
+	senMLTexts  = []string{"bn", "n", "bu", "u", "l", "ct", "bct"}
+	senMLOthers = []string{"bt", "t", "bv", "bs", "s", "ut", "bver"} // all are numbers
+)
+
+// relativeTimes is the SenML time from which on seconds count from 1970, and not from now.
+const relativeTimes = 1 << 28
+
+// A senMLRecord has the fields of one record by their names in JSON.
+type senMLRecord map[string]any
+
+// senMLRecords returns the records of a list that is a SenML pack: it has only SenML's
+// fields, and a name for every value. labels translates keys, and may be nil.
+func senMLRecords(list []any, labels map[string]string) (records []senMLRecord, ok bool) {
+	named := false
+	for _, item := range list {
+		r, valid := newSenMLRecord(item, labels)
+		if !valid {
+			return nil, false
+		}
+		named = named || r["bn"] != nil
+		if r.hasValue() {
+			if !named && r["n"] == nil {
+				return nil, false
+			}
+			ok = true
+		}
+		records = append(records, r)
+	}
+	return records, ok
+}
+
+func newSenMLRecord(item any, labels map[string]string) (senMLRecord, bool) {
+	fields, ok := item.(map[string]any)
+	if !ok {
+		return nil, false
+	}
+	r := senMLRecord{}
+	for key, v := range fields {
+		if label, ok := labels[key]; ok {
+			key = label
+		}
+		_, isText := v.(string)
+		known := slices.Contains(senMLValues, key) || isText && slices.Contains(senMLTexts, key) || isNumber(v) && slices.Contains(senMLOthers, key)
+		if !known {
+			return nil, false
+		}
+		r[key] = v
+	}
+	return r, true
+}
+
+func (r senMLRecord) hasValue() bool {
+	return r["s"] != nil || slices.ContainsFunc(senMLValues, func(field string) bool { return r[field] != nil })
+}
+
+func (r senMLRecord) text(field string) string {
+	s, _ := r[field].(string)
+	return s
+}
+
+// addSenML adds the records of a pack. A base field holds until a later record replaces it.
+func (e *Event) addSenML(records []senMLRecord) {
+	base := senMLRecord{}
+	for _, r := range records {
+		for _, field := range [...]string{"bn", "bt", "bu", "bv", "bs"} {
+			if r[field] != nil {
+				base[field] = r[field]
+			}
+		}
+		if !r.hasValue() {
+			continue
+		}
+		name := r.channel(base)
+		at := e.senMLTime(addNumbers(base["bt"], r["t"]))
+		for _, field := range senMLValues {
+			switch v := r[field]; {
+			case v == nil:
+			case field == "vd":
+				e.add(name, opaque{}, at)
+			case field == "v" && isNumber(v):
+				e.add(name, addNumbers(base["bv"], v), at)
+			default:
+				e.add(name, v, at)
+			}
+		}
+		if r["s"] != nil {
+			e.add(name+".sum", addNumbers(base["bs"], r["s"]), at)
+		}
+	}
+}
+
+// channel returns the record's name. Records without one of their own may differ only in
+// their units, as in the RFC's example of a humidity with a position.
+func (r senMLRecord) channel(base senMLRecord) string {
+	shorten := func(s string) string { return s[:min(len(s), MaxName+1)] } // still too long, but cheap to repeat
+	name := shorten(base.text("bn")) + r.text("n")
+	if r.text("n") != "" {
+		return name
+	}
+	unit := r.text("u")
+	if unit == "" {
+		unit = shorten(base.text("bu"))
+	}
+	if unit == "" {
+		return name
+	}
+	return name + "[" + unit + "]"
+}
+
+// senMLTime returns the time of a record, or the zero time for now.
+func (e *Event) senMLTime(v any) time.Time {
+	seconds := floatOf(v)
+	if seconds == 0 {
+		return time.Time{}
+	}
+	var t time.Time
+	if seconds < relativeTimes {
+		t = e.arrived.Add(time.Duration(math.Round(max(seconds, -1e9) * 1e9)))
+	} else {
+		t, _ = epochTime(v)
+	}
+	return e.plausible("t", t, math.NaN())
+}
+
+func isNumber(v any) bool {
+	switch v.(type) {
+	case float64, json.Number:
+		return true
+	}
+	return false
+}
+
+// floatOf returns a number, or 0 for anything else.
+func floatOf(v any) float64 {
+	if text, ok := v.(json.Number); ok {
+		n, _ := text.Float64() // too large a one is infinite
+		return n
+	}
+	n, _ := v.(float64)
+	return n
+}
+
+// addNumbers returns the sum of two numbers, of which each may be nil. It adds them as the
+// decimals that they were written as, so that 0.1 and 0.2 make 0.3.
+func addNumbers(a, b any) any {
+	if a == nil {
+		return b
+	}
+	if b == nil {
+		return a
+	}
+	x, y := decimalOf(a), decimalOf(b)
+	if x == nil || y == nil {
+		return floatOf(a) + floatOf(b)
+	}
+	digits, _ := x.Add(x, y).FloatPrec()
+	return json.Number(x.FloatString(digits))
+}
+
+// decimalOf returns a number exactly, or nil if it is not of an everyday size.
+func decimalOf(v any) *big.Rat {
+	text, isText := v.(json.Number)
+	if len(text) > 40 {
+		return nil
+	}
+	n := floatOf(v)
+	if size := math.Abs(n); math.IsNaN(n) || size < 1e-20 || size > 1e20 {
+		return nil
+	}
+	if !isText {
+		text = json.Number(strconv.FormatFloat(n, 'f', -1, 64))
+	}
+	exact, _ := new(big.Rat).SetString(string(text))
+	return exact
+}
