@@ -1710,6 +1710,7 @@ type ListReadingsQuery struct {
 	Since   time.Time // Default: 24 hours before until.
 	Until   time.Time // Not included. Default: up to the latest reading.
 	Step    int64     // Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves.
+	Zone    string    // A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday.
 }
 
 // ListReadings: query the readings of a channel, or their aggregates.
@@ -1729,6 +1730,9 @@ func (c *Client) ListReadings(ctx context.Context, org string, q ListReadingsQue
 	}
 	if q.Step != 0 {
 		v.Set("step", strconv.FormatInt(q.Step, 10))
+	}
+	if q.Zone != "" {
+		v.Set("zone", q.Zone)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/readings"+"?"+v.Encode(), nil, &out)
 	return out, err

@@ -2005,12 +2005,13 @@ type Reader struct {
 
 // Reading is as the API has it.
 type Reading struct {
-	Count int64     `json:"count,omitzero"`
-	Max   float64   `json:"max,omitzero"`
-	Min   float64   `json:"min,omitzero"`
-	Text  string    `json:"text,omitzero"`
-	Time  time.Time `json:"time"`
-	Value float64   `json:"value,omitzero"` // The number, or the average of the step. Booleans are 0 and 1.
+	Count  int64     `json:"count,omitzero"`
+	Digits string    `json:"digits,omitzero"` // The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round.
+	Max    float64   `json:"max,omitzero"`
+	Min    float64   `json:"min,omitzero"`
+	Text   string    `json:"text,omitzero"`
+	Time   time.Time `json:"time"`
+	Value  float64   `json:"value,omitzero"` // The number, or the average of the step. Booleans are 0 and 1.
 }
 
 // ReadingImport is as the API has it.

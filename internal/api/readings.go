@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"net/http"
 	"strconv"
@@ -46,18 +47,36 @@ func (s *server) updateRecording(ctx context.Context, actor registry.Actor, in *
 
 // Reading is one value of a channel, or the aggregate of a step that starts at its time.
 type Reading struct {
-	Time  time.Time `json:"time"`
-	Value *float64  `json:"value,omitempty" doc:"The number, or the average of the step. Booleans are 0 and 1."`
-	Text  string    `json:"text,omitempty"`
-	Min   *float64  `json:"min,omitempty"`
-	Max   *float64  `json:"max,omitempty"`
-	Count int64     `json:"count,omitempty"`
+	Time   time.Time   `json:"time"`
+	Value  exactNumber `json:"value,omitempty" doc:"The number, or the average of the step. Booleans are 0 and 1."`
+	Text   string      `json:"text,omitempty"`
+	Min    *float64    `json:"min,omitempty"`
+	Max    *float64    `json:"max,omitempty"`
+	Count  int64       `json:"count,omitempty"`
+	Digits string      `json:"digits,omitempty" doc:"The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round."`
+}
+
+// An exactNumber is a number that is sent with all its digits.
+type exactNumber string
+
+// MarshalJSON implements json.Marshaler.
+func (n exactNumber) MarshalJSON() ([]byte, error) { return []byte(n), nil }
+
+// Schema implements huma.SchemaProvider.
+func (exactNumber) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Type: huma.TypeNumber, Format: "double"}
 }
 
 func readingOf(p series.Point, aggregate bool) Reading {
-	r := Reading{Time: time.UnixMilli(p.Time).UTC(), Text: p.Text}
-	if p.Text == "" {
-		r.Value = new(p.Mean())
+	r := Reading{Time: p.At(), Text: p.Text}
+	switch {
+	case p.Text != "":
+	case !aggregate && reading.IsLongInteger(p.Sum, p.Residue):
+		r.Digits = reading.FormatNumber(p.Sum, p.Residue)
+		r.Value = exactNumber(r.Digits)
+	default:
+		number, _ := json.Marshal(p.Mean()) // it is finite
+		r.Value = exactNumber(number)
 	}
 	if aggregate {
 		r.Min, r.Max, r.Count = &p.Min, &p.Max, p.Count
@@ -125,7 +144,8 @@ func (s *server) listChannels(ctx context.Context, actor registry.Actor, in *str
 
 func (s *server) listReadings(ctx context.Context, actor registry.Actor, in *struct {
 	InReadings
-	Step int64 `query:"step" minimum:"0" maximum:"31622400" doc:"Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves."`
+	Step int64  `query:"step" minimum:"0" maximum:"31622400" doc:"Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves."`
+	Zone string `query:"zone" maxLength:"60" doc:"A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday."`
 }) (*body[list[Reading]], error) {
 	r, err := s.history.Reader(ctx, actor, in.org())
 	if err != nil {
@@ -136,7 +156,7 @@ func (s *server) listReadings(ctx context.Context, actor registry.Actor, in *str
 		return nil, err
 	}
 	from, to := in.period()
-	points, err := c.Query(ctx, from, to, time.Duration(in.Step)*time.Second)
+	points, err := c.Query(ctx, from, to, time.Duration(in.Step)*time.Second, in.Zone)
 	out := &body[list[Reading]]{Body: list[Reading]{Items: make([]Reading, len(points))}}
 	for i, p := range points {
 		out.Body.Items[i] = readingOf(p, in.Step > 0)

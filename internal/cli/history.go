@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -28,16 +29,20 @@ func selection(a []string) url.Values {
 }
 
 // A period is the flags --since and --until.
-type period struct{ since, until string }
+type period struct {
+	since, until string
+	zone         zoneFlag
+}
 
 func (p *period) flags(c *cobra.Command) {
 	c.Flags().StringVar(&p.since, "since", "", "a time, a date, or how long ago, such as 7d (default: 24 hours before the end)")
 	c.Flags().StringVar(&p.until, "until", "", "the end, in the same forms (default: now)")
+	c.Flags().Var(&p.zone, "zone", "the time zone of dates, times and steps, such as Europe/Berlin (default: this computer's)")
 }
 
 func (p period) add(c *cobra.Command, q url.Values) error {
 	for flag, text := range map[string]string{"since": p.since, "until": p.until} {
-		if t, err := parseTime(text, time.Now()); err == nil {
+		if t, err := parseTime(text, time.Now().In(p.zone.location())); err == nil {
 			q.Set(flag, t.Format(time.RFC3339Nano))
 		} else if text != "" {
 			return usage(c, "--%s: %v", flag, err)
@@ -68,7 +73,7 @@ func (s *seconds) Set(text string) error {
 type storedReading struct {
 	Time            time.Time
 	Value, Min, Max float64
-	Text            string
+	Text, Digits    string
 	Count           int64
 }
 
@@ -78,7 +83,18 @@ func decimal(v float64, digits int) string {
 }
 
 func (r storedReading) when() string  { return r.Time.Local().Format(time.DateTime) }
-func (r storedReading) value() string { return first(r.Text, decimal(r.Value, -1)) }
+func (r storedReading) value() string { return first(r.Text, first(r.Digits, decimal(r.Value, -1))) }
+
+// average rounds to eight digits, but keeps three decimal places, and stays within the minimum and maximum.
+func (r storedReading) average() string {
+	const least, places, most = 8, 3, 17
+	whole := len(strconv.FormatFloat(math.Abs(r.Value), 'f', 0, 64))
+	text := decimal(r.Value, min(max(least, whole+places), most))
+	if rounded, _ := strconv.ParseFloat(text, 64); rounded < r.Min || rounded > r.Max {
+		return decimal(r.Value, -1)
+	}
+	return text
+}
 
 func historyList(e *env) *cobra.Command {
 	var p page
@@ -115,6 +131,7 @@ func historyQuery(e *env) *cobra.Command {
 		RunE: func(c *cobra.Command, a []string) error {
 			q := selection(a)
 			q.Set("step", step.String())
+			q.Set("zone", p.zone.name())
 			if err := p.add(c, q); err != nil {
 				return err
 			}
@@ -122,10 +139,11 @@ func historyQuery(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			head, row := []string{"TIME", "VALUE"}, func(x storedReading) []string { return []string{x.when(), x.value()} }
+			when := func(x storedReading) string { return x.Time.In(p.zone.location()).Format(time.DateTime + ".999999999") }
+			head, row := []string{"TIME", "VALUE"}, func(x storedReading) []string { return []string{when(x), x.value()} }
 			if step > 0 {
 				head, row = []string{"TIME", "AVERAGE", "MIN", "MAX", "READINGS"}, func(x storedReading) []string {
-					return []string{x.when(), decimal(x.Value, 8), decimal(x.Min, -1), decimal(x.Max, -1), itoa(x.Count)}
+					return []string{when(x), x.average(), decimal(x.Min, -1), decimal(x.Max, -1), itoa(x.Count)}
 				}
 			}
 			return showAll(c.Context(), e, r, org+"/readings?"+q.Encode(), head, row)

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/history"
+	"github.com/keepmq/keepmq/internal/reading"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/series"
 )
@@ -83,7 +84,11 @@ func (s *server) plotData(w http.ResponseWriter, r *http.Request, actor registry
 	if badFrom != nil || badTo != nil {
 		return errs.E(errs.Invalid, "from and to must be times such as 2026-03-14T15:09:26Z")
 	}
-	points, err := c.Query(ctx, from, to, plotStep(to.Sub(from)))
+	zone := q.Get("zone")
+	if _, err := series.LoadZone(zone); err != nil {
+		zone = "" // the browser knows a zone that we do not
+	}
+	points, err := c.Query(ctx, from, to, plotStep(to.Sub(from)), zone)
 	if err != nil {
 		return err
 	}
@@ -100,6 +105,7 @@ func (s *server) plotData(w http.ResponseWriter, r *http.Request, actor registry
 		answer["last"] = last.Text
 	} else if last != nil {
 		answer["last"] = last.Sum
+		answer["digits"] = reading.FormatNumber(last.Sum, last.Residue)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(answer) // fails only if the browser has gone

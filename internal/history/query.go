@@ -11,8 +11,9 @@ import (
 // MaxPoints bounds the answer to one query.
 const MaxPoints = 50_000
 
-// Query returns the readings of a period or, with a step, their aggregates.
-func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Duration) (all []series.Point, err error) {
+// Query returns the readings of a period or, with a step, their aggregates. Steps
+// follow the clocks of a zone, as in series.Grid, or with "" count from 1970 in UTC.
+func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Duration, zone string) (all []series.Point, err error) {
 	if !from.Before(to) || step != 0 && step < time.Millisecond {
 		return nil, errs.E(errs.Invalid, "the period must start before it ends, and a step must be at least 1ms")
 	}
@@ -26,7 +27,7 @@ func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Durati
 		if step == 0 {
 			return v.Readings(from.UnixMilli(), to.UnixMilli(), add)
 		}
-		points, err := v.Aggregate(from.UnixMilli(), to.UnixMilli(), series.Grid{Step: step.Milliseconds()}, MaxPoints)
+		points, err := v.Aggregate(from.UnixMilli(), to.UnixMilli(), series.Grid{Step: step.Milliseconds(), Zone: zone}, MaxPoints)
 		if err != nil {
 			return err
 		}

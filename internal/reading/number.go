@@ -42,10 +42,15 @@ func splitInteger(whole *big.Int) (number float64, residue int16, exact bool) {
 	return number, int16(nearest.Sub(whole, nearest).Int64()), true
 }
 
+// IsLongInteger reports whether a number is a 64-bit integer of a size at which floats skip some.
+func IsLongInteger(number float64, residue int16) bool {
+	size := math.Abs(number)
+	return size >= maxExact && (size < 1<<64 || size == 1<<64 && residue != 0)
+}
+
 // FormatNumber returns all digits of a number from ParseNumber, without an exponent.
 func FormatNumber(number float64, residue int16) string {
-	size := math.Abs(number)
-	if size >= maxExact && (size < 1<<64 || size == 1<<64 && residue != 0) {
+	if IsLongInteger(number, residue) {
 		whole, _ := big.NewFloat(number).Int(nil)
 		return whole.Add(whole, big.NewInt(int64(residue))).String()
 	}

@@ -80,7 +80,7 @@ func (a *aggregation) addHour(whole []Point) error {
 			if len(a.finer)/2 > a.limit { // a period may be there once for each tier
 				return errEnough
 			}
-			return nil
+			return a.v.cancelled()
 		})
 		if errors.Is(err, errEnough) {
 			return a.addBuckets(a.finer)

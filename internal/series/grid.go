@@ -12,7 +12,7 @@ type Grid struct {
 	Step   int64
 	Origin int64 // a time at which a period starts
 	Cut    int64 // if not 0, each step is two periods, and the first is this long
-	// Zone, if it is set, replaces Origin and Cut. Periods then follow the zone's clocks: days
+	// Zone, as for LoadZone, replaces Origin and Cut. Periods then follow the zone's clocks: days
 	// start at midnight and may have 23 or 25 hours, and weeks start on Monday.
 	Zone string
 	// Latest asks for the last number of each period, at its own time, instead of an aggregate.
@@ -42,15 +42,28 @@ func newCalendar(g Grid) (*calendar, error) {
 	if g.Zone == "" {
 		return c, nil
 	}
-	zone, err := time.LoadLocation(g.Zone)
-	if err != nil || g.Zone == "Local" {
-		return nil, errs.E(errs.Invalid, "zone: %.60q is not a time zone such as UTC or Europe/Berlin", g.Zone)
+	zone, err := LoadZone(g.Zone)
+	if err != nil {
+		return nil, err
 	}
 	c.zone, c.Origin = zone, 0
 	if g.Step%(7*day) == 0 {
 		c.Origin = firstMonday
 	}
 	return c, nil
+}
+
+// LoadZone returns the time zone with a name such as Europe/Berlin, or an offset such as +05:30.
+func LoadZone(name string) (*time.Location, error) {
+	if t, err := time.Parse("-07:00", name); err == nil {
+		_, offset := t.Zone()
+		return time.FixedZone(name, offset), nil
+	}
+	zone, err := time.LoadLocation(name)
+	if err != nil || name == "Local" {
+		return nil, errs.E(errs.Invalid, "zone: %.60q is not a time zone such as UTC, Europe/Berlin or +05:30", name)
+	}
+	return zone, nil
 }
 
 // periodOf returns the period that has a time.

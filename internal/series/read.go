@@ -31,10 +31,11 @@ func (s *Store) Names(ctx context.Context, id auth.OrgID, source string) (all []
 
 // A view is one channel at one moment. Its periods include from and exclude to.
 type view struct {
-	blocks *blocks
-	name   Name
-	head   []Point
-	live   entry
+	blocks    *blocks
+	name      Name
+	head      []Point
+	live      entry
+	cancelled func() error // of the caller's context
 }
 
 // Read calls fn with a view of a channel, and reports whether the channel exists.
@@ -48,7 +49,7 @@ func (s *Store) Read(ctx context.Context, id auth.OrgID, name Name, fn func(View
 			return nil
 		}
 		it, err := s.db.NewIter(nil)
-		v, head, since := &view{blocks: newBlocks(o, it, c.id), name: name, live: c.live}, c.head, c.since
+		v, head, since := &view{blocks: newBlocks(o, it, c.id), name: name, live: c.live, cancelled: ctx.Err}, c.head, c.since
 		o.mu.Unlock()
 		if err != nil {
 			return err

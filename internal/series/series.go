@@ -102,6 +102,17 @@ func (p Point) Mean() float64 {
 	return min(max(tidy(p.Sum/float64(p.Count)), p.Min), p.Max)
 }
 
+// Plus returns the aggregate of the numbers in p and q, at the time of p if that has any.
+func (p Point) Plus(q Point) Point {
+	if p.Count == 0 {
+		return q
+	}
+	if q.Count > 0 {
+		p.add(q)
+	}
+	return p
+}
+
 func (p *Point) add(q Point) {
 	p.Sum, p.Min, p.Max, p.Count = p.Sum+q.Sum, min(p.Min, q.Min), max(p.Max, q.Max), p.Count+q.Count
 }

@@ -5,7 +5,9 @@
 const height = 200;
 const hour = 3600_000;
 const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
-const number = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 6 });
+const number = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 21 });
+const average = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 6, maximumFractionDigits: 3, roundingPriority: "morePrecision" });
+const zone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 const short = new Intl.NumberFormat(undefined, { notation: "compact", maximumSignificantDigits: 4 });
 const charts = [...document.querySelectorAll(".chart")].map((box) => ({ box, place: box.querySelector(".canvas"), note: box.querySelector("p") }));
 const fields = [...document.querySelectorAll("#chart-from, #chart-to")];
@@ -41,7 +43,7 @@ function draw(c) {
         u.setSelect({ width: 0, height: 0 }, false);
       }],
       setCursor: [({ cursor: { idx }, data }) => {
-        c.note.textContent = data[0][idx] == null ? c.summary : `${new Date(data[0][idx] * 1000).toLocaleString()}: ${number.format(data[1][idx])}`;
+        c.note.textContent = data[0][idx] == null ? c.summary : `${new Date(data[0][idx] * 1000).toLocaleString()}: ${average.format(data[1][idx])}`;
       }],
     },
   }, [[], [], [], []], c.place);
@@ -50,11 +52,11 @@ function draw(c) {
 }
 
 async function load(c, signal) {
-  const query = new URLSearchParams({ ...c.box.dataset, from: new Date(range.from).toISOString(), to: new Date(range.to).toISOString() });
+  const query = new URLSearchParams({ ...c.box.dataset, zone, from: new Date(range.from).toISOString(), to: new Date(range.to).toISOString() });
   try {
-    const { columns, last } = await (await fetch(`/dashboards/data?${query}`, { signal })).json();
+    const { columns, last, digits } = await (await fetch(`/dashboards/data?${query}`, { signal })).json();
     const text = typeof last === "string";
-    c.box.querySelector("strong").textContent = text || last == null ? last : number.format(last);
+    c.box.querySelector("strong").textContent = text || last == null ? last : number.format(digits);
     c.summary = text ? "This channel holds text." : "No readings in this period.";
     if (columns[0].length) c.summary = `Lowest ${number.format(Math.min(...columns[2]))}, highest ${number.format(Math.max(...columns[3]))}`;
     c.place.hidden = text && !columns[0].length;

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/quota"
@@ -27,6 +28,7 @@ type held struct {
 	s      *server
 	t      *tenant
 	handle uint64
+	system bool // its owner is a part of the server
 	free   context.CancelFunc
 
 	waking, lost atomic.Bool
@@ -78,7 +80,7 @@ func (h *held) Lost(why error) {
 
 func (s *server) claim(ctx context.Context, r request[claim]) (claimed, error) {
 	life, free := context.WithCancel(s.ctx)
-	c, h := r.Arg, &held{s: s, t: s.tenants.ensure(r.Org), handle: r.Handle, free: free}
+	c, h := r.Arg, &held{s: s, t: s.tenants.ensure(r.Org), handle: r.Handle, free: free, system: r.Arg.ID.Owner.Kind == auth.System}
 	h.turn.Lock()
 	defer h.turn.Unlock()
 	s.sessions.put(h.handle, h)
@@ -154,6 +156,12 @@ func (s *server) handleSessions() {
 			entries, err = x.Read(ctx, r.Arg.After, entries)
 			return err
 		})
+		// A part of the server compares entries with what was delivered before them; see Message.Sequence.
+		if h := s.sessions.get(r.Handle); h != nil && h.system && len(entries) > 0 {
+			if err := s.flush(ctx, &h.t.out); err != nil {
+				return err
+			}
+		}
 		return cmp.Or(sendAll(entries, send), err)
 	})
 	method(s, callClose, func(ctx context.Context, r request[engine.Close]) (none, error) {

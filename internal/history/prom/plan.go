@@ -21,13 +21,15 @@ const (
 type plan struct {
 	statement    *parser.EvalStmt
 	countsValues bool
-	regexWork    map[*parser.Call]int      // of each label_replace, for one byte of a label
-	selections   map[*labels.Matcher]shape // by the selector's first matcher
+	regexWork    map[*parser.Call]int         // of each label_replace, for one byte of a label
+	samplings    map[*labels.Matcher]sampling // by the selector's first matcher
+	selections   map[*labels.Matcher]shape    // likewise
 }
 
 // newPlan checks the structure of a query, and adds its regular expressions to text.
 func newPlan(statement *parser.EvalStmt, text *textCost) (*plan, error) {
-	p := &plan{statement: statement, regexWork: map[*parser.Call]int{}, selections: map[*labels.Matcher]shape{}}
+	p := &plan{statement: statement, regexWork: map[*parser.Call]int{},
+		samplings: map[*labels.Matcher]sampling{}, selections: map[*labels.Matcher]shape{}}
 	selectors := 0
 	var err error
 	parser.Inspect(statement.Expr, func(node parser.Node, path []parser.Node) error {
@@ -42,15 +44,17 @@ func newPlan(statement *parser.EvalStmt, text *textCost) (*plan, error) {
 		case listLength(node) > maxLabels:
 			err = errs.E(errs.Invalid, "a list in the query has more than %d labels; name fewer", maxLabels)
 		default:
-			err = p.add(node, text)
+			err = p.add(node, path, text)
 		}
 		return err // which ends the walk
 	})
 	return p, err
 }
 
-func (p *plan) add(node parser.Node, text *textCost) (err error) {
+func (p *plan) add(node parser.Node, path []parser.Node, text *textCost) (err error) {
 	switch node := node.(type) {
+	case *parser.VectorSelector:
+		p.samplings[node.LabelMatchers[0]], err = newSampling(p.statement, node, path)
 	case *parser.AggregateExpr:
 		if node.Op == parser.COUNT_VALUES {
 			p.countsValues = true

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 
 	"github.com/prometheus/prometheus/promql"
@@ -140,6 +141,9 @@ func (a *API) run(ctx context.Context, req request, b budget) ([]byte, error) {
 		out.raw(`{"groups":[]}`)
 	default:
 		err = a.list(ctx, s, req, out)
+	}
+	if s.warning != "" {
+		out.raw(`,"warnings":[` + strconv.Quote(s.warning) + `]`)
 	}
 	out.raw("}\n")
 	if err != nil && ctx.Err() != nil {

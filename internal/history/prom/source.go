@@ -2,6 +2,7 @@ package prom
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -10,7 +11,6 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
 
-	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/series"
 )
@@ -26,6 +26,7 @@ type source struct {
 	names    map[string]metricNames // by channel; nil until the channels are listed
 	loaded   int                    // samples
 	memory   float64                // bytes held, apart from the engine's
+	warning  string                 // for the caller, if the answer is not exact
 	failure  error                  // the first that Select met
 }
 
@@ -66,40 +67,28 @@ func (q querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints,
 	return &seriesSet{rest: selected}
 }
 
-var aggregates = map[string]func(series.Point) float64{
-	"avg":   series.Point.Mean,
-	"min":   func(p series.Point) float64 { return p.Min },
-	"max":   func(p series.Point) float64 { return p.Max },
-	"sum":   func(p series.Point) float64 { return p.Sum },
-	"count": func(p series.Point) float64 { return float64(p.Count) },
-}
-
 // load returns those series of one selector that have readings.
-// {step="1h", aggregate="max"} selects aggregates.
 func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Matcher) ([]promql.Series, error) {
-	step, value := int64(1), series.Point.Mean
-	for _, m := range matchers {
-		switch m.Name {
-		case "step":
-			d, _ := model.ParseDuration(m.Value)
-			step = time.Duration(d).Milliseconds()
-		case "aggregate":
-			value = aggregates[m.Value]
-		default:
-			continue
-		}
-		if step < 1 || value == nil || m.Type != labels.MatchEqual {
-			return nil, errs.E(errs.Invalid, `write step="1h" with any duration, and aggregate="avg" with avg, min, max, sum or count`)
-		}
-	}
 	found, err := s.match(ctx, matchers)
 	if err != nil {
 		return nil, err
 	}
+	how := s.plan.samplings[matchers[0]]
+	from, to, grid := how.query(from, to)
+	if how.method == rateOfAll {
+		if grid, err = s.rateGrid(ctx, found, from, to, how); err != nil {
+			return nil, err
+		}
+	}
 	var selected []promql.Series
 	for _, c := range found {
-		points, err := s.read(ctx, c.Channel, from, to, step)
+		points, err := s.read(ctx, c.Channel, from, to, grid)
 		if err != nil {
+			return nil, err
+		}
+		points = how.samples(points)
+		s.loaded += len(points)
+		if err := s.charge(pointBytes * len(points)); err != nil {
 			return nil, err
 		}
 		if len(points) == 0 {
@@ -107,22 +96,56 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 		}
 		floats := make([]promql.FPoint, len(points))
 		for i, p := range points {
-			floats[i] = promql.FPoint{T: p.Time, F: value(p)}
+			floats[i] = promql.FPoint{T: p.Time, F: how.value(p)}
 		}
 		selected = append(selected, promql.Series{Metric: c.labels, Floats: floats})
 	}
 	return selected, nil
 }
 
-// read returns the points of one channel, and charges for them.
-func (s *source) read(ctx context.Context, c history.Channel, from, to, step int64) ([]series.Point, error) {
+// samplesPerRate is how many samples a rate's window gets if it cannot have all readings.
+const samplesPerRate = 100
+
+// rateGrid returns the grid for a function such as rate: every reading or, if there are
+// too many for any budget, the last one of each part of its window.
+func (s *source) rateGrid(ctx context.Context, found []labelled, from, to int64, how sampling) (series.Grid, error) {
+	every := series.Grid{Step: 1, Latest: true}
+	if s.budget.readings < largeBudget.readings {
+		return every, nil // the query starts again with the large budget if it has to
+	}
+	var total, most int64
+	for _, c := range found {
+		whole, err := s.read(ctx, c.Channel, from, to, series.Grid{Step: max(to-from, 1), Origin: from})
+		if err != nil {
+			return every, err
+		}
+		for _, p := range whole {
+			total, most = total+p.Count, max(most, p.Count)
+		}
+	}
+	room := int64(maxSamples - s.loaded)
+	if total <= room && most <= int64(s.budget.readings) {
+		return every, nil
+	}
+	each := min(room/int64(len(found)), int64(s.budget.readings)) / 2
+	step := max(how.window/samplesPerRate, (to-from)/max(each, 1), 1)
+	if step > how.window/2 {
+		return every, nil // which is refused
+	}
+	s.warning = fmt.Sprintf("A rate has too many readings, so it uses one every %v and may miss the reset of a counter.",
+		model.Duration(time.Duration(step)*time.Millisecond))
+	return series.Grid{Step: step, Origin: how.times.first + 1, Latest: true}, nil
+}
+
+// read returns the points of one channel, if the budget has room for them.
+func (s *source) read(ctx context.Context, c history.Channel, from, to int64, grid series.Grid) ([]series.Point, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	room := min(maxSamples-s.loaded, s.budget.readings)
 	var points []series.Point
 	err := c.Read(ctx, func(v series.View) (err error) {
-		points, err = v.Aggregate(from, to, series.Grid{Step: step}, room)
+		points, err = v.Aggregate(from, to, grid, room)
 		return err
 	})
 	if err != nil {
@@ -130,10 +153,9 @@ func (s *source) read(ctx context.Context, c history.Channel, from, to, step int
 	}
 	if len(points) > room {
 		return nil, overBudget(`the query needs more than %d readings, or %d of one channel; `+
-			`shorten its range, or select aggregates as in celsius{step="1h"}`, maxSamples, s.budget.readings)
+			`shorten its range, or use a function of aggregates such as max_over_time`, maxSamples, s.budget.readings)
 	}
-	s.loaded += len(points)
-	return points, s.charge(pointBytes * len(points))
+	return points, nil
 }
 
 type seriesSet struct {
