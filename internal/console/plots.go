@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/history"
-	"github.com/keepmq/keepmq/internal/reading"
+	recorded "github.com/keepmq/keepmq/internal/reading"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/series"
 )
@@ -105,7 +105,7 @@ func (s *server) plotData(w http.ResponseWriter, r *http.Request, actor registry
 		answer["last"] = last.Text
 	} else if last != nil {
 		answer["last"] = last.Sum
-		answer["digits"] = reading.FormatNumber(last.Sum, last.Residue)
+		answer["digits"] = recorded.FormatNumber(last.Sum, last.Residue)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(answer) // fails only if the browser has gone
