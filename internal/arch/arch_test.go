@@ -157,7 +157,7 @@ var allowed = map[string]string{
 	"internal/keyring/lend":     "auth keyring wire",
 	"internal/ota":              "artifact auth ca clip errs manage registry rollout secret store userfile",
 	"internal/api":              "alarm alert artifact artifact/tuf audit auth auth/jwt backup clip cluster/health backup/archive backup/place bridge ca ca/ocsp edge/link edge/plan edgehub errs fleet history history/prom incident letter manage permission presence queue quota reach reading refusal registry rollout secret series servercert store trace twin usage userfile",
-	"internal/console":          "alarm alert artifact audit auth backup cluster/health bridge ca clip edge/plan edgehub engine errs fleet history incident latest manage oidc passkey permission presence profile quota reach refusal registry rollout secret series topic trace usage userfile",
+	"internal/console":          "alarm alert artifact audit auth backup cluster/health bridge ca clip edge/plan edgehub engine errs fleet history incident latest manage oidc passkey permission presence profile quota reach reading refusal registry rollout secret series topic trace usage userfile",
 	"internal/compat":           "auth errs permission registry",
 	"internal/compat/cloudmqtt": "std auth compat errs permission registry secret",
 	"internal/compat/watson":    "std auth ca compat errs latest manage outlet permission presence registry secret twin",

@@ -31,6 +31,8 @@ type Config struct {
 	Store    series.Database
 	Alerts   *alert.Service
 	Log      *slog.Logger
+	// Quota returns the bytes that an organisation may use, as Store has been told.
+	Quota func(context.Context, auth.OrgID) (int64, error)
 	// Observe sees readings from events before they are stored. After an error or
 	// a crash it sees them again.
 	Observe func(context.Context, auth.OrgID, []series.Reading) error
@@ -141,7 +143,7 @@ func (s *Service) tend(ctx context.Context, expire bool) error {
 		case !exists:
 			err = errors.Join(err, s.Store.Drop(org))
 		case expire:
-			err = errors.Join(err, s.Store.Expire(ctx, org, set.Keep, time.Now()))
+			err = errors.Join(err, s.Store.Expire(ctx, org, set.Keep, time.Now()), s.warnIfFilling(ctx, org))
 		default:
 			err = errors.Join(err, s.Store.Flush(ctx, org))
 		}

@@ -83,3 +83,17 @@ func (x *notice) alert(org auth.OrgID, key noticeKey) alert.Alert {
 	}
 	return a
 }
+
+// warnIfFilling raises an alert if an organisation has used nine tenths of its quota.
+func (s *Service) warnIfFilling(ctx context.Context, org auth.OrgID) error {
+	quota, err := s.Quota(ctx, org)
+	if err != nil {
+		return err
+	}
+	used, err := s.Store.Bytes(ctx, org)
+	if err != nil || used < quota/10*9 {
+		return err
+	}
+	summary := fmt.Sprintf("The history takes %d of the %d bytes that the limit org.history_bytes allows.", used, quota)
+	return s.Alerts.Raise(ctx, alert.Alert{Org: org, Rule: "history.filling", Subject: wholeHistory, Summary: summary})
+}

@@ -62,9 +62,10 @@ func newRecording(t *testing.T, remote bool) *recording {
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: issuer, Log: log})
 	_, err = r.CreateOrg(ctx, root, registry.Org{ID: recordedOrg, Profile: registry.ProfilePlain})
 	h.check(err)
+	quota := func(context.Context, auth.OrgID) (int64, error) { return h.quota.Load(), nil }
 	readings, err := series.Open(series.Options{Dir: t.TempDir(), Log: log,
 		Sealer: func(ctx context.Context, org auth.OrgID) (series.Sealer, error) { return ring.Sealer(ctx, org) },
-		Quota:  func(context.Context, auth.OrgID) (int64, error) { return h.quota.Load(), nil }})
+		Quota:  quota})
 	h.check(err)
 	t.Cleanup(func() { h.check(readings.Close()) })
 
@@ -72,7 +73,7 @@ func newRecording(t *testing.T, remote bool) *recording {
 	if remote {
 		events = remotetest.Serve(t, local).Client(t)
 	}
-	h.Service = New(Config{DB: db, Registry: r, Engine: events, Store: readings, Log: log,
+	h.Service = New(Config{DB: db, Registry: r, Engine: events, Store: readings, Quota: quota, Log: log,
 		Alerts:  alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Log: log}),
 		Observe: func(context.Context, auth.OrgID, []series.Reading) error { return nil }})
 	t.Cleanup(h.stop)
@@ -270,5 +271,21 @@ func TestValuesAtOneTime(t *testing.T) {
 	if len(alerts) != 2 || !strings.Contains(alerts[0], "bounced (repeat)") ||
 		!strings.Contains(alerts[1], "camera (json): 3 left out") || !strings.HasSuffix(alerts[1], "line protocol.") {
 		t.Errorf("alerts: %q", alerts)
+	}
+}
+
+func TestWarningBeforeTheQuota(t *testing.T) {
+	h := newRecording(t, false)
+	h.publish("hall", 1, "21.5")
+	h.finish()
+	h.check(h.tend(t.Context(), true))
+	used, err := h.Store.Bytes(t.Context(), recordedOrg)
+	h.check(err)
+	for _, c := range []struct{ percent, alerts int }{{80, 0}, {95, 1}} {
+		h.quota.Store(used * 100 / int64(c.percent))
+		h.check(h.tend(t.Context(), true))
+		if alerts, _ := h.reported(); len(alerts) != c.alerts {
+			t.Errorf("at %d%%: %q", c.percent, alerts)
+		}
 	}
 }

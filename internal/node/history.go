@@ -18,6 +18,7 @@ const historyFolder = "history"
 func (n *Node) openHistory() (err error) {
 	n.series, err = n.openSeries()
 	n.history = history.New(history.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Store: n.series, Alerts: n.alerts, Log: n.log,
+		Quota: n.historyQuota,
 		Observe: func(ctx context.Context, org auth.OrgID, readings []series.Reading) error {
 			return n.alarms.Observe(ctx, org, readings)
 		}})

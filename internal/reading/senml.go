@@ -24,6 +24,9 @@ var (
 // relativeTimes is the SenML time from which on seconds count from 1970, and not from now.
 const relativeTimes = 1 << 28
 
+// maxSenMLDigits bounds a number that is kept as it is written. A base is read again for each record.
+const maxSenMLDigits = 40
+
 // A senMLRecord has the fields of one record by their names in JSON.
 type senMLRecord map[string]any
 
@@ -62,6 +65,9 @@ func newSenMLRecord(item any, labels map[string]string) (senMLRecord, bool) {
 		known := slices.Contains(senMLValues, key) || isText && slices.Contains(senMLTexts, key) || isNumber(v) && slices.Contains(senMLOthers, key)
 		if !known {
 			return nil, false
+		}
+		if digits, _ := v.(json.Number); len(digits) > maxSenMLDigits {
+			v = floatOf(v)
 		}
 		r[key] = v
 	}
@@ -179,9 +185,6 @@ func addNumbers(a, b any) any {
 // decimalOf returns a number exactly, or nil if it is not of an everyday size.
 func decimalOf(v any) *big.Rat {
 	text, isText := v.(json.Number)
-	if len(text) > 40 {
-		return nil
-	}
 	n := floatOf(v)
 	if size := math.Abs(n); math.IsNaN(n) || size < 1e-20 || size > 1e20 {
 		return nil

@@ -166,7 +166,7 @@ func (a *appender) atArrival(c *channel, p Point) Point {
 	if !c.arrival.before(at) && c.arrival.milli-at.milli < minute { // unless the server's clock was set back
 		at = c.arrival.next()
 	}
-	for !c.newest.before(at) && len(a.lookup(c).at(at)) > 0 {
+	for !c.newest.before(at) && a.lookup(c).has(at) {
 		at = at.next()
 	}
 	c.arrival = at

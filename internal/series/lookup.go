@@ -23,14 +23,17 @@ func newLookup(c *channel, x *blocks) *lookup { return &lookup{c: c, blocks: x, 
 
 // classify returns the outcome of a reading that has its own time.
 func (l *lookup) classify(p Point) Outcome {
-	same := l.at(p.instant())
-	i := slices.Index(same, p)
+	stored, head := l.at(p.instant())
+	latest := head
+	if len(head) == 0 {
+		latest = stored
+	}
 	switch {
-	case i >= 0 && i == len(same)-1:
+	case len(latest) > 0 && latest[len(latest)-1] == p:
 		return Repeated
-	case i >= 0:
+	case slices.Contains(head, p) || slices.Contains(stored, p):
 		return Returned
-	case len(same) >= MaxPerTime:
+	case len(stored)+len(head) >= MaxPerTime:
 		return Crowded
 	case p.Text == "" && l.aggregated(p):
 		return Aggregated
@@ -38,17 +41,21 @@ func (l *lookup) classify(p Point) Outcome {
 	return Stored
 }
 
+// has reports whether there is a reading at a time.
+func (l *lookup) has(t instant) bool {
+	stored, head := l.at(t)
+	return len(stored)+len(head) > 0
+}
+
 // at returns the readings at one time, in order.
-func (l *lookup) at(t instant) []Point {
+func (l *lookup) at(t instant) (stored, head []Point) {
 	if l.head == nil {
 		l.indexHead(t) // most often only the newest readings matter
 	} else if t.before(l.headFrom) {
 		l.indexHead(instant{})
 	}
 	block, _, _ := l.blocks.load(raw, t)
-	stored := block[searchInstant(block, t):searchInstant(block, t.next())]
-	all, _ := unionAtOneTime(stored, l.head[t])
-	return all
+	return block[searchInstant(block, t):searchInstant(block, t.next())], l.head[t]
 }
 
 func (l *lookup) indexHead(from instant) {

@@ -161,6 +161,11 @@ func heavyEvents(t *testing.T, x tenant) {
 	// Each value becomes a reading whose channel has a long name.
 	wide := `{"` + strings.Repeat("k", 190) + `":[` + repeat("1", 100_000) + `]}`
 	events := append(slices.Repeat([]string{wide}, 40), strings.Repeat("[", 1_000_000))
+	events = append(events,
+		"\x98\x07"+strings.Repeat("\x9a\x00\x02\x00\x00"+strings.Repeat("\xa0", 1<<17), 7), // CBOR: a million maps
+		`[{"bn":"`+strings.Repeat("n", 300_000)+`","bv":1.`+strings.Repeat("1", 300_000)+`},`+repeat(`{"v":1e19}`, 25_000)+`]`,
+		strings.Repeat("m", 300_000)+",t="+strings.Repeat("t", 300_000)+" "+repeat("f=1", 100_000),
+		`{"a":`+strings.Repeat("9", 1_000_000)+`}`)
 	var packets []mqtt.Packet
 	for i, event := range events {
 		packets = append(packets, &mqtt.Publish{Topic: []byte("iot-2/evt/wide/fmt/json"), Payload: []byte(event), QoS: 1, PacketID: uint16(i + 1)})
