@@ -998,6 +998,12 @@ func (c *Client) GrantSupport(ctx context.Context, org string, id string, in Gra
 	return out, err
 }
 
+// ImportBatch: add a batch of readings to an import.
+func (c *Client) ImportBatch(ctx context.Context, org string, id string, in ImportBatch) (out ImportOutcomes, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings/imports/"+url.PathEscape(id)+"/batches", in, &out)
+	return out, err
+}
+
 // ImportReadings: add past readings of a channel.
 func (c *Client) ImportReadings(ctx context.Context, org string, in ReadingImport) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings", in, nil)
@@ -2286,6 +2292,12 @@ func (c *Client) SignIn(ctx context.Context, in SignIn) (out SignedIn, err error
 // SignOut: end the caller's access token.
 func (c *Client) SignOut(ctx context.Context) error {
 	return c.Do(ctx, "POST", "/sign-out", nil, nil)
+}
+
+// StartImport: start an import of many readings, with one audit record.
+func (c *Client) StartImport(ctx context.Context, org string, in ImportScope) (out StartedImport, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings/imports", in, &out)
+	return out, err
 }
 
 // StartRollout: start a rollout.

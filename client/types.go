@@ -957,10 +957,26 @@ type HomeChange struct {
 	V0        *bool `json:"v0,omitzero"`        // The topics of version 0 too.
 }
 
+// ImportBatch is as the API has it.
+type ImportBatch struct {
+	Csv string `json:"csv"` // Up to 25,000 rows of time, device, channel and value, as in an export, without a header. An empty device or channel is that of the row before.
+}
+
 // ImportChannels is as the API has it.
 type ImportChannels struct {
 	Channels []string `json:"channels"`
 	Device   string   `json:"device"` // ID or TYPE:ID; in an organisation without devices, a topic.
+}
+
+// ImportOutcome is as the API has it.
+type ImportOutcome struct {
+	Count   int64  `json:"count"`
+	Outcome string `json:"outcome"` // All but stored and already_there were left out.
+}
+
+// ImportOutcomes is as the API has it.
+type ImportOutcomes struct {
+	Outcomes []ImportOutcome `json:"outcomes"` // In the order of the rows. The counts add up to their number.
 }
 
 // ImportPlan is as the API has it.
@@ -974,6 +990,15 @@ type ImportPreview struct {
 	DeviceLimit int64            `json:"device_limit"` // How many channels a device may have.
 	Devices     []DeviceCapacity `json:"devices"`      // In the order of the request.
 	Limit       int64            `json:"limit"`        // How many channels an organisation may have.
+}
+
+// ImportScope is as the API has it.
+type ImportScope struct {
+	Devices  []string  `json:"devices,omitzero"` // IDs, TYPE:ID or topics. None: all that the caller may publish for.
+	File     string    `json:"file,omitzero"`    // A name for the audit record.
+	First    time.Time `json:"first"`            // The time of the earliest reading.
+	Last     time.Time `json:"last"`             // The time of the latest reading.
+	Readings int64     `json:"readings"`         // How many readings the batches have in all.
 }
 
 // Incident is as the API has it.
@@ -2344,6 +2369,12 @@ type SignInSettings struct {
 type SignedIn struct {
 	Me    Me     `json:"me"`
 	Token string `json:"token"` // For Authorization: Bearer. Shown this once.
+}
+
+// StartedImport is as the API has it.
+type StartedImport struct {
+	Expires time.Time `json:"expires"`
+	ID      string    `json:"id"`
 }
 
 // Step is as the API has it.

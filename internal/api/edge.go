@@ -15,13 +15,16 @@ import (
 	"github.com/keepmq/keepmq/internal/registry"
 )
 
-// edgeVersions is the one route whose body may be larger than maxBody.
+// edgeVersions is a route whose body may be larger than maxBody.
 const edgeVersions = "/orgs/{org}/edge/{device}/versions"
 
 // bodyLimit returns how many bytes a request to a route may have.
 func bodyLimit(route string) int64 {
 	if strings.HasSuffix(route, edgeVersions) {
 		return 4 * plan.MaxSize // with room for JSON's escapes
+	}
+	if strings.HasSuffix(route, importBatches) {
+		return maxImportBatch
 	}
 	return maxBody
 }

@@ -145,8 +145,9 @@ func readRepeatable(w http.ResponseWriter, r *http.Request, keys []string) (regi
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(maxTime))
 	body, err := io.ReadAll(r.Body)
-	if errors.As(err, new(*http.MaxBytesError)) {
-		return nil, errs.E(errs.Invalid, "the body must have at most %d bytes", maxBody)
+	var tooLarge *http.MaxBytesError
+	if errors.As(err, &tooLarge) {
+		return nil, errs.E(errs.Invalid, "the body must have at most %d bytes", tooLarge.Limit)
 	}
 	if err != nil {
 		return nil, errs.Wrap(errs.Invalid, err, "the body cannot be read")

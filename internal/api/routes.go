@@ -418,6 +418,8 @@ func (s *server) historyRoutes(mux *http.ServeMux, a huma.API) {
 	get(s, a, "/orgs/{org}/readings", "list-readings", "Query the readings of a channel, or their aggregates", s.listReadings)
 	end(s, a, "/orgs/{org}/readings", "import-readings", "Add past readings of a channel", s.importReadings)
 	act(s, a, "/orgs/{org}/readings/preview", "preview-import", "Preview how many channels an import would add", s.previewImport)
+	create(s, a, "/orgs/{org}/readings/imports", "start-import", "Start an import of many readings, with one audit record", s.startImport)
+	act(s, a, importBatches, "import-batch", "Add a batch of readings to an import", s.importBatch)
 	remove(s, a, "/orgs/{org}/readings", "delete-readings", "Delete a channel, or all channels of a device", s.deleteReadings)
 	get(s, a, "/orgs/{org}/readings/export", "export-readings", "Export readings as CSV or Parquet", s.exportReadings)
 	mux.HandleFunc("GET "+base+"/orgs/{org}/prometheus/api/v1/{endpoint...}", s.prometheus)

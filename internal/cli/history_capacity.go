@@ -6,23 +6,33 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/keepmq/keepmq/client"
-	"github.com/keepmq/keepmq/internal/reading"
 )
 
-// previewDevices is how many devices the API previews in one request.
-const previewDevices = 500
+const (
+	// previewDevices is how many devices the API takes in one request.
+	previewDevices = 500
+	// importBytes keeps a request below the API's limit on its size.
+	importBytes = 60_000
+	// maxJSONGrowth is how many bytes JSON needs at most for one byte of text, as in \u003c.
+	maxJSONGrowth = 6
+)
 
 // checkCapacity stops an import before it stores anything if a device is unknown, or if a
 // device or the organisation would get more channels than it may have.
-func checkCapacity(ctx context.Context, r *remote, org string, all map[string][]reading.Value) error {
+func checkCapacity(ctx context.Context, r *remote, org string, all map[string][]string) error {
 	const remedy = "nothing was imported; remove channels from the file, or make room with keepmq history delete"
 	var preview client.ImportPreview
 	var total int64
 	added := map[string]int64{} // by the device's full name
 	for plan := range importPlans(all) {
-		if err := r.call(ctx, http.MethodPost, org+"/readings/preview", plan, &preview); err != nil {
+		err := r.call(ctx, http.MethodPost, org+"/readings/preview", plan, &preview)
+		if hasStatus(err, http.StatusNotFound) && strings.HasPrefix(err.Error(), "device ") {
+			return hint("nothing was imported; create the device, or name another with --rename OLD=NEW or --device", "%w", err)
+		}
+		if err != nil {
 			return err
 		}
 		for _, d := range preview.Devices {
@@ -42,12 +52,12 @@ func checkCapacity(ctx context.Context, r *remote, org string, all map[string][]
 }
 
 // importPlans lists each device's channels once, in parts that fit into a request.
-func importPlans(all map[string][]reading.Value) iter.Seq[client.ImportPlan] {
+func importPlans(all map[string][]string) iter.Seq[client.ImportPlan] {
 	return func(yield func(client.ImportPlan) bool) {
 		var parts []client.ImportChannels
 		size := 0
 		for _, device := range slices.Sorted(maps.Keys(all)) {
-			for i, channel := range channelNames(all[device]) {
+			for i, channel := range all[device] {
 				if size > importBytes || len(parts) == previewDevices {
 					if !yield(client.ImportPlan{Devices: parts}) {
 						return
@@ -67,13 +77,4 @@ func importPlans(all map[string][]reading.Value) iter.Seq[client.ImportPlan] {
 			yield(client.ImportPlan{Devices: parts})
 		}
 	}
-}
-
-// channelNames returns the distinct channels of values, sorted.
-func channelNames(values []reading.Value) []string {
-	names := map[string]bool{}
-	for _, v := range values {
-		names[v.Channel] = true
-	}
-	return slices.Sorted(maps.Keys(names))
 }

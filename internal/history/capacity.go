@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/series"
 )
@@ -27,7 +26,7 @@ type SourceCapacity struct {
 func (s *Service) Capacity(
 	ctx context.Context, a registry.Actor, org auth.OrgID, wanted []SourceChannels,
 ) (sources []SourceCapacity, available int, err error) {
-	r, err := s.reader(ctx, a, org, permission.EventPublish, permission.CommandPublish)
+	r, err := s.importer(ctx, a, org)
 	if err != nil {
 		return nil, 0, err
 	}

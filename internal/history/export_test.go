@@ -5,15 +5,19 @@ import (
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
+	"io"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/reading"
+	"github.com/keepmq/keepmq/internal/readingfile"
 	"github.com/keepmq/keepmq/internal/series"
 )
 
@@ -73,23 +77,55 @@ func TestImportRestoresAnExport(t *testing.T) {
 	var readings []series.Reading
 	for i := range int64(2000) {
 		r := series.Reading{Name: series.Name{Source: draw(inNames), Channel: draw(inNames)}, Time: exportStart + i}
-		if i%10 == 0 {
+		r.Nanos = []int32{0, 1, 250_000}[i%3]
+		switch i % 10 {
+		case 0:
 			r.Value = -float64(i) / 8 // must remain a number
-		} else {
+		case 1:
+			r.Value, r.Residue, _, _ = reading.ParseNumber(strconv.FormatUint(random.Uint64(), 10))
+		case 2:
+			r.Value = random.NormFloat64() * math.Pow10(random.IntN(180)-90)
+		default:
 			r.Text = draw(inTexts)
 		}
 		readings = append(readings, r)
 	}
 	var file bytes.Buffer
-	if err := exportOf(t, readings).WriteCSV(t.Context(), &file); err != nil {
+	export := exportOf(t, readings)
+	if err := export.WriteCSV(t.Context(), &file); err != nil {
 		t.Fatal(err)
 	}
-	imported, err := reading.ParseCSV(file.Bytes(), reading.CSVOptions{Zone: time.UTC})
+	checkImport(t, file.Bytes(), readings)
+	file.Reset()
+	if err := export.WriteParquet(t.Context(), &file); err != nil {
+		t.Fatal(err)
+	}
+	checkImport(t, file.Bytes(), readings)
+}
+
+// checkImport checks that a file yields exactly the readings, also after the trip to the server.
+func checkImport(t *testing.T, file []byte, readings []series.Reading) {
+	t.Helper()
+	noProgress := func(float64) error { return nil }
+	content := io.NewSectionReader(bytes.NewReader(file), 0, int64(len(file)))
+	f, err := readingfile.Check(content, readingfile.Options{Zone: time.UTC, Now: time.Now()}, noProgress)
 	if err != nil {
 		t.Fatal(err)
 	}
+	imported := map[string][]reading.Value{}
+	report, err := f.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
+		batch, _ := reading.FormatBatch(rows, 1<<20)
+		rows, err := reading.ParseBatch(batch)
+		for _, r := range rows {
+			imported[r.Device] = append(imported[r.Device], r.Value)
+		}
+		return slices.Repeat([]reading.Outcome{reading.Stored}, len(rows)), err
+	}, noProgress)
+	if err != nil || report.Readings.Stored != int64(len(readings)) {
+		t.Fatalf("%+v, %v", report, err)
+	}
 	for _, r := range readings {
-		want := reading.Value{Channel: r.Channel, Time: r.Time, Number: r.Value, Text: r.Text}
+		want := reading.Value{Channel: r.Channel, Time: r.Time, Nanos: r.Nanos, Number: r.Value, Residue: r.Residue, Text: r.Text}
 		if !slices.Contains(imported[r.Source], want) {
 			t.Fatalf("%q: %#v is not among %#v", r.Source, want, imported[r.Source])
 		}
@@ -136,7 +172,7 @@ func TestCSVExportAllocatesLittle(t *testing.T) {
 }
 
 func TestImportAllowsAColumnForEachChannel(t *testing.T) {
-	if reading.MaxChannelColumns != series.MaxPerSource {
-		t.Errorf("a file may have %d channels, and a device %d", reading.MaxChannelColumns, series.MaxPerSource)
+	if readingfile.MaxChannelColumns != series.MaxPerSource || readingfile.MaxChannels != series.MaxPerOrg {
+		t.Errorf("a file may have %d channels, and a device %d", readingfile.MaxChannelColumns, series.MaxPerSource)
 	}
 }

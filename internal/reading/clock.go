@@ -194,9 +194,3 @@ func splitCount(v any, count float64) (whole, fraction int64) {
 	fraction, _ = strconv.ParseInt((after + "000000000")[:9], 10, 64)
 	return whole, fraction
 }
-
-// fromEpoch is epochTime for a number.
-func fromEpoch(n float64) time.Time {
-	t, _ := epochTime(n)
-	return t
-}

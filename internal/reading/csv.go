@@ -1,233 +1,154 @@
 package reading
 
 import (
-	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/csvcell"
-	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 const (
-	maxMistakes = 20 // that are reported
-
-	// MaxChannelColumns is how many columns with readings a file may have. It equals the
-	// number of channels that a device may have.
-	MaxChannelColumns = 2000
+	// MaxBatch is how many readings an import may send at once.
+	MaxBatch = 25_000
+	// jsonGrowth is how many bytes JSON adds at most to one byte of a text, as in \u003c.
+	jsonGrowth = 5
 )
 
-// CSVOptions say what a file cannot say by itself.
-type CSVOptions struct {
-	Device  string         // for rows without one
-	Dates   string         // "dmy" or "mdy"; "": find out
-	Decimal string         // "point" or "comma"; "": find out
-	Zone    *time.Location // of times without an offset; required
+// A Row is a past reading of a device or a topic.
+type Row struct {
+	Device string
+	Value
 }
 
-// An AmbiguityError says that a file can be read in two ways. Its owner has to choose.
-type AmbiguityError struct {
-	Option   string // "dates" or "decimal"
-	Question string // shows both readings, each with its answer
+// An Outcome is what became of an imported reading.
+type Outcome string
+
+// The outcomes. All but the first two mean that the reading was left out.
+const (
+	Stored       Outcome = "stored"
+	AlreadyThere Outcome = "already_there"
+	Aggregated   Outcome = "aggregated"
+	Crowded      Outcome = "crowded"
+	NoChannel    Outcome = "no_channel"
+	OverQuota    Outcome = "over_quota"
+)
+
+// Reason says why a reading was left out, and what to do about it.
+func (o Outcome) Reason() string {
+	switch o {
+	case Aggregated:
+		return "only aggregates are left of that period, and they seem to include it already"
+	case Crowded:
+		return "a channel may have 1,024 values at one time; give the readings more exact times"
+	case NoChannel:
+		return "a device may have 2,000 channels, and an organisation 200,000; make room with keepmq history delete"
+	case OverQuota:
+		return "the history has reached the limit org.history_bytes; raise it, or make room with keepmq history delete"
+	}
+	return string(o)
 }
 
-func (e *AmbiguityError) Error() string { return e.Question }
-
-// titles maps the usual column titles to what they hold.
-var titles = map[string]string{
-	"time": "time", "timestamp": "time", "ts": "time", "datetime": "time", "date/time": "time", "date time": "time",
-	"zeit": "time", "uhrzeit": "time", "zeitstempel": "time", "heure": "time", "hora": "time", "tid": "time",
-	"date": "date", "datum": "date", "fecha": "date",
-	"device": "device", "topic": "device", "channel": "channel", "value": "value",
-}
-
-// A sheet is the rows below a header.
-type sheet struct {
-	text      string
-	separator rune
-	line      int // of the header
-	header    []string
-	columns   map[string]int // by what they hold
-	values    []int          // the columns with readings
-}
-
-// ParseCSV reads a whole file, and returns its readings by device, or its mistakes.
-// A file has a column "time" or "date", or both, and then either the columns
-// "channel" and "value" or one column for each channel.
-func ParseCSV(file []byte, o CSVOptions) (map[string][]Value, error) {
-	text, err := userfile.Sheet(file)
-	if err != nil {
-		return nil, err
-	}
-	if line, columns := userfile.OversizedRow(text); line > 0 {
-		return nil, tooManyColumns(line, columns)
-	}
-	s, err := findSheet(text)
-	if err != nil {
-		return nil, err
-	}
-	if len(s.values) > MaxChannelColumns {
-		return nil, tooManyColumns(s.line, len(s.header))
-	}
-	if _, ok := s.columns["device"]; !ok && o.Device == "" {
-		return nil, fmt.Errorf(`line %d: there is no column "device"; add one, or give --device`, s.line)
-	}
-	var dates, decimal evidence
-	if err := s.each(func(row []string) error {
-		dates.add(dateOrder(s.when(row)))
-		for _, i := range s.valuesIn(row) {
-			decimal.add(decimalMark(row[i]))
+// FormatBatch writes as many rows as fit into a JSON string of size bytes, and returns how
+// many those are. The columns are those of an export: time, device, channel and value. There
+// is no header, and a device or channel is left out if it is that of the row before.
+func FormatBatch(rows []Row, size int) (text string, n int) {
+	var out []byte
+	var previous Row
+	for _, r := range rows[:min(len(rows), MaxBatch)] {
+		start := len(out)
+		out = time.UnixMilli(r.Time).Add(time.Duration(r.Nanos)).UTC().AppendFormat(out, time.RFC3339Nano)
+		out = append(out, ',')
+		texts := len(out)
+		if r.Device != previous.Device {
+			out = appendText(out, r.Device)
 		}
-		return nil
-	}); err != nil {
-		return nil, err
-	}
-	if s.separator == ',' && !strings.Contains(decimal.doubtful, ",") {
-		decimal.doubtful = "" // where commas separate cells, a point is decimal
-	}
-	if o.Dates, err = dates.decide(o.Dates, "dates", "Is %q day first (dmy) or month first (mdy)?"); err != nil {
-		return nil, err
-	}
-	if o.Decimal, err = decimal.decide(o.Decimal, "decimal", "Is %q from a file whose decimal mark is the point (point) or the comma (comma)?"); err != nil {
-		return nil, err
-	}
-	all := map[string][]Value{}
-	if err := s.each(func(row []string) error { return s.addRow(all, row, o) }); err != nil {
-		return nil, err
-	}
-	if len(all) == 0 {
-		return nil, fmt.Errorf("there are no readings below the header in line %d", s.line)
-	}
-	return all, nil
-}
-
-func tooManyColumns(line, columns int) error {
-	return fmt.Errorf("line %d has %d columns, but a file may have at most %d besides time and device; "+
-		"remove columns, or split the file by device", line, columns, MaxChannelColumns)
-}
-
-func (s *sheet) addRow(all map[string][]Value, row []string, o CSVOptions) error {
-	device := cmp.Or(csvcell.Unescape(s.cell(row, "device")), o.Device)
-	if device == "" {
-		return errors.New("the device is missing")
-	}
-	at, err := parseTime(s.when(row), o)
-	if err != nil {
-		return err
-	}
-	for _, i := range s.valuesIn(row) {
-		if row[i] == "" {
-			continue
+		out = append(out, ',')
+		if r.Channel != previous.Channel {
+			out = appendText(out, r.Channel)
 		}
-		v := Value{Channel: cmp.Or(csvcell.Unescape(s.cell(row, "channel")), s.header[i]), Time: at.UnixMilli()}
-		if v.Number, v.Text, err = parseCell(row[i], o.Decimal); cmp.Or(err, v.Check()) != nil {
-			return cmp.Or(err, v.Check())
+		out = append(out, ',')
+		if r.Text != "" {
+			out = appendText(out, r.Text)
 		}
-		all[device] = append(all[device], v)
-	}
-	return nil
-}
-
-// findSheet looks for the header in the first lines, below any title.
-func findSheet(text string) (*sheet, error) {
-	for line := 1; line <= 50 && text != ""; line++ {
-		var first string
-		first, text, _ = strings.Cut(text, "\n")
-		for _, separator := range ";\t," {
-			s := &sheet{text: text, separator: separator, line: line, columns: map[string]int{}}
-			s.header, _ = s.reader(first).Read()
-			for i, title := range s.header {
-				s.header[i] = strings.TrimSpace(title)
-				holds := titles[strings.ToLower(s.header[i])]
-				if s.columns[holds] = i; s.header[i] != "" && (holds == "" || holds == "value") {
-					s.values = append(s.values, i)
-				}
-			}
-			if s.cell(s.header, "channel") != "" && s.cell(s.header, "value") != "" {
-				s.values = []int{s.columns["value"]}
-			} else {
-				delete(s.columns, "channel")
-			}
-			if s.when(s.header) != "" && len(s.values) > 0 {
-				return s, nil
-			}
+		size -= jsonGrowth * (len(out) - texts - len(",,"))
+		if r.Text == "" {
+			out = append(out, FormatNumber(r.Number, r.Residue)...)
 		}
+		out = append(out, '\n')
+		size -= len(out) - start + 1
+		if size < 0 && n > 0 {
+			return string(out[:start]), n
+		}
+		previous = r
+		n++
 	}
-	return nil, errors.New(`no header found in the first 50 lines; it needs a column "time" and one for each channel, as in: time,device,celsius`)
+	return string(out), n
 }
 
-func (s *sheet) reader(text string) *csv.Reader {
-	r := csv.NewReader(strings.NewReader(text))
-	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = s.separator, -1, s.separator != '\t'
-	return r
-}
-
-func (s *sheet) cell(row []string, holds string) string {
-	if i, ok := s.columns[holds]; ok && i < len(row) {
-		return row[i]
+func appendText(out []byte, text string) []byte {
+	cell := Escape(text)
+	if !strings.ContainsAny(cell, ",\"\n") {
+		return append(out, cell...)
 	}
-	return ""
+	return append(out, `"`+strings.ReplaceAll(cell, `"`, `""`)+`"`...)
 }
 
-// valuesIn returns the columns with readings that a row has. It may be shorter than the header.
-func (s *sheet) valuesIn(row []string) []int {
-	n, _ := slices.BinarySearch(s.values, len(row))
-	return s.values[:n]
-}
-
-func (s *sheet) when(row []string) string {
-	return strings.TrimSpace(s.cell(row, "date") + " " + s.cell(row, "time"))
-}
-
-// each calls fn with every row that is not empty, and collects the mistakes by line.
-func (s *sheet) each(fn func(row []string) error) error {
-	var bad []error
-	for r := s.reader(s.text); len(bad) < maxMistakes; {
-		row, err := r.Read()
+// ParseBatch reads what FormatBatch writes, or the rows of a CSV export without its header.
+func ParseBatch(text string) ([]Row, error) {
+	// Package csv takes dozens of bytes for each cell, so count them first.
+	if commas := strings.Count(text, ","); commas > 8*MaxBatch {
+		return nil, fmt.Errorf("a batch may have %d commas, not %d; send smaller ones", 8*MaxBatch, commas)
+	}
+	lines := csv.NewReader(strings.NewReader(text))
+	lines.FieldsPerRecord, lines.ReuseRecord = 4, true
+	rows := make([]Row, 0, min(strings.Count(text, "\n")+1, MaxBatch))
+	var previous Row
+	for {
+		cells, err := lines.Read()
 		if errors.Is(err, io.EOF) {
-			break
-		}
-		if syntax := new(csv.ParseError); errors.As(err, &syntax) {
-			bad = append(bad, fmt.Errorf("line %d: %w", s.line+syntax.StartLine, syntax.Err))
-			continue
-		}
-		for i := range row {
-			row[i] = strings.TrimSpace(row[i])
-		}
-		if strings.Join(row, "") == "" || slices.Equal(row, s.header) {
-			continue
-		}
-		if len(row) > len(s.header) && strings.Join(row[len(s.header):], "") != "" {
-			err = errors.New("the row has more cells than the header; put numbers with a decimal comma in quotes")
-		} else {
-			err = fn(row)
+			return rows, nil
 		}
 		if err != nil {
-			line, _ := r.FieldPos(0)
-			bad = append(bad, fmt.Errorf("line %d: %w", s.line+line, err))
+			return nil, fmt.Errorf("%w; each row needs time, device, channel and value", err)
 		}
+		if len(rows) == MaxBatch {
+			return nil, fmt.Errorf("a batch may have %d rows; send smaller ones", MaxBatch)
+		}
+		previous, err = parseRow(cells, previous)
+		if err != nil {
+			return nil, fmt.Errorf("row %d: %w", len(rows)+1, err)
+		}
+		rows = append(rows, previous)
 	}
-	return errors.Join(bad...)
 }
 
-// evidence collects what the cells of a file prove about its form.
-type evidence struct {
-	proved   string // the first form that a cell proved; a cell against it is a mistake later
-	doubtful string // the first cell that can be read both ways
-}
-
-func (e *evidence) add(proved, doubtful string) {
-	e.proved, e.doubtful = cmp.Or(e.proved, proved), cmp.Or(e.doubtful, doubtful)
-}
-
-func (e *evidence) decide(given, option, question string) (string, error) {
-	if form := cmp.Or(given, e.proved); form != "" || e.doubtful == "" {
-		return form, nil
+func parseRow(cells []string, previous Row) (Row, error) {
+	t, err := time.Parse(time.RFC3339, cells[0])
+	if err != nil {
+		return Row{}, fmt.Errorf("%s is not a time such as 2026-03-14T15:09:26Z", clip.Quote(clip.Chars(cells[0], 40)))
 	}
-	return "", &AmbiguityError{option, fmt.Sprintf(question, e.doubtful)}
+	r := Row{Device: previous.Device, Value: Value{Channel: previous.Channel, Time: t.UnixMilli(), Nanos: int32(t.Nanosecond() % 1e6)}}
+	if cells[1] != "" {
+		r.Device = csvcell.Unescape(cells[1])
+	}
+	if cells[2] != "" {
+		r.Channel = csvcell.Unescape(cells[2])
+	}
+	switch value := cells[3]; {
+	case r.Device == "", value == "", value == "'":
+		return Row{}, errors.New("the device or the value is missing")
+	case strings.ContainsAny(value[:1], "+-.0123456789"):
+		r.Number, r.Residue, _, err = ParseNumber(value)
+		if err != nil {
+			return Row{}, fmt.Errorf("%s is not a number; put an apostrophe before a text", clip.Quote(clip.Chars(value, 40)))
+		}
+	default:
+		r.Text = csvcell.Unescape(value)
+	}
+	return r, r.Check()
 }

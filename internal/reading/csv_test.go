@@ -1,0 +1,61 @@
+package reading
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestBatchesFitIntoARequest(t *testing.T) {
+	var rows []Row
+	for i := range int64(300) {
+		text := strings.Repeat("<", int(i%3)*50)
+		rows = append(rows, Row{fmt.Sprint("<a>,", i/7), Value{Channel: fmt.Sprint(`"`, i/2), Time: 1_700_000_000_000 + i, Nanos: 1, Text: text}})
+	}
+	var back []Row
+	for len(back) < len(rows) {
+		text, n := FormatBatch(rows[len(back):], 2000)
+		encoded, _ := json.Marshal(text) // a string always marshals
+		parsed, err := ParseBatch(text)
+		if err != nil || n == 0 || len(parsed) != n || len(encoded) > 2000+len(`""`) {
+			t.Fatalf("%d rows in %d bytes come back as %d: %v", n, len(encoded), len(parsed), err)
+		}
+		back = append(back, parsed...)
+	}
+	if !slices.Equal(back, rows) {
+		t.Errorf("got %v", back)
+	}
+}
+
+func TestBatchMistakes(t *testing.T) {
+	const row = "2025-05-20T10:00:00Z,d,a,1\n"
+	for text, want := range map[string]string{
+		"time,device,channel,value\n":        `row 1: "time" is not a time`,
+		"2025-05-20T10:00:00Z,,a,1":          "row 1: the device or the value is missing",
+		row + "2025-05-20T10:00:00Z,,,1x":    `row 2: "1x" is not a number`,
+		row + "2025-05-20T10:00:00Z,,,1e200": "row 2: ",
+		"2025-05-20T10:00:00Z,d,1":           "each row needs time, device, channel and value",
+		strings.Repeat(row, MaxBatch+1):      "may have 25000 rows",
+		strings.Repeat(",", 1<<20):           "commas",
+	} {
+		if _, err := ParseBatch(text); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%.50q: %v, want %s", text, err, want)
+		}
+	}
+}
+
+func FuzzBatch(f *testing.F) {
+	f.Add("2025-05-20T10:00:00.000000001Z,d,a,9007199254740993\n2025-05-20T12:00:00+02:00,,,\"'esc:a,\\=b\"\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		rows, err := ParseBatch(text)
+		if err != nil || slices.ContainsFunc(rows, func(r Row) bool { return r.Time < 0 || r.Time > 1e14 }) {
+			return
+		}
+		again, _ := FormatBatch(rows, 1<<30)
+		if back, err := ParseBatch(again); !slices.Equal(back, rows) {
+			t.Errorf("%v comes back as %v, %v", rows, back, err)
+		}
+	})
+}

@@ -1,0 +1,30 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// An import that one node has started goes on through the others, also when the first is gone.
+func TestImportAcrossNodes(t *testing.T) {
+	t.Parallel()
+	s := newCluster(t, options{})
+	path, device := "/orgs/"+s.welcome.Org+"/readings/imports", s.welcome.Device.ID
+	at := time.Now().Add(-time.Hour).UTC()
+	first := s.nodes[0]
+	var started struct{ ID string }
+	first.call("POST", path, object{"devices": []string{device}, "readings": 3, "first": at, "last": at.Add(time.Minute)}, &started)
+	send := func(n *node, value int) error {
+		row := fmt.Sprintf("%s,%s,n,%d", at.Add(time.Duration(value)*time.Second).Format(time.RFC3339), device, value)
+		return n.do(n.token, "POST", path+"/"+started.ID+"/batches", object{"csv": row}, nil)
+	}
+	must(t, send(s.nodes[1], 1))
+	s.outage("first node killed", first.kill, s.except(first)...)
+	s.setNodes(s.except(first))
+	for i, n := range s.nodes {
+		await(t, "a batch is stored", func() error { return send(n, i+2) })
+	}
+	must(t, matches("more than the import announced", send(s.nodes[0], 4)))
+	s.nodes[1].checkReadings(`^\[\{1\} \{2\} \{3\}\]$`)
+}
