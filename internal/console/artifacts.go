@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/registry"
 )
 
-// uploadPath is the one path whose body is a file, and is not bound by maxBody.
+// uploadPath is a path whose body is a file, and is not bound by maxBody.
 const uploadPath = "/artifacts/upload"
 
 type artifactsPage struct {

@@ -42,7 +42,7 @@ func (s *server) protect(next http.Handler) http.Handler {
 		}
 		if r.Body != nil && r.URL.Path == "/edge" {
 			r.Body = http.MaxBytesReader(w, r.Body, maxEdgeForm)
-		} else if r.Body != nil && r.URL.Path != uploadPath {
+		} else if r.Body != nil && r.URL.Path != uploadPath && r.URL.Path != importPath {
 			r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 		}
 		next.ServeHTTP(w, r)

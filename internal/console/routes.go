@@ -78,6 +78,7 @@ func (s *server) messageRoutes(mux *http.ServeMux) {
 	mux.Handle("GET /dashboards", s.person(s.dashboards))
 	mux.Handle("POST /dashboards", s.person(s.changeDashboard))
 	mux.Handle("GET /dashboards/data", s.person(s.plotData))
+	mux.Handle("POST /dashboards/import", s.person(s.importReadings))
 	mux.Handle("GET /cluster", s.person(s.clusterPage))
 	mux.Handle("GET /backups", s.person(s.backupsPage))
 	mux.Handle("GET /alarms", s.person(s.alarmsPage))

@@ -44,6 +44,7 @@ type Service struct {
 
 	behind  chan struct{} // tells Run that a recorder could not be started
 	exports *turns.Queue
+	uploads turns.Queue // files that are being imported
 
 	following sync.Mutex // guards the fields below
 	recorders map[auth.OrgID]*recorder
