@@ -1,0 +1,79 @@
+package crash
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt"
+)
+
+// sendAs publishes one event of sensor-1, and waits until it is acknowledged.
+func (d *desk) sendAs(event, format, payload string) {
+	d.t.Helper()
+	device := d.welcome.Device
+	c, _ := d.raw(account{"d:" + d.org + ":" + device.Type + ":" + device.ID, "use-token-auth", device.Token}, mqtt.V5, true, 0)
+	defer c.close()
+	c.write(&mqtt.Publish{PacketID: 8, QoS: 1, Topic: []byte("iot-2/evt/" + event + "/fmt/" + format), Payload: []byte(payload)})
+	if ack := c.acknowledgement(); ack == nil || ack.Code != mqtt.Success {
+		d.t.Fatalf("%.50q: %+v", payload, ack)
+	}
+}
+
+func TestEventsComeBackAsSent(t *testing.T) {
+	d := newFleetDesk(t)
+	at := time.Now().Add(-time.Minute).Truncate(time.Second).UTC()
+	d.sendAs("relay", "text", "ON")
+	d.sendAs("level", "cbor", "\x18\x31")
+	d.sendAs("status", "senml", `[{"bn":"probe:","n":"celsius","v":4.5}]`)
+	d.sendAs("status", "influx", fmt.Sprintf("net,port=1 octets=18446744073709551615u %d", at.UnixNano()+125_000))
+	d.sendAs("photo", "jpeg", "\xff\xd8\xff\xe0")
+	d.send(`{"wh":123456781}`, `{"wh":123456783}`, `{"wh":123456783}`)
+	d.s.Kill()
+	d.start()
+	d.recorded("sensor-1", "wh", 3)
+
+	d.keepmq(`(?s)level +49 .*octets\[port=1\] +18446744073709551615 .*probe:celsius +4\.5 .*relay +ON `, "history", "list")
+	octets := []string{"history", "query", "sensor-1", "net.octets[port=1]", "--zone", "UTC"}
+	d.keepmq(at.Format(time.DateTime)+`\.000125 +18446744073709551615\n`, octets...)
+	d.keepmq(`(?s)"value": ?18446744073709551615,.*"digits": ?"18446744073709551615"`, append(octets, "--json")...)
+	d.keepmq(at.Format("15:04:05")+`\.000125Z,.*,18446744073709551615\n`, "history", "export")
+	d.keepmq(`123456782\.333 +123456781 +123456783 +3\n`, "history", "query", "sensor-1", "wh", "--step", "364d")
+	d.sendAs("photo", "jpeg", "\xff\xd8\xff\xe0")
+	d.await("the owner is told", func() bool { return strings.Contains(d.alert(d.org, "history.input"), "ff d8 ff e0") })
+}
+
+func TestDaysFollowTheZone(t *testing.T) {
+	d := newFleetDesk(t)
+	var times []int64
+	for at := time.Date(2025, 10, 25, 0, 0, 0, 0, time.UTC); at.Day() < 28; at = at.Add(30 * time.Minute) {
+		times = append(times, at.UnixMilli())
+	}
+	d.api.Call(http.MethodPost, "/orgs/"+d.org+"/readings", map[string]any{"device": "sensor-1", "channel": "n", "times": times, "values": make([]int, len(times))}, nil)
+
+	oneDay := []string{"history", "query", "sensor-1", "n", "--since", "2025-10-26", "--until", "2025-10-27", "--step", "1d"}
+	const only = `^TIME.*\n2025-10-26 00:00:00 +0 +0 +0 +%d\n$`
+	d.keepmq(fmt.Sprintf(only, 48), append(oneDay, "--zone", "Asia/Kolkata")...)
+	d.keepmq(`--zone.*such as UTC, Europe/Berlin`, append(oneDay, "--zone", "Berlin")...)
+	d.env = []string{"TZ=Europe/Berlin"}
+	d.keepmq(fmt.Sprintf(only, 50), oneDay...)
+}
+
+func TestHistoryQuota(t *testing.T) {
+	d := newFleetDesk(t)
+	d.keepmq("", "limit", "set", "org.history_bytes=1024")
+	d.keepmq("celsius above 30", "alarm", "create", "Too warm", "--channel", "celsius", "--above", "30")
+	d.send(`{"celsius":20,"wide":[1,2,3,4,5,6,7,8,9,10]}`, `{"celsius":31}`)
+	d.await("the owner is told", func() bool { return strings.Contains(d.alert(d.org, "history.full"), "left out") })
+	d.await("the alarm sees the reading", func() bool { return strings.Contains(d.alert(d.org, "alarm.medium"), "31") })
+	d.keepmq(`org\.history_bytes.* 1[0-9.]+ ?(KiB)? `, "limit", "list")
+	d.keepmq("org.history_bytes", "history", "import", d.file("old.csv", "time,celsius\n2025-01-01T00:00:00Z,5\n"), "--device", "sensor-1")
+
+	d.keepmq("", "limit", "unset", "org.history_bytes")
+	d.send(`{"celsius":22}`)
+	if got := d.recorded("sensor-1", "celsius", 2); fmt.Sprint(got) != "[20 22]" {
+		t.Errorf("stored: %v", got)
+	}
+}
