@@ -169,10 +169,7 @@ func (r *recorder) run(ctx context.Context) {
 			r.s.try(ctx, "record the events of "+string(r.org), err)
 			reported = true
 		}
-		var update <-chan time.Time
-		if r.notices.send(context.WithoutCancel(ctx), r.raise, r.org, time.Now(), stopping) {
-			update = time.After(firstUpdate)
-		}
+		update := r.sendNotices(ctx, stopping)
 		pause := time.Second
 		switch {
 		case stopping:
@@ -359,8 +356,17 @@ func (r *recorder) giveUp(b *batch) {
 	r.release(b.volatile)
 }
 
-func (r *recorder) raise(ctx context.Context, a alert.Alert) error {
-	err := r.s.Alerts.Raise(ctx, a)
-	r.s.try(ctx, "report bad input", err)
-	return err
+// sendNotices returns a channel that tells when to call it again.
+func (r *recorder) sendNotices(ctx context.Context, last bool) <-chan time.Time {
+	raise := func(a alert.Alert) error {
+		a.Org = r.org
+		err := r.s.Alerts.Raise(context.WithoutCancel(ctx), a)
+		r.s.try(ctx, "report bad input", err)
+		return err
+	}
+	again := r.notices.send(raise, time.Now(), last)
+	if again.IsZero() {
+		return nil
+	}
+	return time.After(time.Until(again))
 }
