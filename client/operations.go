@@ -690,6 +690,12 @@ func (c *Client) ForgotPassword(ctx context.Context, in Forgotten) error {
 	return c.Do(ctx, "POST", "/sign-in/forgotten", in, nil)
 }
 
+// GetAlarm: show an alarm.
+func (c *Client) GetAlarm(ctx context.Context, org string, id string) (out Alarm, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alarms/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
 // GetAlertEmails: show the e-mail addresses that get alerts.
 func (c *Client) GetAlertEmails(ctx context.Context, org string) (out AlertEmails, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alert-emails", nil, &out)
@@ -1035,8 +1041,10 @@ func (c *Client) ListAlarmRules(ctx context.Context, org string) (out ListAlarmR
 
 // ListAlarmsQuery chooses what ListAlarms does; what is empty is left out.
 type ListAlarmsQuery struct {
-	All   bool  // Cleared alarms too.
-	Limit int64 // The maximum number of results.
+	All    bool   // Cleared alarms too.
+	Limit  int64  // The maximum number of results.
+	After  string // The next value of the previous page; absent for the first.
+	Device string // Only the alarms of this device or topic.
 }
 
 // ListAlarms: list alarms, active ones first.
@@ -1047,6 +1055,12 @@ func (c *Client) ListAlarms(ctx context.Context, org string, q ListAlarmsQuery) 
 	}
 	if q.Limit != 0 {
 		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	if q.Device != "" {
+		v.Set("device", q.Device)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alarms"+"?"+v.Encode(), nil, &out)
 	return out, err
@@ -2329,6 +2343,12 @@ func (c *Client) UndoIncidentStep(ctx context.Context, id string, q UndoIncident
 		v.Set("org", q.Org)
 	}
 	err = c.Do(ctx, "POST", "/incidents/"+url.PathEscape(id)+"/undo"+"?"+v.Encode(), in, &out)
+	return out, err
+}
+
+// UpdateAlarmRule: change an alarm rule.
+func (c *Client) UpdateAlarmRule(ctx context.Context, org string, name string, in AlarmRuleChange) (out AlarmRule, err error) {
+	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/alarm-rules/"+url.PathEscape(name), in, &out)
 	return out, err
 }
 

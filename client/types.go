@@ -33,7 +33,8 @@ type Alarm struct {
 	Device         string    `json:"device"` // TYPE:ID, or a topic.
 	ID             string    `json:"id"`
 	Raised         time.Time `json:"raised"`
-	Rule           string    `json:"rule"` // The name of the rule.
+	Reason         string    `json:"reason,omitzero"` // Why it cleared, if no reading cleared it.
+	Rule           string    `json:"rule"`            // The name of the rule.
 	Severity       string    `json:"severity"`
 	State          string    `json:"state"`
 	Summary        string    `json:"summary"`
@@ -51,17 +52,39 @@ type AlarmRule struct {
 	Channel       string  `json:"channel"`
 	Condition     string  `json:"condition,omitzero"`   // The condition in words.
 	Device        string  `json:"device,omitzero"`      // Default: every device with the channel.
+	Equals        string  `json:"equals,omitzero"`      // A text in any letter case, a number, true or false.
 	ForSeconds    int64   `json:"for_seconds,omitzero"` // How long the condition must hold.
+	Group         string  `json:"group,omitzero"`       // Only the devices that are in this group at the time.
 	Hysteresis    float64 `json:"hysteresis,omitzero"`  // How far the value must come back for the alarm to clear.
 	Name          string  `json:"name"`
 	Rate          float64 `json:"rate,omitzero"`           // Change per minute, up or down.
 	Severity      string  `json:"severity,omitzero"`       // Default: medium.
 	SilentSeconds int64   `json:"silent_seconds,omitzero"` // Time without a reading.
+	Type          string  `json:"type,omitzero"`           // Only the devices of this type.
+	Warning       string  `json:"warning,omitzero"`        // Why the rule cannot raise an alarm as things are.
+}
+
+// AlarmRuleChange is as the API has it.
+type AlarmRuleChange struct {
+	Above         *float64 `json:"above,omitzero"`
+	Below         *float64 `json:"below,omitzero"`
+	Channel       *string  `json:"channel,omitzero"`
+	Device        *string  `json:"device,omitzero"` // Empty: every device with the channel.
+	Equals        *string  `json:"equals,omitzero"`
+	ForSeconds    *int64   `json:"for_seconds,omitzero"`
+	Group         *string  `json:"group,omitzero"`
+	Hysteresis    *float64 `json:"hysteresis,omitzero"`
+	Rate          *float64 `json:"rate,omitzero"`
+	Remove        []string `json:"remove,omitzero"` // A limit to remove from a range.
+	Severity      *string  `json:"severity,omitzero"`
+	SilentSeconds *int64   `json:"silent_seconds,omitzero"`
+	Type          *string  `json:"type,omitzero"`
 }
 
 // Alert is as the API has it.
 type Alert struct {
 	Advice    string    `json:"advice,omitzero"`  // What to do about it.
+	Alarm     string    `json:"alarm,omitzero"`   // The ID of the alarm that raised it. Acknowledging either acknowledges both.
 	Changed   time.Time `json:"changed,omitzero"` // When its state last changed.
 	ChangedBy string    `json:"changedBy,omitzero"`
 	Count     int64     `json:"count"` // How many times it has occurred.
@@ -493,10 +516,12 @@ type CreateMonitorRequest struct {
 
 // CreateWebhookRequest is as the API has it.
 type CreateWebhookRequest struct {
-	Events   string `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
-	Name     string `json:"name"`
-	Severity string `json:"severity,omitzero"` // Send only alerts of at least this severity.
-	URL      string `json:"url"`               // https:// only, on the public internet.
+	Events      string `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
+	Format      string `json:"format,omitzero"` // Default: slack or discord for their URLs, otherwise standard.
+	Name        string `json:"name"`
+	Severity    string `json:"severity,omitzero"`     // Send only alerts of at least this severity.
+	SkipCleared bool   `json:"skip_cleared,omitzero"` // Send nothing when an alarm clears.
+	URL         string `json:"url"`                   // https:// only, on the public internet.
 }
 
 // Credential is as the API has it.
@@ -1855,7 +1880,8 @@ type Org struct {
 type OrgAlertChoice struct {
 	Often    string `json:"often"` // One e-mail per alert, or a daily digest.
 	Org      string `json:"org"`
-	Severity string `json:"severity"` // The least.
+	Severity string `json:"severity"`         // The least.
+	Warning  string `json:"warning,omitzero"` // Why the caller cannot get these e-mails now, and what to do.
 }
 
 // OrgChange is as the API has it.
@@ -2249,7 +2275,7 @@ type SealedRoot struct {
 type Sent struct {
 	Alert    string    `json:"alert,omitzero"` // Absent: a test.
 	Attempts int64     `json:"attempts"`
-	Body     string    `json:"body"` // The exact JSON that is signed and sent, unless the caller may not read all of it.
+	Body     string    `json:"body"` // The exact body that is signed and sent, unless the caller may not read all of it.
 	Created  time.Time `json:"created"`
 	Ended    time.Time `json:"ended,omitzero"`
 	Error    string    `json:"error,omitzero"` // Of the latest attempt.
@@ -2566,11 +2592,13 @@ type UpdateAuthorityRequest struct {
 
 // UpdateWebhookRequest is as the API has it.
 type UpdateWebhookRequest struct {
-	Disabled *bool   `json:"disabled,omitzero"`
-	Events   *string `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
-	Name     *string `json:"name,omitzero"`
-	Severity *string `json:"severity,omitzero"`
-	URL      *string `json:"url,omitzero"`
+	Disabled    *bool   `json:"disabled,omitzero"`
+	Events      *string `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
+	Format      *string `json:"format,omitzero"`
+	Name        *string `json:"name,omitzero"`
+	Severity    *string `json:"severity,omitzero"`
+	SkipCleared *bool   `json:"skip_cleared,omitzero"` // Send nothing when an alarm clears.
+	URL         *string `json:"url,omitzero"`
 }
 
 // User is as the API has it.
@@ -2608,15 +2636,17 @@ type UserWithPassword struct {
 
 // Webhook is as the API has it.
 type Webhook struct {
-	Created  time.Time `json:"created"`
-	Disabled bool      `json:"disabled"`
-	Events   string    `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
-	ID       string    `json:"id"`
-	Name     string    `json:"name"`
-	Secret   string    `json:"secret,omitzero"` // The signing secret (Standard Webhooks). Returned only when it is created or replaced.
-	Severity string    `json:"severity"`        // Less severe alerts are not sent.
-	URL      string    `json:"url"`
-	Withheld string    `json:"withheld,omitzero"` // Space-separated permissions that whoever set the URL lacks. Alerts leave out the details that need them.
+	Created     time.Time `json:"created"`
+	Disabled    bool      `json:"disabled"`
+	Events      string    `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
+	Format      string    `json:"format"`
+	ID          string    `json:"id"`
+	Name        string    `json:"name"`
+	Secret      string    `json:"secret,omitzero"`       // The signing secret (Standard Webhooks). Returned only when it is created or replaced.
+	Severity    string    `json:"severity"`              // Less severe alerts are not sent.
+	SkipCleared bool      `json:"skip_cleared,omitzero"` // It is not told when an alarm clears.
+	URL         string    `json:"url"`                   // For a chat service only the host, because the rest is a secret.
+	Withheld    string    `json:"withheld,omitzero"`     // Space-separated permissions that whoever set the URL lacks. Alerts leave out the details that need them.
 }
 
 // WebhookSecret is as the API has it.

@@ -29,23 +29,52 @@ func withinReach(reach registry.Reach, args ...any) (string, []any) {
 	return `source IN (` + devices + `)`, args
 }
 
-// rulesWithinReach removes the rules that name a device outside reach.
-func (s *Service) rulesWithinReach(ctx context.Context, org auth.OrgID, reach registry.Reach, rules []Rule) ([]Rule, error) {
+// rulesWithinReach removes the rules for a device, a type or a group that cover no device
+// within reach. It also removes the names of groups that a may not see.
+func (s *Service) rulesWithinReach(ctx context.Context, a registry.Actor, org auth.OrgID, reach registry.Reach, rules []Rule) (kept []Rule, err error) {
 	if reach.All() == nil {
 		return rules, nil
 	}
 	query, args := devicesInReach(reach, org)
-	var devices []string
-	err := s.DB.View(ctx, func(tx *store.Tx) (err error) {
-		devices, err = store.Column[string](ctx, tx, query, args...)
-		return err
+	err = s.DB.View(ctx, func(tx *store.Tx) error {
+		devices, err := store.Column[string](ctx, tx, query, args...)
+		if err != nil {
+			return err
+		}
+		for _, r := range rules {
+			members, err := groupMembers(ctx, tx, org, r.Group)
+			if err != nil {
+				return err
+			}
+			forAll := r.Source == "" && r.Type == "" && r.Group == ""
+			if forAll || slices.ContainsFunc(devices, func(source string) bool { return r.selects(source, members) }) {
+				kept = append(kept, r)
+			}
+		}
+		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(rules, func(r Rule) bool {
-		return r.Source != "" && !slices.Contains(devices, r.Source)
-	}), nil
+	for i, r := range kept {
+		if r.Group == "" {
+			continue
+		}
+		if _, err := s.Registry.Group(ctx, a, org, r.Group); err != nil {
+			kept[i].Group = withheld
+		}
+	}
+	return kept, nil
+}
+
+// withheld stands for a part of a rule that the caller may not see.
+const withheld = "(withheld)"
+
+// withholdText hides the text that a rule looks for: with an alarm, it would give away the reading.
+func (r *Rule) withholdText() {
+	if r.Equals != "" {
+		r.Equals = withheld
+	}
 }
 
 // receivable returns the devices whose readings a may see, which may be none.

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/alert"
@@ -45,10 +46,22 @@ type Service struct {
 	Config
 	boards  sync.Map      // auth.OrgID to *board
 	changed chan struct{} // something is to be published
+	resumed atomic.Int64  // when the process last woke from being suspended, in Unix milliseconds
+	stamped atomic.Int64  // the last result of stamp
+
+	// Tests replace these.
+	now      func() time.Time
+	progress func(auth.OrgID) (history.Progress, bool)
 }
 
-// New returns a Service, which needs Run.
-func New(c Config) *Service { return &Service{Config: c, changed: make(chan struct{}, 1)} }
+// New returns a Service, which needs Run. It attaches itself to c.History and c.Alerts; the
+// caller passes the history's readings to Observe.
+func New(c Config) *Service {
+	s := &Service{Config: c, changed: make(chan struct{}, 1), now: time.Now, progress: c.History.Progress}
+	c.History.SetWatcher(s)
+	c.Alerts.AlarmFollows = s.followAlert
+	return s
+}
 
 // An Alarm is one time that a rule was met by one source. Its JSON is the API's and MQTT's.
 type Alarm struct {
@@ -63,13 +76,14 @@ type Alarm struct {
 	Acknowledged   time.Time `json:"acknowledged,omitzero"`
 	AcknowledgedBy string    `json:"acknowledged_by,omitempty"`
 	Comment        string    `json:"comment,omitempty"`
+	Reason         string    `json:"reason,omitempty" doc:"Why it cleared, if no reading cleared it."`
 
 	org       auth.OrgID
 	published string
-	reading   int64
+	notified  bool // its alert went out by e-mail and webhook
 }
 
-const columns = `org, id, rule, source, severity, summary, state, published, raised_at, cleared_at, reading_at, acked_at, acked_by, comment`
+const columns = `org, id, rule, source, severity, summary, state, published, raised_at, cleared_at, notified, acked_at, acked_by, comment, reason`
 
 func queryAlarms(ctx context.Context, tx *store.Tx, query string, args ...any) (all []Alarm, err error) {
 	rows, err := tx.QueryContext(ctx, query, args...)
@@ -80,7 +94,7 @@ func queryAlarms(ctx context.Context, tx *store.Tx, query string, args ...any) (
 	for rows.Next() {
 		var a Alarm
 		var raised, cleared, acked int64
-		if err := rows.Scan(&a.org, &a.ID, &a.Rule, &a.Source, &a.Severity, &a.Summary, &a.State, &a.published, &raised, &cleared, &a.reading, &acked, &a.AcknowledgedBy, &a.Comment); err != nil {
+		if err := rows.Scan(&a.org, &a.ID, &a.Rule, &a.Source, &a.Severity, &a.Summary, &a.State, &a.published, &raised, &cleared, &a.notified, &acked, &a.AcknowledgedBy, &a.Comment, &a.Reason); err != nil {
 			return nil, err
 		}
 		a.Raised, a.Cleared, a.Acknowledged = timeOf(raised), timeOf(cleared), timeOf(acked)
@@ -104,35 +118,6 @@ func (s *Service) selectAlarms(ctx context.Context, where string, args ...any) (
 	return all, err
 }
 
-// alert returns the alert that goes with a.
-func (a Alarm) alert() alert.Alert {
-	x := map[string]alert.Alert{"low": {Rule: "alarm.low"}, "medium": {Rule: "alarm.medium"}, "high": {Rule: "alarm.high"}}[a.Severity]
-	x.Org, x.Subject, x.Summary = a.org, a.Rule+": "+a.Source, a.Summary+" To acknowledge: keepmq alarm ack "+a.ID
-	return x
-}
-
-// List returns the standing alarms and then, if asked, the cleared ones, each newest first.
-// A caller who is limited to resource groups gets those of the devices in them.
-func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, cleared bool, limit int) ([]Alarm, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, permission.AlertRead)
-	if err != nil {
-		return nil, err
-	}
-	readings, err := s.receivable(ctx, a, org)
-	if err != nil {
-		return nil, err
-	}
-	within, args := withinReach(reach, org, cleared, limit)
-	all, err := s.selectAlarms(ctx, `org = $1 AND (cleared_at = 0 OR $2) AND `+within+` ORDER BY cleared_at <> 0, raised_at DESC LIMIT $3`, args...)
-	if err != nil {
-		return nil, err
-	}
-	for i := range all {
-		all[i].redact(readings)
-	}
-	return all, nil
-}
-
 // Acknowledge notes that somebody has seen an alarm. It stands until its condition ends.
 func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.OrgID, id, comment string) (x Alarm, err error) {
 	ctx, reach, err := s.Registry.Reach(ctx, a, org, permission.AlertWrite)
@@ -154,12 +139,11 @@ func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.Or
 			return err
 		}
 		if len(all) == 0 {
-			return errs.E(errs.NotFound, "alarm %.40q not found; keepmq alarm list shows the IDs", id)
+			return noAlarm(id)
 		}
-		if x = all[0]; x.State == Acknowledged {
-			if err := s.Alerts.Follow(ctx, tx, x.alert(), alert.Acknowledged); err != nil {
-				return err
-			}
+		x = all[0]
+		if err := s.Alerts.AlarmAcknowledged(ctx, tx, org, x.ID, a.Principal); err != nil {
+			return err
 		}
 		tx.OnCommit(s.wake)
 		return a.Record(ctx, tx, org, "alarm.acknowledge", x.ID, map[string]any{"rule": x.Rule, "comment": comment})
@@ -172,4 +156,22 @@ func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.Or
 		x.Comment = "" // somebody else wrote it
 	}
 	return x, nil
+}
+
+// followAlert acknowledges a standing alarm because its alert was, or takes that back. The
+// caller has checked the permission.
+func (s *Service) followAlert(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, id string, acknowledged bool) error {
+	action, from, to := "alarm.acknowledge", Active, Acknowledged
+	at, by := s.now().UnixMicro(), a.Principal.String()
+	if !acknowledged {
+		action, from, to = "alarm.reopen", Acknowledged, Active
+		at, by = 0, ""
+	}
+	const q = `UPDATE alarm SET state = $4, acked_at = $5, acked_by = $6 WHERE org = $1 AND id = $2 AND state = $3 RETURNING rule`
+	rules, err := store.Column[string](ctx, tx, q, org, id, from, to, at, by)
+	if err != nil || len(rules) == 0 {
+		return err
+	}
+	tx.OnCommit(s.wake)
+	return a.Record(ctx, tx, org, action, id, map[string]any{"rule": rules[0]})
 }

@@ -2,164 +2,258 @@ package alarm
 
 import (
 	"context"
-	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/series"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
-// A board is the running rules of one organisation.
+// A board is the running rules of one organisation. All of it can be rebuilt from the
+// stored alarms, the checkpoint, and each channel's last reading.
 type board struct {
-	mu     sync.Mutex // guards the fields below, and is held while changes are stored
-	loaded bool
-	rules  map[string][]*running // by channel
+	org   auth.OrgID
+	stale atomic.Bool // everything is to be rebuilt
+	// inFlight is the readings that have been judged, but may not be in the history yet.
+	inFlight atomic.Pointer[[]series.Reading]
+
+	mu        sync.Mutex            // guards the fields below, and is held while changes are stored
+	loaded    bool                  // rules has the stored rules
+	rules     map[string][]*running // by channel; nil: everything is to be rebuilt
+	settings  history.Settings
+	coverage  coverage
+	unsaved   bool // the checkpoint must be written before anything else happens
+	saved     time.Time
+	refreshed time.Time // the members of groups
+	tidied    time.Time // the alarms of deleted devices
 }
 
 // A running rule has a watch for each source.
 type running struct {
 	Rule
 	watches map[string]*watch
+	members map[string]bool // of its group
 }
 
-// A change is an alarm that rings or clears, as its watch was at that moment.
+// A change is a transition of one rule for one source.
 type change struct {
 	rule   *running
 	source string
-	watch
+	transition
+	byEvent bool   // a new reading caused it
+	reason  string // why it clears, if no reading clears it
 }
 
-// watchOf returns the watch for a source, or nil if the rule is not for it.
-func (r *running) watchOf(source string, now time.Time) *watch {
-	if r.watches[source] == nil && (r.Source == "" || r.Source == source) && len(r.watches) < series.MaxPerOrg {
-		r.watches[source] = &watch{heard: now}
+// all iterates over the rules.
+func (b *board) all(yield func(*running) bool) {
+	for _, rules := range b.rules {
+		for _, r := range rules {
+			if !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// selects reports whether a source is the rule's device, of its type, or among the members of its group.
+func (r Rule) selects(source string, members map[string]bool) bool {
+	switch {
+	case r.Source != "":
+		return source == r.Source
+	case r.Type != "":
+		return strings.HasPrefix(source, r.Type+":")
+	case r.Group != "":
+		return members[source]
+	}
+	return true
+}
+
+// watchOf returns the watch of a rule for a source, or nil if the rule does not apply to it.
+func (b *board) watchOf(r *running, source string) *watch {
+	if r.watches[source] == nil && r.selects(source, r.members) && len(r.watches) < series.MaxPerOrg && b.settings.Covers(source) {
+		r.watches[source] = &watch{}
 	}
 	return r.watches[source]
 }
 
+// drop ends the watch of a rule for a source, and appends the clearing of its alarm.
+func (r *running) drop(changes []change, source, reason string) []change {
+	w := r.watches[source]
+	delete(r.watches, source)
+	if w == nil || !w.firing {
+		return changes
+	}
+	return append(changes, change{rule: r, source: source, reason: reason})
+}
+
 func (s *Service) board(org auth.OrgID) *board {
-	b, _ := s.boards.LoadOrStore(org, &board{})
+	b, found := s.boards.Load(org)
+	if !found {
+		b, _ = s.boards.LoadOrStore(org, &board{org: org})
+	}
 	return b.(*board)
 }
 
-// Reload reads an organisation's rules and alarms again, after a restore.
-func (s *Service) Reload(org auth.OrgID) { s.boards.Store(org, &board{}) }
+// Reload has an organisation's rules and alarms read again, as after a restore.
+func (s *Service) Reload(org auth.OrgID) { s.board(org).stale.Store(true) }
 
-// judge stores the changes that fn finds. After an error the board starts again from what is stored.
-func (s *Service) judge(ctx context.Context, org auth.OrgID, fn func(*board, time.Time) []change) (err error) {
+// withBoard runs fn with an organisation's board, locked and up to date. After an error the
+// board starts again from what is stored.
+func (s *Service) withBoard(ctx context.Context, org auth.OrgID, fn func(context.Context, *board) error) (err error) {
 	ctx = store.ForOrg(ctx, string(org))
 	b := s.board(org)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.loaded {
-		err = s.load(ctx, org, b)
-	}
-	if err == nil {
-		err = s.apply(ctx, org, fn(b, time.Now()))
-	}
-	if b.loaded = err == nil; err != nil {
+	defer func() {
+		if err != nil {
+			b.rules = nil
+		}
+	}()
+	if b.stale.Swap(false) {
 		b.rules = nil
 	}
-	return err
+	if b.rules == nil || !b.loaded {
+		if err := s.load(ctx, b); err != nil {
+			return err
+		}
+	}
+	s.followRecorder(b)
+	if err := fn(ctx, b); err != nil {
+		return err
+	}
+	if !b.unsaved {
+		return nil
+	}
+	b.unsaved, b.saved = false, s.now()
+	return s.writeCheckpoint(ctx, b)
 }
 
-// Observe applies an organisation's rules to new readings.
+// followRecorder notes in the board's coverage if the recorder has missed events. It returns
+// how far the recorder has come, or 0 if it is off or still works on what queued before its start.
+func (s *Service) followRecorder(b *board) (through int64) {
+	p, running := s.progress(b.org)
+	if !running {
+		return 0
+	}
+	// Times in the future are from before the server's clock was set back.
+	now, since := s.now().UnixMilli(), int64(0)
+	for _, t := range []int64{p.Since, s.resumed.Load()} {
+		if t <= now {
+			since = max(since, t)
+		}
+	}
+	b.coverage.resume(since)
+	if p.Through < since {
+		return 0
+	}
+	return min(p.Through, now)
+}
+
+// Observe applies an organisation's rules to the readings of new events.
 func (s *Service) Observe(ctx context.Context, org auth.OrgID, readings []series.Reading) error {
-	return s.judge(ctx, org, func(b *board, now time.Time) (changes []change) {
-		for _, x := range readings {
-			for _, r := range b.rules[x.Channel] {
-				if w := r.watchOf(x.Source, now); w != nil && w.observe(&r.Rule, x, now) {
-					changes = append(changes, change{r, x.Source, *w})
-				}
+	return s.withBoard(ctx, org, func(ctx context.Context, b *board) error {
+		names, byName := b.watched(readings)
+		var changes []change
+		for _, name := range names {
+			for _, r := range b.rules[name.Channel] {
+				changes = b.observe(changes, r, name.Source, byName[name])
 			}
 		}
-		return changes
+		if err := s.apply(ctx, org, changes); err != nil {
+			return err
+		}
+		b.inFlight.Store(&readings)
+		return nil
 	})
 }
 
-func (b *board) tick(now time.Time) (changes []change) {
-	for _, rules := range b.rules {
-		for _, r := range rules {
-			if r.For == 0 && r.Silent == 0 {
-				continue
-			}
-			for source, w := range r.watches {
-				if w.tick(&r.Rule, now) {
-					changes = append(changes, change{r, source, *w})
-				}
-			}
+// Stored implements history.Watcher.
+func (s *Service) Stored(org auth.OrgID, err error) {
+	b := s.board(org)
+	b.inFlight.Store(nil)
+	if err != nil {
+		b.stale.Store(true) // the readings come again, as after a crash
+	}
+}
+
+// watched groups the readings of the channels that have rules, keeping their order.
+func (b *board) watched(readings []series.Reading) (names []series.Name, byName map[series.Name][]series.Reading) {
+	byName = map[series.Name][]series.Reading{}
+	for _, x := range readings {
+		if b.rules[x.Channel] == nil {
+			continue
 		}
+		if byName[x.Name] == nil {
+			names = append(names, x.Name)
+		}
+		byName[x.Name] = append(byName[x.Name], x)
+	}
+	return names, byName
+}
+
+// observe appends the changes that one source's readings cause for a rule.
+func (b *board) observe(changes []change, r *running, source string, readings []series.Reading) []change {
+	w := b.watchOf(r, source)
+	if w == nil {
+		return changes
+	}
+	for len(readings) > 0 {
+		n := 1
+		for n < len(readings) && readings[n].Arrived == readings[0].Arrived {
+			n++
+		}
+		since := w.pendingSince
+		for _, t := range w.observe(&r.Rule, readings[:n], &b.coverage) {
+			changes = append(changes, change{rule: r, source: source, transition: t, byEvent: true})
+		}
+		if w.checkpointed && (w.pendingSince == 0 || w.pendingSince > since) {
+			b.unsaved = true // or a restart would continue a delay that has ended
+		}
+		readings = readings[n:]
 	}
 	return changes
 }
 
-// load reads the rules. Those that are running already keep their watches.
-func (s *Service) load(ctx context.Context, org auth.OrgID, b *board) error {
-	rules, err := s.rules(ctx, org)
-	if err != nil {
-		return err
+// tick raises the alarms that depend on time, and keeps the board current.
+func (s *Service) tick(ctx context.Context, b *board) error {
+	if b.coverage.until > s.now().UnixMilli()+clockSlack {
+		// The server's clock was set back, so every new reading would look old.
+		return s.DB.Update(ctx, func(tx *store.Tx) error { return s.Reconfigured(ctx, tx, b.org) })
 	}
-	old, fresh := b.rules, map[string][]*running{}
-	b.rules = map[string][]*running{}
-	for _, rule := range rules {
-		r := &running{rule, map[string]*watch{}}
-		if i := slices.IndexFunc(old[r.Channel], func(x *running) bool { return x.Name == r.Name && x.Created.Equal(r.Created) }); i >= 0 {
-			r = old[r.Channel][i]
-		} else {
-			fresh[r.Channel] = append(fresh[r.Channel], r)
-			if err := s.restore(ctx, org, r); err != nil {
-				return err
-			}
+	if s.now().Sub(b.refreshed) >= refreshEvery {
+		if err := s.refresh(ctx, b); err != nil {
+			return err
 		}
-		b.rules[r.Channel] = append(b.rules[r.Channel], r)
 	}
-	if len(fresh) == 0 {
+	through := s.followRecorder(b)
+	b.coverage.until = max(b.coverage.until, through)
+	every := b.checkpointEvery()
+	if every == 0 {
 		return nil
 	}
-	return s.resume(ctx, org, fresh)
-}
-
-// restore reads which alarms of a rule stand.
-func (s *Service) restore(ctx context.Context, org auth.OrgID, r *running) error {
-	if r.Source != "" {
-		r.watchOf(r.Source, time.Now()) // it can be silent before its first reading
+	s.History.Poll(b.org)
+	if through == 0 {
+		return nil
 	}
-	alarms, err := s.selectAlarms(ctx, `org = $1 AND rule = $2`, org, r.Name)
-	for _, a := range alarms {
-		if w := r.watchOf(a.Source, time.Now()); w != nil {
-			w.standing, w.settled = w.standing || a.State != Cleared, max(w.settled, a.reading/1000)
-		}
-	}
-	return err
-}
-
-// resume shows rules the latest reading of each source. Delays and silences count
-// from now: the server does not know what happened while it was down.
-func (s *Service) resume(ctx context.Context, org auth.OrgID, rules map[string][]*running) error {
-	names, err := s.History.Store.Names(ctx, org, "")
-	if err != nil {
-		return err
+	if s.now().Sub(b.saved) >= every {
+		b.unsaved = true
 	}
 	var changes []change
-	for _, name := range names {
-		if rules[name.Channel] == nil {
+	for r := range b.all {
+		cutoff, ok := b.coverage.cutoff(r.wait().Milliseconds())
+		if r.wait() == 0 || !ok {
 			continue
 		}
-		_, err := s.History.Store.Read(ctx, org, name, func(v series.View) error {
-			p, ok, err := v.Last()
-			for _, r := range rules[name.Channel] {
-				w := r.watchOf(name.Source, time.Now())
-				if w != nil && ok && !w.standing && p.Time >= r.Created.UnixMilli() && w.observe(&r.Rule, series.Reading{Time: p.Time, Value: p.Sum, Text: p.Text}, time.Now()) {
-					changes = append(changes, change{r, name.Source, *w})
-				}
+		for source, w := range r.watches {
+			if t, raised := w.tick(&r.Rule, cutoff); raised {
+				changes = append(changes, change{rule: r, source: source, transition: t})
+				b.unsaved = b.unsaved || w.checkpointed
 			}
-			return err
-		})
-		if err != nil {
-			return err
 		}
 	}
-	return s.apply(ctx, org, changes)
+	return s.apply(ctx, b.org, changes)
 }

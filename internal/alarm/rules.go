@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"time"
+	"slices"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/history"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
@@ -18,7 +20,8 @@ import (
 const maxRules = 500 // of an organisation
 
 // Rules returns an organisation's rules by name. A caller who is limited to resource
-// groups gets those that apply to the devices in them.
+// groups gets those that apply to the devices in them. One who may see all readings
+// also gets their warnings.
 func (s *Service) Rules(ctx context.Context, a registry.Actor, org auth.OrgID) ([]Rule, error) {
 	ctx, reach, err := s.Registry.Reach(ctx, a, org, permission.AlertRead)
 	if err != nil {
@@ -28,7 +31,23 @@ func (s *Service) Rules(ctx context.Context, a registry.Actor, org auth.OrgID) (
 	if err != nil {
 		return nil, err
 	}
-	return s.rulesWithinReach(ctx, org, reach, all)
+	if all, err = s.rulesWithinReach(ctx, a, org, reach, all); err != nil {
+		return nil, err
+	}
+	reader, err := s.History.Reader(ctx, a, org)
+	if errs.CodeOf(err) == errs.Denied {
+		for i := range all {
+			all[i].withholdText()
+		}
+		return all, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if reader.All() == nil {
+		s.warn(ctx, reader, all)
+	}
+	return all, nil
 }
 
 func (s *Service) rules(ctx context.Context, org auth.OrgID) (all []Rule, err error) {
@@ -43,20 +62,66 @@ func (s *Service) rules(ctx context.Context, org auth.OrgID) (all []Rule, err er
 	return all, err
 }
 
-// Create adds a rule. Alarms quote readings, so the caller must be allowed to read all of them.
-func (s *Service) Create(ctx context.Context, a registry.Actor, org auth.OrgID, r Rule) (Rule, error) {
+func (s *Service) rule(ctx context.Context, org auth.OrgID, name string) (Rule, error) {
+	all, err := s.rules(ctx, org)
+	if err != nil {
+		return Rule{}, err
+	}
+	i := slices.IndexFunc(all, func(r Rule) bool { return r.Name == name })
+	if i < 0 {
+		return Rule{}, errs.E(errs.NotFound, "alarm rule %s not found; keepmq alarm rules shows them", clip.Quote(clip.Chars(name, 80)))
+	}
+	return all[i], nil
+}
+
+// mayDefine checks that a may create and edit rules. Alarms quote readings, so that takes
+// the right to read all of them.
+func (s *Service) mayDefine(ctx context.Context, a registry.Actor, org auth.OrgID) (*history.Reader, error) {
 	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertWrite); err != nil {
-		return r, err
+		return nil, err
 	}
 	reader, err := s.History.Reader(ctx, a, org)
 	if err != nil {
+		return nil, err
+	}
+	return reader, reader.All()
+}
+
+// prepare completes and checks a rule. A device, type or group that old names too need not exist any more.
+func (s *Service) prepare(ctx context.Context, reader *history.Reader, r *Rule, old Rule) (err error) {
+	r.Severity, r.Equals = cmp.Or(r.Severity, alert.Medium), strings.TrimSpace(r.Equals)
+	if err := r.check(); err != nil {
+		return err
+	}
+	if r.Source != "" && r.Source != old.Source {
+		r.Source, err = reader.Source(ctx, r.Source)
+		return err
+	}
+	if r.Type == "" && r.Group == "" || r.Type == old.Type && r.Group == old.Group {
+		return nil
+	}
+	if !reader.Devices {
+		return errs.E(errs.Invalid, "this organisation has topics in place of devices, and so no types or groups; name a topic as the device, or none")
+	}
+	problem, err := s.missingScope(ctx, reader.Org(), *r)
+	if err != nil || problem == "" {
+		return err
+	}
+	return errs.E(errs.NotFound, "%s", problem)
+}
+
+func (r Rule) auditDetail() map[string]any {
+	return map[string]any{"condition": r.Condition(), "hysteresis": number(r.Hysteresis), "device": r.Source, "type": r.Type, "group": r.Group, "severity": string(r.Severity)}
+}
+
+// Create adds a rule, which judges the current values before it returns.
+func (s *Service) Create(ctx context.Context, a registry.Actor, org auth.OrgID, r Rule) (Rule, error) {
+	reader, err := s.mayDefine(ctx, a, org)
+	if err != nil {
 		return r, err
 	}
-	r.Severity, r.Created = cmp.Or(r.Severity, alert.Medium), time.Now().UTC()
-	if err = cmp.Or(reader.All(), r.check()); err == nil && r.Source != "" {
-		r.Source, err = reader.Source(ctx, r.Source)
-	}
-	if err != nil {
+	r.Created = s.now().UTC()
+	if err := s.prepare(ctx, reader, &r, Rule{}); err != nil {
 		return r, err
 	}
 	if !reader.Enabled {
@@ -66,19 +131,72 @@ func (s *Service) Create(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err != nil {
 		return r, err
 	}
-	return r, s.changeRules(ctx, org, func(tx *store.Tx) error {
-		var n int
-		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM alarm_rule WHERE org = $1`, org).Scan(&n); err != nil || n >= maxRules {
-			return cmp.Or(err, errs.E(errs.Conflict, "an organisation may have %d alarm rules; one without a device covers all devices", maxRules))
-		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO alarm_rule (org, name, definition) VALUES ($1, $2, $3)`, org, r.Name, string(text))
-		if store.IsUnique(err) {
-			return errs.E(errs.Conflict, "an alarm rule %s exists; delete it or choose another name", clip.Quote(r.Name))
-		} else if err != nil {
+	err = s.changeRules(ctx, org, func(ctx context.Context) error {
+		return s.DB.Update(ctx, func(tx *store.Tx) error {
+			var n int
+			if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM alarm_rule WHERE org = $1`, org).Scan(&n); err != nil {
+				return err
+			}
+			if n >= maxRules {
+				return errs.E(errs.Conflict, "an organisation may have %d alarm rules; one rule can cover a type, a group or all devices", maxRules)
+			}
+			_, err := tx.ExecContext(ctx, `INSERT INTO alarm_rule (org, name, definition) VALUES ($1, $2, $3)`, org, r.Name, string(text))
+			if store.IsUnique(err) {
+				return errs.E(errs.Conflict, "an alarm rule %s exists; change it with keepmq alarm edit, or choose another name", clip.Quote(r.Name))
+			}
+			if err != nil {
+				return err
+			}
+			return a.Record(ctx, tx, org, "alarm.create", r.Name, r.auditDetail())
+		})
+	})
+	if err != nil {
+		return r, err
+	}
+	return s.withWarning(ctx, reader, r), nil
+}
+
+// Update changes a rule, except for its name. Its alarms stay as long as they meet the new
+// rule, unless it has another channel or another kind of condition: then they all clear.
+func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, name string, edit func(*Rule)) (r Rule, err error) {
+	reader, err := s.mayDefine(ctx, a, org)
+	if err != nil {
+		return r, err
+	}
+	err = s.changeRules(ctx, org, func(ctx context.Context) error {
+		old, err := s.rule(ctx, org, name)
+		if err != nil {
 			return err
 		}
-		return a.Record(ctx, tx, org, "alarm.create", r.Name, map[string]any{"condition": r.Condition(), "device": r.Source, "severity": string(r.Severity)})
+		r = old
+		edit(&r)
+		if err := s.prepare(ctx, reader, &r, old); err != nil {
+			return err
+		}
+		r.Name, r.Created, r.Changed = old.Name, old.Created, s.now().UTC()
+		r.Retired = old.Retired && r.Source == old.Source && r.Channel == old.Channel
+		text, err := json.Marshal(r)
+		if err != nil {
+			return err
+		}
+		return s.DB.Update(ctx, func(tx *store.Tx) error {
+			if _, err := tx.ExecContext(ctx, `UPDATE alarm_rule SET definition = $3 WHERE org = $1 AND name = $2`, org, name, string(text)); err != nil {
+				return err
+			}
+			if r.Channel != old.Channel || !slices.Equal(r.kinds(), old.kinds()) {
+				if err := s.clear(ctx, tx, org, &old, change{reason: reasonEdited}); err != nil {
+					return err
+				}
+			}
+			detail := r.auditDetail()
+			detail["condition_before"] = old.Condition()
+			return a.Record(ctx, tx, org, "alarm.update", name, detail)
+		})
 	})
+	if err != nil {
+		return r, err
+	}
+	return s.withWarning(ctx, reader, r), nil
 }
 
 // Delete removes a rule, and clears its standing alarms.
@@ -86,27 +204,36 @@ func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertWrite); err != nil {
 		return err
 	}
-	missing := errs.E(errs.NotFound, "alarm rule %s not found; keepmq alarm rules shows them", clip.Quote(clip.Chars(name, 80)))
-	if name != clip.Bytes(name, len(name)) { // no store can hold it
-		return missing
-	}
-	return s.changeRules(ctx, org, func(tx *store.Tx) error {
-		gone, err := store.Column[string](ctx, tx, `DELETE FROM alarm_rule WHERE org = $1 AND name = $2 RETURNING name`, org, name)
-		if err != nil || len(gone) == 0 {
-			return cmp.Or(err, missing)
-		}
-		if err := s.clear(ctx, tx, org, 0, `rule = $4`, name); err != nil {
+	return s.changeRules(ctx, org, func(ctx context.Context) error {
+		r, err := s.rule(ctx, org, name)
+		if err != nil {
 			return err
 		}
-		return a.Record(ctx, tx, org, "alarm.delete", name, nil)
+		return s.DB.Update(ctx, func(tx *store.Tx) error {
+			if _, err := tx.ExecContext(ctx, `DELETE FROM alarm_rule WHERE org = $1 AND name = $2`, org, name); err != nil {
+				return err
+			}
+			if err := s.clear(ctx, tx, org, &r, change{reason: reasonRuleDeleted}); err != nil {
+				return err
+			}
+			return a.Record(ctx, tx, org, "alarm.delete", name, nil)
+		})
 	})
 }
 
-// changeRules runs a change while no reading is judged, and has the rules read again.
-func (s *Service) changeRules(ctx context.Context, org auth.OrgID, change func(*store.Tx) error) error {
+// changeRules runs a change while no reading is judged, and then starts the rules that are new.
+func (s *Service) changeRules(ctx context.Context, org auth.OrgID, change func(context.Context) error) error {
 	b := s.board(org)
 	b.mu.Lock()
-	defer b.mu.Unlock()
 	b.loaded = false
-	return s.DB.Update(store.ForOrg(ctx, string(org)), change)
+	err := change(store.ForOrg(ctx, string(org)))
+	b.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	// The change is committed. If the rules cannot start now, the next tick starts them.
+	if err := s.withBoard(ctx, org, func(context.Context, *board) error { return nil }); err != nil {
+		s.Log.Warn("alarms are delayed; will retry", "err", err)
+	}
+	return nil
 }

@@ -17,6 +17,8 @@ import (
 const (
 	tidyEvery    = time.Minute
 	publishChunk = 200 // of one organisation at a time
+	// suspendedAfter is how long a wait for the next tick must take to show that the process was suspended.
+	suspendedAfter = 3 * time.Second
 )
 
 func (s *Service) wake() {
@@ -34,23 +36,28 @@ func (s *Service) Run(ctx context.Context) {
 	var away engine.Outage
 	for {
 		var err error
+		waitingSince := s.now().UnixMilli()
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			s.noteSuspension(waitingSince)
 			for org := range s.boards.Range {
-				err = errors.Join(err, s.judge(ctx, org.(auth.OrgID), (*board).tick))
+				err = errors.Join(err, s.withBoard(ctx, org.(auth.OrgID), s.tick))
 			}
 		case <-tidy.C:
+			s.noteSuspension(waitingSince)
 			tidy.Reset(tidyEvery)
-			err = s.eachOrg(ctx, `SELECT DISTINCT org FROM alarm_rule`, func(ctx context.Context, org auth.OrgID) error {
-				s.board(org)
-				return s.clearOrphans(ctx, org)
+			err = s.eachOrg(ctx, `SELECT DISTINCT org FROM alarm_rule`, func(_ context.Context, org auth.OrgID) error {
+				s.board(org) // the next tick loads it
+				return nil
 			})
 			s.wake()
 		case <-away.Retry():
+			s.noteSuspension(waitingSince)
 			s.wake()
 		case <-s.changed:
+			s.noteSuspension(waitingSince)
 			err = s.eachOrg(ctx, `SELECT DISTINCT org FROM alarm WHERE published <> state`, s.publishChanges)
 			if !away.Note(err) {
 				continue
@@ -59,6 +66,14 @@ func (s *Service) Run(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			s.Log.Warn("alarms are delayed; will retry", "err", err)
 		}
+	}
+}
+
+// noteSuspension makes a gap of the time in which the process or its machine was suspended,
+// or that its clock skipped. It compares wall times, because the monotonic clock may stop too.
+func (s *Service) noteSuspension(waitingSince int64) {
+	if now := s.now().UnixMilli(); now-waitingSince > suspendedAfter.Milliseconds() {
+		s.resumed.Store(now)
 	}
 }
 

@@ -1,6 +1,7 @@
 package alarm
 
 import (
+	"math"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/series"
@@ -10,60 +11,139 @@ import (
 // Events that arrive in a burst would otherwise look like a jump.
 const rateOver = 1000
 
-// A watch applies one rule to one source. It does no I/O and has no clock. Times
-// in milliseconds are the readings' own; the others are the server's.
+// A watch applies one rule to one source. It does no I/O and has no clock.
 type watch struct {
-	standing bool
-	settled  int64 // readings up to here were judged before a restart
-	last     int64
-	value    float64
-	heard    time.Time
+	timeline timeline
+	firing   bool
+	heard    int64          // when the last reading arrived, current or not
+	last     series.Reading // the last one that was judged
+	// judged is the arrival up to which readings have changed the stored alarm already.
+	// They are seen again after a crash.
+	judged int64
 
-	base   int64 // the reading that the next rate is measured from; 0: none
-	baseAt float64
+	// A violation is pending while it waits for the rule's delay.
+	pendingSince int64 // by the server's clock; 0: nothing is pending
+	pendingFor   int64 // by the readings' times
+	checkpointed bool  // pendingSince is stored
 
-	since int64     // the first reading of a violation that waits for the delay
-	due   time.Time // when it rings if no further reading comes; zero: nothing waits
+	base      float64 // the value that the next rate is measured from
+	hasBase   bool
+	sinceBase int64
 }
 
-// observe takes a reading, and reports whether the alarm rings or clears.
-func (w *watch) observe(r *Rule, x series.Reading, now time.Time) bool {
-	if x.Time <= w.settled || x.Time < w.last || x.Text != "" && r.Silent == 0 {
-		return false
-	}
-	w.last, w.value, w.heard = x.Time, x.Value, now
-	v := x.Value
-	if r.Rate != nil {
-		base, elapsed := w.base, x.Time-w.base
-		if elapsed < rateOver {
-			return false
+// A transition is an alarm that is raised or clears.
+type transition struct {
+	firing  bool
+	reading *series.Reading // to be quoted; nil for silence
+	heard   int64           // the watch's, at that moment
+}
+
+// observe judges readings that arrived together.
+func (w *watch) observe(r *Rule, event []series.Reading, c *coverage) (all []transition) {
+	arrived := event[0].Arrived
+	was := w.firing
+	w.heard = max(w.heard, arrived)
+	if r.Silent != 0 {
+		w.last = event[len(event)-1]
+		if w.firing && arrived > w.judged {
+			all = append(all, w.set(false))
 		}
-		v = (x.Value - w.baseAt) * float64(time.Minute.Milliseconds()) / float64(elapsed)
-		if w.base, w.baseAt = x.Time, x.Value; base == 0 {
-			return false
-		}
+	} else {
+		w.timeline.advance(event, func(s step) { all = w.judge(all, r, s, c) })
 	}
 	switch {
-	case w.standing:
-		return w.set(r.violated(v, r.Hysteresis))
-	case !r.violated(v, 0):
-		return w.set(false)
-	case w.due.IsZero():
-		w.since, w.due = x.Time, now.Add(r.For)
+	case arrived > w.judged:
+		w.judged = 0 // so that it cannot hide readings if the server's clock is set back
+		return all
+	case arrived < w.judged || w.firing == was:
+		w.firing = was
+		if w.firing {
+			w.pendingSince = 0
+		}
+		return nil
 	}
-	return x.Time-w.since >= r.For.Milliseconds() && w.set(true)
+	return all[len(all)-1:] // the stored alarm may have seen only a part of this event
 }
 
-// tick reports whether the alarm rings because time has passed. A value holds
-// until the next one; a rate does not.
-func (w *watch) tick(r *Rule, now time.Time) bool {
-	if r.Silent != 0 {
-		return now.Sub(w.heard) >= r.Silent && w.set(true)
+// judge appends the transitions that a current reading causes.
+func (w *watch) judge(all []transition, r *Rule, s step, c *coverage) []transition {
+	w.pendingFor += s.elapsed
+	w.sinceBase += s.elapsed
+	violated, known := w.test(r, s.Reading)
+	if !known {
+		return all
 	}
-	return r.Rate == nil && !w.due.IsZero() && !now.Before(w.due) && w.set(true)
+	delay := r.For.Milliseconds()
+	if w.pendingSince != 0 && !violated && r.Rate == nil {
+		// The last value held until now, as far as the server could have heard otherwise.
+		if w.pendingFor-c.unheard(s.previous, s.Arrived) >= delay {
+			all = append(all, w.set(true))
+			violated, _ = w.test(r, s.Reading) // now with the hysteresis
+		}
+	}
+	w.last = s.Reading
+	switch {
+	case w.firing && violated:
+		return all
+	case w.firing:
+		return append(all, w.set(false))
+	case !violated:
+		w.pendingSince = 0
+		return all
+	case w.pendingSince == 0:
+		w.pendingSince, w.pendingFor = s.Arrived, 0
+	}
+	if w.pendingFor >= delay {
+		return append(all, w.set(true))
+	}
+	if w.timeline.live() {
+		w.pendingSince = min(w.pendingSince, s.Arrived-w.pendingFor)
+	}
+	return all
 }
 
-func (w *watch) set(standing bool) (changed bool) {
-	changed, w.standing, w.due = w.standing != standing, standing, time.Time{}
-	return changed
+// test reports whether x violates the rule, unless x says nothing about that.
+func (w *watch) test(r *Rule, x series.Reading) (violated, known bool) {
+	if r.Equals != "" {
+		return r.matches(x), true
+	}
+	if x.Text != "" {
+		return false, false
+	}
+	margin := 0.0
+	if w.firing {
+		margin = r.Hysteresis
+	}
+	if r.Rate == nil {
+		return r.Above != nil && x.Value > *r.Above-margin || r.Below != nil && x.Value < *r.Below+margin, true
+	}
+	if w.hasBase && w.sinceBase < rateOver {
+		return false, false
+	}
+	change, elapsed, measured := x.Value-w.base, w.sinceBase, w.hasBase
+	w.base, w.hasBase, w.sinceBase = x.Value, true, 0
+	if !measured {
+		return false, false // a rate needs two readings
+	}
+	perMinute := change * float64(time.Minute.Milliseconds()) / float64(elapsed)
+	return math.Abs(perMinute) > *r.Rate-margin, true
+}
+
+// tick raises the alarm if its silence or violation began by cutoff. A value holds until
+// the next one; a rate does not.
+func (w *watch) tick(r *Rule, cutoff int64) (_ transition, raised bool) {
+	switch {
+	case w.firing:
+	case r.Silent != 0 && w.heard <= cutoff:
+		w.firing, w.judged = true, 0
+		return transition{firing: true, heard: w.heard}, true
+	case r.Rate == nil && w.pendingSince != 0 && w.pendingSince <= cutoff:
+		return w.set(true), true
+	}
+	return transition{}, false
+}
+
+func (w *watch) set(firing bool) transition {
+	w.firing, w.pendingSince = firing, 0
+	return transition{firing: firing, reading: new(w.last), heard: w.heard}
 }

@@ -46,7 +46,7 @@ const (
 )
 
 // A Config is what a Service works with. All fields are required except Mail,
-// Recipients and Now.
+// Recipients, Server and Now.
 type Config struct {
 	DB       store.DB
 	Ring     *keyring.Ring
@@ -55,7 +55,7 @@ type Config struct {
 	Mail     *mail.Sender // nil: no e-mail is sent
 	// Recipients get the alerts of all organisations by e-mail.
 	Recipients []string
-	// Server returns the console's address, for links in e-mails to people. Needed with
+	// Server returns the console's address, for links in notifications. Needed with
 	// Mail.
 	Server func() string
 	Log    *slog.Logger
@@ -66,6 +66,10 @@ type Config struct {
 // goroutine.
 type Service struct {
 	Config
+	// AlarmFollows acknowledges an alarm, or takes that back, in the transaction that
+	// changes its alert. Package alarm sets it.
+	AlarmFollows func(ctx context.Context, tx *store.Tx, by registry.Actor, org auth.OrgID, alarm string, acknowledged bool) error
+
 	wake  chan struct{} // something is to be sent
 	facts facts
 }
@@ -98,15 +102,18 @@ type Alert struct {
 	Last      time.Time
 	Changed   time.Time // when somebody changed its state; zero: nobody did
 	ChangedBy string
+	Alarm     string // the ID of the alarm that raised it, if one did
+
+	notice *AlarmNotice // set while an alarm's notifications are queued
 }
 
-const alertColumns = `org, id, rule, subject, summary, state, count, first_at, last_at, changed_at, changed_by`
+const alertColumns = `org, id, rule, subject, summary, state, count, first_at, last_at, changed_at, changed_by, alarm`
 
 type scanner interface{ Scan(...any) error }
 
 func (a *Alert) scan(row scanner) error {
 	var first, last, changed int64
-	err := row.Scan(&a.Org, &a.ID, &a.Rule, &a.Subject, &a.Summary, &a.State, &a.Count, &first, &last, &changed, &a.ChangedBy)
+	err := row.Scan(&a.Org, &a.ID, &a.Rule, &a.Subject, &a.Summary, &a.State, &a.Count, &first, &last, &changed, &a.ChangedBy, &a.Alarm)
 	a.First, a.Last = stored(first), stored(last)
 	if changed != 0 {
 		a.Changed = stored(changed)
@@ -143,24 +150,36 @@ func (s *Service) raiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
 	if err != nil || same {
 		return err
 	}
+	_, err = s.insert(ctx, tx, a, now)
+	return err
+}
+
+// insert stores a new alert and what is to be sent for it. It reports whether the hourly
+// limit allowed sending.
+func (s *Service) insert(ctx context.Context, tx *store.Tx, a Alert, now time.Time) (sent bool, err error) {
 	if a.ID, err = newID(); err != nil {
-		return err
+		return false, err
 	}
 	a.State, a.Count, a.First, a.Last = Open, 1, now, now
 	if err := prune(ctx, tx, "alert", a.Org, maxAlerts); err != nil {
-		return err
+		return false, err
 	}
-	const q = `INSERT INTO alert (org, id, rule, subject, summary, state, count, first_at, last_at) VALUES ($1, $2, $3, $4, $5, $6, 1, $7, $7)`
-	if _, err := tx.ExecContext(ctx, q, a.Org, a.ID, a.Rule, a.Subject, a.Summary, a.State, now.UnixMicro()); err != nil {
-		return fmt.Errorf("insert alert: %w", err)
+	const q = `INSERT INTO alert (org, id, rule, subject, summary, state, count, first_at, last_at, alarm) VALUES ($1, $2, $3, $4, $5, $6, 1, $7, $7, $8)`
+	if _, err := tx.ExecContext(ctx, q, a.Org, a.ID, a.Rule, a.Subject, a.Summary, a.State, now.UnixMicro(), a.Alarm); err != nil {
+		return false, fmt.Errorf("insert alert: %w", err)
 	}
-	if err := s.enqueue(ctx, tx, a, now); err != nil {
-		return err
+	if sent, err = s.maySend(ctx, tx, a.Org, now); err != nil {
+		return false, err
+	}
+	if sent {
+		if err := s.enqueue(ctx, tx, a, typeOpened, now); err != nil {
+			return false, err
+		}
 	}
 	if err := s.enqueueOwners(ctx, tx, a, now); err != nil {
-		return err
+		return false, err
 	}
-	return audit.Append(ctx, tx, audit.Event{Org: a.Org, Actor: auth.Principal{Kind: auth.System, ID: "alert"}, Action: "alert.raise", Target: a.ID,
+	return sent, audit.Append(ctx, tx, audit.Event{Org: a.Org, Actor: auth.Principal{Kind: auth.System, ID: "alert"}, Action: "alert.raise", Target: a.ID,
 		Detail: map[string]any{"rule": a.Rule, "subject": a.Subject}})
 }
 
@@ -199,39 +218,52 @@ type data struct {
 	Rule    string     `json:"rule"`
 	Subject string     `json:"subject"`
 	Summary string     `json:"summary"`
+
+	Alarm *AlarmNotice `json:"alarm,omitempty"`
 }
 
-// enqueue stores what is to be sent for a: to each webhook, and to each address.
-func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, now time.Time) error {
+func (a Alert) data() data {
+	return data{Org: a.Org, ID: a.ID, Rule: a.Rule, Subject: a.Subject, Summary: a.Summary, Alarm: a.notice}
+}
+
+// maySend reports whether an organisation is within its hourly limit of deliveries.
+func (s *Service) maySend(ctx context.Context, tx *store.Tx, org auth.OrgID, now time.Time) (bool, error) {
 	var lately int64
-	const hour = `SELECT COUNT(*) FROM alert_delivery WHERE org = $1 AND created_at > $2 AND alert NOT LIKE '` + eventMark + `%'`
-	if err := tx.QueryRowContext(ctx, hour, a.Org, now.Add(-time.Hour).UnixMicro()).Scan(&lately); err != nil {
-		return fmt.Errorf("count deliveries: %w", err)
+	const hour = `SELECT COUNT(*) FROM alert_delivery WHERE org = $1 AND created_at > $2 AND follow_up = FALSE AND alert NOT LIKE '` + eventMark + `%'`
+	if err := tx.QueryRowContext(ctx, hour, org, now.Add(-time.Hour).UnixMicro()).Scan(&lately); err != nil {
+		return false, fmt.Errorf("count deliveries: %w", err)
 	}
 	if lately >= maxPerHour {
-		s.Log.Warn("an organisation raises alerts too fast; they are stored but not all sent", "org", a.Org)
-		return nil
+		s.Log.Warn("an organisation raises alerts too fast; they are stored but not all sent", "org", org)
+		return false, nil
 	}
-	body, err := json.Marshal(payload{"alert.opened", now, data{a.Org, a.ID, a.Rule, a.Subject, a.Summary}})
+	return true, nil
+}
+
+// enqueue stores what is to be sent for a: to each webhook, and to each address. news is
+// typeOpened or typeResolved.
+func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, news string, now time.Time) error {
+	body, err := json.Marshal(payload{news, now, a.data()})
 	if err != nil {
 		return err
 	}
+	d := Delivery{Org: a.Org, Alert: a.ID, Created: now, body: string(body), followUp: news == typeResolved}
 	hooks, err := collect[Webhook](ctx, tx, `SELECT `+webhookColumns+` FROM webhook WHERE org = $1 AND disabled = FALSE ORDER BY id`, a.Org)
 	if err != nil {
 		return err
 	}
 	for _, h := range hooks {
-		if !a.Severity().atLeast(h.Severity) || aboutWebhook(a.Rule) && a.Subject == "webhook:"+h.ID {
+		if !a.Severity().atLeast(h.Severity) || aboutWebhook(a.Rule) && a.Subject == "webhook:"+h.ID || d.followUp && h.SkipCleared {
 			continue
 		}
-		if _, err := insertDelivery(ctx, tx, Delivery{Org: a.Org, Kind: kindWebhook, Target: h.ID, Alert: a.ID, body: string(body), Created: now}); err != nil {
+		if _, err := insertDelivery(ctx, tx, d.to(kindWebhook, h.ID)); err != nil {
 			return err
 		}
 	}
 	if s.Mail == nil {
 		return nil
 	}
-	if err := enqueuePeople(ctx, tx, a, string(body), now); err != nil {
+	if err := enqueuePeople(ctx, tx, a.Severity(), d); err != nil {
 		return err
 	}
 	to, err := readEmails(ctx, tx, a.Org)
@@ -245,7 +277,7 @@ func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, now time.T
 		} else {
 			sent[k] = true
 		}
-		if _, err := insertDelivery(ctx, tx, Delivery{Org: a.Org, Kind: kindMail, Target: address, Alert: a.ID, body: string(body), Created: now}); err != nil {
+		if _, err := insertDelivery(ctx, tx, d.to(kindMail, address)); err != nil {
 			return err
 		}
 	}
@@ -312,7 +344,8 @@ func view[T any, P interface {
 // outage is what callers see when the store fails.
 const outage errs.Outage = "alerts cannot be read or changed now; try again"
 
-// SetState acknowledges, resolves or reopens an alert.
+// SetState acknowledges, resolves or reopens an alert. If an alarm raised it, the first two
+// acknowledge the alarm, and the last makes it active again.
 func (s *Service) SetState(ctx context.Context, a registry.Actor, org auth.OrgID, id, state string) (Alert, error) {
 	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertWrite); err != nil {
 		return Alert{}, err
@@ -336,7 +369,10 @@ func (s *Service) SetState(ctx context.Context, a registry.Actor, org auth.OrgID
 		}
 		now = all[0]
 		now.Summary = redact(now.Rule, now.Summary, withheld)
-		return nil
+		if now.Alarm == "" || s.AlarmFollows == nil {
+			return nil
+		}
+		return s.AlarmFollows(ctx, tx, a, org, now.Alarm, state != Open)
 	})
 	return now, err
 }

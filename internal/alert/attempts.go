@@ -53,7 +53,7 @@ func noteAttempt(ctx context.Context, tx *store.Tx, d Delivery, x Attempt) error
 // A Sent is a delivery with what was sent, and what became of each attempt.
 type Sent struct {
 	Delivery
-	Body     string    // JSON, as it is signed and sent, but for what the caller may not read
+	Body     string    // as it is signed and sent, but for what the caller may not read
 	Attempts []Attempt // the latest first
 }
 
@@ -86,7 +86,11 @@ func (s *Service) OneDelivery(ctx context.Context, a registry.Actor, org auth.Or
 		if err != nil {
 			return err
 		}
-		if x.Body, err = x.shownBody(h, allowed); err != nil {
+		name, err := orgName(ctx, tx, org)
+		if err != nil {
+			return err
+		}
+		if x.Body, err = s.shownBody(x.Delivery, h, name, allowed); err != nil {
 			return err
 		}
 		x.Attempts, err = collect[Attempt](ctx, tx, `SELECT number, made_at, took, status, error FROM webhook_attempt WHERE org = $1 AND delivery = $2 ORDER BY number DESC`, org, id)
@@ -96,14 +100,14 @@ func (s *Service) OneDelivery(ctx context.Context, a registry.Actor, org auth.Or
 }
 
 // shownBody returns the body of a delivery to h, for somebody with the allowed permissions.
-func (d Delivery) shownBody(h Webhook, allowed permission.Set) (string, error) {
-	if d.Event() == "" {
-		return redactBody(d.body, h.Withheld|withheldFrom(allowed))
+func (s *Service) shownBody(d Delivery, h Webhook, orgName string, allowed permission.Set) (string, error) {
+	if d.Event() != "" {
+		if refusal := mayReadEvent(allowed, d.Event()); refusal != nil {
+			return withoutData(d.body, refusal)
+		}
 	}
-	if refusal := mayReadEvent(allowed, d.Event()); refusal != nil {
-		return withoutData(d.body, refusal)
-	}
-	return d.body, nil
+	request, err := s.request(d, h, orgName, h.Withheld|withheldFrom(allowed))
+	return request.Body, err
 }
 
 // Resend has something sent to a webhook again: now, with the same id, and with as many

@@ -6,8 +6,10 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/alert/chat"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/clip"
@@ -36,6 +38,9 @@ type Choice struct {
 	Person   string
 	Severity Severity // the least
 	Often    string
+	// Warning says why the person cannot get these e-mails now, and what to do. Only
+	// Choices sets it.
+	Warning string
 
 	told int64 // of a daily one: until when
 }
@@ -67,9 +72,35 @@ func (s *Service) Choices(ctx context.Context, a registry.Actor) ([]Choice, erro
 				c = x
 			}
 		}
+		if c.Warning, err = s.MailWarning(ctx, a, m.Org); err != nil {
+			return nil, err
+		}
 		all = append(all, c)
 	}
 	return all, nil
+}
+
+// MailWarning says why a, a person, cannot get the alerts of org by e-mail now, and what
+// to do about it. It returns "" if they can.
+func (s *Service) MailWarning(ctx context.Context, a registry.Actor, org auth.OrgID) (string, error) {
+	if s.Mail == nil {
+		return "this server sends no e-mail; its operator can set up alerts.mail", nil
+	}
+	me, err := s.Registry.Person(ctx, a, a.Principal.ID)
+	if err != nil {
+		return "", err
+	}
+	if me.Email == "" {
+		return "you get no alerts by e-mail until you add an address, under Your account or with keepmq me set --email", nil
+	}
+	if !me.Confirmed {
+		return "you get no alerts by e-mail until you confirm " + me.Email + "; request a code under Your account or with keepmq me set --email", nil
+	}
+	_, err = s.Registry.AlertReader(ctx, org, me.ID)
+	if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Denied {
+		return "you get no alerts of this organisation by e-mail: that takes a membership with alert:read for all devices, and a second factor if one is required", nil
+	}
+	return "", err
 }
 
 // Choose has a, a person, told of the alerts of an organisation as c says.
@@ -134,18 +165,18 @@ func (s *Service) Unsubscribe(ctx context.Context, org auth.OrgID, person, proof
 	}))
 }
 
-// enqueuePeople stores what is to be sent for a to people who chose so. Whether they
+// enqueuePeople stores d for the people who chose alerts of its severity. Whether they
 // may still read alerts is looked at when it is sent.
-func enqueuePeople(ctx context.Context, tx *store.Tx, a Alert, body string, now time.Time) error {
-	all, err := collect[Choice](ctx, tx, `SELECT `+choiceColumns+` FROM alert_choice WHERE org = $1 AND often = 'now' ORDER BY person`, a.Org)
+func enqueuePeople(ctx context.Context, tx *store.Tx, severity Severity, d Delivery) error {
+	all, err := collect[Choice](ctx, tx, `SELECT `+choiceColumns+` FROM alert_choice WHERE org = $1 AND often = 'now' ORDER BY person`, d.Org)
 	if err != nil {
 		return err
 	}
 	for _, c := range all {
-		if !a.Severity().atLeast(c.Severity) {
+		if !severity.atLeast(c.Severity) {
 			continue
 		}
-		if _, err := insertDelivery(ctx, tx, Delivery{Org: a.Org, Kind: kindPerson, Target: c.Person, Alert: a.ID, body: body, Created: now}); err != nil {
+		if _, err := insertDelivery(ctx, tx, d.to(kindPerson, c.Person)); err != nil {
 			return err
 		}
 	}
@@ -187,7 +218,7 @@ func (s *Service) digest(ctx context.Context, tx *store.Tx, c Choice, now time.T
 	var body []data
 	for _, a := range all {
 		if a.Severity().atLeast(c.Severity) && len(body) < maxDigest {
-			body = append(body, data{a.Org, a.ID, a.Rule, a.Subject, a.Summary})
+			body = append(body, a.data())
 		}
 	}
 	if len(body) == 0 {
@@ -218,22 +249,10 @@ func (s *Service) sendPerson(ctx context.Context, d Delivery) error {
 	if err != nil {
 		return err
 	}
-	var all []data
-	if d.Kind == kindDigest {
-		err = json.Unmarshal([]byte(d.body), &all)
-	} else {
-		var p payload
-		err = json.Unmarshal([]byte(d.body), &p)
-		all = []data{p.Data}
-	}
+	c, err := s.letterFor(d, to.Org, withheldFrom(to.Allowed))
 	if err != nil {
-		return fmt.Errorf("read delivery: %w", err)
+		return err
 	}
-	withheld := withheldFrom(to.Allowed)
-	for i, a := range all {
-		all[i].Summary = redact(a.Rule, a.Summary, withheld)
-	}
-	c := s.contentFor(all, to.Org)
 	c.Unsubscribe = "/unsubscribe/" + string(d.Org) + "/" + d.Target + "/" + s.unsubscribe(d.Org, d.Target)
 	e, err := c.Render(d.ID, s.Server(), d.Created)
 	if err != nil {
@@ -242,10 +261,36 @@ func (s *Service) sendPerson(ctx context.Context, d Delivery) error {
 	return s.Mail.Deliver(ctx, to.Email, e)
 }
 
+// letterFor writes a delivery for a person, without the details that they may not read.
+func (s *Service) letterFor(d Delivery, org registry.Org, withheld permission.Set) (letter.Content, error) {
+	if d.Kind == kindDigest {
+		var all []data
+		if err := json.Unmarshal([]byte(d.body), &all); err != nil {
+			return letter.Content{}, fmt.Errorf("read delivery: %w", err)
+		}
+		for i := range all {
+			all[i].redact(withheld)
+		}
+		return s.contentFor(all, org), nil
+	}
+	p, err := s.readPayload(d.body, withheld)
+	if err != nil {
+		return letter.Content{}, err
+	}
+	if p.Data.Alarm != nil {
+		return p.alarmLetter(org.Name), nil
+	}
+	return s.contentFor([]data{p.Data}, org), nil
+}
+
 // contentFor writes what a person is told of alerts.
 func (s *Service) contentFor(all []data, org registry.Org) letter.Content {
 	c := letter.Content{Subject: "KeepMQ alert: " + all[0].Rule, Text: []string{"Unusual activity in the organisation " + letter.Said(org.Name) + " (" + string(org.ID) + ")."},
 		After: []string{"See and acknowledge it with: keepmq alert list --org " + string(org.ID)}}
+	if strings.HasPrefix(all[0].Rule, "alarm.") {
+		c.Subject = "KeepMQ alarm: " + chat.Inert(all[0].Subject)
+	}
+	c.Button, c.Link = "Open the alerts", "/alerts?org="+string(org.ID)
 	if len(all) > 1 {
 		c.Subject = fmt.Sprintf("KeepMQ: %d alerts of the last day", len(all))
 	}
@@ -258,11 +303,12 @@ func (s *Service) contentFor(all []data, org registry.Org) letter.Content {
 // A Told is a member who is told of alerts by e-mail, as they chose.
 type Told struct {
 	Choice
-	Name string
+	Name      string
+	Confirmed bool // their address; they get nothing until it is
 }
 
 func (x *Told) scan(row scanner) error {
-	return row.Scan(&x.Org, &x.Person, &x.Severity, &x.Often, &x.Name)
+	return row.Scan(&x.Org, &x.Person, &x.Severity, &x.Often, &x.Name, &x.Confirmed)
 }
 
 // Told lists the members who are told of an organisation's alerts.
@@ -270,6 +316,6 @@ func (s *Service) Told(ctx context.Context, a registry.Actor, org auth.OrgID) ([
 	if err := s.Registry.MayAlert(ctx, a, org, permission.AlertRead); err != nil {
 		return nil, err
 	}
-	const q = `SELECT c.org, c.person, c.severity, c.often, p.name FROM alert_choice c JOIN person p ON p.id = c.person WHERE c.org = $1 ORDER BY p.name, c.person LIMIT 1000`
+	const q = `SELECT c.org, c.person, c.severity, c.often, p.name, p.confirmed FROM alert_choice c JOIN person p ON p.id = c.person WHERE c.org = $1 ORDER BY p.name, c.person LIMIT 1000`
 	return view[Told](store.ForOrg(ctx, string(org)), s.DB, q, org)
 }

@@ -2,7 +2,6 @@ package alert
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -56,7 +55,14 @@ type Delivery struct {
 	Created  time.Time
 	Ended    time.Time // zero: it has not
 
-	body string
+	body     string
+	followUp bool // it says that an alarm has cleared; set only while it is queued
+}
+
+// to returns a copy of d for one recipient.
+func (d Delivery) to(kind, target string) Delivery {
+	d.Kind, d.Target = kind, target
+	return d
 }
 
 const deliveryColumns = `org, id, kind, target, alert, body, state, attempts, next_at, last_error, created_at, ended_at`
@@ -80,8 +86,9 @@ func insertDelivery(ctx context.Context, tx *store.Tx, d Delivery) (Delivery, er
 	if err := pruneDeliveries(ctx, tx, d); err != nil {
 		return d, err
 	}
-	const q = `INSERT INTO alert_delivery (org, id, kind, target, alert, body, state, attempts, next_at, created_at) VALUES ($1, $2, $3, $4, $5, $6, $7, 0, $8, $8)`
-	_, err = tx.ExecContext(ctx, q, d.Org, d.ID, d.Kind, d.Target, d.Alert, d.body, d.State, d.Created.UnixMicro())
+	const q = `INSERT INTO alert_delivery (org, id, kind, target, alert, body, state, attempts, next_at, created_at, follow_up)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, 0, $8, $8, $9)`
+	_, err = tx.ExecContext(ctx, q, d.Org, d.ID, d.Kind, d.Target, d.Alert, d.body, d.State, d.Created.UnixMicro(), d.followUp)
 	if err != nil {
 		return d, fmt.Errorf("insert delivery: %w", err)
 	}
@@ -160,12 +167,15 @@ func (s *Service) tidy(ctx context.Context, now time.Time) error {
 }
 
 // deliverDue makes an attempt for what is due, of no organisation more than a few
-// at one time, and returns for how many it did.
+// at one time, and returns for how many it did. A follow-up waits for the delivery that it follows.
 func (s *Service) deliverDue(ctx context.Context) (int, error) {
 	const q = `SELECT ` + deliveryColumns + ` FROM (
 			SELECT ` + deliveryColumns + `, ROW_NUMBER() OVER (PARTITION BY org ORDER BY alert LIKE '` + eventMark + `%', next_at, id) AS place
 			FROM alert_delivery WHERE state = 'waiting' AND next_at <= $1 AND NOT EXISTS (
-				SELECT 1 FROM webhook h WHERE h.org = alert_delivery.org AND h.id = alert_delivery.target AND h.paused_until > $1)) AS due
+				SELECT 1 FROM webhook h WHERE h.org = alert_delivery.org AND h.id = alert_delivery.target AND h.paused_until > $1)
+			AND (follow_up = FALSE OR NOT EXISTS (
+				SELECT 1 FROM alert_delivery e WHERE e.org = alert_delivery.org AND e.target = alert_delivery.target
+					AND e.alert = alert_delivery.alert AND e.follow_up = FALSE AND e.state = 'waiting'))) AS due
 		WHERE place <= $2 ORDER BY next_at LIMIT $3`
 	due, err := view[Delivery](store.ForAll(ctx), s.DB, q, s.Now().UnixMicro(), perOrg, together)
 	if err != nil {
@@ -242,8 +252,12 @@ func (s *Service) send(ctx context.Context, d Delivery) (_ webhook.Answer, err e
 		return webhook.Answer{}, s.sendPerson(ctx, d)
 	}
 	var h Webhook
+	var name string
 	err = s.DB.View(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) (err error) {
-		h, err = readWebhook(ctx, tx, d.Org, d.Target)
+		if h, err = readWebhook(ctx, tx, d.Org, d.Target); err != nil {
+			return err
+		}
+		name, err = orgName(ctx, tx, d.Org)
 		return err
 	})
 	if err != nil {
@@ -252,7 +266,15 @@ func (s *Service) send(ctx context.Context, d Delivery) (_ webhook.Answer, err e
 	if h.Disabled {
 		return webhook.Answer{}, errs.E(errs.NotFound, "the webhook is disabled")
 	}
-	body, err := d.bodyFor(h)
+	// Somebody with fewer permissions may have changed the URL since the delivery was queued.
+	if d.Event() != "" && !wants(h.Events, d.Event()) {
+		return webhook.Answer{}, errs.E(errs.NotFound, "the webhook no longer asks for the event %s", d.Event())
+	}
+	request, err := s.request(d, h, name, h.Withheld)
+	if err != nil {
+		return webhook.Answer{}, err
+	}
+	address, err := s.address(ctx, h)
 	if err != nil {
 		return webhook.Answer{}, err
 	}
@@ -261,19 +283,9 @@ func (s *Service) send(ctx context.Context, d Delivery) (_ webhook.Answer, err e
 	if err != nil {
 		return webhook.Answer{}, err
 	}
-	return s.Webhooks.Send(ctx, h.URL, webhook.Message{ID: d.ID, Body: []byte(body), Secrets: secrets}, now)
-}
-
-// bodyFor returns what is sent to h as it is now. Somebody with fewer permissions may have
-// changed its URL since the delivery was queued.
-func (d Delivery) bodyFor(h Webhook) (string, error) {
-	if d.Event() == "" {
-		return redactBody(d.body, h.Withheld)
-	}
-	if !wants(h.Events, d.Event()) {
-		return "", errs.E(errs.NotFound, "the webhook no longer asks for the event %s", d.Event())
-	}
-	return d.body, nil
+	answer, err := s.Webhooks.Send(ctx, address, webhook.Message{ID: d.ID, Body: []byte(request.Body), Header: request.Header, Secrets: secrets}, now)
+	answer.URL = h.destination()
+	return answer, err
 }
 
 // sendListed e-mails an address of the organisation's list, or of the server's configuration.
@@ -299,17 +311,25 @@ func (s *Service) sendMail(ctx context.Context, d Delivery, withheld permission.
 	if s.Mail == nil {
 		return errs.E(errs.NotFound, "this server sends no e-mail")
 	}
-	var p payload
-	if err := json.Unmarshal([]byte(d.body), &p); err != nil {
-		return fmt.Errorf("read delivery: %w", err)
+	p, err := s.readPayload(d.body, withheld)
+	if err != nil {
+		return err
 	}
 	var name string
-	err := s.DB.View(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT name FROM org WHERE id = $1`, d.Org).Scan(&name)
+	err = s.DB.View(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) (err error) {
+		name, err = orgName(ctx, tx, d.Org)
+		return err
 	})
 	if err != nil {
-		return fmt.Errorf("read organisation: %w", err)
+		return err
 	}
-	return s.Mail.Send(ctx, d.Target, mail.Message{ID: d.ID, Org: string(d.Org), OrgName: name, Rule: p.Data.Rule,
-		Subject: p.Data.Subject, Summary: redact(p.Data.Rule, p.Data.Summary, withheld), At: p.Timestamp})
+	if p.Data.Alarm == nil {
+		return s.Mail.Send(ctx, d.Target, mail.Message{ID: d.ID, Org: string(d.Org), OrgName: name, Rule: p.Data.Rule,
+			Subject: p.Data.Subject, Summary: p.Data.Summary, At: p.Timestamp})
+	}
+	e, err := p.alarmLetter(name).Render(d.ID, s.Server(), p.Timestamp)
+	if err != nil {
+		return err
+	}
+	return s.Mail.Deliver(ctx, d.Target, e)
 }

@@ -30,7 +30,7 @@ func (s *Service) webhookFailed(ctx context.Context, tx *store.Tx, d Delivery, a
 	if err != nil {
 		return err
 	}
-	if answer.URL == h.URL { // its owner may have changed it during the attempt
+	if answer.URL == h.destination() { // its owner may have changed it during the attempt
 		if answer.Status == http.StatusGone {
 			return s.disableGone(ctx, tx, h)
 		}
@@ -105,7 +105,7 @@ func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now 
 	if err != nil {
 		return err
 	}
-	body, err := json.Marshal(payload{"alert.opened", now, data{a.Org, a.ID, a.Rule, a.Subject, a.Summary}})
+	body, err := json.Marshal(payload{typeOpened, now, a.data()})
 	if err != nil {
 		return err
 	}

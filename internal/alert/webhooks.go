@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/alert/chat"
 	"github.com/keepmq/keepmq/internal/alert/webhook"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/clip"
@@ -29,7 +30,8 @@ type Webhook struct {
 	Org      auth.OrgID
 	ID       string
 	Name     string
-	URL      string
+	URL      string   // of a chat service only the host, except when it is passed to CreateWebhook
+	Format   string   // Standard, or a chat.Format; empty: as the URL suggests
 	Severity Severity // the least of the alerts that are sent; empty: Low
 	Events   string   // comma-separated patterns of the events that are sent too
 	Disabled bool
@@ -37,17 +39,21 @@ type Webhook struct {
 	// Withheld is the permissions whose details are left out of the alerts that are sent,
 	// because whoever set the URL did not have them.
 	Withheld permission.Set
+	// SkipCleared says that it is not told when an alarm clears.
+	SkipCleared bool
 
+	sealedURL      string
 	sealed, former []byte
 	formerUntil    time.Time
 }
 
-const webhookColumns = `org, id, name, url, secret, former, former_until, disabled, created_at, severity, events, withheld`
+const webhookColumns = `org, id, name, url, secret, former, former_until, disabled, created_at, severity, events, withheld, format, sealed_url, skip_cleared`
 
 func (h *Webhook) scan(row scanner) error {
 	var created, until int64
 	var withheld string
-	err := row.Scan(&h.Org, &h.ID, &h.Name, &h.URL, &h.sealed, &h.former, &until, &h.Disabled, &created, &h.Severity, &h.Events, &withheld)
+	err := row.Scan(&h.Org, &h.ID, &h.Name, &h.URL, &h.sealed, &h.former, &until, &h.Disabled, &created, &h.Severity, &h.Events, &withheld,
+		&h.Format, &h.sealedURL, &h.SkipCleared)
 	h.Created, h.formerUntil = stored(created), stored(until)
 	h.Withheld = permission.Stored(withheld)
 	return err
@@ -57,14 +63,17 @@ func noWebhook(id string) error {
 	return errs.E(errs.NotFound, "webhook %q not found", clip.Printable(id, maxText))
 }
 
-func (s *Service) checkWebhook(h Webhook) error {
+func checkWebhook(h Webhook) error {
 	if h.Name == "" || !clip.IsLine(h.Name, maxName) {
 		return errs.E(errs.Invalid, "name must have 1 to %d characters, without control characters", maxName)
 	}
 	if ranks[h.Severity] == 0 {
 		return errs.E(errs.Invalid, "severity must be %q, %q or %q", Low, Medium, High)
 	}
-	return cmp.Or(checkEvents(h.Events), s.Webhooks.CheckURL(h.URL))
+	if h.Format != Standard && !chat.Format(h.Format).Known() {
+		return errs.E(errs.Invalid, "format must be standard, slack, teams, discord or ntfy")
+	}
+	return checkEvents(h.Events)
 }
 
 // sealedFor binds a sealed secret to its webhook.
@@ -107,7 +116,8 @@ func (s *Service) CreateWebhook(ctx context.Context, a registry.Actor, h Webhook
 		return Webhook{}, none, err
 	}
 	h.Severity = cmp.Or(h.Severity, Low)
-	if err := s.checkWebhook(h); err != nil {
+	h.Format = cmp.Or(h.Format, defaultFormat(h.URL))
+	if err := checkWebhook(h); err != nil {
 		return Webhook{}, none, err
 	}
 	allowed, err := s.Registry.AllowedForAll(ctx, a, h.Org)
@@ -121,12 +131,20 @@ func (s *Service) CreateWebhook(ctx context.Context, a registry.Actor, h Webhook
 	if h.ID, err = newID(); err != nil {
 		return Webhook{}, none, err
 	}
+	sealer, err := s.Ring.Sealer(ctx, h.Org)
+	if err != nil {
+		return Webhook{}, none, outage.Wrap(err)
+	}
+	if err := s.setURL(&h, h.URL, sealer); err != nil {
+		return Webhook{}, none, err
+	}
 	plain := webhook.NewSecret()
 	if h.sealed, err = s.seal(ctx, h.Org, h.ID, plain); err != nil {
 		return Webhook{}, none, err
 	}
 	h.Created = s.Now().UTC().Truncate(time.Microsecond)
-	detail := map[string]any{"name": h.Name, "url": h.URL, "severity": string(h.Severity), "events": h.Events, "withheld": h.Withheld.String()}
+	detail := map[string]any{"name": h.Name, "url": h.URL, "severity": string(h.Severity), "events": h.Events, "withheld": h.Withheld.String(),
+		"format": h.Format, "skip_cleared": h.SkipCleared}
 	err = s.change(ctx, a, h.Org, "webhook.create", h.ID, detail, func(tx *store.Tx) error {
 		var n int
 		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM webhook WHERE org = $1`, h.Org).Scan(&n); err != nil {
@@ -135,9 +153,10 @@ func (s *Service) CreateWebhook(ctx context.Context, a registry.Actor, h Webhook
 		if n >= maxWebhooks {
 			return errs.E(errs.Exhausted, "an organisation may have %d webhooks; delete one first", maxWebhooks)
 		}
-		const q = `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at, severity, events, withheld)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
-		_, err := tx.ExecContext(ctx, q, h.Org, h.ID, h.Name, h.URL, h.sealed, h.Disabled, h.Created.UnixMicro(), string(h.Severity), h.Events, h.Withheld.String())
+		const q = `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at, severity, events, withheld, format, sealed_url, skip_cleared)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`
+		_, err := tx.ExecContext(ctx, q, h.Org, h.ID, h.Name, h.URL, h.sealed, h.Disabled, h.Created.UnixMicro(), string(h.Severity), h.Events, h.Withheld.String(),
+			h.Format, h.sealedURL, h.SkipCleared)
 		return err
 	})
 	if err != nil {
@@ -183,6 +202,9 @@ type WebhookChange struct {
 	Severity  *Severity
 	Disabled  *bool
 	Events    *string
+
+	Format      *string
+	SkipCleared *bool
 }
 
 // UpdateWebhook changes a webhook. Whoever changes its URL must be allowed to read its
@@ -195,6 +217,10 @@ func (s *Service) UpdateWebhook(ctx context.Context, a registry.Actor, org auth.
 	if err != nil {
 		return Webhook{}, err
 	}
+	sealer, err := s.Ring.Sealer(ctx, org)
+	if err != nil {
+		return Webhook{}, outage.Wrap(err)
+	}
 	var h Webhook
 	detail := map[string]any{}
 	err = s.change(ctx, a, org, "webhook.update", id, detail, func(tx *store.Tx) (err error) {
@@ -205,8 +231,12 @@ func (s *Service) UpdateWebhook(ctx context.Context, a registry.Actor, org auth.
 		if c.Name != nil {
 			h.Name = *c.Name
 		}
-		if c.URL != nil && *c.URL != h.URL {
-			h.URL, h.Withheld = *c.URL, withheldFrom(allowed)
+		moved, err := s.changeURL(&h, c, sealer)
+		if err != nil {
+			return err
+		}
+		if moved {
+			h.Withheld = withheldFrom(allowed)
 			approved = ""
 			detail["withheld"] = h.Withheld.String()
 		}
@@ -219,16 +249,20 @@ func (s *Service) UpdateWebhook(ctx context.Context, a registry.Actor, org auth.
 		if c.Disabled != nil {
 			h.Disabled = *c.Disabled
 		}
-		if err := s.checkWebhook(h); err != nil {
+		if c.SkipCleared != nil {
+			h.SkipCleared = *c.SkipCleared
+		}
+		if err := checkWebhook(h); err != nil {
 			return err
 		}
 		if err := mayAddEvents(allowed, approved, h.Events); err != nil {
 			return err
 		}
 		detail["name"], detail["url"], detail["severity"], detail["disabled"] = h.Name, h.URL, string(h.Severity), h.Disabled
-		const q = `UPDATE webhook SET name = $3, url = $4, disabled = $5, severity = $6, events = $7, withheld = $8, paused_until = 0
-			WHERE org = $1 AND id = $2`
-		_, err = tx.ExecContext(ctx, q, org, id, h.Name, h.URL, h.Disabled, string(h.Severity), h.Events, h.Withheld.String())
+		detail["format"], detail["skip_cleared"] = h.Format, h.SkipCleared
+		const q = `UPDATE webhook SET name = $3, url = $4, disabled = $5, severity = $6, events = $7, withheld = $8, paused_until = 0,
+			format = $9, sealed_url = $10, skip_cleared = $11 WHERE org = $1 AND id = $2`
+		_, err = tx.ExecContext(ctx, q, org, id, h.Name, h.URL, h.Disabled, string(h.Severity), h.Events, h.Withheld.String(), h.Format, h.sealedURL, h.SkipCleared)
 		return err
 	})
 	return h, err
@@ -283,7 +317,7 @@ func (s *Service) Test(ctx context.Context, a registry.Actor, org auth.OrgID, id
 		return Delivery{}, err
 	}
 	now := s.Now().UTC().Truncate(time.Microsecond)
-	body, err := json.Marshal(payload{"alert.test", now, data{Org: org, Rule: "test", Subject: "webhook:" + id, Summary: "This is a test."}})
+	body, err := json.Marshal(payload{typeTest, now, data{Org: org, Rule: "test", Subject: "webhook:" + id, Summary: "This is a test."}})
 	if err != nil {
 		return Delivery{}, err
 	}

@@ -2,9 +2,8 @@ package alert
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"regexp"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/permission"
@@ -33,19 +32,32 @@ var protectedDetails = map[string]protectedDetail{
 	}},
 }
 
-const readingPrefix = "; the reading was "
+const (
+	readingPrefix   = "; the reading was "
+	withheldReading = "; the reading requires the permission event:receive."
+)
 
 var quotedReading = regexp.MustCompile(readingPrefix + `\S*`)
 
 // QuoteReading returns the summary of an alarm, in the form that WithoutReading knows.
-// The reading must not contain spaces.
+// The reading is a number, or a text in double quotes.
 func QuoteReading(condition, reading string) string {
 	return condition + readingPrefix + reading + "."
 }
 
 // WithoutReading removes the reading that QuoteReading put into a summary.
 func WithoutReading(summary string) string {
-	return quotedReading.ReplaceAllLiteralString(summary, "; the reading requires the permission event:receive.")
+	// A text may contain anything, so nothing after its start is kept.
+	if before, _, isText := strings.Cut(summary, readingPrefix+`"`); isText {
+		summary = before + withheldReading
+	}
+	return quotedReading.ReplaceAllLiteralString(summary, withheldReading)
+}
+
+// ConditionOf returns the condition in the summary of an alarm.
+func ConditionOf(summary string) string {
+	condition, _, _ := strings.Cut(summary, readingPrefix)
+	return strings.TrimSuffix(condition, ".")
 }
 
 // withheldFrom returns the permissions that protect details of alerts and are not in allowed.
@@ -75,17 +87,10 @@ func redact(rule, summary string, withheld permission.Set) string {
 	return d.remove(summary)
 }
 
-// redactBody is redact for the stored body of an alert's delivery.
-func redactBody(body string, withheld permission.Set) (string, error) {
-	var p payload
-	if err := json.Unmarshal([]byte(body), &p); err != nil {
-		return "", fmt.Errorf("read delivery: %w", err)
+// redact removes the withheld details from what is sent.
+func (d *data) redact(withheld permission.Set) {
+	d.Summary = redact(d.Rule, d.Summary, withheld)
+	if n := d.Alarm; n != nil && n.reading() != "" && withheld.Has(permission.EventReceive) {
+		n.Value, n.Text, n.Withheld = "", "", true
 	}
-	summary := redact(p.Data.Rule, p.Data.Summary, withheld)
-	if summary == p.Data.Summary {
-		return body, nil
-	}
-	p.Data.Summary = summary
-	text, err := json.Marshal(p)
-	return string(text), err
 }

@@ -17,10 +17,11 @@ type AlertChoice struct {
 type OrgAlertChoice struct {
 	Org string `json:"org"`
 	AlertChoice
+	Warning string `json:"warning,omitempty" doc:"Why the caller cannot get these e-mails now, and what to do."`
 }
 
 func choiceOf(c alert.Choice) OrgAlertChoice {
-	return OrgAlertChoice{string(c.Org), AlertChoice{string(c.Severity), c.Often}}
+	return OrgAlertChoice{string(c.Org), AlertChoice{string(c.Severity), c.Often}, c.Warning}
 }
 
 func (s *server) listAlertChoices(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[OrgAlertChoice]], error) {
@@ -38,6 +39,13 @@ func (s *server) putAlertChoice(ctx context.Context, actor registry.Actor, in *s
 	c := alert.Choice{Org: in.org(), Severity: alert.Severity(in.Body.Severity), Often: in.Body.Often}
 	if err := s.alerts.Choose(ctx, actor, c); err != nil {
 		return nil, err
+	}
+	if c.Often != alert.Never {
+		warning, err := s.alerts.MailWarning(ctx, actor, c.Org)
+		if err != nil {
+			return nil, err
+		}
+		c.Warning = warning
 	}
 	return &body[OrgAlertChoice]{Body: choiceOf(c)}, nil
 }

@@ -22,11 +22,12 @@ type Alert struct {
 	Last      time.Time  `json:"last"`
 	Changed   *time.Time `json:"changed,omitempty" doc:"When its state last changed."`
 	ChangedBy string     `json:"changedBy,omitempty"`
+	Alarm     string     `json:"alarm,omitempty" doc:"The ID of the alarm that raised it. Acknowledging either acknowledges both."`
 }
 
 func alertOf(a alert.Alert) Alert {
 	return Alert{ID: a.ID, Rule: a.Rule, Subject: a.Subject, Summary: a.Summary, Severity: string(a.Severity()), Advice: a.About().Advice, State: a.State, Count: a.Count,
-		First: utc(a.First), Last: utc(a.Last), Changed: optional(a.Changed), ChangedBy: a.ChangedBy}
+		First: utc(a.First), Last: utc(a.Last), Changed: optional(a.Changed), ChangedBy: a.ChangedBy, Alarm: a.Alarm}
 }
 
 // InID names an alert or a webhook.
@@ -102,18 +103,21 @@ func (s *server) putAlertEmails(ctx context.Context, actor registry.Actor, in *s
 type Webhook struct {
 	ID       string    `json:"id"`
 	Name     string    `json:"name"`
-	URL      string    `json:"url"`
+	URL      string    `json:"url" doc:"For a chat service only the host, because the rest is a secret."`
 	Severity string    `json:"severity" enum:"low,medium,high" doc:"Less severe alerts are not sent."`
 	Events   string    `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
 	Disabled bool      `json:"disabled"`
 	Withheld string    `json:"withheld,omitempty" doc:"Space-separated permissions that whoever set the URL lacks. Alerts leave out the details that need them."`
 	Created  time.Time `json:"created"`
 	Secret   string    `json:"secret,omitempty" doc:"The signing secret (Standard Webhooks). Returned only when it is created or replaced."`
+
+	Format      string `json:"format" enum:"standard,slack,teams,discord,ntfy"`
+	SkipCleared bool   `json:"skip_cleared,omitempty" doc:"It is not told when an alarm clears."`
 }
 
 func webhookOf(h alert.Webhook) Webhook {
 	return Webhook{ID: h.ID, Name: h.Name, URL: h.URL, Severity: string(h.Severity), Events: h.Events, Disabled: h.Disabled,
-		Withheld: h.Withheld.String(), Created: utc(h.Created)}
+		Withheld: h.Withheld.String(), Created: utc(h.Created), Format: h.Format, SkipCleared: h.SkipCleared}
 }
 
 func (s *server) listWebhooks(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Webhook]], error) {
@@ -132,9 +136,13 @@ func (s *server) createWebhook(ctx context.Context, actor registry.Actor, in *st
 
 		Severity string `json:"severity,omitempty" enum:"low,medium,high" default:"low" doc:"Send only alerts of at least this severity."`
 		Events   string `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
+
+		Format      string `json:"format,omitempty" enum:"standard,slack,teams,discord,ntfy" doc:"Default: slack or discord for their URLs, otherwise standard."`
+		SkipCleared bool   `json:"skip_cleared,omitempty" doc:"Send nothing when an alarm clears."`
 	}
 }) (*body[Webhook], error) {
-	h, plain, err := s.alerts.CreateWebhook(ctx, actor, alert.Webhook{Org: in.org(), Name: in.Body.Name, URL: in.Body.URL, Severity: alert.Severity(in.Body.Severity), Events: in.Body.Events})
+	h, plain, err := s.alerts.CreateWebhook(ctx, actor, alert.Webhook{Org: in.org(), Name: in.Body.Name, URL: in.Body.URL, Severity: alert.Severity(in.Body.Severity), Events: in.Body.Events,
+		Format: in.Body.Format, SkipCleared: in.Body.SkipCleared})
 	if err != nil {
 		return nil, err
 	}
@@ -152,6 +160,9 @@ func (s *server) updateWebhook(ctx context.Context, actor registry.Actor, in *st
 		Severity *alert.Severity `json:"severity,omitempty" enum:"low,medium,high"`
 		Disabled *bool           `json:"disabled,omitempty"`
 		Events   *string         `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
+
+		Format      *string `json:"format,omitempty" enum:"standard,slack,teams,discord,ntfy"`
+		SkipCleared *bool   `json:"skip_cleared,omitempty" doc:"Send nothing when an alarm clears."`
 	}
 }) (*body[Webhook], error) {
 	h, err := s.alerts.UpdateWebhook(ctx, actor, in.org(), in.ID, alert.WebhookChange(in.Body))
@@ -210,7 +221,7 @@ type InDelivery struct {
 // Sent is a delivery with what was sent, and each attempt.
 type Sent struct {
 	Delivery
-	Body string    `json:"body" doc:"The exact JSON that is signed and sent, unless the caller may not read all of it."`
+	Body string    `json:"body" doc:"The exact body that is signed and sent, unless the caller may not read all of it."`
 	Log  []Attempt `json:"log" doc:"The result of each attempt, latest first."`
 }
 

@@ -427,8 +427,10 @@ func (s *server) historyRoutes(mux *http.ServeMux, a huma.API) {
 
 	get(s, a, "/orgs/{org}/alarm-rules", "list-alarm-rules", "List alarm rules", s.listAlarmRules)
 	create(s, a, "/orgs/{org}/alarm-rules", "create-alarm-rule", "Create an alarm rule", s.createAlarmRule)
+	update(s, a, "/orgs/{org}/alarm-rules/{name}", "update-alarm-rule", "Change an alarm rule", s.updateAlarmRule)
 	remove(s, a, "/orgs/{org}/alarm-rules/{name}", "delete-alarm-rule", "Delete an alarm rule, and clear its alarms", s.deleteAlarmRule)
 	get(s, a, "/orgs/{org}/alarms", "list-alarms", "List alarms, active ones first", s.listAlarms)
+	get(s, a, "/orgs/{org}/alarms/{id}", "get-alarm", "Show an alarm", s.getAlarm)
 	act(s, a, "/orgs/{org}/alarms/{id}/acknowledge", "acknowledge-alarm", "Acknowledge an alarm", s.acknowledgeAlarm)
 }
 

@@ -98,6 +98,7 @@ func start(t testing.TB) *fixture {
 	readings, err := series.Open(series.Options{Dir: dir + "/history", Log: logger,
 		Sealer: func(ctx context.Context, org auth.OrgID) (series.Sealer, error) { return ring.Sealer(ctx, org) }})
 	must(t, err)
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: f.registry, Webhooks: webhook.New(webhook.Guard{}, nil), Log: logger})
 	past := history.New(history.Config{DB: db, Registry: f.registry, Engine: f.engine, Store: readings, Log: logger})
 	t.Cleanup(func() {
 		past.Run(t.Context()) // which has ended, so it only stops
@@ -106,14 +107,14 @@ func start(t testing.TB) *fixture {
 	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
 	must(t, err)
 	s := httptest.NewUnstartedServer(api.Published(authority, logger, api.New(api.Config{
-		Registry: f.registry, Audit: log, Trace: traces, Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
+		Registry: f.registry, Audit: log, Trace: traces, Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past, Alerts: alerts, Log: logger}), Queues: &queue.Service{DB: db, Registry: f.registry, Engine: f.engine},
 		Edge:      edgehub.New(edgehub.Config{DB: db, Registry: f.registry}),
 		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Registry: f.registry}),
 		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &reach.Service{Registry: f.registry, Now: time.Now}}),
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }
 		}, Twin: twin.New(twin.Config{DB: db, Registry: f.registry, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: logger}), Manage: managed,
-		Alerts: alert.New(alert.Config{DB: db, Ring: ring, Registry: f.registry, Webhooks: webhook.New(webhook.Guard{}, nil), Log: logger}),
+		Alerts: alerts,
 		CA:     authority, Log: logger, Version: "test",
 		Usage: func(_ context.Context, _ auth.OrgID, typ string) (map[quota.Limit]int64, error) {
 			if typ != "" {

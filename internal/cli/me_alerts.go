@@ -10,6 +10,7 @@ type alertChoice struct {
 	Org      string `json:"org"`
 	Severity string `json:"severity"`
 	Often    string `json:"often"`
+	Warning  string `json:"warning"`
 }
 
 func meAlerts(e *env) *cobra.Command {
@@ -28,6 +29,9 @@ func meAlerts(e *env) *cobra.Command {
 					return err
 				}
 				return showAll(c.Context(), e, r, "/me/alerts", []string{"ORGANISATION", "OFTEN", "FROM SEVERITY"}, func(x alertChoice) []string {
+					if x.Warning != "" && x.Often != "never" {
+						e.note("%s: %s", x.Org, x.Warning)
+					}
 					return []string{x.Org, x.Often, x.Severity}
 				})
 			}
@@ -36,6 +40,9 @@ func meAlerts(e *env) *cobra.Command {
 				return err
 			}
 			return one(c.Context(), e, r, http.MethodPut, "/me/alerts"+org[len("/orgs"):], map[string]string{"severity": severity, "often": often}, func(x alertChoice) error {
+				if x.Warning != "" {
+					e.note("Warning: %s.", x.Warning)
+				}
 				return e.facts("Organisation", x.Org, "Often", x.Often, "From severity", x.Severity)
 			})
 		},

@@ -10,20 +10,22 @@ import (
 )
 
 func webhookCommand(e *env) *cobra.Command {
-	return group("webhook", "Signed webhooks for alerts", webhookCreate(e), webhookList(e),
+	return group("webhook", "Webhooks for alerts: your own, Slack, Teams, Discord and ntfy", webhookCreate(e), webhookEdit(e), webhookList(e),
 		webhookTest(e), webhookDeliveries(e), webhookDelivery(e), webhookResend(e), webhookRotate(e), webhookDisable(e, "disable", true), webhookDisable(e, "enable", false),
 		deletion(e, "webhook", "delete ID", "Delete a webhook and its pending deliveries", "webhooks"))
 }
 
 type webhook struct {
-	ID       string `json:"id"`
-	Name     string `json:"name"`
-	URL      string `json:"url"`
-	Severity string `json:"severity"`
-	Events   string `json:"events"`
-	Disabled bool   `json:"disabled"`
-	Withheld string `json:"withheld"`
-	Secret   string `json:"secret"`
+	ID          string `json:"id"`
+	Name        string `json:"name"`
+	URL         string `json:"url"`
+	Severity    string `json:"severity"`
+	Events      string `json:"events"`
+	Disabled    bool   `json:"disabled"`
+	Withheld    string `json:"withheld"`
+	Secret      string `json:"secret"`
+	Format      string `json:"format"`
+	SkipCleared bool   `json:"skip_cleared"`
 }
 
 // noteWithheld says which details of alerts a destination does not get, if there are any.
@@ -34,9 +36,12 @@ func (e *env) noteWithheld(destination, withheld string) {
 }
 
 func webhookCreate(e *env) *cobra.Command {
-	var name, severity, events string
+	var name, severity, events, format string
+	var skipCleared bool
 	c := &cobra.Command{
 		Use: "create URL", Short: "Create a webhook; its secret is shown once", Args: args(1, 1),
+		Example: "  keepmq webhook create https://example.com/keepmq\n" +
+			"  keepmq webhook create https://ntfy.sh/TOPIC --format ntfy --severity high",
 		RunE: func(c *cobra.Command, a []string) error {
 			r, org, err := e.inOrg(c.Context())
 			if err != nil {
@@ -48,8 +53,19 @@ func webhookCreate(e *env) *cobra.Command {
 					name = u.Hostname()
 				}
 			}
-			return one(c.Context(), e, r, http.MethodPost, org+"/webhooks", map[string]any{"name": name, "url": a[0], "severity": severity, "events": events}, func(h webhook) error {
+			in := map[string]any{"name": name, "url": a[0], "severity": severity, "events": events}
+			if format != "" {
+				in["format"] = format
+			}
+			if skipCleared {
+				in["skip_cleared"] = true
+			}
+			return one(c.Context(), e, r, http.MethodPost, org+"/webhooks", in, func(h webhook) error {
 				e.noteWithheld("this webhook", h.Withheld)
+				if h.Format != "" && h.Format != "standard" { // a chat service checks no signature
+					e.note("To try it: keepmq webhook test %s", h.ID)
+					return e.facts("Webhook", h.ID, "Name", h.Name, "URL", h.URL, "Format", h.Format)
+				}
 				return e.facts("Webhook", h.ID, "Name", h.Name, "URL", h.URL, "Secret", h.Secret)
 			})
 		},
@@ -57,6 +73,47 @@ func webhookCreate(e *env) *cobra.Command {
 	c.Flags().StringVar(&name, "name", "", "the display name (default: the host)")
 	c.Flags().StringVar(&severity, "severity", "low", "minimum severity: low, medium or high")
 	c.Flags().StringVar(&events, "events", "", "events to send too, such as artifact.pushed,rollout.*")
+	c.Flags().StringVar(&format, "format", "", "standard, slack, teams, discord or ntfy (default: slack or discord for their URLs, else standard)")
+	c.Flags().BoolVar(&skipCleared, "skip-cleared", false, "send nothing when an alarm clears")
+	return c
+}
+
+func webhookEdit(e *env) *cobra.Command {
+	texts := map[string]*string{}
+	var skipCleared bool
+	c := &cobra.Command{
+		Use: "edit ID", Aliases: []string{"update"}, Short: "Change a webhook", Args: args(1, 1),
+		Example: "  keepmq webhook edit ID --skip-cleared=false",
+		RunE: func(c *cobra.Command, a []string) error {
+			in := map[string]any{}
+			for name, text := range texts {
+				if c.Flags().Changed(name) {
+					in[name] = *text
+				}
+			}
+			if c.Flags().Changed("skip-cleared") {
+				in["skip_cleared"] = skipCleared
+			}
+			if len(in) == 0 {
+				return usage(c, "give what to change, such as --severity high")
+			}
+			r, org, err := e.inOrg(c.Context())
+			if err != nil {
+				return err
+			}
+			return one(c.Context(), e, r, http.MethodPatch, join(org+"/webhooks", a[0]), in, func(h webhook) error {
+				e.noteWithheld("this webhook", h.Withheld)
+				return e.done("Changed webhook %s.", h.ID)
+			})
+		},
+	}
+	for name, help := range map[string]string{
+		"name": "the display name", "url": "where it posts", "severity": "minimum severity: low, medium or high",
+		"events": "events to send too", "format": "standard, slack, teams, discord or ntfy",
+	} {
+		texts[name] = c.Flags().String(name, "", help)
+	}
+	c.Flags().BoolVar(&skipCleared, "skip-cleared", false, "send nothing when an alarm clears")
 	return c
 }
 
@@ -68,8 +125,8 @@ func webhookList(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return showAll(c.Context(), e, r, org+"/webhooks", []string{"ID", "NAME", "URL", "DISABLED", "SEVERITY", "EVENTS", "WITHHELD"}, func(h webhook) []string {
-				return []string{h.ID, h.Name, h.URL, strconv.FormatBool(h.Disabled), h.Severity, h.Events, h.Withheld}
+			return showAll(c.Context(), e, r, org+"/webhooks", []string{"ID", "NAME", "URL", "DISABLED", "SEVERITY", "EVENTS", "WITHHELD", "FORMAT", "SKIP CLEARED"}, func(h webhook) []string {
+				return []string{h.ID, h.Name, h.URL, strconv.FormatBool(h.Disabled), h.Severity, h.Events, h.Withheld, h.Format, strconv.FormatBool(h.SkipCleared)}
 			})
 		},
 	}

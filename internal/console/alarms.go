@@ -1,27 +1,32 @@
 package console
 
 import (
-	"cmp"
+	"context"
 	"net/http"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/alarm"
-	"github.com/keepmq/keepmq/internal/alert"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/registry"
 )
 
-const alarmsPerPage = 200
+const (
+	alarmsPerPage = 50
+	// maxDeviceAlarms bounds the alarms that a page about devices reads.
+	maxDeviceAlarms = 1000
+	// alarmPages starts the path of one alarm, to which notifications link.
+	alarmPages = "/alarms/"
+)
 
-// An alarmsPage lists alarms and their rules, and creates rules.
+// An alarmsPage lists alarms and their rules, and creates rules. Or it shows one alarm.
 type alarmsPage struct {
 	frame
 	said
+	ruleForm
+	One    bool   // it shows one alarm
+	Self   string // its address, for refreshing
 	Alarms []alarm.Alarm
+	Pages  pager
 	Rules  []alarm.Rule
-	Form   []input
 }
 
 func (s *server) alarmsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
@@ -29,30 +34,44 @@ func (s *server) alarmsPage(w http.ResponseWriter, r *http.Request, actor regist
 }
 
 func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor registry.Actor, p alarmsPage) (err error) {
+	ctx, after := r.Context(), r.URL.Query().Get("after")
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Alarms, err = s.alarms.List(r.Context(), actor, p.Org.ID, true, alarmsPerPage); err != nil {
+	var next string
+	p.Alarms, next, err = s.alarms.List(ctx, actor, p.Org.ID, alarm.Filter{Cleared: true}, registry.Page{Limit: alarmsPerPage, After: after})
+	if err != nil {
 		return err
 	}
-	if p.Rules, err = s.alarms.Rules(r.Context(), actor, p.Org.ID); err != nil {
+	p.Self = pageOf("/alarms", p.Org.ID, "after", after)
+	if next != "" {
+		p.Pages.Next = pageOf("/alarms", p.Org.ID, "after", next)
+	}
+	if after != "" {
+		p.Pages.First = pageOf("/alarms", p.Org.ID)
+	}
+	if r.Header.Get("HX-Request") == "" { // a refresh uses only the alarms
+		if p.Rules, err = s.alarms.Rules(ctx, actor, p.Org.ID); err != nil {
+			return err
+		}
+		if p.ruleForm, err = s.ruleForm(r, actor, p.frame, alarm.Rule{}); err != nil {
+			return err
+		}
+	}
+	s.render(w, r, p.status(), "alarms.html", p)
+	return nil
+}
+
+func (s *server) oneAlarm(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+	p := alarmsPage{said: newSaid(r), One: true}
+	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	p.Form = []input{
-		{Name: "name", Label: "Name", Max: 80},
-		{Name: "channel", Label: "Channel", Hint: "A field of the events, such as celsius", Max: 200},
-		{Name: "device", Label: "Device", Hint: "Leave empty for all devices", Max: 200, Optional: true},
-		{Name: "severity", Label: "Severity", Choices: []choice{{"medium", "Medium"}, {"high", "High"}, {"low", "Low"}}},
-		{Name: "above", Label: "Above", Optional: true},
-		{Name: "below", Label: "Below", Hint: "Fill in both for a range", Optional: true},
-		{Name: "rate", Label: "Or change per minute", Optional: true},
-		{Name: "silent", Label: "Or silent for", Hint: "Such as 15m or 2h", Optional: true},
-		{Name: "delay", Label: "Delay", Hint: "How long it must last, such as 10s", Optional: true},
-		{Name: "hysteresis", Label: "Hysteresis", Hint: "How far it must come back to clear", Optional: true},
+	a, err := s.alarms.Get(r.Context(), actor, p.Org.ID, r.PathValue("id"))
+	if err != nil {
+		return err
 	}
-	for i := range p.Form {
-		p.Form[i].Value = r.PostFormValue(p.Form[i].Name)
-	}
+	p.Alarms, p.Self = []alarm.Alarm{a}, pageOf(alarmPages+a.ID, p.Org.ID)
 	s.render(w, r, p.status(), "alarms.html", p)
 	return nil
 }
@@ -63,17 +82,22 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor regi
 	if err != nil {
 		return err
 	}
-	done := "saved"
+	back := pageOf("/alarms", org.ID, "done", "saved")
 	switch r.PostFormValue("do") {
 	case "acknowledge":
-		_, err = s.alarms.Acknowledge(ctx, actor, org.ID, r.PostFormValue("id"), r.PostFormValue("comment"))
+		var a alarm.Alarm
+		a, err = s.alarms.Acknowledge(ctx, actor, org.ID, r.PostFormValue("id"), r.PostFormValue("comment"))
+		if r.PostFormValue("one") != "" {
+			back = pageOf(alarmPages+a.ID, org.ID, "done", "saved")
+		}
 	case "delete":
-		done, err = "deleted", s.alarms.Delete(ctx, actor, org.ID, r.PostFormValue("rule"))
+		back, err = pageOf("/alarms", org.ID, "done", "deleted"), s.alarms.Delete(ctx, actor, org.ID, r.PostFormValue("rule"))
 	default:
 		var rule alarm.Rule
 		if rule, err = postedRule(r); err == nil {
-			_, err = s.alarms.Create(ctx, actor, org.ID, rule)
+			rule, err = s.alarms.Create(ctx, actor, org.ID, rule)
 		}
+		back = afterSaving(org.ID, rule)
 	}
 	if err != nil {
 		var p alarmsPage
@@ -82,32 +106,24 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor regi
 		}
 		return s.showAlarms(w, r, actor, p)
 	}
-	leadTo(w, r, "/alarms", org.ID, done)
+	http.Redirect(w, r, back, http.StatusSeeOther)
 	return nil
 }
 
-func postedRule(r *http.Request) (alarm.Rule, error) {
-	var bad error
-	text := func(field string) string { return strings.TrimSpace(r.PostFormValue(field)) }
-	number := func(field string) *float64 {
-		v, err := strconv.ParseFloat(text(field), 64)
-		if err == nil {
-			return &v
-		}
-		if text(field) != "" {
-			bad = errs.E(errs.Invalid, "%s must be a number with a decimal point, such as 21.5", field)
-		}
-		return nil
+// standingAlarms returns the alarms of devices that have not cleared, by TYPE:ID. It returns
+// none to somebody who may not see them.
+func (s *server) standingAlarms(ctx context.Context, actor registry.Actor, org auth.OrgID, devices ...registry.Device) (map[string][]alarm.Alarm, error) {
+	var f alarm.Filter
+	for _, d := range devices {
+		f.Sources = append(f.Sources, d.Type+":"+d.ID)
 	}
-	duration := func(field string) time.Duration {
-		d, err := time.ParseDuration(cmp.Or(strings.ReplaceAll(text(field), " ", ""), "0"))
-		if err != nil || d%time.Second != 0 {
-			bad = errs.E(errs.Invalid, "%s must be a time with a unit, such as 10s, 15m or 48h", field)
-		}
-		return d
+	bySource := map[string][]alarm.Alarm{}
+	if len(f.Sources) == 0 {
+		return bySource, nil
 	}
-	rule := alarm.Rule{Name: text("name"), Channel: text("channel"), Source: text("device"), Severity: alert.Severity(text("severity")),
-		Above: number("above"), Below: number("below"), Rate: number("rate"), Silent: duration("silent"), For: duration("delay"),
-		Hysteresis: *cmp.Or(number("hysteresis"), new(0.0))}
-	return rule, bad
+	all, _, err := s.alarms.List(ctx, actor, org, f, registry.Page{Limit: maxDeviceAlarms})
+	for _, a := range all {
+		bySource[a.Source] = append(bySource[a.Source], a)
+	}
+	return bySource, optional(err)
 }

@@ -55,7 +55,7 @@ func (s *server) goOn(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	u, err := url.ParseRequestURI(string(next))
-	if err != nil || u.IsAbs() || u.Host != "" || u.Path != authorizePath && u.Path != devicePath {
+	if err != nil || u.IsAbs() || u.Host != "" || u.Path != authorizePath && u.Path != devicePath && !strings.HasPrefix(u.Path, alarmPages) {
 		return false
 	}
 	http.Redirect(w, r, (&url.URL{Path: u.Path, RawQuery: u.RawQuery}).String(), http.StatusSeeOther)

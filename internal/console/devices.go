@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/fleet"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -23,6 +24,7 @@ type devicesPage struct {
 	Filter  fleet.Filter
 	Chosen  bool // something was asked for
 	Devices []fleet.Row
+	Alarms  map[string][]alarm.Alarm // those that have not cleared, by TYPE:ID
 	Pages   pager
 	Empty   empty
 }
@@ -41,6 +43,13 @@ func (s *server) devices(w http.ResponseWriter, r *http.Request, actor registry.
 		if p.Devices, next, err = s.fleet.Find(ctx, actor, p.Org.ID, p.Filter, registry.Page{Limit: devicesPerPage, After: q.Get("after")}); err != nil {
 			return err
 		}
+	}
+	var shown []registry.Device
+	for _, row := range p.Devices {
+		shown = append(shown, row.Device)
+	}
+	if p.Alarms, err = s.standingAlarms(ctx, actor, p.Org.ID, shown...); err != nil {
+		return err
 	}
 	p.Pages = pageAfter(r, next)
 	if p.Form, err = s.findForm(r, actor, p); err != nil {

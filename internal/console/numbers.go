@@ -33,9 +33,9 @@ type summary struct {
 	Tight        []share // the limits that are used most
 	Alerts       []alert.Alert
 	MoreAlerts   bool
-	Watched      bool // there would be alerts
-	OwnAlarms    bool // the person may see the alarms of some devices, but no alerts
-	Alarms       []alarm.Alarm
+	Watched      bool          // there would be alerts
+	OwnAlarms    bool          // the person may see the alarms of some devices, but no alerts
+	Alarms       []alarm.Alarm // those that stand, unless Alerts has them
 	Certificates *registry.CertificateStanding
 }
 
@@ -72,13 +72,14 @@ func (s *server) summary(ctx context.Context, actor registry.Actor, org auth.Org
 			x.Alerts = x.Alerts[:maxOpen]
 		}
 	}
-	if !x.Watched {
-		x.Alarms, err = s.alarms.List(ctx, actor, org, false, maxOpen)
-		if optional(err) != nil {
-			return x, err
-		}
-		x.OwnAlarms = err == nil
+	x.Alarms, _, err = s.alarms.List(ctx, actor, org, alarm.Filter{}, registry.Page{Limit: maxOpen})
+	if optional(err) != nil {
+		return x, err
 	}
+	x.OwnAlarms = !x.Watched && err == nil
+	x.Alarms = slices.DeleteFunc(x.Alarms, func(a alarm.Alarm) bool {
+		return slices.ContainsFunc(x.Alerts, func(shown alert.Alert) bool { return shown.Alarm == a.ID })
+	})
 	all, err := s.registry.CertificateStandings(ctx, actor, org)
 	if err != nil {
 		return x, optional(err)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/alarm"
 	"github.com/keepmq/keepmq/internal/audit"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/engine"
@@ -25,8 +26,9 @@ type devicePage struct {
 	fleet.Row
 	Show   string // the part: "" is how it is now
 	Tabs   []tab
-	Client string  // its MQTT client identifier
-	New    []shown // secrets that were made just now
+	Client string        // its MQTT client identifier
+	New    []shown       // secrets that were made just now
+	Alarms []alarm.Alarm // those that have not cleared
 
 	// Now
 	Session engine.Stats   // what the broker has for it
@@ -95,6 +97,11 @@ func (s *server) showDevice(w http.ResponseWriter, r *http.Request, actor regist
 		return err
 	}
 	p.Seen, p.Client = seen[p.name()], presence.ClientOf(p.Device)
+	alarms, err := s.standingAlarms(ctx, actor, p.Org.ID, p.Device)
+	if err != nil {
+		return err
+	}
+	p.Alarms = alarms[p.Device.Type+":"+p.Device.ID]
 	known := false
 	for _, part := range deviceParts {
 		if !p.May(part.Needs) {

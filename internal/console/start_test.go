@@ -67,6 +67,7 @@ type fixture struct {
 	presence *presence.Service
 	latest   *latest.Service
 	alerts   *alert.Service
+	alarms   *alarm.Service
 	fleet    *fleet.Service
 	db       store.DB
 	record   *audit.Log
@@ -124,9 +125,10 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	must(t, err)
 	t.Cleanup(func() { must(t, readings.Close()) })
 	past := history.New(history.Config{DB: db, Registry: f.registry, Engine: e, Store: readings, Log: log})
+	f.alarms = alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past, Alerts: f.alerts, Log: log})
 	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
 	must(t, err)
-	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past}), Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
+	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: f.alarms, Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
 		Edge:      edgehub.New(edgehub.Config{DB: db, Registry: f.registry}),
 		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Registry: f.registry}),
 		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &reach.Service{Registry: f.registry, Now: time.Now}}),

@@ -48,7 +48,14 @@ type webhookPage struct {
 	URL        input
 	Severity   input
 	Events     input
+	Format     input
+	Cleared    input
 }
+
+var formatChoices = []choice{{alert.Standard, "Your own program (signed JSON)"}, {"slack", "Slack"}, {"teams", "Microsoft Teams (Workflows)"}, {"discord", "Discord"}, {"ntfy", "ntfy"}}
+
+// Chat reports whether the webhook goes to a chat service, which checks no signature.
+func (p webhookPage) Chat() bool { return !p.New && p.Webhook.Format != alert.Standard }
 
 // Badge is how the state of a delivery is shown.
 func (webhookPage) Badge(d alert.Delivery) string { return deliveryBadge(d) }
@@ -104,6 +111,15 @@ func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor regis
 	p.URL = input{Name: "url", Label: "URL", Type: "url", Value: cmp.Or(typed.URL, p.Webhook.URL), Max: 1000, Hint: "It begins with https:// and is on the public internet, or where the server's operator allows."}
 	p.Events = refill(r, input{Name: "events", Label: "Events too", Hint: "Such as artifact.pushed,rollout.*", Value: p.Webhook.Events, Max: 500, Optional: true})[0]
 	p.Severity = input{Name: "severity", Label: "What to send", Value: string(cmp.Or(typed.Severity, p.Webhook.Severity)), Choices: severityChoices}
+	p.Format = refill(r, input{Name: "format", Label: "Receiver", Value: p.Webhook.Format, Choices: formatChoices})[0]
+	p.Cleared = input{Name: "cleared", Label: "When an alarm clears", Choices: []choice{{"send", "Send a message"}, {"skip", "Send nothing"}}}
+	if p.Webhook.SkipCleared {
+		p.Cleared.Value = "skip"
+	}
+	p.Cleared = refill(r, p.Cleared)[0]
+	if p.Chat() {
+		p.URL.Value, p.URL.Optional, p.URL.Hint = "", true, "The URL is a secret and is not shown again. Leave this empty to keep it."
+	}
 	s.render(w, r, p.status(), "webhook.html", p)
 	return nil
 }
@@ -115,6 +131,9 @@ func (s *server) makeWebhook(w http.ResponseWriter, r *http.Request, actor regis
 		return err
 	}
 	h := typedWebhook(r, f.Org.ID)
+	if h.Format == alert.Standard {
+		h.Format = "" // the form's default, which a URL of Slack or Discord overrides
+	}
 	made, plain, err := s.alerts.CreateWebhook(r.Context(), actor, h)
 	p := webhookPage{New: err != nil, Webhook: h}
 	if err != nil {
@@ -122,6 +141,10 @@ func (s *server) makeWebhook(w http.ResponseWriter, r *http.Request, actor regis
 			return err
 		}
 		return s.showWebhook(w, r, actor, p)
+	}
+	if made.Format != alert.Standard {
+		leadTo(w, r, "/webhooks/"+made.ID, f.Org.ID, "saved")
+		return nil
 	}
 	p.Webhook, p.Secret = made, newSecret(plain)
 	return s.showWebhook(w, r, actor, p)
@@ -133,7 +156,7 @@ func newSecret(plain secret.String) *shown {
 
 func typedWebhook(r *http.Request, org auth.OrgID) alert.Webhook {
 	return alert.Webhook{Org: org, Name: r.PostFormValue("name"), URL: r.PostFormValue("url"), Severity: alert.Severity(r.PostFormValue("severity")),
-		Events: posted(r, "events")}
+		Events: posted(r, "events"), Format: posted(r, "format"), SkipCleared: posted(r, "cleared") == "skip"}
 }
 
 // changeWebhook makes one change to a webhook, or has a test sent to it.
@@ -154,7 +177,14 @@ func (s *server) changeWebhook(w http.ResponseWriter, r *http.Request, actor reg
 	case "save":
 		h := typedWebhook(r, org)
 		h.ID = id
-		p.Webhook, err = h, set(alert.WebhookChange{Name: &h.Name, URL: &h.URL, Severity: &h.Severity, Events: &h.Events})
+		c := alert.WebhookChange{Name: &h.Name, Severity: &h.Severity, Events: &h.Events, SkipCleared: &h.SkipCleared}
+		if h.URL != "" {
+			c.URL = &h.URL
+		}
+		if h.Format != "" {
+			c.Format = &h.Format
+		}
+		p.Webhook, err = h, set(c)
 	case "disable":
 		err = set(alert.WebhookChange{Disabled: &yes})
 	case "enable":

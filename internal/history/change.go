@@ -28,7 +28,8 @@ func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, 
 	if err != nil {
 		return err
 	}
-	return s.Store.Delete(ctx, org, series.Name{Source: source, Channel: channel})
+	name := series.Name{Source: source, Channel: channel}
+	return s.watcher.Deleting(ctx, org, name, func() error { return s.Store.Delete(ctx, org, name) })
 }
 
 // audit records a change of the readings before it is made: they are in another store.

@@ -46,6 +46,9 @@ type Service struct {
 	exports *turns.Queue
 	uploads turns.Queue // files that are being imported
 
+	watcher  Watcher
+	trackers sync.Map // auth.OrgID to the *tracker of its recorder
+
 	following sync.Mutex // guards the fields below
 	recorders map[auth.OrgID]*recorder
 	stopped   bool
@@ -54,7 +57,7 @@ type Service struct {
 // New returns a Service. Start it before clients connect, then call Run.
 func New(c Config) *Service {
 	return &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{},
-		exports: &turns.Queue{Total: 32, PerOrg: 8}}
+		exports: &turns.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}}
 }
 
 // startPatience is how long Start waits for the engine of one organisation.

@@ -33,6 +33,7 @@ type recorder struct {
 	settings Settings
 	wake     chan struct{}
 	stop     func()
+	tracker  tracker
 
 	// Used by one goroutine at a time.
 	session engine.Session // nil: to be claimed
@@ -65,7 +66,7 @@ func (s *Service) startRecorder(ctx context.Context, org auth.OrgID, set Setting
 	life, cancel := context.WithCancel(store.ForOrg(context.Background(), string(org)))
 	var running sync.WaitGroup
 	running.Go(func() { r.run(life) })
-	r.stop = func() { cancel(); running.Wait() }
+	r.stop = func() { cancel(); running.Wait(); s.trackers.CompareAndDelete(org, &r.tracker) }
 	return r, nil
 }
 
@@ -122,6 +123,7 @@ func (r *recorder) claim(ctx context.Context) error {
 		}
 	}
 	r.session, r.read = c.Session, 0
+	r.listening()
 	return nil
 }
 
@@ -164,7 +166,7 @@ func (r *recorder) run(ctx context.Context) {
 	for reported := false; ; {
 		stopping := ctx.Err() != nil // one more round, for what waits in memory
 		held := r.session != nil
-		more, err := r.record(ctx)
+		more, err := r.recordAndTrack(ctx)
 		if away.Note(err) && !reported {
 			r.s.try(ctx, "record the events of "+string(r.org), err)
 			reported = true
@@ -318,6 +320,7 @@ func (r *recorder) release(n int) {
 	clear(r.volatile[:n])
 	r.volatile = r.volatile[n:]
 	if r.skipped > 0 {
+		r.listening()
 		overload := reading.Problem{Text: "Events with QoS 0 arrived faster than they could be recorded. Send with QoS 1 to lose none.", Lost: r.skipped}
 		r.notices.add(problem{wholeHistory, "overload", overload}, time.Now())
 		r.skipped = 0
@@ -329,6 +332,7 @@ func (r *recorder) store(ctx context.Context, b *batch) error {
 		return err
 	}
 	outcomes, err := r.s.Store.Append(ctx, r.org, b.readings, &b.position)
+	r.s.watcher.Stored(r.org, err)
 	if err != nil {
 		// A store in another process may have committed them. So the position is read again, and
 		// events with QoS 0, which have none, are given up rather than recorded twice.
@@ -338,6 +342,7 @@ func (r *recorder) store(ctx context.Context, b *batch) error {
 	}
 	// Commit point: the readings and the position are durable.
 	r.stored = b.position
+	r.recordedBatch(b.readings)
 	for i, outcome := range outcomes {
 		if p, ok := problemOf(&b.readings[i], outcome); ok {
 			b.problems = append(b.problems, p)
@@ -354,6 +359,7 @@ func (r *recorder) giveUp(b *batch) {
 	failed := reading.Problem{Text: "Events with QoS 0 could not be stored. Check the server's disk, and send with QoS 1 to lose none.", Lost: b.volatile}
 	r.notices.add(problem{wholeHistory, "storage", failed}, time.Now())
 	r.release(b.volatile)
+	r.listening()
 }
 
 // sendNotices returns a channel that tells when to call it again.

@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -128,6 +129,11 @@ func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgI
 		}
 		if err := set.check(); err != nil {
 			return err
+		}
+		if !slices.Equal(set.filters(), all[org].filters()) {
+			if err := s.watcher.Reconfigured(ctx, tx, org); err != nil {
+				return err
+			}
 		}
 		k, topics := set.Keep, strings.Join(set.Topics, "\n")
 		_, err = tx.ExecContext(ctx, `INSERT INTO history_setting (org, enabled, topics, raw_days, minute_days, hour_days, day_days) VALUES ($1, $2, $3, $4, $5, $6, $7)

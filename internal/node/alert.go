@@ -27,9 +27,9 @@ func (n *Node) openAlerts() error {
 	if err != nil {
 		return err
 	}
-	a := alert.Config{DB: n.db, Ring: n.ring, Registry: n.registry, Webhooks: webhook.New(guard, roots), Recipients: c.Recipients, Log: n.log}
+	a := alert.Config{DB: n.db, Ring: n.ring, Registry: n.registry, Webhooks: webhook.New(guard, roots), Recipients: c.Recipients, Server: n.URL, Log: n.log}
 	if n.post != nil {
-		a.Mail, a.Server = n.post.Mail, n.URL
+		a.Mail = n.post.Mail
 	}
 	n.alerts = alert.New(a)
 	n.limitLog.Watch(func(e quota.Event) {

@@ -101,7 +101,10 @@ func restoreInto(ctx context.Context, f *folder, c config.Config, src *backup.So
 	if err := n.openOwnEngine(ctx, embedded.Options{Dir: f.join(messagesFolder), Log: log, Sealer: n.sealer}); err != nil {
 		return err
 	}
-	if err := errors.Join(n.openHistory(), n.openBlobs(ctx)); err != nil {
+	if n.series, err = n.openSeries(); err != nil {
+		return err
+	}
+	if err := n.openBlobs(ctx); err != nil {
 		return err
 	}
 	if err := src.Finish(ctx, n.stores()); err != nil || server == nil {

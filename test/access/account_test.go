@@ -232,7 +232,7 @@ func (a *account) collectMail(address string) {
 		text = ""
 		for _, l := range a.site.mail.All(address) {
 			text += l.Text + "\n"
-			a.note(viaMail+l.Subject, strings.ReplaceAll(l.Text+l.HTML, wordJoiner, ""))
+			a.note(viaMail+address, strings.ReplaceAll(l.Subject+"\n"+l.Text+l.HTML, wordJoiner, ""))
 		}
 		return hasAllAlerts(text)
 	})

@@ -41,8 +41,13 @@ report("dashboard", await page.locator(".chart").count());
 await look("dashboard");
 
 await page.goto(new URL("/alarms", params.console).href);
-for (const [name, value] of Object.entries({ name: "Offline", channel: "celsius", silent: "1s" })) await page.locator(`.rule-form [name=${name}]`).fill(value);
+for (const [name, value] of Object.entries({ name: "Offline", channel: "celcius", silent: "1s" })) await page.locator(`.rule-form [name=${name}]`).fill(value);
 await Promise.all([page.waitForNavigation(), page.getByRole("button", { name: "Create rule" }).click()]);
+await page.getByText('did you mean "celsius"?').waitFor();
+await look("alarm-rule");
+await page.locator(".rule-form [name=channel]").fill("celsius");
+await page.locator(".rule-form [name=device]").fill("sensor-1");
+await Promise.all([page.waitForNavigation(), page.getByRole("button", { name: "Save" }).click()]);
 for (let i = 0; i < 500 && !(await page.getByLabel("Comment").count()); i++) await page.reload();
 await look("alarms");
 await page.getByLabel("Comment").fill("on my way");
@@ -50,6 +55,27 @@ await page.getByLabel("Comment").fill("on my way");
 await page.evaluate(() => new Promise((done) => document.addEventListener("htmx:afterSettle", done, { once: true })));
 await page.getByRole("button", { name: "Acknowledge" }).click();
 await page.getByText("on my way").waitFor();
+for (const [name, path] of Object.entries({ overview: "/", devices: "/devices", device: "/devices/one?type=sensor&id=sensor-1" })) {
+  await page.goto(new URL(path, params.console).href);
+  await look(`alarm-${name}`);
+}
+
+// A link in a chat comes from another site, so the browser sends no session cookie at first.
+const link = await page.getByRole("link", { name: "Offline" }).evaluate((a) => a.href);
+await page.goto(`data:text/html,<a href="${link}">Open</a>`);
+await page.getByRole("link", { name: "Open" }).click();
+await page.getByRole("heading", { name: "Offline" }).waitFor();
+await look("alarm");
+
+// The administrator has no address yet, and is told so where they subscribe.
+await page.goto(new URL("/alerts/told", params.console).href);
+await page.locator("[name=often]").selectOption("now");
+await Promise.all([page.waitForNavigation(), page.getByRole("button", { name: "Save", exact: true }).click()]);
+await page.getByText("no alerts by e-mail until you add an address").waitFor();
+await look("notifications");
+await page.getByRole("link", { name: "Open your account" }).click();
+await page.getByText("no alerts by e-mail until you add an address").waitFor();
+await look("account-alerts");
 
 report("too wide", wide);
 report("axe", findings);

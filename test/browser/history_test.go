@@ -7,12 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/test/mailbox"
 	"github.com/keepmq/keepmq/test/server"
 )
 
 func TestHistory(t *testing.T) {
 	t.Parallel()
-	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
+	s := server.Start(t, filepath.Join(t.TempDir(), "data"), "--config", mailbox.New(t, mailbox.Options{}).Config(t))
 	api := s.SignIn()
 	for k, channel := range []string{"celsius", "<b>humidity"} {
 		var times, values []float64

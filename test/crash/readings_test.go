@@ -210,6 +210,13 @@ func TestAlarmRingsOnce(t *testing.T) {
 	d.keepmq(id+" +acknowledged .*window opened", "alarm", "list")
 	d.send(`{"celsius":20}`)
 	hears("cleared")
+	followUp := mail.Next(t, "ann@example.com", 1)
+	if !strings.Contains(followUp.Subject, "cleared") { // the crash may have made the first one go out again
+		followUp = mail.Next(t, "ann@example.com", 2)
+	}
+	if followUp.Subject != "KeepMQ alarm cleared: Too warm on sensor:sensor-1, celsius 20" || !strings.Contains(followUp.Text, "/alarms/"+id) {
+		t.Errorf("e-mail %q: %s", followUp.Subject, followUp.Text)
+	}
 	d.keepmq("^ID.*\n"+id+" +cleared .*\n$", "alarm", "list", "--all")
 	d.keepmq("silent for 1s", "alarm", "create", "Offline", "--channel", "celsius", "--silent", "1s")
 	hears("active")

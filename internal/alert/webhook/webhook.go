@@ -20,6 +20,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	neturl "net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -96,7 +97,8 @@ func (c *Client) CheckURL(s string) error { return c.guard.CheckURL(s) }
 type Message struct {
 	ID      string
 	Body    []byte
-	Secrets []secret.String // each signs; two while one replaces the other
+	Header  map[string]string // is added to the usual headers, or replaces them
+	Secrets []secret.String   // each signs; two while one replaces the other
 }
 
 // An Answer is how a receiver responded. It is zero if there was no response.
@@ -127,7 +129,7 @@ func (c *Client) Send(ctx context.Context, url string, m Message, now time.Time)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(m.Body))
 	if err != nil {
-		return Answer{}, errs.Wrap(errs.Invalid, err, "url cannot be used")
+		return Answer{}, errs.Wrap(errs.Invalid, withoutURL(err), "url cannot be used")
 	}
 	var signatures []string
 	for _, s := range m.Secrets {
@@ -142,9 +144,12 @@ func (c *Client) Send(ctx context.Context, url string, m Message, now time.Time)
 	req.Header.Set("Webhook-Id", m.ID)
 	req.Header.Set("Webhook-Timestamp", strconv.FormatInt(now.Unix(), 10))
 	req.Header.Set("Webhook-Signature", strings.Join(signatures, " "))
+	for name, value := range m.Header {
+		req.Header.Set(name, value)
+	}
 	res, err := c.http.Do(req)
 	if err != nil {
-		return Answer{}, errs.Wrap(errs.Unavailable, err, reason(err))
+		return Answer{}, errs.Wrap(errs.Unavailable, withoutURL(err), reason(err))
 	}
 	defer res.Body.Close()
 	_, _ = io.Copy(io.Discard, io.LimitReader(res.Body, maxAnswer)) // the status is the answer
@@ -152,6 +157,14 @@ func (c *Client) Send(ctx context.Context, url string, m Message, now time.Time)
 		return Answer{url, res.StatusCode, pauseAfter(res, now)}, errs.E(errs.Unavailable, "the receiver answered with status %d", res.StatusCode)
 	}
 	return Answer{URL: url, Status: res.StatusCode}, nil
+}
+
+// withoutURL removes the URL from an error, which is logged: a path may be a secret.
+func withoutURL(err error) error {
+	if failed, ok := errors.AsType[*neturl.Error](err); ok {
+		return failed.Err
+	}
+	return err
 }
 
 // reason says why there was no answer, without saying what there is at an
