@@ -96,7 +96,7 @@ func problemOf(r *series.Reading, outcome series.Outcome) (problem, bool) {
 		p.kind, p.Text = "channels", tooManyChannels
 	case series.OverQuota:
 		p.source, p.kind = wholeHistory, quotaKind
-		p.Text = "The history has reached the limit org.history_bytes. Raise it, shorten the retention with keepmq history set, or use keepmq history delete."
+		p.Text = "The history has reached the limit org.history_bytes. Raise it, lower --raw-days and --minute-days of keepmq history set, or use keepmq history delete."
 	default:
 		return problem{}, false
 	}

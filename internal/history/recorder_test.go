@@ -269,7 +269,7 @@ func TestValuesAtOneTime(t *testing.T) {
 	alerts, _ := h.reported()
 	slices.Sort(alerts)
 	if len(alerts) != 2 || !strings.Contains(alerts[0], "bounced (repeat)") ||
-		!strings.Contains(alerts[1], "camera (json): 3 left out") || !strings.HasSuffix(alerts[1], "line protocol.") {
+		!strings.Contains(alerts[1], "camera (format): 3 left out") || !strings.HasSuffix(alerts[1], "line protocol.") {
 		t.Errorf("alerts: %q", alerts)
 	}
 }

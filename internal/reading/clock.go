@@ -54,7 +54,7 @@ func (e *Event) plausible(field string, t time.Time, count float64) time.Time {
 		if !math.IsNaN(count) {
 			e.Clock = Clock{count, e.arrived.UnixMilli()}
 		}
-		e.problem("clock", 0, "The field %s says %s, more than 10 minutes ahead or a year behind. Readings are recorded at their time of arrival. Set the device's clock.",
+		e.problem("clock", 0, "The field %s says %s, more than 10 minutes ahead or a year behind. Readings are recorded at their time of arrival. Set the device's clock, or rename the field.",
 			QuoteChannel(field), t.UTC().Format(time.RFC3339))
 	case e.Clock.continues(count, e.arrived):
 		e.problem("clock", 0, "The field %s counts from the device's start. Readings are recorded at their time of arrival. Send the time since 1970, or rename the field.",

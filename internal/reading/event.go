@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -69,6 +70,8 @@ type Problem struct {
 
 var (
 	decimalComma = regexp.MustCompile(`^ *[-+]?\d+,\d+ *$`)
+	// identifier finds serial and telephone numbers, whose first character matters.
+	identifier = regexp.MustCompile(`^[+0]\d{9,}$`)
 	// numberInText takes an exponent only after a point or with a sign, because 12e3 may be hexadecimal.
 	numberInText = regexp.MustCompile(`^[-+]? *(?:(?:\d+\.\d*|\.\d+)(?:[eE][-+]?\d+)?|\d+(?:[eE][-+]\d+)?|(?i:nan|infinity|inf))$`)
 )
@@ -77,15 +80,32 @@ var (
 func ParseEvent(m Message) Event {
 	e := Event{Clock: m.Clock, name: m.Name, arrived: m.Arrived}
 	if !e.parse(m) {
-		e.problem("json", 1, `A payload of %d bytes, which begins with the bytes % x, is not understood. `+
-			`Send JSON such as {"celsius":21.5}, a bare value such as 21.5 or ON, SenML, CBOR or line protocol.`,
-			len(m.Payload), m.Payload[:min(4, len(m.Payload))])
+		e.reportPayload(m.Payload)
 	}
 	arrived := m.Arrived.UnixMilli()
 	slices.SortStableFunc(e.Values, func(a, b Value) int {
 		return cmp.Or(cmp.Compare(cmp.Or(a.Time, arrived), cmp.Or(b.Time, arrived)), cmp.Compare(a.Nanos, b.Nanos))
 	})
 	return e
+}
+
+// reportPayload says that a payload is not understood. It shows too little of it to give a secret away.
+func (e *Event) reportPayload(payload []byte) {
+	var syntax *json.SyntaxError
+	text := textOf(payload)
+	if len(text) > 0 && (text[0] == '{' || text[0] == '[') && errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
+		e.problem("json", 1, `A payload is not valid JSON at byte %d of %d: %.70s. Send one value such as {"celsius":21.5}.`, syntax.Offset, len(text), syntax)
+		return
+	}
+	e.problem("format", 1, `A payload of %d bytes, which begins with %+q, is not understood. `+
+		`Send JSON such as {"celsius":21.5}, a value such as 21.5 or ON, a line of up to 100 bytes, SenML, CBOR or line protocol.`,
+		len(payload), payload[:min(4, len(payload))])
+}
+
+// textOf removes what may surround a text: a byte order mark, blanks, and the NUL that ends a string in C.
+func textOf(payload []byte) []byte {
+	text := bytes.TrimPrefix(payload, []byte("\uFEFF"))
+	return bytes.TrimSpace(bytes.TrimRight(text, "\x00"))
 }
 
 // parse reports whether it knows the payload's format.
@@ -96,8 +116,7 @@ func (e *Event) parse(m Message) bool {
 			return true
 		}
 	}
-	text := bytes.TrimPrefix(m.Payload, []byte("\uFEFF"))
-	text = bytes.TrimSpace(bytes.TrimRight(text, "\x00")) // C programs often send a string's final NUL
+	text := textOf(m.Payload)
 	if len(text) == 0 {
 		return len(bytes.Trim(m.Payload, "\x00")) > 0 // blank, or binary zeros
 	}
@@ -114,7 +133,11 @@ func (e *Event) parse(m Message) bool {
 	if len(text) > MaxText || bytes.ContainsFunc(text, unicode.IsControl) {
 		return false
 	}
-	e.add(e.name, string(text), time.Time{})
+	var v any = string(text)
+	if v == "True" || v == "False" { // as Python prints them
+		v = v == "True"
+	}
+	e.add(e.name, v, time.Time{})
 	return true
 }
 
@@ -167,6 +190,9 @@ func (e *Event) addEvent(v any) {
 // opaque is a value that is neither a number nor a text, such as a CBOR byte string.
 type opaque struct{}
 
+// verbatim is a text that is not empty, and is not to be read as a number.
+type verbatim string
+
 // add adds the values in v. A zero time means that they have none of their own.
 func (e *Event) add(name string, v any, at time.Time) {
 	if len(name) > MaxName || len(e.Values) >= maxValues {
@@ -205,6 +231,8 @@ func (e *Event) add(name string, v any, at time.Time) {
 			return // like null, it says that there is no value
 		}
 		e.setText(&x, v)
+	case verbatim:
+		x.Text = string(v)
 	default:
 		e.problem("binary", 1, "The channel %s has binary data, which is not recorded. Send a number or a text.", QuoteChannel(name))
 		return
@@ -214,7 +242,7 @@ func (e *Event) add(name string, v any, at time.Time) {
 		return
 	}
 	if err := x.Check(); err != nil {
-		e.problem("value", 1, "A reading was not recorded: %v. The event's other readings were. Check the sensor.", err)
+		e.problem("value", 1, "A reading was not recorded: %v. Check the sensor.", err)
 		return
 	}
 	if !at.IsZero() {
@@ -234,7 +262,7 @@ func (e *Event) setNumber(x *Value, text json.Number) {
 // setText sets a number if the text is one, however it is padded or signed.
 func (e *Event) setText(x *Value, text string) {
 	trimmed := strings.TrimSpace(text)
-	if len(text) > MaxText || !numberInText.MatchString(trimmed) {
+	if len(text) > MaxText || !numberInText.MatchString(trimmed) || identifier.MatchString(trimmed) {
 		x.Text = text
 		if decimalComma.MatchString(text) {
 			e.problem("comma", 0, "The channel %s has a comma in its number. It is recorded as text, which plots and alarms ignore. Send a JSON number, as in 21.5.", QuoteChannel(x.Channel))

@@ -61,12 +61,14 @@ var events = [][2]string{
 	{`{"a":"2882429806056571124","sim":"89490200001234567891"}`, `a=2882429806056571124 sim="89490200001234567891"`},
 	{`{"a":89490200001234567891}`, `a=89490200001234570000 !digits:0`},
 	{`{"a":" 1.5","b":"+1.5","c":"-  3","d":"0042","e":".5 ","f":"1.5e3"}`, `a=1.5 b=1.5 c=-3 d=42 e=0.5 f=1500`},
+	{`{"id":"000012300007","phone":"+4915112345678","meter":"000123456"}`, `id="000012300007" meter=123456 phone="+4915112345678"`},
 	{`{"id":"12e3","mask":"0x1F","version":"1.2.3"}`, `id="12e3" mask="0x1F" version="1.2.3"`},
 
 	// Bare values: telegraf #5318, #6090
 	{"\uFEFF7\x00", `status=7`},
 	{"ON", `status="ON"`},
 	{"Offline\r\n", `status="Offline"`},
+	{"False", `status=0`},
 	{"info", `status="info"`},
 	{"Tür offen", `status="Tür offen"`},
 	{"+21.5", `status=21.5`},
@@ -76,9 +78,9 @@ var events = [][2]string{
 	{"12 34", `status="12 34"`},
 	{"nan", `!value:1`},
 	{" \n", ``},
-	{"\x00\x00", `!json:1`},
-	{"\xff\xd8\xff\xe0 JFIF", `!json:1`},
-	{strings.Repeat("log ", 30), `!json:1`},
+	{"\x00\x00", `!format:1`},
+	{"\xff\xd8\xff\xe0 JFIF", `!format:1`},
+	{strings.Repeat("log ", 30), `!format:1`},
 
 	// Times: telegraf #11864
 	{`{"timestamp":"2023-11-15T00:14:00+0200","a":1}`, `a=1@1m0s`},
@@ -99,7 +101,7 @@ var events = [][2]string{
 	{`{"time":"2106-02-07T06:28:16Z","a":1}`, `a=1 !clock:0`},
 
 	// SenML: leshan #1301, absmach/senml #21
-	{`[{"bn":"p7:","n":"temp","u":"Cel","v":21.5},{"n":"open","vb":true},{"bn":"p8:","n":"mode","vs":"eco"}]`, `p7:temp=21.5 p7:open=1 p8:mode="eco"`},
+	{`[{"bn":"p7:","n":"temp","u":"Cel","v":21.5},{"n":"open","vb":true},{"bn":"p8:","n":"mode","vs":"007"}]`, `p7:temp=21.5 p7:open=1 p8:mode="007"`},
 	{`[{"bt":1700000090.001},{"n":"a","v":1,"t":0.002},{"n":"a","v":2,"t":-5}]`, `a=2@14.999s a=1@9.997s`},
 	{`[{"n":"a","v":1,"t":-60},{"n":"a","v":2}]`, `a=1@1m0s a=2`},
 	{`[{"bn":"van","bu":"%RH","v":20},{"u":"lon","v":24.3}]`, `van[%RH]=20 van[lon]=24.3`},
@@ -113,14 +115,15 @@ var events = [][2]string{
 	{fromHex("a2 01 f5 02 42cafe"), `1=1 !binary:1`},
 	{fromHex("82 a3 2162703a 006161 0205 a3 006162 0362 4f4e 0624"), `p:b="ON"@5s p:a=5`},
 	{fromHex("f97e00"), `!value:1`},
-	{fromHex("a2 6161 01 6161 02"), `!json:1`},
-	{fromHex("9b 00000000ffffffff 00"), `!json:1`},
+	{fromHex("a2 6161 01 6161 02"), `!format:1`},
+	{fromHex("9b 00000000ffffffff 00"), `!format:1`},
 
 	// Line protocol: telegraf #5332
 	{`air,room=hall,floor=2 c=21.5,on=t 1700000099999999999`, `air.c[floor=2,room=hall]=21.5@1ns air.on[floor=2,room=hall]=1@1ns`},
 	{"# comment\r\nnet in=18446744073709551615u,out=-9007199254740993i 1700000000\r\n", `net.in=18446744073709551615@1m40s net.out=-9007199254740993@1m40s`},
 	{`my\ pump,at=a\,b state="say \"hi\""`, `my pump.state[at=a,b]="say \"hi\""`},
 	{"a v=1\na v=oops\na v=3 12", `a.v=1 a.v=3 !clock:0 !line:1`},
+	{"T=21.5 H=40", `status="T=21.5 H=40"`},
 	{"mode=eco", `status="mode=eco"`},
 }
 
@@ -135,7 +138,7 @@ func TestEvent(t *testing.T) {
 }
 
 func TestDeclaredCBOR(t *testing.T) {
-	for format, want := range map[string]string{"cbor": "n=49", "json": "!json:1"} {
+	for format, want := range map[string]string{"cbor": "n=49", "json": "!format:1"} {
 		e := ParseEvent(Message{Name: "n", Format: format, Payload: []byte{0x18, 49}, Arrived: arrived})
 		if got := describe(e); got != want {
 			t.Errorf("%s: %s", format, got)

@@ -2,6 +2,7 @@ package reading
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,9 @@ import (
 
 	"github.com/influxdata/line-protocol/v2/lineprotocol"
 )
+
+// errPairs refuses "T=21.5 H=40". The protocol allows it, but each temperature would name a channel.
+var errPairs = errors.New("pairs of names and values, without a measurement")
 
 // A line is one point in InfluxDB's line protocol.
 type line struct {
@@ -54,6 +58,9 @@ func readLine(d *lineprotocol.Decoder) (line, error) {
 	measurement, err := d.Measurement()
 	if err != nil {
 		return line{}, err
+	}
+	if slices.Contains(measurement, '=') {
+		return line{}, errPairs
 	}
 	l := line{measurement: string(measurement[:min(len(measurement), MaxName)])} // if it is cut, the name is still too long
 	if l.tags, err = readTags(d); err != nil {

@@ -102,6 +102,8 @@ func (e *Event) addSenML(records []senMLRecord) {
 			case v == nil:
 			case field == "vd":
 				e.add(name, opaque{}, at)
+			case field == "vs" && r.text(field) != "":
+				e.add(name, verbatim(r.text(field)), at)
 			case field == "v" && isNumber(v):
 				e.add(name, addNumbers(base["bv"], v), at)
 			default:
