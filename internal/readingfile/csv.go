@@ -52,9 +52,13 @@ func openCSV(file *io.SectionReader, o *Options) (*csvFile, error) {
 
 // findHeader returns the line of the first header before the line limit, or 0.
 func (c *csvFile) findHeader(o *Options, limit int) (line int, err error) {
+	var indexed indexedHeader
 	err = c.records(func(float64) error { return nil }, func(r *record) error {
 		if r.Line >= limit {
 			return io.EOF
+		}
+		if header := indexed.above(r, o.Now); header != nil {
+			r = header
 		}
 		if parseHeader(r, nil, o) == nil {
 			return nil

@@ -121,6 +121,9 @@ func TestLocalForms(t *testing.T) {
 
 func TestLayouts(t *testing.T) {
 	runExamples(t, []example{
+		{"an index without a title", ",t,h\n2025-05-20 10:00:00,1.5,40", device, "d/h 10:00=40; d/t 10:00=1.5", nil},
+		{"two rows of titles", ",t,t\n,min,max\ntime,,\n2025-05-20 10:00:00,1,2", device, "d/t.max 10:00=2; d/t.min 10:00=1", nil},
+		{"day numbers", "time,t\n45000.5,1", device, "d/t 12:00=1", []string{`like "45000.5", which is 15 March 2023`}},
 		{"devices at one time", "time,device,t\n2025-05-20 10:00,a,1\n2025-05-20 10:00,b,2\n2025-05-20 10:00,,3", device,
 			"a/t 10:00=1; b/t 10:00=2; d/t 10:00=3", nil},
 		{"repeated titles", "time,t,t,t (2),t\n2025-05-20 10:00,1,2,3,4", device,

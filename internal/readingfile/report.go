@@ -96,7 +96,7 @@ var (
 	noTimeReason   = &reason{"no_time", "no time, at the end of the table, as totals have"}
 	noValuesReason = &reason{"no_values", "no values"}
 	untitledReason = &reason{"no_title", "the column has no title"}
-	noValueReason  = &reason{"no_value", "a word for a missing value, such as nan, null or unavailable"}
+	noValueReason  = &reason{"no_value", "a word for a missing value, such as nan, null or unavailable, or a formula without a saved result"}
 	longTextReason = &reason{"long_text", fmt.Sprintf("a text of more than %d bytes", reading.MaxText)}
 	tooLargeReason = &reason{"too_large", "a number beyond ±1e100"}
 )

@@ -24,7 +24,7 @@ type timestamp struct {
 	offset  int  // seconds east of UTC, if zoned
 	zoned   bool // the cell says its offset
 	date    openDate
-	compact bool // it has only digits, as in 202505201000
+	compact bool // it has only digits, as in 202505201000 or a day number
 }
 
 // parseTimestamp reads a date with an optional time of day and offset, or a number that is a time.
@@ -87,7 +87,7 @@ func parseNumericTime(whole, fraction string, date1904 bool, now time.Time) (tim
 			precision = time.Millisecond
 		}
 		t := serialTime(days, date1904, precision)
-		return timestamp{seconds: t.Unix(), nanos: t.Nanosecond()}, true
+		return timestamp{seconds: t.Unix(), nanos: t.Nanosecond(), compact: true}, true
 	}
 	// Seconds, then milliseconds and so on. The latter start in 1990, because a smaller
 	// number is more likely a compact date in a form that is not known here.

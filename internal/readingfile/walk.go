@@ -47,6 +47,7 @@ type walker struct {
 	sheet       string
 	annotations map[string][]string
 	hasData     bool // the table has had a row with a time
+	indexed     indexedHeader
 }
 
 // walk calls visit for every row below a header.
@@ -58,7 +59,7 @@ func (f *File) walk(progress func(float64) error, visit func(*row) error) error 
 
 func (w *walker) add(r *record) error {
 	if r.Sheet != w.sheet {
-		w.sheet, w.row.table = r.Sheet, nil
+		w.sheet, w.row.table, w.indexed = r.Sheet, nil, indexedHeader{}
 	}
 	if annotationNames[r.cells[0]] {
 		if w.annotations == nil {
@@ -66,6 +67,13 @@ func (w *walker) add(r *record) error {
 		}
 		w.annotations[r.cells[0]] = slices.Clone(r.cells)
 		return nil
+	}
+	if w.row.table == nil && w.annotations == nil {
+		if header := w.indexed.above(r, w.file.options.Now); header != nil {
+			if err := w.add(header); err != nil {
+				return err
+			}
+		}
 	}
 	w.row.record = r
 	if w.row.table != nil && w.annotations == nil && w.readTimes() {
