@@ -103,19 +103,20 @@ func (a *aggregation) add(t tier, points []Point) error {
 // group appends the numbers among sorted points of a tier, combined by period.
 func (a *aggregation) group(buckets []bucket, t tier, points []Point) []bucket {
 	var middle int64
-	if a.cal.Step >= t.span() && !a.cal.Latest {
+	if a.cal.Step >= t.span() || a.cal.Latest {
 		middle = t.span() / 2 // an aggregate belongs to the period that has most of it
 	}
 	for i := range points {
-		p := &points[i]
-		if p.Count == 0 || !a.span.has(p.Time+middle) {
+		p := points[i]
+		p.Time += middle
+		if p.Count == 0 || !a.span.has(p.Time) {
 			continue
 		}
-		start := a.cal.periodOf(p.Time + middle).start
+		start := a.cal.periodOf(p.Time).start
 		if n := len(buckets); n > 0 && buckets[n-1].start == start {
-			a.periods.combine(&buckets[n-1].Point, *p)
+			a.periods.combine(&buckets[n-1].Point, p)
 		} else {
-			buckets = append(buckets, bucket{start, *p})
+			buckets = append(buckets, bucket{start, p})
 		}
 	}
 	return buckets

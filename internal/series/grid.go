@@ -16,6 +16,7 @@ type Grid struct {
 	// start at midnight and may have 23 or 25 hours, and weeks start on Monday.
 	Zone string
 	// Latest asks for the last number of each period, at its own time, instead of an aggregate.
+	// Where readings have expired, that is a stored aggregate, in the middle of its time.
 	Latest bool
 }
 

@@ -75,7 +75,7 @@ func newSampling(query *parser.EvalStmt, v *parser.VectorSelector, path []parser
 		call, _ := parents[1].(*parser.Call)
 		s.forRange(matrix, call)
 	} else {
-		s.forSteps(parents[0])
+		s.forSteps(parents)
 	}
 	return s.orMean(), nil
 }
@@ -123,9 +123,9 @@ func timesOf(query *parser.EvalStmt, v *parser.VectorSelector) times {
 }
 
 // forSteps sets the sampling of a selector without a range.
-func (s *sampling) forSteps(parent parser.Node) {
+func (s *sampling) forSteps(parents []parser.Node) {
 	step := s.times.step
-	call, _ := parent.(*parser.Call)
+	call, _ := parents[0].(*parser.Call)
 	switch {
 	case s.period > 0 && step == 0:
 	case s.period > 0 && step >= s.period:
@@ -138,9 +138,7 @@ func (s *sampling) forSteps(parent parser.Node) {
 		s.method, s.window = latest, lookback.Milliseconds()
 	default: // looking back would miss readings
 		s.method, s.window = perWindow, step
-		if a, ok := parent.(*parser.AggregateExpr); ok && (a.Op == parser.MAX || a.Op == parser.MIN) {
-			s.value = aggregates[a.Op.String()]
-		}
+		s.value = aggregates[extremeFor(parents)]
 	}
 }
 

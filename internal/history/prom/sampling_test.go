@@ -104,6 +104,38 @@ func TestLastValueOfAMillisecond(t *testing.T) {
 	}
 }
 
+func TestExtremesSurviveArithmetic(t *testing.T) {
+	f := start(t)
+	org := f.org(reading(1, "celsius", 10, 10), reading(1, "celsius", 20, 70), reading(1, "celsius", 30, -20))
+	for query, want := range map[string]float64{
+		"celsius":                 20,
+		"max(celsius * 1.8 + 32)": 158,
+		"max(100 - celsius)":      120,
+		"min((celsius) / -2)":     -35,
+		"celsius > 40":            70,
+		"0 > 2 * celsius":         -40,
+		"max(100 / celsius)":      5,
+		"max(celsius + celsius)":  40,
+	} {
+		if _, got := f.draw(org, panel(query, 0, hour, 0)); !slices.Equal(got, []float64{want}) {
+			t.Errorf("%s is %v, want %v", query, got, want)
+		}
+	}
+}
+
+func TestExpiredReadingsStayInTheirWindow(t *testing.T) {
+	f := start(t)
+	org := f.org(reading(1, "wh", 10*day+300, 1), reading(1, "wh", 10*day-7, 2))
+	for _, minutes := range []int64{20, 1} { // minutes are left, then hours
+		if err := f.history.Store.Expire(t.Context(), org.Org(), series.Retention{Raw: 1, Minutes: minutes, Hours: 20, Days: 20}, time.Unix(now, 0)); err != nil {
+			t.Fatal(err)
+		}
+		if _, got := f.draw(org, instant("last_over_time(wh[1h] offset 10d)")); !slices.Equal(got, []float64{1}) {
+			t.Errorf("with minutes for %d days: %v", minutes, got)
+		}
+	}
+}
+
 func TestMonthOfAnHourlySensor(t *testing.T) {
 	f := start(t)
 	var readings []series.Reading
