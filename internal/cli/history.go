@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"math"
@@ -62,8 +63,11 @@ func (s *seconds) Set(text string) error {
 	if days, bad := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16); bad == nil && strings.HasSuffix(text, "d") {
 		d, err = time.Duration(days)*24*time.Hour, nil
 	}
+	if weeks, bad := strconv.ParseUint(strings.TrimSuffix(text, "w"), 10, 8); bad == nil && strings.HasSuffix(text, "w") {
+		d, err = time.Duration(weeks)*7*24*time.Hour, nil
+	}
 	if err != nil || d < 0 || d%time.Second != 0 {
-		return fmt.Errorf("write whole seconds with a unit, as in 10s, 5m, 1h or 7d")
+		return fmt.Errorf("write whole seconds with a unit, as in 10s, 5m, 1h, 7d or 1w")
 	}
 	*s = seconds(d / time.Second)
 	return nil
@@ -96,6 +100,21 @@ func (r storedReading) average() string {
 	return text
 }
 
+// noteExpired says so if the period of a query starts before the oldest single readings that are kept.
+func (e *env) noteExpired(ctx context.Context, r *remote, org string, q url.Values, remedy string) {
+	since, err := time.Parse(time.RFC3339, q.Get("since"))
+	if err != nil || time.Since(since) < 24*time.Hour {
+		return
+	}
+	var keep recording
+	if r.call(ctx, http.MethodGet, org+"/recording", nil, &keep) != nil {
+		return // the caller may read readings, but not the settings
+	}
+	if since.Before(time.Now().AddDate(0, 0, -int(keep.Raw)-1)) {
+		e.note("Readings older than %d days are kept only as aggregates; %s.", keep.Raw, remedy)
+	}
+}
+
 func historyList(e *env) *cobra.Command {
 	var p page
 	c := &cobra.Command{
@@ -122,6 +141,8 @@ func historyList(e *env) *cobra.Command {
 	return c
 }
 
+const maxStep seconds = 366 * 24 * 3600
+
 func historyQuery(e *env) *cobra.Command {
 	var p period
 	var step seconds
@@ -129,6 +150,9 @@ func historyQuery(e *env) *cobra.Command {
 		Use: "query DEVICE CHANNEL", Short: "Show the readings of a channel", Args: args(2, 2),
 		Example: "  keepmq history query sensor-1 celsius --since 24h --step 5m",
 		RunE: func(c *cobra.Command, a []string) error {
+			if step > maxStep {
+				return usage(c, "--step: the longest step is 366d")
+			}
 			q := selection(a)
 			q.Set("step", step.String())
 			q.Set("zone", p.zone.name())
@@ -139,12 +163,15 @@ func historyQuery(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			when := func(x storedReading) string { return x.Time.In(p.zone.location()).Format(time.DateTime + ".999999999") }
+			when := func(x storedReading) string { return clockTime(x.Time.In(p.zone.location())) }
 			head, row := []string{"TIME", "VALUE"}, func(x storedReading) []string { return []string{when(x), x.value()} }
 			if step > 0 {
 				head, row = []string{"TIME", "AVERAGE", "MIN", "MAX", "READINGS"}, func(x storedReading) []string {
 					return []string{when(x), x.average(), decimal(x.Min, -1), decimal(x.Max, -1), itoa(x.Count)}
 				}
+			}
+			if step == 0 {
+				e.noteExpired(c.Context(), r, org, q, "add --step to see them")
 			}
 			return showAll(c.Context(), e, r, org+"/readings?"+q.Encode(), head, row)
 		},
@@ -173,6 +200,7 @@ func historyExport(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			e.noteExpired(c.Context(), r, org, q, "keepmq history query --step shows them")
 			write := func(w io.Writer) error { return r.stream(c.Context(), org+"/readings/export?"+q.Encode(), w) }
 			if file == "" {
 				return write(e.out)

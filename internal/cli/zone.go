@@ -61,3 +61,13 @@ func (z *zoneFlag) name() string {
 	}
 	return time.Now().Format("-07:00")
 }
+
+// clockTime writes a time with all its decimals. It adds the offset in the hour that the clocks show twice.
+func clockTime(t time.Time) string {
+	const layout = time.DateTime + ".999999999"
+	text := t.Format(layout)
+	if t.Add(time.Hour).Format(layout) == text || t.Add(-time.Hour).Format(layout) == text {
+		return text + t.Format("-07:00")
+	}
+	return text
+}

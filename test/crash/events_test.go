@@ -42,7 +42,7 @@ func TestEventsComeBackAsSent(t *testing.T) {
 	d.keepmq(at.Format("15:04:05")+`\.000125Z,.*,18446744073709551615\n`, "history", "export")
 	d.keepmq(`123456782\.333 +123456781 +123456783 +3\n`, "history", "query", "sensor-1", "wh", "--step", "364d")
 	d.sendAs("photo", "jpeg", "\xff\xd8\xff\xe0")
-	d.await("the owner is told", func() bool { return strings.Contains(d.alert(d.org, "history.input"), "ff d8 ff e0") })
+	d.await("the owner is told", func() bool { return strings.Contains(d.alert(d.org, "history.input"), "is not understood") })
 }
 
 func TestDaysFollowTheZone(t *testing.T) {
@@ -59,6 +59,9 @@ func TestDaysFollowTheZone(t *testing.T) {
 	d.keepmq(`--zone.*such as UTC, Europe/Berlin`, append(oneDay, "--zone", "Berlin")...)
 	d.env = []string{"TZ=Europe/Berlin"}
 	d.keepmq(fmt.Sprintf(only, 50), oneDay...)
+	d.keepmq(`02:00:00\+02:00 .*\n.*02:00:00\+01:00 .*\n.*03:00:00 `, "history", "query", "sensor-1", "n", "--since", "2025-10-26T01:00", "--until", "2025-10-26T04:00", "--step", "1h")
+	d.keepmq(`2025-10-20 00:00:00 .*\n2025-10-27 00:00:00 `, "history", "query", "sensor-1", "n", "--since", "2025-10-01", "--step", "1w")
+	d.keepmq("older than 90 days are kept only as aggregates", "history", "export", "--since", "2025-10-01")
 }
 
 func TestHistoryQuota(t *testing.T) {

@@ -104,7 +104,7 @@ func TestReadingCommands(t *testing.T) {
 	d.recorded("sensor-1", "end", 2)
 	d.keepmq(`21\.5 +21 +22 +2\n`, "history", "query", "sensor-1", "celsius", "--since", "24h", "--step", "5m")
 	d.keepmq(`(?s)celsius,21\n.*celsius,22\n.*note,'=cmd`, "history", "export", "sensor-1", "--since", "7d", "--format", "csv")
-	d.await("the owner is told", func() bool { return strings.Contains(d.alert(d.org, "history.input"), "may have 2,000") })
+	d.await("the owner is told", func() bool { return d.told("may have 2,000") })
 	file := filepath.Join(d.home, "out")
 	d.keepmq("^$", "history", "export", "sensor-1", "celsius", "--format", "parquet", "--file", file)
 	if rows, err := parquet.ReadFile[parquetRow](file); err != nil || len(rows) != 2 || *rows[0].Value != 21 || rows[0].Time != at*1000 {

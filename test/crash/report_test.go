@@ -115,6 +115,13 @@ func (d *desk) alert(org, rule string) string {
 	return ""
 }
 
+// told reports whether any alert of the desk's organisation says text.
+func (d *desk) told(text string) bool {
+	var l struct{ Items []struct{ Summary string } }
+	d.api.Call(http.MethodGet, "/orgs/"+d.org+"/alerts", nil, &l)
+	return strings.Contains(fmt.Sprint(l.Items), text)
+}
+
 func (d *desk) await(what string, done func() bool) {
 	d.t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)

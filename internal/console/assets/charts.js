@@ -9,6 +9,7 @@ const number = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 21 }
 const average = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 6, maximumFractionDigits: 3, roundingPriority: "morePrecision" });
 const zone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 const short = new Intl.NumberFormat(undefined, { notation: "compact", maximumSignificantDigits: 4 });
+const huge = new Intl.NumberFormat(undefined, { notation: "scientific", maximumSignificantDigits: 3 });
 const charts = [...document.querySelectorAll(".chart")].map((box) => ({ box, place: box.querySelector(".canvas"), note: box.querySelector("p") }));
 const fields = [...document.querySelectorAll("#chart-from, #chart-to")];
 const presets = document.querySelectorAll("[data-hours]");
@@ -33,7 +34,7 @@ function draw(c) {
     width: c.place.clientWidth, height, legend: { show: false },
     cursor: { y: false, sync: { key: "charts" }, drag: { setScale: false } },
     scales: { x: { range: () => [range.from / 1000, range.to / 1000] } },
-    axes: [{ ...axis, size: 36, space: 70 }, { ...axis, size: 48, values: (_, all) => all.map((v) => short.format(v)) }],
+    axes: [{ ...axis, size: 36, space: 70 }, { ...axis, size: 48, values: (_, all) => all.map((v) => (Math.abs(v) < 1e15 ? short : huge).format(v)) }],
     series: [{}, { stroke: () => colour("--spark"), width: 2, points: { show: (u) => u.data[0].length < 60 } }, edge, edge],
     bands: [{ series: [3, 2], fill: () => colour("--spark") + "40" }],
     hooks: {
