@@ -77,7 +77,7 @@ func (r Rule) check() error {
 	var problem string
 	switch {
 	case strings.Trim(r.Name, ". ") == "" || !clip.IsLine(r.Name, 80):
-		problem = "the name must have 1 to 80 characters, without control characters"
+		problem = "the name must have 1 to 80 characters, without control characters and not only dots"
 	case count(r.kinds()...) != 1:
 		problem = "give one condition: above, below, both for a range, rate, equals, or silent"
 	case count(r.Source != "", r.Type != "", r.Group != "") > 1:
@@ -90,6 +90,8 @@ func (r Rule) check() error {
 		problem = "equals takes no hysteresis"
 	case r.Above != nil && r.Below != nil && *r.Below+r.Hysteresis > *r.Above-r.Hysteresis:
 		problem = "below must be less than above, by at least twice the hysteresis"
+	case r.Rate != nil && *r.Rate <= 0:
+		problem = "the rate must be greater than 0; it applies to changes in both directions"
 	case r.Hysteresis < 0 || r.Rate != nil && *r.Rate <= r.Hysteresis:
 		problem = "the hysteresis must not be negative, and a rate must be greater than it"
 	case r.For < 0 || r.For > maxWait || r.Silent != 0 && (r.Silent < time.Second || r.Silent > maxWait):

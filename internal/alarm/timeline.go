@@ -11,6 +11,8 @@ const (
 	// clockSlack is how far a reading's time may be from its arrival and still count as
 	// "now". It has room for times in whole seconds and for the network.
 	clockSlack = 2000
+	// maxCorrectionSlack is the most that it may be for a clock that has just been corrected.
+	maxCorrectionSlack = 30_000
 	// paceSpan is how long a clock must be seen to keep pace with the server's.
 	paceSpan = 2000
 	// maxHeld bounds the readings that wait for that.
@@ -108,8 +110,17 @@ func (t *timeline) isCurrent(x series.Reading) bool {
 		return true
 	}
 	// The last reading was taken by the time it arrived, whatever its clock said.
-	unreliable := t.untimed || t.time > t.arrived+clockSlack
-	return unreliable && x.Time >= t.arrived-clockSlack && x.Time <= x.Arrived+clockSlack
+	// The further it was off, the less exactly right the clock must be now.
+	var slack int64
+	switch ahead := t.time - t.arrived; {
+	case t.untimed:
+		slack = maxCorrectionSlack
+	case ahead > clockSlack:
+		slack = min(max(ahead/4, clockSlack), maxCorrectionSlack)
+	default:
+		return false
+	}
+	return x.Time >= t.arrived-slack && x.Time <= x.Arrived+slack
 }
 
 // live reports whether the last current reading was sent when it was taken.

@@ -86,6 +86,8 @@ func TestClocksAndUploads(t *testing.T) {
 		want   string // the transitions of each event
 	}{
 		{"ahead, then right", warm, []event{at(0, 480, 5), at(1, 1, 20), at(2, 2, 5)}, ",+,-"},
+		{"ahead, then nearly right", warm, []event{at(0, 400, 5), at(1, -4, 20)}, ",+"},
+		{"1970, then right over a slow link", warm, []event{untimed(0, 5), at(2, -8, 20)}, ",+"},
 		{"ahead, then a late upload", warm, []event{at(0, 480, 5), at(1, -900, 20)}, ","},
 		{"1970, then hours behind", warm, []event{untimed(0, 5), at(60, behind+60, 20), at(120, behind+120, 20), at(180, behind+180, 5)}, ",,+,-"},
 		{"the first reading of a clock that was set back is not lost", warm, []event{at(0, 0, 5), at(60, behind+60, 20), at(120, behind+120, 5)}, ",,+-"},

@@ -60,7 +60,7 @@ func (n AlarmNotice) clearedSummary() string {
 	if n.Reason != "" {
 		return "Cleared because " + n.Reason + ": " + n.Summary()
 	}
-	return "No longer " + n.Summary()
+	return "This has ended: " + n.Summary()
 }
 
 func (n AlarmNotice) alert(org auth.OrgID, severity Severity, summary string) Alert {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -117,18 +118,35 @@ func TestFollowUpWaitsForTheAlarm(t *testing.T) {
 func TestFollowUpsAndTheHourlyLimit(t *testing.T) {
 	w := newWorld(t, nil)
 	h, _ := w.hook(t, "https://127.0.0.1:1/")
-	for i := range maxPerHour + 1 {
+	for i := range maxHighPerHour + 2 {
 		n := warm(fmt.Sprint("a", i))
 		notified := w.raiseAlarm(t, n)
-		if notified != (i < maxPerHour) {
+		if notified != (i < maxHighPerHour) {
 			t.Fatalf("alarm %d notified: %v", i, notified)
 		}
 		w.clearAlarm(t, n, notified)
 	}
 	all, err := w.Deliveries(t.Context(), w.admin, w.org, h.ID, "", 1000)
 	must(t, err)
-	if len(all) != 2*maxPerHour {
+	if len(all) != 2*maxHighPerHour+1 { // and one that says so
 		t.Errorf("%d deliveries", len(all))
+	}
+}
+
+func TestFloodHoldsBackNoUrgentAlarm(t *testing.T) {
+	w := newWorld(t, nil)
+	h, _ := w.hook(t, "https://127.0.0.1:1/")
+	for i := range maxPerHour + 5 {
+		must(t, w.Raise(t.Context(), Alert{Org: w.org, Rule: "history.input", Subject: fmt.Sprint(i)}))
+	}
+	if !w.raiseAlarm(t, warm("fire")) {
+		t.Error("a high alarm is not sent")
+	}
+	all, err := w.Deliveries(t.Context(), w.admin, w.org, h.ID, "", 1000)
+	must(t, err)
+	told := slices.DeleteFunc(slices.Clone(all), func(d Delivery) bool { return !strings.Contains(d.body, "alert.unsent") })
+	if len(all) != maxPerHour+2 || len(told) != 1 {
+		t.Errorf("%d deliveries, of which %d say that others are held back", len(all), len(told))
 	}
 }
 

@@ -39,7 +39,6 @@ const Window = time.Hour
 const (
 	maxAlerts     = 2000 // kept of an organisation; the oldest goes first
 	maxDeliveries = 2000
-	maxPerHour    = 200 // deliveries of an organisation; alerts beyond are only kept
 	maxText       = 300
 	maxUpdate     = 4500 // has room for the whole of an incident's update
 	keep          = 90 * 24 * time.Hour
@@ -168,13 +167,16 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, a Alert, now time.Ti
 	if _, err := tx.ExecContext(ctx, q, a.Org, a.ID, a.Rule, a.Subject, a.Summary, a.State, now.UnixMicro(), a.Alarm); err != nil {
 		return false, fmt.Errorf("insert alert: %w", err)
 	}
-	if sent, err = s.maySend(ctx, tx, a.Org, now); err != nil {
+	if sent, err = s.maySend(ctx, tx, a, now); err != nil {
 		return false, err
 	}
 	if sent {
-		if err := s.enqueue(ctx, tx, a, typeOpened, now); err != nil {
-			return false, err
-		}
+		err = s.enqueue(ctx, tx, a, typeOpened, now)
+	} else {
+		err = s.raiseUnsent(ctx, tx, a.Org)
+	}
+	if err != nil {
+		return false, err
 	}
 	if err := s.enqueueOwners(ctx, tx, a, now); err != nil {
 		return false, err
@@ -224,20 +226,6 @@ type data struct {
 
 func (a Alert) data() data {
 	return data{Org: a.Org, ID: a.ID, Rule: a.Rule, Subject: a.Subject, Summary: a.Summary, Alarm: a.notice}
-}
-
-// maySend reports whether an organisation is within its hourly limit of deliveries.
-func (s *Service) maySend(ctx context.Context, tx *store.Tx, org auth.OrgID, now time.Time) (bool, error) {
-	var lately int64
-	const hour = `SELECT COUNT(*) FROM alert_delivery WHERE org = $1 AND created_at > $2 AND follow_up = FALSE AND alert NOT LIKE '` + eventMark + `%'`
-	if err := tx.QueryRowContext(ctx, hour, org, now.Add(-time.Hour).UnixMicro()).Scan(&lately); err != nil {
-		return false, fmt.Errorf("count deliveries: %w", err)
-	}
-	if lately >= maxPerHour {
-		s.Log.Warn("an organisation raises alerts too fast; they are stored but not all sent", "org", org)
-		return false, nil
-	}
-	return true, nil
 }
 
 // enqueue stores what is to be sent for a: to each webhook, and to each address. news is

@@ -24,6 +24,7 @@ type alarmsPage struct {
 	ruleForm
 	One    bool   // it shows one alarm
 	Self   string // its address, for refreshing
+	After  string // where its page of the list starts
 	Alarms []alarm.Alarm
 	Pages  pager
 	Rules  []alarm.Rule
@@ -43,7 +44,7 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor regist
 	if err != nil {
 		return err
 	}
-	p.Self = pageOf("/alarms", p.Org.ID, "after", after)
+	p.Self, p.After = pageOf("/alarms", p.Org.ID, "after", after), after
 	if next != "" {
 		p.Pages.Next = pageOf("/alarms", p.Org.ID, "after", next)
 	}
@@ -89,6 +90,8 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor regi
 		a, err = s.alarms.Acknowledge(ctx, actor, org.ID, r.PostFormValue("id"), r.PostFormValue("comment"))
 		if r.PostFormValue("one") != "" {
 			back = pageOf(alarmPages+a.ID, org.ID, "done", "saved")
+		} else if after := r.PostFormValue("after"); after != "" {
+			back = pageOf("/alarms", org.ID, "after", after, "done", "saved")
 		}
 	case "delete":
 		back, err = pageOf("/alarms", org.ID, "done", "deleted"), s.alarms.Delete(ctx, actor, org.ID, r.PostFormValue("rule"))
