@@ -150,11 +150,16 @@ func pair(t *testing.T) (*authority, side) {
 }
 
 // follow runs the link for the length of the test.
-func follow(t *testing.T, l *rpc.Link) {
-	ctx, stop := context.WithCancel(context.Background())
+func follow(t *testing.T, l *rpc.Link) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { l.Run(ctx) })
-	t.Cleanup(func() { stop(); wg.Wait() })
+	stop = func() {
+		cancel()
+		wg.Wait()
+	}
+	t.Cleanup(stop)
+	return stop
 }
 
 // issue has the authority issue a certificate for r.
@@ -377,7 +382,7 @@ func TestStorm(t *testing.T) {
 func TestAudit(t *testing.T) {
 	a, rest := pair(t)
 	l, c := rest.open(t)
-	follow(t, l)
+	stop := follow(t, l)
 	r := request(t)
 	r.Actor, r.Address, r.RequestID = auth.Principal{Kind: auth.Person, ID: "ada"}, "192.0.2.7", "r-1"
 	if _, err := c.Issue(t.Context(), r); err != nil {
@@ -391,6 +396,7 @@ func TestAudit(t *testing.T) {
 		return list
 	}
 	eventually(t, "the record has the certificate", func() bool { return len(find()) > 0 })
+	stop() // as a restart does; a server has one follower
 	_ = l.Close()
 	l, _ = rest.open(t) // goes on where it was
 	follow(t, l)

@@ -38,6 +38,7 @@ func TestEveryPage(t *testing.T) {
 	a.Call("POST", org+"/webhooks", map[string]string{"name": "Pager", "url": "https://127.0.0.2.invalid/"}, &hook)
 	a.Call("POST", org+"/webhooks/"+hook.ID+"/test", nil, nil)
 	a.Call("POST", "/incidents?org="+s.Org, map[string]string{"title": "Stolen sensor", "credential": s.Device.ID}, nil)
+	a.Call("POST", org+"/alarm-rules", map[string]any{"name": "Warm", "channel": "celsius", "above": 8}, nil)
 	a.Call("PUT", org+"/teams/crew", map[string]string{"role": "member"}, nil)
 
 	a.Call("POST", org+"/device-jobs", map[string]any{"action": "restart", "filter": map[string]any{}}, nil)
@@ -45,9 +46,9 @@ func TestEveryPage(t *testing.T) {
 	a.Call("POST", org+"/rollouts", map[string]any{"artifact": "firmware", "all": true}, nil)
 
 	all := consolePages(t)
-	pages := []string{"/?org=" + plain.ID, "/devices/many?do=lock&all=yes&org=" + s.Org}
+	pages := []string{"/?org=" + plain.ID, "/devices/many?do=lock&all=yes&org=" + s.Org, "/alarm-rule?name=Warm&org=" + s.Org}
 	for _, p := range all {
-		if !strings.Contains(p, "{") {
+		if !strings.Contains(p, "{") && p != "/alarm-rule" {
 			pages = append(pages, p+"?org="+s.Org)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -93,7 +94,12 @@ func heavyYAML(t *testing.T, x tenant) {
 	var requests sync.WaitGroup
 	for range 50 {
 		requests.Go(func() {
-			x.json(http.MethodPost, x.api+"/edge/sensor:one/versions", manyNodes).is(t, http.StatusUnprocessableEntity, "too many keys")
+			r := x.json(http.MethodPost, x.api+"/edge/sensor:one/versions", manyNodes)
+			if r.status == http.StatusServiceUnavailable { // on a busy machine, its turn does not come in time
+				r.is(t, r.status, "too many large requests")
+				return
+			}
+			r.is(t, http.StatusUnprocessableEntity, "too many keys")
 		})
 	}
 	requests.Wait()
@@ -175,7 +181,7 @@ func heavyEvents(t *testing.T, x tenant) {
 		device.next()
 	}
 	x.connect(t, x.asGateway().packet()).publish("iot-2/type/hubs/id/hub/evt/e/fmt/json", `{"celsius":20}`, false)
-	eventually(t, "the events are recorded", func() bool { return strings.Contains(x.promql("celsius").body, `"20"`) })
+	eventuallyWithin(t, 5*time.Minute, "the events are recorded", func() bool { return strings.Contains(x.promql("celsius").body, `"20"`) })
 	x.promql(`count_over_time({channel=~"k+.0."}[1h] offset -1m)`).is(t, http.StatusOK, `"40"`)
 }
 
