@@ -2,6 +2,7 @@ package series
 
 import (
 	"context"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"testing"
@@ -206,5 +207,23 @@ func TestQueryAllocatesLittleBeforeFlush(t *testing.T) {
 		if used := after.TotalAlloc - before.TotalAlloc; used > 8<<20 || countOf(days) != 500_000 || s.Unflushed() == 0 {
 			t.Errorf("a query of %d readings allocated %d bytes; they take 32 MB", countOf(days), used)
 		}
+	}
+}
+
+func TestExpiryOfASlowSensorFreesSpace(t *testing.T) {
+	s := open(t, vfs.NewMem())
+	var batch []Reading
+	for i, p := range sensor(rand.New(rand.NewPCG(1, 1)), 20_000) {
+		batch = append(batch, Reading{Time: someDay + int64(i)*5*minute + p.Time%20, Value: p.Sum})
+	}
+	add(t, s, batch...)
+	want := read(t, s, "a", minute)
+	before, err := s.Bytes(t.Context(), "a")
+	must(t, err)
+	must(t, s.Expire(t.Context(), "a", Retention{1, 400, 400, 400}, time.UnixMilli(someDay+100*day)))
+	after, err := s.Bytes(t.Context(), "a")
+	must(t, err)
+	if after >= before || !slices.Equal(read(t, s, "a", minute), want) {
+		t.Errorf("%d bytes became %d, or the minutes differ", before, after)
 	}
 }

@@ -16,6 +16,7 @@ import (
 const (
 	blockVersion = 1
 	blockPrecise = 2 // a version with two more columns: nanoseconds and residues
+	blockSingles = 3 // aggregates of one reading each, which are written as readings
 	blockPoints  = 1024
 	maxColumn    = 1 << 20 // bytes, unpacked
 	maxScale     = 9       // decimal places
@@ -40,6 +41,8 @@ func encodeBlock(t tier, points []Point) []byte {
 	version := byte(blockVersion)
 	if slices.ContainsFunc(points, Point.precise) {
 		version = blockPrecise
+	} else if t != raw && countOf(points) == int64(len(points)) {
+		version = blockSingles
 	}
 	b := binary.AppendUvarint([]byte{version}, uint64(len(points)))
 	column := make([]int64, len(points))
@@ -47,7 +50,7 @@ func encodeBlock(t tier, points []Point) []byte {
 		column[i] = points[i].Time
 	}
 	b = appendInts(b, column)
-	if t == raw {
+	if t == raw || version == blockSingles {
 		b = appendFloats(b, column, func(i int) float64 { return points[i].Sum })
 		var texts []byte
 		last := 0
@@ -89,13 +92,13 @@ func appendPrecision(b []byte, column []int64, points []Point) []byte {
 func decodeBlock(t tier, b []byte) ([]Point, error) {
 	d := decoder{b: b}
 	version, n := d.number(), d.number()
-	if version != blockVersion && version != blockPrecise || n == 0 || n > blockPoints+8*MaxPerTime {
+	if version < blockVersion || version > blockSingles || n == 0 || n > blockPoints+8*MaxPerTime {
 		return nil, errRecord
 	}
 	points := make([]Point, n)
 	d.ints(n, func(i uint64, v int64) { points[i].Time = v })
 	d.floats(n, func(i uint64, v float64) { points[i] = pointOf(points[i].Time, v, "") })
-	if t != raw {
+	if t != raw && version != blockSingles {
 		d.floats(n, func(i uint64, v float64) { points[i].Min = v })
 		d.floats(n, func(i uint64, v float64) { points[i].Max = v })
 		d.ints(n, func(i uint64, v int64) { points[i].Count = v })
