@@ -122,7 +122,7 @@ func TestRegexMatchers(t *testing.T) {
 }
 
 // The estimate is an upper bound, but it must not refuse what dashboards ask of a large fleet.
-func TestDashboardQueries(t *testing.T) {
+func TestDashboardQueriesInBulk(t *testing.T) {
 	f := start(t)
 	org := f.org(fleet(1500, 2)...)
 	var devices []string
@@ -154,7 +154,7 @@ func TestDashboardQueries(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestRefusalsInBulk(t *testing.T) {
 	f := start(t)
 	org := f.org(fleet(3000, 1)...)
 	const one = `celsius{device="hall1-1"}`
