@@ -94,7 +94,8 @@ func queryAlarms(ctx context.Context, tx *store.Tx, query string, args ...any) (
 	for rows.Next() {
 		var a Alarm
 		var raised, cleared, acked int64
-		if err := rows.Scan(&a.org, &a.ID, &a.Rule, &a.Source, &a.Severity, &a.Summary, &a.State, &a.published, &raised, &cleared, &a.notified, &acked, &a.AcknowledgedBy, &a.Comment, &a.Reason); err != nil {
+		if err := rows.Scan(&a.org, &a.ID, &a.Rule, &a.Source, &a.Severity, &a.Summary, &a.State, &a.published, &raised, &cleared,
+			&a.notified, &acked, &a.AcknowledgedBy, &a.Comment, &a.Reason); err != nil {
 			return nil, err
 		}
 		a.Raised, a.Cleared, a.Acknowledged = timeOf(raised), timeOf(cleared), timeOf(acked)

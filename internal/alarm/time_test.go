@@ -119,7 +119,8 @@ func TestSilenceOfWhatIsNoLongerRecorded(t *testing.T) {
 	for _, a := range w.alarms() {
 		reasons = append(reasons, a.Reason)
 	}
-	if slices.Sort(reasons); !slices.Equal(reasons, []string{reasonHistoryDeleted, reasonNotCovered}) {
+	slices.Sort(reasons)
+	if !slices.Equal(reasons, []string{reasonHistoryDeleted, reasonNotCovered}) {
 		t.Fatalf("%+v", w.alarms())
 	}
 	w.send("pump", 1)
