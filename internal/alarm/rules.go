@@ -110,8 +110,9 @@ func (s *Service) prepare(ctx context.Context, reader *history.Reader, r *Rule, 
 	return errs.E(errs.NotFound, "%s", problem)
 }
 
+// auditDetail leaves out the text that the rule looks for: an auditor may see alarms, but no readings.
 func (r Rule) auditDetail() map[string]any {
-	return map[string]any{"condition": r.Condition(), "hysteresis": number(r.Hysteresis), "device": r.Source, "type": r.Type, "group": r.Group, "severity": string(r.Severity)}
+	return map[string]any{"condition": r.PublicCondition(), "hysteresis": number(r.Hysteresis), "device": r.Source, "type": r.Type, "group": r.Group, "severity": string(r.Severity)}
 }
 
 // Create adds a rule, which judges the current values before it returns.
@@ -189,7 +190,7 @@ func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, 
 				}
 			}
 			detail := r.auditDetail()
-			detail["condition_before"] = old.Condition()
+			detail["condition_before"] = old.PublicCondition()
 			return a.Record(ctx, tx, org, "alarm.update", name, detail)
 		})
 	})

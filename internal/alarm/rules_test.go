@@ -159,6 +159,23 @@ func TestWhatOthersSeeOfRules(t *testing.T) {
 	}
 }
 
+// An auditor may read alarms and the audit log, but no readings.
+func TestAuditLogHidesTheTextOfARule(t *testing.T) {
+	w := newWorld(t, registry.ProfilePlain)
+	w.create(Rule{Channel: "state", Equals: "door ajar"})
+	w.edit(func(r *Rule) { r.Equals = "lid ajar" })
+	w.sendText("fridge", "lid ajar")
+	ctx := store.ForOrg(t.Context(), string(w.org))
+	var records []string
+	w.check(w.DB.View(ctx, func(tx *store.Tx) (err error) {
+		records, err = store.Column[string](ctx, tx, `SELECT record FROM audit_event WHERE org = $1`, w.org)
+		return err
+	}))
+	if log := strings.Join(records, "\n"); !strings.Contains(log, "alarm.update") || strings.Contains(log, "ajar") {
+		t.Errorf("the audit log:\n%s", log)
+	}
+}
+
 func TestWarnings(t *testing.T) {
 	w := newWorld(t, registry.ProfileIoT2)
 	w.send("fridge:a", 5)
