@@ -1357,6 +1357,12 @@ func (c *Client) ListDeviceLimits(ctx context.Context, org string, typ string, i
 	return out, err
 }
 
+// ListDeviceSoftware: list the versions of artifacts that a device runs.
+func (c *Client) ListDeviceSoftware(ctx context.Context, org string, typ string, id string) (out ListDeviceSoftware, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/software", nil, &out)
+	return out, err
+}
+
 // ListDeviceStates: show a device's state in each logical interface.
 func (c *Client) ListDeviceStates(ctx context.Context, org string, typ string, id string) (out ListDeviceState, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/states", nil, &out)

@@ -663,6 +663,13 @@ type DeviceName struct {
 	Type string `json:"type"`
 }
 
+// DeviceSoftware is as the API has it.
+type DeviceSoftware struct {
+	Name    string    `json:"name"`  // Of the artifact.
+	Since   time.Time `json:"since"` // When the server learned it.
+	Version string    `json:"version"`
+}
+
 // DeviceState is as the API has it.
 type DeviceState struct {
 	Alias     string         `json:"alias,omitzero"` // Its other name.
@@ -1270,6 +1277,12 @@ type ListDeviceJob struct {
 type ListDeviceName struct {
 	Items []DeviceName `json:"items"`         // Sorted by name or by time.
 	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListDeviceSoftware is as the API has it.
+type ListDeviceSoftware struct {
+	Items []DeviceSoftware `json:"items"`         // Sorted by name or by time.
+	Next  string           `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListDeviceState is as the API has it.
@@ -1984,8 +1997,10 @@ type Place struct {
 type Plan struct {
 	All         bool     `json:"all,omitzero"`          // Every device.
 	Artifact    string   `json:"artifact"`              // NAME@VERSION.
+	Confirm     bool     `json:"confirm,omitzero"`      // Each device must consent first, through hawkBit's confirmationBase.
 	Devices     []string `json:"devices,omitzero"`      // These devices, as TYPE:ID.
 	Fallback    string   `json:"fallback,omitzero"`     // The version to go back to where a device's earlier one is not stored.
+	Force       bool     `json:"force,omitzero"`        // Also update devices that an earlier rollout brought to this version, unless they name it when they ask.
 	Grace       string   `json:"grace,omitzero"`        // How long an updated device may be disconnected. Default: 2m.
 	Groups      []string `json:"groups,omitzero"`       // Devices in any of these resource groups.
 	MaxFailures string   `json:"max_failures,omitzero"` // A count, or a percentage of the phases so far. Default: 0.
@@ -2232,6 +2247,7 @@ type RolloutDevice struct {
 	Phase    int64     `json:"phase,omitzero"`    // In which it started.
 	Previous string    `json:"previous,omitzero"` // The version it would go back to.
 	Reason   string    `json:"reason,omitzero"`   // What went wrong.
+	Runs     string    `json:"runs,omitzero"`     // The version it was last known to run.
 	State    string    `json:"state"`
 	Type     string    `json:"type"`
 	Via      string    `json:"via,omitzero"`

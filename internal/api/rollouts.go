@@ -12,6 +12,8 @@ type (
 	RolloutControl rollout.Control
 	// RolloutDevice is one device of a rollout.
 	RolloutDevice rollout.Target
+	// DeviceSoftware is the version of an artifact that a device runs.
+	DeviceSoftware rollout.Software
 )
 
 func (s *server) listRollouts(ctx context.Context, actor registry.Actor, in *struct {
@@ -45,6 +47,11 @@ func (s *server) controlRollout(ctx context.Context, actor registry.Actor, in *s
 }) (*body[rollout.Rollout], error) {
 	r, err := s.rollouts.Control(ctx, actor, in.org(), in.ID, rollout.Control(in.Body))
 	return &body[rollout.Rollout]{r}, err
+}
+
+func (s *server) listDeviceSoftware(ctx context.Context, actor registry.Actor, in *InDevice) (*body[list[DeviceSoftware]], error) {
+	all, err := s.rollouts.SoftwareOf(ctx, actor, in.org(), in.Type, in.ID)
+	return newList(all, "", func(x rollout.Software) DeviceSoftware { return DeviceSoftware(x) }), err
 }
 
 func (s *server) listRolloutDevices(ctx context.Context, actor registry.Actor, in *struct {

@@ -459,6 +459,7 @@ func (s *server) artifactRoutes(mux *http.ServeMux, a huma.API) {
 	get(s, a, "/orgs/{org}/rollouts/{id}", "get-rollout", "Show the progress of a rollout", s.getRollout)
 	act(s, a, "/orgs/{org}/rollouts/{id}/control", "control-rollout", "Pause, resume, roll back or cancel a rollout", s.controlRollout)
 	get(s, a, "/orgs/{org}/rollouts/{id}/devices", "list-rollout-devices", "List the devices of a rollout", s.listRolloutDevices)
+	get(s, a, "/orgs/{org}/devices/{type}/{id}/software", "list-device-software", "List the versions of artifacts that a device runs", s.listDeviceSoftware)
 }
 
 // backupRoutes are for the server's administrators.

@@ -66,9 +66,16 @@ func (s *Service) writeLog(ctx context.Context, org auth.OrgID, fn func(*store.T
 
 // begin logs a request for d.Bytes, and returns the ID of its entry. It charges them in
 // advance, so that parallel requests cannot overdraw a token.
-func (s *Service) begin(ctx context.Context, x Artifact, d Download, token DownloadToken, resumes bool) (id string, err error) {
+func (s *Service) begin(ctx context.Context, x Artifact, d Download, request Request, part span) (id string, err error) {
+	token := request.Token
 	err = s.writeLog(ctx, x.Org, func(tx *store.Tx) error {
-		if resumes {
+		if request.Starting != nil {
+			err := request.Starting(tx, part.length == x.Size)
+			if err != nil {
+				return err
+			}
+		}
+		if part.start > 0 {
 			const q = `UPDATE artifact_download SET requests = requests + 1, bytes = bytes + $5 WHERE org = $1 AND id = (
 				SELECT id FROM artifact_download WHERE org = $1 AND who = $2 AND name = $3 AND version = $4 AND started_at > $6 AND bytes <= $7
 				ORDER BY address <> $8, started_at DESC LIMIT 1) RETURNING id`

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/tcpack"
 )
 
 const (
@@ -35,6 +36,11 @@ type Request struct {
 	Token         DownloadToken
 	// Check authorises the download: before it, and twice a second during it.
 	Check func() error
+	// Conn, if set, is the client's connection. The end of the file then waits until the
+	// client has acknowledged the rest.
+	Conn net.Conn
+	// Starting, if set, is called when the download is logged: that of the whole file, or of a range.
+	Starting func(tx *store.Tx, whole bool) error
 	// Finishing, if set, is called before the end of the file is sent, and may refuse.
 	Finishing func(*store.Tx) error
 }
@@ -48,13 +54,29 @@ type checked struct {
 
 func (c *checked) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
-	if time.Since(c.last) > recheck {
-		if err := c.check(); err != nil {
-			return 0, err
-		}
-		c.last = time.Now()
+	if refusal := c.checkIfDue(); refusal != nil {
+		return 0, refusal
 	}
 	return n, err
+}
+
+func (c *checked) checkIfDue() error {
+	if time.Since(c.last) <= recheck {
+		return nil
+	}
+	err := c.check()
+	c.last = time.Now()
+	return err
+}
+
+// awaitReceipt waits until the client has what was written, and goes on checking meanwhile.
+func (c *checked) awaitReceipt(ctx context.Context, conn net.Conn) error {
+	return tcpack.Wait(conn, stall, func() error {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		return c.checkIfDue()
+	})
 }
 
 func (s *Service) stopping() error {
@@ -125,7 +147,7 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request, q Request) error
 	if d.Address, _, _ = net.SplitHostPort(r.RemoteAddr); q.Token.ID != "" {
 		d.Who = "token:" + q.Token.ID
 	}
-	if d.ID, err = s.begin(ctx, x, d, q.Token, part.start > 0); err != nil {
+	if d.ID, err = s.begin(ctx, x, d, q, part); err != nil {
 		return err
 	}
 	x.writeHeader(w, part)
@@ -137,7 +159,11 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request, q Request) error
 		_, err = io.ReadFull(body, tail)
 		err = cmp.Or(err, http.NewResponseController(w).Flush())
 	}
-	if err == nil && part.start+part.length == x.Size {
+	reachesEnd := part.start+part.length == x.Size
+	if err == nil && reachesEnd && sent > 0 {
+		err = body.awaitReceipt(ctx, q.Conn)
+	}
+	if err == nil && reachesEnd {
 		err = s.finish(ctx, x, d.ID, q.Finishing)
 	}
 	if err == nil {

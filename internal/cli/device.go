@@ -27,6 +27,8 @@ type device struct {
 	Token     string    `json:"token"`
 
 	Info deviceInfo `json:"info"`
+
+	runs string // has a request of its own
 }
 
 func (e *env) printDevice(d device) error {
@@ -36,7 +38,7 @@ func (e *env) printDevice(d device) error {
 	}
 	i := d.Info
 	return e.facts("Device", d.Type+" "+d.ID, "Class", d.Class, "Description", i.Description, "Manufacturer", i.Manufacturer, "Model", i.Model,
-		"Serial number", i.Serial, "Firmware", i.Firmware, "Hardware", i.Hardware, "Place", i.Place, "Client id", d.ClientID, "Gateway", d.Gateway, "Registers", registers,
+		"Serial number", i.Serial, "Runs", d.runs, "Firmware", i.Firmware, "Hardware", i.Hardware, "Place", i.Place, "Client id", d.ClientID, "Gateway", d.Gateway, "Registers", registers,
 		"State", state(d.Disabled), "Created", day(d.Created), "User name", userOf(d), "Token", d.Token)
 }
 
@@ -56,7 +58,14 @@ func deviceShow(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return one(c.Context(), e, r, http.MethodGet, join(org+"/devices", a...), nil, e.printDevice)
+			path := join(org+"/devices", a...)
+			return one(c.Context(), e, r, http.MethodGet, path, nil, func(d device) error {
+				d.runs, err = softwareOf(c.Context(), r, path)
+				if err != nil {
+					e.note("cannot tell which versions it runs: %v", err) // an older server lacks the route
+				}
+				return e.printDevice(d)
+			})
 		},
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -52,6 +53,8 @@ func rolloutStart(e *env) *cobra.Command {
 	f.StringVar(&p.Window, "window", "", "when updates may start, as [DAYS] FROM-TO [ZONE]; UTC by default")
 	f.IntVar(&p.Parallel, "parallel", p.Parallel, "how many devices update at a time")
 	f.StringVar(&p.Via, "via", "", "offer it only over https, hawkbit or watson")
+	f.BoolVar(&p.Force, "force", false, "also update devices that an earlier rollout brought to this version")
+	f.BoolVar(&p.Confirm, "confirm", false, "wait for each device's consent, through hawkBit's confirmationBase")
 	return c
 }
 
@@ -175,8 +178,8 @@ func rolloutDevices(e *env) *cobra.Command {
 				return err
 			}
 			p.add("state", strings.ToLower(only))
-			return show(c.Context(), e, c.remote, path+"/devices", &p, []string{"DEVICE", "STATE", "PREVIOUS", "VIA", "REASON"}, func(d client.RolloutDevice) []string {
-				return []string{d.Type + ":" + d.ID, spaced(d.State), d.Previous, d.Via, d.Reason}
+			return show(c.Context(), e, c.remote, path+"/devices", &p, []string{"DEVICE", "STATE", "RUNS", "PREVIOUS", "VIA", "REASON"}, func(d client.RolloutDevice) []string {
+				return []string{d.Type + ":" + d.ID, spaced(d.State), d.Runs, d.Previous, d.Via, d.Reason}
 			})
 		}),
 	}
@@ -204,4 +207,15 @@ func rolloutControl(e *env, verb, short string) *cobra.Command {
 		c.Flags().BoolVar(&in.Now, "now", false, "do not wait for the maintenance window")
 	}
 	return c
+}
+
+// softwareOf returns what the device at path runs, as NAME@VERSION.
+func softwareOf(ctx context.Context, r *remote, path string) (string, error) {
+	var l list[client.DeviceSoftware]
+	err := r.call(ctx, http.MethodGet, path+"/software", nil, &l)
+	var all []string
+	for _, x := range l.Items {
+		all = append(all, x.Name+"@"+x.Version)
+	}
+	return strings.Join(all, ", "), err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/quota"
 	"github.com/keepmq/keepmq/internal/refusal"
 	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/rollout"
 )
 
 // A devicePage shows one device: one part of what is known about it at a time.
@@ -34,6 +35,7 @@ type devicePage struct {
 	Session engine.Stats   // what the broker has for it
 	Lock    *registry.Lock // that locks it out
 	Groups  []string
+	Runs    []rollout.Software
 	Live    bool // the person may see what it sends
 	Kept    bool // the latest events are kept
 	Events  []reading
@@ -139,6 +141,10 @@ func (p devicePage) at(show string) string {
 func (s *server) deviceNow(r *http.Request, actor registry.Actor, p *devicePage) (err error) {
 	ctx := r.Context()
 	if p.Groups, err = s.registry.GroupsOf(ctx, actor, p.Device); err != nil {
+		return err
+	}
+	p.Runs, err = s.rollouts.SoftwareOf(ctx, actor, p.Org.ID, p.Device.Type, p.Device.ID)
+	if err != nil {
 		return err
 	}
 	if p.Session, err = s.engine.Stats(ctx, p.Device.Principal()); err != nil {

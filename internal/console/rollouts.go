@@ -69,7 +69,9 @@ func (s *server) showRollouts(w http.ResponseWriter, r *http.Request, actor regi
 			input{Name: "max_failures", Label: "Tolerated failures", Hint: "Such as 3 or 2%", Value: usual.MaxFailures},
 			input{Name: "on_failure", Label: "Beyond that", Choices: []choice{{"back", "Roll back"}, {"halt", "Halt"}}},
 			input{Name: "window", Label: "Maintenance window", Hint: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
-			input{Name: "fallback", Label: "Fallback version", Hint: "If a device's earlier one is unknown", Optional: true})
+			input{Name: "fallback", Label: "Fallback version", Hint: "If a device's earlier one is unknown", Optional: true},
+			input{Name: "force", Label: "Devices that had this version before", Choices: []choice{{"no", "Leave them"}, {"yes", "Update them again"}}},
+			input{Name: "confirm", Label: "Consent", Choices: []choice{{"no", "Not needed"}, {"yes", "Each hawkBit device must confirm"}}})
 	}
 	s.render(w, r, p.status(), "rollouts.html", p)
 	return nil
@@ -90,7 +92,8 @@ func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor re
 	} else {
 		x, err = s.rollouts.Start(r.Context(), actor, f.Org.ID, rollout.Plan{Artifact: posted(r, "artifact"), Type: posted(r, "type"),
 			Groups: strings.Fields(strings.ReplaceAll(posted(r, "groups"), ",", " ")), Phases: posted(r, "phases"), Soak: posted(r, "soak"),
-			MaxFailures: posted(r, "max_failures"), OnFailure: posted(r, "on_failure"), Window: posted(r, "window"), Fallback: posted(r, "fallback")})
+			MaxFailures: posted(r, "max_failures"), OnFailure: posted(r, "on_failure"), Window: posted(r, "window"), Fallback: posted(r, "fallback"),
+			Force: posted(r, "force") == "yes", Confirm: posted(r, "confirm") == "yes"})
 	}
 	if err == nil {
 		http.Redirect(w, r, pageOf("/rollouts/one", f.Org.ID, "id", x.ID), http.StatusSeeOther)

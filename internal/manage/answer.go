@@ -288,6 +288,9 @@ func (m Managed) lives(life time.Duration, now time.Time) bool {
 }
 
 func (s *Service) managed(ctx context.Context, tx *store.Tx, by registry.Actor, d Name, supports []string, life time.Duration, about registry.DetailsChange) error {
+	if err := s.noteFirmware(ctx, tx, d, about); err != nil {
+		return err
+	}
 	if err := s.Registry.Describe(ctx, tx, d.Org, d.Type, d.ID, about); err != nil {
 		return err
 	}

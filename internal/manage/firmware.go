@@ -1,11 +1,15 @@
 package manage
 
 import (
+	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/store"
 )
 
 // A Firmware is that of a device, or part of what is known of it. Its JSON is that of
@@ -61,4 +65,21 @@ func (f *Firmware) merge(g Firmware, now time.Time) {
 		f.UpdateStatus = g.UpdateStatus
 	}
 	f.Updated = &now
+}
+
+// noteFirmware calls FirmwareChanged if what a device says about itself has a new version.
+func (s *Service) noteFirmware(ctx context.Context, tx *store.Tx, d Name, about registry.DetailsChange) error {
+	var info registry.DeviceInfo
+	if s.FirmwareChanged == nil || json.Unmarshal(about.Info, &info) != nil || info.FirmwareVersion == "" {
+		return nil //nolint:nilerr // Describe reports what is malformed
+	}
+	version, err := json.Marshal(registry.DeviceInfo{FirmwareVersion: info.FirmwareVersion})
+	if err != nil {
+		return err
+	}
+	known, err := s.Registry.Described(ctx, tx, d.Org, d.Type, d.ID, registry.DetailsChange{Info: version})
+	if err != nil || known {
+		return err
+	}
+	return s.FirmwareChanged(ctx, tx, d, info.FirmwareVersion)
 }

@@ -28,7 +28,7 @@ import (
 	"github.com/keepmq/keepmq/internal/store"
 )
 
-// A Config is what a Service works with. All fields are required except Now and Grant.
+// A Config is what a Service works with. All fields are required except Now, Grant and FirmwareChanged.
 type Config struct {
 	DB       store.DB
 	Registry *registry.Registry // decides who may do what
@@ -38,6 +38,8 @@ type Config struct {
 	// Grant returns the secret that lets d download during a request. It is appended to a
 	// firmware URI that ends in GrantQuery when that is sent, and is never stored.
 	Grant func(d Name, request string) string
+	// FirmwareChanged is called when a device names another firmware version than is on record.
+	FirmwareChanged func(ctx context.Context, tx *store.Tx, d Name, version string) error
 }
 
 // A Service is the device management of one store. Its methods may be called from

@@ -59,5 +59,5 @@ func (n *Node) openUpdates() {
 			gap, _ := n.backups.Gap(org)
 			return gap.To
 		}})
-	n.manage.Grant = n.rollouts.Grant
+	n.manage.Grant, n.manage.FirmwareChanged = n.rollouts.Grant, n.rollouts.FirmwareChanged
 }

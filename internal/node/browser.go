@@ -20,6 +20,12 @@ func withConn(ctx context.Context, nc net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, nc)
 }
 
+// connOf returns the connection that a request came over.
+func connOf(r *http.Request) net.Conn {
+	nc, _ := r.Context().Value(connKey{}).(net.Conn)
+	return nc
+}
+
 // browserMQTT has the broker serve a browser that speaks MQTT at the console's address.
 func (n *Node) browserMQTT(w http.ResponseWriter, r *http.Request) {
 	nc, ok := r.Context().Value(connKey{}).(*tls.Conn)

@@ -327,7 +327,7 @@ func (n *Node) openFaces(version string) (err error) {
 	mux.Handle("/cloudmqtt/", forCloudMQTT)
 	mux.Handle("/api/instances", forCloudMQTT)
 	mux.Handle("/api/instances/", forCloudMQTT)
-	updates := ota.New(ota.Config{Registry: n.registry, Artifacts: n.artifacts, Rollouts: n.rollouts, Log: n.log})
+	updates := ota.New(ota.Config{Registry: n.registry, Artifacts: n.artifacts, Rollouts: n.rollouts, Log: n.log, Conn: connOf})
 	mux.Handle("/ota/", updates)
 	mux.Handle("/hawkbit/", updates)
 	mux.Handle("/oauth/", rest)

@@ -139,6 +139,9 @@ type replayed struct {
 	front []byte
 }
 
+// NetConn returns the connection beneath.
+func (r *replayed) NetConn() net.Conn { return r.Conn }
+
 func (r *replayed) Read(b []byte) (int, error) {
 	if len(r.front) == 0 {
 		return r.Conn.Read(b)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/artifact"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/rollout"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -16,14 +17,24 @@ func (s server) file(w http.ResponseWriter, r *http.Request, c caller) error {
 }
 
 func (s server) send(w http.ResponseWriter, r *http.Request, c caller, name, version string) error {
-	q := artifact.Request{Org: c.org, Name: name, Version: version, Who: c.device, Token: c.token}
+	q := artifact.Request{Org: c.org, Name: name, Version: version, Who: c.device, Token: c.token, Conn: s.Conn(r)}
 	if c.token.ID != "" {
 		q.Check = func() error { return cmp.Or(c.valid(), c.token.Covers(name, version)) }
-	} else {
-		q.Check = func() error { return cmp.Or(c.valid(), s.Rollouts.MayDownload(r.Context(), c.device, name, version)) }
-		q.Finishing = func(tx *store.Tx) error { return s.Rollouts.Fetched(r.Context(), tx, c.device, name, version) }
+		return s.Artifacts.Serve(w, r, q)
 	}
-	return s.Artifacts.Serve(w, r, q)
+	ctx, d := r.Context(), rollout.Download{Device: c.device, Name: name, Version: version}
+	q.Check = func() error { return cmp.Or(c.valid(), s.Rollouts.MayDownload(ctx, d)) }
+	q.Starting = func(tx *store.Tx, whole bool) error { return s.Rollouts.Downloading(ctx, tx, d, whole) }
+	q.Finishing = func(tx *store.Tx) error { return s.Rollouts.Fetched(ctx, tx, d) }
+	refusal := s.Artifacts.Serve(w, r, q)
+	if errs.CodeOf(refusal) != errs.Denied || r.Method != http.MethodGet || r.Header.Get("Range") != "" {
+		return refusal
+	}
+	err := s.Rollouts.Refused(ctx, d)
+	if err != nil {
+		return err
+	}
+	return refusal
 }
 
 // metadata serves the files of a TUF repository, and all of them as proof.json.

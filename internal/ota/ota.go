@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"time"
 
@@ -29,6 +30,7 @@ type Config struct {
 	Artifacts *artifact.Service
 	Rollouts  *rollout.Service
 	Log       *slog.Logger
+	Conn      func(*http.Request) net.Conn // the device's own connection; nil for a request that was passed on
 }
 
 type server struct{ Config }
@@ -47,7 +49,16 @@ func New(c Config) http.Handler {
 	const ddi = " /hawkbit/{org}/controller/v1/{device}"
 	mux.Handle("GET"+ddi, s.device(s.controller))
 	mux.Handle("GET"+ddi+"/deploymentBase/{action}", s.device(s.deployment))
-	mux.Handle("POST"+ddi+"/deploymentBase/{action}/feedback", s.device(s.feedback))
+	mux.Handle("POST"+ddi+"/deploymentBase/{action}/feedback", s.device(s.deploymentFeedback))
+	mux.Handle("GET"+ddi+"/cancelAction/{action}", s.device(s.cancellation))
+	mux.Handle("POST"+ddi+"/cancelAction/{action}/feedback", s.device(s.cancellationFeedback))
+	mux.Handle("GET"+ddi+"/confirmationBase", s.device(s.confirmationBase))
+	mux.Handle("GET"+ddi+"/confirmationBase/{action}", s.device(s.confirmation))
+	mux.Handle("POST"+ddi+"/confirmationBase/{action}/feedback", s.device(s.confirmationFeedback))
+	mux.Handle("POST"+ddi+"/confirmationBase/activateAutoConfirm", s.device(s.activateAutoConfirm))
+	mux.Handle("POST"+ddi+"/confirmationBase/deactivateAutoConfirm", s.device(s.deactivateAutoConfirm))
+	mux.Handle("GET"+ddi+"/installedBase/{action}", s.device(s.installed))
+	mux.Handle("PUT"+ddi+"/installedBase", s.device(s.setInstalled))
 	mux.Handle("PUT"+ddi+"/configData", s.device(s.configData))
 	mux.Handle("GET"+ddi+"/softwaremodules/{name}/artifacts/{version}", s.device(s.file))
 	return mux

@@ -25,11 +25,12 @@ func (s server) update(w http.ResponseWriter, r *http.Request, c caller) error {
 	if err != nil {
 		return err
 	}
-	if o.Action == 0 {
+	if o.Install.ID == 0 {
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
-	return reply(w, object{"name": o.Name, "version": o.Version, "size": o.Size, "sha256": o.SHA256, "url": "https://" + r.Host + rollout.FilePath(o.Artifact)})
+	x := o.Install.Artifact
+	return reply(w, object{"name": x.Name, "version": x.Version, "size": x.Size, "sha256": x.SHA256, "url": "https://" + r.Host + rollout.FilePath(x)})
 }
 
 // updateFile is for clients that know one URL: it answers with the file, or with 304.
@@ -38,11 +39,11 @@ func (s server) updateFile(w http.ResponseWriter, r *http.Request, c caller) err
 	if err != nil {
 		return err
 	}
-	if o.Action == 0 {
+	if o.Install.ID == 0 {
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	}
-	return s.send(w, r, c, o.Name, o.Version)
+	return s.send(w, r, c, o.Install.Name, o.Install.Version)
 }
 
 func parseReport(body io.Reader) (rollout.Result, error) {

@@ -62,8 +62,8 @@ func (s *Service) round(ctx context.Context) (int, error) {
 	}
 	for _, r := range all {
 		for _, step := range []func(context.Context, Rollout) error{s.examine, s.advance, s.tell} {
-			if failed := step(ctx, r); failed != nil {
-				err = errors.Join(err, fmt.Errorf("%s of %s: %w", r.ID, r.org, failed))
+			if problem := step(ctx, r); problem != nil {
+				err = errors.Join(err, fmt.Errorf("%s of %s: %w", r.ID, r.org, problem))
 				break
 			}
 		}
@@ -124,10 +124,7 @@ func (s *Service) advance(ctx context.Context, which Rollout) error {
 		switch busy := n[Updating] + n[Watching] + n[Reverting]; {
 		case err != nil:
 		case state != "":
-			return func() error {
-				return cmp.Or(enter(state, reason)(),
-					s.Alerts.Follow(ctx, tx, alert.Alert{Org: r.org, Rule: "rollout.stopped", Subject: r.Plan.Artifact + ", rollout " + r.ID, Summary: reason}, alert.Open))
-			}, nil
+			return func() error { return s.stop(ctx, tx, r, state, reason) }, nil
 		case r.State == RollingBack && busy+n[ToRevert] == 0:
 			return enter(RolledBack, r.Reason), nil
 		case r.State == Running && busy+n[Waiting] == 0:
@@ -147,6 +144,17 @@ func (s *Service) advance(ctx context.Context, which Rollout) error {
 	})
 }
 
+// stop halts r or rolls it back, and raises an alert.
+func (s *Service) stop(ctx context.Context, tx *store.Tx, r Rollout, state, reason string) error {
+	err := s.enter(ctx, tx, self, &r, state, reason)
+	if err != nil {
+		return err
+	}
+	return s.Alerts.Follow(ctx, tx, alert.Alert{Org: r.org, Rule: "rollout.stopped", Subject: r.Plan.Artifact + ", rollout " + r.ID, Summary: reason}, alert.Open)
+}
+
+const restoredReason = "it was restored from a backup; resume it if it is still wanted"
+
 // restored reports whether r comes from a backup, and may have been stopped since that was taken.
 func (s *Service) restored(r Rollout) bool {
 	return r.State == Running && s.Restored != nil && s.Restored(r.org).After(r.Changed)
@@ -158,23 +166,26 @@ func (s *Service) trouble(ctx context.Context, tx *store.Tx, r Rollout) (state, 
 		return "", "", nil
 	}
 	if s.restored(r) {
-		return Halted, "it was restored from a backup; resume it if it is still wanted", nil
+		return Halted, restoredReason, nil
 	}
-	failed := r.Devices[Failed]
-	if failed <= r.terms.failures.floor(r.Phases[r.Phase-1]) {
+	failures, tolerated := r.Devices[Failed], r.terms.failures.floor(r.Phases[r.Phase-1])
+	if failures <= tolerated {
 		if _, err = artifact.Usable(ctx, tx, r.org, r.name, r.version); errs.Message(err) != "" {
 			return Halted, errs.Message(err), nil
 		}
 		return "", "", err
 	}
-	var settled int
+	var settled, byFirmware int
 	const of = ` FROM rollout_device WHERE org = $1 AND rollout = $2 AND state = `
-	err = tx.QueryRowContext(ctx, `SELECT device || ': ' || reason, (SELECT COUNT(*)`+of+`'healthy' AND changed_at < $3)`+of+`'failed' ORDER BY changed_at DESC LIMIT 1`,
-		r.org, r.ID, s.Now().Add(-proven).UnixMicro()).Scan(&reason, &settled)
-	if reason = "device " + reason; failed > 1 {
-		reason = fmt.Sprintf("%d devices failed, last %s", failed, reason)
+	const q = `SELECT device || ': ' || reason, (SELECT COUNT(*)` + of + `'healthy' AND changed_at < $3), (SELECT COUNT(*)` + of + `'failed' AND cause = '')` +
+		of + `'failed' ORDER BY cause <> '', changed_at DESC LIMIT 1`
+	err = tx.QueryRowContext(ctx, q, r.org, r.ID, s.Now().Add(-proven).UnixMicro()).Scan(&reason, &settled, &byFirmware)
+	reason = "device " + reason
+	if failures > 1 {
+		reason = fmt.Sprintf("%d devices failed, last %s", failures, reason)
 	}
-	if r.Plan.OnFailure == "halt" || settled > r.Total/2 { // a latecomer does not undo a proven release
+	isProven := r.wasDone || settled > r.Total/2 // a latecomer does not undo such a release
+	if r.Plan.OnFailure == "halt" || isProven || byFirmware <= tolerated {
 		return Halted, reason, err
 	}
 	return RollingBack, reason, err

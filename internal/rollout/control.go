@@ -51,7 +51,8 @@ func (s *Service) Control(ctx context.Context, a registry.Actor, org auth.OrgID,
 		case "resume":
 			r.Reason, err = "", s.retry(ctx, tx, r, c.SkipFailed)
 		case "back":
-			if err = s.moveAll(ctx, tx, r, ToRevert, `state = 'stuck'`); c.Now {
+			err = s.retryStuck(ctx, tx, r)
+			if c.Now {
 				r.Plan.Window, r.terms.window = "", nil
 			}
 		}
@@ -68,16 +69,60 @@ func (s *Service) retry(ctx context.Context, tx *store.Tx, r Rollout, skip bool)
 	if _, err := artifact.Usable(ctx, tx, r.org, r.name, r.version); err != nil {
 		return err
 	}
-	_, err := tx.ExecContext(ctx, `UPDATE rollout_device SET revision = revision + 1, changed_at = $3, started_at = $3, connects = 0, seen = FALSE,
-		state = CASE WHEN $4 OR superseded THEN 'skipped' WHEN installed THEN 'watching' ELSE 'waiting' END, reason = CASE WHEN $4 THEN reason ELSE '' END
-		WHERE org = $1 AND rollout = $2 AND state = 'failed'`, r.org, r.ID, s.Now().UnixMicro(), skip)
-	return err
+	if skip {
+		return s.applyAll(ctx, tx, r, leftOut, `TRUE`)
+	}
+	err := s.applyAll(ctx, tx, r, leftOut, `superseded`)
+	if err != nil {
+		return err
+	}
+	const forget = `UPDATE rollout_device SET reason = '', started_at = $3, ` + forgetFailure + ` WHERE org = $1 AND rollout = $2 AND state = 'failed'`
+	_, err = tx.ExecContext(ctx, forget, r.org, r.ID, s.Now().UnixMicro())
+	if err != nil {
+		return err
+	}
+	err = s.applyAll(ctx, tx, r, rewatched, `installed`)
+	if err != nil {
+		return err
+	}
+	return s.applyAll(ctx, tx, r, retried, `state = 'failed'`)
 }
 
-func (s *Service) moveAll(ctx context.Context, tx *store.Tx, r Rollout, state, where string) error {
-	_, err := tx.ExecContext(ctx, `UPDATE rollout_device SET revision = revision + 1, state = $3, changed_at = $4 WHERE org = $1 AND rollout = $2 AND NOT superseded AND `+where,
-		r.org, r.ID, state, s.Now().UnixMicro())
-	return err
+// forgetFailure resets all that a device can fail by. It keeps that it has had the file.
+const forgetFailure = `cause = '', tries = 0, fallbacks = 0, connects = 0, seen = FALSE, partial = FALSE, fetched = CASE WHEN fetched > 0 THEN 1 ELSE 0 END`
+
+// retryStuck lets the devices that could not go back try again. Their earlier version may
+// have been pushed since, with or without a v.
+func (s *Service) retryStuck(ctx context.Context, tx *store.Tx, r Rollout) error {
+	const stuck = ` org = $1 AND rollout = $2 AND state = 'stuck' AND NOT superseded`
+	versions, err := store.Column[string](ctx, tx, `SELECT DISTINCT previous FROM rollout_device WHERE`+stuck, r.org, r.ID)
+	if err != nil {
+		return err
+	}
+	for _, version := range versions {
+		stored, err := storedVersion(ctx, tx, r.org, r.name, version)
+		if err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, `UPDATE rollout_device SET previous = $4, `+forgetFailure+` WHERE previous = $3 AND`+stuck, r.org, r.ID, version, stored)
+		if err != nil {
+			return err
+		}
+	}
+	return s.applyAll(ctx, tx, r, retried, stuck)
+}
+
+// reopen lets a rollout that has ended serve a device that has lost the version, or has
+// turned up with the withdrawn one.
+func (s *Service) reopen(ctx context.Context, tx *store.Tx, r Rollout) error {
+	if r.State == RolledBack {
+		return s.enter(ctx, tx, self, &r, RollingBack, r.Reason)
+	}
+	r.State = Running
+	if s.restored(r) {
+		return s.stop(ctx, tx, r, Halted, restoredReason)
+	}
+	return s.enter(ctx, tx, self, &r, Running, "")
 }
 
 // enter moves a rollout and its devices to a state, and records and announces that.
@@ -87,18 +132,22 @@ func (s *Service) enter(ctx context.Context, tx *store.Tx, a registry.Actor, r *
 	}
 	switch state {
 	case RollingBack:
-		err = cmp.Or(s.moveAll(ctx, tx, *r, Skipped, `state = 'waiting'`),
-			s.moveAll(ctx, tx, *r, ToRevert, `state IN ('watching', 'healthy', 'failed', 'skipped') AND installed`))
+		err = s.applyAll(ctx, tx, *r, withheld, `NOT superseded`)
+		if err == nil {
+			err = s.applyAll(ctx, tx, *r, rolledBack, `NOT superseded AND installed AND phase > 0`)
+		}
 	case Cancelled:
-		err = s.moveAll(ctx, tx, *r, Skipped, `state IN ('waiting', 'to_revert')`)
+		err = s.applyAll(ctx, tx, *r, cancelled, `NOT superseded`)
+	case Done:
+		r.wasDone = true
 	}
-	plan, failed := json.Marshal(r.Plan)
-	if err := cmp.Or(err, failed, s.count(ctx, tx, r)); err != nil {
+	plan, badPlan := json.Marshal(r.Plan)
+	if err := cmp.Or(err, badPlan, s.count(ctx, tx, r)); err != nil {
 		return err
 	}
 	tx.OnCommit(s.Wake)
-	_, err = tx.ExecContext(ctx, `UPDATE rollout SET state = $3, reason = $4, phase = $5, slots = $6, changed_at = $7, plan = $8 WHERE org = $1 AND id = $2`,
-		r.org, r.ID, state, reason, r.Phase, r.free(), r.Changed.UnixMicro(), string(plan))
+	_, err = tx.ExecContext(ctx, `UPDATE rollout SET state = $3, reason = $4, phase = $5, slots = $6, changed_at = $7, plan = $8, was_done = $9 WHERE org = $1 AND id = $2`,
+		r.org, r.ID, state, reason, r.Phase, r.free(), r.Changed.UnixMicro(), string(plan), r.wasDone)
 	return cmp.Or(err, s.Alerts.Announce(ctx, tx, r.org, "rollout."+state, r),
 		a.Record(ctx, tx, r.org, "rollout."+state, r.ID, map[string]any{"artifact": r.Plan.Artifact, "devices": r.Total, "phase": r.Phase, "reason": reason}))
 }

@@ -56,10 +56,20 @@ func (s *Service) observe(ctx context.Context, tx *store.Tx, r Rollout) ([]obser
 		WHERE t.org = $1 AND t.rollout = $2 AND t.state IN ('updating', 'watching', 'reverting', 'to_revert', $5) AND t.superseded = FALSE
 			AND (t.state <> 'healthy' OR t.phase = $6 AND t.changed_at > $7) AND (t.state <> 'to_revert' OR NOT ` + stored + `)`
 	also := ""
-	if r.delivers() && r.Phase < len(r.terms.phases) {
+	if r.watchesPhase() {
 		also = Healthy
 	}
 	return store.Collect(ctx, tx, (*observation).fields, q, r.org, r.ID, r.name, r.version, also, r.Phase, s.Now().Add(-proven).UnixMicro(), int(manage.Cancelled))
+}
+
+// watchesPhase reports whether the healthy devices of the current phase can still fail.
+func (r Rollout) watchesPhase() bool {
+	return r.delivers() && !r.wasDone && r.Phase < len(r.terms.phases)
+}
+
+// watches reports whether a healthy device can still fail.
+func (r Rollout) watches(t Target, now time.Time) bool {
+	return r.watchesPhase() && t.Phase == r.Phase && now.Sub(t.Changed) < proven
 }
 
 // examine judges the devices of a rollout.
@@ -102,19 +112,19 @@ func (s *Service) judge(r Rollout, o observation, now time.Time) Target {
 	late := s.overdue(t.Changed, r.terms.timeout, now)
 	switch {
 	case t.State == ToRevert && t.Previous == "":
-		t.fail("its earlier version is unknown", now)
+		t.fail(ofFirmware, "its earlier version is unknown", now)
 	case t.State == ToRevert && !o.canGoBack:
-		t.fail(r.name+"@"+t.Previous+" is not available", now)
+		t.fail(ofFirmware, r.name+"@"+t.Previous+" is not available", now)
 	case o.disabled: // by an operator, which says nothing about the firmware
-		t.State, t.Changed = Skipped, now
+		t.apply(disabled, now)
 	case !t.busy():
 		return s.watch(r, o, now)
 	case t.Via == Watson:
-		return follow(r, o, late, now)
-	case t.fetched == 0 && (late || withdrawn(r, t)):
+		return s.follow(r, o, late, now)
+	case t.fetched == 0 && withdrawn(r, t):
 		t.postpone(r, now)
 	case late:
-		t.fail("no result within "+r.Plan.Timeout+" of the download", now)
+		s.timeOut(r, &t, now)
 	}
 	return t
 }
@@ -127,19 +137,19 @@ func (s *Service) watch(r Rollout, o observation, now time.Time) Target {
 		t.connects, t.connected = t.connects+1, o.arrived
 	}
 	usesMQTT := o.online || o.left.After(t.started) || t.Via == Watson
-	soaked := t.Changed.Add(r.terms.soak)
+	soakEnd := t.Changed.Add(r.terms.soak)
 	switch {
 	case o.alarm != "":
-		t.fail(fmt.Sprintf("raised the alarm %q after the update", o.alarm), now)
+		t.fail(ofFirmware, fmt.Sprintf("raised the alarm %q after the update", o.alarm), now)
 	case t.connects > r.Plan.Reconnects:
-		t.fail(fmt.Sprintf("reconnected %d times after the update", t.connects), now)
+		t.fail(ofFirmware, fmt.Sprintf("reconnected %d times after the update", t.connects), now)
 	case usesMQTT && !o.online && s.overdue(o.left, r.terms.grace, now) && now.Sub(t.Changed) > r.terms.grace:
-		t.fail("disconnected for more than "+r.Plan.Grace+" after the update", now)
-	case t.State == Healthy || now.Before(soaked):
-	case o.online, o.arrived.After(soaked), !usesMQTT && (t.seen || r.terms.soak == 0):
-		t.State, t.Changed = Healthy, now
-	case !usesMQTT && s.overdue(soaked, r.terms.timeout, now):
-		t.fail("stopped asking for updates after the update", now)
+		t.fail(ofFirmware, "disconnected for more than "+r.Plan.Grace+" after the update", now)
+	case t.State == Healthy || now.Before(soakEnd):
+	case o.online, o.arrived.After(soakEnd), !usesMQTT && (t.seen || r.terms.soak == 0):
+		t.apply(soaked, now)
+	case !usesMQTT && s.overdue(soakEnd, r.terms.timeout, now):
+		t.fail(ofFirmware, "stopped asking for updates after the update", now)
 	}
 	return t
 }

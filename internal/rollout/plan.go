@@ -38,6 +38,8 @@ type Plan struct {
 	Window      string   `json:"window,omitempty" doc:"When updates may start, such as Mon-Fri 22:00-04:00 Europe/Berlin."`
 	Parallel    int      `json:"parallel,omitempty" doc:"How many devices update at a time. Default: 500."`
 	Via         string   `json:"via,omitempty" doc:"https, hawkbit or watson. Default: whichever the device speaks."`
+	Force       bool     `json:"force,omitempty" doc:"Also update devices that an earlier rollout brought to this version, unless they name it when they ask."`
+	Confirm     bool     `json:"confirm,omitempty" doc:"Each device must consent first, through hawkBit's confirmationBase."`
 }
 
 // WithDefaults fills in what p leaves out.
@@ -45,11 +47,17 @@ func (p Plan) WithDefaults() Plan {
 	p.Phases, p.MaxFailures, p.OnFailure = cmp.Or(p.Phases, "1%,10%,100%"), cmp.Or(p.MaxFailures, "0"), strings.ToLower(cmp.Or(p.OnFailure, "back"))
 	p.Soak, p.Timeout, p.Grace = cmp.Or(p.Soak, "10m"), cmp.Or(p.Timeout, "1h"), cmp.Or(p.Grace, "2m")
 	p.Reconnects, p.Parallel, p.Via = cmp.Or(p.Reconnects, 3), cmp.Or(p.Parallel, 500), strings.ToLower(p.Via)
-	if strings.HasPrefix(p.Artifact, "keepmq-") { // the agent is not for SWUpdate on the same machine
+	if p.Confirm {
+		p.Via = cmp.Or(p.Via, HawkBit)
+	}
+	if isAgent(p.Artifact) { // the agent is not for SWUpdate on the same machine
 		p.Via = cmp.Or(p.Via, HTTPS)
 	}
 	return p
 }
+
+// isAgent reports whether an artifact is KeepMQ's edge agent.
+func isAgent(name string) bool { return strings.HasPrefix(name, "keepmq-") }
 
 // terms are the parsed texts of a Plan.
 type terms struct {
@@ -97,6 +105,8 @@ func (p Plan) parse() (t terms, err error) {
 		fail("reconnects must be 1 or more")
 	case !slices.Contains([]string{"", HTTPS, HawkBit, Watson}, p.Via):
 		fail("via must be https, hawkbit or watson")
+	case p.Confirm && p.Via != HawkBit:
+		fail("confirm works only via hawkbit, because no other protocol can ask a device")
 	}
 	return t, err
 }

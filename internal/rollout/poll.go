@@ -3,7 +3,6 @@ package rollout
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -15,27 +14,62 @@ import (
 	"github.com/keepmq/keepmq/internal/store"
 )
 
-const (
-	maxFetches = 5 // by a device that keeps booting its old version
-	// Actions are numbered by the seconds since actionEpoch, because SWUpdate keeps them in 32 bits.
-	actionEpoch = 1_700_000_000
-)
-
 // An assignment is a device's part in its latest rollout of one artifact name.
 type assignment struct {
 	Target
 	in Rollout
 }
 
+// assignments returns a device's part in its latest rollout of each artifact name.
 func assignments(ctx context.Context, tx *store.Tx, device auth.Principal) ([]assignment, error) {
+	return selectAssignments(ctx, tx, device, `t.superseded = FALSE`)
+}
+
+func selectAssignments(ctx context.Context, tx *store.Tx, device auth.Principal, where string, args ...any) ([]assignment, error) {
 	typ, id := device.TypeAndID()
 	all, err := store.Collect(ctx, tx, func(a *assignment) []any { return append(a.fields(), a.in.fields()...) },
 		`SELECT `+targetColumns+`, `+rolloutColumns+` FROM rollout_device t JOIN rollout r ON r.org = t.org AND r.id = t.rollout
-		WHERE t.org = $1 AND t.type = $2 AND t.device = $3 AND t.superseded = FALSE ORDER BY r.created_at`, device.Org, typ, id)
+		WHERE t.org = $1 AND t.type = $2 AND t.device = $3 AND `+where+` ORDER BY r.created_at`, append([]any{device.Org, typ, id}, args...)...)
 	for i := range all {
 		err = cmp.Or(err, all[i].in.decode())
 	}
 	return all, err
+}
+
+func lastAction(all []assignment) (last int64) {
+	for _, a := range all {
+		last = max(last, a.action)
+	}
+	return last
+}
+
+// change lets edit alter a device's assignments, and saves those that it has altered.
+func (s *Service) change(ctx context.Context, device auth.Principal, edit func(*store.Tx, []assignment) error) error {
+	return s.ifNeeded(ctx, device.Org, func(tx *store.Tx) (writer, error) {
+		return s.edit(ctx, tx, device, edit)
+	})
+}
+
+// edit is change within a transaction. It returns nil if there is nothing to save.
+func (s *Service) edit(ctx context.Context, tx *store.Tx, device auth.Principal, edit func(*store.Tx, []assignment) error) (writer, error) {
+	before, err := assignments(ctx, tx, device)
+	if err != nil {
+		return nil, err
+	}
+	all := slices.Clone(before)
+	err = edit(tx, all)
+	if err != nil || slices.EqualFunc(all, before, func(a, b assignment) bool { return a.Target == b.Target }) {
+		return nil, err
+	}
+	return func() error {
+		for i, a := range all {
+			err := s.save(ctx, tx, a.in, before[i].Target, a.Target)
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}, nil
 }
 
 // Identify returns the principal that the device or gateway TYPE:ID would have.
@@ -64,73 +98,129 @@ type Poll struct {
 	Peek    bool   // start nothing
 }
 
-// An Offer is what a device is to install.
-type Offer struct {
+// An Action is an attempt to install an artifact. hawkBit's devices know it by its number.
+type Action struct {
 	artifact.Artifact
-	Action int64 // numbers the attempt; 0: there is nothing to do
-	New    bool  // this poll started the attempt
-	Soon   bool  // an open rollout includes the device, which should ask more often
+	ID int64 // 0: there is none
 }
 
-// Next returns what a device is to install, and gives it a slot if its turn has come.
+// An Offer is the answer to a Poll.
+type Offer struct {
+	Install Action
+	New     bool // this poll started it
+	Soon    bool // a rollout waits for the device, which should ask more often
+
+	// For hawkBit only.
+	Confirm Action // waits for the device's consent
+	Cancel  int64  // an action that was withdrawn before the device had its file
+}
+
+// Next takes in which version a device runs, returns what it is to install, and gives it
+// a slot if its turn has come.
 func (s *Service) Next(ctx context.Context, p Poll) (o Offer, err error) {
-	err = s.ifNeeded(ctx, p.Device.Org, func(tx *store.Tx) (write writer, err error) {
-		all, err := assignments(ctx, tx, p.Device)
-		if err != nil {
-			return nil, err
+	if p.Running != "" {
+		err = s.Runs(ctx, p.Device, p.Name, p.Running)
+		if err != nil && errs.CodeOf(err) != errs.NotFound { // the artifact may be pushed later
+			return o, err
 		}
+	}
+	err = s.change(ctx, p.Device, func(tx *store.Tx, all []assignment) error {
 		o = Offer{}
-		before := slices.Clone(all)
 		for i := range all {
 			a := &all[i]
 			if cmp.Or(p.Name, a.in.name) != a.in.name || cmp.Or(a.in.Plan.Via, p.Via) != p.Via {
 				continue
 			}
-			a.hear(a.in, clip.Printable(p.Running, 64), s.Now())
-			if err := s.offer(ctx, tx, p, a, all, &o); err != nil {
-				return nil, err
-			}
-			if earlier := write; a.Target != before[i].Target {
-				write = func() (err error) {
-					if earlier != nil {
-						err = earlier()
-					}
-					return cmp.Or(err, s.save(ctx, tx, a.in, before[i].Target, a.Target))
-				}
+			a.hear(a.in, s.Now())
+			err := s.offer(ctx, tx, p, a, all, &o)
+			if err != nil {
+				return err
 			}
 		}
-		return write, nil
+		return nil
 	})
 	return o, err
 }
 
-// offer fills in o if a is under way or may start. A device does one update at a time.
-func (s *Service) offer(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) error {
-	queued := a.State == Waiting || a.State == ToRevert
-	o.Soon = o.Soon || queued || a.busy() || a.State == Watching
-	starts := queued && !p.Peek && a.in.slots > 0 && s.mayStart(a.in, a.Target) && !slices.ContainsFunc(all, assignment.busy)
-	// After its reboot, SWUpdate must find the action again to report on it.
-	confirms := p.Via == HawkBit && a.fetched > 0
-	if !starts && (!a.busy() || a.Via != p.Via || withdrawn(a.in, a.Target) && !confirms) {
-		return nil
+// hear takes in that a device is alive.
+func (t *Target) hear(r Rollout, now time.Time) {
+	switch since := now.Sub(t.Changed); {
+	case t.State == Watching && since >= r.terms.soak:
+		t.seen = true
+	case t.busy() && t.Via == HawkBit && t.fetched == 0 && since >= r.terms.timeout/2:
+		t.seen = true
 	}
-	x, err := artifact.Usable(ctx, tx, a.in.org, a.in.name, a.wanted(a.in))
-	switch {
-	case err != nil && errs.Message(err) == "":
-		return err
-	case err != nil && (starts || !confirms):
-		return nil
-	case starts:
-		for _, other := range all {
-			a.action = max(a.action, other.action)
-		}
-		a.action = max(a.action+1, s.Now().Unix()-actionEpoch)
-		if err := s.admit(ctx, tx, a.in, &a.Target, p.Via, p.Running); err != nil {
+}
+
+// offer adds to o what a has for the device. A device does one update at a time.
+func (s *Service) offer(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) error {
+	o.Soon = o.Soon || a.queued() || a.busy() || a.State == Watching
+	starts := false
+	if a.queued() && !withdrawn(a.in, a.Target) {
+		var err error
+		starts, err = s.takeTurn(ctx, tx, p, a, all, o)
+		if err != nil {
 			return err
 		}
 	}
-	o.Artifact, o.Action, o.New = x, a.action, starts
+	if a.Via != p.Via {
+		return nil
+	}
+	// After its reboot, SWUpdate reports only on an action that its poll shows.
+	awaitsResult := p.Via == HawkBit && a.mayHaveInstalled()
+	switch {
+	case a.busy() && !withdrawn(a.in, a.Target), awaitsResult && o.Install.ID == 0:
+		x, usable, err := findArtifact(ctx, tx, a.in, a.offered)
+		if usable || awaitsResult {
+			o.Install, o.New = Action{x, a.action}, starts
+		}
+		return err
+	case p.Via == HawkBit && a.isCancelledAction():
+		o.Cancel = a.action
+	}
 	return nil
+}
+
+// takeTurn starts a queued device if it may, or asks for its consent.
+func (s *Service) takeTurn(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) (starts bool, err error) {
+	due := !p.Peek && a.in.slots > 0 && s.mayStart(a.in, a.Target) && !slices.ContainsFunc(all, assignment.busy)
+	if !due && !a.pending {
+		return false, nil
+	}
+	x, usable, err := findArtifact(ctx, tx, a.in, a.wanted(a.in))
+	if !usable {
+		return false, err
+	}
+	mustAsk, err := lacksConsent(ctx, tx, p.Device, *a)
+	switch {
+	case err != nil:
+		return false, err
+	case mustAsk: // without a slot, so that a device that takes its time delays nobody
+		a.prepare(a.in, lastAction(all), s.Now())
+		a.Via, o.Confirm = p.Via, Action{x, a.action}
+		return false, nil
+	case !due:
+		return false, nil
+	}
+	a.begin(a.in, p.Via, lastAction(all), s.Now())
+	return true, choosePrevious(ctx, tx, a.in, &a.Target, cmp.Or(p.Running, a.Runs))
+}
+
+// findArtifact returns a version of r's artifact, also a quarantined or deleted one.
+func findArtifact(ctx context.Context, tx *store.Tx, r Rollout, version string) (x artifact.Artifact, usable bool, err error) {
+	x, err = artifact.Usable(ctx, tx, r.org, r.name, version)
+	if errs.Message(err) != "" {
+		return x, false, nil
+	}
+	return x, err == nil, err
+}
+
+// isCancelledAction reports whether the device must be told to drop its action.
+func (a assignment) isCancelledAction() bool {
+	if !a.pending || a.fetched > 0 {
+		return false
+	}
+	return withdrawn(a.in, a.Target) || !a.queued() && !a.busy()
 }
 
 // mayStart applies the maintenance window, for which a broken device's way back does not wait.
@@ -138,13 +228,17 @@ func (s *Service) mayStart(r Rollout, t Target) bool {
 	return !withdrawn(r, t) && !s.restored(r) && (r.terms.window.open(s.Now()) || t.goesBack() && t.Reason != "")
 }
 
-// admit starts a device, and settles what it would go back to: what it runs, unless that
-// was rolled back itself; else its last good version; else the plan's fallback.
-func (s *Service) admit(ctx context.Context, tx *store.Tx, r Rollout, t *Target, via, running string) error {
-	if t.begin(r, via, s.Now()); t.goesBack() {
+// choosePrevious settles what a device that starts would go back to: what it runs, unless
+// that was rolled back itself; else its last good version; else the plan's fallback.
+func choosePrevious(ctx context.Context, tx *store.Tx, r Rollout, t *Target, running string) error {
+	if t.goesBack() {
 		return nil
 	}
-	if running = clip.Printable(running, 64); running != "" && running != artifact.Latest {
+	running, err := storedVersion(ctx, tx, r.org, r.name, clip.Printable(running, 64))
+	if err != nil {
+		return err
+	}
+	if running != "" && running != artifact.Latest && !sameVersion(running, r.version) {
 		last, err := store.Column[string](ctx, tx, `SELECT state FROM rollout WHERE org = $1 AND name = $2 AND version = $3 ORDER BY created_at DESC LIMIT 1`, r.org, r.name, running)
 		if err != nil {
 			return err
@@ -153,103 +247,15 @@ func (s *Service) admit(ctx context.Context, tx *store.Tx, r Rollout, t *Target,
 			t.Previous = running
 		}
 	}
-	if t.Previous == r.version {
+	if sameVersion(t.Previous, r.version) {
 		t.Previous = ""
 	}
 	if r.Plan.Fallback == "" {
 		return nil
 	}
-	_, err := artifact.Usable(ctx, tx, r.org, r.name, t.Previous)
-	if errs.Message(err) != "" {
-		t.Previous, err = r.Plan.Fallback, nil
+	_, usable, err := findArtifact(ctx, tx, r, t.Previous)
+	if !usable {
+		t.Previous = r.Plan.Fallback
 	}
 	return err
-}
-
-// hear takes in that a device is alive, and which version it runs.
-func (t *Target) hear(r Rollout, running string, now time.Time) {
-	switch {
-	case running == "":
-	case running == t.wanted(r):
-		if t.unconfirmed() {
-			t.succeed(r, now)
-		}
-	case t.State == Watching, t.State == Healthy && r.Open():
-		t.installed = false
-		t.fail("runs "+running+" again after the update", now)
-	case t.busy() && t.fetched >= maxFetches:
-		t.fail(fmt.Sprintf("downloaded the file %d times and still runs %s", t.fetched, running), now)
-	}
-	t.seen = t.seen || t.State == Watching && !now.Before(t.Changed.Add(r.terms.soak))
-}
-
-// unconfirmed reports whether a success would be news.
-func (t Target) unconfirmed() bool { return t.installed == t.goesBack() }
-
-// A Result is a device's report on an update, which it names by Action or by Name and Version.
-type Result struct {
-	Device        auth.Principal
-	Action        int64
-	Name, Version string
-	Failed        bool
-	Reason        string
-}
-
-// Report takes in a result. Repeating one changes nothing.
-func (s *Service) Report(ctx context.Context, x Result) error {
-	return s.ifNeeded(ctx, x.Device.Org, func(tx *store.Tx) (writer, error) {
-		all, err := assignments(ctx, tx, x.Device)
-		i := slices.IndexFunc(all, func(a assignment) bool {
-			return a.Phase > 0 && (x.Action != 0 && a.action == x.Action || a.in.name == x.Name && a.wanted(a.in) == x.Version)
-		})
-		if err != nil || i < 0 {
-			return nil, cmp.Or(err, errs.E(errs.NotFound, "this device was not asked to install that"))
-		}
-		r, t := all[i].in, all[i].Target
-		switch {
-		case x.Action != 0 && (t.State == ToRevert || t.State == Stuck): // the action is still the one that went forward
-		case !x.Failed && t.unconfirmed():
-			t.succeed(r, s.Now())
-		case x.Failed && t.busy() && t.fetched == 0 && withdrawn(r, t):
-			t.postpone(r, s.Now())
-		case x.Failed && (t.busy() || t.State == Watching || t.State == Healthy):
-			t.fail(cmp.Or(clip.Printable(x.Reason, 300), "reported a failure without a reason"), s.Now())
-		}
-		if t == all[i].Target {
-			return nil, nil
-		}
-		return func() error { return s.save(ctx, tx, r, all[i].Target, t) }, nil
-	})
-}
-
-func entitled(ctx context.Context, tx *store.Tx, device auth.Principal, name, version string) (assignment, error) {
-	all, err := assignments(ctx, tx, device)
-	for _, a := range all {
-		if a.busy() && a.in.name == name && a.wanted(a.in) == version && !withdrawn(a.in, a.Target) {
-			return a, err
-		}
-	}
-	return assignment{}, cmp.Or(err, errs.E(errs.Denied, "no rollout offers this file to this device now"))
-}
-
-// MayDownload refuses all but the file that a device is to install now.
-func (s *Service) MayDownload(ctx context.Context, device auth.Principal, name, version string) error {
-	return s.view(ctx, device.Org, func(tx *store.Tx) error {
-		_, err := entitled(ctx, tx, device, name, version)
-		return err
-	})
-}
-
-// Fetched notes that a device is about to have the whole file. From then on, a stopped
-// rollout waits for its result.
-func (s *Service) Fetched(ctx context.Context, tx *store.Tx, device auth.Principal, name, version string) error {
-	a, err := entitled(ctx, tx, device, name, version)
-	if err != nil {
-		return err
-	}
-	t := a.Target
-	if t.fetched++; t.fetched == 1 {
-		t.Changed = s.Now()
-	}
-	return s.save(ctx, tx, a.in, a.Target, t)
 }

@@ -5,8 +5,9 @@
 // devices in these slots have stayed healthy. All progress is in the database, and a
 // rollout carries on after a crash.
 //
-// health.go decides about a device, and advance.go about a rollout. Devices ask through
-// poll.go, or are told through watson.go.
+// states.go is the state machine of a device. attempt.go, version.go and health.go turn
+// what a device does into its events, and advance.go decides about a rollout. Devices ask
+// through poll.go, or are told through watson.go.
 package rollout
 
 import (
@@ -95,6 +96,7 @@ type Rollout struct {
 	org           auth.OrgID
 	name, version string
 	slots         int
+	wasDone       bool   // it may be open again, for devices that have lost the version
 	stored        []byte // the plan
 	terms         terms
 }
@@ -107,10 +109,10 @@ func (r Rollout) delivers() bool { return r.State == Running || r.State == Pause
 
 func (r Rollout) goesBack() bool { return r.State == RollingBack || r.State == RolledBack }
 
-const rolloutColumns = `r.org, r.id, r.name, r.version, r.plan, r.state, r.reason, r.phase, r.slots, r.maker, r.created_at, r.changed_at`
+const rolloutColumns = `r.org, r.id, r.name, r.version, r.plan, r.state, r.reason, r.phase, r.slots, r.was_done, r.maker, r.created_at, r.changed_at`
 
 func (r *Rollout) fields() []any {
-	return []any{&r.org, &r.ID, &r.name, &r.version, &r.stored, &r.State, &r.Reason, &r.Phase, &r.slots, &r.Maker, store.Time(&r.Created), store.Time(&r.Changed)}
+	return []any{&r.org, &r.ID, &r.name, &r.version, &r.stored, &r.State, &r.Reason, &r.Phase, &r.slots, &r.wasDone, &r.Maker, store.Time(&r.Created), store.Time(&r.Changed)}
 }
 
 func (r *Rollout) decode() (err error) {
@@ -168,6 +170,8 @@ func (r Rollout) waitsFor(now time.Time) string {
 		return "devices to stay healthy for " + r.Plan.Soak
 	case !r.terms.window.open(now):
 		return "the maintenance window, " + r.Plan.Window
+	case r.Plan.Confirm && r.State == Running:
+		return "devices to ask for updates and to confirm"
 	}
 	return "devices to connect or to ask for updates"
 }

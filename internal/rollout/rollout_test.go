@@ -64,8 +64,9 @@ var scenarios = map[string]func(*world){
 		w.polls(0, "", "2")
 		w.must(w.fetch(0, "2"))
 		w.after(61*time.Minute, "no result within 1h")
+		w.after(0, "halted")
+		w.order(Control{Do: "back"})
 		w.after(0, "rolled_back")
-		w.polls(0, "2", "")
 		w.installs(0, "2", "1", "")
 	},
 	"a disconnect counts, but not while the server is down": func(w *world) {
@@ -186,7 +187,7 @@ var scenarios = map[string]func(*world){
 	"refusals": func(w *world) {
 		ctx := w.t.Context()
 		for want, p := range map[string]Plan{"choose the devices": {}, `group "x" not found`: {Groups: []string{"x"}}, `type " " not found`: {Type: " "},
-			"another version": {All: true, Fallback: "3"}, "end with 100%": {Phases: "1%,10%"}, "rising": {Phases: "10%,1%,100%"}, "soak": {Soak: "10"}, "time zone": {Window: "1:00-2:00 Mars"}} {
+			"another version": {All: true, Fallback: "3"}, "end with 100%": {Phases: "1%,10%"}, "rising": {Phases: "10%,1%,100%"}, "soak": {Soak: "10"}, "only via hawkbit": {Confirm: true, Via: HTTPS}, "time zone": {Window: "1:00-2:00 Mars"}} {
 			p.Artifact = "fw"
 			_, err := w.Start(ctx, w.admin, w.org, p)
 			w.refused(err, want)
@@ -214,6 +215,12 @@ var scenarios = map[string]func(*world){
 
 func TestRollout(t *testing.T) {
 	t.Parallel()
+	play(t, scenarios)
+}
+
+// play runs each scenario with a new fleet of four.
+func play(t *testing.T, scenarios map[string]func(*world)) {
+	t.Helper()
 	w := newWorld(t)
 	for name, scenario := range scenarios {
 		t.Run(name, func(t *testing.T) {
@@ -252,6 +259,7 @@ func BenchmarkRollout(b *testing.B) {
 					for ; i < devices && w.next(i, "1") != ""; i++ {
 						w.installs(i, "1", "2", "")
 					}
+					w.exec(`UPDATE rollout_device SET fetched = 1 WHERE via = 'watson' AND state = 'updating' AND fetched = 0`)
 					w.exec(`UPDATE management_target SET status = 0 WHERE status = 1`)
 					timed("round", func() { state = w.after(time.Minute, "").State })
 				}

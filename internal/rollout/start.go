@@ -47,6 +47,8 @@ func (s *Service) Start(ctx context.Context, a registry.Actor, org auth.OrgID, p
 			end := Cancelled
 			if old.goesBack() {
 				end = RolledBack
+			} else if old.wasDone {
+				end = Done
 			}
 			err = cmp.Or(err, s.enter(ctx, tx, a, &old, end, cmp.Or(old.Reason, "rollout "+r.ID+" took its devices over")))
 		}
@@ -57,12 +59,22 @@ func (s *Service) Start(ctx context.Context, a registry.Actor, org auth.OrgID, p
 
 func (r *Rollout) resolve(ctx context.Context, tx *store.Tx) error {
 	name, version := artifact.Split(r.Plan.Artifact)
+	name = clip.Printable(name, 100)
+	version, err := storedVersion(ctx, tx, r.org, name, clip.Printable(version, 100))
+	if err != nil {
+		return err
+	}
 	x, err := artifact.Usable(ctx, tx, r.org, name, version)
 	if r.name, r.version, r.Plan.Artifact = x.Name, x.Version, x.String(); err != nil || r.Plan.Fallback == "" {
 		return err
 	}
-	x, err = artifact.Usable(ctx, tx, r.org, name, strings.TrimPrefix(r.Plan.Fallback, name+"@"))
-	if r.Plan.Fallback = x.Version; x.Version == r.version {
+	fallback, err := storedVersion(ctx, tx, r.org, name, clip.Printable(strings.TrimPrefix(r.Plan.Fallback, name+"@"), 100))
+	if err != nil {
+		return err
+	}
+	x, err = artifact.Usable(ctx, tx, r.org, name, fallback)
+	r.Plan.Fallback = x.Version
+	if sameVersion(x.Version, r.version) {
 		return errs.E(errs.Invalid, "fallback must be another version than %s", r.version)
 	}
 	return err
@@ -138,14 +150,15 @@ func (r *Rollout) takeOver(ctx context.Context, tx *store.Tx) error {
 			}
 		}
 		const inherit = `UPDATE rollout_device SET previous = CASE WHEN o.good AND NOT $5 THEN $4 ELSE o.previous END,
-				state = CASE WHEN o.good AND $5 THEN 'current' ELSE 'waiting' END, installed = (o.good AND $5), action = o.action
-			FROM (SELECT type, device, previous, action, state IN ('healthy', 'current') AS good FROM rollout_device WHERE org = $1 AND rollout = $3 AND NOT superseded) AS o
+				state = CASE WHEN o.good AND $6 THEN 'current' ELSE 'waiting' END, installed = (o.good AND $6), action = o.action, via = CASE WHEN o.good AND $6 THEN o.via ELSE '' END
+			FROM (SELECT type, device, previous, action, via, state IN ('healthy', 'current') AS good FROM rollout_device WHERE org = $1 AND rollout = $3 AND NOT superseded) AS o
 			WHERE org = $1 AND rollout = $2 AND rollout_device.type = o.type AND rollout_device.device = o.device`
-		if _, err := tx.ExecContext(ctx, inherit, r.org, r.ID, old.ID, old.version, old.version == r.version); err != nil {
+		same := sameVersion(old.version, r.version)
+		if _, err := tx.ExecContext(ctx, inherit, r.org, r.ID, old.ID, old.version, same, same && !r.Plan.Force); err != nil {
 			return err
 		}
-		const end = `UPDATE rollout_device SET superseded = TRUE, revision = revision + 1,
-			state = CASE WHEN state IN ('waiting', 'updating', 'watching', 'to_revert', 'reverting') THEN 'skipped' ELSE state END WHERE`
+		next, _ := nextState(takenOver)
+		end := `UPDATE rollout_device SET superseded = TRUE, revision = revision + 1, state = ` + next + ` WHERE`
 		if _, err := tx.ExecContext(ctx, end+shared, r.org, r.ID, old.ID); err != nil {
 			return err
 		}

@@ -20,18 +20,41 @@ import (
 )
 
 // follow judges a device by its request in device management.
-func follow(r Rollout, o observation, late bool, now time.Time) Target {
+func (s *Service) follow(r Rollout, o observation, late bool, now time.Time) Target {
 	t, downloading := o.Target, o.asked == manage.FirmwareDownload
 	switch {
 	case o.status == manage.Running:
 	case downloading && (withdrawn(r, t) || !o.online && late):
+		t.fetched = 0 // it installs only when it is told to
 		t.postpone(r, now)
-	case o.status != manage.Succeeded:
-		t.fail(o.message, now)
-	case !downloading:
-		t.succeed(r, now)
+	case downloading && o.status == manage.Succeeded:
+	case downloading && o.status == manage.TimedOut:
+		s.tryAgain(r, &t, o.message, now)
+	case o.status == manage.TimedOut:
+		t.fail(ofSilence, o.message, now)
+	default:
+		s.takeResult(r, &t, Result{Failed: o.status != manage.Succeeded, Reason: o.message}, now)
 	}
 	return t
+}
+
+// FirmwareChanged implements manage.Config.FirmwareChanged. The version is taken to be
+// that of the artifact that the device was last sent through device management.
+func (s *Service) FirmwareChanged(ctx context.Context, tx *store.Tx, d manage.Name, version string) error {
+	device := auth.Principal{Org: d.Org, Kind: auth.Device, ID: d.Type + ":" + d.ID}
+	write, err := s.edit(ctx, tx, device, func(_ *store.Tx, all []assignment) error {
+		for i := range slices.Backward(all) {
+			if all[i].Via == Watson {
+				all[i].runs(all[i].in, clip.Printable(version, 64), s.Now())
+				break
+			}
+		}
+		return nil
+	})
+	if write == nil {
+		return err
+	}
+	return write()
 }
 
 // A managed is a connected device that can take a firmware action now.
@@ -101,12 +124,14 @@ func (s *Service) tellAll(ctx context.Context, tx *store.Tx, r Rollout, all []ma
 		case t.busy():
 			b.action = manage.FirmwareUpdate
 			batches[b] = append(batches[b], change{t, t})
-		case info.FirmwareVersion == r.version && t.Phase == 0:
-			t.succeed(r, s.Now())
+		case sameVersion(info.FirmwareVersion, r.version) && t.Phase == 0 && !r.Plan.Force:
+			t.Via = Watson
+			t.runs(r, r.version, s.Now())
 			err = s.save(ctx, tx, r, m.Target, t)
 		case r.slots > 0:
 			r.slots--
-			err = s.admit(ctx, tx, r, &t, Watson, info.FirmwareVersion)
+			t.begin(r, Watson, t.action, s.Now())
+			err = choosePrevious(ctx, tx, r, &t, cmp.Or(t.Runs, info.FirmwareVersion))
 			batches[b] = append(batches[b], change{m.Target, t})
 		}
 		if err != nil {

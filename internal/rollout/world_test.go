@@ -88,6 +88,7 @@ func (w *world) fleet(n int) {
 	o, err := w.Registry.CreateOrg(ctx, w.admin, registry.Org{Name: "Test", Profile: registry.ProfileIoT2})
 	w.must(err)
 	w.org, w.now = o.ID, w.now.Truncate(24*time.Hour).Add(24*time.Hour)
+	w.restart()
 	_, err = w.Registry.CreateDeviceType(ctx, w.admin, registry.DeviceType{Org: o.ID, ID: "pump"})
 	w.must(err)
 	w.exec(`WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < $2)
@@ -120,7 +121,7 @@ func (w *world) device(i int) auth.Principal {
 func (w *world) next(i int, running string) string {
 	o, err := w.Next(w.t.Context(), Poll{Device: w.device(i), Via: HTTPS, Name: w.name, Running: running})
 	w.must(err)
-	return o.Version
+	return o.Install.Version
 }
 
 func (w *world) polls(i int, running, want string) {
@@ -130,8 +131,63 @@ func (w *world) polls(i int, running, want string) {
 	}
 }
 
+// request begins a download of the whole file, as the HTTPS port does.
+func (w *world) request(i int, version string) error {
+	ctx, d := w.t.Context(), Download{w.device(i), w.name, version}
+	refusal := w.MayDownload(ctx, d)
+	if refusal != nil {
+		w.must(w.Refused(ctx, d))
+		return refusal
+	}
+	return w.update(ctx, w.org, func(tx *store.Tx) error { return w.Downloading(ctx, tx, d, true) })
+}
+
+// finish brings a download to its end.
+func (w *world) finish(i int, version string) error {
+	ctx := w.t.Context()
+	return w.update(ctx, w.org, func(tx *store.Tx) error { return w.Fetched(ctx, tx, Download{w.device(i), w.name, version}) })
+}
+
 func (w *world) fetch(i int, version string) error {
-	return w.update(w.t.Context(), w.org, func(tx *store.Tx) error { return w.Fetched(w.t.Context(), tx, w.device(i), w.name, version) })
+	err := w.request(i, version)
+	if err != nil {
+		return err
+	}
+	return w.finish(i, version)
+}
+
+// ddi polls as a hawkBit device.
+func (w *world) ddi(i int) Offer {
+	o, err := w.Next(w.t.Context(), Poll{Device: w.device(i), Via: HawkBit})
+	w.must(err)
+	return o
+}
+
+// closes gives the result of a hawkBit action. With a reason, that is a failure.
+func (w *world) closes(i int, action int64, reason string) {
+	w.t.Helper()
+	w.must(w.Report(w.t.Context(), Result{Device: w.device(i), Action: action, Failed: reason != "", Reason: reason}))
+}
+
+// restart is a restart of the server, which keeps nothing about rollouts in memory.
+func (w *world) restart() {
+	w.now = w.now.Add(time.Second)
+	w.Service = New(w.Config)
+}
+
+func (w *world) targets() []Target {
+	all, _, err := w.Targets(w.t.Context(), w.admin, w.org, w.id, "", registry.Page{Limit: 100})
+	w.must(err)
+	return all
+}
+
+// shows checks that want is part of "STATE RUNS REASON" of a device.
+func (w *world) shows(i int, want string) {
+	w.t.Helper()
+	t := w.targets()[i]
+	if got := fmt.Sprintln(t.State, t.Runs, t.Reason); !strings.Contains(got, want) {
+		w.t.Fatalf("device %d shows %q, want %q", i, got, want)
+	}
 }
 
 // installs takes a device through an update. With a reason, that fails.

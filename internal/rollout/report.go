@@ -1,0 +1,87 @@
+package rollout
+
+import (
+	"context"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/store"
+)
+
+var errNotAsked = errs.E(errs.NotFound, "this device was not asked to install that")
+
+// A Result is a device's report on an update, which it names by Action or by Name and Version.
+type Result struct {
+	Device        auth.Principal
+	Action        int64
+	Name, Version string
+	Failed        bool
+	Reason        string
+}
+
+func (x Result) isAbout(a assignment) bool {
+	if x.Action != 0 {
+		return a.Phase > 0 && a.offered != "" && a.action == x.Action
+	}
+	return a.Phase > 0 && a.in.name == x.Name && sameVersion(a.offered, x.Version)
+}
+
+// Report takes in a result. A success counts only after a download. One without is refused,
+// except over hawkBit: SWUpdate repeats a refused report for ever, and does nothing else.
+func (s *Service) Report(ctx context.Context, x Result) error {
+	var earlier bool
+	err := s.change(ctx, x.Device, func(_ *store.Tx, all []assignment) error {
+		i := slices.IndexFunc(all, x.isAbout)
+		earlier = i < 0 && 0 < x.Action && x.Action <= lastAction(all)
+		if earlier {
+			return nil
+		}
+		if i < 0 {
+			return errNotAsked
+		}
+		a := &all[i]
+		if x.Action == 0 && !x.Failed && a.fetched == 0 && !sameVersion(a.Runs, x.Version) {
+			return errs.E(errs.Conflict, "this device has not downloaded %s@%s; if it runs that version, ask for updates with ?version=%[2]s", a.in.name, a.offered)
+		}
+		s.takeResult(a.in, &a.Target, x, s.Now())
+		return nil
+	})
+	if err != nil || !earlier || x.Failed {
+		return err
+	}
+	return s.reportSuperseded(ctx, x)
+}
+
+// reportSuperseded takes in the success of an action whose rollout was taken over before
+// the device rebooted.
+func (s *Service) reportSuperseded(ctx context.Context, x Result) error {
+	return s.ifNeeded(ctx, x.Device.Org, func(tx *store.Tx) (writer, error) {
+		all, err := selectAssignments(ctx, tx, x.Device, `t.superseded AND t.pending AND t.fetched > 0 AND t.action = $4`, x.Action)
+		if err != nil || len(all) == 0 {
+			return nil, err
+		}
+		return func() error {
+			a := all[0]
+			t := a.Target
+			t.pending, t.Runs = false, t.offered
+			return s.save(ctx, tx, a.in, a.Target, t)
+		}, nil
+	})
+}
+
+// Cancelled takes in a device's answer to the cancellation of an action. Whatever it says,
+// the action ends: the device never had the file.
+func (s *Service) Cancelled(ctx context.Context, device auth.Principal, action int64) error {
+	return s.change(ctx, device, func(_ *store.Tx, all []assignment) error {
+		if action > lastAction(all) {
+			return errNotAsked
+		}
+		for i := range all {
+			if all[i].action == action && all[i].isCancelledAction() {
+				all[i].pending = false
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,62 @@
+// Package tcpack tells when the peer of a TCP connection has acknowledged what was written.
+// A write returns as soon as the kernel has the bytes, which may be megabytes earlier.
+package tcpack
+
+import (
+	"errors"
+	"net"
+	"syscall"
+	"time"
+)
+
+const longestPause = 50 * time.Millisecond
+
+var errStalled = errors.New("the peer has stopped acknowledging")
+
+// Wait returns once the peer has acknowledged all that was written to c before the call.
+// It fails if check does, which it calls after each pause, or if nothing is acknowledged for
+// as long as stall. It returns at once if the system or the connection cannot tell.
+func Wait(c net.Conn, stall time.Duration, check func() error) error {
+	raw := socketOf(c)
+	if raw == nil {
+		return nil
+	}
+	acked, queued, err := progress(raw)
+	if err != nil {
+		return nil //nolint:nilerr // it is not TCP, or not Linux
+	}
+	goal, moved := acked+queued, time.Now()
+	for pause := time.Millisecond; queued > 0 && acked < goal; pause = min(2*pause, longestPause) {
+		time.Sleep(pause)
+		err = check()
+		if err != nil {
+			return err
+		}
+		before := acked
+		acked, queued, err = progress(raw)
+		switch {
+		case err != nil:
+			return err
+		case acked > before:
+			moved = time.Now()
+		case time.Since(moved) > stall:
+			return errStalled
+		}
+	}
+	return nil
+}
+
+// socketOf returns the socket beneath TLS and other layers, or nil.
+func socketOf(c net.Conn) syscall.RawConn {
+	for {
+		switch layer := c.(type) {
+		case *net.TCPConn:
+			raw, _ := layer.SyscallConn() // nil after an error
+			return raw
+		case interface{ NetConn() net.Conn }:
+			c = layer.NetConn()
+		default:
+			return nil
+		}
+	}
+}

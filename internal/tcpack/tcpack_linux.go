@@ -1,0 +1,25 @@
+package tcpack
+
+import (
+	"errors"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// progress returns how many bytes the peer has acknowledged, and how many it has yet to.
+// Bytes that are acknowledged between the two questions make the sum too small, never too large.
+func progress(raw syscall.RawConn) (acked, queued uint64, err error) {
+	var infoErr, queueErr error
+	err = raw.Control(func(fd uintptr) {
+		var info *unix.TCPInfo
+		info, infoErr = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		if infoErr != nil {
+			return
+		}
+		var n int
+		n, queueErr = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+		acked, queued = info.Bytes_acked, uint64(max(n, 0))
+	})
+	return acked, queued, errors.Join(err, infoErr, queueErr)
+}
