@@ -107,7 +107,7 @@ type Action struct {
 // An Offer is the answer to a Poll.
 type Offer struct {
 	Install Action
-	New     bool // this poll started it
+	New     bool // it was offered moments ago
 	Soon    bool // a rollout waits for the device, which should ask more often
 
 	// For hawkBit only.
@@ -155,10 +155,8 @@ func (t *Target) hear(r Rollout, now time.Time) {
 // offer adds to o what a has for the device. A device does one update at a time.
 func (s *Service) offer(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) error {
 	o.Soon = o.Soon || a.queued() || a.busy() || a.State == Watching
-	starts := false
 	if a.queued() && !withdrawn(a.in, a.Target) {
-		var err error
-		starts, err = s.takeTurn(ctx, tx, p, a, all, o)
+		err := s.takeTurn(ctx, tx, p, a, all, o)
 		if err != nil {
 			return err
 		}
@@ -172,7 +170,7 @@ func (s *Service) offer(ctx context.Context, tx *store.Tx, p Poll, a *assignment
 	case a.busy() && !withdrawn(a.in, a.Target), awaitsResult && o.Install.ID == 0:
 		x, usable, err := findArtifact(ctx, tx, a.in, a.offered)
 		if usable || awaitsResult {
-			o.Install, o.New = Action{x, a.action}, starts
+			o.Install, o.New = Action{x, a.action}, a.justOffered(s.Now())
 		}
 		return err
 	case p.Via == HawkBit && a.isCancelledAction():
@@ -182,28 +180,34 @@ func (s *Service) offer(ctx context.Context, tx *store.Tx, p Poll, a *assignment
 }
 
 // takeTurn starts a queued device if it may, or asks for its consent.
-func (s *Service) takeTurn(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) (starts bool, err error) {
+func (s *Service) takeTurn(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) error {
 	due := !p.Peek && a.in.slots > 0 && s.mayStart(a.in, a.Target) && !slices.ContainsFunc(all, assignment.busy)
 	if !due && !a.pending {
-		return false, nil
+		return nil
 	}
 	x, usable, err := findArtifact(ctx, tx, a.in, a.wanted(a.in))
 	if !usable {
-		return false, err
+		return err
 	}
 	mustAsk, err := lacksConsent(ctx, tx, p.Device, *a)
 	switch {
 	case err != nil:
-		return false, err
+		return err
 	case mustAsk: // without a slot, so that a device that takes its time delays nobody
 		a.prepare(a.in, lastAction(all), s.Now())
 		a.Via, o.Confirm = p.Via, Action{x, a.action}
-		return false, nil
+		return nil
 	case !due:
-		return false, nil
+		return nil
 	}
 	a.begin(a.in, p.Via, lastAction(all), s.Now())
-	return true, choosePrevious(ctx, tx, a.in, &a.Target, cmp.Or(p.Running, a.Runs))
+	return choosePrevious(ctx, tx, a.in, &a.Target, cmp.Or(p.Running, a.Runs))
+}
+
+// justOffered reports whether the download has yet to begin, moments after the offer. It is
+// false for repeated tries, which should not follow each other quickly.
+func (t Target) justOffered(now time.Time) bool {
+	return t.fetched == 0 && !t.partial && t.tries <= 1 && now.Sub(t.Changed) < 10*time.Second
 }
 
 // findArtifact returns a version of r's artifact, also a quarantined or deleted one.

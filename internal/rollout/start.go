@@ -143,7 +143,7 @@ func (r *Rollout) takeOver(ctx context.Context, tx *store.Tx) error {
 	earlier, err := selectRollouts(ctx, tx, `org = $1 AND id <> $2 AND name = $3 AND EXISTS (SELECT 1 FROM rollout_device WHERE org = $1 AND rollout = r.id AND NOT superseded)`,
 		r.org, r.ID, r.name)
 	for _, old := range earlier {
-		if old.delivers() {
+		if old.delivers() && !old.wasDone { // a device that was reset does not hold up the next release
 			busy, err := store.Column[string](ctx, tx, `SELECT device FROM rollout_device WHERE state IN ('updating', 'watching') AND`+shared+` LIMIT 1`, r.org, r.ID, old.ID)
 			if err != nil || len(busy) > 0 {
 				return cmp.Or(err, errs.E(errs.Conflict, "device %s is in the middle of rollout %s; wait, or end that with keepmq rollout cancel %[2]s", cmp.Or(busy...), old.ID))

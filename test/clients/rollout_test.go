@@ -123,10 +123,13 @@ func TestRolloutToSWUpdate(t *testing.T) {
 	}
 
 	path := o.rollOut(t, "2", "", image)
-	stop := boot("")
+	stop := boot(" -c 2") // it confirms the action that it finds, before it has installed anything
 	eventually(t, func() error { _, err := os.Stat(filepath.Join(dir, "reboot")); return err })
 	succeeds(t, exec.Command("cmp", dir+"/expected", dir+"/installed").Run())
 	stop()
+	var devices struct{ Items []keepmq.RolloutDevice }
+	o.call(t, http.MethodGet, path+"/devices", nil, &devices)
+	same(t, "before the reboot", devices.Items[0].State+" "+devices.Items[0].Runs, "updating ")
 	stop = boot(" -c 2") // as after a good reboot
 	o.awaitRollout(t, path, "done", "")
 	stop()

@@ -67,6 +67,7 @@ func TestRolloutOverHTTPS(t *testing.T) {
 		t.Fatal(got)
 	}
 	d.typed("rollout status --wait", `(?s)1 reverted, 1 skipped.*sensor:sensor-1 +reverted +raised the alarm "Hot".*is rolled back`)
+	d.typed("device show sensor sensor-1", `Runs: +firmware@2\.3\.0`)
 	d.typed("rollout resume", "cannot resume")
 	d.typed("alert list", "rollout.stopped")
 	d.api.Call(http.MethodPatch, "/orgs/"+d.org+"/devices/sensor/two", map[string]bool{"disabled": true}, nil)

@@ -43,6 +43,10 @@ UPDATE rollout_device SET offered = previous WHERE state IN ('reverting', 'rever
 UPDATE rollout_device SET cause = 'silence' WHERE installed = (state = 'stuck') AND state IN ('failed', 'stuck') AND reason LIKE '%no result within % of the download';
 UPDATE rollout_device SET pending = TRUE WHERE state IN ('updating', 'reverting') OR cause = 'silence';
 
+-- Earlier releases believed a hawkBit device that reported a success without a download.
+UPDATE rollout_device SET state = 'skipped', installed = FALSE, reason = 'reported a success without downloading the file'
+    WHERE state IN ('watching', 'healthy') AND via = 'hawkbit' AND fetched = 0;
+
 INSERT INTO device_software (org, type, device, name, version, changed_at)
     SELECT t.org, t.type, t.device, r.name, CASE WHEN t.installed THEN r.version ELSE t.previous END, CASE WHEN t.changed_at > 0 THEN t.changed_at ELSE r.created_at END
     FROM rollout_device t JOIN rollout r ON r.org = t.org AND r.id = t.rollout
