@@ -74,11 +74,18 @@ func (t *Target) postpone(r Rollout, now time.Time) {
 // fail ends t's turn, or its time as a healthy device.
 func (t *Target) fail(why cause, reason string, now time.Time) {
 	if t.goesBack() {
-		first, _, _ := strings.Cut("; "+t.Reason, "; cannot go back: ")
-		reason = strings.TrimPrefix(strings.TrimSuffix(first, "; ")+"; cannot go back: "+reason, "; ")
+		reason = strings.TrimPrefix(t.reasonToGoBack()+"; "+cannotGoBack+reason, "; ")
 	}
 	t.apply(failed, now)
 	t.Reason, t.cause = clip.Printable(reason, 700), why
+}
+
+const cannotGoBack = "cannot go back: "
+
+// reasonToGoBack returns t's reason without what went wrong on its way back.
+func (t Target) reasonToGoBack() string {
+	reason, _, _ := strings.Cut(t.Reason, cannotGoBack)
+	return strings.TrimSuffix(reason, "; ")
 }
 
 // countTry notes a try that did not bring the file to the device, and fails it at the

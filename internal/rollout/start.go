@@ -150,8 +150,9 @@ func (r *Rollout) takeOver(ctx context.Context, tx *store.Tx) error {
 			}
 		}
 		const inherit = `UPDATE rollout_device SET previous = CASE WHEN o.good AND NOT $5 THEN $4 ELSE o.previous END,
-				state = CASE WHEN o.good AND $6 THEN 'current' ELSE 'waiting' END, installed = (o.good AND $6), action = o.action, via = CASE WHEN o.good AND $6 THEN o.via ELSE '' END
-			FROM (SELECT type, device, previous, action, via, state IN ('healthy', 'current') AS good FROM rollout_device WHERE org = $1 AND rollout = $3 AND NOT superseded) AS o
+				state = CASE WHEN o.good AND $6 THEN 'current' ELSE 'waiting' END, installed = (o.good AND $6),
+				action = o.action, offered = o.offered, via = o.via
+			FROM (SELECT type, device, previous, action, offered, via, state IN ('healthy', 'current') AS good FROM rollout_device WHERE org = $1 AND rollout = $3 AND NOT superseded) AS o
 			WHERE org = $1 AND rollout = $2 AND rollout_device.type = o.type AND rollout_device.device = o.device`
 		same := sameVersion(old.version, r.version)
 		if _, err := tx.ExecContext(ctx, inherit, r.org, r.ID, old.ID, old.version, same, same && !r.Plan.Force); err != nil {

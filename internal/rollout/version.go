@@ -81,6 +81,7 @@ func (t *Target) runs(r Rollout, version string, now time.Time) {
 		if changed || sameVersion(version, t.Previous) {
 			t.installed, t.pending, t.tries = false, false, 0
 			t.apply(wentBack, now)
+			t.Reason = t.reasonToGoBack()
 		}
 	case t.installed:
 		if changed {
@@ -135,7 +136,7 @@ func (t *Target) leave(r Rollout, version string, now time.Time) {
 		return
 	case t.State != Healthy && t.State != Current:
 		return
-	case newer(version, r.version) && !sameVersion(version, t.Previous):
+	case newer(version, r.version) && !sameVersion(version, t.Previous) && !sameVersion(version, t.offered):
 		t.apply(replaced, now)
 		t.Reason = "runs the newer version " + version + ", which it did not get from this rollout"
 		return

@@ -93,6 +93,21 @@ var versions = map[string]func(*world){
 		w.polls(0, "2", "1")
 		w.after(0, "rolling_back 1 [reverted:3 reverting:1]")
 	},
+	"a device that boots a version after its rollout was replaced by an older one gets the older": func(w *world) {
+		w.start("2", Plan{})
+		w.polls(0, "", "2")
+		w.must(w.fetch(0, "2"))
+		w.order(Control{Do: "cancel"})
+		w.start("1", Plan{})
+		w.polls(0, "1", "")
+		w.polls(0, "2", "1")
+	},
+	"a done rollout that has opened again does not hold up the next": func(w *world) {
+		w.finishes()
+		w.polls(0, "1", "2")
+		w.start("3", Plan{})
+		w.polls(0, "1", "3")
+	},
 	"v2 is 2": func(w *world) {
 		w.start("v2", Plan{Phases: "100%", Soak: "0s"})
 		w.polls(0, "V2", "")
