@@ -72,8 +72,12 @@ func deviceCounts(r client.Rollout) string {
 
 func (e *env) rolloutFacts(r client.Rollout) error {
 	sizes := strings.ReplaceAll(strings.Trim(fmt.Sprint(r.PhaseDevices), "[]"), " ", ", ")
+	waits := r.WaitsFor
+	if r.State == rollout.Halted {
+		waits = "you: keepmq rollout resume, back or cancel"
+	}
 	return e.facts("Rollout", r.ID, "Artifact", r.Plan.Artifact, "State", spaced(r.State), "Reason", r.Reason,
-		"Phase", fmt.Sprintf("%d of %d (%s devices)", r.Phase, len(r.PhaseDevices), sizes), "Devices", deviceCounts(r), "Window", r.Plan.Window, "Waits for", r.WaitsFor)
+		"Phase", fmt.Sprintf("%d of %d (%s devices)", r.Phase, len(r.PhaseDevices), sizes), "Devices", deviceCounts(r), "Window", r.Plan.Window, "Waits for", waits)
 }
 
 // rolloutPath finds the rollout with an ID or an artifact: the only open one, else the latest.

@@ -34,6 +34,17 @@ func (rolloutViews) Updated(r rollout.Rollout) int {
 	return r.Devices[rollout.Healthy] + r.Devices[rollout.Current] + r.Devices[rollout.Watching]
 }
 
+// Trouble counts the devices that need a person, as in "2 failed, 1 stuck".
+func (rolloutViews) Trouble(r rollout.Rollout) string {
+	var parts []string
+	for _, state := range []string{rollout.Failed, rollout.Stuck} {
+		if n := r.Devices[state]; n > 0 {
+			parts = append(parts, grouped(n)+" "+state)
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
 type rolloutsPage struct {
 	frame
 	said
@@ -66,6 +77,7 @@ func (s *server) showRollouts(w http.ResponseWriter, r *http.Request, actor regi
 			input{Name: "type", Label: "Device type", Optional: true},
 			input{Name: "phases", Label: "Phases", Value: usual.Phases},
 			input{Name: "soak", Label: "Soak", Hint: "How long devices must stay healthy", Value: usual.Soak},
+			input{Name: "timeout", Label: "Timeout", Hint: "For the download, and again for the installation", Value: usual.Timeout},
 			input{Name: "max_failures", Label: "Tolerated failures", Hint: "Such as 3 or 2%", Value: usual.MaxFailures},
 			input{Name: "on_failure", Label: "Beyond that", Choices: []choice{{"back", "Roll back"}, {"halt", "Halt"}}},
 			input{Name: "window", Label: "Maintenance window", Hint: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
@@ -93,7 +105,7 @@ func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor re
 		x, err = s.rollouts.Start(r.Context(), actor, f.Org.ID, rollout.Plan{Artifact: posted(r, "artifact"), Type: posted(r, "type"),
 			Groups: strings.Fields(strings.ReplaceAll(posted(r, "groups"), ",", " ")), Phases: posted(r, "phases"), Soak: posted(r, "soak"),
 			MaxFailures: posted(r, "max_failures"), OnFailure: posted(r, "on_failure"), Window: posted(r, "window"), Fallback: posted(r, "fallback"),
-			Force: posted(r, "force") == "yes", Confirm: posted(r, "confirm") == "yes"})
+			Timeout: posted(r, "timeout"), Force: posted(r, "force") == "yes", Confirm: posted(r, "confirm") == "yes"})
 	}
 	if err == nil {
 		http.Redirect(w, r, pageOf("/rollouts/one", f.Org.ID, "id", x.ID), http.StatusSeeOther)

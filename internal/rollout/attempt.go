@@ -152,7 +152,10 @@ func (s *Service) takeResult(r Rollout, t *Target, x Result, now time.Time) {
 			t.fail(ofFirmware, reason, now)
 		}
 	case !x.Failed && t.fetched > 0:
+		t.pending = false
 		t.runs(r, t.offered, now)
+	case t.offered != t.wanted(r): // it is left over from an earlier rollout
+		t.pending = false
 	case !x.Failed:
 		s.tryAgain(r, t, "reported a success without downloading the file", now)
 	case t.partial, downloadError.MatchString(reason), t.fetched == 0 && !s.refuses(r, *t):

@@ -165,15 +165,36 @@ var attempts = map[string]func(*world){
 		}
 		w.after(0, "rolled_back 1 [skipped:4]")
 	},
-	"the result of an action that was taken over is accepted": func(w *world) {
-		w.start("2", Plan{Fallback: "1"})
-		action := w.ddi(0).Install.ID
-		w.must(w.fetch(0, "2"))
+	"a device that waits for its reboot reports on that before it gets the next version": func(w *world) {
+		w.start("2", Plan{Fallback: "1", Phases: "100%"})
+		var owed [3]int64
+		for i := range owed {
+			owed[i] = w.ddi(i).Install.ID
+			w.must(w.fetch(i, "2"))
+		}
 		w.order(Control{Do: "cancel"})
-		w.start("3", Plan{})
-		w.closes(0, action, "")
+		w.start("3", Plan{Phases: "100%"})
+		for i, action := range owed {
+			if got := w.ddi(i).Install; got.ID != action || got.Version != "2" {
+				w.t.Fatalf("device %d is shown %+v", i, got)
+			}
+		}
+		w.closes(0, owed[0], "")
 		w.shows(0, "waiting 2")
-		w.refused(w.Report(w.t.Context(), Result{Device: w.device(0), Action: action + 1000}), "not asked")
+		w.closes(1, owed[1], "Update Failed.")
+		w.refused(w.fetch(2, "2"), "no rollout offers")
+		for i := range owed {
+			w.ddi(i)
+		}
+		w.after(0, "running 1 [updating:3 waiting:1]")
+		w.refused(w.Report(w.t.Context(), Result{Device: w.device(0), Action: owed[0] + 1000}), "not asked")
+	},
+	"a short timeout leaves time for the poll after the soak": func(w *world) {
+		w.start("2", Plan{Soak: "3s", Timeout: "10s"})
+		w.installs(0, "1", "2", "")
+		w.after(40*time.Second, "watching:1")
+		w.polls(0, "2", "")
+		w.after(0, "healthy:1")
 	},
 	"a device that has not consented takes no slot": func(w *world) {
 		ctx := w.t.Context()

@@ -13,7 +13,9 @@ import (
 const (
 	// proven is how long a healthy device is still watched while its phase stays open.
 	proven = 24 * time.Hour
-	chunk  = 100 // devices in one transaction, so that no revocation waits long
+	// leastPollTime leaves a device several of the polls that it is told to make every 30 s.
+	leastPollTime = 2 * time.Minute
+	chunk         = 100 // devices in one transaction, so that no revocation waits long
 )
 
 // SQL about the device d of a target t: its own connection c, and its gateway's g.
@@ -148,7 +150,7 @@ func (s *Service) watch(r Rollout, o observation, now time.Time) Target {
 	case t.State == Healthy || now.Before(soakEnd):
 	case o.online, o.arrived.After(soakEnd), !usesMQTT && (t.seen || r.terms.soak == 0):
 		t.apply(soaked, now)
-	case !usesMQTT && s.overdue(soakEnd, r.terms.timeout, now):
+	case !usesMQTT && s.overdue(soakEnd, max(r.terms.timeout, leastPollTime), now):
 		t.fail(ofFirmware, "stopped asking for updates after the update", now)
 	}
 	return t

@@ -22,14 +22,10 @@ type assignment struct {
 
 // assignments returns a device's part in its latest rollout of each artifact name.
 func assignments(ctx context.Context, tx *store.Tx, device auth.Principal) ([]assignment, error) {
-	return selectAssignments(ctx, tx, device, `t.superseded = FALSE`)
-}
-
-func selectAssignments(ctx context.Context, tx *store.Tx, device auth.Principal, where string, args ...any) ([]assignment, error) {
 	typ, id := device.TypeAndID()
 	all, err := store.Collect(ctx, tx, func(a *assignment) []any { return append(a.fields(), a.in.fields()...) },
 		`SELECT `+targetColumns+`, `+rolloutColumns+` FROM rollout_device t JOIN rollout r ON r.org = t.org AND r.id = t.rollout
-		WHERE t.org = $1 AND t.type = $2 AND t.device = $3 AND `+where+` ORDER BY r.created_at`, append([]any{device.Org, typ, id}, args...)...)
+		WHERE t.org = $1 AND t.type = $2 AND t.device = $3 AND t.superseded = FALSE ORDER BY r.created_at`, device.Org, typ, id)
 	for i := range all {
 		err = cmp.Or(err, all[i].in.decode())
 	}
@@ -155,7 +151,10 @@ func (t *Target) hear(r Rollout, now time.Time) {
 // offer adds to o what a has for the device. A device does one update at a time.
 func (s *Service) offer(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) error {
 	o.Soon = o.Soon || a.queued() || a.busy() || a.State == Watching
-	if a.queued() && !withdrawn(a.in, a.Target) {
+	// After its reboot, SWUpdate reports on whichever action its poll shows, and on no other.
+	awaitsResult := p.Via == HawkBit && a.mayHaveInstalled()
+	owesOther := awaitsResult && a.offered != a.wanted(a.in)
+	if a.queued() && !withdrawn(a.in, a.Target) && !owesOther {
 		err := s.takeTurn(ctx, tx, p, a, all, o)
 		if err != nil {
 			return err
@@ -164,8 +163,6 @@ func (s *Service) offer(ctx context.Context, tx *store.Tx, p Poll, a *assignment
 	if a.Via != p.Via {
 		return nil
 	}
-	// After its reboot, SWUpdate reports only on an action that its poll shows.
-	awaitsResult := p.Via == HawkBit && a.mayHaveInstalled()
 	switch {
 	case a.busy() && !withdrawn(a.in, a.Target), awaitsResult && o.Install.ID == 0:
 		x, usable, err := findArtifact(ctx, tx, a.in, a.offered)

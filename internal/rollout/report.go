@@ -22,7 +22,7 @@ type Result struct {
 
 func (x Result) isAbout(a assignment) bool {
 	if x.Action != 0 {
-		return a.Phase > 0 && a.offered != "" && a.action == x.Action
+		return a.offered != "" && a.action == x.Action
 	}
 	return a.Phase > 0 && a.in.name == x.Name && sameVersion(a.offered, x.Version)
 }
@@ -30,11 +30,9 @@ func (x Result) isAbout(a assignment) bool {
 // Report takes in a result. A success counts only after a download. One without is refused,
 // except over hawkBit: SWUpdate repeats a refused report for ever, and does nothing else.
 func (s *Service) Report(ctx context.Context, x Result) error {
-	var earlier bool
-	err := s.change(ctx, x.Device, func(_ *store.Tx, all []assignment) error {
+	return s.change(ctx, x.Device, func(_ *store.Tx, all []assignment) error {
 		i := slices.IndexFunc(all, x.isAbout)
-		earlier = i < 0 && 0 < x.Action && x.Action <= lastAction(all)
-		if earlier {
+		if i < 0 && 0 < x.Action && x.Action <= lastAction(all) { // an action that has ended
 			return nil
 		}
 		if i < 0 {
@@ -46,27 +44,6 @@ func (s *Service) Report(ctx context.Context, x Result) error {
 		}
 		s.takeResult(a.in, &a.Target, x, s.Now())
 		return nil
-	})
-	if err != nil || !earlier || x.Failed {
-		return err
-	}
-	return s.reportSuperseded(ctx, x)
-}
-
-// reportSuperseded takes in the success of an action whose rollout was taken over before
-// the device rebooted.
-func (s *Service) reportSuperseded(ctx context.Context, x Result) error {
-	return s.ifNeeded(ctx, x.Device.Org, func(tx *store.Tx) (writer, error) {
-		all, err := selectAssignments(ctx, tx, x.Device, `t.superseded AND t.pending AND t.fetched > 0 AND t.action = $4`, x.Action)
-		if err != nil || len(all) == 0 {
-			return nil, err
-		}
-		return func() error {
-			a := all[0]
-			t := a.Target
-			t.pending, t.Runs = false, t.offered
-			return s.save(ctx, tx, a.in, a.Target, t)
-		}, nil
 	})
 }
 

@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
@@ -44,11 +45,16 @@ func (s *Service) Runs(ctx context.Context, device auth.Principal, name, version
 	return s.ifNeeded(ctx, device.Org, func(tx *store.Tx) (writer, error) {
 		included := false
 		write, err := s.edit(ctx, tx, device, func(_ *store.Tx, all []assignment) error {
-			for i := range all {
-				if all[i].in.name == named.Name {
-					included = true
-					all[i].runs(all[i].in, named.Version, s.Now())
-				}
+			i := slices.IndexFunc(all, func(a assignment) bool { return a.in.name == named.Name })
+			included = i >= 0
+			if !included {
+				return nil
+			}
+			a := &all[i]
+			before := a.Runs
+			a.runs(a.in, named.Version, s.Now())
+			if a.State == Updating && a.Runs != before {
+				return choosePrevious(ctx, tx, a.in, &a.Target, a.Runs)
 			}
 			return nil
 		})

@@ -137,7 +137,8 @@ func (r *Rollout) choose(ctx context.Context, tx *store.Tx) error {
 	return nil
 }
 
-// takeOver carries each device's last good version over from its earlier rollout, and ends its part there.
+// takeOver carries each device's last good version over from its earlier rollout, and ends
+// its part there. A hawkBit action whose result is still owed comes along.
 func (r *Rollout) takeOver(ctx context.Context, tx *store.Tx) error {
 	const shared = ` org = $1 AND rollout = $3 AND NOT superseded AND (type, device) IN (SELECT type, device FROM rollout_device WHERE org = $1 AND rollout = $2)`
 	earlier, err := selectRollouts(ctx, tx, `org = $1 AND id <> $2 AND name = $3 AND EXISTS (SELECT 1 FROM rollout_device WHERE org = $1 AND rollout = r.id AND NOT superseded)`,
@@ -151,8 +152,9 @@ func (r *Rollout) takeOver(ctx context.Context, tx *store.Tx) error {
 		}
 		const inherit = `UPDATE rollout_device SET previous = CASE WHEN o.good AND NOT $5 THEN $4 ELSE o.previous END,
 				state = CASE WHEN o.good AND $6 THEN 'current' ELSE 'waiting' END, installed = (o.good AND $6),
-				action = o.action, offered = o.offered, via = o.via
-			FROM (SELECT type, device, previous, action, offered, via, state IN ('healthy', 'current') AS good FROM rollout_device WHERE org = $1 AND rollout = $3 AND NOT superseded) AS o
+				action = o.action, offered = o.offered, via = o.via, pending = o.owes, fetched = CASE WHEN o.owes THEN 1 ELSE 0 END
+			FROM (SELECT type, device, previous, action, offered, via, state IN ('healthy', 'current') AS good, (pending AND fetched > 0 AND via = 'hawkbit') AS owes
+				FROM rollout_device WHERE org = $1 AND rollout = $3 AND NOT superseded) AS o
 			WHERE org = $1 AND rollout = $2 AND rollout_device.type = o.type AND rollout_device.device = o.device`
 		same := sameVersion(old.version, r.version)
 		if _, err := tx.ExecContext(ctx, inherit, r.org, r.ID, old.ID, old.version, same, same && !r.Plan.Force); err != nil {

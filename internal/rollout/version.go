@@ -87,7 +87,7 @@ func (t *Target) runs(r Rollout, version string, now time.Time) {
 		if changed {
 			t.leave(r, version, now)
 		}
-	case t.mayHaveInstalled() && changed && before != "" && !newer(before, version) && !sameVersion(version, t.Previous):
+	case changed && t.bootedUnderOtherName(r, before):
 		t.installed, t.pending = true, false
 		t.fail(ofFirmware, fmt.Sprintf("calls itself %s after installing %s; give the artifact the version that its firmware reports", version, r.version), now)
 		t.catchUp(r, now)
@@ -96,6 +96,15 @@ func (t *Target) runs(r Rollout, version string, now time.Time) {
 	if t.busy() && t.fetched >= maxTries {
 		t.failRepeatedDownloads(now)
 	}
+}
+
+// bootedUnderOtherName reports whether the version that t has just changed to must be the
+// rollout's file: it has had that file, and has not fallen back to something older.
+func (t Target) bootedUnderOtherName(r Rollout, before string) bool {
+	if !t.mayHaveInstalled() || t.offered != r.version || before == "" {
+		return false
+	}
+	return !newer(before, t.Runs) && !sameVersion(t.Runs, t.Previous)
 }
 
 func (t *Target) failRepeatedDownloads(now time.Time) {

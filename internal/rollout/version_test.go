@@ -108,6 +108,13 @@ var versions = map[string]func(*world){
 		w.start("3", Plan{})
 		w.polls(0, "1", "3")
 	},
+	"a device goes back to what it ran last, not to what it ran at the offer": func(w *world) {
+		w.start("3", Plan{})
+		w.polls(0, "1", "3")
+		w.installs(0, "2", "3", "")
+		w.order(Control{Do: "back"})
+		w.polls(0, "3", "2")
+	},
 	"v2 is 2": func(w *world) {
 		w.start("v2", Plan{Phases: "100%", Soak: "0s"})
 		w.polls(0, "V2", "")
