@@ -745,8 +745,11 @@ type Download struct {
 // DownloadToken is as the API has it.
 type DownloadToken struct {
 	Created      time.Time `json:"created"`
+	DeviceType   string    `json:"device_type,omitzero"` // A gateway token acts only for the devices of this type.
 	Downloads    int64     `json:"downloads"`
 	Expires      time.Time `json:"expires,omitzero"` // Default: never.
+	Gateway      bool      `json:"gateway,omitzero"` // A hawkBit gateway token: it acts for devices, and gets only what rollouts offer them.
+	Group        string    `json:"group,omitzero"`   // A gateway token acts only for the devices of this group.
 	ID           string    `json:"id"`
 	Label        string    `json:"label,omitzero"`         // Who or what it is for.
 	MaxDownloads int64     `json:"max_downloads,omitzero"` // Default: any number.
@@ -1761,8 +1764,11 @@ type NewDeviceType struct {
 // NewDownloadToken is as the API has it.
 type NewDownloadToken struct {
 	Created      time.Time `json:"created"`
+	DeviceType   string    `json:"device_type,omitzero"` // A gateway token acts only for the devices of this type.
 	Downloads    int64     `json:"downloads"`
 	Expires      time.Time `json:"expires,omitzero"` // Default: never.
+	Gateway      bool      `json:"gateway,omitzero"` // A hawkBit gateway token: it acts for devices, and gets only what rollouts offer them.
+	Group        string    `json:"group,omitzero"`   // A gateway token acts only for the devices of this group.
 	ID           string    `json:"id"`
 	Label        string    `json:"label,omitzero"`         // Who or what it is for.
 	MaxDownloads int64     `json:"max_downloads,omitzero"` // Default: any number.
@@ -2487,7 +2493,10 @@ type TokenEnd struct {
 
 // TokenTerms is as the API has it.
 type TokenTerms struct {
+	DeviceType   string    `json:"device_type,omitzero"`   // A gateway token acts only for the devices of this type.
 	Expires      time.Time `json:"expires,omitzero"`       // Default: never.
+	Gateway      bool      `json:"gateway,omitzero"`       // A hawkBit gateway token: it acts for devices, and gets only what rollouts offer them.
+	Group        string    `json:"group,omitzero"`         // A gateway token acts only for the devices of this group.
 	Label        string    `json:"label,omitzero"`         // Who or what it is for.
 	MaxDownloads int64     `json:"max_downloads,omitzero"` // Default: any number.
 	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.

@@ -27,6 +27,9 @@ type TokenTerms struct {
 	Names        string    `json:"names,omitempty" doc:"Comma-separated patterns, such as firmware or pump-*@2.*. Default: all."`
 	MaxDownloads int64     `json:"max_downloads,omitempty" doc:"Default: any number."`
 	Expires      time.Time `json:"expires,omitzero" doc:"Default: never."`
+	Gateway bool `json:"gateway,omitempty" doc:"A hawkBit gateway token: it acts for devices, and gets only what rollouts offer them."`
+	Group string `json:"group,omitempty" doc:"A gateway token acts only for the devices of this group."`
+	DeviceType string `json:"device_type,omitempty" doc:"A gateway token acts only for the devices of this type."`
 }
 
 // A DownloadToken lets somebody without an account download artifacts.
@@ -37,10 +40,10 @@ type DownloadToken struct {
 	Created   time.Time `json:"created"`
 }
 
-const selectTokens = `SELECT id, label, names, max_downloads, expires_at, downloads, created_at FROM artifact_token WHERE org = $1 `
+const selectTokens = `SELECT id, label, names, max_downloads, expires_at, gateway, device_group, device_type, downloads, created_at FROM artifact_token WHERE org = $1 `
 
 func (t *DownloadToken) fields() []any {
-	return []any{&t.ID, &t.Label, &t.Names, &t.MaxDownloads, store.Time(&t.Expires), &t.Downloads, store.Time(&t.Created)}
+	return []any{&t.ID, &t.Label, &t.Names, &t.MaxDownloads, store.Time(&t.Expires), &t.Gateway, &t.Group, &t.DeviceType, &t.Downloads, store.Time(&t.Created)}
 }
 
 func (t TokenTerms) patterns() []string {
@@ -87,15 +90,26 @@ func (s *Service) CreateToken(ctx context.Context, a registry.Actor, org auth.Or
 	if err := cmp.Or(s.May(ctx, a, org, permission.ArtifactRead), terms.check(t.Created)); err != nil {
 		return t, secret.String{}, err
 	}
-	token := secret.New("kmqdl_" + rand.Text())
+	if err := s.checkGateway(ctx, a, org, terms); err != nil {
+		return t, secret.String{}, err
+	}
+	token := secret.New("kmqdl_" + rand.Text()) // 32 characters, the most that Zephyr stores
 	return t, token, s.change(ctx, a, org, func(tx *store.Tx) error {
 		var n int
 		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM artifact_token WHERE org = $1`, org).Scan(&n); err != nil || n >= maxTokens {
 			return cmp.Or(err, errs.E(errs.Conflict, "an organisation may have %d download tokens; delete old ones", maxTokens))
 		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO artifact_token (org, id, hash, label, names, max_downloads, expires_at, created_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`,
-			org, t.ID, s.hash(org, token), t.Label, t.Names, t.MaxDownloads, max(t.Expires.UnixMicro(), 0), t.Created.UnixMicro())
-		return cmp.Or(err, a.Record(ctx, tx, org, "artifact_token.create", t.ID, map[string]any{"label": t.Label, "names": t.Names, "downloads": t.MaxDownloads, "expires": t.Expires}))
+		_, err := tx.ExecContext(ctx, `INSERT INTO artifact_token (org, id, hash, label, names, max_downloads, expires_at, created_at, gateway, device_group, device_type)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
+			org, t.ID, s.hash(org, token), t.Label, t.Names, t.MaxDownloads, max(t.Expires.UnixMicro(), 0), t.Created.UnixMicro(), t.Gateway, t.Group, t.DeviceType)
+		if err != nil {
+			return err
+		}
+		detail := map[string]any{"label": t.Label, "names": t.Names, "downloads": t.MaxDownloads, "expires": t.Expires}
+		if t.Gateway {
+			detail["gateway"], detail["group"], detail["device_type"] = true, t.Group, t.DeviceType
+		}
+		return a.Record(ctx, tx, org, "artifact_token.create", t.ID, detail)
 	})
 }
 
@@ -122,8 +136,16 @@ func (s *Service) DeleteToken(ctx context.Context, a registry.Actor, org auth.Or
 	})
 }
 
-// Authenticate returns a token that is valid now. Serve checks whether it is used up.
-func (s *Service) Authenticate(ctx context.Context, org auth.OrgID, token secret.String, from netip.Addr) (t DownloadToken, err error) {
+// Authenticate returns a plain token that is valid now. Serve checks whether it is used up.
+func (s *Service) Authenticate(ctx context.Context, org auth.OrgID, token secret.String, from netip.Addr) (DownloadToken, error) {
+	t, err := s.validToken(ctx, org, token, from)
+	if err == nil && t.Gateway {
+		return DownloadToken{}, errs.E(errs.Denied, "this is a gateway token; send it as GatewayToken below /hawkbit")
+	}
+	return t, err
+}
+
+func (s *Service) validToken(ctx context.Context, org auth.OrgID, token secret.String, from netip.Addr) (t DownloadToken, err error) {
 	var found []DownloadToken
 	err = s.view(ctx, org, func(tx *store.Tx) error {
 		found, err = store.Collect(ctx, tx, (*DownloadToken).fields, selectTokens+`AND hash = $2`, org, s.hash(org, token))
@@ -136,6 +158,21 @@ func (s *Service) Authenticate(ctx context.Context, org auth.OrgID, token secret
 		return t, errs.E(errs.Denied, "the download token expired at %s; ask for a new one", t.Expires.Format(time.RFC3339))
 	}
 	return t, s.Registry.AdmitLink(ctx, auth.Principal{Org: org, Kind: auth.Anonymous}, from)
+}
+
+// Scope says in words what a token is for.
+func (t TokenTerms) Scope() string {
+	if !t.Gateway {
+		return cmp.Or(t.Names, "all")
+	}
+	devices := "all devices"
+	if t.DeviceType != "" {
+		devices += " of type " + t.DeviceType
+	}
+	if t.Group != "" {
+		devices += " in group " + t.Group
+	}
+	return "rollouts to " + devices
 }
 
 // spend counts one download against a token.

@@ -83,8 +83,8 @@ func (c *CA) VerifyConnection(s tls.ConnectionState) error {
 	return c.VerifyClient(ctx, s.PeerCertificates)
 }
 
-// VerifyRenewal is VerifyConnection for a port where a certificate is good for
-// nothing but the next one.
+// VerifyRenewal is VerifyConnection for a port where a certificate that has just expired
+// can be renewed. Every other use must check its expiry.
 func (c *CA) VerifyRenewal(s tls.ConnectionState) error {
 	if len(s.PeerCertificates) == 0 {
 		return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/artifact"
 )
 
 func artifactToken(e *env) *cobra.Command {
@@ -44,7 +45,8 @@ func artifactTokenCreate(e *env) *cobra.Command {
 	var names []string
 	c := &cobra.Command{
 		Use: "create [LABEL]", Short: "Create a token; it is shown once", Args: args(0, 1),
-		Example: "  keepmq artifact token create --downloads 100 --until 2027-06-30\n  keepmq artifact token create \"Acme Ltd\" --names 'pump-*@2.*' --until 30d",
+		Example: "  keepmq artifact token create --downloads 100 --until 2027-06-30\n  keepmq artifact token create \"Acme Ltd\" --names 'pump-*@2.*' --until 30d" +
+			"\n  keepmq artifact token create --gateway --group hall-1",
 		RunE: e.withOrg(func(c orgCall, a []string) (err error) {
 			in.Label, in.Names = first(a...), strings.Join(names, ",")
 			if c.Flags().Changed("downloads") && in.MaxDownloads < 1 || c.Flags().Changed("names") && in.Names == "" {
@@ -57,6 +59,10 @@ func artifactTokenCreate(e *env) *cobra.Command {
 			}
 			return one(c.Context(), e, c.remote, http.MethodPost, c.path+"/artifact-tokens", in, func(t client.NewDownloadToken) error {
 				downloads, expires := tokenLimits(0, t.MaxDownloads, t.Expires)
+				if t.Gateway {
+					scope := artifact.TokenTerms{Gateway: true, Group: t.Group, DeviceType: t.DeviceType}.Scope()
+					return e.facts("ID", t.ID, "Token", t.Token, "For", scope, "Expires", expires, "hawkBit URL", c.remote.server+"/hawkbit", "Tenant", c.org)
+				}
 				return e.facts("ID", t.ID, "Token", t.Token, "Names", first(t.Names, "all"), "Downloads", downloads, "Expires", expires,
 					"URL", c.remote.server+"/ota/"+c.org+"/files/NAME/VERSION?token="+t.Token)
 			})
@@ -65,6 +71,9 @@ func artifactTokenCreate(e *env) *cobra.Command {
 	c.Flags().Int64Var(&in.MaxDownloads, "downloads", 0, "allow this many downloads (default: any number)")
 	c.Flags().StringVar(&until, "until", "", "the last day, a time, or a duration such as 30d (default: no end)")
 	c.Flags().StringSliceVar(&names, "names", nil, "allow only these, as NAME or NAME@VERSION with * for any characters")
+	c.Flags().BoolVar(&in.Gateway, "gateway", false, "make a hawkBit gateway token, which gets updates for many devices")
+	c.Flags().StringVar(&in.Group, "group", "", "with --gateway: only for the devices of this group")
+	c.Flags().StringVar(&in.DeviceType, "type", "", "with --gateway: only for the devices of this type")
 	return c
 }
 
@@ -74,7 +83,8 @@ func artifactTokenList(e *env) *cobra.Command {
 		RunE: e.withOrg(func(c orgCall, _ []string) error {
 			return showAll(c.Context(), e, c.remote, c.path+"/artifact-tokens", []string{"ID", "LABEL", "NAMES", "DOWNLOADS", "EXPIRES"}, func(t client.DownloadToken) []string {
 				downloads, expires := tokenLimits(t.Downloads, t.MaxDownloads, t.Expires)
-				return []string{t.ID, t.Label, first(t.Names, "all"), downloads, expires}
+				terms := artifact.TokenTerms{Names: t.Names, Gateway: t.Gateway, Group: t.Group, DeviceType: t.DeviceType}
+				return []string{t.ID, t.Label, terms.Scope(), downloads, expires}
 			})
 		}),
 	}

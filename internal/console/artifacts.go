@@ -25,6 +25,7 @@ type artifactsPage struct {
 	Downloads []artifact.Download
 	Pager     pager
 	TokenForm []input
+	GatewayForm []input
 	Link      shown // with the token that was just made
 }
 
@@ -53,6 +54,9 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor r
 	p.TokenForm = refill(r, input{Name: "label", Label: "For whom", Max: 100, Optional: true},
 		input{Name: "names", Label: "Artifacts", Hint: "Such as firmware or pump-*@2.*", Optional: true},
 		input{Name: "downloads", Label: "Downloads", Optional: true}, input{Name: "until", Label: "Last day (UTC)", Type: "date", Optional: true})
+	p.GatewayForm = refill(r, input{Name: "gateway_label", Label: "Purpose", Max: 100, Optional: true},
+		input{Name: "group", Label: "Only for this group", Max: 100, Optional: true}, input{Name: "type", Label: "Only for this device type", Max: 100, Optional: true},
+		input{Name: "gateway_until", Label: "Valid until (UTC)", Type: "date", Optional: true})
 	s.render(w, r, p.status(), "artifacts.html", p)
 	return nil
 }
@@ -80,13 +84,14 @@ func (p artifactsPage) Quarantine(x artifact.Artifact) (confirm, error) {
 }
 
 func postedTerms(r *http.Request) (t artifact.TokenTerms, err error) {
-	t.Label, t.Names = posted(r, "label"), posted(r, "names")
+	t.Label, t.Names = cmp.Or(posted(r, "label"), posted(r, "gateway_label")), posted(r, "names")
+	t.Gateway, t.Group, t.DeviceType = posted(r, "gateway") != "", posted(r, "group"), posted(r, "type")
 	if text := posted(r, "downloads"); text != "" {
 		if t.MaxDownloads, err = strconv.ParseInt(text, 10, 64); err != nil || t.MaxDownloads < 1 {
 			return t, errs.E(errs.Invalid, "downloads must be 1 or more, or empty for no limit")
 		}
 	}
-	if text := posted(r, "until"); text != "" {
+	if text := cmp.Or(posted(r, "until"), posted(r, "gateway_until")); text != "" {
 		if t.Expires, err = time.Parse(time.DateTime, text+" 23:59:59"); err != nil {
 			return t, errs.E(errs.Invalid, "the last day must be a date such as 2027-06-30")
 		}
@@ -103,7 +108,10 @@ func (s *server) createDownloadToken(w http.ResponseWriter, r *http.Request, act
 	terms, err := postedTerms(r)
 	if err == nil {
 		_, token, failed := s.artifacts.CreateToken(r.Context(), actor, f.Org.ID, terms)
-		if err = failed; err == nil {
+		err = failed
+		if err == nil && terms.Gateway {
+			p.Link = shown{"The gateway token is shown only this once", token.Reveal()}
+		} else if err == nil {
 			p.Link = shown{"The link is shown only this once", "https://" + r.Host + "/ota/" + string(f.Org.ID) + "/files/NAME/VERSION?token=" + token.Reveal()}
 		}
 	}

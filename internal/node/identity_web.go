@@ -48,7 +48,7 @@ func (n *Node) fromConsole(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var err error
 		if _, passed := r.Context().Value(connKey{}).(*consoleConn); passed {
-			r, err = weblink.Restore(r, n.ca.VerifyRenewal)
+			r, err = weblink.Restore(r, n.verifyWebClient)
 		}
 		switch {
 		case err == nil:

@@ -33,7 +33,17 @@ func (n *Node) fetchLists(c *registry.Config) error {
 // verifyClient lets client certificates through the TLS handshake that one of our
 // authorities has signed, or one that an organisation has brought.
 func (n *Node) verifyClient(s tls.ConnectionState) error {
-	err := n.ca.VerifyConnection(s)
+	return n.orOutside(s, n.ca.VerifyConnection(s))
+}
+
+// verifyWebClient is verifyClient for the HTTPS port. It also lets a certificate of ours
+// through that has just expired, because it can be renewed there.
+func (n *Node) verifyWebClient(s tls.ConnectionState) error {
+	return n.orOutside(s, n.ca.VerifyRenewal(s))
+}
+
+// orOutside asks the organisations' own authorities if ours refused a certificate with err.
+func (n *Node) orOutside(s tls.ConnectionState, err error) error {
 	if errs.CodeOf(err) != errs.Unauthenticated || len(s.PeerCertificates) == 0 {
 		return err
 	}

@@ -27,7 +27,7 @@ func (n *Node) openPorts(ctx context.Context) (err error) {
 		return err
 	}
 	https := n.tlsConfig(&n.httpsTickets, names, n.certificates.Protocols("h2", "http/1.1")...)
-	https.VerifyConnection = n.ca.VerifyRenewal // what is presented there is renewed, and nothing else
+	https.VerifyConnection = n.verifyWebClient
 	raw := n.httpsListener
 	if raw == nil {
 		if raw, err = socket(ctx, "https.listen", c.HTTPS.Listen, maxHTTPS()); err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
 )
 
@@ -66,23 +65,6 @@ func (s *Service) edit(ctx context.Context, tx *store.Tx, device auth.Principal,
 		}
 		return nil
 	}, nil
-}
-
-// Identify returns the principal that the device or gateway TYPE:ID would have.
-func (s *Service) Identify(ctx context.Context, org auth.OrgID, name string) (auth.Principal, error) {
-	p := auth.Principal{Org: org, Kind: auth.Device, ID: name}
-	typ, id := p.TypeAndID()
-	if auth.CheckName("", typ) != nil || auth.CheckName("", id) != nil {
-		return p, errs.E(errs.Unauthenticated, "a device is named TYPE:ID, as in sensor:hall-1")
-	}
-	err := s.view(ctx, org, func(tx *store.Tx) error {
-		class, err := store.Column[string](ctx, tx, `SELECT class FROM device WHERE org = $1 AND type = $2 AND id = $3`, org, typ, id)
-		if cmp.Or(class...) == registry.ClassGateway {
-			p.Kind = auth.Gateway
-		}
-		return err
-	})
-	return p, err
 }
 
 // A Poll is an authenticated device that asks for updates.
