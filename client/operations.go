@@ -54,6 +54,11 @@ func (c *Client) AskSupport(ctx context.Context, org string, in NewSupport) (out
 	return out, err
 }
 
+// CancelArtifactUpload: discard an unfinished upload.
+func (c *Client) CancelArtifactUpload(ctx context.Context, org string, id string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/artifact-uploads/"+url.PathEscape(id), nil, nil)
+}
+
 // CancelDeviceJob: cancel a job for its remaining devices.
 func (c *Client) CancelDeviceJob(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/device-jobs/"+url.PathEscape(id)+"/cancel", nil, nil)
@@ -1129,6 +1134,12 @@ func (c *Client) ListApps(ctx context.Context, org string, q ListAppsQuery) (out
 // ListArtifactRetention: list the retention rules.
 func (c *Client) ListArtifactRetention(ctx context.Context, org string) (out ListRetentionRule, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-retention", nil, &out)
+	return out, err
+}
+
+// ListArtifactUploads: list the unfinished uploads.
+func (c *Client) ListArtifactUploads(ctx context.Context, org string) (out ListArtifactUpload, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-uploads", nil, &out)
 	return out, err
 }
 
@@ -2312,6 +2323,12 @@ func (c *Client) SignIn(ctx context.Context, in SignIn) (out SignedIn, err error
 // SignOut: end the caller's access token.
 func (c *Client) SignOut(ctx context.Context) error {
 	return c.Do(ctx, "POST", "/sign-out", nil, nil)
+}
+
+// StartArtifactUpload: start or find the upload of a file; HEAD and PATCH of its ID continue it, as in tus.
+func (c *Client) StartArtifactUpload(ctx context.Context, org string, in UploadFile) (out ArtifactUpload, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifact-uploads", in, &out)
+	return out, err
 }
 
 // StartImport: start an import of many readings, with one audit record.

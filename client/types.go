@@ -182,6 +182,18 @@ type ArtifactRoot struct {
 	Root string `json:"root"`
 }
 
+// ArtifactUpload is as the API has it.
+type ArtifactUpload struct {
+	Expires   time.Time `json:"expires"`
+	ID        string    `json:"id"`
+	Name      string    `json:"name"`
+	Offset    int64     `json:"offset"` // The next byte to send. It is less than size: the last byte publishes the version.
+	SHA256    string    `json:"sha256"`
+	Size      int64     `json:"size"`
+	StartedBy string    `json:"started_by"`
+	Version   string    `json:"version"`
+}
+
 // Attempt is as the API has it.
 type Attempt struct {
 	Error        string    `json:"error,omitzero"`
@@ -1196,6 +1208,12 @@ type ListApp struct {
 type ListArtifact struct {
 	Items []Artifact `json:"items"`         // Sorted by name or by time.
 	Next  string     `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListArtifactUpload is as the API has it.
+type ListArtifactUpload struct {
+	Items []ArtifactUpload `json:"items"`         // Sorted by name or by time.
+	Next  string           `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListAuditEvent is as the API has it.
@@ -2624,6 +2642,14 @@ type UpdateWebhookRequest struct {
 	Severity    *string `json:"severity,omitzero"`
 	SkipCleared *bool   `json:"skip_cleared,omitzero"` // Send nothing when an alarm clears.
 	URL         *string `json:"url,omitzero"`
+}
+
+// UploadFile is as the API has it.
+type UploadFile struct {
+	Name    string `json:"name"`
+	SHA256  string `json:"sha256"`
+	Size    int64  `json:"size"`
+	Version string `json:"version"`
 }
 
 // User is as the API has it.

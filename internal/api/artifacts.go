@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/registry"
 )
 
-// pushRoute is the one route whose body is a file, and is not bound by maxBody.
+// pushRoute is a route whose body is a file, and is not bound by maxBody.
 const pushRoute = "PUT " + base + "/orgs/{org}/artifacts/{name}/{version}/content"
 
 // InArtifact names a version of an artifact.

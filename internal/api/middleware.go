@@ -54,7 +54,7 @@ func (s *server) wrap(mux *http.ServeMux) http.Handler {
 			return
 		}
 		h, pattern := mux.Handler(r)
-		if r.Body != nil && pattern != pushRoute {
+		if r.Body != nil && pattern != pushRoute && pattern != appendRoute {
 			r.Body = http.MaxBytesReader(o, r.Body, bodyLimit(pattern))
 		}
 		if pattern == "" {

@@ -61,6 +61,7 @@ type Config struct {
 type Service struct {
 	Config
 	tenants sync.Map // auth.OrgID to *tenant
+	writing sync.Map // an upload's ID to the channel that closes when its writer is done
 	wake    chan struct{}
 }
 

@@ -145,6 +145,7 @@ func (s *Service) tidy(ctx context.Context) (err error) {
 	for _, org := range orgs {
 		err = errors.Join(err, s.update(ctx, org, func(tx *store.Tx) error { return s.expire(ctx, tx, org) }), s.pruneLog(ctx, org))
 	}
+	err = errors.Join(err, s.tidyUploads(ctx))
 	return cmp.Or(err, s.Blobs.Sweep(ctx, func(org auth.OrgID) (digests []string, err error) {
 		err = s.view(ctx, org, func(tx *store.Tx) error {
 			digests, err = store.Column[string](ctx, tx, `SELECT sha256 FROM artifact WHERE org = $1 AND state <> 'deleted'`, org)

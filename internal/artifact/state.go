@@ -78,6 +78,10 @@ func (s *Service) changed(ctx context.Context, tx *store.Tx, a registry.Actor, x
 		a.Record(ctx, tx, x.Org, action, x.String(), map[string]any{"sha256": x.SHA256, "size": x.Size, "reason": x.Reason}))
 }
 
+func damageAlert(x Artifact) alert.Alert {
+	return alert.Alert{Org: x.Org, Rule: "artifact.damaged", Subject: x.String(), Summary: "The stored file is damaged or missing, and is not served."}
+}
+
 // unreadable reports a file that cannot be read, and returns the error for the client.
 // A missing file is not quarantined, because its disk or bucket may come back.
 func (s *Service) unreadable(ctx context.Context, x Artifact, cause error) error {
@@ -93,7 +97,7 @@ func (s *Service) unreadable(ctx context.Context, x Artifact, cause error) error
 		if err != nil {
 			return err
 		}
-		return s.Alerts.Follow(ctx, tx, alert.Alert{Org: x.Org, Rule: "artifact.damaged", Subject: x.String(), Summary: "The stored file is damaged or missing, and is not served."}, alert.Open)
+		return s.Alerts.Follow(ctx, tx, damageAlert(x), alert.Open)
 	})
 	s.Log.Error("an artifact cannot be read", "org", x.Org, "artifact", x.String(), "err", errors.Join(cause, err))
 	return errs.E(errs.Conflict, "the stored file of %s is damaged or missing; push it again", x)

@@ -27,9 +27,9 @@ type TokenTerms struct {
 	Names        string    `json:"names,omitempty" doc:"Comma-separated patterns, such as firmware or pump-*@2.*. Default: all."`
 	MaxDownloads int64     `json:"max_downloads,omitempty" doc:"Default: any number."`
 	Expires      time.Time `json:"expires,omitzero" doc:"Default: never."`
-	Gateway bool `json:"gateway,omitempty" doc:"A hawkBit gateway token: it acts for devices, and gets only what rollouts offer them."`
-	Group string `json:"group,omitempty" doc:"A gateway token acts only for the devices of this group."`
-	DeviceType string `json:"device_type,omitempty" doc:"A gateway token acts only for the devices of this type."`
+	Gateway      bool      `json:"gateway,omitempty" doc:"A hawkBit gateway token: it acts for devices, and gets only what rollouts offer them."`
+	Group        string    `json:"group,omitempty" doc:"A gateway token acts only for the devices of this group."`
+	DeviceType   string    `json:"device_type,omitempty" doc:"A gateway token acts only for the devices of this type."`
 }
 
 // A DownloadToken lets somebody without an account download artifacts.

@@ -14,7 +14,7 @@ import (
 
 func artifactCommand(e *env) *cobra.Command {
 	return group("artifact", "Signed, versioned files such as firmware", artifactPush(e), artifactPull(e), artifactVerify(e), artifactList(e), artifactShow(e),
-		artifactQuarantine(e), artifactRelease(e), artifactDelete(e), artifactKeep(e), artifactDownloads(e), artifactToken(e), artifactRoot(e))
+		artifactQuarantine(e), artifactRelease(e), artifactDelete(e), artifactKeep(e), artifactDownloads(e), artifactUpload(e), artifactToken(e), artifactRoot(e))
 }
 
 // An orgCall is a command at work in one organisation.

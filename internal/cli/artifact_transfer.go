@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"errors"
-	"io"
 	"net/http"
 	"os"
 	"strings"
@@ -18,7 +17,7 @@ import (
 
 func artifactPush(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "push NAME VERSION FILE", Short: "Store and sign a file as a new version", Args: args(3, 3),
+		Use: "push NAME VERSION FILE", Short: "Store and sign a file as a new version; run it again to resume", Args: args(3, 3),
 		Example: "  keepmq artifact push firmware 2.4.0 firmware.bin",
 		RunE: e.withOrg(func(c orgCall, a []string) error {
 			if err := cmp.Or(artifact.CheckName("name", a[0]), artifact.CheckName("version", a[1])); err != nil {
@@ -32,15 +31,11 @@ func artifactPush(e *env) *cobra.Command {
 			if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 				return cmp.Or(err, hint("pack a folder or a stream into one file first", "%s is empty, or is not a regular file", a[2]))
 			}
-			x := client.Artifact{Name: a[0], Version: a[1]}
-			if x.SHA256, x.Size, err = pull.Digest(f); err != nil {
+			file := client.UploadFile{Name: a[0], Version: a[1]}
+			if file.SHA256, file.Size, err = pull.Digest(f); err != nil {
 				return err
 			}
-			c.remote.http.Timeout = 0
-			err = c.remote.do(func(api *client.Client) error {
-				x, err = api.PushArtifact(c.Context(), c.org, x, io.NewSectionReader(f, 0, x.Size))
-				return err
-			})
+			x, err := e.upload(c, file, f)
 			if err != nil {
 				return err
 			}

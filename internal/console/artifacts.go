@@ -9,24 +9,21 @@ import (
 	"github.com/keepmq/keepmq/internal/artifact"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
 )
-
-// uploadPath is a path whose body is a file, and is not bound by maxBody.
-const uploadPath = "/artifacts/upload"
 
 type artifactsPage struct {
 	frame
 	said
-	Artifacts []artifact.Artifact
-	Unsigned  bool
-	Tokens    []artifact.DownloadToken
-	Downloads []artifact.Download
-	Pager     pager
-	TokenForm []input
+	Artifacts   []artifact.Artifact
+	Uploads     []artifact.Upload
+	Unsigned    bool
+	Tokens      []artifact.DownloadToken
+	Downloads   []artifact.Download
+	Pager       pager
+	TokenForm   []input
 	GatewayForm []input
-	Link      shown // with the token that was just made
+	Link        shown // with the token that was just made
 }
 
 func (s *server) showArtifacts(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) error {
@@ -43,6 +40,9 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor r
 	}
 	_, err = s.artifacts.Proof(ctx, actor, org)
 	p.Unsigned = errs.CodeOf(err) == errs.NotFound && len(p.Artifacts) > 0
+	if p.Uploads, err = s.artifacts.Uploads(ctx, actor, org); err != nil {
+		return err
+	}
 	if p.Tokens, err = s.artifacts.Tokens(ctx, actor, org); err != nil {
 		return err
 	}
@@ -70,6 +70,8 @@ func (s *server) changeArtifacts(r *http.Request, actor registry.Actor, org auth
 		_, err = s.artifacts.Release(ctx, actor, org, name, version)
 	case "delete":
 		err = s.artifacts.Delete(ctx, actor, org, name, version)
+	case "cancel":
+		err = s.artifacts.CancelUpload(ctx, actor, org, posted(r, "upload"))
 	default:
 		err = s.artifacts.DeleteToken(ctx, actor, org, posted(r, "token"))
 	}
@@ -119,23 +121,4 @@ func (s *server) createDownloadToken(w http.ResponseWriter, r *http.Request, act
 		return err
 	}
 	return s.renderArtifacts(w, r, actor, p)
-}
-
-// uploadArtifact answers assets/upload.js, with a refusal as plain text.
-func (s *server) uploadArtifact(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	q := r.URL.Query()
-	org, err := s.org(r, actor, q.Get("org"))
-	if err != nil {
-		return err
-	}
-	x := artifact.Artifact{Org: org.ID, Name: q.Get("name"), Version: q.Get("version"), SHA256: q.Get("sha256"), Size: r.ContentLength}
-	_, err = s.artifacts.Push(r.Context(), actor, x, s.artifacts.Incoming(w, r.Body, func() error {
-		actor, err := s.session(r)
-		return cmp.Or(err, s.artifacts.May(r.Context(), actor, org.ID, permission.ArtifactWrite))
-	}))
-	if code := errs.CodeOf(err); code == errs.Invalid || code == errs.Conflict {
-		http.Error(w, sentence(errs.Message(err)), http.StatusUnprocessableEntity)
-		return nil
-	}
-	return err
 }

@@ -37,6 +37,8 @@ type backend interface {
 	open(ctx context.Context, name string, offset int64) (io.ReadCloser, int64, error)
 	// list returns the objects of an organisation, or with "" of all.
 	list(ctx context.Context, org auth.OrgID) ([]string, error)
+	// listParts returns the parts of all unfinished uploads.
+	listParts(ctx context.Context) ([]string, error)
 	remove(ctx context.Context, name string) error
 }
 

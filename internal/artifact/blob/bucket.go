@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -68,12 +69,20 @@ func (b bucket) open(ctx context.Context, name string, offset int64) (io.ReadClo
 	return r, size, nil
 }
 
-func (b bucket) list(ctx context.Context, org auth.OrgID) (names []string, err error) {
-	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + string(org), Recursive: true}) {
+func (b bucket) list(ctx context.Context, org auth.OrgID) ([]string, error) {
+	return b.matching(ctx, string(org), objectName)
+}
+
+func (b bucket) listParts(ctx context.Context) ([]string, error) {
+	return b.matching(ctx, partsFolder+"/", partName)
+}
+
+func (b bucket) matching(ctx context.Context, prefix string, pattern *regexp.Regexp) (names []string, err error) {
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}) {
 		if o.Err != nil {
 			return nil, o.Err
 		}
-		if name := strings.TrimPrefix(o.Key, b.prefix); objectName.MatchString(name) {
+		if name := strings.TrimPrefix(o.Key, b.prefix); pattern.MatchString(name) {
 			names = append(names, name)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 
 	"golang.org/x/sys/unix"
 
@@ -95,9 +96,15 @@ func (d *disk) open(_ context.Context, name string, offset int64) (io.ReadCloser
 	return f, size, nil
 }
 
-func (d *disk) list(_ context.Context, org auth.OrgID) (names []string, err error) {
-	err = fs.WalkDir(os.DirFS(d.dir), cmp.Or(string(org), "."), func(name string, _ fs.DirEntry, err error) error {
-		if objectName.MatchString(name) {
+func (d *disk) list(_ context.Context, org auth.OrgID) ([]string, error) {
+	return d.matching(cmp.Or(string(org), "."), objectName)
+}
+
+func (d *disk) listParts(context.Context) ([]string, error) { return d.matching(partsFolder, partName) }
+
+func (d *disk) matching(folder string, pattern *regexp.Regexp) (names []string, err error) {
+	err = fs.WalkDir(os.DirFS(d.dir), folder, func(name string, _ fs.DirEntry, err error) error {
+		if pattern.MatchString(name) {
 			names = append(names, name)
 		}
 		return unlessMissing(err)
