@@ -27,6 +27,11 @@ func (c *Client) AddArtifactRoot(ctx context.Context, org string, in ArtifactRoo
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifact-roots", in, nil)
 }
 
+// AddArtifactRootChain: add several TUF roots, to overtake those that a restore has lost.
+func (c *Client) AddArtifactRootChain(ctx context.Context, org string, in ArtifactRootChain) error {
+	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifact-root-chains", in, nil)
+}
+
 // AddIncidentNoteQuery chooses what AddIncidentNote does; what is empty is left out.
 type AddIncidentNoteQuery struct {
 	Org string // The organisation. Without it: across all organisations, for administrators only.
@@ -722,6 +727,12 @@ func (c *Client) GetArtifact(ctx context.Context, org string, name string, versi
 // GetArtifactProof: show the signed TUF metadata.
 func (c *Client) GetArtifactProof(ctx context.Context, org string) (out ArtifactProof, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-proof", nil, &out)
+	return out, err
+}
+
+// GetArtifactRootStatus: show when the TUF root expires, and whether devices are ahead of it.
+func (c *Client) GetArtifactRootStatus(ctx context.Context, org string) (out RootStatus, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-root-status", nil, &out)
 	return out, err
 }
 

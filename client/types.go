@@ -182,6 +182,11 @@ type ArtifactRoot struct {
 	Root string `json:"root"`
 }
 
+// ArtifactRootChain is as the API has it.
+type ArtifactRootChain struct {
+	Roots []string `json:"roots"` // In the order of their versions. The last names the online key.
+}
+
 // ArtifactUpload is as the API has it.
 type ArtifactUpload struct {
 	Expires   time.Time `json:"expires"`
@@ -2285,6 +2290,14 @@ type RootExport struct {
 // RootProof is as the API has it.
 type RootProof struct {
 	Proof []byte `json:"proof"` // Made with the key: keepmq ca root export does it.
+}
+
+// RootStatus is as the API has it.
+type RootStatus struct {
+	DeviceVersion int64     `json:"device_version,omitzero"` // A device trusts this root, which the server lacks. It refuses all signatures until the root is renewed.
+	Expires       time.Time `json:"expires,omitzero"`
+	Restored      bool      `json:"restored,omitzero"` // A backup was restored since the root last changed, so later roots may have been lost.
+	Version       int64     `json:"version"`           // Of the newest root. 0: there is none.
 }
 
 // Rotation is as the API has it.

@@ -181,7 +181,24 @@ func (s *server) addArtifactRoot(ctx context.Context, actor registry.Actor, in *
 	InOrg
 	Body ArtifactRoot
 }) error {
-	return s.artifacts.AddRoot(ctx, actor, in.org(), in.Body.Root)
+	return s.artifacts.AddRoots(ctx, actor, in.org(), in.Body.Root)
+}
+
+// ArtifactRootChain is signed root.json files, which continue the server's.
+type ArtifactRootChain struct {
+	Roots []string `json:"roots" maxItems:"100" doc:"In the order of their versions. The last names the online key."`
+}
+
+func (s *server) addArtifactRootChain(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body ArtifactRootChain
+}) error {
+	return s.artifacts.AddRoots(ctx, actor, in.org(), in.Body.Roots...)
+}
+
+func (s *server) getArtifactRootStatus(ctx context.Context, actor registry.Actor, in *InOrg) (*body[artifact.RootStatus], error) {
+	status, err := s.artifacts.RootStatus(ctx, actor, in.org())
+	return &body[artifact.RootStatus]{status}, err
 }
 
 func (s *server) deleteArtifactRoots(ctx context.Context, actor registry.Actor, in *InOrg) error {

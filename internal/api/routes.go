@@ -457,6 +457,8 @@ func (s *server) artifactRoutes(mux *http.ServeMux, a huma.API) {
 	get(s, a, "/orgs/{org}/artifact-proof", "get-artifact-proof", "Show the signed TUF metadata", s.getArtifactProof)
 	create(s, a, "/orgs/{org}/artifact-keys", "create-artifact-key", "Create the next online signing key", s.createArtifactKey)
 	end(s, a, "/orgs/{org}/artifact-roots", "add-artifact-root", "Add the next TUF root", s.addArtifactRoot)
+	end(s, a, "/orgs/{org}/artifact-root-chains", "add-artifact-root-chain", "Add several TUF roots, to overtake those that a restore has lost", s.addArtifactRootChain)
+	get(s, a, "/orgs/{org}/artifact-root-status", "get-artifact-root-status", "Show when the TUF root expires, and whether devices are ahead of it", s.getArtifactRootStatus)
 	remove(s, a, "/orgs/{org}/artifact-roots", "delete-artifact-roots", "Delete all TUF roots, to start again", s.deleteArtifactRoots)
 
 	get(s, a, "/orgs/{org}/rollouts", "list-rollouts", "List rollouts, open ones first", s.listRollouts)

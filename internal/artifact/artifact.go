@@ -53,8 +53,10 @@ type Config struct {
 	// InUse returns the versions that open rollouts need and, with installed, also those
 	// that devices run or could go back to.
 	InUse func(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, installed bool) ([]string, error)
-	Stop  <-chan struct{}  // closed when the server stops, which ends transfers
-	Now   func() time.Time // nil: time.Now
+	// Restored returns when an organisation was last restored from a backup, or the zero time. nil: never.
+	Restored func(auth.OrgID) time.Time
+	Stop     <-chan struct{}  // closed when the server stops, which ends transfers
+	Now      func() time.Time // nil: time.Now
 }
 
 // A Service is the artifacts of all organisations. It is safe for concurrent use.
@@ -78,6 +80,9 @@ type tenant struct {
 func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.Restored == nil {
+		c.Restored = func(auth.OrgID) time.Time { return time.Time{} }
 	}
 	return &Service{Config: c, wake: make(chan struct{}, 1)}
 }

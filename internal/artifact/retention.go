@@ -94,7 +94,7 @@ func (s *Service) Tidy() {
 	}
 }
 
-// Run applies retention, and deletes files that no version needs, until ctx ends.
+// Run applies retention, deletes files that nothing needs, and warns of expiring roots, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -145,7 +145,7 @@ func (s *Service) tidy(ctx context.Context) (err error) {
 	for _, org := range orgs {
 		err = errors.Join(err, s.update(ctx, org, func(tx *store.Tx) error { return s.expire(ctx, tx, org) }), s.pruneLog(ctx, org))
 	}
-	err = errors.Join(err, s.tidyUploads(ctx))
+	err = errors.Join(err, s.tidyUploads(ctx), s.warnOfExpiry(ctx))
 	return cmp.Or(err, s.Blobs.Sweep(ctx, func(org auth.OrgID) (digests []string, err error) {
 		err = s.view(ctx, org, func(tx *store.Tx) error {
 			digests, err = store.Column[string](ctx, tx, `SELECT sha256 FROM artifact WHERE org = $1 AND state <> 'deleted'`, org)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/artifact/tuf"
@@ -17,6 +18,8 @@ import (
 const (
 	resignAfter = time.Hour
 	maxRoots    = 100
+	maxRootSize = 16_000
+	restoreLead = 24 * time.Hour
 	keyPurpose  = "artifact signing key 1"
 	selectRoots = `SELECT metadata FROM artifact_root WHERE org = $1 ORDER BY version`
 )
@@ -31,9 +34,12 @@ type signed struct {
 }
 
 // outdate raises the version of the metadata. The version follows the clock, so that
-// clients do not take a restored server for a rollback attack.
+// clients do not take a restored server for a rollback attack. It gets ahead of the clock
+// when changes come faster than one a second, and a restored machine's clock may be late.
+// So after a restore it starts restoreLead ahead.
 func (s *Service) outdate(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
-	_, err := tx.ExecContext(ctx, `UPDATE artifact_signer SET version = CASE WHEN version < $2 THEN $2 ELSE version + 1 END WHERE org = $1`, org, s.Now().Unix())
+	least := max(s.Now().Unix(), s.Restored(org).Add(restoreLead).Unix())
+	_, err := tx.ExecContext(ctx, `UPDATE artifact_signer SET version = CASE WHEN version < $2 THEN $2 ELSE version + 1 END WHERE org = $1`, org, least)
 	return err
 }
 
@@ -101,7 +107,7 @@ func (s *Service) sign(ctx context.Context, org auth.OrgID) (out signed, err err
 	return out, err
 }
 
-// NewKey makes the next online key. It signs once AddRoot gets a root that names it.
+// NewKey makes the next online key. It signs once AddRoots gets a root that names it.
 func (s *Service) NewKey(ctx context.Context, a registry.Actor, org auth.OrgID) (ed25519.PublicKey, error) {
 	if err := s.May(ctx, a, org, permission.OrgWrite); err != nil {
 		return nil, err
@@ -121,11 +127,14 @@ func (s *Service) NewKey(ctx context.Context, a registry.Actor, org auth.OrgID) 
 	})
 }
 
-// AddRoot stores the next root, if a client that trusts the first one would accept
-// what the key from NewKey then signs.
-func (s *Service) AddRoot(ctx context.Context, a registry.Actor, org auth.OrgID, root string) error {
+// AddRoots stores the next roots, if a client that trusts the first one would accept
+// what the key from NewKey then signs. Several close the gap that a restore has left.
+func (s *Service) AddRoots(ctx context.Context, a registry.Actor, org auth.OrgID, added ...string) error {
 	if err := s.May(ctx, a, org, permission.OrgWrite); err != nil {
 		return err
+	}
+	if len(added) == 0 || slices.ContainsFunc(added, func(root string) bool { return len(root) > maxRootSize }) {
+		return errs.E(errs.Invalid, "give one or more roots of at most %d bytes", maxRootSize)
 	}
 	sealer, err := s.Ring.Sealer(ctx, org)
 	if err != nil {
@@ -141,14 +150,24 @@ func (s *Service) AddRoot(ctx context.Context, a registry.Actor, org auth.OrgID,
 			return err
 		}
 		roots, err := store.Column[string](ctx, tx, selectRoots, org)
-		if roots = append(roots, root); err != nil || len(roots) > maxRoots {
+		if roots = append(roots, added...); err != nil || len(roots) > maxRoots {
 			return cmp.Or(err, errs.E(errs.Conflict, "a root can be renewed %d times", maxRoots-1))
 		}
-		if err := tuf.CheckChain(roots, key, s.Now()); err != nil {
+		if err := tuf.CheckChain(roots, len(added), key, s.Now()); err != nil {
 			return errs.E(errs.Invalid, "the root is refused: %.300v", err)
 		}
-		_, err = tx.ExecContext(ctx, `INSERT INTO artifact_root (org, version, metadata) VALUES ($1, $2, $3)`, org, len(roots), root)
-		return cmp.Or(err, s.outdate(ctx, tx, org), a.Record(ctx, tx, org, "artifact_root.rotate", "root", map[string]any{"version": len(roots)}))
+		for i := len(roots) - len(added); i < len(roots); i++ {
+			if _, err := tx.ExecContext(ctx, `INSERT INTO artifact_root (org, version, metadata) VALUES ($1, $2, $3)`, org, i+1, roots[i]); err != nil {
+				return err
+			}
+		}
+		if err := s.outdate(ctx, tx, org); err != nil {
+			return err
+		}
+		if err := s.rootChanged(ctx, tx, org); err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, org, "artifact_root.rotate", "root", map[string]any{"version": len(roots)})
 	})
 }
 
@@ -159,7 +178,12 @@ func (s *Service) DeleteRoots(ctx context.Context, a registry.Actor, org auth.Or
 		return err
 	}
 	return s.change(ctx, a, org, func(tx *store.Tx) error {
-		_, err := tx.ExecContext(ctx, `DELETE FROM artifact_root WHERE org = $1`, org)
-		return cmp.Or(err, a.Record(ctx, tx, org, "artifact_root.delete", "root", nil))
+		if _, err := tx.ExecContext(ctx, `DELETE FROM artifact_root WHERE org = $1`, org); err != nil {
+			return err
+		}
+		if err := s.rootChanged(ctx, tx, org); err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, org, "artifact_root.delete", "root", nil)
 	})
 }

@@ -10,11 +10,13 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/artifact"
 	"github.com/keepmq/keepmq/internal/artifact/tuf"
 	"github.com/keepmq/keepmq/internal/userfile"
 )
@@ -22,7 +24,7 @@ import (
 const rootYears = 10
 
 func artifactRoot(e *env) *cobra.Command {
-	return group("root", "The TUF root, whose key the server never sees", artifactRootCreate(e), artifactRootShow(e), artifactRootRenew(e), artifactRootDelete(e))
+	return group("root", "The TUF root, whose key the server never sees", artifactRootCreate(e), artifactRootShow(e), artifactRootStatus(e), artifactRootRenew(e), artifactRootDelete(e))
 }
 
 func artifactRootCreate(e *env) *cobra.Command {
@@ -50,14 +52,55 @@ func (e *env) createRoot(c orgCall, keyFile string, years int) error {
 	if err != nil {
 		return err
 	}
-	return e.addRoot(c, 1, years, first(keyFile, base+time.Now().Format("-20060102-150405")+".root.key"))
+	status, err := c.rootStatus()
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(base + rootSuffix); status.Restored && (err == nil || status.DeviceVersion > 0) {
+		return hint("bring it back with keepmq artifact root renew ROOT-KEY; if the key is lost, run keepmq artifact root delete and then root create",
+			"the server was restored from a backup without the root that devices trust")
+	}
+	if status.Restored {
+		e.note("This server was restored from a backup without a root. Devices that trust one made after that backup need the new root.json.")
+	}
+	return e.addRoot(c, rootChange{version: 1, years: years, newKeyFile: first(keyFile, base+time.Now().Format("-20060102-150405")+".root.key")})
 }
 
-// addRoot signs a root with keys and, if newKeyFile is set, with a new key that replaces them.
-func (e *env) addRoot(c orgCall, version, years int, newKeyFile string, keys ...ed25519.PrivateKey) error {
-	if years < 1 || years > 50 {
+// A rootChange describes the roots that follow the server's newest.
+type rootChange struct {
+	after      int      // the version of the server's newest root
+	lost       []string // the roots after that one, from before a restore
+	version    int      // of the new root
+	years      int
+	keys       []ed25519.PrivateKey // the root key, and earlier ones
+	newKeyFile string               // if set, a new key replaces the root key
+}
+
+// chain returns the lost roots, and new ones up to the new version. Clients take roots one
+// version at a time, so those in between must exist, and be signed with every key that a
+// client may trust.
+func (r rootChange) chain(online ed25519.PublicKey, newKey ed25519.PrivateKey) ([]string, error) {
+	roots := slices.Clone(r.lost)
+	for version := r.after + len(r.lost) + 1; version <= r.version; version++ {
+		keys := r.keys
+		if version == r.version && newKey != nil {
+			keys = append([]ed25519.PrivateKey{newKey}, keys...)
+		}
+		root, err := tuf.NewRoot(int64(version), time.Now().AddDate(r.years, 0, 0), online, keys...)
+		if err != nil {
+			return nil, err
+		}
+		roots = append(roots, root)
+	}
+	return roots, nil
+}
+
+// addRoot signs the roots of a change, and sends them to the server.
+func (e *env) addRoot(c orgCall, change rootChange) error {
+	if change.years < 1 || change.years > 50 {
 		return usage(c.Command, "--years must be 1 to 50")
 	}
+	newKeyFile := change.newKeyFile
 	var online client.ArtifactKey
 	base, err := e.trustPath(c.org)
 	if err == nil {
@@ -69,16 +112,17 @@ func (e *env) addRoot(c orgCall, version, years int, newKeyFile string, keys ...
 	if err != nil {
 		return err
 	}
+	var newKey ed25519.PrivateKey
 	if newKeyFile != "" {
-		key, err := writeRootKey(newKeyFile)
-		if err != nil {
+		if newKey, err = writeRootKey(newKeyFile); err != nil {
 			return err
 		}
-		keys = append([]ed25519.PrivateKey{key}, keys...)
 	}
-	root, err := tuf.NewRoot(int64(version), time.Now().AddDate(years, 0, 0), online.Public, keys...)
-	if err == nil {
-		err = c.remote.call(c.Context(), http.MethodPost, c.path+"/artifact-roots", client.ArtifactRoot{Root: root}, nil)
+	roots, err := change.chain(online.Public, newKey)
+	if err == nil && len(roots) == 1 {
+		err = c.remote.call(c.Context(), http.MethodPost, c.path+"/artifact-roots", client.ArtifactRoot{Root: roots[0]}, nil)
+	} else if err == nil {
+		err = c.remote.call(c.Context(), http.MethodPost, c.path+"/artifact-root-chains", client.ArtifactRootChain{Roots: roots}, nil)
 	}
 	if refused, ok := errors.AsType[*remoteError](err); ok && refused.status == http.StatusUnprocessableEntity && newKeyFile != "" {
 		_ = os.Remove(newKeyFile) // after any other error, the server may have taken the root
@@ -86,7 +130,7 @@ func (e *env) addRoot(c orgCall, version, years int, newKeyFile string, keys ...
 		e.note("The new root key is %s. Move it off this machine and keep it safe: only keepmq artifact root renew needs it.", newKeyFile)
 	}
 	if err == nil {
-		err = saveFile(base+rootSuffix, []byte(root))
+		err = saveFile(base+rootSuffix, []byte(roots[len(roots)-1]))
 	}
 	if err == nil {
 		_, _, err = e.fetchProof(c)
@@ -124,31 +168,6 @@ func readRootKey(name string) (ed25519.PrivateKey, error) {
 	return nil, cmp.Or(err, fmt.Errorf("%s is not a root key: that is an Ed25519 private key in PKCS #8", name))
 }
 
-func artifactRootRenew(e *env) *cobra.Command {
-	var out string
-	var years int
-	c := &cobra.Command{
-		Use: "renew ROOT-KEY", Aliases: []string{"rotate"}, Short: "Extend the root, and replace the server's signing key", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			key, err := readRootKey(a[0])
-			if err != nil {
-				return err
-			}
-			p, err := c.proof()
-			if err == nil {
-				err = e.addRoot(c, len(p.Roots)+1, years, out, key)
-			}
-			if err != nil {
-				return err
-			}
-			return e.done("Root %d is in use. Devices follow it by themselves.", len(p.Roots)+1)
-		}),
-	}
-	c.Flags().StringVar(&out, "out", "", "replace the root key too, and write the new one to this file")
-	c.Flags().IntVar(&years, "years", rootYears, "how long the root is valid")
-	return c
-}
-
 func artifactRootShow(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "show", Short: "Print root.json, for devices to trust", Args: args(0, 0),
@@ -158,6 +177,24 @@ func artifactRootShow(e *env) *cobra.Command {
 				return err
 			}
 			return e.printJSON([]byte(v.Root))
+		}),
+	}
+}
+
+func artifactRootStatus(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "Show when the root expires, and whether devices are ahead of it", Args: args(0, 0),
+		RunE: e.withOrg(func(c orgCall, _ []string) error {
+			return one(c.Context(), e, c.remote, http.MethodGet, c.path+"/artifact-root-status", nil, func(r client.RootStatus) error {
+				warning := artifact.RootStatus{Version: r.Version, Expires: r.Expires, DeviceVersion: r.DeviceVersion}.Warning(time.Now())
+				if warning == "" && r.Restored {
+					warning = "A backup was restored. If a root was made or renewed after it, run keepmq artifact root renew."
+				}
+				if r.Version == 0 {
+					return e.facts("Root", "none", "Warning", warning)
+				}
+				return e.facts("Root", fmt.Sprint(r.Version), "Expires", day(r.Expires), "Warning", warning)
+			})
 		}),
 	}
 }

@@ -79,7 +79,7 @@ func (e *env) fetchProof(c orgCall) (p tuf.Proof, v tuf.Verified, err error) {
 	if v, err = p.Verify(tuf.Trust{Root: string(root)}, time.Now()); errors.Is(err, tuf.ErrExpired) {
 		return p, v, hint("check the clocks, or run keepmq artifact root renew", "%w", err)
 	} else if err != nil {
-		return p, v, hint("if an owner has replaced the root on purpose, delete "+base+rootSuffix, "%w", err)
+		return p, v, hint("after a restore, an owner runs keepmq artifact root renew; if an owner has replaced the root on purpose, delete "+base+rootSuffix, "%w", err)
 	}
 	if time.Until(v.RootExpires) < 90*24*time.Hour {
 		e.note("The root expires on %s; run keepmq artifact root renew.", day(v.RootExpires))

@@ -18,6 +18,7 @@ type artifactsPage struct {
 	Artifacts   []artifact.Artifact
 	Uploads     []artifact.Upload
 	Unsigned    bool
+	RootWarning string
 	Tokens      []artifact.DownloadToken
 	Downloads   []artifact.Download
 	Pager       pager
@@ -38,8 +39,12 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor r
 	if p.Artifacts, err = s.artifacts.List(ctx, actor, org, ""); err != nil {
 		return err
 	}
-	_, err = s.artifacts.Proof(ctx, actor, org)
-	p.Unsigned = errs.CodeOf(err) == errs.NotFound && len(p.Artifacts) > 0
+	root, err := s.artifacts.RootStatus(ctx, actor, org)
+	if err != nil {
+		return err
+	}
+	p.RootWarning = root.Warning(time.Now())
+	p.Unsigned = root.Version == 0 && len(p.Artifacts) > 0 && p.RootWarning == ""
 	if p.Uploads, err = s.artifacts.Uploads(ctx, actor, org); err != nil {
 		return err
 	}

@@ -52,7 +52,11 @@ func (n *Node) openFiles() (*blob.Store, error) {
 // openUpdates builds artifacts and rollouts.
 func (n *Node) openUpdates() {
 	n.artifacts = artifact.New(artifact.Config{DB: n.db, Ring: n.ring, Registry: n.registry, Blobs: n.blobs, Alerts: n.alerts, Log: n.log,
-		Limits: n.config.Limits, MaxTransfers: min(maxHTTPS()/2, 5000), InUse: rollout.InUse, Stop: n.stopping})
+		Limits: n.config.Limits, MaxTransfers: min(maxHTTPS()/2, 5000), InUse: rollout.InUse, Stop: n.stopping,
+		Restored: func(org auth.OrgID) time.Time {
+			gap, _ := n.backups.Gap(org)
+			return gap.To
+		}})
 	n.rollouts = rollout.New(rollout.Config{DB: n.db, Ring: n.ring, Registry: n.registry, Manage: n.manage, Presence: n.presence, Alerts: n.alerts, Log: n.log,
 		URL: func() string { return strings.TrimSuffix(n.reached().URL, "/") },
 		Restored: func(org auth.OrgID) time.Time {

@@ -39,6 +39,9 @@ func (s server) send(w http.ResponseWriter, r *http.Request, c caller, name, ver
 
 // metadata serves the files of a TUF repository, and all of them as proof.json.
 func (s server) metadata(w http.ResponseWriter, r *http.Request, c caller) error {
+	if err := s.Artifacts.NoteTrustedRoot(r.Context(), c.org, trustedRoot(r)); err != nil {
+		return err
+	}
 	p, err := s.Artifacts.Metadata(r.Context(), c.org)
 	if err != nil {
 		return err

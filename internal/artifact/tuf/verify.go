@@ -17,6 +17,9 @@ import (
 // ErrExpired says that signatures are genuine, but too old.
 var ErrExpired = errors.New("the signatures have expired")
 
+// ErrBehind says that the trusted root is newer than the newest one of a Proof.
+var ErrBehind = errors.New("the signatures are of a key that was replaced since")
+
 // Trust is what a client keeps between two verifications.
 type Trust struct {
 	Root    string `json:"root"`
@@ -38,6 +41,41 @@ func CheckRoot(text string) (err error) {
 	return err
 }
 
+// Describe returns the version and the expiry of root metadata. It verifies nothing.
+func Describe(root string) (version int64, expires time.Time, err error) {
+	defer malformed(&err)
+	parsed, err := metadata.Root().FromBytes([]byte(root))
+	if err != nil {
+		return 0, expires, err
+	}
+	return parsed.Signed.Version, parsed.Signed.Expires, nil
+}
+
+// Follows reports whether a client that trusts one root would update to the last of roots.
+func Follows(trusted string, roots []string) bool {
+	_, _, err := follow(Trust{Root: trusted}, roots)
+	return err == nil
+}
+
+// follow updates the trusted root along the chain of roots.
+func follow(trust Trust, roots []string) (set *trustedmetadata.TrustedMetadata, _ Trust, err error) {
+	defer malformed(&err)
+	set, err = trustedmetadata.New([]byte(trust.Root))
+	if err != nil {
+		return nil, trust, fmt.Errorf("the trusted root: %w", err)
+	}
+	if set.Root.Signed.Version > int64(len(roots)) {
+		return nil, trust, ErrBehind
+	}
+	for _, next := range roots[set.Root.Signed.Version:] {
+		if _, err := set.UpdateRoot([]byte(next)); err != nil {
+			return nil, trust, fmt.Errorf("the trusted root key did not sign the next root: %w", err)
+		}
+		trust = Trust{Root: next} // a stolen online key may have inflated the version
+	}
+	return set, trust, nil
+}
+
 // malformed recovers from go-tuf's panics on metadata with missing or null members.
 func malformed(err *error) {
 	if recover() != nil {
@@ -49,19 +87,11 @@ func malformed(err *error) {
 // With the zero time, it accepts expired signatures.
 func (p Proof) Verify(trust Trust, now time.Time) (v Verified, err error) {
 	defer malformed(&err)
-	set, err := trustedmetadata.New([]byte(trust.Root))
+	set, trust, err := follow(trust, p.Roots)
 	if err != nil {
-		return v, fmt.Errorf("the trusted root: %w", err)
+		return v, err
 	}
-	if set.RefTime = now; set.Root.Signed.Version > int64(len(p.Roots)) {
-		return v, errors.New("the signatures are of a key that was replaced since")
-	}
-	for _, next := range p.Roots[set.Root.Signed.Version:] {
-		if _, err := set.UpdateRoot([]byte(next)); err != nil {
-			return v, fmt.Errorf("the trusted root key did not sign the next root: %w", err)
-		}
-		trust = Trust{Root: next} // a stolen online key may have inflated the version
-	}
+	set.RefTime = now
 	if _, err = set.UpdateTimestamp([]byte(p.Timestamp)); err == nil {
 		if _, err = set.UpdateSnapshot([]byte(p.Snapshot), false); err == nil {
 			_, err = set.UpdateTargets([]byte(p.Targets))
@@ -94,20 +124,22 @@ func (v Verified) Find(name, version string) (Target, error) {
 	return Target{}, fmt.Errorf("%.100s@%.100s is not signed; it may be quarantined or deleted", name, version)
 }
 
-// CheckChain reports whether a client that trusts the one before the last root would
-// follow to the last, and accept what online signs.
-func CheckChain(roots []string, online ed25519.PrivateKey, now time.Time) (err error) {
+// CheckChain reports whether a client that trusts the root before the added ones, or
+// the first if all are new, would follow to the last, and accept what online signs.
+func CheckChain(roots []string, added int, online ed25519.PrivateKey, now time.Time) (err error) {
 	defer malformed(&err)
-	last, err := metadata.Root().FromBytes([]byte(roots[len(roots)-1]))
-	if err != nil {
-		return err
-	}
-	if last.Signed.Version != int64(len(roots)) || last.Signed.ConsistentSnapshot {
-		return fmt.Errorf("it must have version %d, and consistent_snapshot false", len(roots))
+	for i := len(roots) - added; i < len(roots); i++ {
+		root, err := metadata.Root().FromBytes([]byte(roots[i]))
+		if err != nil {
+			return err
+		}
+		if root.Signed.Version != int64(i+1) || root.Signed.ConsistentSnapshot {
+			return fmt.Errorf("it must have version %d, and consistent_snapshot false", i+1)
+		}
 	}
 	p, err := Sign(roots, online, 1, now, nil)
 	if err == nil {
-		_, err = p.Verify(Trust{Root: roots[max(len(roots)-2, 0)]}, now)
+		_, err = p.Verify(Trust{Root: roots[max(len(roots)-added-1, 0)]}, now)
 	}
 	return err
 }

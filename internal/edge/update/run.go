@@ -116,13 +116,21 @@ func notFound(err error) bool {
 // prepare downloads and checks a version, and puts it on trial. Size and digest come
 // from the signatures, not from the offer.
 func (u *Updater) prepare(ctx context.Context, s *session, version string) error {
+	trusted, _, err := tuf.Describe(u.state.Trust.Root)
+	if err != nil {
+		return unfit{err}
+	}
 	var proof tuf.Proof
-	if err := s.call(ctx, http.MethodGet, "/tuf/proof.json", nil, &proof); notFound(err) {
+	// Naming the root lets a restored server notice that it has lost it.
+	if err := s.call(ctx, http.MethodGet, fmt.Sprint("/tuf/proof.json?root=", trusted), nil, &proof); notFound(err) {
 		return unfit{err}
 	} else if err != nil {
 		return err
 	}
 	verified, err := proof.Verify(u.state.Trust, time.Now())
+	if errors.Is(err, tuf.ErrBehind) { // the version is not to blame, so it is tried again
+		return fmt.Errorf("the server lacks root %d; an owner must run keepmq artifact root renew: %w", trusted, err)
+	}
 	if err != nil {
 		return unfit{err}
 	}
