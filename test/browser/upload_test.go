@@ -1,0 +1,17 @@
+package browser
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/test/server"
+)
+
+func TestUploadResumes(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
+	s.SignIn().Call("POST", "/orgs/"+s.Org+"/artifact-uploads", keepmq.UploadFile{Name: "abandoned", Version: "1", Size: 1 << 20, SHA256: strings.Repeat("0", 64)}, nil)
+	compare(t, run(t, s, "upload.mjs", map[string]any{"org": s.Org}), map[string]string{"offsets": `["0","100000"]`, "poll": "200"})
+}

@@ -1,0 +1,37 @@
+package cluster
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// The next leader continues an upload from the parts that the last one has stored.
+func TestUploadAcrossAChangeOfLeader(t *testing.T) {
+	t.Parallel()
+	s := newCluster(t, options{})
+	org, leader := s.welcome.Org, s.leader(0)
+	other, uploads := s.except(leader)[0], "/orgs/"+org+"/artifact-uploads"
+	var upload struct{ ID string }
+	other.call("POST", uploads, object{"name": "firmware", "version": "1", "size": len(firmware), "sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(firmware)))}, &upload)
+	req, err := http.NewRequest(http.MethodPatch, "https://"+other.https+"/api/v1"+uploads+"/"+upload.ID, strings.NewReader(firmware[:1200<<10]))
+	must(t, err)
+	req.Header.Set("Authorization", "Bearer "+other.token)
+	req.Header.Set("Upload-Offset", "0")
+	res, err := web(other.tls).Do(req)
+	must(t, err)
+	must(t, errors.Join(res.Body.Close(), matches("^204", res.Status)))
+
+	s.outage("leader killed", leader.kill, s.except(leader)...)
+	s.setNodes(s.except(leader))
+	must(t, matches("Resuming after 1.2 MiB", other.keepmq("artifact", "push", "firmware", "1", s.file("firmware", firmware), "--org", org)))
+	file := filepath.Join(other.home, s.name())
+	other.keepmq("artifact", "pull", "firmware@1", "--out", file, "--org", org)
+	content, err := os.ReadFile(file)
+	must(t, errors.Join(err, expect(string(content) == firmware, "the artifact has changed")))
+}
