@@ -3,6 +3,7 @@ package ota
 import (
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/clip"
@@ -15,6 +16,7 @@ type feedback struct {
 	execution string
 	failed    bool
 	details   string
+	problem   string // see firstError
 }
 
 func parseFeedback(body io.Reader) (feedback, error) {
@@ -33,6 +35,7 @@ func parseFeedback(body io.Reader) (feedback, error) {
 		execution: strings.ToLower(in.Status.Execution),
 		failed:    strings.EqualFold(in.Status.Result.Finished, "failure"),
 		details:   clip.JoinLines(strings.Join(in.Status.Details, " ")),
+		problem:   firstError(in.Status.Details),
 	}
 	switch f.execution {
 	case "closed", "proceeding", "scheduled", "resumed", "download", "downloaded", "rejected", "canceled":
@@ -41,14 +44,30 @@ func parseFeedback(body io.Reader) (feedback, error) {
 	return feedback{}, errs.E(errs.Invalid, "status.execution must be closed, proceeding, scheduled, resumed, download, downloaded, rejected or canceled")
 }
 
+// firstError returns the first error of an update in SWUpdate's log, which may begin with
+// lines from before the update.
+func firstError(log []string) string {
+	start := slices.IndexFunc(log, func(line string) bool { return strings.Contains(line, "Software Update started") })
+	for _, line := range log[start+1:] {
+		if strings.HasPrefix(line, "ERROR") {
+			return clip.JoinLines(line)
+		}
+	}
+	return ""
+}
+
 func (s server) deploymentFeedback(_ http.ResponseWriter, r *http.Request, c caller) error {
 	f, err := parseFeedback(r.Body)
-	if err != nil || f.execution != "closed" {
+	final := f.execution == "closed"
+	if err != nil || !final && f.problem == "" {
 		return err
 	}
 	id, err := actionID(r)
 	if err != nil {
 		return err
+	}
+	if !final {
+		return s.Rollouts.Logged(r.Context(), c.device, id, f.problem)
 	}
 	return s.Rollouts.Report(r.Context(), rollout.Result{Device: c.device, Action: id, Failed: f.failed, Reason: f.details})
 }

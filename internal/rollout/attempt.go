@@ -35,6 +35,7 @@ type attempt struct {
 	pending bool   // the device has given no result
 	fetched int    // how often it was sent the end of the file
 	partial bool   // its latest download has not reached the end
+	logged  string // the first error in its progress reports
 }
 
 // mayHaveInstalled reports whether the device has the file, and has not said what came of it.
@@ -146,6 +147,10 @@ var downloadError = regexp.MustCompile(`(?i)^download failed|channel get operati
 // takeResult takes in what a device says about its current attempt.
 func (s *Service) takeResult(r Rollout, t *Target, x Result, now time.Time) {
 	reason := cmp.Or(clip.Printable(x.Reason, 300), "reported a failure without a reason")
+	broke := downloadError.MatchString(reason)
+	if !strings.Contains(reason, t.logged) {
+		reason = t.logged + "; " + reason
+	}
 	switch {
 	case !t.pending:
 		if x.Failed && (t.State == Watching || t.State == Healthy) {
@@ -158,7 +163,7 @@ func (s *Service) takeResult(r Rollout, t *Target, x Result, now time.Time) {
 		t.pending = false
 	case !x.Failed:
 		s.tryAgain(r, t, "reported a success without downloading the file", now)
-	case t.partial, downloadError.MatchString(reason), t.fetched == 0 && !s.refuses(r, *t):
+	case t.partial, broke, t.fetched == 0 && !s.refuses(r, *t):
 		s.tryAgain(r, t, reason, now)
 	default:
 		t.pending = false

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/store"
 )
@@ -43,6 +44,19 @@ func (s *Service) Report(ctx context.Context, x Result) error {
 			return errs.E(errs.Conflict, "this device has not downloaded %s@%s; if it runs that version, ask for updates with ?version=%[2]s", a.in.name, a.offered)
 		}
 		s.takeResult(a.in, &a.Target, x, s.Now())
+		return nil
+	})
+}
+
+// Logged takes in an error from a progress report. The first one of an action is kept,
+// because SWUpdate's final report names only what followed from it.
+func (s *Service) Logged(ctx context.Context, device auth.Principal, action int64, line string) error {
+	return s.change(ctx, device, func(_ *store.Tx, all []assignment) error {
+		for i := range all {
+			if all[i].action == action && all[i].pending && all[i].logged == "" {
+				all[i].logged = clip.Printable(line, 200)
+			}
+		}
 		return nil
 	})
 }

@@ -43,14 +43,14 @@ type Target struct {
 
 const targetColumns = `t.type, t.device, t.state, t.reason, t.phase, t.previous, t.via, t.changed_at, t.revision, t.request,
 	t.action, t.offered, t.pending, t.fetched, t.partial, t.installed, t.confirmed, t.tries, t.fallbacks, t.cause,
-	t.seen, t.connects, t.connected_at, t.started_at,
+	t.seen, t.connects, t.connected_at, t.started_at, t.logged,
 	COALESCE((SELECT w.version FROM device_software w WHERE w.org = t.org AND w.type = t.type AND w.device = t.device
 		AND w.name = (SELECT name FROM rollout WHERE org = t.org AND id = t.rollout)), '')`
 
 func (t *Target) fields() []any {
 	return []any{&t.Type, &t.Device, &t.State, &t.Reason, &t.Phase, &t.Previous, &t.Via, store.Time(&t.Changed), &t.revision, &t.request,
 		&t.action, &t.offered, &t.pending, &t.fetched, &t.partial, &t.installed, &t.confirmed, &t.tries, &t.fallbacks, &t.cause,
-		&t.seen, &t.connects, store.Time(&t.connected), store.Time(&t.started), &t.Runs}
+		&t.seen, &t.connects, store.Time(&t.connected), store.Time(&t.started), &t.logged, &t.Runs}
 }
 
 func (t Target) name() string { return t.Type + ":" + t.Device }
@@ -70,11 +70,11 @@ func (s *Service) save(ctx context.Context, tx *store.Tx, r Rollout, old, t Targ
 	}
 	const q = `UPDATE rollout_device SET revision = revision + 1, state = $6, reason = $7, phase = $8, previous = $9, via = $10, request = $11,
 		action = $12, offered = $13, pending = $14, fetched = $15, partial = $16, installed = $17, confirmed = $18, tries = $19, fallbacks = $20, cause = $21,
-		seen = $22, connects = $23, connected_at = $24, started_at = $25, changed_at = $26
+		seen = $22, connects = $23, connected_at = $24, started_at = $25, changed_at = $26, logged = $27
 		WHERE org = $1 AND rollout = $2 AND type = $3 AND device = $4 AND revision = $5 RETURNING revision`
 	saved, err := store.Column[int64](ctx, tx, q, r.org, r.ID, t.Type, t.Device, t.revision, t.State, t.Reason, t.Phase, t.Previous, t.Via, t.request,
 		t.action, t.offered, t.pending, t.fetched, t.partial, t.installed, t.confirmed, t.tries, t.fallbacks, string(t.cause),
-		t.seen, t.connects, max(t.connected.UnixMicro(), 0), max(t.started.UnixMicro(), 0), max(t.Changed.UnixMicro(), 0))
+		t.seen, t.connects, max(t.connected.UnixMicro(), 0), max(t.started.UnixMicro(), 0), max(t.Changed.UnixMicro(), 0), t.logged)
 	tx.OnCommit(s.Wake)
 	if err != nil || len(saved) == 0 {
 		return err

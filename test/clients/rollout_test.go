@@ -108,8 +108,9 @@ func TestRolloutToSWUpdate(t *testing.T) {
 	succeeds(t, build.Run())
 	image, err := os.ReadFile(filepath.Join(dir, "update.swu"))
 	succeeds(t, err)
+	hardware := "board:1"
 	boot := func(more string) (stop func()) {
-		c := isolated("stdbuf", "-oL", "swupdate", "-l", "2", "-f", "swupdate.cfg", "-k", "cert.pem", "-H", "board:1", "-B", "none", "-p", "touch reboot",
+		c := isolated("stdbuf", "-oL", "swupdate", "-l", "2", "-f", "swupdate.cfg", "-k", "cert.pem", "-H", hardware, "-B", "none", "-p", "touch reboot",
 			"-u", fmt.Sprintf("-u https://localhost:%d/hawkbit -t %s -i sensor:one -k %s%s", s.HTTPSPort, o.id, account.Password, more))
 		c.Dir, c.Stdout, c.Stderr, c.SysProcAttr = dir, t.Output(), t.Output(), &syscall.SysProcAttr{Setpgid: true}
 		c.Env = []string{"PATH=" + os.Getenv("PATH")}
@@ -136,8 +137,20 @@ func TestRolloutToSWUpdate(t *testing.T) {
 
 	image[len(image)-2000]++
 	path = o.rollOut(t, "3", "", image)
+	stop = boot("")
+	o.awaitRollout(t, path, "rolled_back", "HASH mismatch")
+	stop()
+
+	hardware = "board:9"
+	path = o.rollOut(t, "4", "", image)
 	boot("")
-	o.awaitRollout(t, path, "rolled_back", "device one: ")
+	eventually(t, func() error {
+		o.call(t, http.MethodGet, path+"/devices", nil, &devices)
+		if reason := devices.Items[0].Reason; !strings.Contains(reason, "not compatible with hardware") {
+			return fmt.Errorf("the reason is %q", reason)
+		}
+		return nil
+	})
 }
 
 type withToken struct {

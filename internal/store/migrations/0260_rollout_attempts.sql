@@ -37,6 +37,7 @@ ALTER TABLE rollout_device ADD COLUMN confirmed BOOLEAN NOT NULL DEFAULT FALSE;
 ALTER TABLE rollout_device ADD COLUMN tries     BIGINT  NOT NULL DEFAULT 0;
 ALTER TABLE rollout_device ADD COLUMN fallbacks BIGINT  NOT NULL DEFAULT 0;
 ALTER TABLE rollout_device ADD COLUMN cause     TEXT    NOT NULL DEFAULT '';
+ALTER TABLE rollout_device ADD COLUMN logged    TEXT    NOT NULL DEFAULT '';
 
 UPDATE rollout_device SET offered = (SELECT version FROM rollout r WHERE r.org = rollout_device.org AND r.id = rollout_device.rollout) WHERE phase > 0;
 UPDATE rollout_device SET offered = previous WHERE state IN ('reverting', 'reverted') OR state = 'stuck' AND reason LIKE '%cannot go back: no result within %';
