@@ -28,6 +28,12 @@ func (d folder) Put(_ context.Context, name string, data []byte) error {
 	if err := d.MkdirAll(path.Dir(name), 0o700); err != nil {
 		return err
 	}
+	if len(data) == 0 { // other processes write such notes while the server uses partial
+		if err := d.WriteFile(name, nil, 0o600); err != nil {
+			return err
+		}
+		return d.syncAbove(name)
+	}
 	f, err := d.OpenFile(partial, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err

@@ -6,8 +6,10 @@ package place
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -21,6 +23,9 @@ const (
 	dialTime  = 15 * time.Second
 	callTime  = 10 * time.Minute // for one object
 )
+
+// ErrLocked is wrapped by the error of a Delete that a retention period or a legal hold forbids.
+var ErrLocked = errors.New("the bucket's Object Lock protects it")
 
 // A Place holds objects whose names are slash-separated paths.
 type Place interface {
@@ -44,8 +49,14 @@ type Access struct {
 	SecretKey string `json:"secret_key,omitempty"`
 	CA        string `json:"ca,omitempty" doc:"S3: the authority of the endpoint, as PEM."`
 
+	SessionToken string `json:"session_token,omitempty" doc:"S3: belongs to temporary keys."`
+	Role         string `json:"role,omitempty" maxLength:"2048" doc:"S3: instance, container or web-identity for the server's own role, or the ARN of a role to assume with the keys."`
+
 	SSHKey   string   `json:"ssh_key,omitempty" doc:"SFTP: a private key without a passphrase."`
 	HostKeys []string `json:"host_keys,omitempty" doc:"SFTP: the server's public keys."`
+
+	HostAuthorities []string `json:"host_authorities,omitempty" doc:"SFTP: public keys that may sign the server's certificate."`
+	RevokedKeys     []string `json:"revoked_keys,omitempty" doc:"SFTP: public keys that are never accepted."`
 }
 
 func (a Access) String() string { return a.Address }
@@ -63,9 +74,17 @@ func Open(ctx context.Context, a Access) (Place, error) {
 		return nil, errs.E(errs.Invalid, "the address must not hold a password; SFTP takes a key, and S3 takes AWS_SECRET_ACCESS_KEY")
 	}
 	if u.Scheme == "s3" {
-		return openS3(a, u.Host, strings.Trim(u.Path, "/"))
+		return openS3(a, u.Host, strings.Trim(u.Path, "/"), dial)
 	}
 	return openSFTP(ctx, a, u)
+}
+
+// A dialFunc opens a TCP connection.
+type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	d := net.Dialer{Timeout: dialTime}
+	return d.DialContext(ctx, network, address)
 }
 
 func readObject(r io.Reader) ([]byte, error) {

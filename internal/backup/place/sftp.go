@@ -2,22 +2,18 @@ package place
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
 	"path"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/pkg/sftp"
 	"golang.org/x/crypto/ssh"
-	"golang.org/x/crypto/ssh/knownhosts"
 
 	"github.com/keepmq/keepmq/internal/errs"
 )
@@ -31,44 +27,29 @@ type remote struct {
 
 func sshAddress(u *url.URL) string { return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "22")) }
 
-// KnownKeys returns the keys that a known_hosts file has for the server of an SFTP address.
-func KnownKeys(file string, u *url.URL) (keys []string, err error) {
-	check, err := knownhosts.New(file)
-	if err != nil {
-		return nil, err
-	}
-	// The package has no lookup, but it answers a wrong key with the right ones.
-	wrong, _ := ssh.NewPublicKey(make(ed25519.PublicKey, ed25519.PublicKeySize))
-	if mismatch := new(knownhosts.KeyError); errors.As(check(sshAddress(u), &net.TCPAddr{}, wrong), &mismatch) {
-		for _, k := range mismatch.Want {
-			keys = append(keys, string(ssh.MarshalAuthorizedKey(k.Key)))
-		}
-	}
-	return keys, nil
-}
-
 func sshConfig(a Access, user string) (*ssh.ClientConfig, error) {
 	signer, err := ssh.ParsePrivateKey([]byte(a.SSHKey))
 	if err != nil {
 		return nil, errs.E(errs.Invalid, "SFTP needs a private key without a passphrase; give --ssh-key")
 	}
-	c := &ssh.ClientConfig{User: user, Auth: []ssh.AuthMethod{ssh.PublicKeys(signer)}}
-	var trusted []ssh.PublicKey
-	for _, line := range a.HostKeys {
-		if k, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line)); err == nil {
-			trusted, c.HostKeyAlgorithms = append(trusted, k), append(c.HostKeyAlgorithms, strings.Replace(k.Type(), ssh.KeyAlgoRSA, ssh.KeyAlgoRSASHA256, 1))
-		}
+	trust := hostTrust{keys: parseKeys(a.HostKeys), authorities: parseKeys(a.HostAuthorities), revoked: parseKeys(a.RevokedKeys)}
+	algorithms := trust.algorithms()
+	if len(algorithms) == 0 && len(trust.revoked) > 0 {
+		return nil, errs.E(errs.Invalid, "known_hosts has only revoked keys for the SFTP server; add its present key, or give --known-hosts")
 	}
-	if trusted == nil {
+	if len(algorithms) == 0 {
 		return nil, errs.E(errs.Invalid, "the SFTP server's key is unknown; connect once with ssh, or give --known-hosts")
 	}
-	c.HostKeyCallback = func(_ string, _ net.Addr, shown ssh.PublicKey) error {
-		if !slices.ContainsFunc(trusted, func(k ssh.PublicKey) bool { return bytes.Equal(k.Marshal(), shown.Marshal()) }) {
-			return fmt.Errorf("the server shows the unknown key %s", ssh.FingerprintSHA256(shown))
-		}
-		return nil
+	return &ssh.ClientConfig{User: user, Auth: []ssh.AuthMethod{ssh.PublicKeys(signer)}, HostKeyAlgorithms: algorithms, HostKeyCallback: trust.check}, nil
+}
+
+// sftpRoot returns the folder that the path of an address names. The server resolves a
+// relative one from the home folder.
+func sftpRoot(urlPath string) string {
+	if urlPath == "/~" || strings.HasPrefix(urlPath, "/~/") {
+		return path.Join(".", urlPath[len("/~"):])
 	}
-	return c, nil
+	return cmp.Or(urlPath, ".")
 }
 
 func openSFTP(ctx context.Context, a Access, u *url.URL) (_ Place, err error) {
@@ -76,11 +57,11 @@ func openSFTP(ctx context.Context, a Access, u *url.URL) (_ Place, err error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, "tcp", sshAddress(u))
+	conn, err := dial(ctx, "tcp", sshAddress(u))
 	if err != nil {
 		return nil, err
 	}
-	r := &remote{conn: conn, root: cmp.Or(strings.TrimPrefix(u.Path, "/~/"), "."), stop: context.AfterFunc(ctx, func() { _ = conn.Close() })}
+	r := &remote{conn: conn, root: sftpRoot(u.Path), stop: context.AfterFunc(ctx, func() { _ = conn.Close() })}
 	defer r.within(dialTime)()
 	c, channels, requests, err := ssh.NewClientConn(conn, sshAddress(u), config)
 	if err == nil {
@@ -88,7 +69,7 @@ func openSFTP(ctx context.Context, a Access, u *url.URL) (_ Place, err error) {
 	}
 	if err == nil {
 		if _, err = r.client.Stat(r.root); err != nil {
-			err = fmt.Errorf("folder %s: %w; create it first", r.root, err)
+			err = fmt.Errorf("folder %s: %w; create it first, and start the path with /~/ if it is in the home folder", r.root, err)
 		}
 	}
 	if err != nil {
@@ -109,6 +90,9 @@ func (r *remote) Put(_ context.Context, name string, data []byte) error {
 	if err := r.client.MkdirAll(path.Dir(name)); err != nil {
 		return err
 	}
+	if len(data) == 0 { // other processes write such notes while the server uses partial
+		tmp = name
+	}
 	f, err := r.client.Create(tmp)
 	if err != nil {
 		return err
@@ -120,6 +104,9 @@ func (r *remote) Put(_ context.Context, name string, data []byte) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		_ = r.client.Remove(tmp)
 		return fmt.Errorf("write %s (is the disk full?): %w", name, err)
+	}
+	if tmp == name {
+		return nil
 	}
 	if _, can := r.client.HasExtension("posix-rename@openssh.com"); can {
 		return r.client.PosixRename(tmp, name)

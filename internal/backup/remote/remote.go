@@ -22,6 +22,7 @@ type object struct {
 	Data      []byte
 	Recipient string // to encrypt Data to
 	Missing   bool
+	Locked    bool // against deletion
 }
 
 const (
@@ -30,7 +31,7 @@ const (
 	encrypt wire.Method[object, int64]      = "place.encrypt"
 	get     wire.Method[string, object]     = "place.get"
 	list    wire.Method[string, []string]   = "place.list"
-	remove  wire.Method[string, none]       = "place.delete"
+	remove  wire.Method[string, object]     = "place.delete"
 )
 
 // Open is place.Open in the process that dial reaches. The result is an archive.Encrypter.
@@ -73,7 +74,10 @@ func (c client) List(ctx context.Context, dir string) ([]string, error) {
 }
 
 func (c client) Delete(ctx context.Context, name string) error {
-	_, err := remove.Call(ctx, c.conn, name)
+	o, err := remove.Call(ctx, c.conn, name)
+	if o.Locked {
+		return &fs.PathError{Op: "delete", Path: name, Err: place.ErrLocked}
+	}
 	return err
 }
 
@@ -109,7 +113,13 @@ func Serve(ctx context.Context, nc net.Conn) {
 	})
 	handle(v, m, put, func(ctx context.Context, o object) (none, error) { return none{}, v.place.Put(ctx, o.Name, o.Data) })
 	handle(v, m, list, func(ctx context.Context, dir string) ([]string, error) { return v.place.List(ctx, dir) })
-	handle(v, m, remove, func(ctx context.Context, name string) (none, error) { return none{}, v.place.Delete(ctx, name) })
+	handle(v, m, remove, func(ctx context.Context, name string) (object, error) {
+		err := v.place.Delete(ctx, name)
+		if errors.Is(err, place.ErrLocked) {
+			return object{Locked: true}, nil
+		}
+		return object{}, err
+	})
 	handle(v, m, encrypt, func(ctx context.Context, o object) (int64, error) {
 		return archive.PutChunk(ctx, v.place, o.Name, o.Data, o.Recipient)
 	})
