@@ -123,8 +123,9 @@ fuzz: ## run every fuzz target for TIME each (default 30s)
 	@scripts/fuzz $(TIME)
 
 .PHONY: damage
-damage: ## damage every stored file in 200 places; SEED chooses them
+damage: ## damage every stored file in 200 places, and each file of a backup in 20; SEED chooses them
 	$(GO) test ./internal/engine/embedded ./internal/store/sqlite -run 'Damage|Repair' -timeout 60m -damage.places 200 -damage.seed $(or $(SEED),1)
+	$(GO) test ./test/crash -run DamagedBackup -timeout 60m -damage.places 20 -damage.seed $(or $(SEED),1)
 
 .PHONY: soak
 soak: ## load the server with 10,000 clients while others attack it

@@ -515,6 +515,12 @@ func (c *Client) DownloadArtifact(ctx context.Context, org string, name string, 
 	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifacts/"+url.PathEscape(name)+"/"+url.PathEscape(version)+"/content")
 }
 
+// DropBackup: start deleting one backup.
+func (c *Client) DropBackup(ctx context.Context, in BackupDrop) (out BackupJob, err error) {
+	err = c.Do(ctx, "POST", "/backups/drop", in, &out)
+	return out, err
+}
+
 // EndBatch: revoke a batch token; enrolled devices stay.
 func (c *Client) EndBatch(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/enrolments/"+url.PathEscape(id), nil, nil)

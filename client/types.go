@@ -266,14 +266,18 @@ type AuthorityText struct {
 
 // BackupAccess is as the API has it.
 type BackupAccess struct {
-	AccessKey string   `json:"access_key,omitzero"`
-	Address   string   `json:"address"`            // An absolute path, s3://BUCKET/PATH or sftp://USER@HOST/PATH.
-	CA        string   `json:"ca,omitzero"`        // S3: the authority of the endpoint, as PEM.
-	Endpoint  string   `json:"endpoint,omitzero"`  // S3: https://HOST[:PORT]. Default: Amazon.
-	HostKeys  []string `json:"host_keys,omitzero"` // SFTP: the server's public keys.
-	Region    string   `json:"region,omitzero"`
-	SecretKey string   `json:"secret_key,omitzero"`
-	SshKey    string   `json:"ssh_key,omitzero"` // SFTP: a private key without a passphrase.
+	AccessKey       string   `json:"access_key,omitzero"`
+	Address         string   `json:"address"`                   // An absolute path, s3://BUCKET/PATH or sftp://USER@HOST/PATH.
+	CA              string   `json:"ca,omitzero"`               // S3: the authority of the endpoint, as PEM.
+	Endpoint        string   `json:"endpoint,omitzero"`         // S3: https://HOST[:PORT]. Default: Amazon.
+	HostAuthorities []string `json:"host_authorities,omitzero"` // SFTP: public keys that may sign the server's certificate.
+	HostKeys        []string `json:"host_keys,omitzero"`        // SFTP: the server's public keys.
+	Region          string   `json:"region,omitzero"`
+	RevokedKeys     []string `json:"revoked_keys,omitzero"` // SFTP: public keys that are never accepted.
+	Role            string   `json:"role,omitzero"`         // S3: instance, container or web-identity for the server's own role, or the ARN of a role to assume with the keys.
+	SecretKey       string   `json:"secret_key,omitzero"`
+	SessionToken    string   `json:"session_token,omitzero"` // S3: belongs to temporary keys.
+	SshKey          string   `json:"ssh_key,omitzero"`       // SFTP: a private key without a passphrase.
 }
 
 // BackupAddress is as the API has it.
@@ -287,11 +291,18 @@ type BackupDrill struct {
 	Error   string `json:"error,omitzero"` // Empty if the drill passed.
 }
 
+// BackupDrop is as the API has it.
+type BackupDrop struct {
+	Address string    `json:"address"`
+	Backup  time.Time `json:"backup"` // Its exact time.
+}
+
 // BackupJob is as the API has it.
 type BackupJob struct {
 	Done  bool   `json:"done"`
 	Error string `json:"error,omitzero"`
 	ID    string `json:"id"`
+	Lost  string `json:"lost,omitzero"` // What a restore could not bring back, one line for each thing.
 }
 
 // BackupKey is as the API has it.
@@ -305,26 +316,32 @@ type BackupPlace struct {
 	Address          string      `json:"address"`
 	Backups          []time.Time `json:"backups,omitzero"` // Oldest first.
 	Bytes            int64       `json:"bytes"`            // The data in the last backup.
+	Damaged          []time.Time `json:"damaged,omitzero"` // The backups that cannot be restored whole.
 	Drill            time.Time   `json:"drill,omitzero"`
 	DrillError       string      `json:"drill_error,omitzero"`
-	Error            string      `json:"error,omitzero"` // Why the last attempt failed.
+	Error            string      `json:"error,omitzero"`          // Why the last attempt failed.
+	LockedObjects    int64       `json:"locked_objects,omitzero"` // Objects that are due for deletion, but under Object Lock.
 	Overdue          string      `json:"overdue,omitzero"`
 	PendingDeletions []string    `json:"pending_deletions,omitzero"` // Deleted organisations that may still be readable here.
-	WrittenBytes     int64       `json:"written_bytes"`              // What the last backup added to the place.
+	Verified         time.Time   `json:"verified,omitzero"`          // When the last check of everything in the place ended.
+	Warnings         []string    `json:"warnings,omitzero"`
+	WrittenBytes     int64       `json:"written_bytes"` // What the last backup added to the place.
 }
 
 // BackupRestore is as the API has it.
 type BackupRestore struct {
-	At   time.Time         `json:"at,omitzero"` // Default: the latest backup.
-	From BackupAccess      `json:"from"`
-	Keys map[string]string `json:"keys"` // The private keys of two parts: installation, and the organisation's id.
+	AllowLoss bool              `json:"allow_loss,omitzero"` // Restore what is intact, even if something else is damaged.
+	At        time.Time         `json:"at,omitzero"`         // Default: the latest backup.
+	From      BackupAccess      `json:"from"`
+	Keys      map[string]string `json:"keys"` // The private keys of two parts: installation, and the organisation's id.
 }
 
 // BackupRetention is as the API has it.
 type BackupRetention struct {
-	Days   int64 `json:"days"`
-	Months int64 `json:"months"`
-	Weeks  int64 `json:"weeks"`
+	Days    int64 `json:"days"`
+	Forever bool  `json:"forever,omitzero"` // Keep every backup, whatever the numbers say.
+	Months  int64 `json:"months"`
+	Weeks   int64 `json:"weeks"`
 }
 
 // Backups is as the API has it.

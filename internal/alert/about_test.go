@@ -10,7 +10,7 @@ import (
 func TestEveryRuleIsExplained(t *testing.T) {
 	raised := regexp.MustCompile(`Rule(?::| =) "([a-z._]+)"|: +\{"([a-z]+\.[a-z]+)", \d`)
 	seen := map[string]bool{}
-	for _, file := range []string{"failure.go", "../incident/updates.go", "rule.go", "certificates.go", "storage.go", "alarm.go", "hourly_limit.go", "../artifact/state.go", "../artifact/root_status.go", "../rollout/advance.go", "../backup/schedule.go", "../edgehub/alerts.go", "../history/notices.go", "../queue/warn.go"} {
+	for _, file := range []string{"failure.go", "../incident/updates.go", "rule.go", "certificates.go", "storage.go", "alarm.go", "hourly_limit.go", "../artifact/state.go", "../artifact/root_status.go", "../rollout/advance.go", "../backup/alerts.go", "../edgehub/alerts.go", "../history/notices.go", "../queue/warn.go"} {
 		b, err := os.ReadFile(file)
 		must(t, err)
 		for _, m := range raised.FindAllStringSubmatch(string(b), -1) {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/backup"
@@ -22,6 +23,8 @@ type BackupRetention struct {
 	Days   int `json:"days" minimum:"0" maximum:"1000"`
 	Weeks  int `json:"weeks" minimum:"0" maximum:"1000"`
 	Months int `json:"months" minimum:"0" maximum:"1000"`
+
+	Forever bool `json:"forever,omitempty" doc:"Keep every backup, whatever the numbers say."`
 }
 
 // BackupPlace is where backups go.
@@ -35,6 +38,11 @@ type BackupPlace struct {
 	Drill      *time.Time  `json:"drill,omitempty"`
 	DrillError string      `json:"drill_error,omitempty"`
 	Pending    []string    `json:"pending_deletions,omitempty" doc:"Deleted organisations that may still be readable here."`
+
+	Damaged  []time.Time `json:"damaged,omitempty" doc:"The backups that cannot be restored whole."`
+	Verified *time.Time  `json:"verified,omitempty" doc:"When the last check of everything in the place ended."`
+	Locked   int         `json:"locked_objects,omitempty" doc:"Objects that are due for deletion, but under Object Lock."`
+	Warnings []string    `json:"warnings,omitempty"`
 }
 
 // BackupAccess is a place with its credentials.
@@ -45,10 +53,11 @@ type BackupJob struct {
 	ID    string `json:"id"`
 	Done  bool   `json:"done"`
 	Error string `json:"error,omitempty"`
+	Lost  string `json:"lost,omitempty" doc:"What a restore could not bring back, one line for each thing."`
 }
 
 func backupJobOf(j backup.Job, err error) (*body[BackupJob], error) {
-	return &body[BackupJob]{Body: BackupJob{j.ID, j.Done, j.Error}}, err
+	return &body[BackupJob]{Body: BackupJob{j.ID, j.Done, j.Error, strings.Join(j.Lost, "\n")}}, err
 }
 
 func (s *server) getBackups(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[Backups], error) {
@@ -56,6 +65,10 @@ func (s *server) getBackups(ctx context.Context, actor registry.Actor, _ *struct
 	out := Backups{status.Recipient, BackupRetention(status.Keep), []BackupPlace{}}
 	for _, p := range status.Places {
 		x := BackupPlace{Address: p.Address, Backups: p.Backups, Bytes: p.Bytes, Written: p.Written, Error: p.Error, Overdue: p.Problem(time.Now()), DrillError: p.Drill.Error, Pending: p.Pending}
+		x.Damaged, x.Locked, x.Warnings = p.Damaged, p.Locked, p.Warnings()
+		if !p.Verified.IsZero() {
+			x.Verified = &p.Verified
+		}
 		if !p.Drill.Time.IsZero() {
 			x.Drill = &p.Drill.Time
 		}
@@ -107,6 +120,16 @@ func (s *server) forgetBackupPlace(ctx context.Context, actor registry.Actor, in
 	return s.backups.Forget(ctx, actor, in.Body.Address)
 }
 
+// BackupDrop names one backup.
+type BackupDrop struct {
+	Address string    `json:"address" maxLength:"1000"`
+	Backup  time.Time `json:"backup" doc:"Its exact time."`
+}
+
+func (s *server) dropBackup(ctx context.Context, actor registry.Actor, in *struct{ Body BackupDrop }) (*body[BackupJob], error) {
+	return backupJobOf(s.backups.Drop(ctx, actor, in.Body.Address, in.Body.Backup))
+}
+
 // BackupDrill is the result of a trial restore.
 type BackupDrill struct {
 	Address string `json:"address" maxLength:"1000"`
@@ -122,8 +145,11 @@ type BackupRestore struct {
 	From BackupAccess      `json:"from"`
 	At   time.Time         `json:"at,omitzero" required:"false" doc:"Default: the latest backup."`
 	Keys map[string]string `json:"keys" doc:"The private keys of two parts: installation, and the organisation's id."`
+
+	AllowLoss bool `json:"allow_loss,omitempty" doc:"Restore what is intact, even if something else is damaged."`
 }
 
 func (s *server) restoreOrg(ctx context.Context, actor registry.Actor, in *struct{ Body BackupRestore }) (*body[BackupJob], error) {
-	return backupJobOf(s.backups.RestoreOrg(ctx, actor, place.Access(in.Body.From), in.Body.At, in.Body.Keys))
+	r := backup.OrgRestore{From: place.Access(in.Body.From), At: in.Body.At, Keys: in.Body.Keys, AllowLoss: in.Body.AllowLoss}
+	return backupJobOf(s.backups.RestoreOrg(ctx, actor, r))
 }

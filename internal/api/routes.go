@@ -475,6 +475,7 @@ func (s *server) backupRoutes(a huma.API) {
 	act(s, a, "/backups", "create-backup", "Start a backup", s.createBackup)
 	act(s, a, "/backups/verify", "verify-backups", "Start verifying every backup", s.verifyBackups)
 	act(s, a, "/backups/restore", "restore-org", "Start restoring an organisation from its backup", s.restoreOrg)
+	act(s, a, "/backups/drop", "drop-backup", "Start deleting one backup", s.dropBackup)
 	get(s, a, "/backups/jobs/{id}", "get-backup-job", "Show whether a job is done", s.getBackupJob)
 	end(s, a, "/backups/key", "set-backup-key", "Set the public key for backups", s.setBackupKey)
 	end(s, a, "/backups/retention", "set-backup-retention", "Set how many backups are kept", s.setBackupRetention)

@@ -91,7 +91,7 @@ var allowed = map[string]string{
 	"internal/alert/chat":     "clip",
 	"internal/letter":         "alert/mail clip errs store",
 	"internal/alert":          "alert/chat alert/mail alert/webhook audit auth clip damage errs keyring letter permission registry secret store",
-	"internal/backup":         "alert artifact/blob auth backup/archive backup/place engine errs keyring registry series store store/dump store/sqlite",
+	"internal/backup":         "alert artifact artifact/blob auth backup/archive backup/place clip damage engine engine/embedded errs keyring registry series store store/dump store/sqlite",
 	"internal/backup/archive": "backup/place",
 	"internal/backup/place":   "errs",
 	"internal/store/dump":     "store",

@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/artifact/blob"
@@ -79,8 +80,9 @@ type Config struct {
 type Service struct {
 	Config
 	waiting chan *Job
-	schema  dump.Schema // only Run uses it
-	gaps    sync.Map    // auth.OrgID to Gap
+	schema  dump.Schema          // only Run uses it
+	warned  map[string]time.Time // the same; by place and alert
+	gaps    sync.Map             // auth.OrgID to Gap
 
 	mu   sync.Mutex // guards jobs and their fields
 	jobs []*Job
@@ -88,7 +90,7 @@ type Service struct {
 
 // Open returns a Service. Jobs wait until Run is called.
 func Open(ctx context.Context, c Config) (*Service, error) {
-	s := &Service{Config: c, waiting: make(chan *Job, maxWaiting)}
+	s := &Service{Config: c, waiting: make(chan *Job, maxWaiting), warned: map[string]time.Time{}}
 	return s, s.loadGaps(ctx)
 }
 
@@ -104,10 +106,16 @@ type Job struct {
 	ID    string
 	Done  bool
 	Error string
-	run   func(context.Context) error
+	Lost  []string // what a restore could not bring back
+	run   func(context.Context) (lost []string, err error)
 }
 
 func (s *Service) start(run func(context.Context) error) (Job, error) {
+	return s.startRestore(func(ctx context.Context) ([]string, error) { return nil, run(ctx) })
+}
+
+// startRestore is start for a job that may lose something.
+func (s *Service) startRestore(run func(context.Context) (lost []string, err error)) (Job, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j := &Job{ID: rand.Text(), run: run}
@@ -121,10 +129,10 @@ func (s *Service) start(run func(context.Context) error) (Job, error) {
 }
 
 func (s *Service) do(ctx context.Context, j *Job) {
-	err := j.run(ctx)
+	lost, err := j.run(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	j.Done, j.Error, j.run = true, text(err), nil // run may hold keys
+	j.Done, j.Error, j.Lost, j.run = true, text(err), lost, nil // run may hold keys
 }
 
 // text gives the cause too, because only the server's administrators read it.

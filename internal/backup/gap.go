@@ -14,13 +14,17 @@ type Gap struct{ From, To time.Time }
 
 func newGap(backup time.Time) Gap { return Gap{backup, time.Now()} }
 
-func (g Gap) record(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID) error {
+func (g Gap) record(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, lost []string) error {
 	const q = `INSERT INTO restore_gap (org, backup_at, restored_at) VALUES ($1, $2, $3)
 		ON CONFLICT (org) DO UPDATE SET backup_at = excluded.backup_at, restored_at = excluded.restored_at`
 	if _, err := tx.ExecContext(ctx, q, org, g.From.UnixMicro(), g.To.UnixMicro()); err != nil {
 		return err
 	}
-	return a.Record(ctx, tx, org, "org.restore", string(org), map[string]any{"backup": g.From})
+	detail := map[string]any{"backup": g.From}
+	if len(lost) > 0 {
+		detail["lost"] = some(lost, "; ")
+	}
+	return a.Record(ctx, tx, org, "org.restore", string(org), detail)
 }
 
 func (s *Service) loadGaps(ctx context.Context) error {

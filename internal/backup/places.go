@@ -59,7 +59,7 @@ func (s *Service) Verify(a registry.Actor) (Job, error) {
 	}
 	return s.start(func(ctx context.Context) error {
 		return s.each(ctx, func(_ *settings, t *target) error {
-			return s.visit(ctx, t, false, func(in archive.Archive) error { return in.Verify(ctx, t.Backups) })
+			return s.visit(ctx, t, false, func(in archive.Archive) error { return s.verify(ctx, t, in) })
 		})
 	})
 }
@@ -153,6 +153,9 @@ func (s *Service) claim(ctx context.Context, t *target, in archive.Archive, take
 // visit claims a place, deletes what is pending there, runs do, and stores the outcome.
 func (s *Service) visit(ctx context.Context, t *target, takeOver bool, do func(archive.Archive) error) (err error) {
 	defer func() {
+		if len(t.Pending) > 0 {
+			s.remind(ctx, t.Address, shredFailed)
+		}
 		if failure := text(err); failure != t.Error && ctx.Err() == nil {
 			err = errors.Join(err, s.note(ctx, system(), t.Address, "", nil, func(t *target) { t.Error = failure }))
 		}
@@ -167,13 +170,4 @@ func (s *Service) visit(ctx context.Context, t *target, takeOver bool, do func(a
 		return err
 	}
 	return errors.Join(s.shred(ctx, t, in), do(in))
-}
-
-func (s *Service) shred(ctx context.Context, t *target, in archive.Archive) error {
-	if err := in.Shred(ctx, t.Pending); err != nil || len(t.Pending) == 0 {
-		return err
-	}
-	return s.note(ctx, system(), t.Address, "backup.shred", map[string]any{"organisations": len(t.Pending)}, func(stored *target) {
-		stored.Shredded = append(stored.Shredded, t.Pending...)
-	})
 }

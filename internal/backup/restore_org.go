@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup/archive"
 	"github.com/keepmq/keepmq/internal/backup/place"
 	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/keyring"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/store"
 	"github.com/keepmq/keepmq/internal/store/dump"
@@ -20,33 +20,53 @@ import (
 var current = []string{"data_key", "ca_org_authority", "lockout", "revoked_token", "support_access", "letter", "kept_answer", "usage_day",
 	"artifact_signer", "artifact_root", "artifact_token", "artifact_download", "reading_import"}
 
-// RestoreOrg starts to replace one organisation by its copy in the backup of a
-// time. keys come from Source.Keys, and are not stored.
-func (s *Service) RestoreOrg(ctx context.Context, a registry.Actor, from place.Access, at time.Time, keys map[string]string) (Job, error) {
+// An OrgRestore asks to replace one organisation by its copy in a backup.
+type OrgRestore struct {
+	From      place.Access
+	At        time.Time
+	Keys      map[string]string // from Source.Keys; they are not stored
+	AllowLoss bool              // as in Source
+}
+
+// RestoreOrg starts r.
+func (s *Service) RestoreOrg(ctx context.Context, a registry.Actor, r OrgRestore) (Job, error) {
 	if err := s.Registry.MayTakeKeys(ctx, a); err != nil {
 		return Job{}, err
 	}
-	if len(keys) != 2 {
+	if len(r.Keys) != 2 {
 		return Job{}, errs.E(errs.Invalid, "keys must hold the key of the installation and of one organisation")
 	}
-	return s.start(func(ctx context.Context) error {
-		p, err := s.OpenPlace(ctx, from)
+	return s.startRestore(func(ctx context.Context) ([]string, error) {
+		p, err := s.OpenPlace(ctx, r.From)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		defer p.Close()
-		b, err := archive.Archive{Place: p}.At(ctx, at)
+		in := archive.Archive{Place: p, Faults: new(archive.Faults)}
+		defer func() {
+			if err := in.MarkFaults(ctx); err != nil {
+				s.Log.Warn("backup: cannot mark the damaged files", "place", r.From.Address, "err", err)
+			}
+		}()
+		b, err := in.At(ctx, r.At)
 		if err != nil {
-			return err
+			return nil, Advise(ctx, in, b.Time, err)
 		}
-		src, err := openParts(b, keys)
+		src, err := openParts(b, r.Keys)
 		if err == nil {
 			err = src.Check(s.Format)
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
-		return s.withScratch(func(file string) error { return s.restoreOrg(ctx, a, src, file) })
+		src.AllowLoss, src.single = r.AllowLoss, true
+		if err := s.withScratch(func(file string) error { return s.restoreOrg(ctx, a, src, file) }); err != nil {
+			return nil, Advise(ctx, in, b.Time, err)
+		}
+		if report, lost := src.Report(); lost {
+			err = errs.While("the organisation is restored, but its alert cannot be raised", s.Alerts.RaiseDamage(ctx, report))
+		}
+		return src.Lost(), err
 	})
 }
 
@@ -67,22 +87,38 @@ func (s *Service) restoreOrg(ctx context.Context, a registry.Actor, src *Source,
 		return err
 	}
 	defer spool.Close()
-	messages, err := spool.Keep(p.Stream(ctx, streamMessages))
+	ring, err := keyring.Open(ctx, s.Dir, state) // the server lacks the key if it lacks the organisation
 	if err != nil {
 		return err
 	}
-	history, err := spool.Keep(p.Stream(ctx, streamHistory))
+	sealer, err := ring.Sealer(ctx, org)
 	if err != nil {
+		return err
+	}
+	var messages, history archive.Records
+	keepAs := func(kept *archive.Records) func(archive.Records) error {
+		return func(records archive.Records) (err error) {
+			*kept, err = spool.Keep(records)
+			return err
+		}
+	}
+	if err := src.readMessages(ctx, org, s.scratch(), keepAs(&messages)); err != nil {
+		return err
+	}
+	if err := src.readHistory(ctx, org, sealer, keepAs(&history)); err != nil {
 		return err
 	}
 	defer s.Blobs.Hold()()
-	if err := s.Blobs.Import(ctx, org, p.Stream(ctx, streamArtifacts)); err != nil { // it only adds files
+	if err := src.restoreArtifacts(ctx, org, state, sealer, s.Blobs); err != nil { // it only adds files
+		return err
+	}
+	if err := src.checkLosses(); err != nil {
 		return err
 	}
 	ctx, begun := context.WithoutCancel(ctx), false // a graceful stop waits for the end
 	err = s.Replacing(ctx, org, func() error {
 		return s.Engine.Import(ctx, org, messages, func() error {
-			if err := s.replaceRows(ctx, a, org, state, newGap(src.Time)); err != nil {
+			if err := s.replaceRows(ctx, a, src, state); err != nil {
 				return err
 			}
 			begun = true
@@ -97,7 +133,8 @@ func (s *Service) restoreOrg(ctx context.Context, a registry.Actor, src *Source,
 	return err
 }
 
-func (s *Service) replaceRows(ctx context.Context, a registry.Actor, org auth.OrgID, from *sqlite.DB, gap Gap) error {
+func (s *Service) replaceRows(ctx context.Context, a registry.Actor, src *Source, from *sqlite.DB) error {
+	org, gap := src.Orgs()[0], newGap(src.Time)
 	all, err := dump.ReadSchema(ctx, from)
 	if err != nil {
 		return err
@@ -120,7 +157,10 @@ func (s *Service) replaceRows(ctx context.Context, a registry.Actor, org auth.Or
 		if err := copyRows(ctx, schema, from, tx, org); err != nil {
 			return err
 		}
+		if err := src.quarantineLost(ctx, tx); err != nil {
+			return err
+		}
 		tx.OnCommit(func() { s.gaps.Store(org, gap) })
-		return gap.record(ctx, tx, a, org)
+		return gap.record(ctx, tx, a, org, src.lostOf(org))
 	})
 }

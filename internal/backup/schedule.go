@@ -3,15 +3,12 @@ package backup
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
+	"fmt"
 	"os"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/alert"
-	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup/archive"
-	"github.com/keepmq/keepmq/internal/store"
 )
 
 const (
@@ -38,24 +35,38 @@ func (p Place) Problem(now time.Time) string {
 	return ""
 }
 
+// Warnings says what else needs attention in a place.
+func (p Place) Warnings() []string {
+	var all []string
+	if len(p.Damaged) > 0 {
+		all = append(all, fmt.Sprintf("Backups that cannot be restored whole: %d of %d. Run keepmq backup verify for details.", len(p.Damaged), len(p.Backups)))
+	}
+	if p.PruneError != "" {
+		all = append(all, pruneFailed.Summary+" "+p.PruneError)
+	}
+	return all
+}
+
 // Run does jobs, scheduled backups and pending deletions until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	_ = os.RemoveAll(s.scratch()) // left by a crash; if it stays, its next use says so
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
-	failed, warned := map[string]time.Time{}, map[string]time.Time{}
+	failed := map[string]time.Time{}
 	look := func() {
 		err := s.each(ctx, func(set *settings, t *target) (err error) {
 			due := time.Since(t.Last()) >= every
 			if (due || len(t.Pending) > 0) && time.Since(failed[t.Address]) > retryAfter {
-				if err = s.catchUp(ctx, set, t, due); err == nil {
+				err = s.catchUp(ctx, set, t, due)
+				if err != nil || len(t.Pending) > 0 {
+					failed[t.Address] = time.Now()
+				}
+				if err == nil {
 					return nil
 				}
-				failed[t.Address] = time.Now()
 			}
-			if problem := t.Problem(time.Now()); problem != "" && time.Since(warned[t.Address+problem]) > remindAfter {
-				warned[t.Address+problem] = time.Now()
-				s.warn(ctx, t.Address, problem)
+			if problem := t.Problem(time.Now()); problem != "" {
+				s.remind(ctx, t.Address, overdue(problem))
 			}
 			return err
 		})
@@ -81,21 +92,4 @@ func (s *Service) catchUp(ctx context.Context, set *settings, t *target, due boo
 		}
 		return s.backUp(ctx, system(), set, t, in)
 	})
-}
-
-// warn raises an alert in the server's first organisation. That may have members
-// who do not administer the server, so only the log names the place.
-func (s *Service) warn(ctx context.Context, address, problem string) {
-	s.Log.Error("backup: "+problem, "place", address)
-	var org auth.OrgID
-	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT org FROM installation`).Scan(&org)
-	})
-	if err == nil {
-		err = s.Alerts.Raise(ctx, alert.Alert{Org: org, Rule: "backup.overdue", Summary: problem,
-			Subject: "backup:" + hex.EncodeToString(s.Ring.MAC("backup alert", []byte(address+problem))[:3])})
-	}
-	if err != nil && ctx.Err() == nil {
-		s.Log.Error("backup: cannot raise the alert", "err", err)
-	}
 }

@@ -16,6 +16,9 @@ import (
 
 const settingsPurpose = "backup settings"
 
+// A Retention says which backups stay.
+type Retention = archive.Retention
+
 // A Status is the settings of backups, and their results.
 type Status struct {
 	Recipient string // the operator's public key
@@ -33,13 +36,24 @@ type Place struct {
 	Error   string      // of the last attempt
 	Drill   Drill       // the last one
 	Pending []string    `json:"-"` // deleted organisations that may still be readable here
+
+	Damaged    []time.Time // those of Backups that cannot be restored whole
+	Verified   time.Time   // when the last check of everything in the place ended
+	PruneError string      // why the last backup could not delete old ones
+	Locked     int         // objects that the last backup would have deleted but for Object Lock
+}
+
+// setBackups replaces the list of backups.
+func (p *Place) setBackups(times []time.Time) {
+	p.Backups = times
+	p.Damaged = slices.DeleteFunc(p.Damaged, func(t time.Time) bool { return !slices.ContainsFunc(times, t.Equal) })
 }
 
 // Last returns the time of the last backup, or zero. It skips those that a wrong
 // clock dated in the future, which would otherwise stop the schedule.
 func (p Place) Last() time.Time {
 	for _, t := range slices.Backward(p.Backups) {
-		if time.Until(t) < time.Hour {
+		if !archive.InFuture(t, time.Now()) {
 			return t
 		}
 	}
@@ -64,6 +78,8 @@ type target struct {
 	Access   place.Access
 	Tokens   []string // the place shows one of these, unless another server wrote there
 	Shredded []string
+
+	ScrubAfter string // where the scheduled check goes on
 }
 
 func (set *settings) find(address string) (*target, error) {
@@ -180,7 +196,7 @@ func (s *Service) SetRetention(ctx context.Context, a registry.Actor, r archive.
 	}
 	return s.change(ctx, func(tx *store.Tx, set *settings) error {
 		set.Keep = r
-		return a.Record(ctx, tx, "", "backup.retention", "backups", map[string]any{"days": r.Days, "weeks": r.Weeks, "months": r.Months})
+		return a.Record(ctx, tx, "", "backup.retention", "backups", map[string]any{"days": r.Days, "weeks": r.Weeks, "months": r.Months, "forever": r.Forever})
 	})
 }
 
@@ -206,7 +222,7 @@ func (s *Service) NoteDrill(ctx context.Context, a registry.Actor, address, fail
 	}
 	err := s.note(ctx, a, address, "backup.drill", map[string]any{"passed": failure == ""}, func(t *target) { t.Drill = Drill{time.Now(), failure} })
 	if err == nil && failure != "" {
-		s.warn(ctx, address, drillFailed)
+		s.warn(ctx, address, overdue(drillFailed))
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/keepmq/keepmq/internal/artifact/blob"
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup/archive"
 	"github.com/keepmq/keepmq/internal/store/sqlite"
@@ -20,8 +21,17 @@ import (
 type Source struct {
 	Time    time.Time
 	Deleted []string // organisations that were deleted since, and cannot be read
-	parts   map[string]*part
-	partial bool
+	// AllowLoss lets a restore leave out what is damaged. Without it, that is a LossError.
+	AllowLoss bool
+	Files     int64 // of artifacts that a restore has checked against their digests
+
+	backup    archive.Backup
+	operator  []age.Identity // nil in a server
+	parts     map[string]*part
+	partial   bool // some organisations are left out
+	single    bool // one organisation was asked for
+	losses    []Loss
+	lostFiles []blob.Ref
 }
 
 type part struct {
@@ -33,12 +43,15 @@ type part struct {
 // Unlock opens a backup with the operator's keys.
 func Unlock(ctx context.Context, b archive.Backup, operator []age.Identity) (*Source, error) {
 	keys, deleted := map[string]string{}, []string(nil)
-	for name := range b.Parts {
+	var lost []auth.OrgID
+	for _, name := range slices.Sorted(maps.Keys(b.Parts)) {
 		switch key, err := b.Unlock(ctx, name, operator); {
 		case errors.Is(err, archive.ErrDeleted):
 			deleted = append(deleted, name)
+		case archive.IsLost(err) && name != archive.Installation:
+			lost = append(lost, auth.OrgID(name))
 		case err != nil:
-			return nil, err
+			return nil, essential("the key that opens the server's own data is lost", err)
 		default:
 			keys[name] = key.String()
 		}
@@ -47,7 +60,10 @@ func Unlock(ctx context.Context, b archive.Backup, operator []age.Identity) (*So
 	if err != nil {
 		return nil, err
 	}
-	src.Deleted = deleted
+	src.Deleted, src.operator = deleted, operator
+	for _, org := range lost {
+		src.leaveOut(org, "the key to its backups is damaged or missing")
+	}
 	if n := src.parts[archive.Installation].about.Parts; n != len(b.Parts) {
 		return nil, fmt.Errorf("the backup has %d of its %d parts", len(b.Parts), n)
 	}
@@ -55,7 +71,7 @@ func Unlock(ctx context.Context, b archive.Backup, operator []age.Identity) (*So
 }
 
 func openParts(b archive.Backup, keys map[string]string) (src *Source, err error) {
-	src = &Source{Time: b.Time, parts: map[string]*part{}}
+	src = &Source{Time: b.Time, backup: b, parts: map[string]*part{}}
 	for name, key := range keys {
 		p := &part{}
 		if p.key, err = age.ParseX25519Identity(key); err != nil {
@@ -105,10 +121,13 @@ func (src *Source) Only(org string) error {
 	maps.DeleteFunc(src.parts, func(id string, p *part) bool {
 		return id != archive.Installation && id != org && (byID || p.about.Name != org)
 	})
-	src.partial = true
+	unreadable := src.losses
+	src.partial, src.single, src.losses = true, true, nil
 	switch n := len(src.Orgs()); {
 	case slices.Contains(src.Deleted, org):
 		return archive.ErrDeleted
+	case n == 0 && len(unreadable) > 0:
+		return fmt.Errorf("the backup has no readable organisation %q; the key to organisation %s %w or missing", org, unreadable[0].Org, archive.ErrDamaged)
 	case n == 0:
 		return fmt.Errorf("the backup has no organisation %q; a deleted one cannot be restored", org)
 	case n > 1:
@@ -116,6 +135,10 @@ func (src *Source) Only(org string) error {
 	}
 	return nil
 }
+
+// Partial reports whether some organisations are left out. The restored server then has no
+// places, so that its backups cannot push out the complete ones.
+func (src *Source) Partial() bool { return src.partial }
 
 // Keys returns the private keys of the parts, for Service.RestoreOrg.
 func (src *Source) Keys() map[string]string {

@@ -60,10 +60,12 @@ func (n *snapshot) close() {
 	}
 }
 
-// backUp writes one backup to a claimed place, and applies the retention.
+// backUp checks a share of a claimed place, writes one backup there, and applies the retention.
 func (s *Service) backUp(ctx context.Context, a registry.Actor, set *settings, t *target, in archive.Archive) error {
+	survey, unchecked := s.scrub(ctx, t, in)
 	w := &archive.Writer{Archive: in, Ring: s.Ring, Recipient: set.Recipient, Pace: pacer(),
-		Delegated: []string{streamMessages, streamHistory, streamArtifacts}} // their content is already sealed
+		Delegated: []string{streamMessages, streamHistory, streamArtifacts}, // their content is already sealed
+		Copied:    []string{streamState, streamFiles}}                       // they are restored whole or not at all
 	if err := s.write(ctx, w); err != nil {
 		return err
 	}
@@ -76,14 +78,25 @@ func (s *Service) backUp(ctx context.Context, a registry.Actor, set *settings, t
 	if err != nil {
 		return err
 	}
-	pruned := errs.While("the backup is complete, but old ones cannot be deleted", in.Prune(ctx, set.Keep))
+	// A survey reads every index, and a place that keeps all of them has ever more.
+	survey = survey || !set.Keep.Forever || len(t.Damaged) > 0
+	locked, unpruned := s.prune(ctx, t, in, set.Keep, x.Time, survey)
+	if unpruned != nil {
+		s.remind(ctx, t.Address, pruneFailed)
+	} else if locked > 0 && t.Locked == 0 {
+		s.warn(ctx, t.Address, pruneLocked)
+	}
 	times, err := in.Times(ctx)
 	if err != nil {
 		return err
 	}
-	return errors.Join(pruned, s.note(ctx, a, t.Address, "backup.create", map[string]any{"time": x.Time, "bytes": x.Bytes}, func(t *target) {
-		t.Backups, t.Bytes, t.Written = times, x.Bytes, w.Written
-	}))
+	err = s.note(ctx, a, t.Address, "backup.create", map[string]any{"time": x.Time, "bytes": x.Bytes}, func(t *target) {
+		t.setBackups(times)
+		t.Bytes, t.Written = x.Bytes, w.Written
+		t.Locked, t.PruneError = locked, text(unpruned)
+	})
+	return errors.Join(err, errs.While("the backup is complete, but old ones cannot be deleted", unpruned),
+		errs.While("the backup is complete, but old ones cannot be checked", unchecked))
 }
 
 func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {

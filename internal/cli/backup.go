@@ -19,14 +19,10 @@ import (
 	"github.com/keepmq/keepmq/internal/userfile"
 )
 
-const (
-	backupKeyFile = "key.txt"
-	// backupTime is exact, so that --at finds the same backup.
-	backupTime = "2006-01-02T15:04:05.000Z07:00"
-)
+const backupKeyFile = "key.txt"
 
 func backupCommand(e *env) *cobra.Command {
-	return group("backup", "Encrypted backups of the whole server", backupKey(e), backupCreate(e), backupList(e), backupVerify(e), backupDrill(e), backupKeep(e), backupForget(e))
+	return group("backup", "Encrypted backups of the whole server", backupKey(e), backupCreate(e), backupList(e), backupVerify(e), backupDrill(e), backupKeep(e), backupDrop(e), backupForget(e))
 }
 
 // backups signs in, and returns the state of the server's backups.
@@ -38,25 +34,24 @@ func (e *env) backups(ctx context.Context) (r *remote, b client.Backups, err err
 }
 
 // backupJob starts a job, and waits for its end.
-func (e *env) backupJob(ctx context.Context, path string, in any) error {
+func (e *env) backupJob(ctx context.Context, path string, in any) (j client.BackupJob, err error) {
 	r, err := e.remote()
 	if err != nil {
-		return err
+		return j, err
 	}
-	var j client.BackupJob
 	err = r.call(ctx, http.MethodPost, path, in, &j)
 	for pause := 50 * time.Millisecond; err == nil && !j.Done; pause = min(2*pause, time.Second) {
 		select {
 		case <-ctx.Done():
-			return hint("keepmq backup list shows the result", "stopped waiting; the server carries on")
+			return j, hint("keepmq backup list shows the result", "stopped waiting; the server carries on")
 		case <-time.After(pause):
 			err = r.call(ctx, http.MethodGet, "/backups/jobs/"+j.ID, nil, &j)
 		}
 	}
 	if j.Error != "" {
-		return errors.New(j.Error)
+		return j, errors.New(j.Error)
 	}
-	return err
+	return j, err
 }
 
 // result prints v with --json, and otherwise calls forPeople.
@@ -132,8 +127,11 @@ func backupCreate(e *env) *cobra.Command {
 					return err
 				}
 			}
-			if err := e.backupJob(c.Context(), "/backups", in); err != nil {
+			if _, err := e.backupJob(c.Context(), "/backups", in); err != nil {
 				return err
+			}
+			if strings.HasPrefix(to.address, "s3:") && to.role == "" && os.Getenv("AWS_SESSION_TOKEN") != "" {
+				e.note("These credentials are temporary, and later backups will fail when they expire. Give the server lasting keys, or a role with --aws-role.")
 			}
 			return e.showBackups(c.Context(), false)
 		},
@@ -170,7 +168,11 @@ func placeFacts(p client.BackupPlace, all bool) []string {
 		}
 	}
 	for i, t := range slices.Backward(p.Backups) {
-		if at := t.Local().Format(backupTime); i == len(p.Backups)-1 {
+		at := t.Local().Format(archive.TimeFormat)
+		if slices.ContainsFunc(p.Damaged, t.Equal) {
+			at += ", damaged"
+		}
+		if i == len(p.Backups)-1 {
 			add("Last backup", fmt.Sprintf("%s (%s, %s written)", at, bytesOf(float64(p.Bytes)), bytesOf(float64(p.WrittenBytes))))
 		} else if all {
 			add("Earlier", at)
@@ -181,8 +183,17 @@ func placeFacts(p client.BackupPlace, all bool) []string {
 	} else {
 		add("Last drill", day(p.Drill)+", "+first(p.DrillError, "passed"))
 	}
+	if !p.Verified.IsZero() {
+		add("Last verified", day(p.Verified))
+	}
 	add("Error", p.Error)
 	add("Warning", p.Overdue)
+	for _, warning := range p.Warnings {
+		add("Warning", warning)
+	}
+	if p.LockedObjects > 0 {
+		add("Object Lock", fmt.Sprintf("%d old files will be deleted when their lock ends", p.LockedObjects))
+	}
 	add("Pending deletions", strings.Join(p.PendingDeletions, ", "))
 	return facts
 }
@@ -202,7 +213,7 @@ func backupList(e *env) *cobra.Command {
 				}
 				var rows [][]string
 				for _, t := range slices.Backward(times) {
-					rows = append(rows, []string{t.Local().Format(backupTime)})
+					rows = append(rows, []string{t.Local().Format(archive.TimeFormat)})
 				}
 				return e.result(map[string]any{"backups": append([]time.Time{}, times...)}, func() error { return e.table([]string{"BACKUP"}, rows) })
 			})
@@ -218,9 +229,12 @@ func backupVerify(e *env) *cobra.Command {
 		Use: "verify", Short: "Read every backup and check its checksums; needs no key", Args: args(0, 0),
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if from.address == "" {
-				err = e.backupJob(c.Context(), "/backups/verify", nil)
+				_, err = e.backupJob(c.Context(), "/backups/verify", nil)
 			} else {
-				err = from.open(c.Context(), func(in archive.Archive) error { return in.Verify(c.Context(), nil) })
+				err = from.open(c.Context(), func(in archive.Archive) error {
+					verdict, err := in.Verify(c.Context(), nil, false)
+					return errors.Join(verdict.Err(), err)
+				})
 			}
 			if err != nil {
 				return err
@@ -233,15 +247,23 @@ func backupVerify(e *env) *cobra.Command {
 }
 
 func backupKeep(e *env) *cobra.Command {
+	var forever bool
 	c := &cobra.Command{
-		Use: "keep", Short: "Show or set how many backups are kept", Args: args(0, 0), Example: "  keepmq backup keep --days 14 --months 24",
+		Use: "keep", Short: "Show or set how many backups are kept", Args: args(0, 0), Example: "  keepmq backup keep --days 14 --months 24\n  keepmq backup keep --forever",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, now, err := e.backups(c.Context())
 			keep := now.Keep
 			for name, n := range map[string]*int64{"days": &keep.Days, "weeks": &keep.Weeks, "months": &keep.Months} {
 				if c.Flags().Changed(name) {
+					if forever {
+						return usage(c, "give either --forever or numbers")
+					}
 					*n, _ = c.Flags().GetInt64(name)
+					keep.Forever = false
 				}
+			}
+			if c.Flags().Changed("forever") {
+				keep.Forever = forever
 			}
 			if err == nil && keep != now.Keep {
 				err = r.call(c.Context(), http.MethodPost, "/backups/retention", keep, nil)
@@ -250,6 +272,9 @@ func backupKeep(e *env) *cobra.Command {
 				return err
 			}
 			return e.result(keep, func() error {
+				if keep.Forever {
+					return e.done("Keeping all backups forever.")
+				}
 				return e.done("Keeping %d daily, %d weekly and %d monthly backups, and all of the last two days.", keep.Days, keep.Weeks, keep.Months)
 			})
 		},
@@ -257,6 +282,32 @@ func backupKeep(e *env) *cobra.Command {
 	for _, name := range []string{"days", "weeks", "months"} {
 		c.Flags().Int64(name, 0, "keep the last backup of this many "+name)
 	}
+	c.Flags().BoolVar(&forever, "forever", false, "keep all backups, until you set numbers again")
+	return c
+}
+
+func backupDrop(e *env) *cobra.Command {
+	var yes bool
+	c := &cobra.Command{
+		Use: "drop PLACE TIME", Short: "Delete one backup, such as a damaged one", Args: args(2, 2),
+		Example: "  keepmq backup drop /mnt/usb 2026-05-01T03:00:12.345Z",
+		RunE: func(c *cobra.Command, a []string) error {
+			taken, err := time.Parse(time.RFC3339Nano, a[1])
+			if err != nil {
+				return usage(c, "give the time exactly as keepmq backup list shows it")
+			}
+			if !yes {
+				if err := e.confirmed("Delete the backup of "+day(taken)+"?", "nothing was deleted"); err != nil {
+					return err
+				}
+			}
+			if _, err := e.backupJob(c.Context(), "/backups/drop", client.BackupDrop{Address: strings.TrimSuffix(a[0], "/"), Backup: taken}); err != nil {
+				return err
+			}
+			return e.done("Deleted the backup.")
+		},
+	}
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return c
 }
 

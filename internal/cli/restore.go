@@ -21,7 +21,7 @@ import (
 func restoreCommand(e *env) *cobra.Command {
 	var from sourceFlags
 	var data, file string
-	var yes bool
+	var yes, allowLoss bool
 	c := &cobra.Command{
 		Use: "restore --from PLACE", Short: "Restore a server, or one organisation, from a backup", Args: args(0, 0),
 		Long: "With --data, restore into a new data folder; that needs no server.\n" +
@@ -36,38 +36,58 @@ func restoreCommand(e *env) *cobra.Command {
 				return err
 			}
 			return from.open(ctx, func(in archive.Archive) error {
-				src, err := from.unlock(ctx, in)
-				if err == nil && oneOrg {
-					err = src.Only(e.org)
-				}
-				if err == nil && data == "" {
-					err = e.restoreOrg(ctx, &from, src, yes)
-				} else if err == nil {
-					err = e.restoreFolder(ctx, src, data, file)
-				}
-				if err != nil {
-					return err
-				}
-				return e.result(map[string]any{"backup": src.Time, "organisations": src.Orgs()}, func() error { return e.restored(src, data, file) })
+				taken, err := e.readBackup(ctx, &from, in, func(src *backup.Source) (err error) {
+					src.AllowLoss = allowLoss
+					if oneOrg {
+						if err := src.Only(e.org); err != nil {
+							return err
+						}
+					}
+					var lost []string
+					if data == "" {
+						lost, err = e.restoreOrg(ctx, &from, src, yes)
+					} else {
+						err = e.restoreFolder(ctx, src, data, file)
+						lost = src.Lost()
+					}
+					if err != nil {
+						return err
+					}
+					out := map[string]any{"backup": src.Time, "organisations": src.Orgs()}
+					if len(lost) > 0 {
+						out["lost"] = lost
+					}
+					return e.result(out, func() error { return e.restored(src, lost, data, file) })
+				})
+				return backup.Advise(ctx, in, taken, err)
 			})
 		},
 	}
 	from.register(c, "the place with the backups")
 	c.Flags().StringVar(&data, "data", "", "the new data folder")
 	c.Flags().StringVar(&file, "config", "", "configuration file that names an empty PostgreSQL database (default: SQLite)")
+	c.Flags().BoolVar(&allowLoss, "allow-loss", false, "if the backup is damaged, restore what is intact and name the rest")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask before replacing an organisation")
 	return c
 }
 
-func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Source, yes bool) error {
+func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Source, yes bool) (lost []string, err error) {
 	a, err := from.access()
 	if err == nil && !yes {
 		err = e.confirmed(fmt.Sprintf("Replace organisation %s with its backup of %s? Everything stored since then will be lost.", src.Orgs()[0], day(src.Time)), "nothing was restored")
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return e.backupJob(ctx, "/backups/restore", map[string]any{"from": a, "at": src.Time, "keys": src.Keys()})
+	in := map[string]any{"from": a, "at": src.Time, "keys": src.Keys()}
+	if src.AllowLoss { // an older server refuses the field
+		in["allow_loss"] = true
+	}
+	job, err := e.backupJob(ctx, "/backups/restore", in)
+	if job.Lost != "" {
+		lost = strings.Split(job.Lost, "\n")
+	}
+	return lost, err
 }
 
 func (e *env) restoreFolder(ctx context.Context, src *backup.Source, data, file string) error {
@@ -81,8 +101,14 @@ func (e *env) restoreFolder(ctx context.Context, src *backup.Source, data, file 
 	return node.Restore(ctx, c, src, logger(e.errw, c.Log))
 }
 
-func (e *env) restored(src *backup.Source, data, file string) error {
+func (e *env) restored(src *backup.Source, lost []string, data, file string) error {
 	fmt.Fprintf(e.out, "Restored the backup of %s.\nWhat you revoked or removed after that time is back: revoke it again.\n", day(src.Time))
+	if len(lost) > 0 {
+		fmt.Fprintln(e.out, "The backup is damaged, and this was not restored:")
+	}
+	for _, line := range lost {
+		fmt.Fprintln(e.out, " ", printable(line))
+	}
 	if data == "" {
 		return nil
 	}
@@ -92,7 +118,11 @@ func (e *env) restored(src *backup.Source, data, file string) error {
 	if file != "" {
 		data += " --config " + file
 	}
-	return e.facts("Start it", "keepmq serve --data "+data, "Resume backups", "keepmq backup create --take-over")
+	resume := "keepmq backup create --take-over"
+	if src.Partial() {
+		resume = "keepmq backup create --to NEW_PLACE"
+	}
+	return e.facts("Start it", "keepmq serve --data "+data, "Resume backups", resume)
 }
 
 func backupDrill(e *env) *cobra.Command {
@@ -136,18 +166,19 @@ func backupDrill(e *env) *cobra.Command {
 // drill tries one place, and tells the result to r unless that is nil.
 func (e *env) drill(ctx context.Context, r *remote, from *sourceFlags, in archive.Archive, dir string) error {
 	var found node.DrillReport
-	src, err := from.unlock(ctx, in)
-	if err == nil {
+	_, err := e.readBackup(ctx, from, in, func(src *backup.Source) (err error) {
 		found, err = node.Drill(ctx, dir, src)
-	}
+		return err
+	})
 	outcome := map[string]string{"address": from.address}
 	if err != nil {
 		outcome["error"] = fmt.Sprintf("%.900s", err)
-		err = fmt.Errorf("the drill of %s failed: %s", from.address, outcome["error"])
+		err = fmt.Errorf("the drill of %s failed: %w", from.address, err)
 	} else {
 		err = e.result(map[string]any{"address": from.address, "found": found}, func() error {
 			return e.facts("Drill passed", from.address, "Backup", day(found.Backup), "Organisations", fmt.Sprint(found.Orgs), "Devices", fmt.Sprint(found.Devices),
-				"Audit entries", fmt.Sprint(found.Audit), "Queued messages", fmt.Sprint(found.Queued), "Retained messages", fmt.Sprint(found.Retained))
+				"Audit entries", fmt.Sprint(found.Audit), "Queued messages", fmt.Sprint(found.Queued), "Retained messages", fmt.Sprint(found.Retained),
+				"Artifact files", fmt.Sprint(found.Files))
 		})
 	}
 	if r == nil {

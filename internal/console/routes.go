@@ -81,6 +81,7 @@ func (s *server) messageRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /dashboards/import", s.person(s.importReadings))
 	mux.Handle("GET /cluster", s.person(s.clusterPage))
 	mux.Handle("GET /backups", s.person(s.backupsPage))
+	mux.Handle("POST /backups", s.person(s.setBackupRetention))
 	mux.Handle("GET /alarms", s.person(s.alarmsPage))
 	mux.Handle("POST /alarms", s.person(s.changeAlarms))
 	mux.Handle("GET /alarms/{id}", s.asked(s.oneAlarm))

@@ -22,6 +22,7 @@ type DrillReport struct {
 	Audit    int64     `json:"audit_entries"`
 	Queued   int64     `json:"queued_messages"`
 	Retained int64     `json:"retained_messages"`
+	Files    int64     `json:"artifact_files"` // each matches its digest
 }
 
 // Drill restores a backup into a temporary folder below dir, and starts the copy as
@@ -52,7 +53,7 @@ func Drill(ctx context.Context, dir string, src *backup.Source) (r DrillReport, 
 	}
 	resume()
 	defer messages.Close()
-	r = DrillReport{Backup: src.Time, Orgs: src.Rows("org"), Devices: src.Rows("device"), Audit: src.Rows("audit_event")}
+	r = DrillReport{Backup: src.Time, Orgs: src.Rows("org"), Devices: src.Rows("device"), Audit: src.Rows("audit_event"), Files: src.Files}
 	for _, org := range src.Orgs() {
 		queued, retained, err := messages.Check(ctx, org)
 		if err != nil {

@@ -107,8 +107,16 @@ func restoreInto(ctx context.Context, f *folder, c config.Config, src *backup.So
 	if err := n.openBlobs(ctx); err != nil {
 		return err
 	}
-	if err := src.Finish(ctx, n.stores()); err != nil || server == nil {
+	if err := src.Finish(ctx, f.path, n.stores()); err != nil {
 		return err
+	}
+	if report, lost := src.Report(); lost { // the first start raises the alerts
+		if err := f.report(report); err != nil {
+			return err
+		}
+	}
+	if server == nil {
+		return nil
 	}
 	return src.CopyState(ctx, state, server)
 }

@@ -37,6 +37,7 @@ func TestBackupsPage(t *testing.T) {
 	compare(t, run(t, s, "backup.mjs", map[string]any{}), map[string]string{
 		"states":   `["Up to date","Needs attention"]`,
 		"reason":   `1`,
+		"forever":  `1`,
 		"too wide": `false`,
 	})
 }

@@ -150,17 +150,23 @@ func TestBackupRefusals(t *testing.T) {
 	restore("no backup that old", "--at", "2020-01-01")
 	restore("no organisation", "--org", "nobody")
 
-	chunk := glob(usb, "data/plain1/*")[0]
-	d.must(os.Truncate(chunk, 100))
+	chunks := append(glob(usb, "data/plain1/*"), glob(usb, "copies/data/plain1/*")...)
+	for _, chunk := range chunks {
+		d.must(os.Truncate(chunk, 100))
+	}
 	restore("is damaged")
 	d.keepmq("is damaged", "restore", "--from", usb, "--org", "plain1", "--yes")
 	d.keepmq("drill of .* failed.*is damaged", "backup", "drill")
 	d.keepmq("cannot be restored.*is damaged", "backup", "verify")
-	if d.alert(d.org, "backup.overdue") == "" || d.alert("plain1", "backup.overdue") != "" {
-		t.Error("the alert is missing, or went to a tenant")
+	for _, rule := range []string{"backup.overdue", "backup.damaged"} {
+		if d.alert(d.org, rule) == "" || d.alert("plain1", rule) != "" {
+			t.Errorf("%s is missing, or went to a tenant", rule)
+		}
 	}
-	d.must(os.Remove(chunk))
-	restore("is missing")
+	for _, chunk := range chunks {
+		d.must(os.Remove(chunk))
+	}
+	restore("is missing", "--org", "plain1")
 	d.has(20, "[1 2]")
 	d.keepmq("Last backup", "backup", "create")
 	key, err := os.ReadFile(filepath.Join(d.home, "key.txt"))
@@ -172,6 +178,9 @@ func TestBackupRefusals(t *testing.T) {
 	c.keepmq("another copy", "backup", "create")
 	c.keepmq("Last backup", "backup", "create", "--take-over")
 	d.keepmq("another copy", "backup", "create")
+	d.keepmq("either --forever or", "backup", "keep", "--forever", "--days", "1")
+	d.keepmq("Keeping all", "backup", "keep", "--forever")
+	d.keepmq(`"forever": *true`, "backup", "keep", "--json")
 	d.keepmq("Keeping 14 daily, 4 weekly", "backup", "keep", "--days", "14")
 	d.keepmq("Forgot", "backup", "forget", usb)
 	d.keepmq("no place", "backup", "create")
@@ -224,7 +233,7 @@ func TestDeletionReachesBackups(t *testing.T) {
 	d.must(os.Remove(away))
 	d.must(os.Rename(away+".unplugged", away))
 	d.keepmq("undamaged", "backup", "verify")
-	if left := glob(away, "*/plain1/*"); left != nil || d.place().PendingDeletions != nil {
+	if left := append(glob(away, "*/plain1/*"), glob(away, "copies/*/plain1/*")...); left != nil || d.place().PendingDeletions != nil {
 		t.Errorf("still there: %v", left)
 	}
 	d.keepmq("was deleted", "restore", "--from", away, "--org", "plain1", "--data", "new")

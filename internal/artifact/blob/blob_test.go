@@ -79,7 +79,7 @@ func TestStore(t *testing.T) {
 	is(t, check(t, s, f, content, 0), fs.ErrNotExist)
 
 	is(t, os.WriteFile(name, stored, 0o600), nil)
-	if s.Import(ctx, "other1", s.Export(ctx, f.Org)) == nil {
+	if s.Import(ctx, "other1", s.Export(ctx, f.Org), []Ref{f}) == nil {
 		t.Error("one organisation's backup wrote another's file")
 	}
 	is(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return s.ring.Delete(ctx, tx, f.Org) }), nil)

@@ -5,6 +5,9 @@
 //	keys/PART/ID       the age key of a part, encrypted to the operator's key
 //	data/PART/CHUNK    records, encrypted to the part's key
 //	deleted/PART       says that the part's keys were deleted on purpose
+//	copies/...         a second copy of each index, each key, and the chunks without which
+//	                   nothing else can be restored
+//	NAME.damaged       says that the chunk NAME could not be read, and must be written again
 //
 // A part is an organisation, or the installation. It has streams of records, which are
 // cut into chunks where their content says. So unchanged data gives the same chunks,
@@ -25,6 +28,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"syscall"
 	"time"
 
 	"filippo.io/age"
@@ -35,6 +39,9 @@ import (
 // Installation is the part that belongs to no organisation.
 const Installation = "installation"
 
+// TimeFormat prints the time of a backup so exactly that Find returns the same backup.
+const TimeFormat = "2006-01-02T15:04:05.000Z07:00"
+
 const (
 	version    = 1
 	timeLayout = "2006-01-02T150405.000Z"
@@ -43,8 +50,24 @@ const (
 // ErrDamaged is wrapped by errors about an object that fails its checksum.
 var ErrDamaged = errors.New("is damaged")
 
+// errMissing is wrapped by errors about an object that is not there.
+var errMissing = errors.New("is missing")
+
+// IsLost reports whether err is about an object that is damaged, missing or on a bad
+// sector, as opposed to a place that cannot be reached.
+func IsLost(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, errMissing) || errors.Is(err, errBadSector)
+}
+
+// errBadSector is wrapped by errors about an object that the disk fails to read. That may
+// pass, as with a loose cable.
+var errBadSector = errors.New("cannot be read from the disk")
+
 // An Archive is the backups in a place.
-type Archive struct{ place.Place }
+type Archive struct {
+	place.Place
+	Faults *Faults // if not nil, it collects the objects that turn out to be lost
+}
 
 // An Index is the public description of a backup.
 type Index struct {
@@ -91,7 +114,10 @@ func checksum(name string, data []byte) []byte {
 func (a Archive) get(ctx context.Context, name string) ([]byte, error) {
 	b, err := a.Get(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s is missing: %w", name, fs.ErrNotExist)
+		return nil, fmt.Errorf("%s %w", name, errMissing)
+	}
+	if errors.Is(err, syscall.EIO) {
+		return nil, fmt.Errorf("%s %w", name, errBadSector)
 	}
 	if err = errors.Join(err, ctx.Err()); err != nil {
 		return nil, err
@@ -116,14 +142,18 @@ func (a Archive) putJSON(ctx context.Context, name string, v any) error {
 	if err != nil {
 		return err
 	}
-	return a.Put(ctx, name, append(b, checksum(name, b)...))
+	return a.put(ctx, name, b)
+}
+
+func (a Archive) put(ctx context.Context, name string, data []byte) error {
+	return a.Put(ctx, name, append(slices.Clip(data), checksum(name, data)...))
 }
 
 func indexName(t time.Time) string { return path.Join("backups", t.UTC().Format(timeLayout)) }
 
 // Times returns when the complete backups were taken, oldest first.
 func (a Archive) Times(ctx context.Context) (all []time.Time, err error) {
-	names, err := a.List(ctx, "backups")
+	names, err := a.listBoth(ctx, "backups")
 	for _, name := range names {
 		if t, err := time.Parse(timeLayout, name); err == nil {
 			all = append(all, t)
@@ -135,7 +165,7 @@ func (a Archive) Times(ctx context.Context) (all []time.Time, err error) {
 
 // Index reads the index of the backup taken at t.
 func (a Archive) Index(ctx context.Context, t time.Time) (x Index, err error) {
-	err = a.getJSON(ctx, indexName(t), &x)
+	err = a.getEither(ctx, indexName(t), &x)
 	if x.Version > version {
 		return x, fmt.Errorf("the backup was made by a newer KeepMQ (format %d, this program knows %d); use that version", x.Version, version)
 	}
@@ -151,7 +181,7 @@ type Owner struct {
 
 // Owner returns the owner, which is zero in an unused place.
 func (a Archive) Owner(ctx context.Context) (o Owner, err error) {
-	if err = a.getJSON(ctx, "owner", &o); errors.Is(err, fs.ErrNotExist) {
+	if err = a.getJSON(ctx, "owner", &o); errors.Is(err, errMissing) {
 		err = nil
 	}
 	return o, err

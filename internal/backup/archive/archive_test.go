@@ -22,7 +22,14 @@ func newArchive(t *testing.T) Archive {
 	p, err := place.Open(t.Context(), place.Access{Address: t.TempDir()})
 	must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
-	return Archive{p}
+	return Archive{Place: p}
+}
+
+func verify(t *testing.T, a Archive, expected []time.Time) error {
+	t.Helper()
+	v, err := a.Verify(t.Context(), expected, true)
+	must(t, err)
+	return v.Err()
 }
 
 func TestPrune(t *testing.T) {
@@ -34,7 +41,8 @@ func TestPrune(t *testing.T) {
 		at, own := time.Date(2026, 1, 1, 12*i, 0, 0, 0, time.UTC), fmt.Sprintf("%032x", i)
 		must(t, a.putJSON(ctx, "data/abc123/"+own, i))
 		must(t, a.putJSON(ctx, indexName(at), Index{Parts: map[string]Part{"abc123": {Key: "k", Chunks: []string{shared, own}}}}))
-		must(t, a.Prune(ctx, Retention{Days: 3, Weeks: 3, Months: 2}))
+		_, err := a.Prune(ctx, Retention{Days: 3, Weeks: 3, Months: 2}, at, nil)
+		must(t, err)
 	}
 	times, err := a.Times(ctx)
 	must(t, err)
@@ -45,12 +53,12 @@ func TestPrune(t *testing.T) {
 	if want := strings.Fields("02-28T12 03-01T12 03-08T12 03-09T12 03-10T00 03-10T12 03-11T00 03-11T12"); !slices.Equal(got, want) {
 		t.Errorf("kept %v, want %v", got, want)
 	}
-	must(t, a.Verify(ctx, times))
+	must(t, verify(t, a, times))
 	if left, _ := a.List(ctx, "data/abc123"); len(left) != len(times)+2 {
 		t.Errorf("left %v", left)
 	}
 	must(t, a.Delete(ctx, indexName(times[0])))
-	if a.Verify(ctx, times) == nil {
+	if verify(t, a, times) == nil {
 		t.Error("a missing backup went unnoticed")
 	}
 }
@@ -61,7 +69,7 @@ func TestNewerFormat(t *testing.T) {
 	if _, err := a.At(t.Context(), time.Time{}); err == nil || !strings.Contains(err.Error(), "newer KeepMQ") {
 		t.Error(err)
 	}
-	if a.Prune(t.Context(), Retention{}) == nil {
+	if _, err := a.Prune(t.Context(), Retention{}, time.Now(), nil); err == nil {
 		t.Error("pruned beside a backup that it cannot read")
 	}
 }

@@ -2,13 +2,15 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
+	"iter"
 	"path"
+	"slices"
 	"time"
 
 	"filippo.io/age"
@@ -26,22 +28,60 @@ type Backup struct {
 	archive Archive
 }
 
-// At returns the last backup taken at or before t, or with zero the latest.
-func (a Archive) At(ctx context.Context, t time.Time) (Backup, error) {
+// InFuture reports whether a wrong clock, then or now, puts a backup after now.
+func InFuture(backup, now time.Time) bool { return backup.Sub(now) > time.Hour }
+
+// Find returns the time of the last backup taken at or before t. With zero it returns the
+// latest that is not dated in the future, unless all are.
+func (a Archive) Find(ctx context.Context, t time.Time) (time.Time, error) {
 	all, err := a.Times(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+	if len(all) == 0 {
+		return time.Time{}, errNoBackup
+	}
+	for _, taken := range slices.Backward(all) {
+		if t.IsZero() && !InFuture(taken, time.Now()) || !taken.After(t) {
+			return taken, nil
+		}
+	}
+	if t.IsZero() { // this machine's clock is behind
+		return all[len(all)-1], nil
+	}
+	return time.Time{}, fmt.Errorf("there is no backup that old; the oldest is of %s", all[0].Format(time.RFC3339))
+}
+
+// At returns the backup that Find chooses.
+func (a Archive) At(ctx context.Context, t time.Time) (Backup, error) {
+	taken, err := a.Find(ctx, t)
 	if err != nil {
 		return Backup{}, err
 	}
-	if len(all) == 0 {
-		return Backup{}, errNoBackup
-	}
-	for i := len(all) - 1; i >= 0; i-- {
-		if t.IsZero() || !all[i].After(t) {
-			x, err := a.Index(ctx, all[i])
-			return Backup{x, a}, err
+	x, err := a.Index(ctx, taken)
+	return Backup{x, a}, err
+}
+
+// Others returns the other backups whose index can be read, the nearest in time first.
+func (b Backup) Others(ctx context.Context) iter.Seq2[Backup, error] {
+	return func(yield func(Backup, error) bool) {
+		a := Archive{Place: b.archive.Place} // their damage is not this backup's
+		times, err := a.Times(ctx)
+		if err != nil {
+			yield(Backup{}, err)
+			return
+		}
+		slices.SortFunc(times, func(x, y time.Time) int { return cmp.Compare(x.Sub(b.Time).Abs(), y.Sub(b.Time).Abs()) })
+		for _, t := range times {
+			if t.Equal(b.Time) {
+				continue
+			}
+			x, err := a.Index(ctx, t)
+			if !IsLost(err) && !yield(Backup{x, a}, err) {
+				return
+			}
 		}
 	}
-	return Backup{}, fmt.Errorf("there is no backup that old; the oldest is of %s", all[0].Format(time.RFC3339))
 }
 
 // Unlock returns the private key of a part, given the operator's.
@@ -61,7 +101,7 @@ func (a Archive) key(ctx context.Context, part, name string) (k partKey, err err
 	if name == "" {
 		return k, fmt.Errorf("the backup has no part %q", part)
 	}
-	if err = a.getJSON(ctx, path.Join("keys", part, name), &k); errors.Is(err, fs.ErrNotExist) {
+	if err = a.getEither(ctx, path.Join("keys", part, name), &k); errors.Is(err, errMissing) {
 		if _, absent := a.Get(ctx, path.Join("deleted", part)); absent == nil {
 			err = ErrDeleted
 		}
@@ -86,26 +126,39 @@ func (b Backup) Open(part string, key age.Identity) (*Reader, error) {
 	return r, nil
 }
 
-// Stream returns the records of a stream. The next chunk is fetched while one is in use.
-func (r *Reader) Stream(ctx context.Context, name string) Records {
+// Stream returns the records of a stream. It fails at a chunk that is lost.
+func (r *Reader) Stream(ctx context.Context, name string) Records { return r.Salvage(ctx, name, nil) }
+
+// Salvage is Stream, but unless gap is nil it calls that in place of each lost chunk, and
+// carries on. The next chunk is fetched while one is in use.
+func (r *Reader) Salvage(ctx context.Context, name string, gap func()) Records {
+	type fetched struct {
+		plain *bytes.Buffer
+		err   error
+	}
 	return func(add func(key, value []byte) error) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		var failure error
-		ready := make(chan *bytes.Buffer, 1)
+		ready := make(chan fetched, 1)
 		go func() {
 			defer close(ready)
 			for _, c := range r.Streams[name] {
-				var plain *bytes.Buffer
-				if plain, failure = r.chunk(ctx, c); failure != nil {
+				plain, err := r.chunk(ctx, c)
+				ready <- fetched{plain, err}
+				if err != nil && (gap == nil || !IsLost(err) || ctx.Err() != nil) {
 					return
 				}
-				ready <- plain
 			}
 		}()
-		for plain := range ready {
-			if err == nil {
-				err = readRecords(plain, add)
+		for f := range ready {
+			switch {
+			case err != nil: // wait for the fetcher
+			case f.err == nil:
+				err = readRecords(f.plain, add)
+			case gap != nil && IsLost(f.err):
+				gap()
+			default:
+				err = f.err
 			}
 			if err != nil {
 				cancel()
@@ -114,12 +167,20 @@ func (r *Reader) Stream(ctx context.Context, name string) Records {
 		if err != nil {
 			return err
 		}
-		return failure
+		return ctx.Err()
 	}
 }
 
-func (r *Reader) chunk(ctx context.Context, c Chunk) (*bytes.Buffer, error) {
-	name := path.Join("data", r.Part, c.Name)
+func (r *Reader) chunk(ctx context.Context, c Chunk) (plain *bytes.Buffer, err error) {
+	err = r.archive.either(path.Join("data", r.Part, c.Name), func(name string) (err error) {
+		plain, err = r.open(ctx, name, c)
+		return err
+	})
+	return plain, err
+}
+
+// open reads one copy of a chunk.
+func (r *Reader) open(ctx context.Context, name string, c Chunk) (*bytes.Buffer, error) {
 	sealed, err := r.archive.get(ctx, name)
 	if err != nil {
 		return nil, err

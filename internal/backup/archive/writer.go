@@ -9,7 +9,6 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
-	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -45,6 +44,7 @@ type Writer struct {
 	Pace      func()   // is called often, and may pause
 	Written   int64    // bytes of new chunks
 	Delegated []string // the streams that an Encrypter may see
+	Copied    []string // the streams that are stored twice
 
 	index  Index
 	plain  []byte
@@ -67,26 +67,24 @@ func (w *Writer) WritePart(ctx context.Context, name string, about any, streams 
 	if err != nil {
 		return err
 	}
-	stored, err := w.List(ctx, path.Join("data", name))
+	dir := path.Join("data", name)
+	stored, err := w.objects(ctx, dir)
 	if err != nil {
 		return err
 	}
-	slices.Sort(stored)
 	part, m := Part{Key: key}, Manifest{Time: w.Time, Part: name, Streams: map[string][]Chunk{}}
 	for stream, records := range streams {
 		err := w.split(ctx, records, func(hash []byte) error {
 			c := Chunk{hex.EncodeToString(w.Ring.MAC("backup chunk", []byte(key), hash)[:16]), hash}
 			m.Streams[stream], part.Chunks = append(m.Streams[stream], c), append(part.Chunks, c.Name)
-			_, there := slices.BinarySearch(stored, c.Name)
-			_, damaged := slices.BinarySearch(stored, c.Name+suspect)
-			if there && !damaged {
-				return nil
-			}
-			object := path.Join("data", name, c.Name)
-			if err := w.store(ctx, stream, object, to); err != nil || !damaged {
+			object := path.Join(dir, c.Name)
+			if err := w.ensure(ctx, stored, stream, object, to); err != nil {
 				return err
 			}
-			return w.Delete(ctx, object+suspect)
+			if !slices.Contains(w.Copied, stream) {
+				return nil
+			}
+			return w.ensure(ctx, stored, stream, copyOf(object), to)
 		})
 		if err != nil {
 			return err
@@ -105,6 +103,24 @@ func (w *Writer) WritePart(ctx context.Context, name string, about any, streams 
 	part.Manifest, err = encrypt(to, text)
 	w.index.Parts[name] = part
 	return err
+}
+
+// ensure stores the current chunk as object, unless stored has it and it is not known to be bad.
+func (w *Writer) ensure(ctx context.Context, stored map[string]bool, stream, object string, to age.Recipient) error {
+	marked := stored[object+suspect]
+	if stored[object] && !marked {
+		return nil
+	}
+	if err := w.store(ctx, stream, object, to); err != nil {
+		return err
+	}
+	stored[object] = true
+	if marked {
+		// A note that stays costs one upload per backup. Prune reports deletions that fail.
+		_ = w.Delete(ctx, object+suspect)
+		delete(stored, object+suspect)
+	}
+	return nil
 }
 
 // split collects records in w.plain, and calls chunk at each boundary.
@@ -160,14 +176,13 @@ func (w *Writer) putChunk(ctx context.Context, name string, to age.Recipient) er
 // keyOf returns the part's key for the operator's present key, and makes one if there is none.
 func (w *Writer) keyOf(ctx context.Context, part string) (name string, public age.Recipient, err error) {
 	dir, purpose := path.Join("keys", part), keyPurpose+" "+part+" "+w.Recipient
-	names, err := w.List(ctx, dir)
+	names, err := w.listBoth(ctx, dir)
 	if err != nil {
 		return "", nil, err
 	}
-	slices.Sort(names)
 	var k partKey
 	for _, name := range names {
-		if err := w.getJSON(ctx, path.Join(dir, name), &k); errors.Is(err, ErrDamaged) || errors.Is(err, fs.ErrNotExist) {
+		if err := w.getEither(ctx, path.Join(dir, name), &k); IsLost(err) {
 			continue
 		} else if err != nil {
 			return "", nil, err
@@ -193,11 +208,11 @@ func (w *Writer) keyOf(ctx context.Context, part string) (name string, public ag
 	if err != nil {
 		return "", nil, err
 	}
-	return name, pair.Recipient(), w.putJSON(ctx, path.Join(dir, name), k)
+	return name, pair.Recipient(), w.putBoth(ctx, path.Join(dir, name), k)
 }
 
 // Commit writes the index, and returns it. Only then does the backup exist.
 func (w *Writer) Commit(ctx context.Context) (Index, error) {
 	w.index.Version, w.index.Time = version, w.Time
-	return w.index, w.putJSON(ctx, indexName(w.Time), w.index)
+	return w.index, w.putBoth(ctx, indexName(w.Time), w.index)
 }

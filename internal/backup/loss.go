@@ -1,0 +1,145 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/backup/archive"
+	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/damage"
+	"github.com/keepmq/keepmq/internal/series"
+)
+
+// A Loss is something of an organisation that a restore cannot bring back.
+type Loss struct {
+	Org  auth.OrgID
+	Name string // of the organisation, if that is readable
+	What string
+}
+
+func (l Loss) String() string {
+	if l.Name == "" || l.Name == string(l.Org) {
+		return fmt.Sprintf("organisation %s: %s", l.Org, l.What)
+	}
+	return fmt.Sprintf("organisation %s (%s): %s", l.Name, l.Org, l.What)
+}
+
+// A LossError refuses a restore that would lose something, because that was not allowed.
+type LossError struct{ Lost []string }
+
+func (e *LossError) Error() string {
+	return "the backup is damaged, and this cannot be restored:\n  " + strings.Join(e.Lost, "\n  ")
+}
+
+func (e *LossError) Unwrap() error { return archive.ErrDamaged }
+
+func (src *Source) lose(org auth.OrgID, what string) {
+	l := Loss{Org: org, What: what}
+	if p := src.parts[string(org)]; p != nil {
+		l.Name = p.about.Name
+	}
+	src.losses = append(src.losses, l)
+}
+
+// leaveOut gives up a whole organisation.
+func (src *Source) leaveOut(org auth.OrgID, why string) {
+	src.lose(org, "everything, because "+why)
+	delete(src.parts, string(org))
+	src.partial = true
+}
+
+// Lost describes what the restore has found to be lost so far, one line for each thing.
+func (src *Source) Lost() []string {
+	var lines []string
+	for _, l := range src.losses {
+		lines = append(lines, l.String())
+	}
+	return lines
+}
+
+// lostOf is Lost for one organisation, without its name.
+func (src *Source) lostOf(org auth.OrgID) []string {
+	var all []string
+	for _, l := range src.losses {
+		if l.Org == org {
+			all = append(all, l.What)
+		}
+	}
+	return all
+}
+
+// checkLosses fails if something is lost and that is not allowed.
+func (src *Source) checkLosses() error {
+	if len(src.losses) == 0 || src.AllowLoss {
+		return nil
+	}
+	return &LossError{src.Lost()}
+}
+
+// Report returns what to tell the organisations that lost something, if any did.
+func (src *Source) Report() (damage.Report, bool) {
+	r := damage.Report{File: "backup", Problem: "the backup that was restored is damaged", To: src.Time}
+	for _, l := range src.losses {
+		if !slices.ContainsFunc(r.Losses, func(x damage.Loss) bool { return x.Org == string(l.Org) }) {
+			r.Losses = append(r.Losses, damage.Loss{Org: string(l.Org), What: some(src.lostOf(l.Org), "; ")})
+		}
+	}
+	return r, len(r.Losses) > 0
+}
+
+// some joins the first few items, and counts the others.
+func some(items []string, separator string) string {
+	const most = 10
+	if len(items) > most {
+		items = append(slices.Clip(items[:most]), fmt.Sprintf("and %d more", len(items)-most))
+	}
+	return strings.Join(items, separator)
+}
+
+func describeHistory(l series.Loss) []string {
+	const layout = "2006-01-02 15:04 UTC"
+	var all, names []string
+	for _, n := range l.Channels {
+		names = append(names, clip.Printable(n.Source+" "+n.Channel, 100))
+	}
+	if len(names) > 0 {
+		from, to := "the first", "the last"
+		if !l.From.IsZero() {
+			from = l.From.Format(layout)
+		}
+		if !l.To.IsZero() {
+			to = l.To.Add(time.Minute - 1).Format(layout)
+		}
+		all = append(all, fmt.Sprintf("history: some readings from %s to %s, or older averages, of %s", from, to, some(names, ", ")))
+	}
+	if l.Unnamed > 0 {
+		all = append(all, fmt.Sprintf("history: all of %d channels, whose names are lost too", l.Unnamed))
+	}
+	if l.Recent {
+		all = append(all, "history: the newest readings of any channel, and possibly whole channels")
+	}
+	if all == nil { // channels of stored format 4 do not know their size
+		all = []string{"history: some readings"}
+	}
+	return all
+}
+
+// Advise adds the ways out to the failure of a restore of the backup taken at a time, if
+// damage caused it. in must have collected the Faults.
+func Advise(ctx context.Context, in archive.Archive, taken time.Time, err error) error {
+	if !archive.IsLost(err) {
+		return err
+	}
+	if errors.As(err, new(*LossError)) {
+		err = fmt.Errorf("%w\nNothing was restored. Add --allow-loss to restore all the rest.", err) //nolint:staticcheck,revive // these are sentences
+	}
+	if other := in.Alternative(ctx, taken); !other.IsZero() {
+		err = fmt.Errorf("%w\nAnother backup does not need the damaged files; try --at %s", err, other.Local().Format(archive.TimeFormat))
+	}
+	return err
+}
