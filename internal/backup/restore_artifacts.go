@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -45,9 +46,16 @@ func (src *Source) restoreArtifacts(ctx context.Context, org auth.OrgID, state s
 	if err != nil {
 		return err
 	}
+	lacking := r.missing
 	if err := src.searchOthers(ctx, r); err != nil {
 		return err
 	}
+	for _, f := range lacking {
+		if !slices.Contains(r.missing, f) {
+			src.Borrowed = append(src.Borrowed, fmt.Sprintf("%s of organisation %s", some(files[f], ", "), org))
+		}
+	}
+	slices.Sort(src.Borrowed)
 	var versions []string
 	for _, f := range r.missing {
 		versions = append(versions, files[f]...)

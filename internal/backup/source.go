@@ -24,6 +24,8 @@ type Source struct {
 	// AllowLoss lets a restore leave out what is damaged. Without it, that is a LossError.
 	AllowLoss bool
 	Files     int64 // of artifacts that a restore has checked against their digests
+	// Borrowed names the artifacts that this backup lacks, and that came from another.
+	Borrowed []string
 
 	backup    archive.Backup
 	operator  []age.Identity // nil in a server

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/backup"
@@ -37,6 +38,9 @@ func Drill(ctx context.Context, dir string, src *backup.Source) (r DrillReport, 
 	defer func() { err = errors.Join(err, n.Close(), os.RemoveAll(c.Data)) }()
 	if err := Restore(ctx, c, src, log); err != nil {
 		return r, err
+	}
+	if len(src.Borrowed) > 0 { // the other backups expire, and the server's own file may be bad
+		return r, fmt.Errorf("only other backups have these artifacts intact; push them again, and make a backup: %s", strings.Join(src.Borrowed, "; "))
 	}
 	if src.Rows("ca_link") > 0 {
 		n.config.Roles = []string{config.RoleServer}

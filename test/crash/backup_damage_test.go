@@ -194,6 +194,9 @@ func TestLostArtifact(t *testing.T) {
 
 	// A file that rots in the data folder is backed up as it is.
 	d.must(os.Truncate(d.blobs()[0], 1000))
+	d.typed("backup create", "Last backup")
+	d.typed("backup drill", "failed: only other backups.*fw@1")
+	d.typed("restore --data new --from "+usb, "Taken from another backup: fw@1")
 	fresh := t.TempDir()
 	d.typed("backup create --to "+fresh, "Last backup")
 	d.typed("backup drill --from "+fresh, "(?s)failed.*fw@1, which was damaged")
