@@ -17,6 +17,7 @@ type schema struct {
 	Items                *schema
 	Minimum              *float64
 	ContentEncoding      string `json:"contentEncoding"`
+	Format               string
 	Pattern              string
 	AdditionalProperties any
 }
@@ -198,6 +199,9 @@ func (d document) example(s schema) any {
 		return []any{}
 	case "object":
 		return map[string]any{}
+	}
+	if s.Format == "date-time" {
+		return "2026-01-01T00:00:00Z"
 	}
 	if s.ContentEncoding == "base64" {
 		return "eA=="

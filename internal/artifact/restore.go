@@ -36,6 +36,7 @@ func QuarantineLost(ctx context.Context, tx *store.Tx, file blob.Ref) error {
 	if _, err := tx.ExecContext(ctx, q, file.Org, file.SHA256, damaged); err != nil {
 		return err
 	}
-	offline := &Service{Config: Config{Now: time.Now}}
+	restoredNow := func(auth.OrgID) time.Time { return time.Now() }
+	offline := &Service{Config: Config{Now: time.Now, Restored: restoredNow}}
 	return offline.outdate(ctx, tx, file.Org)
 }
