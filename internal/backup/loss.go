@@ -20,6 +20,8 @@ type Loss struct {
 	Org  auth.OrgID
 	Name string // of the organisation, if that is readable
 	What string
+
+	beforeBackup bool // the server had lost it already, so the backup itself is whole
 }
 
 func (l Loss) String() string {
@@ -73,9 +75,10 @@ func (src *Source) lostOf(org auth.OrgID) []string {
 	return all
 }
 
-// checkLosses fails if something is lost and that is not allowed.
+// checkLosses fails if the backup has lost something and that is not allowed.
 func (src *Source) checkLosses() error {
-	if len(src.losses) == 0 || src.AllowLoss {
+	damaged := slices.ContainsFunc(src.losses, func(l Loss) bool { return !l.beforeBackup })
+	if !damaged || src.AllowLoss {
 		return nil
 	}
 	return &LossError{src.Lost()}

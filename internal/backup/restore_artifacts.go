@@ -66,6 +66,7 @@ func (src *Source) restoreArtifacts(ctx context.Context, org auth.OrgID, state s
 			src.lose(org, "artifact "+v+"; push it again")
 		} else {
 			src.lose(org, "artifact "+v+", which was damaged or missing on the server already; push it again")
+			src.losses[len(src.losses)-1].beforeBackup = true
 		}
 	}
 	src.lostFiles = append(src.lostFiles, r.missing...)

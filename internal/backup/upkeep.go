@@ -66,6 +66,9 @@ func (s *Service) prune(ctx context.Context, t *target, in archive.Archive, keep
 			return 0, err
 		}
 	}
+	if keep.Forever { // nothing expires, and Prune would read ever more indexes
+		return 0, nil
+	}
 	return in.Prune(ctx, keep, last, t.Damaged)
 }
 
@@ -144,7 +147,12 @@ func (s *Service) drop(ctx context.Context, a registry.Actor, t *target, in arch
 	if err := in.Drop(ctx, taken); err != nil {
 		return err
 	}
-	return s.note(ctx, a, t.Address, "backup.drop", map[string]any{"time": taken}, func(stored *target) {
+	err := s.note(ctx, a, t.Address, "backup.drop", map[string]any{"time": taken}, func(stored *target) {
 		stored.setBackups(slices.DeleteFunc(stored.Backups, taken.Equal))
 	})
+	if err != nil {
+		return err
+	}
+	_, err = in.Prune(ctx, archive.Retention{Forever: true}, taken, nil)
+	return errs.While("the backup is deleted, but not all of its data", err)
 }

@@ -39,6 +39,9 @@ func Drill(ctx context.Context, dir string, src *backup.Source) (r DrillReport, 
 	if err := Restore(ctx, c, src, log); err != nil {
 		return r, err
 	}
+	if lost := src.Lost(); len(lost) > 0 {
+		return r, fmt.Errorf("the backup lacks this: %s", strings.Join(lost, "; "))
+	}
 	if len(src.Borrowed) > 0 { // the other backups expire, and the server's own file may be bad
 		return r, fmt.Errorf("only other backups have these artifacts intact; push them again, and make a backup: %s", strings.Join(src.Borrowed, "; "))
 	}

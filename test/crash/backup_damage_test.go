@@ -189,7 +189,11 @@ func TestLostArtifact(t *testing.T) {
 	d.typed("backup create", "cannot be restored whole: 1 of 3")
 	d.restored(usb, []string{"--at", damaged}).typed("artifact pull fw", "Verified")
 	d.typed("backup drop --yes "+usb+" "+d.place().Backups[2].Format(time.RFC3339Nano), "last backup")
+	d.typed("backup keep --forever", "Keeping all")
 	d.typed("backup drop --yes "+usb+" "+damaged, "Deleted")
+	if _, err := os.Stat(filepath.Join(usb, chunks[len(chunks)/2])); err == nil {
+		t.Error("the data of the dropped backup stays")
+	}
 	d.typed("backup verify", "undamaged")
 
 	// A file that rots in the data folder is backed up as it is.
@@ -200,6 +204,7 @@ func TestLostArtifact(t *testing.T) {
 	fresh := t.TempDir()
 	d.typed("backup create --to "+fresh, "Last backup")
 	d.typed("backup drill --from "+fresh, "(?s)failed.*fw@1, which was damaged")
+	d.restored(fresh, nil).typed("artifact pull fw@1", "push it again") // the backup itself is whole, so no flag is needed
 }
 
 // The rest of the server comes back from the last backup, and the organisation from an older one.

@@ -42,9 +42,6 @@ func (r Retention) keeps(times []time.Time, now time.Time) map[time.Time]bool {
 // A damaged backup expires like any other, but does not push out an intact one. now is
 // the time of the last backup. Prune returns how many objects Object Lock kept.
 func (a Archive) Prune(ctx context.Context, r Retention, now time.Time, damaged []time.Time) (locked int, err error) {
-	if r.Forever {
-		return 0, nil
-	}
 	times, err := a.Times(ctx)
 	if err != nil {
 		return 0, err
@@ -53,7 +50,7 @@ func (a Archive) Prune(ctx context.Context, r Retention, now time.Time, damaged 
 	ofAll, ofIntact := r.keeps(times, now), r.keeps(intact, now)
 	needed := map[string]bool{}
 	for _, t := range times {
-		if !ofAll[t] && !ofIntact[t] {
+		if !r.Forever && !ofAll[t] && !ofIntact[t] {
 			err := a.Drop(ctx, t)
 			if err == nil {
 				continue
