@@ -17,7 +17,7 @@ var rules = []About{
 	{"backup.damaged", "Stored backups are damaged", High, "The server's administrator sees the details with keepmq backup verify. Check the disk that holds them."},
 	{"artifact.damaged", "A stored artifact is damaged", High, "Push the same file again with keepmq artifact push."},
 	{"artifact.root_lost", "Devices trust a newer signing root than the server's", High,
-		"Run keepmq artifact root renew with the root key. If you replaced that key after the restored backup, name the new key and then the earlier one."},
+		"Run keepmq artifact root renew with the newest root key. If you replaced that key after the restored backup, name the new key and then the earlier one."},
 	{"artifact.root_expiring", "The signing root of artifacts expires", High, "Run keepmq artifact root renew with the root key."},
 	{"rollout.stopped", "A rollout stopped", High, "keepmq rollout status shows which devices failed, and why."},
 	{"alarm.high", "Alarm", High, "Check the device, and acknowledge the alarm on the Alarms page."},

@@ -32,7 +32,7 @@ type RootStatus struct {
 
 // Warning says what is wrong with the root and what to do, or is empty.
 func (r RootStatus) Warning(now time.Time) string {
-	const remedy = " An owner must run keepmq artifact root renew with the root key."
+	const remedy = " An owner must run keepmq artifact root renew with the newest root key."
 	switch {
 	case r.DeviceVersion > r.Version:
 		return r.behind() + remedy

@@ -165,7 +165,7 @@ func readRootKey(name string) (ed25519.PrivateKey, error) {
 			return key, nil
 		}
 	}
-	return nil, cmp.Or(err, fmt.Errorf("%s is not a root key: that is an Ed25519 private key in PKCS #8", name))
+	return nil, cmp.Or(err, fmt.Errorf("%s is not a root key, which must be an Ed25519 private key in PKCS #8", name))
 }
 
 func artifactRootShow(e *env) *cobra.Command {

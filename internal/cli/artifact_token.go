@@ -52,6 +52,9 @@ func artifactTokenCreate(e *env) *cobra.Command {
 			if c.Flags().Changed("downloads") && in.MaxDownloads < 1 || c.Flags().Changed("names") && in.Names == "" {
 				return usage(c.Command, "--downloads must be 1 or more, and --names not empty; leave them out for no limit")
 			}
+			if c.Flags().Changed("group") && in.Group == "" || c.Flags().Changed("type") && in.DeviceType == "" {
+				return usage(c.Command, "--group and --type must not be empty; leave them out for all devices")
+			}
 			if c.Flags().Changed("until") {
 				if in.Expires, err = parseUntil(until, time.Now()); err != nil {
 					return usage(c.Command, "--until must be a date such as 2027-06-30, a time such as 2027-06-30T12:00:00Z, or a duration such as 30d")

@@ -63,7 +63,7 @@ func (e *env) upload(c orgCall, file client.UploadFile, content io.ReaderAt) (x 
 			return err
 		})
 	case err != nil && started && (!isRefusal || refused.status >= http.StatusInternalServerError):
-		e.note("The server keeps what it has received. Run the same command again to continue.")
+		e.note("The server keeps what it has received. Run the same command again to continue; a file that has changed starts from its beginning.")
 	}
 	return x, err
 }

@@ -46,6 +46,9 @@ func certRevoke(e *env) *cobra.Command {
 				}
 			}
 			return one(c.Context(), e, r, http.MethodPost, org+"/revocations", in, func(h hit) error {
+				if h.Certificates == 0 {
+					e.note("This revokes only certificates that KeepMQ issued. For one of your own authority, use its revocation list, or lock the device.")
+				}
 				return e.facts("Revoked", strconv.FormatInt(h.Certificates, 10), "Of devices", strconv.FormatInt(h.Devices, 10))
 			})
 		},

@@ -103,11 +103,14 @@ func (e *env) restoreFolder(ctx context.Context, src *backup.Source, data, file 
 
 func (e *env) restored(src *backup.Source, lost []string, data, file string) error {
 	fmt.Fprintf(e.out, "Restored the backup of %s.\nWhat you revoked or removed after that time is back: revoke it again.\n", day(src.Time))
+	if data != "" && src.Rows("artifact") > 0 {
+		fmt.Fprintln(e.out, "If an artifact root was made or renewed after that time, its devices refuse updates until you run: keepmq artifact root renew")
+	}
 	for _, artifact := range src.Borrowed {
 		fmt.Fprintln(e.out, "Taken from another backup:", printable(artifact))
 	}
 	if len(lost) > 0 {
-		fmt.Fprintln(e.out, "The backup is damaged, and this was not restored:")
+		fmt.Fprintln(e.out, "This was not restored:")
 	}
 	for _, line := range lost {
 		fmt.Fprintln(e.out, " ", printable(line))

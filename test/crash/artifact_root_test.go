@@ -120,6 +120,23 @@ func TestTUFDevicesAfterARestore(t *testing.T) {
 	r.typed("artifact root status", `^Root: +5\nExpires: .*\n$`)
 	r.s.Stop()
 
+	// The owner renews with the replaced key by mistake, and corrects that.
+	r = d.restored(signed, nil).onAnotherMachine()
+	r.typed("artifact root renew "+oldKey, "Root 5 is in use.*replaced the root key")
+	follow(r, "[true true false]")
+	misled := devices[0]
+	misled.dir = t.TempDir()
+	d.must(os.CopyFS(misled.dir, os.DirFS(devices[0].dir)))
+	d.must(misled.refresh(r))
+	r.typed("artifact root delete --yes", "")
+	r.typed("artifact root renew --signatures "+signatures+" "+newKey+" "+oldKey, "is in use")
+	follow(r, all)
+	if misled.refresh(r) != nil { // it has followed the mistake, and is ahead now
+		r.typed("artifact root renew "+newKey+" "+oldKey, "is in use")
+	}
+	d.must(misled.refresh(r))
+	r.s.Stop()
+
 	// The backup has no root at all. A push must not make another one.
 	r = d.restored(unsigned, nil)
 	r.typed("artifact push firmware 1 "+d.file("firmware.bin", "image"), "without the root that devices trust; bring it back")

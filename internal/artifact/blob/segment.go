@@ -78,7 +78,7 @@ func seal(sealer *keyring.Sealer, f Ref, r io.Reader) *segments {
 		}
 		sum.Write(plain[:n])
 		if offset+n == f.Size && hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
-			return nil, errs.E(errs.Invalid, "the upload has the SHA-256 %x, not %s; nothing was stored, push it again", sum.Sum(nil), f.SHA256)
+			return nil, errs.E(errs.Invalid, "the upload has the SHA-256 %x, not %s; nothing was stored, and the file may have changed while it was sent; push it again", sum.Sum(nil), f.SHA256)
 		}
 		return sealer.Seal(sealed, plain[:n], f.binding(offset)), nil
 	}}
