@@ -14,6 +14,7 @@ import (
 var (
 	filesDamaged   = alert.Alert{Rule: "backup.damaged", Summary: "Files in a place for backups were damaged. The server writes again those that it can."}
 	backupsDamaged = alert.Alert{Rule: "backup.damaged", Summary: "A backup is damaged, and cannot be restored whole."}
+	backupsMissing = alert.Alert{Rule: "backup.damaged", Summary: "Backups have disappeared from a place. The server's log names them."}
 	pruneFailed    = alert.Alert{Rule: "backup.undeleted", Summary: "Old backups cannot be deleted."}
 	pruneLocked    = alert.Alert{Rule: "backup.undeleted", Summary: "Object Lock keeps old backups. They will be deleted when their lock ends."}
 	shredFailed    = alert.Alert{Rule: "backup.undeleted", Summary: "A deleted organisation cannot be erased from the backups yet."}

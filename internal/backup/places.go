@@ -59,7 +59,7 @@ func (s *Service) Verify(a registry.Actor) (Job, error) {
 	}
 	return s.start(func(ctx context.Context) error {
 		return s.each(ctx, func(_ *settings, t *target) error {
-			return s.visit(ctx, t, false, func(in archive.Archive) error { return s.verify(ctx, t, in) })
+			return s.enter(ctx, t, false, func(in archive.Archive) error { return s.verify(ctx, t, in) })
 		})
 	})
 }
@@ -87,7 +87,7 @@ func (s *Service) add(ctx context.Context, a registry.Actor, to place.Access, ta
 	}
 	p, err := s.OpenPlace(ctx, to)
 	if err != nil {
-		return err
+		return errors.Join(err, s.revokeHostKeys(ctx, a, to))
 	}
 	defer p.Close()
 	if _, err := s.owner(ctx, archive.Archive{Place: p}, takeOver); err != nil {
@@ -103,6 +103,24 @@ func (s *Service) add(ctx context.Context, a registry.Actor, to place.Access, ta
 			return fmt.Errorf("a server has at most %d places; drop one with keepmq backup forget", maxPlaces)
 		}
 		return a.Record(ctx, tx, "", "backup.place", to.Address, nil)
+	})
+}
+
+// revokeHostKeys makes a known place refuse the host keys that to revokes, also if to
+// cannot replace its credentials.
+func (s *Service) revokeHostKeys(ctx context.Context, a registry.Actor, to place.Access) error {
+	if len(to.RevokedKeys) == 0 {
+		return nil
+	}
+	return s.change(ctx, func(tx *store.Tx, set *settings) error {
+		t, _ := set.find(to.Address)
+		if t == nil {
+			return nil
+		}
+		revoked := slices.Concat(t.Access.RevokedKeys, to.RevokedKeys)
+		slices.Sort(revoked)
+		t.Access.RevokedKeys = slices.Compact(revoked)
+		return a.Record(ctx, tx, "", "backup.place", to.Address, map[string]any{"revoked_host_keys": len(t.Access.RevokedKeys)})
 	})
 }
 
@@ -126,9 +144,13 @@ func (s *Service) claim(ctx context.Context, t *target, in archive.Archive, take
 	switch {
 	case err != nil:
 		return err
-	case takeOver, slices.Contains(t.Tokens, found), found == "" && t.Tokens == nil:
+	case takeOver:
+		t.Backups = nil // it may be another disk, so none of them counts as missing
+	case slices.Contains(t.Tokens, found), found == "" && t.Tokens == nil:
 	case found == "":
-		return errors.New("the earlier backups are missing; mount the disk, or start over with: keepmq backup create --take-over")
+		return errors.New("the earlier backups are missing, or their file \"owner\" is; mount the disk, or go on with what is there: keepmq backup create --take-over")
+	case t.Tokens == nil:
+		return errors.New("this server or another copy of it has used this place before; if no other still writes here, run: keepmq backup create --take-over")
 	default:
 		return errCopy
 	}
@@ -150,14 +172,20 @@ func (s *Service) claim(ctx context.Context, t *target, in archive.Archive, take
 	return expect(next)
 }
 
-// visit claims a place, deletes what is pending there, runs do, and stores the outcome.
-func (s *Service) visit(ctx context.Context, t *target, takeOver bool, do func(archive.Archive) error) (err error) {
+// visit is enter for a backup, whose outcome it stores.
+func (s *Service) visit(ctx context.Context, t *target, takeOver bool, do func(archive.Archive) error) error {
+	err := s.enter(ctx, t, takeOver, do)
+	if failure := text(err); failure != t.Error && ctx.Err() == nil {
+		err = errors.Join(err, s.note(ctx, system(), t.Address, "", nil, func(t *target) { t.Error = failure }))
+	}
+	return err
+}
+
+// enter claims a place, deletes what is pending there, and runs do.
+func (s *Service) enter(ctx context.Context, t *target, takeOver bool, do func(archive.Archive) error) error {
 	defer func() {
 		if len(t.Pending) > 0 {
 			s.remind(ctx, t.Address, shredFailed)
-		}
-		if failure := text(err); failure != t.Error && ctx.Err() == nil {
-			err = errors.Join(err, s.note(ctx, system(), t.Address, "", nil, func(t *target) { t.Error = failure }))
 		}
 	}()
 	p, err := s.OpenPlace(ctx, t.Access)

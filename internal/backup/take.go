@@ -78,6 +78,7 @@ func (s *Service) backUp(ctx context.Context, a registry.Actor, set *settings, t
 	if err != nil {
 		return err
 	}
+	unchecked = errors.Join(unchecked, s.reportMissing(ctx, t, in, set.Keep, x.Time))
 	// A survey reads every index, and a place that keeps all of them has ever more.
 	survey = survey || !set.Keep.Forever || len(t.Damaged) > 0
 	locked, unpruned := s.prune(ctx, t, in, set.Keep, x.Time, survey)

@@ -39,6 +39,16 @@ func (s *Service) reportFaults(ctx context.Context, address string, found []arch
 	}
 }
 
+// reportMissing raises an alert about backups that somebody else has deleted.
+func (s *Service) reportMissing(ctx context.Context, t *target, in archive.Archive, keep archive.Retention, now time.Time) error {
+	missing, err := in.Missing(ctx, keep, t.Backups, now)
+	if len(missing) > 0 {
+		s.Log.Warn("backup: missing backups", "place", t.Address, "times", missing)
+		s.warn(ctx, t.Address, backupsMissing)
+	}
+	return err
+}
+
 // noteDamage stores which backups cannot be restored whole, and raises an alert about new ones.
 func (s *Service) noteDamage(ctx context.Context, t *target, found []archive.Damage) error {
 	var damaged []time.Time
@@ -138,7 +148,7 @@ func (s *Service) Drop(ctx context.Context, a registry.Actor, address string, ta
 			if t.Address != address {
 				return nil
 			}
-			return s.visit(ctx, t, false, func(in archive.Archive) error { return s.drop(ctx, a, t, in, taken) })
+			return s.enter(ctx, t, false, func(in archive.Archive) error { return s.drop(ctx, a, t, in, taken) })
 		})
 	})
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/backup/archive"
+	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/userfile"
 )
 
@@ -164,7 +165,7 @@ func placeFacts(p client.BackupPlace, all bool) []string {
 	facts := []string{"Place", p.Address}
 	add := func(name, value string) {
 		if value != "" {
-			facts = append(facts, name, value)
+			facts = append(facts, name, clip.JoinLines(value))
 		}
 	}
 	for i, t := range slices.Backward(p.Backups) {
@@ -184,7 +185,7 @@ func placeFacts(p client.BackupPlace, all bool) []string {
 		add("Last drill", day(p.Drill)+", "+first(p.DrillError, "passed"))
 	}
 	if !p.Verified.IsZero() {
-		add("Last verified", day(p.Verified))
+		add("Last checked", day(p.Verified))
 	}
 	add("Error", p.Error)
 	add("Warning", p.Overdue)

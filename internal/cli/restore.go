@@ -127,6 +127,7 @@ func (e *env) restored(src *backup.Source, lost []string, data, file string) err
 	resume := "keepmq backup create --take-over"
 	if src.Partial() {
 		resume = "keepmq backup create --to NEW_PLACE"
+		fmt.Fprintln(e.out, "This server lacks some organisations, so it has no places for backups. Add one of them with: keepmq restore --org NAME --at TIME")
 	}
 	return e.facts("Start it", "keepmq serve --data "+data, "Resume backups", resume)
 }
@@ -176,6 +177,9 @@ func (e *env) drill(ctx context.Context, r *remote, from *sourceFlags, in archiv
 		found, err = node.Drill(ctx, dir, src)
 		return err
 	})
+	if errors.Is(err, node.ErrNoRoomForDrill) {
+		return err
+	}
 	outcome := map[string]string{"address": from.address}
 	if err != nil {
 		outcome["error"] = fmt.Sprintf("%.900s", err)

@@ -6,14 +6,21 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/backup"
 	"github.com/keepmq/keepmq/internal/config"
+	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/store/sqlite"
 )
+
+// ErrNoRoomForDrill is a failure of a drill that says nothing about the backup.
+var ErrNoRoomForDrill = errors.New("there is no room for the restored copy")
 
 // A DrillReport is what a drill found in the restored copy.
 type DrillReport struct {
@@ -36,7 +43,11 @@ func Drill(ctx context.Context, dir string, src *backup.Source) (r DrillReport, 
 	}
 	n := &Node{config: c, log: log, limitLog: quota.NewLog(nil)}
 	defer func() { err = errors.Join(err, n.Close(), os.RemoveAll(c.Data)) }()
-	if err := Restore(ctx, c, src, log); err != nil {
+	err = Restore(ctx, c, src, log)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, engine.ErrDiskFull) || sqlite.IsFull(err) {
+		return r, fmt.Errorf("%w in %s; choose another folder with --dir", ErrNoRoomForDrill, filepath.Dir(c.Data))
+	}
+	if err != nil {
 		return r, err
 	}
 	if lost := src.Lost(); len(lost) > 0 {

@@ -113,4 +113,6 @@ func TestBackupToSFTP(t *testing.T) {
 	d.keepmq("handshake failed.*key", "backup", "create", "--to", to, "--ssh-key", "user", "--known-hosts", known("user"))
 	d.keepmq("unable to authenticate", "backup", "create", "--to", to, "--ssh-key", "host", "--known-hosts", known("host"))
 	d.useRemote(to, "--ssh-key", "user", "--known-hosts", known("host"))
+	d.keepmq("revoked", "backup", "create", "--to", to, "--ssh-key", "user", "--known-hosts", d.file("revoked", "@revoked * "+d.read("host.pub")))
+	d.keepmq("revoked", "backup", "create")
 }

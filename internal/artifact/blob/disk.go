@@ -40,7 +40,7 @@ func (d *disk) room(size int64) error {
 		return err
 	}
 	if float64(s.Bavail)*float64(s.Bsize) < float64(size+headroom) {
-		return errs.E(errs.Unavailable, "the server's disk has no room for this file; delete old versions, or ask the operator for more space")
+		return errs.Wrap(errs.Unavailable, unix.ENOSPC, "the server's disk has no room for this file; delete old versions, or ask the operator for more space")
 	}
 	return nil
 }

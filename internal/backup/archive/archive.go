@@ -81,7 +81,8 @@ type Index struct {
 type Part struct {
 	Key      string
 	Chunks   []string
-	Manifest []byte // encrypted to the part's key
+	Copied   []string `json:",omitempty"` // those of Chunks that have a second copy
+	Manifest []byte   // encrypted to the part's key
 }
 
 // A Manifest is the private description of a part.

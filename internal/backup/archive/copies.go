@@ -19,7 +19,7 @@ func (a Archive) either(name string, read func(name string) error) error {
 	}
 	second := read(copyOf(name))
 	if IsLost(second) && !errors.Is(second, errMissing) {
-		a.Faults.add(copyOf(name), false)
+		a.Faults.add(copyOf(name), true)
 	}
 	err := leastFinal(first, second)
 	if IsLost(first) {

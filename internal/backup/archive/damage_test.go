@@ -210,6 +210,13 @@ func TestReaderMarksWhatItFinds(t *testing.T) {
 func TestBackupsWithoutCopiesGetThem(t *testing.T) {
 	f := newFixture(t)
 	f.write(day(1), "state")
+	x, err := f.Index(t.Context(), day(1)) // make it one of an earlier release
+	must(t, err)
+	for name, part := range x.Parts {
+		part.Copied = nil
+		x.Parts[name] = part
+	}
+	must(t, f.putBoth(t.Context(), indexName(day(1)), x))
 	for name := range f.files {
 		if strings.HasPrefix(name, "copies/") {
 			delete(f.files, name)

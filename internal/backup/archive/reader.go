@@ -49,7 +49,7 @@ func (a Archive) Find(ctx context.Context, t time.Time) (time.Time, error) {
 	if t.IsZero() { // this machine's clock is behind
 		return all[len(all)-1], nil
 	}
-	return time.Time{}, fmt.Errorf("there is no backup that old; the oldest is of %s", all[0].Format(time.RFC3339))
+	return time.Time{}, fmt.Errorf("there is no backup that old; the oldest is of %s", all[0].Format(TimeFormat))
 }
 
 // At returns the backup that Find chooses.

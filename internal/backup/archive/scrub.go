@@ -42,6 +42,10 @@ func (s *Scrub) Run(ctx context.Context, a Archive) error {
 	if err != nil {
 		return err
 	}
+	copied, err := s.copiedChunks(ctx, a)
+	if err != nil {
+		return err
+	}
 	budget := min(max(scrubMin, len(names)/scrubRuns+1), scrubMax)
 	if s.All || len(names) <= budget {
 		s.After, budget = "", len(names)
@@ -55,12 +59,37 @@ func (s *Scrub) Run(ctx context.Context, a Archive) error {
 		}
 		budget--
 		s.After = name // before the check, so that an object that always fails does not end the rounds
-		if err := s.check(ctx, a, name, stored); err != nil {
+		if err := s.check(ctx, a, name, stored, copied[name]); err != nil {
 			return err
 		}
 	}
 	s.After = ""
 	return nil
+}
+
+// copiedChunks returns the chunks that must have a second copy. A scheduled run asks only
+// the backups of one round, because a place may keep ever more of them.
+func (s *Scrub) copiedChunks(ctx context.Context, a Archive) (map[string]bool, error) {
+	times, err := a.Times(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !s.All {
+		times = times[max(0, len(times)-scrubRuns):]
+	}
+	copied := map[string]bool{}
+	for _, t := range times {
+		x, err := a.Index(ctx, t)
+		if err != nil {
+			continue // check reports it
+		}
+		for name, part := range x.Parts {
+			for _, c := range part.Copied {
+				copied[path.Join("data", name, c)] = true
+			}
+		}
+	}
+	return copied, nil
 }
 
 // inventory returns the sorted names of all indexes, keys and chunks, and which copies and
@@ -101,9 +130,9 @@ func (a Archive) inventory(ctx context.Context) (names []string, stored map[stri
 }
 
 // check reads an object and its copy, if it should have one.
-func (s *Scrub) check(ctx context.Context, a Archive, name string, stored map[string]bool) error {
+func (s *Scrub) check(ctx context.Context, a Archive, name string, stored map[string]bool, copied bool) error {
 	names := []string{name}
-	if !isChunk(name) || stored[copyOf(name)] {
+	if !isChunk(name) || copied || stored[copyOf(name)] {
 		names = append(names, copyOf(name))
 	}
 	var intact []byte
@@ -120,7 +149,7 @@ func (s *Scrub) check(ctx context.Context, a Archive, name string, stored map[st
 		}
 	}
 	for bad, cause := range failures {
-		neverCopied := bad != name && errors.Is(cause, errMissing)
+		neverCopied := bad != name && !copied && errors.Is(cause, errMissing)
 		toMark := isChunk(bad) && !stored[bad+suspect]
 		if intact != nil && !neverCopied || intact == nil && toMark {
 			s.Found = append(s.Found, Fault{cause, intact != nil})

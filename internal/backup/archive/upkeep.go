@@ -38,6 +38,22 @@ func (r Retention) keeps(times []time.Time, now time.Time) map[time.Time]bool {
 	return keep
 }
 
+// Missing returns those of expected that r would keep, but that a place no longer has.
+func (a Archive) Missing(ctx context.Context, r Retention, expected []time.Time, now time.Time) ([]time.Time, error) {
+	times, err := a.Times(ctx)
+	if err != nil {
+		return nil, err
+	}
+	keep := r.keeps(append(slices.Clone(expected), now), now) // a Prune that was cut short has deleted the others
+	var missing []time.Time
+	for _, t := range expected {
+		if (r.Forever || keep[t]) && !slices.ContainsFunc(times, t.Equal) {
+			missing = append(missing, t)
+		}
+	}
+	return missing, nil
+}
+
 // Prune deletes the backups that r does not keep, then the chunks that no backup needs.
 // A damaged backup expires like any other, but does not push out an intact one. now is
 // the time of the last backup. Prune returns how many objects Object Lock kept.

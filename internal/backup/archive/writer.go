@@ -84,6 +84,7 @@ func (w *Writer) WritePart(ctx context.Context, name string, about any, streams 
 			if !slices.Contains(w.Copied, stream) {
 				return nil
 			}
+			part.Copied = append(part.Copied, c.Name)
 			return w.ensure(ctx, stored, stream, copyOf(object), to)
 		})
 		if err != nil {

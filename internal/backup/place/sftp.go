@@ -69,7 +69,7 @@ func openSFTP(ctx context.Context, a Access, u *url.URL) (_ Place, err error) {
 	}
 	if err == nil {
 		if _, err = r.client.Stat(r.root); err != nil {
-			err = fmt.Errorf("folder %s: %w; create it first, and start the path with /~/ if it is in the home folder", r.root, err)
+			err = fmt.Errorf("folder %s: %w; create it first; a path in the home folder starts with /~/", r.root, err)
 		}
 	}
 	if err != nil {

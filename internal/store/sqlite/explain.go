@@ -34,6 +34,9 @@ func code(err error) int {
 	return 0
 }
 
+// IsFull reports whether err says that the disk has no room for the database.
+func IsFull(err error) bool { return code(err) == codeFull }
+
 // explain says what the person who runs KeepMQ can do about an error that is not
 // a matter of the statement. Everything else is returned as it is. The message
 // may reach any caller, so the path is in the cause only.
