@@ -104,32 +104,64 @@ func some(items []string, separator string) string {
 	return strings.Join(items, separator)
 }
 
+// describeHistory returns one line for each thing that a history lost.
 func describeHistory(l series.Loss) []string {
-	const layout = "2006-01-02 15:04 UTC"
-	var all, names []string
-	for _, n := range l.Channels {
-		names = append(names, clip.Printable(n.Source+" "+n.Channel, 100))
+	const most = 100 // channels; the lines are stored in the audit log
+	if l.Everything {
+		return []string{"history: all readings of all channels; their names are lost too"}
 	}
-	if len(names) > 0 {
-		from, to := "the first", "the last"
-		if !l.From.IsZero() {
-			from = l.From.Format(layout)
-		}
-		if !l.To.IsZero() {
-			to = l.To.Add(time.Minute - 1).Format(layout)
-		}
-		all = append(all, fmt.Sprintf("history: some readings from %s to %s, or older averages, of %s", from, to, some(names, ", ")))
+	var all []string
+	for _, c := range l.Channels[:min(len(l.Channels), most)] {
+		all = append(all, "history of "+clip.Printable(c.Source+" "+c.Channel, 100)+": "+describeChannel(c))
+	}
+	if len(l.Channels) > most {
+		all = append(all, fmt.Sprintf("history: some or all readings or averages of %d more channels", len(l.Channels)-most))
 	}
 	if l.Unnamed > 0 {
-		all = append(all, fmt.Sprintf("history: all of %d channels, whose names are lost too", l.Unnamed))
+		all = append(all, fmt.Sprintf("history: all readings of %d channels, whose names are lost too", l.Unnamed))
+	}
+	if l.Unknown {
+		all = append(all, "history: possibly all readings of channels that are not named here")
 	}
 	if l.Recent {
-		all = append(all, "history: the newest readings of any channel, and possibly whole channels")
+		all = append(all, "history: possibly the readings of any channel that were received or imported last")
 	}
-	if all == nil { // channels of stored format 4 do not know their size
-		all = []string{"history: some readings"}
+	if all == nil && l.Estimated { // channels of stored format 4 do not know their size
+		all = []string{"history: readings or averages; this backup does not record which"}
 	}
 	return all
+}
+
+func describeChannel(c series.ChannelLoss) string {
+	var parts []string
+	switch {
+	case c.Readings == nil:
+	case c.All && c.Count > 0:
+		parts = append(parts, fmt.Sprintf("all readings (%d) %s", c.Count, describePeriod(*c.Readings)))
+	case c.All:
+		parts = append(parts, "all readings, and possibly older averages")
+	case c.Count > 0:
+		parts = append(parts, fmt.Sprintf("%d of the readings %s", c.Count, describePeriod(*c.Readings)))
+	default:
+		parts = append(parts, "possibly readings "+describePeriod(*c.Readings)+", or older averages")
+	}
+	if c.Averages != nil {
+		parts = append(parts, "averages of expired readings "+describePeriod(*c.Averages))
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// describePeriod widens a period to whole minutes.
+func describePeriod(p series.Period) string {
+	const layout = "2006-01-02 15:04 UTC"
+	from, to := "the first", "the last"
+	if !p.From.IsZero() {
+		from = p.From.Format(layout)
+	}
+	if !p.To.IsZero() {
+		to = p.To.Add(time.Minute - 1).Format(layout)
+	}
+	return "from " + from + " to " + to
 }
 
 // Advise adds the ways out to the failure of a restore of the backup taken at a time, if

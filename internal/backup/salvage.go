@@ -6,9 +6,30 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup/archive"
 	"github.com/keepmq/keepmq/internal/engine/embedded"
-	"github.com/keepmq/keepmq/internal/keyring"
+	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/series"
 )
+
+// These streams repeat the small records without which intact messages and readings could not
+// be restored. Only a restore that has lost a chunk reads them. Older backups have none.
+const (
+	streamMessagesOutline = "messages outline"
+	streamHistoryOutline  = "history outline"
+)
+
+// outlineHistory returns the records of streamHistoryOutline.
+func (s *Service) outlineHistory(ctx context.Context, org auth.OrgID, export archive.Records, pace func()) archive.Records {
+	return func(add func(key, value []byte) error) error {
+		sealer, err := s.Ring.Sealer(ctx, org)
+		if errs.CodeOf(err) == errs.NotFound { // the organisation was deleted during the backup
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		return series.Outline(org, sealer, export, pace)(add)
+	}
+}
 
 // readMessages passes an organisation's sessions and messages to use. If a chunk is lost,
 // use fails, and is called again with all that can be saved.
@@ -18,7 +39,13 @@ func (src *Source) readMessages(ctx context.Context, org auth.OrgID, scratch str
 	if !archive.IsLost(err) {
 		return err
 	}
-	lost, err := embedded.ReconcileExport(ctx, scratch, org, p.Salvage(ctx, streamMessages, func() {}), use)
+	intact := func(add func(key, value []byte) error) error {
+		if err := p.Salvage(ctx, streamMessagesOutline, func() {})(add); err != nil {
+			return err
+		}
+		return p.Salvage(ctx, streamMessages, func() {})(add)
+	}
+	lost, err := embedded.ReconcileExport(ctx, scratch, org, intact, use)
 	if err != nil {
 		return err
 	}
@@ -27,13 +54,19 @@ func (src *Source) readMessages(ctx context.Context, org auth.OrgID, scratch str
 }
 
 // readHistory is readMessages for the history.
-func (src *Source) readHistory(ctx context.Context, org auth.OrgID, sealer *keyring.Sealer, use func(archive.Records) error) error {
+func (src *Source) readHistory(ctx context.Context, org auth.OrgID, sealer series.Sealer, use func(archive.Records) error) error {
 	p := src.parts[string(org)]
 	err := use(p.Stream(ctx, streamHistory))
 	if !archive.IsLost(err) {
 		return err
 	}
 	salvage := series.NewSalvage(org, sealer)
+	if len(p.Streams[streamHistoryOutline]) > 0 {
+		err := salvage.ReadOutline(p.Stream(ctx, streamHistoryOutline))
+		if err != nil && !archive.IsLost(err) {
+			return err
+		}
+	}
 	if err := use(salvage.Filter(p.Salvage(ctx, streamHistory, salvage.Gap))); err != nil {
 		return err
 	}

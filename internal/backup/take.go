@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup/archive"
 	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/series"
@@ -64,8 +65,8 @@ func (n *snapshot) close() {
 func (s *Service) backUp(ctx context.Context, a registry.Actor, set *settings, t *target, in archive.Archive) error {
 	survey, unchecked := s.scrub(ctx, t, in)
 	w := &archive.Writer{Archive: in, Ring: s.Ring, Recipient: set.Recipient, Pace: pacer(),
-		Delegated: []string{streamMessages, streamHistory, streamArtifacts}, // their content is already sealed
-		Copied:    []string{streamState, streamFiles}}                       // they are restored whole or not at all
+		Delegated: []string{streamMessages, streamHistory, streamArtifacts},                        // their content is already sealed
+		Copied:    []string{streamState, streamFiles, streamMessagesOutline, streamHistoryOutline}} // the others are of no use without them
 	if err := s.write(ctx, w); err != nil {
 		return err
 	}
@@ -124,6 +125,8 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 			streams[streamFiles], a.Digests = readFiles(s.Dir, s.Skip), w.Digests()
 		} else {
 			streams[streamMessages], streams[streamHistory] = n.messages.Export(ctx, org), n.history.Export(org)
+			streams[streamMessagesOutline] = embedded.Outline(streams[streamMessages], w.Pace)
+			streams[streamHistoryOutline] = s.outlineHistory(ctx, org, streams[streamHistory], w.Pace)
 			streams[streamArtifacts] = s.Blobs.Export(ctx, org)
 		}
 		if err := w.WritePart(ctx, part, a, streams); err != nil {

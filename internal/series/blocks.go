@@ -51,6 +51,13 @@ func splitBlockKey(id auth.OrgID, k []byte) (prefix []byte, start instant) {
 	return k[:at+1], start
 }
 
+// parseBlockKey returns a block's channel, its tier and the time of its first point.
+func parseBlockKey(id auth.OrgID, k []byte) (channel int64, t tier, start instant) {
+	prefix, start := splitBlockKey(id, k)
+	last := len(prefix) - 1
+	return lastNumber(prefix[:last]), tier(prefix[last]), start
+}
+
 // start returns the time of the first point in the current block.
 func (x *blocks) start() instant {
 	_, start := splitBlockKey(x.o.id, x.it.Key())

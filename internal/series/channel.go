@@ -43,6 +43,15 @@ func (c *channel) record(s state) []byte {
 	return w.record
 }
 
+// channel reads a channel's record. Up to stored format 4, that has no state.
+func (d *decoder) channel() channel {
+	c := channel{Name: Name{d.text(), d.text()}}
+	if len(d.b) > 0 {
+		c.state = d.state()
+	}
+	return c
+}
+
 // state reads what follows the name in a channel's record.
 func (d *decoder) state() state {
 	var s state

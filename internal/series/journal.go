@@ -66,3 +66,19 @@ func (o *org) replay(d *decoder, number int64, channels map[int64]*channel) {
 		}
 	}
 }
+
+// storedEntries calls fn with each reading that a record of either kind of journal stores.
+func (d *decoder) storedEntries(kind byte, fn func(entry)) {
+	var e entry
+	for len(d.b) > 0 && d.err == nil {
+		if kind == keyJournal4 {
+			e.channel += d.signed()
+			e.point, e.store = d.reading(e.point.Time), true
+		} else {
+			e = d.entry(e)
+		}
+		if e.store && d.err == nil {
+			fn(e)
+		}
+	}
+}

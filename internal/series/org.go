@@ -25,6 +25,10 @@ const (
 	keyPosition = 'p'
 	keyBlock    = 'x' // channel, tier, time of the first point
 	keyEnd      = 0xff
+
+	// These are never in the store.
+	keyRebuild   = 'r' // channel: asks Import to rebuild it
+	keyUnflushed = 'u' // channel: in an Outline, its readings that are only in the journal
 )
 
 func key(org auth.OrgID, kind byte, numbers ...int64) []byte {
@@ -42,6 +46,15 @@ func orgOfKey(key []byte) []byte {
 		return nil
 	}
 	return key[2 : 2+int(key[1])]
+}
+
+// kindOfKey returns the kind of a key, or 0 if it is too short.
+func kindOfKey(key []byte) byte {
+	at := 2 + len(orgOfKey(key))
+	if at >= len(key) {
+		return 0
+	}
+	return key[at]
 }
 
 // An org is the history of one organisation.

@@ -2,10 +2,9 @@ package series
 
 import (
 	"bytes"
-	"cmp"
+	"hash/maphash"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
 )
@@ -15,55 +14,83 @@ type Salvage struct {
 	org      auth.OrgID
 	sealer   Sealer
 	channels map[int64]*salvagedChannel
-	orphans  map[int64]bool // channels that have blocks, but no record
-	gaps     int
-	inBlocks bool // the first block has passed
-	loss     Loss
+	others   map[string][]byte // the horizon and the position, by key
+	horizon  int64             // as the Outline has it
+	journal  []journalRecord
+	outlined bool // the whole Outline is known
+
+	// Without an Outline, the loss is estimated from where the gaps are.
+	orphans    map[int64]bool // channels that have readings, but no record
+	gaps       int
+	lastKind   byte // of the last record that has passed
+	channelGap bool // a gap may have had records of channels
+	journalGap bool // a gap may have had records of the journal
 }
 
 type salvagedChannel struct {
 	channel
-	key, value []byte // of its record
-	found      int64  // bytes of its blocks
-	from, to   int64  // the start of its last raw block before the first gap, and of its first after the last
-	gaps       int    // before its last raw block
+	key, value  []byte // of its record
+	found       int64  // bytes of its blocks
+	hasReadings bool   // in a block or in the journal
+
+	blocks    [days + 1][]outlinedBlock // by tier, in order
+	unflushed tally                     // outlined readings that are only in the journal
+	journaled int64                     // how many of those were found
+
+	from, to int64 // the start of its last raw block before the first gap, and of its first after the last
+	gaps     int   // before its last raw block
 }
 
-// A Loss is what a Salvage found to be missing.
-type Loss struct {
-	Recent   bool      // possibly the newest readings of any channel, which were not yet in blocks
-	Unnamed  int       // channels that are gone together with their names
-	Channels []Name    // those that lost some blocks
-	From, To time.Time // around the readings that those lost; zero if open
+// A journalRecord is an opened record of the journal.
+type journalRecord struct {
+	kind   byte
+	number int64
+	plain  []byte
 }
 
 // NewSalvage returns a Salvage for the Export of an organisation with this key.
 func NewSalvage(org auth.OrgID, sealer Sealer) *Salvage {
-	return &Salvage{org: org, sealer: sealer, channels: map[int64]*salvagedChannel{}, orphans: map[int64]bool{}}
+	return &Salvage{org: org, sealer: sealer, channels: map[int64]*salvagedChannel{}, others: map[string][]byte{}, orphans: map[int64]bool{}}
 }
 
 // Gap says that records are missing at the present point of the Export.
 func (s *Salvage) Gap() {
 	s.gaps++
-	if !s.inBlocks {
-		s.loss.Recent = true
-	}
+	s.channelGap = s.channelGap || s.lastKind <= keyChannel
+	s.journalGap = s.journalGap || s.lastKind <= keyJournal
 }
 
-// Filter returns the records to import. It drops the blocks of unknown channels, whose
-// numbers will be given out again, and corrects the sizes of the others.
+// Filter returns the records to import. It drops the blocks of unknown channels, corrects the
+// sizes of the others, and asks Import to rebuild those that lost blocks.
 func (s *Salvage) Filter(records Records) Records {
 	return func(add func(key, value []byte) error) error {
 		err := records(func(k, value []byte) error {
-			switch {
-			case bytes.HasPrefix(k, key(s.org, keyChannel)):
+			s.lastKind = kindOfKey(k)
+			switch s.lastKind {
+			case keyChannel:
+				if s.channels[lastNumber(k)] != nil {
+					return nil
+				}
 				return s.addChannel(k, value)
-			case bytes.HasPrefix(k, key(s.org, keyBlock)) && !s.addBlock(k, value):
-				return nil
+			case keyJournal4, keyJournal:
+				plain, err := s.sealer.Open(nil, value, k)
+				if err != nil {
+					return err
+				}
+				s.journal = append(s.journal, journalRecord{s.lastKind, lastNumber(k), plain})
+			case keyBlock:
+				if !s.addBlock(k, value) {
+					return nil
+				}
+			default:
+				delete(s.others, string(k))
 			}
 			return add(k, value)
 		})
 		if err != nil {
+			return err
+		}
+		if err := s.countJournal(); err != nil {
 			return err
 		}
 		return s.finish(add)
@@ -73,29 +100,26 @@ func (s *Salvage) Filter(records Records) Records {
 func (s *Salvage) addChannel(k, value []byte) error {
 	var d decoder
 	d.b, d.err = s.sealer.Open(nil, value, k)
-	c := &salvagedChannel{key: bytes.Clone(k), value: bytes.Clone(value)}
-	c.Name = Name{d.text(), d.text()}
-	if len(d.b) > 0 { // up to stored format 4 there is no state
-		c.state = d.state()
-	}
-	s.channels[lastNumber(k)] = c
+	s.channels[lastNumber(k)] = &salvagedChannel{channel: d.channel(), key: bytes.Clone(k), value: bytes.Clone(value)}
 	return d.err
 }
 
 // addBlock counts a block, and reports whether its channel is known.
 func (s *Salvage) addBlock(k, value []byte) bool {
-	s.inBlocks = true
-	prefix, start := splitBlockKey(s.org, k)
-	id := lastNumber(prefix[:len(prefix)-1])
+	id, t, start := parseBlockKey(s.org, k)
 	c := s.channels[id]
 	if c == nil {
 		s.orphans[id] = true
 		return false
 	}
 	c.found += int64(len(k) + len(value))
-	if tier(prefix[len(prefix)-1]) != raw {
+	if b := c.blockAt(t, start); b != nil && b.start == start {
+		b.found = true
+	}
+	if t != raw {
 		return true
 	}
+	c.hasReadings = true
 	if s.gaps == 0 {
 		c.from = start.milli
 	} else if c.gaps < s.gaps {
@@ -104,33 +128,69 @@ func (s *Salvage) addBlock(k, value []byte) bool {
 	return true
 }
 
-// finish adds the records of the channels.
-func (s *Salvage) finish(add func(key, value []byte) error) error {
-	from, to := int64(endOfTime), int64(0)
-	for _, id := range slices.Sorted(maps.Keys(s.channels)) {
-		c := s.channels[id]
-		if c.found < c.bytes {
-			s.loss.Channels = append(s.loss.Channels, c.Name)
-			if c.gaps < s.gaps {
-				c.to = 0
+// countJournal counts the unflushed readings that were found, and takes those that the
+// journal repeats off the lost blocks.
+func (s *Salvage) countJournal() error {
+	type reading struct {
+		channel int64
+		point   Point
+	}
+	seed := maphash.MakeSeed()
+	counted := map[uint64]struct{}{} // the journal may have a reading twice
+	for _, r := range s.journal {
+		d := decoder{b: r.plain}
+		d.storedEntries(r.kind, func(e entry) {
+			c := s.channels[e.channel]
+			if c == nil {
+				return
 			}
-			from, to = min(from, c.from), max(to, cmp.Or(c.to, endOfTime))
-			c.bytes = c.found
-			c.value = s.sealer.Seal(nil, c.record(c.state), c.key)
+			c.hasReadings = true
+			if r.number > c.through {
+				c.journaled++
+				return
+			}
+			b := c.blockAt(raw, e.point.instant())
+			if b == nil || b.found {
+				return
+			}
+			hash := maphash.Comparable(seed, reading{e.channel, e.point})
+			if _, again := counted[hash]; !again {
+				counted[hash] = struct{}{}
+				b.points--
+			}
+		})
+		if d.err != nil {
+			return d.err
 		}
-		if err := add(c.key, c.value); err != nil {
-			return err
-		}
 	}
-	s.loss.Unnamed = len(s.orphans)
-	if 0 < from && from < endOfTime {
-		s.loss.From = time.UnixMilli(from).UTC()
-	}
-	if 0 < to && to < endOfTime {
-		s.loss.To = time.UnixMilli(to).UTC()
-	}
+	s.journal = nil
 	return nil
 }
 
-// Loss returns what is missing, once the result of Filter has been read.
-func (s *Salvage) Loss() Loss { return s.loss }
+// finish adds the records of the channels, and what only the Outline had.
+func (s *Salvage) finish(add func(key, value []byte) error) error {
+	for k, value := range s.others {
+		if err := add([]byte(k), value); err != nil {
+			return err
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.channels)) {
+		c := s.channels[id]
+		value := c.value
+		if c.found < c.bytes {
+			corrected := c.state
+			corrected.bytes = c.found
+			value = s.sealer.Seal(nil, c.record(corrected), c.key)
+		}
+		if err := add(c.key, value); err != nil {
+			return err
+		}
+		sizeUnknown := c.bytes == 0 && c.found > 0 // up to stored format 4
+		if c.found < c.bytes || sizeUnknown {
+			if err := add(key(s.org, keyRebuild, id), nil); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -4,14 +4,13 @@ import (
 	"bytes"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Whichever run of an export is lost, the rest imports, and the Loss covers each missing reading.
+// Whichever run of an export without an Outline is lost, the rest imports, and the Loss covers each missing reading.
 func TestSalvage(t *testing.T) {
 	s, names := open(t, vfs.NewMem()), []Name{celsius, {"t:d", "volts"}}
 	r := rand.New(rand.NewPCG(1, 1))
@@ -65,19 +64,24 @@ func TestSalvage(t *testing.T) {
 		must(t, restored.Flush(t.Context(), "a"))
 		checkSalvagedBytes(t, restored)
 		loss, gone := salvage.Loss(), 0
-		if !loss.From.IsZero() && !loss.To.IsZero() {
-			bounded++
-		}
 		for _, name := range names {
 			left := times(restored, name)
 			if len(left) == 0 {
 				gone++
 				continue
 			}
+			var period *Period
+			for _, c := range loss.Channels {
+				if c.Name == name {
+					period = c.Readings
+				}
+			}
+			if period != nil && !period.From.IsZero() && !period.To.IsZero() {
+				bounded++
+			}
 			for at := range times(s, name) {
 				recent := loss.Recent && at >= someDay+7*day
-				inPeriod := at >= loss.From.UnixMilli() && (loss.To.IsZero() || at < loss.To.UnixMilli())
-				named := inPeriod && slices.Contains(loss.Channels, name)
+				named := period != nil && at >= period.From.UnixMilli() && (period.To.IsZero() || at < period.To.UnixMilli())
 				if !left[at] && !recent && !named {
 					t.Fatalf("without records %d to %d, %v at %d is lost, but not in %+v", first, end, name, at, loss)
 				}

@@ -87,7 +87,7 @@ func (s *snapshot) Export(id auth.OrgID) func(add func(key, value []byte) error)
 	}
 }
 
-// Import replaces the history of an organisation by the records of an Export.
+// Import replaces the history of an organisation by the records of an Export or a Salvage.
 func (s *Store) Import(ctx context.Context, id auth.OrgID, records func(func(key, value []byte) error) error) error {
 	return s.with(ctx, id, func(o *org) error {
 		o.tending.Lock()
@@ -96,9 +96,14 @@ func (s *Store) Import(ctx context.Context, id auth.OrgID, records func(func(key
 		defer o.mu.Unlock()
 		b := s.db.NewBatch()
 		_ = b.DeleteRange(key(id, 0), key(id, keyEnd), nil)
+		rebuild := map[int64]bool{}
 		err := records(func(k, value []byte) error {
 			if string(orgOfKey(k)) != string(id) {
 				return errRecord
+			}
+			if kindOfKey(k) == keyRebuild {
+				rebuild[lastNumber(k)] = true
+				return nil
 			}
 			if _ = b.Set(k, value, nil); b.Len() < 2<<20 {
 				return nil
@@ -110,6 +115,10 @@ func (s *Store) Import(ctx context.Context, id auth.OrgID, records func(func(key
 		if err == nil {
 			err = s.commit(b, pebble.Sync)
 		}
-		return errors.Join(err, o.read())
+		err = errors.Join(err, o.read())
+		if err != nil {
+			return err
+		}
+		return o.rebuild(ctx, rebuild)
 	})
 }

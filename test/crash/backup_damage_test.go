@@ -101,7 +101,7 @@ func TestDamagedBackup(t *testing.T) {
 			c.publish(1)
 			hasFirmware(c)
 		}},
-		{kind: "fleet history", lost: "history: the newest", rest: func(c *desk) {
+		{kind: "fleet history", lost: "history of .*: all readings", rest: func(c *desk) {
 			c.send(`{"n":3}`)
 			c.has(queued, "[3]")
 		}},
