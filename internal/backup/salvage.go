@@ -67,11 +67,50 @@ func (src *Source) readHistory(ctx context.Context, org auth.OrgID, sealer serie
 			return err
 		}
 	}
-	if err := use(salvage.Filter(p.Salvage(ctx, streamHistory, salvage.Gap))); err != nil {
+	restore := func(salvage *series.Salvage) (series.Loss, error) {
+		err := use(salvage.Filter(p.Salvage(ctx, streamHistory, salvage.Gap)))
+		return salvage.Loss(), err
+	}
+	loss, err := restore(salvage)
+	if err != nil {
 		return err
 	}
-	for _, what := range describeHistory(salvage.Loss()) {
+	if loss.Unnamed > 0 {
+		named, err := src.borrowNames(ctx, org, salvage)
+		if err == nil && named != nil {
+			loss, err = restore(named)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, what := range describeHistory(loss) {
 		src.lose(org, what)
 	}
 	return nil
+}
+
+// borrowNames looks in other backups for the names of channels that have intact blocks.
+// It returns nil if it finds none.
+func (src *Source) borrowNames(ctx context.Context, org auth.OrgID, salvage *series.Salvage) (*series.Salvage, error) {
+	left := maxOtherBackups
+	for other, err := range src.backup.Others(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		part := src.openOther(ctx, other, string(org))
+		if part == nil {
+			continue
+		}
+		stream := streamHistoryOutline
+		if len(part.Streams[stream]) == 0 {
+			stream = streamHistory
+		}
+		named, err := salvage.BorrowNames(part.Salvage(ctx, stream, func() {}))
+		left--
+		if named != nil || err != nil || left == 0 {
+			return named, err
+		}
+	}
+	return nil, nil
 }

@@ -25,7 +25,10 @@ import (
 	"github.com/keepmq/keepmq/internal/store/sqlite"
 )
 
-const historyOrg = "abc123"
+const (
+	historyOrg    = "abc123"
+	batchReadings = 1000
+)
 
 var historyChannels = []series.Name{{Source: "sensor:s1", Channel: "celsius"}, {Source: "sensor:s1", Channel: "hum"}, {Source: "sensor:s2", Channel: "celsius"}}
 
@@ -56,10 +59,17 @@ func importReadings(t *testing.T, s *series.Store, batches, flushed int) {
 	t.Helper()
 	r, at := rand.New(rand.NewPCG(3, 9)), time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	for n := 1; n <= batches; n++ {
-		batch := make([]series.Reading, 1000)
+		batch := make([]series.Reading, batchReadings)
 		for i := range batch {
-			at = at.Add(7 * time.Second)
+			at = at.Add(70 * time.Second)
 			batch[i] = series.Reading{Name: historyChannels[i%len(historyChannels)], Time: at.UnixMilli(), Value: r.Float64()}
+			if i%2 == 0 { // with texts, 36 batches are more than the largest chunk
+				noise := make([]byte, 300)
+				for j := range noise {
+					noise[j] = byte(r.IntN(256))
+				}
+				batch[i].Value, batch[i].Text = 0, string(noise)
+			}
 		}
 		_, err := s.Append(t.Context(), historyOrg, batch, nil)
 		noError(t, err)
@@ -70,9 +80,9 @@ func importReadings(t *testing.T, s *series.Store, batches, flushed int) {
 }
 
 // readChannel returns a channel's values by time, and the counts of its hourly aggregates.
-func readChannel(t *testing.T, s *series.Store, name series.Name) (values map[int64]float64, hours map[int64]int64) {
+func readChannel(t *testing.T, s *series.Store, name series.Name) (values map[int64]series.Point, hours map[int64]int64) {
 	t.Helper()
-	values, hours = map[int64]float64{}, map[int64]int64{}
+	values, hours = map[int64]series.Point{}, map[int64]int64{}
 	_, err := s.Read(t.Context(), historyOrg, name, func(v series.View) error {
 		aggregates, err := v.Aggregate(0, math.MaxInt64, series.Grid{Step: time.Hour.Milliseconds()}, math.MaxInt)
 		noError(t, err)
@@ -81,7 +91,7 @@ func readChannel(t *testing.T, s *series.Store, name series.Name) (values map[in
 		}
 		return v.Readings(0, math.MaxInt64, func(points []series.Point) error {
 			for _, p := range points {
-				values[p.Time] = p.Sum
+				values[p.Time] = p
 			}
 			return nil
 		})
@@ -90,9 +100,9 @@ func readChannel(t *testing.T, s *series.Store, name series.Name) (values map[in
 	return values, hours
 }
 
-// backUpHistory writes a backup, with an outline or like an earlier release, and opens it.
+// backUpHistory writes backups, with an outline or like an earlier release, and opens the last.
 // It returns the files of the history's chunks too.
-func backUpHistory(t *testing.T, s *series.Store, outline bool) (*Source, []string) {
+func backUpHistory(t *testing.T, s *series.Store, outlines ...bool) (*Source, []string) {
 	t.Helper()
 	ctx, data, dir := t.Context(), t.TempDir(), t.TempDir()
 	db, err := sqlite.Open(ctx, data+"/db")
@@ -109,16 +119,19 @@ func backUpHistory(t *testing.T, s *series.Store, outline bool) (*Source, []stri
 	noError(t, err)
 	defer snapshot.Close()
 
-	w := archive.Writer{Archive: archive.Archive{Place: p}, Ring: ring, Recipient: operator.Recipient().String(), Time: time.Unix(1e9, 0).UTC(), Pace: func() {}}
-	streams := map[string]archive.Records{streamHistory: snapshot.Export(historyOrg)}
-	if outline {
-		streams[streamHistoryOutline] = series.Outline(historyOrg, noSeal{}, streams[streamHistory], w.Pace)
+	in := archive.Archive{Place: p}
+	for i, outline := range outlines {
+		w := archive.Writer{Archive: in, Ring: ring, Recipient: operator.Recipient().String(), Time: time.Unix(1e9+int64(i), 0).UTC(), Pace: func() {}}
+		streams := map[string]archive.Records{streamHistory: snapshot.Export(historyOrg)}
+		if outline {
+			streams[streamHistoryOutline] = series.Outline(historyOrg, noSeal{}, streams[streamHistory], w.Pace)
+		}
+		noError(t, w.WritePart(ctx, historyOrg, about{}, streams))
+		noError(t, w.WritePart(ctx, archive.Installation, about{Parts: 2}, nil))
+		_, err = w.Commit(ctx)
+		noError(t, err)
 	}
-	noError(t, w.WritePart(ctx, historyOrg, about{}, streams))
-	noError(t, w.WritePart(ctx, archive.Installation, about{Parts: 2}, nil))
-	_, err = w.Commit(ctx)
-	noError(t, err)
-	b, err := w.At(ctx, time.Time{})
+	b, err := in.At(ctx, time.Time{})
 	noError(t, err)
 	src, err := Unlock(ctx, b, []age.Identity{operator})
 	noError(t, err)
@@ -137,9 +150,9 @@ func TestDamagedHistoryChunksInBulk(t *testing.T) {
 		leastChunks      int
 	}{
 		{"small", 1, 0, 1},
-		{"flushed", 600, 600, 2},
-		{"unflushed", 300, 0, 2},
-		{"partly flushed", 500, 400, 2},
+		{"flushed", 36, 36, 2},
+		{"unflushed", 36, 0, 2},
+		{"partly flushed", 36, 30, 2},
 	} {
 		original := openHistory(t)
 		importReadings(t, original, c.batches, c.flushed)
@@ -157,15 +170,31 @@ func TestDamagedHistoryChunksInBulk(t *testing.T) {
 					for _, name := range historyChannels {
 						lost += compareChannel(t, original, restored, name, said, outline)
 					}
-					if outline && len(files) > 1 && lost == c.batches*1000 {
+					if outline && len(files) > 1 && lost == c.batches*batchReadings {
 						t.Error("one of several chunks cost all readings")
 					}
 					// Before a flush, the journal repeats all that is in blocks.
-					if c.name == "unflushed" && i == len(files)-1 && lost > c.batches*1000/2 {
-						t.Errorf("%d readings are lost, though the journal has most of them", lost)
+					if c.name == "unflushed" && i == len(files)-1 && lost > 0 {
+						t.Errorf("%d readings are lost, though the journal has them", lost)
 					}
 				}
 			})
+		}
+	}
+}
+
+// A backup without an outline takes the lost names of its channels from another backup.
+func TestChannelNamesComeFromAnotherBackup(t *testing.T) {
+	original := openHistory(t)
+	importReadings(t, original, 36, 36)
+	src, files := backUpHistory(t, original, true, false)
+	restored := restoreWithout(t, src, files[0])
+	said := strings.Join(src.lostOf(historyOrg), "\n")
+	for _, name := range historyChannels {
+		compareChannel(t, original, restored, name, said, false)
+		left, _ := readChannel(t, restored, name)
+		if len(left) == 0 || !strings.Contains(said, name.Source+" "+name.Channel+": possibly readings from the first to 2026-") {
+			t.Errorf("%v has %d readings, and the restore said:\n%s", name, len(left), said)
 		}
 	}
 }
@@ -196,7 +225,7 @@ func compareChannel(t *testing.T, original, restored *series.Store, name series.
 		if restoredValue, ok := got[at]; !ok {
 			first, last = min(first, at), max(last, at)
 		} else if restoredValue == value {
-			left[at-at%time.Hour.Milliseconds()]++
+			left[at-at%time.Hour.Milliseconds()] += value.Count
 		} else {
 			t.Fatalf("%v at %d is %v instead of %v", name, at, restoredValue, value)
 		}

@@ -2,7 +2,6 @@ package series
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 )
@@ -48,7 +47,7 @@ func (s *Salvage) Loss() Loss {
 	if !s.outlined {
 		loss = Loss{Estimated: true, Everything: len(s.channels) == 0, Recent: s.journalGap, Unnamed: len(s.orphans), Unknown: s.channelGap}
 	}
-	for c := range maps.Values(s.channels) {
+	for _, c := range s.channels {
 		var l ChannelLoss
 		if s.outlined {
 			l = c.exactLoss(s.horizon)
@@ -109,10 +108,12 @@ func (s *Salvage) estimatedLoss(c *salvagedChannel) ChannelLoss {
 	switch {
 	case !c.hasReadings && (s.journalGap || c.found < c.bytes):
 		return ChannelLoss{Readings: &Period{}}
-	case c.found >= c.bytes:
+	case !c.mayLackBlocks():
 		return ChannelLoss{}
-	case c.gaps < s.gaps: // no raw block follows the last gap
-		return ChannelLoss{Readings: periodOf(c.from, c.newest.milli+1)}
+	case c.gaps == s.gaps: // a raw block follows the last gap
+		return ChannelLoss{Readings: periodOf(c.from, c.to+1)}
+	case c.newest.milli == 0: // its record has only a name
+		return ChannelLoss{Readings: periodOf(c.from, endOfTime)}
 	}
-	return ChannelLoss{Readings: periodOf(c.from, c.to+1)}
+	return ChannelLoss{Readings: periodOf(c.from, c.newest.milli+1)}
 }

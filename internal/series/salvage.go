@@ -2,6 +2,7 @@ package series
 
 import (
 	"bytes"
+	"errors"
 	"hash/maphash"
 	"maps"
 	"slices"
@@ -20,7 +21,7 @@ type Salvage struct {
 	outlined bool // the whole Outline is known
 
 	// Without an Outline, the loss is estimated from where the gaps are.
-	orphans    map[int64]bool // channels that have readings, but no record
+	orphans    map[int64]bool // channels that have blocks, but no record
 	gaps       int
 	lastKind   byte // of the last record that has passed
 	channelGap bool // a gap may have had records of channels
@@ -39,6 +40,12 @@ type salvagedChannel struct {
 
 	from, to int64 // the start of its last raw block before the first gap, and of its first after the last
 	gaps     int   // before its last raw block
+}
+
+// mayLackBlocks reports whether the blocks that were found are fewer than the record says, or
+// the record has only a name.
+func (c *salvagedChannel) mayLackBlocks() bool {
+	return c.found < c.bytes || c.bytes == 0 && c.found > 0
 }
 
 // A journalRecord is an opened record of the journal.
@@ -185,12 +192,47 @@ func (s *Salvage) finish(add func(key, value []byte) error) error {
 		if err := add(c.key, value); err != nil {
 			return err
 		}
-		sizeUnknown := c.bytes == 0 && c.found > 0 // up to stored format 4
-		if c.found < c.bytes || sizeUnknown {
+		if c.mayLackBlocks() {
 			if err := add(key(s.org, keyRebuild, id), nil); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// BorrowNames looks for the channels that have blocks but no record in another Export or
+// Outline of the organisation, after Filter was read. The number of a channel is never reused.
+// It returns a new Salvage that knows the names that were found, or nil if there are none.
+func (s *Salvage) BorrowNames(other Records) (*Salvage, error) {
+	errDone := errors.New("no more channels follow")
+	next := NewSalvage(s.org, s.sealer)
+	err := other(func(k, value []byte) error {
+		if kindOfKey(k) != keyChannel {
+			return errDone
+		}
+		if !s.orphans[lastNumber(k)] {
+			return nil
+		}
+		var d decoder
+		d.b, d.err = s.sealer.Open(nil, value, k)
+		c := d.channel()
+		if d.err != nil {
+			return d.err
+		}
+		// The state is of another time. Import measures a channel that has none.
+		return next.addChannel(k, s.sealer.Seal(nil, appendText(appendText(nil, c.Source), c.Channel), k))
+	})
+	if err != nil && !errors.Is(err, errDone) {
+		return nil, err
+	}
+	if len(next.channels) == 0 {
+		return nil, nil
+	}
+	for _, c := range s.channels {
+		if err := next.addChannel(c.key, c.value); err != nil {
+			return nil, err
+		}
+	}
+	return next, nil
 }

@@ -57,3 +57,43 @@ func TestRepairOfAnExport(t *testing.T) {
 		must(t, e.Close())
 	}
 }
+
+// With the Outline, the loss of all the records that it repeats costs no message.
+func TestOutlineKeepsQueues(t *testing.T) {
+	ctx := t.Context()
+	original, err := embedded.Open(ctx, options(newSpecimen(t, rand.New(rand.NewPCG(*damageSeed, 7))).fs))
+	must(t, err)
+	defer original.Close()
+	before, resume, err := original.Snapshot()
+	must(t, err)
+	resume()
+	defer before.Close()
+	outline := embedded.Outline(before.Export(ctx, "a"), func() {})
+	damaged := func(add func(k, v []byte) error) error {
+		must(t, outline(add))
+		return before.Export(ctx, "a")(func(k, v []byte) error {
+			if !bytes.ContainsAny(k[1:2], "mqr") { // all but shared, queued and retained messages
+				return nil
+			}
+			return add(k, v)
+		})
+	}
+	e, err := embedded.Open(ctx, options(vfs.NewMem()))
+	must(t, err)
+	defer e.Close()
+	_, err = embedded.ReconcileExport(ctx, t.TempDir(), "a", damaged, func(records engine.Records) error {
+		return e.Import(ctx, "a", records, func() error { return nil })
+	})
+	must(t, err)
+	after, resume, err := e.Snapshot()
+	must(t, err)
+	resume()
+	defer after.Close()
+	wantQueued, wantRetained, err := before.Check(ctx, "a")
+	must(t, err)
+	queued, retained, err := after.Check(ctx, "a")
+	must(t, err)
+	if queued == 0 || queued != wantQueued || retained != wantRetained {
+		t.Errorf("%d of %d queued and %d of %d retained messages are left", queued, wantQueued, retained, wantRetained)
+	}
+}
