@@ -13,7 +13,6 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/backup/archive"
 	"github.com/keepmq/keepmq/internal/engine"
-	"github.com/keepmq/keepmq/internal/engine/embedded"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/registry"
 	"github.com/keepmq/keepmq/internal/series"
@@ -125,7 +124,7 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 			streams[streamFiles], a.Digests = readFiles(s.Dir, s.Skip), w.Digests()
 		} else {
 			streams[streamMessages], streams[streamHistory] = n.messages.Export(ctx, org), n.history.Export(org)
-			streams[streamMessagesOutline] = embedded.Outline(streams[streamMessages], w.Pace)
+			streams[streamMessagesOutline] = n.messages.Outline(ctx, org)
 			streams[streamHistoryOutline] = s.outlineHistory(ctx, org, streams[streamHistory], w.Pace)
 			streams[streamArtifacts] = s.Blobs.Export(ctx, org)
 		}

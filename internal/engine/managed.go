@@ -35,6 +35,9 @@ type Backups interface {
 type Snapshot interface {
 	// Export returns the records of an organisation, for Import.
 	Export(ctx context.Context, org auth.OrgID) Records
+	// Outline returns the small records of Export: sessions with their subscriptions, cursors
+	// and wills, and the totals. It reads no message.
+	Outline(ctx context.Context, org auth.OrgID) Records
 	// Check decrypts and counts the queued and retained messages of an organisation.
 	Check(ctx context.Context, org auth.OrgID) (queued, retained int64, err error)
 	// Close frees the snapshot.

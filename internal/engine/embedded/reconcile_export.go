@@ -12,22 +12,6 @@ import (
 	"github.com/keepmq/keepmq/internal/engine"
 )
 
-// Outline returns the small records of an Export: sessions with their subscriptions, cursors
-// and wills, and the totals. With them, ReconcileExport keeps every intact queue and can count
-// the lost messages. It calls pace for each record that it leaves out.
-func Outline(export engine.Records, pace func()) engine.Records {
-	return func(add func(key, value []byte) error) error {
-		return export(func(key, value []byte) error {
-			switch kind := key[1]; kind {
-			case keyMessage, keyQueue, keyRetained, keyRefs, keyReceived: // the last two are not used after a loss
-				pace()
-				return nil
-			}
-			return add(key, value)
-		})
-	}
-}
-
 // ReconcileExport makes an Export consistent of which some records were lost, as a start
 // after damage does. It passes the result to use, and describes what is missing. It works
 // in a temporary folder below dir.

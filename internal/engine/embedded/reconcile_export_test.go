@@ -68,7 +68,7 @@ func TestOutlineKeepsQueues(t *testing.T) {
 	must(t, err)
 	resume()
 	defer before.Close()
-	outline := embedded.Outline(before.Export(ctx, "a"), func() {})
+	outline := before.Outline(ctx, "a")
 	damaged := func(add func(k, v []byte) error) error {
 		must(t, outline(add))
 		return before.Export(ctx, "a")(func(k, v []byte) error {

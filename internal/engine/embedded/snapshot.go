@@ -73,8 +73,18 @@ func (s *Snapshot) closeWithEngine() {
 
 // Export returns the records of an organisation, for Import.
 func (s *Snapshot) Export(ctx context.Context, id auth.OrgID) engine.Records {
+	return s.export(ctx, id, orgKinds[:])
+}
+
+// Outline implements engine.Snapshot. With its records, ReconcileExport keeps every intact
+// queue and can count the lost messages.
+func (s *Snapshot) Outline(ctx context.Context, id auth.OrgID) engine.Records {
+	return s.export(ctx, id, []byte{keyImport, keyCursor, keyGaps, keySession, keySub, keyTotals, keyClosed, keyWill, keyGarbage})
+}
+
+func (s *Snapshot) export(ctx context.Context, id auth.OrgID, kinds []byte) engine.Records {
 	return func(add func(key, value []byte) error) error {
-		for _, kind := range orgKinds {
+		for _, kind := range kinds {
 			for from, to := orgKey(nil, kind, id), prefixEnd(orgKey(nil, kind, id)); from != nil; {
 				records, next, err := s.page(ctx, from, to)
 				for i := 0; i < len(records) && err == nil; i++ {

@@ -41,6 +41,10 @@ func (s snapshot) Export(ctx context.Context, org auth.OrgID) engine.Records {
 	return recordsOf(callExport.Call(ctx, s.link.conn, request[none]{Org: org, Handle: s.handle}))
 }
 
+func (s snapshot) Outline(ctx context.Context, org auth.OrgID) engine.Records {
+	return recordsOf(callOutline.Call(ctx, s.link.conn, request[none]{Org: org, Handle: s.handle}))
+}
+
 func (s snapshot) Check(ctx context.Context, org auth.OrgID) (queued, retained int64, err error) {
 	got, err := callCheck.Call(ctx, s.link.conn, request[none]{Org: org, Handle: s.handle})
 	return got.Queued, got.Retained, translate(err)

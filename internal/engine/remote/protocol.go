@@ -43,6 +43,7 @@ const (
 	callSnapshot    wire.Method[request[none], none]                        = "snapshot"
 	callResume      wire.Method[request[none], bool]                        = "resume"
 	callExport      wire.Stream[request[none], record]                      = "export"
+	callOutline     wire.Stream[request[none], record]                      = "outline"
 	callCheck       wire.Method[request[none], checked]                     = "check"
 	callImport      wire.Method[request[none], none]                        = "import"
 

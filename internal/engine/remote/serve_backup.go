@@ -50,6 +50,13 @@ func (s *server) handleBackups() {
 		}
 		return t.Export(ctx, r.Org)(func(key, value []byte) error { return send(record{key, value}) })
 	})
+	items(s, callOutline, func(ctx context.Context, r request[none], send func(record) error) error {
+		t := s.snapshots.get(r.Handle)
+		if t == nil {
+			return errNoSnapshot
+		}
+		return t.Outline(ctx, r.Org)(func(key, value []byte) error { return send(record{key, value}) })
+	})
 	method(s, callCheck, func(ctx context.Context, r request[none]) (out checked, err error) {
 		t := s.snapshots.get(r.Handle)
 		if t == nil {

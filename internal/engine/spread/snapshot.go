@@ -39,6 +39,10 @@ func (s snapshot) Export(ctx context.Context, org auth.OrgID) engine.Records {
 	return s[GroupOf(org, len(s))].Export(ctx, org)
 }
 
+func (s snapshot) Outline(ctx context.Context, org auth.OrgID) engine.Records {
+	return s[GroupOf(org, len(s))].Outline(ctx, org)
+}
+
 func (s snapshot) Check(ctx context.Context, org auth.OrgID) (queued, retained int64, err error) {
 	return s[GroupOf(org, len(s))].Check(ctx, org)
 }
