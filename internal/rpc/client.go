@@ -6,6 +6,7 @@ import (
 	"crypto/ed25519"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -75,7 +76,9 @@ func (c *caller) ask(ctx context.Context, path string, in, out any) error {
 		}
 		break
 	}
-	c.failed.Store(time.Now().UnixNano())
+	if !errors.Is(ctx.Err(), context.Canceled) { // a caller that gives up says nothing about the authority
+		c.failed.Store(time.Now().UnixNano())
+	}
 	return errs.Wrap(errs.Unavailable, err, "the certificate authority cannot be reached; try again later")
 }
 

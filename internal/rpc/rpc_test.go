@@ -378,6 +378,20 @@ func TestStorm(t *testing.T) {
 	}
 }
 
+// A call that its caller cancels does not make the next one fail.
+func TestCancelledCall(t *testing.T) {
+	_, rest := pair(t)
+	_, c := rest.open(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := c.Issue(ctx, request(t)); err == nil {
+		t.Fatal("the cancelled call succeeds")
+	}
+	if _, err := c.Issue(t.Context(), request(t)); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestAudit: what the authority records reaches the record of the rest, once.
 func TestAudit(t *testing.T) {
 	a, rest := pair(t)
@@ -398,7 +412,7 @@ func TestAudit(t *testing.T) {
 	eventually(t, "the record has the certificate", func() bool { return len(find()) > 0 })
 	stop() // as a restart does; a server has one follower
 	_ = l.Close()
-	l, _ = rest.open(t) // goes on where it was
+	l, c = rest.open(t) // goes on where it was
 	follow(t, l)
 	if _, err := c.Issue(t.Context(), r); err != nil {
 		t.Fatal(err)
