@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -84,6 +85,10 @@ func (d *desk) hasOldDestinations() {
 	}
 }
 
+// expectedErrors are those of a restored server that misses its backup disk, and whose last
+// backup is as old as the folder.
+var expectedErrors = regexp.MustCompile(`level=ERROR .*(mount the disk|There has been no)`)
+
 func (d *desk) hasOldMessages() {
 	t := d.t
 	for range 2 {
@@ -100,8 +105,7 @@ func (d *desk) hasOldMessages() {
 		}
 		d.s.Kill()
 		c.close()
-		// The restored server misses its backup disk.
-		if log := d.s.Log(); strings.Count(log, "level=ERROR") > strings.Count(log, "mount the disk") {
+		if log := d.s.Log(); strings.Count(log, "level=ERROR") > len(expectedErrors.FindAllString(log, -1)) {
 			t.Error(d.s.Log())
 		}
 	}
