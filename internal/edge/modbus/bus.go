@@ -8,24 +8,29 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"sync"
 	"time"
 
-	"go.bug.st/serial"
-
 	"github.com/keepmq/keepmq/internal/edge/plan"
+)
+
+const (
+	maxDoubts   = 3 // answers to one request that are discarded
+	maxSilences = 3 // requests in a row without an answer, before a new connection is tried
 )
 
 // A Bus is one connection or serial port, which all units on it share. It connects
 // when it is used, and again after a failure.
 type Bus struct {
 	source plan.Source
+	dial   func(ctx context.Context, timeout time.Duration) (line, error)
 
 	mu     sync.Mutex // one request at a time; guards the fields below
 	line   line
 	closed bool
 	number uint16 // of the last transaction
+	pacing
+	rtu rtuState
 }
 
 type line interface {
@@ -34,7 +39,15 @@ type line interface {
 }
 
 // NewBus returns the bus that a source is on.
-func NewBus(s plan.Source) *Bus { return &Bus{source: s} }
+func NewBus(s plan.Source) *Bus {
+	dial := func(ctx context.Context, timeout time.Duration) (line, error) {
+		if s.Line != "" {
+			return openSerial(s)
+		}
+		return (&net.Dialer{Timeout: max(timeout, 3*time.Second)}).DialContext(ctx, "tcp", s.Target)
+	}
+	return &Bus{source: s, dial: dial}
+}
 
 // Close closes the bus for good.
 func (b *Bus) Close() {
@@ -53,115 +66,99 @@ func (b *Bus) hangUp() {
 
 var errConnect = errors.New("cannot connect")
 
-func (b *Bus) read(ctx context.Context, q request, timeout time.Duration) ([]byte, error) {
+// read sends a request of source s. If the unit has ignored it for coming too soon after
+// the last one, it asks again and learns to wait longer.
+func (b *Bus) read(ctx context.Context, q request, s *plan.Source) ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for ctx.Err() == nil {
-		fresh := b.line == nil
-		if fresh {
-			l, err := b.open(ctx, timeout)
-			if err != nil {
-				return nil, fmt.Errorf("%w: %w", errConnect, err)
-			}
-			b.line = l
-		}
-		data, err := b.exchange(ctx, q, timeout)
-		if _, answered := errors.AsType[exception](err); err == nil || answered {
-			return data, err
-		}
-		b.hangUp() // or a late answer would be taken for the next one
-		switch {
-		case errors.Is(err, os.ErrDeadlineExceeded):
-			return nil, errSilent
-		case !fresh: // many devices close idle connections, so try a new one
-		case errors.Is(err, errMismatch), errors.Is(err, errChecksum):
-			return nil, err
-		default:
-			return nil, errors.New("the device closed the connection; it may allow only one client")
-		}
+	hurried := b.mayBeTooSoon(q.unit)
+	data, err := b.ask(ctx, q, s)
+	if !hurried || !errors.Is(err, errSilent) && !errors.Is(err, errChecksum) {
+		return data, err
 	}
-	return nil, ctx.Err()
-}
-
-func (b *Bus) open(ctx context.Context, timeout time.Duration) (line, error) {
-	if b.closed {
-		return nil, net.ErrClosed
-	}
-	if b.source.Line != "" {
-		return openSerial(b.source)
-	}
-	return (&net.Dialer{Timeout: max(timeout, 3*time.Second)}).DialContext(ctx, "tcp", b.source.Target)
-}
-
-func (b *Bus) exchange(ctx context.Context, q request, timeout time.Duration) (data []byte, err error) {
-	l := b.line
-	defer context.AfterFunc(ctx, func() { l.Close() })()
-	if p, ok := l.(*port); ok {
-		timeout += p.character * time.Duration(q.size()+17) // both frames, and the pause before them
-	}
-	if err := l.SetDeadline(time.Now().Add(timeout)); err != nil {
-		return nil, err
-	}
-	if b.source.Protocol == plan.ModbusTCP {
-		b.number++
-		if _, err := l.Write(q.tcp(b.number)); err != nil {
-			return nil, err
-		}
-		return q.readTCP(l, b.number)
-	}
-	if _, err := l.Write(q.rtu()); err != nil {
-		return nil, err
-	}
-	data, err = q.readRTU(l)
-	// An RTU answer does not say which registers it holds. Give a late one time to pass.
-	if _, answered := errors.AsType[exception](err); err != nil && !answered && l.SetDeadline(time.Now().Add(timeout)) == nil {
-		_, _ = io.Copy(io.Discard, l)
+	data, err = b.ask(ctx, q, s)
+	if answered(err) {
+		b.lengthenPause()
 	}
 	return data, err
 }
 
-// A port is a serial port with a deadline.
-type port struct {
-	serial.Port
-	character time.Duration // on the wire
-	deadline  time.Time
+// ask connects if need be, and sends a request until its outcome is beyond doubt.
+func (b *Bus) ask(ctx context.Context, q request, s *plan.Source) ([]byte, error) {
+	doubts := 0
+	for ctx.Err() == nil {
+		fresh := b.line == nil
+		if fresh {
+			err := b.connect(ctx, s.Timeout)
+			if err != nil {
+				return nil, fmt.Errorf("%w: %w", errConnect, err)
+			}
+		}
+		b.wait(ctx, s)
+		sent := time.Now()
+		data, err := b.exchange(ctx, q, s.Timeout)
+		switch {
+		case answered(err):
+			b.noteAnswer(q.unit, sent)
+			return data, err
+		case errors.Is(err, errDoubt):
+			doubts++
+			if doubts < maxDoubts {
+				continue
+			}
+			return nil, err
+		case errors.Is(err, errSilent):
+			if b.noteSilence(q.unit) >= maxSilences {
+				b.hangUp()
+			}
+			return nil, err
+		}
+		b.hangUp()
+		switch {
+		case errors.Is(err, errChecksum), errors.Is(err, errMismatch) && fresh:
+			return nil, err
+		case fresh:
+			return nil, errors.New("the device closed the connection; it may allow only one client")
+		}
+		// Many devices close idle connections, so try a new one.
+	}
+	return nil, ctx.Err()
 }
 
-func openSerial(s plan.Source) (line, error) {
-	mode := serial.Mode{BaudRate: int(s.Baud), DataBits: 8,
-		Parity: map[string]serial.Parity{"none": serial.NoParity, "even": serial.EvenParity, "odd": serial.OddParity}[s.Parity]}
-	if s.StopBits == 2 {
-		mode.StopBits = serial.TwoStopBits
+func (b *Bus) connect(ctx context.Context, timeout time.Duration) error {
+	if b.closed {
+		return net.ErrClosed
 	}
-	p, err := serial.Open(s.Target, &mode)
+	l, err := b.dial(ctx, timeout)
 	if err != nil {
-		return nil, fmt.Errorf("%w; is the adapter plugged in, and the agent's user in the group dialout?", err)
+		return err
 	}
-	return &port{Port: p, character: 11 * time.Second / time.Duration(s.Baud)}, nil
-}
-
-func (p *port) SetDeadline(t time.Time) error {
-	p.deadline = t
+	b.line = l
+	b.noteConnect()
 	return nil
 }
 
-// Write sends a frame, after the silence of 3.5 characters that must precede it.
-func (p *port) Write(b []byte) (int, error) {
-	time.Sleep(max(p.character*7/2, 1750*time.Microsecond))
-	if err := p.ResetInputBuffer(); err != nil {
-		return 0, err
+// exchange sends a request once.
+func (b *Bus) exchange(ctx context.Context, q request, timeout time.Duration) ([]byte, error) {
+	l := b.line
+	defer context.AfterFunc(ctx, func() { l.Close() })()
+	if b.source.Protocol != plan.ModbusTCP {
+		return b.exchangeRTU(q, timeout)
 	}
-	return p.Port.Write(b)
+	b.number++
+	err := b.send(q.tcp(b.number), timeout)
+	if err != nil {
+		return nil, err
+	}
+	return q.readTCP(l, b.number)
 }
 
-func (p *port) Read(b []byte) (n int, err error) {
-	if left := time.Until(p.deadline); left > 0 {
-		if err = p.SetReadTimeout(left); err == nil {
-			n, err = p.Port.Read(b)
-		}
+// send writes a frame, and leaves timeout for its answer.
+func (b *Bus) send(frame []byte, timeout time.Duration) error {
+	err := b.line.SetDeadline(time.Now().Add(timeout))
+	if err != nil {
+		return err
 	}
-	if n == 0 && err == nil {
-		err = os.ErrDeadlineExceeded
-	}
-	return n, err
+	_, err = b.line.Write(frame)
+	return err
 }

@@ -20,11 +20,11 @@ func (b *Bus) Discover(ctx context.Context, s plan.Source, first, last int) (fou
 			if at < singly {
 				q.count = 1
 			}
-			data, err := b.read(ctx, q, s.Timeout)
+			data, err := b.read(ctx, q, &s)
 			// Some devices give the two halves of a 32-bit value only together.
 			if refused(err) && q.count == 1 && !table.Bits() && at < last {
 				q.count = 2
-				if data, err = b.read(ctx, q, s.Timeout); err != nil {
+				if data, err = b.read(ctx, q, &s); err != nil {
 					q.count = 1
 				}
 			}

@@ -4,27 +4,46 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"math"
+	"os"
 	"testing"
+	"testing/iotest"
 
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
 // The tests against pymodbus are in test/edge. These cover what it would never do.
 
+// thenSilent returns a line on which nothing follows b.
+func thenSilent(b []byte) io.Reader {
+	return io.MultiReader(bytes.NewReader(b), iotest.ErrReader(os.ErrDeadlineExceeded))
+}
+
+// Some requests, or their first bytes, are a valid answer to themselves.
+func TestEchoIsNoAnswer(t *testing.T) {
+	for first := 0x100; first < 0x400; first++ { // their high byte looks like a length
+		for _, q := range []request{{1, plan.Holding, first, 1}, {1, plan.Coil, first, 8}, {1, plan.Coil, first, 24}} {
+			if data, _, err := q.readRTU(iotest.OneByteReader(thenSilent(q.rtu()))); !errors.Is(err, errSilent) {
+				t.Fatalf("the echo of %v gives %x, %v", q, data, err)
+			}
+		}
+	}
+}
+
 func TestDamagedAnswers(t *testing.T) {
 	q, good := request{1, plan.Holding, 0, 1}, []byte{1, 3, 2, 0, 1, 0x79, 0x84}
-	if data, err := q.readRTU(bytes.NewReader(good)); err != nil || data[1] != 1 {
+	if data, _, err := q.readRTU(thenSilent(good)); err != nil || data[1] != 1 {
 		t.Fatal(data, err)
 	}
 	for bit := range 8 * len(good) {
 		b := bytes.Clone(good)
 		b[bit/8] ^= 1 << (bit % 8)
-		if _, err := q.readRTU(bytes.NewReader(b)); !errors.Is(err, errChecksum) {
+		if _, _, err := q.readRTU(thenSilent(b)); !errors.Is(err, errChecksum) {
 			t.Errorf("bit %d: %v", bit, err)
 		}
 	}
-	for name, b := range map[string][]byte{"late": {0, 6, 0, 0, 0, 5, 1, 3, 2, 0, 1}, "other unit": {0, 7, 0, 0, 0, 5, 2, 3, 2, 0, 1}, "short": {0, 7, 0, 0, 0, 4, 1, 3, 2, 0}} {
+	for name, b := range map[string][]byte{"early": {0, 8, 0, 0, 0, 5, 1, 3, 2, 0, 1}, "other unit": {0, 7, 0, 0, 0, 5, 2, 3, 2, 0, 1}, "short": {0, 7, 0, 0, 0, 4, 1, 3, 2, 0}} {
 		if _, err := q.readTCP(bytes.NewReader(b), 7); !errors.Is(err, errMismatch) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -62,7 +81,7 @@ func FuzzModbusAnswer(f *testing.F) {
 		q := request{1, plan.Holding, 0, 2}
 		data, err := q.readTCP(bytes.NewReader(b), 7)
 		if err != nil {
-			if data, err = q.readRTU(bytes.NewReader(b)); err != nil {
+			if data, _, err = q.readRTU(thenSilent(b)); err != nil {
 				return
 			}
 		}

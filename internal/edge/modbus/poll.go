@@ -96,7 +96,7 @@ func (p *Poller) poll(ctx context.Context) ([]plan.Sample, error) {
 			continue
 		}
 		q := p.request(b)
-		data, err := p.Bus.read(ctx, q, p.Source.Timeout)
+		data, err := p.Bus.read(ctx, q, &p.Source)
 		switch half := len(b.points) / 2; {
 		case half > 0 && refused(err) && !errors.Is(err, exception(1)) && !errors.Is(err, exception(6)):
 			p.blocks = slices.Replace(p.blocks, i, i+1, block{points: b.points[:half]}, block{points: b.points[half:]})

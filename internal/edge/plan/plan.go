@@ -132,7 +132,7 @@ func (p *Plan) check(m *mistakes) {
 	m.choice("backlog", &p.Backlog, "live-first", "in-order")
 	within(m, "trial", p.Trial, time.Second, time.Hour)
 	within(m, "the number of sources", len(p.Sources), 0, MaxSources)
-	room := MaxPoints
+	room, channels := MaxPoints, map[string]string{}
 	for i := range min(len(p.Sources), MaxSources) {
 		s := &p.Sources[i]
 		m.where = fmt.Sprintf("source %.40s: ", cmp.Or(s.Name, strconv.Itoa(i+1)))
@@ -150,6 +150,20 @@ func (p *Plan) check(m *mistakes) {
 			s.checkPoints(m, room)
 			room -= len(s.Points)
 		}
+		s.checkChannels(m, channels)
+	}
+}
+
+// checkChannels refuses a point whose channel another source has, as hall.1 with watts
+// and hall with 1.watts. owners has the source of each channel so far.
+func (s *Source) checkChannels(m *mistakes, owners map[string]string) {
+	for _, p := range s.Points {
+		channel := s.Name + "." + p.Name
+		if owner := owners[channel]; owner != "" && owner != s.Name {
+			m.where = fmt.Sprintf("source %.40s, point %.70s: ", s.Name, p.Name)
+			m.add("source %.40s has the channel %.110s too; rename one of them", owner, channel)
+		}
+		owners[channel] = s.Name
 	}
 }
 

@@ -42,6 +42,8 @@ var wrong = [][3]string{
 	{"name: p", "name: time", "uses this name"},
 	{"name: a", "name: a/#", "name must be"},
 	{"plc", "plc\n    interval: 5", "such as 500ms"},
+	{"plc", "plc\n    pause: 1m", "pause is 1m0s, and must be from 0s to 10s"},
+	{clean, "sources: [{name: a, address: 'modbus://x', points: [{name: 1.w, coil: 0}]}, {name: a.1, address: 'modbus://x', points: [{name: w, coil: 1}]}]", "source a has the channel a.1.w too"},
 	{"plc", "plc\n    baud: 9600", "only for serial"},
 	{"modbus://plc", "/dev/watchdog", "address must be"},
 	{"modbus://plc", "/dev/serial/../mem", "address must be"},

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"regexp"
-	"strconv"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/topic"
@@ -36,13 +35,13 @@ var ReservedPoints = []string{"time", "ts", "timestamp", "source"}
 
 // A Point is one value of a source. It becomes the channel SOURCE.POINT in the history.
 type Point struct {
-	Name     string   `yaml:"name"`
-	Scale    *float64 `yaml:"scale"`
-	Offset   float64  `yaml:"offset"`
-	Min      *float64 `yaml:"min"`
-	Max      *float64 `yaml:"max"`
-	Deadband *float64 `yaml:"deadband"`
-	Unit     string   `yaml:"unit"`
+	Name     string  `yaml:"name"`
+	Scale    *Number `yaml:"scale"`
+	Offset   Number  `yaml:"offset"`
+	Min      *Number `yaml:"min"`
+	Max      *Number `yaml:"max"`
+	Deadband *Number `yaml:"deadband"`
+	Unit     string  `yaml:"unit"`
 
 	Holding  *Int   `yaml:"holding"`
 	Input    *Int   `yaml:"input"`
@@ -83,18 +82,13 @@ func (p *Point) Place() string {
 
 // Convert scales a raw number, and says what is wrong with the result, if anything.
 func (p *Point) Convert(raw float64) (v float64, fault string) {
-	if v = raw; p.Scale != nil {
-		v *= *p.Scale
-	}
-	if v += p.Offset; v != raw {
-		v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', 13, 64), 64) // 0.3, not 0.30000000000000004
-	}
+	v = p.scaled(raw)
 	switch {
 	case math.IsNaN(v) || math.Abs(v) > 1e100:
 		return v, "the value is NaN, infinite or beyond ±1e100"
-	case p.Min != nil && v < *p.Min:
+	case p.Min != nil && v < float64(*p.Min):
 		return v, fmt.Sprintf("the value is below min %v", *p.Min)
-	case p.Max != nil && v > *p.Max:
+	case p.Max != nil && v > float64(*p.Max):
 		return v, fmt.Sprintf("the value is above max %v", *p.Max)
 	}
 	return v, ""
@@ -104,8 +98,8 @@ var nodePattern = regexp.MustCompile(`^(ns=\d{1,5};|nsu=[^;]+;)?(i=\d{1,10}|[sgb
 
 func (p *Point) check(m *mistakes, s *Source) {
 	m.name(p.Name, 64, ReservedPoints)
-	for _, v := range []*float64{p.Scale, &p.Offset, p.Min, p.Max, p.Deadband} {
-		if v != nil && (math.IsNaN(*v) || math.IsInf(*v, 0)) {
+	for _, v := range []*Number{p.Scale, &p.Offset, p.Min, p.Max, p.Deadband} {
+		if v != nil && (math.IsNaN(float64(*v)) || math.IsInf(float64(*v), 0)) {
 			m.add("scale, offset, min, max and deadband must be finite")
 		}
 	}

@@ -40,6 +40,9 @@ type Source struct {
 	Parity   string `yaml:"parity"`
 	StopBits Int    `yaml:"stop_bits"`
 
+	ConnectDelay time.Duration `yaml:"connect_delay"`
+	Pause        time.Duration `yaml:"pause"`
+
 	// OPC UA and MQTT. The files are in the folder "secrets" on the device.
 	Username     string `yaml:"username"`
 	PasswordFile string `yaml:"password_file"`
@@ -103,8 +106,8 @@ func (s *Source) check(m *mistakes) {
 	switch {
 	case s.Line == "" && (s.Baud != 0 || s.Parity != "" || s.StopBits != 0):
 		m.add("baud, parity and stop_bits are only for serial ports")
-	case !s.Modbus() && (s.Unit != nil || s.Order != "" || s.MaxBlock != 0 || s.MaxGap != 0):
-		m.add("unit, order, max_block and max_gap are only for Modbus")
+	case !s.Modbus() && (s.Unit != nil || s.Order != "" || s.MaxBlock != 0 || s.MaxGap != 0 || s.ConnectDelay != 0 || s.Pause != 0):
+		m.add("unit, order, max_block, max_gap, connect_delay and pause are only for Modbus")
 	case s.Modbus() && s.Username+s.PasswordFile != "":
 		m.add("Modbus has no username or password_file")
 	case s.Protocol != OPCUA && s.Security+s.Fingerprint != "":
@@ -140,6 +143,8 @@ func (s *Source) check(m *mistakes) {
 		m.choice("order", &s.Order, Orders...)
 		within(m, "max_block", s.MaxBlock, 1, 125)
 		within(m, "max_gap", s.MaxGap, 0, 123)
+		within(m, "connect_delay", s.ConnectDelay, 0, 30*time.Second)
+		within(m, "pause", s.Pause, 0, 10*time.Second)
 		if s.Protocol == ModbusRTU {
 			within(m, "unit", *s.Unit, 1, 247)
 		} else {

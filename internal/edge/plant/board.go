@@ -154,7 +154,7 @@ func moved(p *plan.Point, from, to any) bool {
 	}
 	a, ok := from.(float64)
 	if b, both := to.(float64); ok && both {
-		return math.Abs(a-b) > *p.Deadband
+		return math.Abs(a-b) > float64(*p.Deadband)
 	}
 	return from != to
 }
