@@ -65,7 +65,18 @@ func newDisk(t *testing.T, mib int64) *disk {
 
 func (d *disk) data() string { return filepath.Join(d.path, "data") }
 
-func (d *disk) mount() { run(d.t, "mount", "-o", "loop", d.image, d.path) }
+// mount takes a new loop device. mount -o loop would take the image's old one while another
+// test's mount namespace still holds that, and with it the file system that was cut off.
+func (d *disk) mount() {
+	d.t.Helper()
+	out, err := exec.CommandContext(d.t.Context(), "losetup", "--find", "--show", d.image).Output()
+	if err != nil {
+		d.t.Fatalf("losetup: %v", err)
+	}
+	device := strings.TrimSpace(string(out))
+	defer run(d.t, "losetup", "--detach", device) // it stays until it is unmounted
+	run(d.t, "mount", device, d.path)
+}
 
 // cut cuts the disk off from its power: nothing more is written, neither data
 // nor journal.
