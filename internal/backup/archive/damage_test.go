@@ -179,7 +179,8 @@ func TestScrubIsBoundedAndRepairsAll(t *testing.T) {
 		f.reads, scrub.Found = 0, nil
 		must(t, scrub.Run(t.Context(), f.Archive))
 		found += len(scrub.Found)
-		if f.reads > scrubMin+3 || (scrub.After == "") != (run == 3) {
+		indexes := run + 1 // each may be read from its copy, and both are checked
+		if f.reads > scrubMin+1+3*indexes || (scrub.After == "") != (run == 3) {
 			t.Errorf("run %d read %d objects, up to %q", run, f.reads, scrub.After)
 		}
 		f.write(day(2+run), streams...)
