@@ -3,6 +3,7 @@ package modbus
 import (
 	"bytes"
 	"errors"
+	"io"
 	"os"
 	"slices"
 	"time"
@@ -61,7 +62,7 @@ func (b *Bus) exchangeRTU(q request, timeout time.Duration) ([]byte, error) {
 		quiet = min(timeout, 2*state.latency+20*time.Millisecond)
 	}
 	followed, broken := b.discard(q, quiet)
-	if broken != nil {
+	if broken != nil && !errors.Is(broken, io.EOF) { // some devices hang up after each answer
 		return nil, broken
 	}
 	state.unanswered[q.unit] = false
