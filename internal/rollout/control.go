@@ -141,8 +141,15 @@ func (s *Service) enter(ctx context.Context, tx *store.Tx, a registry.Actor, r *
 	case Done:
 		r.wasDone = true
 	}
-	plan, badPlan := json.Marshal(r.Plan)
-	if err := cmp.Or(err, badPlan, s.count(ctx, tx, r)); err != nil {
+	if err != nil {
+		return err
+	}
+	plan, err := json.Marshal(r.Plan)
+	if err != nil {
+		return err
+	}
+	err = s.count(ctx, tx, r)
+	if err != nil {
 		return err
 	}
 	tx.OnCommit(s.Wake)

@@ -128,7 +128,9 @@ var versions = map[string]func(*world){
 		w.order(Control{Do: "back"})
 		w.installs(1, "v2", "1", "")
 		w.after(0, "reverted:1 skipped:1 stuck:1")
-		_, err := w.artifacts.Push(w.t.Context(), w.admin, artifact.Artifact{Org: w.org, Name: "fw", Version: "0.9", Size: 1, SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte("0")))}, strings.NewReader("0"))
+		digest := fmt.Sprintf("%x", sha256.Sum256([]byte("0")))
+		old := artifact.Artifact{Org: w.org, Name: "fw", Version: "0.9", Size: 1, SHA256: digest}
+		_, err := w.artifacts.Push(w.t.Context(), w.admin, old, strings.NewReader("0"))
 		w.must(err)
 		w.order(Control{Do: "back"})
 		w.polls(2, "v2", "0.9")

@@ -203,7 +203,8 @@ func TestUploadResumesInABucket(t *testing.T) {
 
 // The disk has room for the file, but not for its parts as well.
 func TestUploadOnATightDisk(t *testing.T) {
-	if t.Parallel(); !root(t) {
+	t.Parallel()
+	if !root(t) {
 		return
 	}
 	d := newDesk(t, ramDisk(t, 400))
