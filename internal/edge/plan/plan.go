@@ -91,8 +91,9 @@ var (
 func reword(message string) string {
 	if m := unknownKey.FindStringSubmatch(message); m != nil {
 		var keys []string
-		for f := range reflect.TypeOf(map[string]any{"Plan": Plan{}, "Source": Source{}, "Point": Point{}}[m[2]]).Fields() {
-			if key := f.Tag.Get("yaml"); key != "-" {
+		holder := map[string]any{"Plan": Plan{}, "Source": Source{}, "Point": Point{}}[m[2]]
+		for _, f := range reflect.VisibleFields(reflect.TypeOf(holder)) {
+			if key := f.Tag.Get("yaml"); key != "-" && f.IsExported() && !f.Anonymous {
 				keys = append(keys, key)
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"regexp"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/topic"
@@ -94,8 +93,6 @@ func (p *Point) Convert(raw float64) (v float64, fault string) {
 	return v, ""
 }
 
-var nodePattern = regexp.MustCompile(`^(ns=\d{1,5};|nsu=[^;]+;)?(i=\d{1,10}|[sgb]=.+)$`)
-
 func (p *Point) check(m *mistakes, s *Source) {
 	m.name(p.Name, 64, ReservedPoints)
 	for _, v := range []*Number{p.Scale, &p.Offset, p.Min, p.Max, p.Deadband} {
@@ -121,9 +118,7 @@ func (p *Point) check(m *mistakes, s *Source) {
 	}
 	switch s.Protocol {
 	case OPCUA:
-		if !nodePattern.MatchString(p.Node) {
-			m.add("node must be a node ID such as ns=2;s=Speed or ns=2;i=7")
-		}
+		p.checkNode(m)
 	case MQTT:
 		if _, err := topic.ParseName(p.Topic); err != nil {
 			m.add("topic must name one topic, without wildcards")

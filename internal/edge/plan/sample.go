@@ -2,17 +2,34 @@ package plan
 
 import (
 	"strconv"
+	"time"
 )
+
+// WholeSource is the Point of a Sample that holds only a Warning about its source.
+const WholeSource = -1
 
 // A Sample is what a driver read for one point.
 type Sample struct {
-	Point int    // its index in the source
-	Value any    // an unscaled float64, a bool or a string; nil if there is none
-	Fault string // why the point has no good value; it never quotes one
+	// Point is the point's index in the source.
+	Point int
+	// Member is appended to the point's name if the point has several channels, as in
+	// "[2]" for an array, ".Speed" for a structure or ".kitchen" for a wildcard.
+	Member string
+	// Value is a bool, a string, or an unscaled float64, int64 or uint64. It is nil if
+	// there is none, which leaves a gap.
+	Value any
+	// Time is when the machine had the value. If it is zero, the agent's clock counts.
+	Time time.Time
+	// Fault says why there is no good value. It never quotes one. Without a Member, it
+	// holds for all of the point's channels, until one of them has a value again.
+	Fault string
+	// Warning is a problem that does not keep Value from being recorded, such as changes
+	// that were lost before it. It is shown until a minute after it was last reported.
+	Warning string
 }
 
-// A Report takes the samples that a driver read together. An empty one says that the
-// source is reachable.
+// A Report takes the samples that a driver read together. A channel may occur several
+// times, oldest first. An empty report says that the source is reachable.
 type Report func([]Sample)
 
 // A Finding is something that a driver discovered it can read.

@@ -2,8 +2,6 @@ package plan
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"net"
 	"net/url"
@@ -47,8 +45,8 @@ type Source struct {
 	Username     string `yaml:"username"`
 	PasswordFile string `yaml:"password_file"`
 	CAFile       string `yaml:"ca_file"`
-	Security     string `yaml:"security"`
-	Fingerprint  string `yaml:"fingerprint"`
+
+	OPCUAKeys `yaml:",inline"`
 
 	// Worked out from the above.
 	Protocol string `yaml:"-"`
@@ -110,14 +108,15 @@ func (s *Source) check(m *mistakes) {
 		m.add("unit, order, max_block, max_gap, connect_delay and pause are only for Modbus")
 	case s.Modbus() && s.Username+s.PasswordFile != "":
 		m.add("Modbus has no username or password_file")
-	case s.Protocol != OPCUA && s.Security+s.Fingerprint != "":
-		m.add("security and fingerprint are only for OPC UA")
 	case s.Protocol != MQTT && s.CAFile != "":
 		m.add("ca_file is only for MQTT")
 	case s.Protocol == MQTT && s.Interval != 0:
 		m.add("MQTT has no interval: every message is read")
 	case s.PasswordFile != "" && s.Username == "":
 		m.add("password_file needs a username")
+	}
+	if s.Protocol != OPCUA {
+		s.checkNoOPCUAKeys(m)
 	}
 	for _, file := range []string{s.PasswordFile, s.CAFile} {
 		if file != "" && !namePattern.MatchString(file) {
@@ -130,12 +129,7 @@ func (s *Source) check(m *mistakes) {
 	longest := time.Minute
 	switch s.Protocol {
 	case OPCUA:
-		s.Timeout = cmp.Or(s.Timeout, 10*time.Second)
-		m.choice("security", &s.Security, "encrypt", "sign", "none")
-		if s.Security == "none" && s.Username+s.Fingerprint != "" {
-			m.add("username and fingerprint need security encrypt or sign")
-		}
-		s.Fingerprint = strings.ToLower(strings.ReplaceAll(s.Fingerprint, ":", ""))
+		s.checkOPCUA(m)
 	case MQTT:
 		s.Timeout, longest = cmp.Or(s.Timeout, time.Hour), 366*24*time.Hour
 	default:
@@ -156,8 +150,8 @@ func (s *Source) check(m *mistakes) {
 
 // checkPoints also replaces each point that has a count by that many, up to room in all.
 func (s *Source) checkPoints(m *mistakes, room int) {
-	if b, err := hex.DecodeString(s.Fingerprint); s.Protocol == OPCUA && s.Security != "none" && (err != nil || len(b) != sha256.Size) {
-		m.add("fingerprint must be the SHA-256 of the server's certificate; keepmq edge discover shows it")
+	if s.Protocol == OPCUA {
+		s.checkFingerprint(m)
 	}
 	if len(s.Points) == 0 {
 		m.add("it has no points; keepmq edge discover finds them")

@@ -55,7 +55,7 @@ func FuzzDraft(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name, value string, n int) {
 		var d draft
 		n = min(max(n, 1), plan.MaxPoints+1)
-		d.add(plan.Source{Name: "s", Address: "opc.tcp://plc", Security: "none"},
+		d.add(plan.Source{Name: "s", Address: "opc.tcp://plc", OPCUAKeys: plan.OPCUAKeys{Security: "none"}},
 			slices.Repeat([]plan.Finding{{Name: name, Keys: "node: i=1", Value: value}}, n))
 		d.note(name, errors.New(value))
 		text, _ := d.finish()
