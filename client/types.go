@@ -437,6 +437,7 @@ type Channel struct {
 	Channel string  `json:"channel"`
 	Device  string  `json:"device"` // TYPE:ID, or a topic.
 	Last    Reading `json:"last,omitzero"`
+	Unit    string  `json:"unit,omitzero"` // If the events name one, as those of the edge agent do.
 }
 
 // ClearedQueue is as the API has it.
@@ -2119,6 +2120,7 @@ type Reader struct {
 type Reading struct {
 	Count  int64     `json:"count,omitzero"`
 	Digits string    `json:"digits,omitzero"` // The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round.
+	Empty  bool      `json:"empty,omitzero"`  // The reading is a text without characters.
 	Max    float64   `json:"max,omitzero"`
 	Min    float64   `json:"min,omitzero"`
 	Text   string    `json:"text,omitzero"`

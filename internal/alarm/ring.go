@@ -68,7 +68,7 @@ func (c change) stillApplies(ctx context.Context, tx *store.Tx, org auth.OrgID) 
 func (a Alarm) notice(channel, condition string, x *series.Reading) alert.AlarmNotice {
 	n := alert.AlarmNotice{ID: a.ID, Rule: a.Rule, Device: a.Source, Channel: channel, Condition: condition, Reason: a.Reason}
 	if x != nil && x.Text != "" {
-		n.Text = x.Text
+		n.Text = reading.PlainText(x.Text)
 	} else if x != nil {
 		n.Value = json.Number(reading.FormatNumber(x.Value, x.Residue))
 	}

@@ -49,12 +49,19 @@ func (s *server) updateRecording(ctx context.Context, actor registry.Actor, in *
 type Reading struct {
 	Time   time.Time   `json:"time"`
 	Value  exactNumber `json:"value,omitempty" doc:"The number, or the average of the step. Booleans are 0 and 1."`
-	Text   string      `json:"text,omitempty"`
+	Text   storedText  `json:"text,omitempty"`
 	Min    *float64    `json:"min,omitempty"`
 	Max    *float64    `json:"max,omitempty"`
 	Count  int64       `json:"count,omitempty"`
 	Digits string      `json:"digits,omitempty" doc:"The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round."`
+	Empty  bool        `json:"empty,omitempty" doc:"The reading is a text without characters."`
 }
+
+// A storedText is a text as the history has it.
+type storedText string
+
+// MarshalJSON implements json.Marshaler.
+func (t storedText) MarshalJSON() ([]byte, error) { return json.Marshal(reading.PlainText(string(t))) }
 
 // An exactNumber is a number that is sent with all its digits.
 type exactNumber string
@@ -68,7 +75,7 @@ func (exactNumber) Schema(huma.Registry) *huma.Schema {
 }
 
 func readingOf(p series.Point, aggregate bool) Reading {
-	r := Reading{Time: p.At(), Text: p.Text}
+	r := Reading{Time: p.At(), Text: storedText(p.Text), Empty: p.Text == reading.EmptyText}
 	switch {
 	case p.Text != "":
 	case !aggregate && reading.IsLongInteger(p.Sum, p.Residue):
@@ -89,6 +96,7 @@ type Channel struct {
 	Device  string   `json:"device" doc:"TYPE:ID, or a topic."`
 	Channel string   `json:"channel"`
 	Last    *Reading `json:"last,omitempty"`
+	Unit    string   `json:"unit,omitempty" doc:"If the events name one, as those of the edge agent do."`
 }
 
 // InSource names a device, or a topic.
@@ -126,12 +134,19 @@ func (s *server) listChannels(ctx context.Context, actor registry.Actor, in *str
 		return nil, err
 	}
 	all, err := r.Channels(ctx, in.Device)
+	if err != nil {
+		return nil, err
+	}
 	out := &body[list[Channel]]{Body: list[Channel]{Items: []Channel{}}}
 	if all = all[min(in.After, len(all)):]; len(all) > in.Limit {
 		all, out.Body.Next = all[:in.Limit], strconv.Itoa(in.After+in.Limit)
 	}
+	units, err := r.Units(ctx, all...)
+	if err != nil {
+		return nil, err
+	}
 	for _, c := range all {
-		x := Channel{Device: c.Source, Channel: c.Channel}
+		x := Channel{Device: c.Source, Channel: c.Channel, Unit: units[c.Name]}
 		if last, err := c.Last(ctx); err != nil {
 			return nil, err
 		} else if last != nil {
@@ -139,7 +154,7 @@ func (s *server) listChannels(ctx context.Context, actor registry.Actor, in *str
 		}
 		out.Body.Items = append(out.Body.Items, x)
 	}
-	return out, err
+	return out, nil
 }
 
 func (s *server) listReadings(ctx context.Context, actor registry.Actor, in *struct {

@@ -14,6 +14,12 @@ import (
 // return is a TLS listener.
 var listeners = map[string]bool{"internal/node/listen.go": true, "internal/edge/panel/panel.go": true, "internal/edge/tunnel/user.go": true}
 
+// mayDialPlaintext reports whether a file may use client.Config.Plaintext.
+func mayDialPlaintext(name string) bool {
+	dir := filepath.ToSlash(filepath.Dir(name))
+	return dir == "internal/client" || dir == "internal/edge/localmqtt"
+}
+
 // plaintext are names that open a listener, or weaken TLS.
 var plaintext = map[string]bool{
 	"net.Listen": true, "net.ListenTCP": true, "net.ListenUnix": true, "net.ListenPacket": true, "net.ListenUDP": true,
@@ -52,6 +58,10 @@ func TestTLSOrNothing(t *testing.T) {
 					}
 					if weak[n.Sel.Name] {
 						t.Errorf("%s: %s is not allowed", fset.Position(n.Pos()), n.Sel.Name)
+					}
+				case *ast.Ident:
+					if n.Name == "Plaintext" && !mayDialPlaintext(name) {
+						t.Errorf("%s: only the edge agent's sources may connect without TLS", fset.Position(n.Pos()))
 					}
 				case *ast.KeyValueExpr:
 					if id, ok := n.Key.(*ast.Ident); ok && weak[id.Name] {

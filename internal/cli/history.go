@@ -79,6 +79,7 @@ type storedReading struct {
 	Value, Min, Max float64
 	Text, Digits    string
 	Count           int64
+	Empty           bool
 }
 
 func decimal(v float64, digits int) string {
@@ -86,8 +87,14 @@ func decimal(v float64, digits int) string {
 	return strconv.FormatFloat(v, 'f', -1, 64)
 }
 
-func (r storedReading) when() string  { return r.Time.Local().Format(time.DateTime) }
-func (r storedReading) value() string { return first(r.Text, first(r.Digits, decimal(r.Value, -1))) }
+func (r storedReading) when() string { return r.Time.Local().Format(time.DateTime) }
+
+func (r storedReading) value() string {
+	if r.Empty {
+		return `""`
+	}
+	return first(r.Text, first(r.Digits, decimal(r.Value, -1)))
+}
 
 // average rounds to eight digits, but keeps three decimal places, and stays within the minimum and maximum.
 func (r storedReading) average() string {
@@ -126,14 +133,18 @@ func historyList(e *env) *cobra.Command {
 			}
 			p.query = selection(a)
 			type channel struct {
-				Device, Channel string
-				Last            *storedReading
+				Device, Channel, Unit string
+				Last                  *storedReading
 			}
 			return show(c.Context(), e, r, org+"/channels", &p, []string{"DEVICE", "CHANNEL", "LATEST", "AT"}, func(x channel) []string {
 				if x.Last == nil {
 					return []string{x.Device, x.Channel, "", ""}
 				}
-				return []string{x.Device, x.Channel, x.Last.value(), x.Last.when()}
+				latest := x.Last.value()
+				if x.Unit != "" {
+					latest += " " + x.Unit
+				}
+				return []string{x.Device, x.Channel, latest, x.Last.when()}
 			})
 		},
 	}

@@ -1,5 +1,5 @@
-// Package client is a small MQTT 5 and 3.1.1 client. It speaks TLS only: there
-// is no way to connect without it.
+// Package client is a small MQTT 5 and 3.1.1 client. It speaks TLS, except to a
+// broker in a plant: see [Config.Plaintext].
 //
 // A [Client] is one connection. It never reconnects by itself: when [Client.Done]
 // is closed, [Client.Err] says why, and the owner decides about [Dial]ing again.
@@ -13,6 +13,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +29,8 @@ const closeTimeout = 2 * time.Second
 
 // Client is one connection to a server.
 type Client struct {
-	conn    *tls.Conn
+	conn    net.Conn // TLS on raw, or raw itself
+	raw     net.Conn
 	version mqtt.Version
 	server  Server
 	session *Session
@@ -92,8 +94,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", cfg.Address, err)
 	}
-	conn := tls.Client(raw, cfg.tlsConfig())
-	c, err := handshake(ctx, conn, cfg)
+	c, err := handshake(ctx, raw, cfg)
 	if err != nil {
 		raw.Close() //nolint:errcheck // the connection failed already
 		if ctx.Err() != nil {
@@ -105,18 +106,23 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 }
 
 // handshake does TLS, sends CONNECT, reads CONNACK and starts the workers.
-func handshake(ctx context.Context, conn *tls.Conn, cfg Config) (*Client, error) {
+func handshake(ctx context.Context, raw net.Conn, cfg Config) (*Client, error) {
 	// The context closes the connection, which ends whatever waits on it.
-	stop := context.AfterFunc(ctx, func() { conn.NetConn().Close() }) //nolint:errcheck // nobody is left to tell
+	stop := context.AfterFunc(ctx, func() { raw.Close() }) //nolint:errcheck // nobody is left to tell
 	defer stop()
-	if err := conn.HandshakeContext(ctx); err != nil {
-		return nil, fmt.Errorf("TLS: %w", err)
+	conn := raw
+	if !cfg.Plaintext {
+		secure := tls.Client(raw, cfg.tlsConfig())
+		if err := secure.HandshakeContext(ctx); err != nil {
+			return nil, fmt.Errorf("TLS: %w", err)
+		}
+		conn = secure
 	}
 	if _, err := conn.Write(cfg.connect().Append(nil, cfg.Version)); err != nil {
 		return nil, fmt.Errorf("send CONNECT: %w", err)
 	}
 	c := &Client{
-		conn: conn, version: cfg.Version, session: cfg.Session, relay: cfg.Relay,
+		conn: conn, raw: raw, version: cfg.Version, session: cfg.Session, relay: cfg.Relay,
 		aliases: make([]string, cfg.TopicAliasMaximum),
 		inbox:   make(chan Message, cfg.Buffer), room: newRoom(cfg.BufferBytes),
 		closing: make(chan struct{}), done: make(chan struct{}),
@@ -227,7 +233,7 @@ func (c *Client) end(err error) {
 	c.flying = nil
 	c.mu.Unlock()
 	// Not conn.Close: it waits for a peer that may be gone to take an alert.
-	c.conn.NetConn().Close() //nolint:errcheck // the connection is given up
+	c.raw.Close() //nolint:errcheck // the connection is given up
 	close(c.done)
 	for _, f := range flying {
 		f.fail(err)

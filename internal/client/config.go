@@ -25,8 +25,12 @@ const (
 // Config says where and how to connect.
 type Config struct {
 	Address string       // host:port
-	TLS     *tls.Config  // required; at least TLS 1.2 is used whatever it says
+	TLS     *tls.Config  // required unless Plaintext is set; at least TLS 1.2 is used whatever it says
 	Version mqtt.Version // 0: MQTT 5
+
+	// Plaintext connects without TLS. It is only for the edge agent's sources, whose
+	// brokers in plants rarely have any.
+	Plaintext bool
 
 	ClientID string
 	Username string        // "": none
@@ -95,8 +99,10 @@ func (c Config) withDefaults() Config {
 
 func (c Config) validate() error {
 	switch {
-	case c.TLS == nil:
-		return errs.E(errs.Invalid, "a TLS configuration is required: there are no connections without TLS")
+	case c.TLS != nil && c.Plaintext:
+		return errs.E(errs.Invalid, "a connection cannot both have TLS and be plaintext")
+	case c.TLS == nil && !c.Plaintext:
+		return errs.E(errs.Invalid, "a TLS configuration is required")
 	case !c.Version.Valid():
 		return errs.E(errs.Invalid, "MQTT version %v is unknown", c.Version)
 	case len(c.ClientID) > mqtt.MaxString || len(c.Username) > mqtt.MaxString || len(c.Password.Reveal()) > mqtt.MaxString:

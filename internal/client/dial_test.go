@@ -91,7 +91,8 @@ func TestDialFailures(t *testing.T) {
 		change func(*Config)
 		text   string
 	}{
-		{"no TLS", func(c *Config) { c.TLS = nil }, "without TLS"},
+		{"no TLS", func(c *Config) { c.TLS = nil }, "a TLS configuration is required"},
+		{"TLS and plaintext", func(c *Config) { c.Plaintext = true }, "cannot both"},
 		{"no port", func(c *Config) { c.Address = "localhost" }, "host:port"},
 		{"version", func(c *Config) { c.Version = 9 }, "unknown"},
 		{"will topic", func(c *Config) { c.Will = &mqtt.Will{Topic: "a/#"} }, "without +, # or NUL"},

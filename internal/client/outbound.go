@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
@@ -130,7 +131,7 @@ func (c *Client) write() {
 			c.parted.Store(true)
 			// The reader sees the server close in answer. Closing here could
 			// make the kernel throw the DISCONNECT away.
-			if err := c.conn.CloseWrite(); err != nil {
+			if err := closeWrite(c.conn); err != nil {
 				c.end(fmt.Errorf("write: %w", err))
 			}
 			return
@@ -139,4 +140,12 @@ func (c *Client) write() {
 			buf = nil // a burst must not hold memory for ever
 		}
 	}
+}
+
+// closeWrite ends the sending side of a connection, if it can be ended by itself.
+func closeWrite(conn net.Conn) error {
+	if half, ok := conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return nil
 }

@@ -2,9 +2,9 @@ package client
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -13,7 +13,7 @@ import (
 // input reads from the connection and gives up when the server is silent for
 // longer than patience, though it must have answered a PINGREQ by then.
 type input struct {
-	conn     *tls.Conn
+	conn     net.Conn
 	patience time.Duration // 0: for ever
 }
 

@@ -42,7 +42,7 @@ func FuzzServer(f *testing.F) {
 		}()
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		c, err := handshake(ctx, tls.Client(near, cfg.tlsConfig()), cfg)
+		c, err := handshake(ctx, near, cfg)
 		if err == nil {
 			for {
 				m, err := c.Receive(ctx)

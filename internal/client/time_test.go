@@ -32,7 +32,7 @@ func connected(t *testing.T, change func(*Config), script func(*peer), run func(
 			change(&cfg)
 		}
 		cfg = cfg.withDefaults()
-		c, err := handshake(context.Background(), tls.Client(near, cfg.tlsConfig()), cfg)
+		c, err := handshake(context.Background(), near, cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

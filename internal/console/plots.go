@@ -98,11 +98,15 @@ func (s *server) plotData(w http.ResponseWriter, r *http.Request, actor registry
 			columns[i] = append(columns[i], v)
 		}
 	}
-	answer := map[string]any{"columns": columns}
+	units, err := reader.Units(ctx, c)
+	if err != nil {
+		return err
+	}
+	answer := map[string]any{"columns": columns, "unit": units[c.Name]}
 	if last, err := c.Last(ctx); err != nil {
 		return err
 	} else if last != nil && last.Text != "" {
-		answer["last"] = last.Text
+		answer["last"] = recorded.PlainText(last.Text)
 	} else if last != nil {
 		answer["last"] = last.Sum
 		answer["digits"] = recorded.FormatNumber(last.Sum, last.Residue)

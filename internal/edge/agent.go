@@ -225,7 +225,7 @@ func (d *device) run(ctx context.Context, c Config) error {
 	}
 	sample.sources = st.watchHost(sample.sources)
 	up := newUplink(s, p, uplink{
-		liveFirst: st.supervisor.liveFirst.Load, note: st.noteUplink,
+		liveFirst: st.supervisor.liveFirst.Load, note: st.noteUplink, refused: &st.supervisor.refused,
 		dial: d.dial, reset: d.reset, topic: d.identity.topic, renewed: renewed, log: log, backoff: backoff{least: leastWait, most: mostWait},
 	})
 	fresh := &renewer{current: &d.current, renewed: renewed, log: log, renew: func(ctx context.Context, old *tls.Certificate) (*tls.Certificate, error) {

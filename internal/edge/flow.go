@@ -25,8 +25,9 @@ const (
 )
 
 type underway struct {
-	seq   uint64
-	stage stage
+	seq    uint64
+	stage  stage
+	device string // the attached device that it was published for, if any
 }
 
 // A flow is the uplink over one connection. One goroutine runs it.
@@ -49,7 +50,7 @@ type flow struct {
 func (f *flow) resume(ctx context.Context) error {
 	f.next = f.position.Completed + 1
 	for _, seq := range f.position.Received {
-		f.all = append(f.all, underway{seq, received})
+		f.all = append(f.all, underway{seq: seq, stage: received})
 	}
 	present := f.c.Server().SessionPresent
 	for i := range f.all {
@@ -105,7 +106,7 @@ func (f *flow) serve(ctx context.Context) error {
 		case <-again:
 		case <-f.spool.wake:
 		case a := <-f.acks:
-			if err := f.take(a); err != nil {
+			if err := f.take(ctx, a); err != nil {
 				return err
 			}
 		}
@@ -113,10 +114,10 @@ func (f *flow) serve(ctx context.Context) error {
 }
 
 // take notes an answer and all that have come with it.
-func (f *flow) take(a client.Ack) error {
+func (f *flow) take(ctx context.Context, a client.Ack) error {
 	var failed error
 	for {
-		if err := f.note(a); err != nil {
+		if err := f.note(ctx, a); err != nil {
 			failed = err
 		}
 		select {
@@ -127,13 +128,19 @@ func (f *flow) take(a client.Ack) error {
 	}
 }
 
-func (f *flow) note(a client.Ack) error {
+func (f *flow) note(ctx context.Context, a client.Ack) error {
 	i := slices.IndexFunc(f.all, func(u underway) bool { return packetID(u.seq) == a.PacketID })
 	if i < 0 {
 		return nil
 	}
 	u := &f.all[i]
+	refused := a.Code == mqtt.NotAuthorized
+	if u.device != "" && a.Type == mqtt.PUBREC && (refused || !a.Code.IsError()) {
+		f.refused.note(u.device, refused)
+	}
 	switch {
+	case u.device != "" && refused:
+		return f.publishAsOwn(ctx, u)
 	case a.Type == mqtt.PUBCOMP:
 		// "Packet identifier not found" is as good: the answer was lost before.
 		u.stage = completed
@@ -273,7 +280,7 @@ func (f *flow) skip() error {
 		return nil
 	}
 	f.next, f.dirty = first, true
-	f.all = append(f.all, underway{first - 1, completed})
+	f.all = append(f.all, underway{seq: first - 1, stage: completed})
 	return f.settle()
 }
 
@@ -282,15 +289,46 @@ func (f *flow) publish(ctx context.Context, r record) error {
 	if slices.Contains(f.position.Received, r.seq) {
 		return nil // the server has it
 	}
-	m := client.Message{Topic: f.topic(r.source), Payload: r.payload, QoS: 2}
 	dup := r.seq <= f.sent
 	f.sent = max(f.sent, r.seq)
 	i, _ := slices.BinarySearchFunc(f.all, r.seq, func(u underway, seq uint64) int { return int(int64(u.seq - seq)) })
-	f.all = slices.Insert(f.all, i, underway{r.seq, published})
+	f.all = slices.Insert(f.all, i, underway{seq: r.seq, stage: published})
+	if device, _ := splitSource(r.source); !f.refused.lately(device) {
+		f.all[i].device = device
+	}
+	return f.post(ctx, &f.all[i], r, dup)
+}
+
+// publishAsOwn publishes a reading again that the server refused for an attached device.
+func (f *flow) publishAsOwn(ctx context.Context, u *underway) error {
+	records, err := f.spool.read(u.seq, u.seq, 1)
+	if err != nil {
+		return err
+	}
+	if len(records) == 0 {
+		f.reject(u, mqtt.NotAuthorized, "the spool no longer has it")
+		return nil
+	}
+	u.device = ""
+	return f.post(ctx, u, records[0], false)
+}
+
+// post sends a reading: for u.device if that is set, and else as the agent's own.
+func (f *flow) post(ctx context.Context, u *underway, r record, dup bool) error {
+	_, source := splitSource(r.source)
+	m := client.Message{Topic: f.topic(source), Payload: r.payload, QoS: 2}
+	if u.device != "" {
+		var err error
+		m.Topic, m.Payload, err = attachedEvent(u.device, source, r.payload)
+		if err != nil {
+			f.reject(u, mqtt.PayloadFormatInvalid, err.Error())
+			return nil
+		}
+	}
 	err := f.c.Post(ctx, packetID(r.seq), dup, m, func(a client.Ack) { f.acks <- a })
 	var no *client.Refusal
 	if errors.As(err, &no) && hopeless(no.Code) {
-		f.reject(&f.all[i], no.Code, no.Reason)
+		f.reject(u, no.Code, no.Reason)
 		return nil
 	}
 	return err

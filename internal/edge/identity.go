@@ -21,6 +21,9 @@ const (
 	maxPEM          = 256 << 10
 )
 
+// gatewayClass is the Class of a gateway, which may publish for other devices.
+const gatewayClass = "g"
+
 // Identity is who the device is. Its certificate says so, nothing else.
 type Identity struct{ Org, Class, Type, ID string }
 
@@ -30,7 +33,7 @@ func (i Identity) ClientID() string { return i.Class + ":" + i.Org + ":" + i.Typ
 // topic returns where a reading of a source is published.
 func (i Identity) topic(source string) string {
 	event := "evt/" + source + "/fmt/json"
-	if i.Class == "g" {
+	if i.Class == gatewayClass {
 		return "iot-2/type/" + i.Type + "/id/" + i.ID + "/" + event
 	}
 	return "iot-2/" + event

@@ -18,7 +18,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/panel"
-	"github.com/keepmq/keepmq/internal/edge/plant"
+	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/edge/sources"
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
 )
@@ -46,7 +46,7 @@ type station struct {
 
 // openStation starts the last good configuration. The caller must call run.
 func (d *device) openStation(ctx context.Context, c Config, sp *spool, log *slog.Logger) (s *station, err error) {
-	s = &station{device: d, spool: sp, gaps: openGaps(d.home), collector: &collector{sp, make(chan reading, 64)},
+	s = &station{device: d, spool: sp, gaps: openGaps(d.home), collector: newCollector(sp),
 		allowed: c.Allow, version: Version() + " " + runtime.GOOS + "/" + runtime.GOARCH, log: log, reconnected: make(chan struct{}, 1)}
 	s.uplink.Store(&link.EdgeUplink{Since: time.Now().UTC()})
 	sp.gap = s.gaps.add
@@ -59,7 +59,7 @@ func (d *device) openStation(ctx context.Context, c Config, sp *spool, log *slog
 		}
 	}
 	s.supervisor = &supervisor{disk: d.home, files: Files(c.Dir), keep: s.collector.keep, locked: c.NoRemoteConfig, log: log,
-		online: func() bool { return s.uplink.Load().Connected }}
+		gateway: d.identity.Class == gatewayClass, online: func() bool { return s.uplink.Load().Connected }}
 	s.supervisor.open(ctx)
 	return s, nil
 }
@@ -73,7 +73,7 @@ func (s *station) run(ctx context.Context) {
 		all.Go(func() { s.page.Run(ctx) })
 	}
 	s.supervisor.run(ctx)
-	close(s.collector.queue)
+	s.collector.close()
 }
 
 func (s *station) openPage(address string) error {
@@ -124,7 +124,7 @@ func (s *station) watchHost(all []sources.Source) (watched []sources.Source) {
 			fields, err := src.Read(ctx)
 			var values []link.EdgeValue
 			for name, v := range fields {
-				values = append(values, link.EdgeValue{Channel: src.Name + "." + name, Value: plant.Format(v), Time: time.Now().UTC()})
+				values = append(values, link.EdgeValue{Channel: src.Name + "." + name, Value: plan.Format(v), Time: time.Now().UTC()})
 			}
 			s.host.Store(src.Name, values)
 			return fields, err
@@ -135,7 +135,7 @@ func (s *station) watchHost(all []sources.Source) (watched []sources.Source) {
 
 func (s *station) state() link.State {
 	x := *s.supervisor.state.Load()
-	x.Agent, x.Allow, x.Problems, x.Gaps = s.version, s.allowed, s.supervisor.plant.Load().Problems(), s.gaps.list()
+	x.Agent, x.Allow, x.Problems, x.Gaps = s.version, s.allowed, s.supervisor.problems(), s.gaps.list()
 	return x
 }
 

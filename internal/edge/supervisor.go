@@ -37,21 +37,27 @@ type versions struct {
 // A version counts as failed on disk before it first runs, and as good only once the
 // server has confirmed it. So a version that takes the agent down never runs twice.
 type supervisor struct {
-	disk   disk
-	files  plant.Files
-	keep   plant.Keep
-	online func() bool // whether readings can reach the server
-	locked bool        // refuse every version
-	log    *slog.Logger
+	disk    disk
+	files   plant.Files
+	keep    plant.Keep
+	online  func() bool // whether readings can reach the server
+	locked  bool        // refuse every version
+	gateway bool        // the device may publish for others
+	log     *slog.Logger
 
 	orders          chan link.Request // OpConfigure and OpConfirm
 	host, liveFirst atomic.Bool
 	plant           atomic.Pointer[plant.Plant]
 	state           atomic.Pointer[link.State]
+	refused         refusedDevices
 
 	// Only run uses these.
 	kept versions
 	stop func() // the plant
+
+	// Of the last good version, before the trial.
+	heard   plant.Heard
+	devices map[string]string
 }
 
 // open reads the folder, and starts the last good version.
@@ -82,6 +88,7 @@ func (s *supervisor) startGood(ctx context.Context) {
 func (s *supervisor) start(ctx context.Context, p plan.Plan) {
 	s.stop()
 	x := plant.New(p, s.files, s.keep, s.log)
+	x.Trust(s.heard)
 	s.plant.Store(x)
 	s.host.Store(p.Host)
 	s.liveFirst.Store(p.LiveFirst())
@@ -129,6 +136,7 @@ func (s *supervisor) change(ctx context.Context, v link.Version) {
 		time.Sleep(lookEvery)
 	}
 	before := old.Health()
+	s.heard, s.devices = old.Heard(), old.Devices()
 	var err error
 	for next := &v; next != nil; {
 		v = *next
@@ -162,15 +170,22 @@ func (s *supervisor) try(ctx context.Context, v link.Version, before map[string]
 		err = s.files.Check(p)
 	}
 	if err == nil {
+		err = s.checkDevices(p)
+	}
+	if err == nil {
 		err = s.save(versions{Good: s.kept.Good, Failed: label(v), Reason: "the agent crashed or lost power during the trial"})
 	}
 	if err != nil {
 		return nil, err
 	}
 	s.start(ctx, p)
+	s.refused.forget()
 	s.log.Info("configuration on trial", "version", v.Number)
 	for began, look := time.Now(), time.Tick(lookEvery); ; {
 		x, age := s.plant.Load(), time.Since(began)
+		if err := s.newRefusal(x); err != nil {
+			return nil, err
+		}
 		if err = regression(before, x.Health()); err == nil && !s.online() {
 			err = errors.New("the device cannot publish its readings")
 		}
@@ -192,6 +207,41 @@ func (s *supervisor) try(ctx context.Context, v link.Version, before map[string]
 			}
 		}
 	}
+}
+
+// checkDevices refuses sources that are devices of their own, unless the agent runs on a gateway.
+func (s *supervisor) checkDevices(p plan.Plan) error {
+	for _, source := range p.Sources {
+		if source.Device != "" && !s.gateway {
+			return fmt.Errorf("source %s has the key device, and only a gateway may publish for others; enrol the agent as a device of a gateway type", source.Name)
+		}
+	}
+	return nil
+}
+
+// newRefusal reports a device that the version on trial adds, and that the server refuses.
+func (s *supervisor) newRefusal(x *plant.Plant) error {
+	for source, device := range x.Devices() {
+		_, refused := s.refused.problem(source, device)
+		if refused && s.devices[source] != device {
+			return fmt.Errorf("source %s: the gateway may not publish for %s; create that device, and attach it to the gateway", source, device)
+		}
+	}
+	return nil
+}
+
+// problems returns what cannot be read, or cannot be published as it should.
+func (s *supervisor) problems() []link.EdgeProblem {
+	x := s.plant.Load()
+	devices := x.Devices()
+	var all []link.EdgeProblem
+	for _, source := range slices.Sorted(maps.Keys(devices)) {
+		if p, refused := s.refused.problem(source, devices[source]); refused {
+			all = append(all, p)
+		}
+	}
+	all = append(all, x.Problems()...)
+	return all[:min(len(all), link.MaxProblems)]
 }
 
 // regression reports a source that worked before and fails now, or that none works any

@@ -29,8 +29,9 @@ type uplink struct {
 	log      *slog.Logger
 	backoff  backoff
 
-	liveFirst func() bool // nil: never
-	note      func(error) // told nil on connecting, and why a connection failed; may be nil
+	refused   *refusedDevices // nil: nobody else asks
+	liveFirst func() bool     // nil: never
+	note      func(error)     // told nil on connecting, and why a connection failed; may be nil
 }
 
 // packetID is never 0, and differs for any two readings within the window.
@@ -40,6 +41,9 @@ func newUplink(s *spool, p position, u uplink) *uplink {
 	u.spool, u.position = s, p
 	if u.liveFirst == nil {
 		u.liveFirst = func() bool { return false }
+	}
+	if u.refused == nil {
+		u.refused = new(refusedDevices)
 	}
 	if u.note == nil {
 		u.note = func(error) {}

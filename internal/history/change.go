@@ -29,6 +29,9 @@ func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, 
 		return err
 	}
 	name := series.Name{Source: source, Channel: channel}
+	if err := s.deleteUnits(ctx, org, name); err != nil {
+		return err
+	}
 	return s.watcher.Deleting(ctx, org, name, func() error { return s.Store.Delete(ctx, org, name) })
 }
 

@@ -17,6 +17,7 @@ const tooManyChannels = "New channels are not recorded: a device may have 2,000,
 // A batch is what the recorder stores in one commit.
 type batch struct {
 	readings []series.Reading
+	units    map[int]string // by the index of a reading
 	problems []problem
 	offsets  []engine.Offset // of the queued events
 	position uint64          // the offset of the last of them that is new
@@ -57,6 +58,9 @@ func (r *recorder) parse(b *batch, m *engine.Message) {
 		b.problems = append(b.problems, problem{source, kind, p})
 	}
 	for _, v := range e.Values {
+		if v.Unit != "" {
+			b.units[len(b.readings)] = v.Unit
+		}
 		b.readings = append(b.readings, series.Reading{Name: series.Name{Source: source, Channel: v.Channel},
 			Time: cmp.Or(v.Time, m.Received), Nanos: v.Nanos, Arrival: v.Time == 0, Arrived: m.Received,
 			Value: v.Number, Residue: v.Residue, Text: v.Text})

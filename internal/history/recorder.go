@@ -42,6 +42,7 @@ type recorder struct {
 	fresh   bool           // the session is new, and the position not yet reset
 	read    engine.Offset
 	notices notices
+	units   pendingUnits
 	clocks  map[string]reading.Clock // of sources whose times are wrong
 
 	mu       sync.Mutex // guards the fields below
@@ -217,7 +218,7 @@ func (r *recorder) record(ctx context.Context) (more bool, err error) {
 	if err := r.locate(ctx); err != nil {
 		return false, err
 	}
-	b := &batch{position: r.stored}
+	b := &batch{position: r.stored, units: map[int]string{}}
 	if more, err = r.gather(ctx, b); err != nil {
 		return false, err
 	}
@@ -230,6 +231,7 @@ func (r *recorder) record(ctx context.Context) (more bool, err error) {
 		r.session.Ack(o)
 	}
 	r.release(b.volatile)
+	r.saveUnits(ctx)
 	now := time.Now()
 	for _, p := range b.problems {
 		r.notices.add(p, now)
@@ -344,6 +346,9 @@ func (r *recorder) store(ctx context.Context, b *batch) error {
 	r.stored = b.position
 	r.recordedBatch(b.readings)
 	for i, outcome := range outcomes {
+		if unit := b.units[i]; unit != "" && outcome.Kept() {
+			r.noteUnit(b.readings[i].Name, unit)
+		}
 		if p, ok := problemOf(&b.readings[i], outcome); ok {
 			b.problems = append(b.problems, p)
 		}

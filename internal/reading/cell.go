@@ -14,7 +14,7 @@ var numberWords = map[string]bool{"true": true, "false": true, "wahr": true, "fa
 // Escape returns a text as a cell that a spreadsheet will neither run nor turn into
 // a number or a date. An import undoes it.
 func Escape(text string) string {
-	cell := csvcell.Escape(text)
+	cell := csvcell.Escape(PlainText(text))
 	if strings.HasPrefix(cell, "'") {
 		return cell
 	}

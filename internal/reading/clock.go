@@ -65,6 +65,15 @@ func (e *Event) plausible(field string, t time.Time, count float64) time.Time {
 	return time.Time{}
 }
 
+// Plausible reports whether t, which ParseTime read from v, can be the time of a message
+// from the clock's source. It updates the clock.
+func (c *Clock) Plausible(v any, t, arrived time.Time) bool {
+	e := Event{Clock: *c, arrived: arrived}
+	t = e.plausible("", t, countOf(v))
+	*c = e.Clock
+	return !t.IsZero()
+}
+
 // takeTime removes the event's own time from fields, and returns it if it is plausible.
 func (e *Event) takeTime(fields map[string]any) time.Time {
 	field, t := timeIn(fields)
@@ -79,7 +88,7 @@ func (e *Event) takeTime(fields map[string]any) time.Time {
 // timeIn returns the field that holds an event's time, or "".
 func timeIn(fields map[string]any) (string, time.Time) {
 	for _, name := range timeFields {
-		if t, ok := timeOf(fields[name]); ok {
+		if t, ok := ParseTime(fields[name]); ok {
 			return name, t
 		}
 	}
@@ -91,7 +100,7 @@ func timeIn(fields map[string]any) (string, time.Time) {
 	}
 	slices.Sort(others)
 	for _, name := range others {
-		if t, ok := timeOf(fields[name]); ok {
+		if t, ok := ParseTime(fields[name]); ok {
 			return name, t
 		}
 	}
@@ -125,8 +134,8 @@ func lacksTime(v any) bool {
 	return true
 }
 
-// timeOf reads a number since 1970, or a date and time with its offset.
-func timeOf(v any) (time.Time, bool) {
+// ParseTime reads a number since 1970, or a date and time with its offset.
+func ParseTime(v any) (time.Time, bool) {
 	if t, ok := epochTime(v); ok {
 		return t, true
 	}

@@ -39,8 +39,9 @@ type Value struct {
 	Time    int64 // Unix milliseconds; 0 if the event has no usable time
 	Nanos   int32 // within that millisecond
 	Number  float64
-	Residue int16 // a 64-bit integer is exactly Number+Residue
-	Text    string
+	Residue int16  // a 64-bit integer is exactly Number+Residue
+	Text    string // EmptyText if it has no characters
+	Unit    string // if the event names it
 }
 
 // A Message is a payload with what is known about it.
@@ -184,7 +185,15 @@ func (e *Event) addEvent(v any) {
 		delete(fields, "source")
 		prefix = e.name
 	}
-	e.add(prefix, fields, at)
+	meta, ok := e.takeMeta(fields)
+	if !ok {
+		e.add(prefix, fields, at)
+		return
+	}
+	if prefix != "" {
+		prefix += "."
+	}
+	e.addWithMeta(prefix, fields, at, meta)
 }
 
 // opaque is a value that is neither a number nor a text, such as a CBOR byte string.
@@ -261,15 +270,14 @@ func (e *Event) setNumber(x *Value, text json.Number) {
 
 // setText sets a number if the text is one, however it is padded or signed.
 func (e *Event) setText(x *Value, text string) {
-	trimmed := strings.TrimSpace(text)
-	if len(text) > MaxText || !numberInText.MatchString(trimmed) || identifier.MatchString(trimmed) {
+	if !NumberInText(text) {
 		x.Text = text
 		if decimalComma.MatchString(text) {
 			e.problem("comma", 0, "The channel %s has a comma in its number. It is recorded as text, which plots and alarms ignore. Send a JSON number, as in 21.5.", QuoteChannel(x.Channel))
 		}
 		return
 	}
-	number, residue, exact, err := ParseNumber(strings.ReplaceAll(trimmed, " ", ""))
+	number, residue, exact, err := ParseNumber(strings.ReplaceAll(strings.TrimSpace(text), " ", ""))
 	switch {
 	case err != nil: // "-nan", or too large
 		x.Number = math.NaN()

@@ -288,6 +288,10 @@ func (p *pass) addCell(r *row, index int, c *channel, at time.Time) error {
 // readValue fills in the number or the text of a cell, or returns why it is left out.
 func (p *pass) readValue(r *row, index int, c *channel, v *reading.Value) (*reason, error) {
 	text := r.cells[index]
+	if r.table.isExport && text == reading.Escape(reading.EmptyText) {
+		v.Text = reading.EmptyText
+		return nil, nil
+	}
 	x := parseCell(text)
 	isNumeric := c.numbers || c.hasUnits
 	switch {

@@ -55,9 +55,10 @@ function draw(c) {
 async function load(c, signal) {
   const query = new URLSearchParams({ ...c.box.dataset, zone, from: new Date(range.from).toISOString(), to: new Date(range.to).toISOString() });
   try {
-    const { columns, last, digits } = await (await fetch(`/dashboards/data?${query}`, { signal })).json();
+    const { columns, last, digits, unit } = await (await fetch(`/dashboards/data?${query}`, { signal })).json();
     const text = typeof last === "string";
-    c.box.querySelector("strong").textContent = text || last == null ? last : number.format(digits);
+    const latest = text || last == null ? last : `${number.format(digits)} ${unit}`.trim();
+    c.box.querySelector("strong").textContent = latest;
     c.summary = text ? "This channel holds text." : "No readings in this period.";
     if (columns[0].length) c.summary = `Lowest ${number.format(Math.min(...columns[2]))}, highest ${number.format(Math.max(...columns[3]))}`;
     c.place.hidden = text && !columns[0].length;

@@ -1,34 +1,29 @@
 // Package localmqtt reads what devices publish to an MQTT broker at the site, such as
-// the Mosquitto behind Zigbee2MQTT or Tasmota. It connects with TLS and never publishes.
+// the Mosquitto behind Zigbee2MQTT or Tasmota. It never publishes.
 package localmqtt
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/client"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/secret"
-	"github.com/keepmq/keepmq/internal/userfile"
+	"github.com/keepmq/keepmq/internal/topic"
 )
 
 const (
-	maxPacket  = 1 << 20
-	maxPayload = 64 << 10 // that is parsed
+	maxPacket       = 1 << 20
+	subscribeWithin = 30 * time.Second
+	checkEvery      = time.Second // for silent topics
 )
 
 // A Broker is a local broker, and how to sign in to it.
@@ -36,12 +31,20 @@ type Broker struct {
 	Source   plan.Source
 	Password secret.String
 	Roots    *x509.CertPool // nil: the system's
+
+	points *points // outlives a connection
 }
 
 func (b *Broker) dial(ctx context.Context) (*client.Client, error) {
-	c, err := client.Dial(ctx, client.Config{Address: b.Source.Target, TLS: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: b.Roots},
-		Version: mqtt.V311, ClientID: "keepmq" + rand.Text()[:16], Username: b.Source.Username, Password: b.Password,
-		CleanStart: true, KeepAlive: 15 * time.Second, MaxPacketSize: maxPacket, BufferBytes: maxPacket})
+	config := client.Config{Address: b.Source.Target, Version: mqtt.V311, ClientID: "keepmq" + rand.Text()[:16],
+		Username: b.Source.Username, Password: b.Password,
+		CleanStart: true, KeepAlive: 15 * time.Second, MaxPacketSize: maxPacket, BufferBytes: maxPacket}
+	if b.Source.Protocol == plan.PlainMQTT {
+		config.Plaintext = true
+	} else {
+		config.TLS = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: b.Roots}
+	}
+	c, err := client.Dial(ctx, config)
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
 		err = fmt.Errorf("%w; name the broker's CA in ca_file", err)
 	}
@@ -49,113 +52,65 @@ func (b *Broker) dial(ctx context.Context) (*client.Client, error) {
 }
 
 // Run reports the source's points as their messages arrive, until ctx ends or the
-// connection fails. It skips retained messages, whose age is unknown.
+// connection fails. It may be called again.
 func (b *Broker) Run(ctx context.Context, report plan.Report) error {
 	c, err := b.dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.Abort()
-	points := map[string][]int{}
-	var subs []mqtt.Subscription
-	for i, p := range b.Source.Points {
-		if points[p.Topic] == nil {
-			subs = append(subs, mqtt.Subscription{Filter: p.Topic, QoS: 1})
-		}
-		points[p.Topic] = append(points[p.Topic], i)
-	}
-	wait, cancel := context.WithTimeout(ctx, 30*time.Second)
-	codes, err := c.Subscribe(wait, subs...)
-	cancel()
-	if len(codes) != len(subs) {
-		return fmt.Errorf("cannot subscribe: %w", err)
-	}
-	var samples []plan.Sample
-	fail := func(name, fault string) {
-		for _, i := range points[name] {
-			samples = append(samples, plan.Sample{Point: i, Fault: fault})
+	if b.points == nil {
+		b.points, err = newPoints(&b.Source, time.Now())
+		if err != nil {
+			return err
 		}
 	}
-	heard := map[string]time.Time{}
-	for i, sub := range subs {
-		if codes[i].IsError() {
-			fail(sub.Filter, "the broker refuses the subscription; check its ACL")
-		} else {
-			heard[sub.Filter] = time.Now()
-		}
+	refused, err := subscribe(ctx, c, disjoint(b.points.filters))
+	if err != nil {
+		return err
 	}
+	report(b.points.subscribed(refused))
 	for {
-		report(samples)
-		samples = nil
-		wait, cancel := context.WithTimeout(ctx, time.Second)
-		m, err := c.Receive(wait)
-		cancel()
-		if err != nil && (ctx.Err() != nil || c.Err() != nil) {
+		if err := b.receive(ctx, c, report); err != nil {
 			return fmt.Errorf("the connection ended: %w", err)
 		}
-		if err == nil && !m.Retain && points[m.Topic] != nil {
-			heard[m.Topic], samples = time.Now(), b.pick(points[m.Topic], m.Payload)
-		}
-		for name, at := range heard {
-			if time.Since(at) > b.Source.Timeout {
-				delete(heard, name)
-				fail(name, fmt.Sprintf("no message for %v; check the device and the topic", b.Source.Timeout))
-			}
-		}
+		report(b.points.silent(time.Now()))
 	}
 }
 
-func (b *Broker) pick(points []int, payload []byte) (samples []plan.Sample) {
-	all := fields(payload)
-	for _, i := range points {
-		x := plan.Sample{Point: i, Value: all[b.Source.Points[i].Field]}
-		if len(payload) > maxPayload {
-			x.Fault = "the message is larger than 64 KiB"
-		} else if x.Value == nil {
-			x.Fault = "the message has no value there; check field"
+// receive reports the messages that arrive until the next check is due.
+func (b *Broker) receive(ctx context.Context, c *client.Client, report plan.Report) error {
+	period, cancel := context.WithTimeout(ctx, checkEvery)
+	defer cancel()
+	for period.Err() == nil {
+		m, err := c.Receive(period)
+		if err == nil {
+			report(b.points.receive(m.Topic, m.Payload, m.Retain, time.Now()))
+		} else if period.Err() == nil {
+			return err
 		}
-		samples = append(samples, x)
 	}
-	return samples
+	return ctx.Err()
 }
 
-// fields returns the values in a payload by their paths, such as "energy.phases.0". A bare
-// number or text has the path "".
-func fields(payload []byte) map[string]any {
-	all := map[string]any{}
-	if len(payload) > maxPayload {
-		return all
+// subscribe returns the filters that the broker refuses.
+func subscribe(ctx context.Context, c *client.Client, filters []topic.Filter) (refused []topic.Filter, err error) {
+	ctx, cancel := context.WithTimeout(ctx, subscribeWithin)
+	defer cancel()
+	var subscriptions []mqtt.Subscription
+	for _, filter := range filters {
+		subscriptions = append(subscriptions, mqtt.Subscription{Filter: filter.String(), QoS: 1})
 	}
-	payload = bytes.Trim(userfile.Text(payload), " \t\r\n\x00")
-	var v any
-	if json.Unmarshal(payload, &v) != nil && utf8.Valid(payload) && len(payload) > 0 {
-		v = string(payload)
+	codes, err := c.Subscribe(ctx, subscriptions...)
+	if len(codes) != len(filters) {
+		return nil, fmt.Errorf("cannot subscribe: %w", err)
 	}
-	flatten(all, "", v)
-	return all
-}
-
-var decimal = regexp.MustCompile(`^-?(0|[1-9]\d{0,14})(\.\d+)?$`)
-
-func flatten(all map[string]any, path string, v any) {
-	if len(path) > 250 {
-		return
-	}
-	switch x := v.(type) {
-	case map[string]any:
-		for key, inner := range x {
-			flatten(all, path+"."+key, inner)
+	for i, code := range codes {
+		if code.IsError() {
+			refused = append(refused, filters[i])
 		}
-	case []any:
-		for i, inner := range x {
-			flatten(all, path+"."+strconv.Itoa(i), inner)
-		}
-	case string, float64, bool:
-		if s, ok := v.(string); ok && decimal.MatchString(s) {
-			v, _ = strconv.ParseFloat(s, 64)
-		}
-		all[strings.TrimPrefix(path, ".")] = v
 	}
+	return refused, nil
 }
 
 // Discover listens to all topics for a while, and returns the values it saw.
@@ -175,14 +130,15 @@ func (b *Broker) Discover(ctx context.Context, listen time.Duration) (found []pl
 		if err != nil {
 			return found, c.Err()
 		}
-		all := fields(m.Payload)
+		all := parse(m.Payload).values
 		for _, path := range slices.Sorted(maps.Keys(all)) {
 			keys := fmt.Sprintf("topic: %q", m.Topic)
 			if path != "" {
 				keys += fmt.Sprintf(", field: %q", path)
 			}
-			if !seen[keys] {
-				seen[keys], found = true, append(found, plan.Finding{Name: m.Topic + "." + path, Keys: keys, Value: all[path]})
+			if !seen[keys] && all[path] != nil {
+				seen[keys] = true
+				found = append(found, plan.Finding{Name: m.Topic + "." + path, Keys: keys, Value: all[path]})
 			}
 		}
 	}

@@ -9,9 +9,9 @@ func FuzzLocalMessage(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		for path, v := range fields(payload) {
-			switch v.(type) {
-			case float64, bool, string:
+		for path, v := range parse(payload).values {
+			switch sampleValue(v, false).(type) {
+			case float64, int64, uint64, bool, string, nil:
 			default:
 				t.Errorf("%q is %T", path, v)
 			}

@@ -99,7 +99,7 @@ func (m *meter) poll(t *testing.T, scheme, keys string, polls int, between func(
 					continue
 				}
 				values++
-				if want := float64(p.Source.Points[s.Point].Register + 100); s.Value != want && !m.equal {
+				if want := uint64(p.Source.Points[s.Point].Register + 100); s.Value != want && !m.equal {
 					t.Errorf("register %v reads %v", want-100, s.Value)
 				}
 			}

@@ -10,45 +10,80 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
+// noScaleFactor is what SunSpec puts into a scale factor that is not implemented.
+const noScaleFactor = math.MinInt16
+
+// maxScaleFactor bounds SunSpec's scale factors in both directions.
+const maxScaleFactor = 10
+
 // decode returns the value of p in data, which starts at the address first.
-func decode(p *plan.Point, data []byte, first int) (value any, fault string) {
+func decode(p *plan.Point, data []byte, first int) plan.Sample {
 	at := p.Register - first
 	if p.Table.Bits() {
-		return data[at/8]>>(at%8)&1 == 1, ""
+		return plan.Sample{Value: data[at/8]>>(at%8)&1 == 1}
 	}
 	raw := data[2*at : 2*(at+p.Width())]
-	switch {
-	case p.Bit != nil:
-		return word(raw, p.Order)>>*p.Bit&1 == 1, ""
-	case p.Type == "bool":
-		return word(raw, p.Order) != 0, ""
-	case p.Type == "string": // its words are always in order
-		var b []byte
-		for w := range slices.Chunk(raw, 2) {
-			b = binary.BigEndian.AppendUint16(b, uint16(word(w, p.Order)))
-		}
-		text, _, _ := strings.Cut(string(b), "\x00")
-		return strings.TrimSpace(text), ""
+	if p.Type == "string" {
+		return plan.Sample{Value: text(raw, p.Order)}
 	}
-	v := number(p.Type, word(raw, p.Order))
-	if _, fault = p.Convert(v); fault == "" && plausible(v) || p.Width() == 1 {
-		return v, fault
+	bits := word(raw, p.Order)
+	if p.IsMarkerPattern(bits) {
+		return plan.Sample{}
+	}
+	x := plan.Sample{Value: valueOf(p, bits)}
+	if p.ScaleFactor != nil {
+		at := int(*p.ScaleFactor) - first
+		x.Exponent = int(int16(word(data[2*at:2*at+2], p.Order)))
+		if x.Exponent == noScaleFactor {
+			return plan.Sample{}
+		}
+		if x.Exponent < -maxScaleFactor || x.Exponent > maxScaleFactor {
+			return plan.Sample{Fault: "the scale factor is not from -10 to 10; check the address in scale_factor"}
+		}
+	}
+	if p.Width() > 1 && p.Bit == nil {
+		x.Fault = checkOrder(p, raw, x)
+	}
+	return x
+}
+
+// text returns the string in some registers. Its words are always in order.
+func text(raw []byte, order string) string {
+	var b []byte
+	for w := range slices.Chunk(raw, 2) {
+		b = binary.BigEndian.AppendUint16(b, uint16(word(w, order)))
+	}
+	s, _, _ := strings.Cut(string(b), "\x00")
+	return strings.TrimSpace(s)
+}
+
+// checkOrder returns a fault if x is implausible and another byte order gives a plausible value.
+func checkOrder(p *plan.Point, raw []byte, x plan.Sample) string {
+	if number, _ := plan.Float(x.Value); math.IsNaN(number) {
+		return "" // machines send NaN when they have no value
+	}
+	_, fault := p.Convert(x.Value, x.Exponent)
+	if fault == "" && plausible(x.Value) {
+		return ""
 	}
 	var fits []string
 	for _, order := range plan.Orders {
-		other := number(p.Type, word(raw, order))
-		if _, bad := p.Convert(other); bad == "" && plausible(other) {
+		other := valueOf(p, word(raw, order))
+		if _, bad := p.Convert(other, x.Exponent); bad == "" && plausible(other) {
 			fits = append(fits, order)
 		}
 	}
-	if fits != nil {
-		fault = cmp.Or(fault, "the value is implausible") + "; the bytes may be reordered: try order " + strings.Join(fits, " or ")
+	if fits == nil {
+		return fault
 	}
-	return v, fault
+	return cmp.Or(fault, "the value is implausible") + "; the bytes may be reordered: try order " + strings.Join(fits, " or ")
 }
 
 // plausible is false for the huge and tiny numbers that floats in the wrong order give.
-func plausible(v float64) bool { return v == 0 || math.Abs(v) > 1e-20 && math.Abs(v) < 1e20 }
+func plausible(value any) bool {
+	v, _ := plan.Float(value)
+	return v == 0 || math.Abs(v) > 1e-20 && math.Abs(v) < 1e20
+}
 
 // word joins up to four registers.
 func word(raw []byte, order string) (n uint64) {
@@ -66,18 +101,23 @@ func word(raw []byte, order string) (n uint64) {
 	return n
 }
 
-func number(typ string, n uint64) float64 {
-	switch typ {
-	case "int16":
-		return float64(int16(n))
-	case "int32":
-		return float64(int32(n))
-	case "int64":
-		return float64(int64(n))
-	case "float32":
-		return plan.Widen(math.Float32frombits(uint32(n)))
-	case "float64":
-		return math.Float64frombits(n)
+// valueOf returns the bool or the number that the bits of p's registers stand for.
+func valueOf(p *plan.Point, bits uint64) any {
+	size := 16 * p.Width()
+	if p.Bit != nil {
+		bits >>= *p.Bit
+		size = max(int(p.Bits), 1)
 	}
-	return float64(n)
+	aligned := bits << (64 - size) // the bits above the value are gone
+	switch {
+	case p.IsBool():
+		return aligned != 0
+	case p.Type == "float32":
+		return plan.Widen(math.Float32frombits(uint32(bits)))
+	case p.Type == "float64":
+		return math.Float64frombits(bits)
+	case p.Signed():
+		return int64(aligned) >> (64 - size)
+	}
+	return aligned >> (64 - size)
 }

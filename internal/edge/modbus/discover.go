@@ -40,8 +40,8 @@ func (b *Bus) Discover(ctx context.Context, s plan.Source, first, last int) (fou
 				return found, err
 			}
 			for ; err == nil && at < q.first+q.count; at++ {
-				v, _ := decode(&plan.Point{Table: table, Register: at}, data, q.first)
-				f := plan.Finding{Name: fmt.Sprint(table, "_", at), Keys: fmt.Sprint(table, ": ", at), Value: v, Idle: v == 0.0 || v == false}
+				v := decode(&plan.Point{Table: table, Register: at}, data, q.first).Value
+				f := plan.Finding{Name: fmt.Sprint(table, "_", at), Keys: fmt.Sprint(table, ": ", at), Value: v, Idle: v == uint64(0) || v == false}
 				if zeros++; !f.Idle {
 					zeros = 0
 				}

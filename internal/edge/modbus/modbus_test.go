@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"testing"
 	"testing/iotest"
@@ -85,8 +84,9 @@ func FuzzModbusAnswer(f *testing.F) {
 				return
 			}
 		}
-		if v, fault := decode(&plan.Point{Table: plan.Holding, Type: "float32"}, data, 0); len(data) != 4 || fault == "" && math.IsNaN(v.(float64)) {
-			t.Errorf("%x gives %v", data, v)
+		x := decode(&plan.Point{Table: plan.Holding, Type: "float32"}, data, 0)
+		if _, isFloat := x.Value.(float64); len(data) != 4 || !isFloat {
+			t.Errorf("%x gives %v", data, x.Value)
 		}
 	})
 }

@@ -56,7 +56,9 @@ func (p *Poller) join() {
 		order[i] = i
 	}
 	slices.SortFunc(order, func(i, j int) int {
-		return cmp.Or(cmp.Compare(s.Points[i].Table, s.Points[j].Table), cmp.Compare(s.Points[i].Register, s.Points[j].Register))
+		a, _ := s.Points[i].Span()
+		b, _ := s.Points[j].Span()
+		return cmp.Or(cmp.Compare(s.Points[i].Table, s.Points[j].Table), cmp.Compare(a, b))
 	})
 	p.blocks, p.joined = nil, time.Now()
 	var q request
@@ -65,20 +67,22 @@ func (p *Poller) join() {
 		if x.Table.Bits() {
 			most *= 16
 		}
-		if x.Table != q.table || x.Register > q.first+q.count+int(s.MaxGap) || x.Register+x.Width()-q.first > most {
-			p.blocks, q = append(p.blocks, block{}), request{table: x.Table, first: x.Register}
+		first, end := x.Span()
+		if x.Table != q.table || first > q.first+q.count+int(s.MaxGap) || end-q.first > most {
+			p.blocks, q = append(p.blocks, block{}), request{table: x.Table, first: first}
 		}
 		b := &p.blocks[len(p.blocks)-1]
-		b.points, q.count = append(b.points, i), max(q.count, x.Register+x.Width()-q.first)
+		b.points, q.count = append(b.points, i), max(q.count, end-q.first)
 	}
 }
 
 func (p *Poller) request(b block) request {
 	head := &p.Source.Points[b.points[0]]
-	q := request{unit: byte(*p.Source.Unit), table: head.Table, first: head.Register}
+	q := request{unit: byte(*p.Source.Unit), table: head.Table}
+	q.first, _ = head.Span()
 	for _, i := range b.points {
-		x := &p.Source.Points[i]
-		q.count = max(q.count, x.Register+x.Width()-q.first)
+		_, end := p.Source.Points[i].Span()
+		q.count = max(q.count, end-q.first)
 	}
 	return q
 }
@@ -111,12 +115,13 @@ func (p *Poller) poll(ctx context.Context) ([]plan.Sample, error) {
 			p.blocks[i].rests = time.Now().Add(restFor)
 		}
 		for _, k := range b.points {
-			x := plan.Sample{Point: k}
+			var x plan.Sample
 			if err != nil {
 				x.Fault = err.Error()
 			} else {
-				x.Value, x.Fault = decode(&p.Source.Points[k], data, q.first)
+				x = decode(&p.Source.Points[k], data, q.first)
 			}
+			x.Point = k
 			samples = append(samples, x)
 		}
 	}

@@ -30,7 +30,7 @@ func checkExpansion(text string) error {
 	}
 	var tree yaml.Node
 	if yaml.Unmarshal([]byte(text), &tree) == nil {
-		return new(expansion).add(&tree, 0)
+		return new(expansion).add(&tree, 0, maxKeys)
 	}
 	return nil
 }
@@ -38,7 +38,8 @@ func checkExpansion(text string) error {
 // An expansion counts a tree, following each alias as often as it is used.
 type expansion struct{ nodes, bytes int }
 
-func (e *expansion) add(n *yaml.Node, depth int) error {
+// add counts n, which may have mostKeys keys if it is a mapping.
+func (e *expansion) add(n *yaml.Node, depth, mostKeys int) error {
 	if n.Alias != nil {
 		e.bytes += len(n.Value) // the anchor's name
 	}
@@ -48,11 +49,16 @@ func (e *expansion) add(n *yaml.Node, depth int) error {
 	if e.bytes > maxExpanded {
 		return errs.E(errs.Invalid, "the configuration has more than %d MiB with its anchors written out; shorten them, or use them less", maxExpanded>>20)
 	}
-	if e.nodes > maxNodes || depth > maxDepth || n.Kind == yaml.MappingNode && len(n.Content) > 2*maxKeys {
+	if e.nodes > maxNodes || depth > maxDepth || n.Kind == yaml.MappingNode && len(n.Content) > 2*mostKeys {
 		return errs.E(errs.Invalid, "the configuration has too many keys or levels; a device may have %d points, each an item of a list", MaxPoints)
 	}
-	for _, child := range n.Content {
-		if err := e.add(child, depth+1); err != nil {
+	for i, child := range n.Content {
+		mostKeys := maxKeys
+		isValue := n.Kind == yaml.MappingNode && i%2 == 1
+		if isValue && (n.Content[i-1].Value == "states" || n.Content[i-1].Value == "flags") {
+			mostKeys = maxNodes // Names decodes these itself, in linear time
+		}
+		if err := e.add(child, depth+1, mostKeys); err != nil {
 			return err
 		}
 	}

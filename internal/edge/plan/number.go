@@ -1,10 +1,10 @@
 package plan
 
 import (
-	"math"
-	"math/big"
+	"fmt"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -23,23 +23,30 @@ func (x *Number) UnmarshalYAML(n *yaml.Node) error {
 	return asFloat.Decode((*float64)(x))
 }
 
-// scaled returns raw × scale + offset. It calculates with the decimal numbers that were
-// written, and rounds once, so that 3 × 0.1 is 0.3 and a long counter keeps its digits.
-func (p *Point) scaled(raw float64) float64 {
-	if p.Scale == nil && p.Offset == 0 || math.IsNaN(raw) || math.IsInf(raw, 0) {
-		return raw
+// An Int is a whole number, decimal or with 0x. Manuals pad addresses with zeros,
+// which YAML would read as octal.
+type Int int
+
+// UnmarshalYAML implements yaml.Unmarshaler.
+func (i *Int) UnmarshalYAML(n *yaml.Node) error {
+	v, err := parseInt(n.Value, 32)
+	if err != nil {
+		return mistakeAt(n, "%.20q must be a whole number", n.Value)
 	}
-	exact := decimal(raw)
-	if p.Scale != nil {
-		exact.Mul(exact, decimal(float64(*p.Scale)))
-	}
-	exact.Add(exact, decimal(float64(p.Offset)))
-	v, _ := exact.Float64()
-	return v
+	*i = Int(v)
+	return nil
 }
 
-// decimal returns the shortest decimal number that stands for a finite v.
-func decimal(v float64) *big.Rat {
-	exact, _ := new(big.Rat).SetString(strconv.FormatFloat(v, 'g', -1, 64))
-	return exact
+// parseInt reads a decimal number, or one with 0x, of the given size in bits.
+func parseInt(text string, size int) (int64, error) {
+	if digits, isHex := strings.CutPrefix(strings.ToLower(text), "0x"); isHex {
+		return strconv.ParseInt(digits, 16, size)
+	}
+	return strconv.ParseInt(text, 10, size)
+}
+
+// mistakeAt returns an error after which the decoder goes on to find more.
+func mistakeAt(n *yaml.Node, format string, a ...any) error {
+	message := fmt.Sprintf("line %d: %s", n.Line, fmt.Sprintf(format, a...))
+	return &yaml.TypeError{Errors: []string{message}}
 }

@@ -36,6 +36,9 @@ type Plan struct {
 	Backlog string        `yaml:"backlog"` // "live-first" or "in-order"
 	Trial   time.Duration `yaml:"trial"`   // how long a new version has to prove itself
 	Sources []Source      `yaml:"sources"`
+
+	// Warnings are about keys that are valid, but may not mean what their author thinks.
+	Warnings []string `yaml:"-"`
 }
 
 // LiveFirst reports whether new readings overtake those that waited on disk.
@@ -70,6 +73,7 @@ func Parse(text string) (Plan, error) {
 		m.add("it has more than one YAML document; remove the line ---")
 	default:
 		p.check(&m)
+		p.Warnings = m.warnings
 	}
 	return p, m.err()
 }
@@ -107,25 +111,6 @@ func reword(message string) string {
 	return message
 }
 
-// An Int is a whole number, decimal or with 0x. Manuals pad addresses with zeros,
-// which YAML would read as octal.
-type Int int
-
-// UnmarshalYAML implements yaml.Unmarshaler.
-func (i *Int) UnmarshalYAML(n *yaml.Node) error {
-	digits, isHex := strings.CutPrefix(strings.ToLower(n.Value), "0x")
-	base := 10
-	if isHex {
-		base = 16
-	}
-	v, err := strconv.ParseInt(digits, base, 32)
-	if err != nil {
-		return &yaml.TypeError{Errors: []string{fmt.Sprintf("line %d: %.20q must be a whole number", n.Line, n.Value)}}
-	}
-	*i = Int(v)
-	return nil
-}
-
 // reserved are the sources that the agent has of its own.
 var reserved = []string{"cpu", "load", "memory", "disk", "diskio", "network", "temperature", "dropped"}
 
@@ -159,7 +144,7 @@ func (p *Plan) check(m *mistakes) {
 // and hall with 1.watts. owners has the source of each channel so far.
 func (s *Source) checkChannels(m *mistakes, owners map[string]string) {
 	for _, p := range s.Points {
-		channel := s.Name + "." + p.Name
+		channel := s.Channel(p.Name)
 		if owner := owners[channel]; owner != "" && owner != s.Name {
 			m.where = fmt.Sprintf("source %.40s, point %.70s: ", s.Name, p.Name)
 			m.add("source %.40s has the channel %.110s too; rename one of them", owner, channel)
@@ -170,9 +155,16 @@ func (s *Source) checkChannels(m *mistakes, owners map[string]string) {
 
 // mistakes collects what is wrong, each with the source and point it is about.
 type mistakes struct {
-	where string
-	list  []string
-	more  int
+	where    string
+	list     []string
+	more     int
+	warnings []string
+}
+
+func (m *mistakes) warn(format string, a ...any) {
+	if len(m.warnings) < maxMistakes {
+		m.warnings = append(m.warnings, clip.Printable(m.where+fmt.Sprintf(format, a...), 400))
+	}
 }
 
 func (m *mistakes) add(format string, a ...any) {

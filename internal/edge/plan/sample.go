@@ -18,6 +18,11 @@ type Sample struct {
 	// Value is a bool, a string, or an unscaled float64, int64 or uint64. It is nil if
 	// there is none, which leaves a gap.
 	Value any
+	// Exponent is a power of ten that the machine gave with a number, as SunSpec does.
+	Exponent int
+	// Unrecorded marks a Value that shows that the point is configured correctly, but
+	// whose age is unknown.
+	Unrecorded bool
 	// Time is when the machine had the value. If it is zero, the agent's clock counts.
 	Time time.Time
 	// Fault says why there is no good value. It never quotes one. Without a Member, it

@@ -18,6 +18,7 @@ const (
 	ModbusRTU = "modbus-rtu" // on a serial port, or through a serial device server
 	OPCUA     = "opc.tcp"
 	MQTT      = "mqtts"
+	PlainMQTT = "mqtt" // without TLS, as most brokers in plants are
 )
 
 // A Source is one Modbus unit, OPC UA server or MQTT broker. docs/edge.md explains the keys.
@@ -27,6 +28,8 @@ type Source struct {
 	Interval  time.Duration `yaml:"interval"`
 	Timeout   time.Duration `yaml:"timeout"`
 	Heartbeat time.Duration `yaml:"heartbeat"`
+	Device    string        `yaml:"device"` // TYPE:ID, if the values are not the agent's own
+	NoValue   Markers       `yaml:"no_value"`
 	Points    []Point       `yaml:"points"`
 
 	// Modbus.
@@ -48,6 +51,10 @@ type Source struct {
 
 	OPCUAKeys `yaml:",inline"`
 
+	// MQTT.
+	TimeField string `yaml:"time_field"`
+	TimeZone  string `yaml:"time_zone"`
+
 	// Worked out from the above.
 	Protocol string `yaml:"-"`
 	Target   string `yaml:"-"` // host:port, or a serial port
@@ -56,6 +63,19 @@ type Source struct {
 
 // Modbus reports whether the source speaks either kind of Modbus.
 func (s *Source) Modbus() bool { return s.Protocol == ModbusTCP || s.Protocol == ModbusRTU }
+
+// MQTT reports whether the source is a broker, with or without TLS.
+func (s *Source) MQTT() bool { return s.Protocol == MQTT || s.Protocol == PlainMQTT }
+
+// Channel returns the name that identifies a point's channel among those of the whole
+// configuration. A source that is a device of its own leaves its name out, so that all
+// meters of a type have the same channels.
+func (s *Source) Channel(point string) string {
+	if s.Device != "" {
+		return s.Device + "/" + point
+	}
+	return s.Name + "." + point
+}
 
 // Check checks how a source is reached, but not its name or points, and fills in the defaults.
 func (s *Source) Check() error {
@@ -67,6 +87,8 @@ func (s *Source) Check() error {
 // serialPort keeps a configuration from opening other files. Opening /dev/watchdog
 // would be enough to restart the machine.
 var serialPort = regexp.MustCompile(`^(/dev/(tty|rs485|cu\.|pts/|serial|serial/by-id/|serial/by-path/)\w[\w.:+-]*|/dev/rs485|COM\d+)$`)
+
+var devicePattern = regexp.MustCompile(`^[\w.-]{1,36}:[\w.-]{1,36}$`)
 
 func (s *Source) checkAddress(m *mistakes) {
 	if serialPort.MatchString(s.Address) {
@@ -82,15 +104,13 @@ func (s *Source) checkAddress(m *mistakes) {
 	if err != nil {
 		u = &url.URL{}
 	}
-	standard := map[string]string{ModbusTCP: "502", ModbusRTU: "502", OPCUA: "4840", MQTT: "8883"}[u.Scheme]
+	standard := map[string]string{ModbusTCP: "502", ModbusRTU: "502", OPCUA: "4840", MQTT: "8883", PlainMQTT: "1883"}[u.Scheme]
 	port, err := strconv.ParseUint(cmp.Or(u.Port(), standard), 10, 16)
 	switch {
 	case u.User != nil:
 		m.add("address must not hold a user or password; use username and password_file")
-	case u.Scheme == "mqtt":
-		m.add("MQTT needs TLS: give the broker a TLS listener, and use mqtts://")
 	case standard == "" || u.Hostname() == "" || err != nil || port == 0 || len(s.Address) > 300 || u.Scheme != OPCUA && (len(u.Path) > 1 || u.RawQuery != ""):
-		m.add("address must be modbus://HOST:502, a serial port such as /dev/ttyUSB0, modbus-rtu://HOST:PORT, opc.tcp://HOST:4840 or mqtts://HOST:8883")
+		m.add("address must be modbus://HOST:502, a serial port such as /dev/ttyUSB0, modbus-rtu://HOST:PORT, opc.tcp://HOST:4840, mqtts://HOST:8883 or mqtt://HOST:1883")
 	default:
 		u.Host = net.JoinHostPort(u.Hostname(), strconv.FormatUint(port, 10))
 		s.Protocol, s.Target, s.Address = u.Scheme, u.Host, u.String()
@@ -109,8 +129,12 @@ func (s *Source) check(m *mistakes) {
 	case s.Modbus() && s.Username+s.PasswordFile != "":
 		m.add("Modbus has no username or password_file")
 	case s.Protocol != MQTT && s.CAFile != "":
-		m.add("ca_file is only for MQTT")
-	case s.Protocol == MQTT && s.Interval != 0:
+		m.add("ca_file is only for mqtts://")
+	case !s.MQTT() && s.TimeField+s.TimeZone != "":
+		m.add("time_field and time_zone are only for MQTT")
+	case s.Device != "" && !devicePattern.MatchString(s.Device):
+		m.add("device must be TYPE:ID, as in meter:m-17, each with 1 to 36 letters a-z, digits, _, - or .")
+	case s.MQTT() && s.Interval != 0:
 		m.add("MQTT has no interval: every message is read")
 	case s.PasswordFile != "" && s.Username == "":
 		m.add("password_file needs a username")
@@ -130,11 +154,13 @@ func (s *Source) check(m *mistakes) {
 	switch s.Protocol {
 	case OPCUA:
 		s.checkOPCUA(m)
-	case MQTT:
+	case MQTT, PlainMQTT:
 		s.Timeout, longest = cmp.Or(s.Timeout, time.Hour), 366*24*time.Hour
+		s.checkTimeKeys(m)
 	default:
 		s.Timeout, s.MaxBlock, s.Unit = cmp.Or(s.Timeout, time.Second), cmp.Or(s.MaxBlock, 125), cmp.Or(s.Unit, new(Int(1)))
 		m.choice("order", &s.Order, Orders...)
+		s.checkMarkers(m)
 		within(m, "max_block", s.MaxBlock, 1, 125)
 		within(m, "max_gap", s.MaxGap, 0, 123)
 		within(m, "connect_delay", s.ConnectDelay, 0, 30*time.Second)
@@ -148,7 +174,7 @@ func (s *Source) check(m *mistakes) {
 	within(m, "timeout", s.Timeout, 10*time.Millisecond, longest)
 }
 
-// checkPoints also replaces each point that has a count by that many, up to room in all.
+// checkPoints also replaces each point that has a count or flags by that many, up to room in all.
 func (s *Source) checkPoints(m *mistakes, room int) {
 	if s.Protocol == OPCUA {
 		s.checkFingerprint(m)
@@ -160,16 +186,12 @@ func (s *Source) checkPoints(m *mistakes, room int) {
 	s.Points = nil
 	for i, p := range given {
 		m.where = fmt.Sprintf("%s, point %.70s: ", where, cmp.Or(p.Name, strconv.Itoa(i+1)))
-		if int(max(p.Count, 1)) > room-len(s.Points) {
+		if int64(max(p.Count, 1))*int64(max(len(p.Flags), 1)) > int64(room-len(s.Points)) {
 			m.add("a device may have %d points", MaxPoints)
 			return
 		}
 		p.check(m, s)
-		for k := range int(max(p.Count, 1)) {
-			q := p
-			if p.Count > 0 {
-				q.Name, q.Register = fmt.Sprintf("%s_%d", p.Name, k), p.Register+k*p.Width()
-			}
+		for _, q := range p.expand() {
 			if names[q.Name] {
 				m.add("two points are called %s", q.Name)
 			}

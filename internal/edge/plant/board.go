@@ -1,28 +1,20 @@
 package plant
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
-	"math"
 	"regexp"
-	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/clip"
-	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
 const (
-	maxText   = 100 // bytes; the history's limit
-	starting  = "no answer yet"
 	leastRest = 250 * time.Millisecond
 	mostRest  = 15 * time.Second
+	maxLogged = 10 // problems of one report
 )
 
 // A board runs one source, and holds its state.
@@ -30,33 +22,22 @@ type board struct {
 	source plan.Source
 	read   func(context.Context, plan.Report) error
 	keep   Keep
+	names  *channelNames // of all sources
 	log    *slog.Logger
 
-	mu     sync.Mutex // guards the fields below
-	up     bool
-	fault  fault // of the whole source
-	points []point
-	last   time.Time // of the last reading
+	mu      sync.Mutex // guards the fields below
+	up      bool
+	fault   fault // of the whole source
+	warning warning
+	points  []point
 }
 
-type fault struct {
-	text  string
-	since time.Time
-}
-
-// set reports whether the fault began or ended.
-func (f *fault) set(text string, now time.Time) (changed bool) {
-	if changed = (text == "") != (f.text == ""); changed {
-		f.since = now
-	}
-	f.text = clip.Printable(text, 300)
-	return changed
-}
-
+// A point has one channel of its own, or one for each of its members.
 type point struct {
-	value, kept any
-	at, keptAt  time.Time
-	fault       fault
+	own      channel
+	members  []*channel // in the order in which they appeared
+	byMember map[string]*channel
+	warning  warning
 }
 
 // localPort is the part of a network error that differs with each attempt.
@@ -92,114 +73,110 @@ func (b *board) place() string {
 	return b.source.Address
 }
 
+// An update is what one report leads to, once the board's mutex is released.
+type update struct {
+	now    time.Time
+	events rounds
+	began  [][2]string // the channels and texts of new problems
+}
+
+func (u *update) noteProblem(channel, text string) {
+	if len(u.began) < maxLogged {
+		u.began = append(u.began, [2]string{channel, text})
+	}
+}
+
+// report is the source's plan.Report.
 func (b *board) report(samples []plan.Sample) {
-	now, fields := time.Now(), make(map[string]any, len(samples))
-	var failing []plan.Sample
+	u := update{now: time.Now()}
 	b.mu.Lock()
 	b.up = true
-	back := b.fault.set("", now)
+	back := b.fault.set("", u.now)
 	for _, x := range samples {
-		p, state := &b.source.Points[x.Point], &b.points[x.Point]
-		if x = convert(p, x); x.Value != nil {
-			state.value, state.at = x.Value, now
+		if x.Point != plan.WholeSource {
+			b.take(&u, x)
+		} else if x.Warning != "" && b.warning.raise(x.Warning, u.now) {
+			u.noteProblem("", x.Warning)
 		}
-		if state.fault.set(x.Fault, now) && x.Fault != "" {
-			failing = append(failing, x)
-		}
-		// A driver's own heartbeat may come a little early.
-		if x.Fault == "" && (moved(p, state.kept, x.Value) || now.Sub(state.keptAt) >= b.source.Heartbeat*19/20) {
-			fields[p.Name], state.kept, state.keptAt = x.Value, x.Value, now
-		}
-	}
-	at := now.Truncate(time.Millisecond)
-	if len(fields) > 0 {
-		if behind := b.last.Sub(at); behind >= 0 && behind < time.Second {
-			at = b.last.Add(time.Millisecond) // the history holds one reading per millisecond
-		}
-		b.last = at
 	}
 	b.mu.Unlock()
 	if back {
 		b.log.Info("a source works again")
 	}
-	for _, x := range failing[:min(len(failing), 10)] {
-		p := &b.source.Points[x.Point]
-		b.log.Warn("a point is failing; the others are still being read", "point", p.Name, "place", p.Place(), "err", x.Fault)
+	for _, problem := range u.began {
+		b.log.Warn("a point has a problem; the others are still being read", "point", problem[0], "err", problem[1])
 	}
-	if len(fields) > 0 {
-		b.keep(b.source.Name, at, fields)
+	for _, fields := range u.events.fields {
+		b.keep(Event{Source: b.source.Name, Device: b.source.Device, Fields: fields})
 	}
 }
 
-func convert(p *plan.Point, x plan.Sample) plan.Sample {
-	var bad string
-	switch v := x.Value.(type) {
-	case float64:
-		x.Value, bad = p.Convert(v)
-	case string:
-		if x.Value = clip.Bytes(strings.ToValidUTF8(v, "?"), maxText); len(v) > maxText {
-			bad = fmt.Sprintf("the text is longer than %d bytes", maxText)
-		} else if cmp.Or(p.Scale, p.Min, p.Max) != nil || p.Offset != 0 {
-			bad = "the value is text, not a number"
+// take handles one sample of a point.
+func (b *board) take(u *update, x plan.Sample) {
+	config, p := &b.source.Points[x.Point], &b.points[x.Point]
+	warn := func(text string) {
+		if text != "" && p.warning.raise(text, u.now) {
+			u.noteProblem(config.Name, text)
 		}
 	}
-	x.Fault = cmp.Or(x.Fault, bad)
-	return x
+	if x.Value == nil && x.Fault == "" && x.Warning != "" { // it says nothing about the value
+		warn(x.Warning)
+		return
+	}
+	c, refusal := b.channelOf(p, x.Member)
+	if c == nil {
+		warn(refusal)
+		return
+	}
+	x = c.convert(config, x)
+	warn(x.Warning)
+	if c.fault.set(x.Fault, u.now) && x.Fault != "" {
+		u.noteProblem(c.name, x.Fault)
+	}
+	if c != &p.own {
+		p.own.fault.set("", u.now)
+	}
+	c.answered = c.answered || x.Fault == ""
+	if x.Unrecorded {
+		return
+	}
+	c.show(x, u.now)
+	if x.Fault != "" || x.Value == nil {
+		p.interrupt(c)
+		return
+	}
+	if f, ok := c.record(config, b.source.Heartbeat, x, u.now); ok {
+		u.events.add(c.name, f)
+	}
 }
 
-// moved reports whether a value has left the point's deadband, if it has one.
-func moved(p *plan.Point, from, to any) bool {
-	if p.Deadband == nil {
-		return true
-	}
-	a, ok := from.(float64)
-	if b, both := to.(float64); ok && both {
-		return math.Abs(a-b) > float64(*p.Deadband)
-	}
-	return from != to
-}
-
-func (b *board) health() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	switch {
-	case !b.up:
-		return cmp.Or(b.fault.text, starting)
-	case slices.ContainsFunc(b.points, func(p point) bool { return p.fault.text == "" }):
-		return ""
-	}
-	return b.source.Points[0].Place() + ": " + b.points[0].fault.text
-}
-
-func (b *board) problems() (all []link.EdgeProblem) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if f := b.fault; f.text != "" {
-		return []link.EdgeProblem{{Source: b.source.Name, Place: b.place(), Problem: f.text, Since: f.since.UTC()}}
-	}
-	for i := range b.points {
-		if f, p := b.points[i].fault, &b.source.Points[i]; f.text != "" && len(all) < link.MaxProblems {
-			all = append(all, link.EdgeProblem{Source: b.source.Name, Point: p.Name, Place: p.Place(), Problem: f.text, Since: f.since.UTC()})
+// interrupt notes a gap in a channel, so that its next value is recorded whatever the
+// deadband. A gap in the point's own channel is one in all members.
+func (p *point) interrupt(c *channel) {
+	c.kept = nil
+	if c == &p.own {
+		for _, member := range p.members {
+			member.kept = nil
 		}
 	}
-	return all
 }
 
-func (b *board) values(all []link.EdgeValue) []link.EdgeValue {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for i, x := range b.points {
-		if p := &b.source.Points[i]; x.value != nil {
-			all = append(all, link.EdgeValue{Channel: b.source.Name + "." + p.Name, Value: Format(x.value), Unit: p.Unit, Time: x.at.UTC(), Bad: !b.up || x.fault.text != ""})
-		}
+// channelOf returns the channel of a point's member, or else why it cannot have one.
+func (b *board) channelOf(p *point, member string) (c *channel, refusal string) {
+	if member == "" {
+		return &p.own, ""
 	}
-	return all
-}
-
-// Format returns a value as people read it: a meter's count has no exponent.
-func Format(v any) string {
-	if f, ok := v.(float64); ok {
-		return strconv.FormatFloat(f, 'g', 15, 64)
+	if known := p.byMember[member]; known != nil {
+		return known, ""
 	}
-	return fmt.Sprint(v)
+	c = &channel{name: p.own.name + member}
+	if refusal := b.names.claim(b.source.Channel(c.name)); refusal != "" {
+		return nil, refusal
+	}
+	if p.byMember == nil {
+		p.byMember = map[string]*channel{}
+	}
+	p.byMember[member] = c
+	p.members = append(p.members, c)
+	return c, ""
 }

@@ -23,7 +23,7 @@ import (
 )
 
 // ports are where sources listen by default.
-var ports = map[string]string{plan.ModbusTCP: "502", plan.OPCUA: "4840", plan.MQTT: "8883"}
+var ports = map[string]string{plan.ModbusTCP: "502", plan.OPCUA: "4840", plan.MQTT: "8883", plan.PlainMQTT: "1883"}
 
 // A search is one run of Discover.
 type search struct {
@@ -118,11 +118,14 @@ func (s *search) explore(ctx context.Context, address string, named bool) error 
 		source.Timeout = 3 * time.Second // a gateway may retry on its own line
 	case kind.Protocol == plan.OPCUA:
 		source.Username, source.PasswordFile, source.Security = s.Username, s.PasswordFile, s.Security
-	case kind.Protocol == plan.MQTT:
+	case kind.MQTT():
 		source.Username, source.PasswordFile, source.CAFile = s.Username, s.PasswordFile, s.CAFile
 	}
 	if !named { // a password goes only where the user said, not to whatever a scan finds
 		source.Username, source.PasswordFile = "", ""
+	}
+	if kind.Protocol == plan.PlainMQTT && !named { // it is for the scan's brokers with TLS
+		source.CAFile = ""
 	}
 	if err := source.Check(); err != nil {
 		return err
@@ -133,7 +136,7 @@ func (s *search) explore(ctx context.Context, address string, named bool) error 
 	case err != nil:
 	case source.Modbus():
 		return s.exploreUnits(ctx, source)
-	case source.Protocol == plan.MQTT:
+	case source.MQTT():
 		source.Name = "mqtt"
 		found, err = (&localmqtt.Broker{Source: source, Password: password, Roots: roots}).Discover(ctx, time.Duration(cmp.Or(s.Listen, 10))*time.Second)
 	default:

@@ -78,7 +78,7 @@ func (d *draft) add(s plan.Source, found []plan.Finding) {
 			mark = "-"
 			d.points++
 		}
-		fmt.Fprintf(&d.text, "      %s {name: %q, %s}  # %s\n", mark, unique(&names, f.Name), f.Keys, comment(Format(f.Value), 40))
+		fmt.Fprintf(&d.text, "      %s {name: %q, %s}  # %s\n", mark, unique(&names, f.Name), f.Keys, comment(plan.Format(f.Value), 40))
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/localmqtt"
@@ -30,9 +29,6 @@ type Files struct {
 	Identity func() (tls.Certificate, error) // for OPC UA
 }
 
-// A Keep stores values that one source gave at one time.
-type Keep func(source string, at time.Time, fields map[string]any)
-
 // A Plant is the sources of one configuration.
 type Plant struct {
 	boards []*board
@@ -42,15 +38,22 @@ type Plant struct {
 // New prepares the sources of p.
 func New(p plan.Plan, files Files, keep Keep, log *slog.Logger) *Plant {
 	x := &Plant{buses: map[string]*modbus.Bus{}}
+	names := &channelNames{taken: map[string]bool{}}
 	for _, s := range p.Sources {
-		b := &board{source: s, keep: keep, log: log.With("source", s.Name), points: make([]point, len(s.Points))}
+		b := &board{source: s, keep: keep, names: names, log: log.With("source", s.Name), points: make([]point, len(s.Points))}
+		for i := range s.Points {
+			b.points[i].own.name = s.Points[i].Name
+			names.taken[s.Channel(s.Points[i].Name)] = true
+		}
+		broker := &localmqtt.Broker{Source: s}
 		b.read = func(ctx context.Context, report plan.Report) error {
 			password, roots, err := files.load(s) // each time, so that a corrected file counts
 			if err != nil {
 				return err
 			}
-			if s.Protocol == plan.MQTT {
-				return (&localmqtt.Broker{Source: s, Password: password, Roots: roots}).Run(ctx, report)
+			if s.MQTT() {
+				broker.Password, broker.Roots = password, roots
+				return broker.Run(ctx, report)
 			}
 			return (&opcua.Server{Source: s, Password: password, Identity: files.Identity}).Run(ctx, report)
 		}
@@ -109,6 +112,49 @@ func (p *Plant) Health() map[string]string {
 		all[b.source.Name] = b.health()
 	}
 	return all
+}
+
+// Devices returns the sources that are devices of their own, with those devices.
+func (p *Plant) Devices() map[string]string {
+	devices := map[string]string{}
+	for _, b := range p.boards {
+		if b.source.Device != "" {
+			devices[b.source.Name] = b.source.Device
+		}
+	}
+	return devices
+}
+
+// Heard is the MQTT points that have had a value, by broker, user, topic and field.
+type Heard map[[4]string]bool
+
+func heardKey(s *plan.Source, p *plan.Point) [4]string {
+	return [4]string{s.Address, s.Username, p.Topic, p.Field}
+}
+
+// Heard returns the MQTT points that work.
+func (p *Plant) Heard() Heard {
+	heard := Heard{}
+	for _, b := range p.boards {
+		b.mu.Lock()
+		for i := range b.points {
+			if b.source.MQTT() && b.points[i].works() {
+				heard[heardKey(&b.source, &b.source.Points[i])] = true
+			}
+		}
+		b.mu.Unlock()
+	}
+	return heard
+}
+
+// Trust counts the points that worked in an earlier configuration as working, so that a
+// trial need not wait for a device that sends once an hour. Call it before Run.
+func (p *Plant) Trust(heard Heard) {
+	for _, b := range p.boards {
+		for i := range b.points {
+			b.points[i].own.answered = heard[heardKey(&b.source, &b.source.Points[i])]
+		}
+	}
 }
 
 // Starting reports whether a source has neither answered nor failed yet.

@@ -19,12 +19,12 @@ func TestDeadband(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := plan.Parse("sources: [{name: s, address: 'modbus://plc', heartbeat: 4s, points: [{name: p, holding: 0, scale: 0.1, deadband: 0.5}]}]")
 		var kept []any
-		x := New(p, Files{}, func(_ string, _ time.Time, fields map[string]any) { kept = append(kept, fields["p"]) }, slog.New(slog.DiscardHandler))
-		for _, raw := range []float64{3, 6, 9, math.NaN(), 10, 11, 12, 13} {
+		x := New(p, Files{}, func(e Event) { kept = append(kept, e.Fields["p"].Value) }, slog.New(slog.DiscardHandler))
+		for _, raw := range []float64{3, 6, 9, math.NaN(), 10, 11, 12, 13, 14} {
 			x.boards[0].report([]plan.Sample{{Value: raw}})
 			time.Sleep(time.Second)
 		}
-		if fmt.Sprint(kept) != "[0.3 0.9 1.2]" {
+		if fmt.Sprint(kept) != "[0.3 0.9 1 1.4]" {
 			t.Error(kept)
 		}
 	})
