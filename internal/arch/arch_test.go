@@ -169,6 +169,7 @@ var allowed = map[string]string{
 	"internal/edge/update":      "artifact/pull artifact/tuf",
 	"internal/edge/command":     "edge edge/link edge/plan edge/plant edge/update errs secret terminal userfile",
 	"internal/edge/plan":        "clip errs topic userfile",
+	"internal/edge/registermap": "clip edge/plan errs userfile",
 	"internal/edge/link":        "clip errs",
 	"internal/edge/tunnel":      "clip edge/link errs",
 	"internal/edge/modbus":      "edge/plan",
@@ -181,7 +182,7 @@ var allowed = map[string]string{
 	"internal/node":   "activity alarm alert alert/mail alert/webhook api artifact artifact/blob audit auth backup backup/place backup/remote bridge broker ca ca/ocsp ca/token client cluster cluster/health cluster/replica compat/cloudmqtt compat/watson config console country damage door edge/link edgehub engine engine/embedded engine/remote engine/spread errs fetch fleet frontlink history home incident keyring latest letter manage monitor oidc ota outlet permission poll presence queue quickstart quota reach refusal registry reserve role rollout rpc salvage secret series series/remote servercert sleep span store store/postgres store/sqlite tlstrim trace twin usage userfile weblink wire",
 	"cmd/keepmq-edge": "edge/command",
 	"internal/doctor": "config damage errs node",
-	"internal/cli":    "clip cluster cluster/health artifact artifact/pull artifact/tuf audit backup backup/archive backup/place ca client config devicelist doctor edge edge/command edge/link edge/tunnel errs incident mosquitto mqtt node reach reading readingfile rollout rpc secret series terminal topic userfile",
+	"internal/cli":    "clip cluster cluster/health artifact artifact/pull artifact/tuf audit backup backup/archive backup/place ca client config devicelist doctor edge edge/command edge/registermap edge/link edge/tunnel errs incident mosquitto mqtt node reach reading readingfile rollout rpc secret series terminal topic userfile",
 	"cmd/keepmq":      "std cli",
 	"client":          "std",
 	// proof

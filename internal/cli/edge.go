@@ -20,7 +20,7 @@ func edgeCommand(e *env) *cobra.Command {
 	cmd, check, password := command.Agent(), command.Check(), command.Password()
 	cmd.Args, check.Args, password.Args = args(0, 0), args(1, 1), args(0, 0)
 	cmd.AddCommand(check, password, command.Discover(e.discoverFrom), edgeConfigure(e), edgeRollback(e), edgeVersions(e), edgeShow(e),
-		edgeList(e), edgeStatus(e), edgeConnect(e), tunnelCommand(e))
+		edgeImport(e), edgeList(e), edgeStatus(e), edgeConnect(e), tunnelCommand(e))
 	return cmd
 }
 

@@ -23,11 +23,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/client"
 	"github.com/keepmq/keepmq/internal/edge/sources"
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
 	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/secret"
 )
 
@@ -50,11 +48,14 @@ type Config struct {
 	CA     []byte // PEM: the only authorities that are trusted
 	// Token is asked for when the device has no valid certificate; it returns
 	// the zero String if there is none.
-	Token    func() (secret.String, error)
-	Interval time.Duration // between two readings of a source
-	Spool    int64         // bytes; 0: DefaultSpool
-	Sources  []sources.Source
-	Log      *slog.Logger
+	Token func() (secret.String, error)
+	// SpareToken is asked for whenever the server refuses the certificate. It must not
+	// wait for a person. nil: there is never one.
+	SpareToken func() (secret.String, error)
+	Interval   time.Duration // between two readings of a source
+	Spool      int64         // bytes; 0: DefaultSpool
+	Sources    []sources.Source
+	Log        *slog.Logger
 	// Allow is what tunnels may reach; see tunnel.ParseAllowList. The server cannot change it.
 	Allow []string
 	// Page is the address of the local page; "": nothing listens.
@@ -127,6 +128,13 @@ type device struct {
 	server   *server
 	identity Identity
 	current  atomic.Pointer[tls.Certificate]
+
+	replacing sync.Mutex // held while the certificate is renewed or replaced; guards server
+
+	// Only the uplink uses these.
+	spareToken func() (secret.String, error)
+	spentToken secret.String // the last one that got a certificate
+	sharedPort bool          // MQTT last answered on the HTTPS port
 }
 
 // prepare makes sure that there is a certificate.
@@ -135,7 +143,7 @@ func prepare(ctx context.Context, home *folder, c Config) (*device, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &device{home: home, settings: kept.with(c)}
+	d := &device{home: home, settings: kept.with(c), spareToken: c.SpareToken}
 	roots, err := d.settings.check()
 	if err != nil {
 		return nil, errs.Wrap(errs.Invalid, err, "the agent cannot start")
@@ -191,6 +199,7 @@ func (d *device) certificate(ctx context.Context, key *ecdsa.PrivateKey, c Confi
 	switch {
 	case token.Reveal() != "":
 		c.Log.Info("enrolling", "server", d.settings.Server)
+		d.spentToken = token
 		return enrol(ctx, d.home, d.server, key, token, d.settings.Client)
 	case cert != nil && status(why) == 0:
 		return cert, nil // the server did not say no: the renewer goes on asking
@@ -229,6 +238,8 @@ func (d *device) run(ctx context.Context, c Config) error {
 		dial: d.dial, reset: d.reset, topic: d.identity.topic, renewed: renewed, log: log, backoff: backoff{least: leastWait, most: mostWait},
 	})
 	fresh := &renewer{current: &d.current, renewed: renewed, log: log, renew: func(ctx context.Context, old *tls.Certificate) (*tls.Certificate, error) {
+		d.replacing.Lock()
+		defer d.replacing.Unlock()
 		if err := d.learn(ctx); err != nil {
 			log.Warn("cannot update the server's CA certificates; keeping the current ones", "err", err)
 		}
@@ -242,36 +253,4 @@ func (d *device) run(ctx context.Context, c Config) error {
 	all.Go(func() { fresh.run(ctx) })
 	all.Wait()
 	return nil
-}
-
-// dial connects with mutual TLS, as who the certificate says we are, to the
-// session that has no end.
-func (d *device) dial(ctx context.Context) (*client.Client, error) { return d.connect(ctx, false) }
-
-func (d *device) reset(ctx context.Context) error {
-	c, err := d.connect(ctx, true)
-	if err != nil {
-		return err
-	}
-	return c.Close(ctx)
-}
-
-func (d *device) connect(ctx context.Context, clean bool) (*client.Client, error) {
-	cert := d.current.Load()
-	c, err := client.Dial(ctx, client.Config{
-		Address: d.settings.Broker, ClientID: d.identity.ClientID(),
-		TLS:           &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: d.roots.Load(), Certificates: []tls.Certificate{*cert}},
-		SessionExpiry: client.Never, KeepAlive: keepAlive, CleanStart: clean,
-		Properties: mqtt.Properties{UserProperties: []mqtt.UserProperty{{Key: mqtt.RestoredProperty}}},
-	})
-	if err == nil {
-		return c, nil
-	}
-	if time.Now().After(cert.Leaf.NotAfter) {
-		return nil, &Problem{"the device's certificate has expired", askForToken, err}
-	}
-	if no := new(client.Refusal); errors.As(err, &no) {
-		return nil, err
-	}
-	return nil, unreachable(d.settings.Broker, err, time.Now())
 }

@@ -1,10 +1,12 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/secret"
@@ -15,6 +17,9 @@ type issued struct {
 	Certificate string `json:"certificate"`
 	Chain       string `json:"chain"`
 }
+
+// errOtherDevice marks a token that works, but not for this folder.
+var errOtherDevice = errors.New("one folder serves one device")
 
 // enrol gets the device's first certificate for a one-time token, and keeps
 // it. The key is durable before the server hears of it, and the server binds
@@ -46,7 +51,7 @@ func enrol(ctx context.Context, f disk, s *server, key *ecdsa.PrivateKey, token 
 	}
 	if is, err := identityOf(t.Leaf); err != nil || want != "" && is.ClientID() != want {
 		return nil, &Problem{fmt.Sprintf("this folder belongs to %s, and the token is for %s", want, is.ClientID()),
-			"give the other device a folder of its own with --dir and a token of its own", err}
+			"give the other device a folder of its own with --dir and a token of its own", cmp.Or(err, errOtherDevice)}
 	}
 	return t, saveCertificate(f, t)
 }

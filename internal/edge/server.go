@@ -73,7 +73,7 @@ func (s *server) client(cert *tls.Certificate) *http.Client {
 		c.Certificates = []tls.Certificate{*cert}
 	}
 	return &http.Client{
-		Transport: &http.Transport{TLSClientConfig: c, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		Transport: &http.Transport{TLSClientConfig: c, DialContext: dialServer, DisableKeepAlives: true},
 		// A redirect would carry the token to somewhere else.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}

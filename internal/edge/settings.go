@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
@@ -30,6 +31,12 @@ type settings struct {
 	// server knew all of that, and beside it otherwise.
 	Learned string `json:"learned,omitempty"`
 	Instead bool   `json:"learned_instead,omitempty"`
+}
+
+// httpsAddress returns the host and port of Server, which check has accepted.
+func (s *settings) httpsAddress() string {
+	u := url.URL{Host: strings.TrimPrefix(s.Server, "https://")}
+	return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443"))
 }
 
 // trusted returns the authorities of the server, PEM.

@@ -140,8 +140,10 @@ func parseRow(cells []string, previous Row) (Row, error) {
 		r.Channel = csvcell.Unescape(cells[2])
 	}
 	switch value := cells[3]; {
-	case r.Device == "", value == "", value == "'":
+	case r.Device == "", value == "":
 		return Row{}, errors.New("the device or the value is missing")
+	case value == "'":
+		r.Text = EmptyText
 	case strings.ContainsAny(value[:1], "+-.0123456789"):
 		r.Number, r.Residue, _, err = ParseNumber(value)
 		if err != nil {

@@ -56,13 +56,20 @@ type site struct {
 	args      []string // of the server
 }
 
-func newSite(t *testing.T) *site {
+func newSite(t *testing.T) *site { return newSiteWith(t, "") }
+
+// newSiteWith is newSite with lines for the server's configuration file.
+func newSiteWith(t *testing.T, config string) *site {
 	t.Parallel()
 	var args []string
+	files := &site{T: t, home: t.TempDir()}
 	if os.Getenv("KEEPMQ_TEST_STORE") == "PostgreSQL" {
-		db, files := pgtest.Empty(t), &site{T: t, home: t.TempDir()}
-		args = []string{"--config", files.write("keepmq.yaml", fmt.Sprintf("store: {driver: postgres, dsn_file: %s, owner_dsn_file: %s}",
-			files.write("dsn", db.DSN.Reveal()), files.write("owner", db.OwnerDSN.Reveal())))}
+		db := pgtest.Empty(t)
+		config += fmt.Sprintf("store: {driver: postgres, dsn_file: %s, owner_dsn_file: %s}",
+			files.write("dsn", db.DSN.Reveal()), files.write("owner", db.OwnerDSN.Reveal()))
+	}
+	if config != "" {
+		args = []string{"--config", files.write("keepmq.yaml", config)}
 	}
 	s := &site{args: args, T: t, home: t.TempDir(), server: server.Start(t, filepath.Join(t.TempDir(), "data"), args...)}
 	s.api, s.org = s.server.SignIn(), "/orgs/"+s.server.Org

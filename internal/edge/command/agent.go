@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -37,12 +38,15 @@ gets a certificate that it renews by itself. Later starts need no token, --serve
 with their own times, none twice.
 
 The token is read from standard input (--token-stdin), from a file
-(--token-file), from $KEEPMQ_ENROLMENT_TOKEN, or asked for.`,
+(--token-file), from $KEEPMQ_ENROLMENT_TOKEN, or asked for. If the server
+refuses the certificate, a new token from one of the first three replaces it.
+
+All connections to the server go through $HTTPS_PROXY, if that is set.`,
 		Args: cobra.NoArgs,
 	}
 	dirFlag(cmd, &c.Dir)
 	f := cmd.Flags()
-	f.StringVar(&c.Broker, "broker", "", "host:port for MQTT (default: the server's host and port 8883)")
+	f.StringVar(&c.Broker, "broker", "", "host:port for MQTT; the HTTPS port is tried if it fails (default: the server's host and port 8883)")
 	f.StringVar(&tokenFile, "token-file", "", "file that holds the enrolment token")
 	f.DurationVar(&c.Interval, "interval", 2*time.Second, "time between two readings of this machine's own sensors")
 	f.Int64Var(&c.Spool, "spool", edge.DefaultSpool>>20, "how many MiB of readings are kept while the server is away")
@@ -64,7 +68,11 @@ The token is read from standard input (--token-stdin), from a file
 		}
 		c.Server = cmp.Or(cmd.Flag("server").Value.String(), os.Getenv("KEEPMQ_SERVER"))
 		c.Spool <<= 20
-		c.Token = func() (secret.String, error) { return token(cmd, tokenFile) }
+		given := givenToken(cmd, tokenFile)
+		c.Token = func() (secret.String, error) { return token(cmd, given) }
+		if !untilEOF { // a server gives its own agent a token at every start, which must not undo a revocation
+			c.SpareToken = given
+		}
 		c.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 		c.Enrolled = func(id edge.Identity) {
 			fmt.Fprintf(cmd.OutOrStdout(), "This is %s. Its sensors are read every %v; Ctrl-C stops.\n", id.ClientID(), c.Interval)
@@ -89,22 +97,37 @@ func stopAtEOF(cmd *cobra.Command, stop func()) {
 	}()
 }
 
-// token returns the enrolment token, or the zero String if there is none.
-func token(cmd *cobra.Command, file string) (secret.String, error) {
-	const what = "enrolment token"
+const tokenName = "enrolment token"
+
+// token returns the enrolment token, or the zero String if there is none. It asks for
+// one if given is nil.
+func token(cmd *cobra.Command, given func() (secret.String, error)) (secret.String, error) {
+	if given != nil {
+		return given()
+	}
+	s, _, err := ask(cmd, tokenName)
+	return s, err
+}
+
+// givenToken returns a function that reads the token from where the command line or the
+// environment says, or nil. A file is read anew each time.
+func givenToken(cmd *cobra.Command, file string) func() (secret.String, error) {
 	switch {
 	case cmd.Flag("token-stdin").Value.String() == "true":
-		return readLine(cmd.InOrStdin(), what)
+		return sync.OnceValues(func() (secret.String, error) { return readLine(cmd.InOrStdin(), tokenName) })
 	case file != "":
-		f, err := userfile.Open(file)
-		if err != nil {
-			return secret.String{}, &edge.Problem{What: "read the " + what, Do: "give the file that holds the token with --token-file", Err: err}
-		}
-		defer f.Close()
-		return readLine(f, what)
+		return func() (secret.String, error) { return readTokenFile(file) }
 	case os.Getenv("KEEPMQ_ENROLMENT_TOKEN") != "":
-		return secret.New(os.Getenv("KEEPMQ_ENROLMENT_TOKEN")), nil
+		return func() (secret.String, error) { return secret.New(os.Getenv("KEEPMQ_ENROLMENT_TOKEN")), nil }
 	}
-	s, _, err := ask(cmd, what)
-	return s, err
+	return nil
+}
+
+func readTokenFile(name string) (secret.String, error) {
+	f, err := userfile.Open(name)
+	if err != nil {
+		return secret.String{}, &edge.Problem{What: "read the " + tokenName, Do: "give the file that holds the token with --token-file", Err: err}
+	}
+	defer f.Close()
+	return readLine(f, tokenName)
 }

@@ -25,6 +25,7 @@ func Check() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			Warn(cmd, p)
 			points := 0
 			for _, s := range p.Sources {
 				points += len(s.Points)
@@ -32,6 +33,13 @@ func Check() *cobra.Command {
 			cmd.PrintErrf("The configuration is valid. Sources: %d, points: %d.\n", len(p.Sources), points)
 			return nil
 		},
+	}
+}
+
+// Warn prints a configuration's warnings.
+func Warn(cmd *cobra.Command, p plan.Plan) {
+	for _, warning := range p.Warnings {
+		cmd.PrintErrln("Warning:", warning)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	_ "time/tzdata"
 
 	"github.com/keepmq/keepmq/internal/errs"
 )
@@ -77,12 +78,25 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-func TestTheManualsExample(t *testing.T) {
-	b, err := os.ReadFile("../../../docs/edge-sources.md")
-	_, text, _ := strings.Cut(string(b), "```yaml\n")
-	text, _, _ = strings.Cut(text, "```")
-	if _, bad := Parse(text); bad != nil {
-		t.Error(err, bad)
+func TestTheManualsExamples(t *testing.T) {
+	for _, page := range []string{"edge-sources.md", "edge-modbus.md", "edge-mqtt.md"} {
+		b, err := os.ReadFile("../../../docs/" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, rest := range strings.Split(string(b), "```yaml\n")[1:] {
+			text, _, _ := strings.Cut(rest, "```")
+			if p, err := Parse(text); err != nil || p.Warnings != nil {
+				t.Errorf("%s: %v %v", page, err, p.Warnings)
+			}
+		}
+	}
+}
+
+func TestBitWithCountWarns(t *testing.T) {
+	p, err := Parse(strings.Replace(clean, "type: float32", "bit: 0", 1))
+	if err != nil || len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "point p: this reads bit 0 of 2 registers") {
+		t.Error(p.Warnings, err)
 	}
 }
 

@@ -1,0 +1,326 @@
+package registermap
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/errs"
+)
+
+// The values of Options.Numbering.
+const (
+	fromZero = "0"
+	fromOne  = "1"
+	modicon  = "40001"
+)
+
+// A converter makes points of the rows of a sheet.
+type converter struct {
+	sheet     *sheet
+	hex       bool // the column of the addresses is hexadecimal
+	numbering string
+	table     plan.Table // for rows that name none; 0 if the user named none either
+	divide    bool
+	notes     []string
+	names     map[string]bool // of the points so far
+}
+
+func newConverter(s *sheet, o Options) (*converter, error) {
+	c := &converter{sheet: s, hex: strings.Contains(s.titles[addressField], "hex"), numbering: o.Numbering, names: map[string]bool{}}
+	for _, name := range plan.ReservedPoints {
+		c.names[name] = true
+	}
+	if o.Table != "" {
+		table, err := parseTable(o.Table)
+		if err != nil {
+			return nil, errs.E(errs.Invalid, "table must be holding, input, coil or discrete")
+		}
+		c.table = table
+	}
+	if s.titles[offsetField] == "offset" && s.offsetsMayBeAddresses() {
+		return nil, errs.E(errs.Invalid, `the column "Offset" can be part of the address or of the value; remove it, or call it "Value offset" if it is added to the value`)
+	}
+	if err := c.chooseNumbering(); err != nil {
+		return nil, err
+	}
+	if err := c.chooseScaling(o.Scale); err != nil {
+		return nil, err
+	}
+	if len(s.ignored) > 0 {
+		c.note("Columns that were not used: %s.", strings.Join(s.ignored, ", "))
+	}
+	return c, nil
+}
+
+// offsetsMayBeAddresses reports whether the offsets are whole numbers from 0 on, and not all 0.
+func (s *sheet) offsetsMayBeAddresses() bool {
+	var offsets []int
+	for _, r := range s.rows {
+		offset, err := strconv.Atoi(cmp.Or(r.cells[offsetField], "0"))
+		if err != nil || offset < 0 {
+			return false
+		}
+		offsets = append(offsets, offset)
+	}
+	return slices.Max(append(offsets, 0)) > 0
+}
+
+func (c *converter) note(format string, a ...any) {
+	if text := fmt.Sprintf(format, a...); !slices.Contains(c.notes, text) {
+		c.notes = append(c.notes, text)
+	}
+}
+
+// chooseNumbering needs the option unless the addresses show that they count from 0.
+// 30775 is input register 774 in some manuals, and address 30775 in others.
+func (c *converter) chooseNumbering() error {
+	switch c.numbering {
+	case fromZero, fromOne, modicon:
+		return nil
+	case "":
+	default:
+		return errs.E(errs.Invalid, "numbering must be 0, 1 or 40001: what the file calls the first holding register")
+	}
+	var all []address
+	for _, r := range c.sheet.rows {
+		if a, err := parseAddress(r.cells[addressField], c.hex); err == nil {
+			all = append(all, a)
+		}
+	}
+	title := c.sheet.titles[addressField]
+	showsZero := slices.ContainsFunc(all, func(a address) bool { return a.number == 0 || a.digits == 0 })
+	if len(all) == 0 || showsZero || title == "pduaddress" || title == "protocoladdress" {
+		c.numbering = fromZero
+		c.note("Addresses were taken as they are sent, counted from 0.")
+		return nil
+	}
+	first := all[0]
+	choices := fmt.Sprintf("0 if it is sent as %d, or 1 if it is sent as %d", first.number, first.number-1)
+	if table, register, ok := first.modicon(); ok && first.digits >= 5 {
+		choices = fmt.Sprintf("40001 if it is %v %d, %s", table, register, choices)
+	}
+	return errs.E(errs.Invalid, "the file does not show how it counts; for its address %d, set numbering to %s", first.number, choices)
+}
+
+func (c *converter) chooseScaling(option string) error {
+	title := c.sheet.titles[scaleField]
+	switch option {
+	case "":
+		c.divide = title == "gain" || strings.HasPrefix(title, "divi")
+	case "multiply", "divide":
+		c.divide = option == "divide"
+	default:
+		return errs.E(errs.Invalid, "scale must be multiply or divide")
+	}
+	return nil
+}
+
+// locate returns where a row is on the wire.
+func (c *converter) locate(r row) (table plan.Table, a address, err error) {
+	a, err = parseAddress(r.cells[addressField], c.hex)
+	if err != nil {
+		return 0, a, err
+	}
+	if cell := r.cells[tableField]; cell != "" {
+		table, err = parseTable(cell)
+		if err != nil {
+			return 0, a, err
+		}
+	}
+	switch c.numbering {
+	case modicon:
+		numbered, register, ok := a.modicon()
+		if !ok || table != 0 && table != numbered {
+			return 0, a, errors.New("its address is not numbered like 40001, or names another table than its row")
+		}
+		table, a.number = numbered, register
+	case fromOne:
+		a.number--
+	}
+	if table == 0 && c.table == 0 {
+		c.note("Rows that name no table were taken as holding registers.")
+	}
+	return cmp.Or(table, c.table, plan.Holding), a, nil
+}
+
+// sizeOf returns how many registers a row says it has, or 0.
+func (c *converter) sizeOf(r row, a address) int {
+	size, _ := strconv.Atoi(r.cells[sizeField])
+	if strings.Contains(c.sheet.titles[sizeField], "bytes") {
+		size = (size + 1) / 2
+	}
+	return cmp.Or(max(size, 0), a.size)
+}
+
+// point returns the keys of a row's point in YAML, or "" for a scale factor, which is read with its values.
+func (c *converter) point(r row) (string, error) {
+	switch access := titleKey(r.cells[accessField]); {
+	case r.extra:
+		return "", fmt.Errorf("it has more cells than the header; put quotes around a cell that contains %q", c.sheet.separator)
+	case access == "w" || access == "wo" || access == "write" || access == "writeonly":
+		return "", errors.New("it can only be written")
+	case strings.HasPrefix(titleKey(r.label()), "reserved"):
+		return "", errors.New("it is reserved")
+	}
+	table, a, err := c.locate(r)
+	if err != nil {
+		return "", err
+	}
+	keys := []string{fmt.Sprintf("%v: %d", table, a.number)}
+	if !table.Bits() {
+		typ, more, err := c.typeKeys(r, a)
+		if err != nil || typ == scaleFactorType {
+			return "", err
+		}
+		keys = append(keys, more...)
+	}
+	more, err := c.valueKeys(r, table)
+	if err != nil {
+		return "", err
+	}
+	name := "name: " + plain(c.name(r, table, a.number))
+	return strings.Join(slices.Concat([]string{name}, keys, more), ", "), nil
+}
+
+// name returns a name that no point has yet.
+func (c *converter) name(r row, table plan.Table, register int) string {
+	name := cmp.Or(pointName(r.cells[nameField]), pointName(r.cells[descriptionField]), fmt.Sprint(table, "_", register))
+	unique := name
+	if c.names[unique] {
+		unique = fmt.Sprint(name, "_", register)
+	}
+	if c.names[unique] {
+		unique = fmt.Sprint(name, "_line", r.line)
+	}
+	c.names[unique] = true
+	return unique
+}
+
+// typeKeys returns the type of a row of registers, and the keys that say how to decode them.
+func (c *converter) typeKeys(r row, a address) (typ string, keys []string, err error) {
+	size := c.sizeOf(r, a)
+	typ, err = parseType(r.cells[typeField], size)
+	if err != nil {
+		return "", nil, err
+	}
+	bit := r.cells[bitField]
+	if typ == "bool" || a.bit != "0" { // a spreadsheet may write a whole number as 40001.0
+		bit = cmp.Or(bit, a.bit)
+	}
+	width := (&plan.Point{Type: typ}).Width()
+	switch {
+	case typ == "string" && size == 0:
+		return "", nil, errors.New(`a text needs its number of registers, in a column "Registers"`)
+	case typ == "string":
+		keys = append(keys, "type: string", fmt.Sprint("length: ", size))
+	case size != 0 && size != width:
+		return "", nil, fmt.Errorf(`its size is %d registers, and %s has %d; if the sizes are bytes, call their column "Bytes"`, size, typ, width)
+	case typ != "uint16" && (typ != "bool" || bit == ""):
+		keys = append(keys, "type: "+typ)
+	}
+	if first, last, isRange := strings.Cut(bit, "-"); isRange {
+		low, _ := strconv.Atoi(strings.TrimSpace(first))
+		high, _ := strconv.Atoi(strings.TrimSpace(last))
+		keys = append(keys, fmt.Sprintf("bit: %s, bits: %d", plain(strings.TrimSpace(first)), cmp.Or(high-low+1, -1)))
+	} else if bit != "" {
+		keys = append(keys, "bit: "+plain(bit))
+	}
+	if order := r.cells[orderField]; order != "" {
+		keys = append(keys, "order: "+plain(order))
+	}
+	return typ, keys, nil
+}
+
+// valueKeys returns the keys that say what a row's raw value means.
+func (c *converter) valueKeys(r row, table plan.Table) (keys []string, err error) {
+	unit, unitScale := r.cells[unitField], ""
+	if parts := scaledUnit.FindStringSubmatch(unit); parts != nil {
+		unitScale, unit = parts[1], parts[2]
+	}
+	scale, err := c.scaleKey(r.cells[scaleField], unitScale, table)
+	if err != nil {
+		return nil, err
+	}
+	if scale != "" {
+		keys = append(keys, scale)
+	}
+	if cell := r.cells[offsetField]; cell != "" {
+		offset, _, err := c.sheet.parseNumber(cell)
+		if err != nil {
+			return nil, fmt.Errorf("the offset %w", err)
+		}
+		if offset.Sign() != 0 {
+			keys = append(keys, "offset: "+formatNumber(offset))
+		}
+	}
+	if cell := r.cells[statesField]; cell != "" {
+		states, err := parseStates(cell)
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, "states: "+states)
+	}
+	if unit != "" {
+		keys = append(keys, "unit: "+plain(unit))
+	}
+	return keys, nil
+}
+
+// scaleKey returns the key for a row's factor, which its unit may hold too, as in 0.1 V.
+func (c *converter) scaleKey(cell, inUnit string, table plan.Table) (string, error) {
+	one := big.NewRat(1, 1)
+	factor, explicit, err := c.sheet.parseNumber(cmp.Or(cell, "1"))
+	if errors.Is(err, errNoNumber) {
+		return c.scaleFactorKey(cell, table)
+	}
+	if err != nil {
+		return "", fmt.Errorf("the factor %w", err)
+	}
+	if factor.Sign() <= 0 && c.sheet.titles[scaleField] != "multiplier" && !explicit {
+		return "", fmt.Errorf("the factor %s may be a power of ten; write one such as 0.1, or x%[1]s", cell)
+	}
+	switch {
+	case explicit || factor.Cmp(one) == 0 || factor.Sign() == 0:
+	case c.divide:
+		factor.Inv(factor)
+		c.note("Raw values are divided by the file's factors; import with scale multiply if its manual says so.")
+	default:
+		c.note("Raw values are multiplied by the file's factors; import with scale divide if its manual says so.")
+	}
+	unitFactor, _, err := c.sheet.parseNumber(cmp.Or(inUnit, "1"))
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("the unit %w", err)
+	case factor.Cmp(one) == 0:
+		factor = unitFactor
+	case unitFactor.Cmp(one) != 0 && unitFactor.Cmp(factor) != 0:
+		return "", errors.New("its unit has another factor than its scale; remove one")
+	}
+	if factor.Cmp(one) == 0 {
+		return "", nil
+	}
+	return "scale: " + formatNumber(factor), nil
+}
+
+// scaleFactorKey returns the key for a factor that names another row, as SunSpec's do.
+func (c *converter) scaleFactorKey(name string, table plan.Table) (string, error) {
+	var found []string
+	for _, r := range c.sheet.rows {
+		if !strings.EqualFold(r.cells[nameField], name) {
+			continue
+		}
+		if other, a, err := c.locate(r); err == nil && other == table {
+			found = append(found, fmt.Sprint("scale_factor: ", a.number))
+		}
+	}
+	if len(found) != 1 {
+		return "", fmt.Errorf("the factor %.20q is neither a number nor the name of exactly one row", name)
+	}
+	return found[0], nil
+}

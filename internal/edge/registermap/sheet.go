@@ -1,0 +1,213 @@
+package registermap
+
+import (
+	"cmp"
+	"encoding/csv"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/userfile"
+)
+
+// maxTitleRows is how far down the header may be.
+const maxTitleRows = 50
+
+// A field is what a column means.
+type field int
+
+const (
+	addressField field = iota
+	nameField
+	descriptionField
+	tableField
+	typeField
+	sizeField
+	unitField
+	scaleField
+	offsetField
+	bitField
+	orderField
+	accessField
+	statesField
+	fieldCount
+)
+
+// titles has the usual titles of each field, as titleKey reduces them, the most specific first.
+var titles = [fieldCount]string{
+	addressField: "pduaddress protocoladdress addressdec addressdecimal registerdec registeraddressdec registeraddress modbusaddress " +
+		"startaddress startingaddress address addr adresse registeradresse addressregister modbusregister registernumber regnumber registerno " +
+		"register reg start addresshex hexaddress registerhex registeraddresshex adressehex hex dec offset",
+	nameField: "name pointname tagname tag signalname registername regname variablename variable parametername parameter " +
+		"signal point label bezeichnung quantityname measurement metric",
+	descriptionField: "description desc regdesc beschreibung meaning",
+	tableField:       "table registertype regtype objecttype functioncode functioncodes function fc area funktionscode",
+	typeField:        "datatype datentyp type typ dataformat format",
+	sizeField: "registers numberofregisters numberofreg registercount words wordcount sizewords lengthwords sizeint16 size length datalength " +
+		"quantity count anzahl länge bytes sizebytes lengthbytes",
+	unitField:   "unit units engineeringunit engineeringunits measurementunit einheit uom",
+	scaleField:  "scale multiplier scalefactor scalingfactor scaling factor faktor skalierung resolution sf gain divisor divider divisionfactor",
+	offsetField: "valueoffset offset",
+	bitField:    "bit bitnumber bitposition",
+	orderField:  "byteorder wordorder order",
+	accessField: "access rw readwrite zugriff",
+	statesField: "states enum enumeration",
+}
+
+// A sheet is the rows of a register map.
+type sheet struct {
+	titles    [fieldCount]string // as titleKey reduces them; "" if there is no such column
+	ignored   []string           // the titles of the other columns
+	separator rune
+	rows      []row
+}
+
+// A row has a cell for each field, which is empty if the column is missing.
+type row struct {
+	line  int
+	cells [fieldCount]string
+	extra bool // it has more cells than the header
+}
+
+// label returns what people call the row.
+func (r row) label() string {
+	return cmp.Or(r.cells[nameField], r.cells[descriptionField], r.cells[addressField])
+}
+
+// remark returns the row's description as a comment, if it says more than its name.
+func (r row) remark() string {
+	description := r.cells[descriptionField]
+	if description == "" || r.cells[nameField] == "" {
+		return ""
+	}
+	return "  # " + comment(clip.Ellipsis(description, 60))
+}
+
+// titleKey reduces a title to its lower-case letters and digits.
+func titleKey(title string) string {
+	return strings.Map(func(c rune) rune {
+		if unicode.IsLetter(c) || unicode.IsDigit(c) {
+			return unicode.ToLower(c)
+		}
+		return -1
+	}, title)
+}
+
+// A header says which column has each field, or -1.
+type header struct {
+	cells   []string
+	columns [fieldCount]int
+	known   int // columns
+}
+
+func newHeader(cells []string) header {
+	h := header{cells: cells}
+	keys := make([]string, len(cells))
+	for i, cell := range cells {
+		keys[i] = titleKey(cell)
+	}
+	for f := range fieldCount {
+		h.columns[f] = -1
+		for title := range strings.FieldsSeq(titles[f]) {
+			if i := slices.Index(keys, title); i >= 0 {
+				h.columns[f], keys[i] = i, "" // a column has one meaning
+				h.known++
+				break
+			}
+		}
+	}
+	return h
+}
+
+func (h header) valid() bool { return h.known >= 2 && h.columns[addressField] >= 0 }
+
+func newReader(text string, separator rune) *csv.Reader {
+	r := csv.NewReader(strings.NewReader(text))
+	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
+	return r
+}
+
+// findHeader returns the first row that names an address and one more field, and a reader
+// of the rows after it.
+func findHeader(text string, separator rune) (header, *csv.Reader) {
+	r := newReader(text, separator)
+	for range maxTitleRows {
+		cells, err := r.Read()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if h := newHeader(cells); err == nil && h.valid() {
+			return h, r
+		}
+	}
+	return header{}, nil
+}
+
+func readSheet(text string) (*sheet, error) {
+	if line, columns := userfile.OversizedRow(text); line > 0 {
+		return nil, errs.E(errs.Invalid, "line %d has %d columns, which is more than a spreadsheet has", line, columns)
+	}
+	s := new(sheet)
+	var best header
+	var rest *csv.Reader
+	for _, separator := range ",;\t|" {
+		if h, r := findHeader(text, separator); h.known > best.known {
+			best, rest, s.separator = h, r, separator
+		}
+	}
+	if rest == nil {
+		return nil, errs.E(errs.Invalid, `no header in the first %d rows; add a row with titles such as "Address", "Name", "Type", "Scale" and "Unit"`, maxTitleRows)
+	}
+	for i, title := range best.cells {
+		if f := slices.Index(best.columns[:], i); f >= 0 {
+			s.titles[f] = titleKey(title)
+		} else if strings.TrimSpace(title) != "" {
+			s.ignored = append(s.ignored, clip.JoinLines(title))
+		}
+	}
+	return s, s.readRows(best, rest)
+}
+
+func (s *sheet) readRows(h header, r *csv.Reader) error {
+	for {
+		cells, err := r.Read()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if syntax := new(csv.ParseError); errors.As(err, &syntax) {
+			return errs.E(errs.Invalid, "line %d: %v; put quotes around such a cell, and double those in it", syntax.StartLine, syntax.Err)
+		}
+		filled := len(slices.DeleteFunc(slices.Clone(cells), func(cell string) bool { return strings.TrimSpace(cell) == "" }))
+		if filled == 0 || slices.Equal(cells, h.cells) {
+			continue // an empty row, or the header of the next page
+		}
+		var x row
+		x.line, _ = r.FieldPos(0)
+		x.extra = len(cells) > len(h.cells) && strings.TrimSpace(strings.Join(cells[len(h.cells):], "")) != ""
+		for f, column := range h.columns {
+			if column >= 0 && column < len(cells) {
+				x.cells[f] = cleanCell(cells[column])
+			}
+		}
+		if _, err := parseAddress(x.cells[addressField], false); err != nil && filled == 1 {
+			continue // the title of a section
+		}
+		if len(s.rows) == maxRows {
+			return errs.E(errs.Invalid, "the file has more than %d rows; keep only those that you need", maxRows)
+		}
+		s.rows = append(s.rows, x)
+	}
+}
+
+// cleanCell returns a cell as one line, or "" for what tables put into an empty one.
+func cleanCell(cell string) string {
+	cell = clip.JoinLines(strings.TrimPrefix(strings.TrimSpace(cell), "'"))
+	if slices.Contains([]string{"-", "--", "---", "–", "—", "/", "n/a", "na", "none"}, strings.ToLower(cell)) {
+		return ""
+	}
+	return cell
+}
