@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/client"
+	"github.com/keepmq/keepmq/internal/edge/dialer"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -69,7 +70,7 @@ func (d *device) connect(ctx context.Context, clean bool) (*client.Client, error
 func (d *device) connectTo(ctx context.Context, address string, clean bool) (*client.Client, error) {
 	cert := d.current.Load()
 	c, err := client.Dial(ctx, client.Config{
-		Address: address, ClientID: d.identity.ClientID(), Dial: dialServer,
+		Address: address, ClientID: d.identity.ClientID(), Dial: dialer.Dial,
 		TLS: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: d.roots.Load(), Certificates: []tls.Certificate{*cert},
 			NextProtos: []string{"mqtt"}},
 		SessionExpiry: client.Never, KeepAlive: keepAlive, CleanStart: clean,

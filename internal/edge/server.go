@@ -11,6 +11,8 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/edge/dialer"
 )
 
 const (
@@ -73,7 +75,7 @@ func (s *server) client(cert *tls.Certificate) *http.Client {
 		c.Certificates = []tls.Certificate{*cert}
 	}
 	return &http.Client{
-		Transport: &http.Transport{TLSClientConfig: c, DialContext: dialServer, DisableKeepAlives: true},
+		Transport: &http.Transport{TLSClientConfig: c, DialContext: dialer.Dial, DisableKeepAlives: true},
 		// A redirect would carry the token to somewhere else.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}

@@ -58,8 +58,8 @@ func (r *recorder) parse(b *batch, m *engine.Message) {
 		b.problems = append(b.problems, problem{source, kind, p})
 	}
 	for _, v := range e.Values {
-		if v.Unit != "" {
-			b.units[len(b.readings)] = v.Unit
+		if unit := e.Units[v.Channel]; unit != "" {
+			b.units[len(b.readings)] = unit
 		}
 		b.readings = append(b.readings, series.Reading{Name: series.Name{Source: source, Channel: v.Channel},
 			Time: cmp.Or(v.Time, m.Received), Nanos: v.Nanos, Arrival: v.Time == 0, Arrived: m.Received,

@@ -41,7 +41,6 @@ type Value struct {
 	Number  float64
 	Residue int16  // a 64-bit integer is exactly Number+Residue
 	Text    string // EmptyText if it has no characters
-	Unit    string // if the event names it
 }
 
 // A Message is a payload with what is known about it.
@@ -56,6 +55,7 @@ type Message struct {
 // An Event is the readings in one message.
 type Event struct {
 	Values   []Value            // in the order of their times
+	Units    map[string]string  // by channel, if the event names any
 	Problems map[string]Problem // by kind
 	Clock    Clock              // for the source's next Message
 

@@ -81,14 +81,24 @@ func (e *Event) addWithMeta(prefix string, fields map[string]any, at time.Time, 
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		first := len(e.Values)
 		e.add(prefix+name, fields[name], e.timeOfField(name, at, meta.Earlier[name]))
-		unit := meta.Units[name]
-		if len(unit) > MaxUnit {
-			e.problem("unit", 0, "The unit of %s has more than %d bytes, and is ignored. Send a shorter one.", QuoteChannel(name), MaxUnit)
-			continue
-		}
-		for i := first; i < len(e.Values); i++ {
-			e.Values[i].Unit = clip.Mask(unit)
-		}
+		e.setUnit(e.Values[first:], meta.Units[name])
+	}
+}
+
+// setUnit gives a unit to the values of one field.
+func (e *Event) setUnit(values []Value, unit string) {
+	if unit == "" || len(values) == 0 {
+		return
+	}
+	if len(unit) > MaxUnit {
+		e.problem("unit", 0, "The unit of %s has more than %d bytes, and is ignored. Send a shorter one.", QuoteChannel(values[0].Channel), MaxUnit)
+		return
+	}
+	if e.Units == nil {
+		e.Units = map[string]string{}
+	}
+	for _, v := range values {
+		e.Units[v.Channel] = clip.Mask(unit)
 	}
 }
 

@@ -28,7 +28,7 @@ func TestMeta(t *testing.T) {
 			if v.Time != 0 {
 				when = time.UnixMilli(v.Time).Add(time.Duration(v.Nanos)).Sub(arrived).String()
 			}
-			got = append(got, fmt.Sprintf("%s=%v%q%s@%s", v.Channel, v.Number, v.Text, v.Unit, when))
+			got = append(got, fmt.Sprintf("%s=%v%q%s@%s", v.Channel, v.Number, v.Text, e.Units[v.Channel], when))
 		}
 		got = append(got, fmt.Sprint(slices.Sorted(maps.Keys(e.Problems))))
 		if strings.Join(got, " ") != want {

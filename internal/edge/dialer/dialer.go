@@ -1,4 +1,6 @@
-package edge
+// Package dialer opens the edge agent's connections to its server, through the proxy
+// that the environment names. Connections to machines never use it.
+package dialer
 
 import (
 	"bufio"
@@ -20,9 +22,12 @@ import (
 // dialWithin leaves time to try another port if a firewall drops the packets to one.
 const dialWithin = 15 * time.Second
 
-// dialServer connects to a port of the server, through the proxy in HTTPS_PROXY unless
-// NO_PROXY exempts it. Every connection to the server starts here; those to machines do not.
-func dialServer(ctx context.Context, _, address string) (net.Conn, error) {
+// maxAnswer is how many bytes a proxy's answer to CONNECT may have.
+const maxAnswer = 64 << 10
+
+// Dial connects to a TCP port of the server, through the proxy in HTTPS_PROXY unless
+// NO_PROXY exempts it.
+func Dial(ctx context.Context, _, address string) (net.Conn, error) {
 	through, err := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: address}})
 	if err != nil {
 		return nil, errors.New("HTTPS_PROXY is not an address such as http://proxy:3128") // err would quote its password
@@ -30,8 +35,8 @@ func dialServer(ctx context.Context, _, address string) (net.Conn, error) {
 	return dialThrough(ctx, through, address)
 }
 
-// A proxyError is a failure of the proxy, and so says nothing about the server. It hides
-// its cause from unreachable, which would blame the server's name or certificate.
+// A proxyError is a failure of the proxy, and so says nothing about the server. It does not
+// unwrap, so that no caller blames the server's name or certificate for its cause.
 type proxyError struct {
 	proxy string // without the password
 	cause error
