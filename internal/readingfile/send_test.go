@@ -158,11 +158,21 @@ func TestSendNoticesAChangedFile(t *testing.T) {
 	}
 }
 
+// liveHeap collects until the heap stands still. Until then, the goroutine that reads the
+// next batch makes garbage, which a collection that runs beside it counts as live.
 func liveHeap() int64 {
-	runtime.GC()
-	var stats runtime.MemStats
-	runtime.ReadMemStats(&stats)
-	return int64(stats.HeapAlloc)
+	var last int64
+	for range 100 {
+		runtime.GC()
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		change := int64(stats.HeapAlloc) - last
+		last += change
+		if max(change, -change) < 16<<10 {
+			break
+		}
+	}
+	return last
 }
 
 // longExport returns an export of one reading a second.
