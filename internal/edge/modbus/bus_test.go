@@ -223,3 +223,21 @@ func TestDevicesThatNeedAPause(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowPollKeepsTheTimesOfEarlyValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := sourceWith(t, "pause: 700ms,", "{name: a, holding: 0}, {name: b, holding: 10}, {name: c, holding: 20}")
+		p := Poller{Source: source, Bus: NewBus(source)}
+		defer p.Bus.Close()
+		p.Bus.dial = func(context.Context, time.Duration) (line, error) {
+			ours, theirs := net.Pipe()
+			go new(meter).serve(theirs, true)
+			return ours, nil
+		}
+		began := time.Now()
+		samples, err := p.poll(t.Context())
+		if err != nil || samples[0].Time.Sub(began) != usualLatency || !samples[1].Time.IsZero() || !samples[2].Time.IsZero() {
+			t.Errorf("%+v, %v", samples, err)
+		}
+	})
+}

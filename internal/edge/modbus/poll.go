@@ -13,6 +13,7 @@ import (
 const (
 	restFor     = 10 * time.Second // before a block that the device ignored is read again
 	rejoinEvery = 10 * time.Minute // blocks that were split are tried whole again
+	together    = time.Second      // values that a poll read within this before its end share one time
 )
 
 // A block is points that one request reads.
@@ -114,6 +115,7 @@ func (p *Poller) poll(ctx context.Context) ([]plan.Sample, error) {
 		case errors.Is(err, errSilent):
 			p.blocks[i].rests = time.Now().Add(restFor)
 		}
+		read := time.Now().Truncate(time.Millisecond)
 		for _, k := range b.points {
 			var x plan.Sample
 			if err != nil {
@@ -121,9 +123,20 @@ func (p *Poller) poll(ctx context.Context) ([]plan.Sample, error) {
 			} else {
 				x = decode(&p.Source.Points[k], data, q.first)
 			}
-			x.Point = k
+			x.Point, x.Time = k, read
 			samples = append(samples, x)
 		}
 	}
+	shareTime(samples)
 	return samples, nil
+}
+
+// shareTime leaves their own times only to the values that a slow poll read early. Events
+// are half as large if their values have one time.
+func shareTime(samples []plan.Sample) {
+	for i := range samples {
+		if time.Since(samples[i].Time) < together {
+			samples[i].Time = time.Time{}
+		}
+	}
 }

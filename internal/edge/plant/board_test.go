@@ -67,7 +67,7 @@ func (b *bench) expectProblems(want ...string) {
 func TestEveryChangeKeepsItsTimeAndOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, "{name: a, topic: a}, {name: b, topic: b}")
-		at := func(seconds time.Duration) time.Time { return b.began.Add(seconds * time.Second) }
+		at := func(seconds int) time.Time { return b.began.Add(time.Duration(seconds) * time.Second) }
 		b.expect("a=1@-3s b=5@-2s|a=2@-1s",
 			plan.Sample{Value: 1.0, Time: at(-3)}, plan.Sample{Point: 1, Value: 5.0, Time: at(-2)}, plan.Sample{Value: 2.0, Time: at(-1)})
 		b.expect("", plan.Sample{Value: 2.0, Time: at(-1)})
