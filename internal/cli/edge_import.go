@@ -49,6 +49,6 @@ func edgeImport(e *env) *cobra.Command {
 	f.StringVar(&o.Numbering, "numbering", "", "what the file calls the first holding register: 0, 1 or 40001 (needed unless the file shows it)")
 	f.StringVar(&o.Table, "table", "", "for rows that name none: holding, input, coil or discrete (default: holding)")
 	f.StringVar(&o.Order, "order", "", "byte order: ABCD, CDAB, BADC or DCBA (default: ABCD)")
-	f.StringVar(&o.Scale, "scale", "", "multiply or divide by the file's factors (default: divide by a gain or divisor, else multiply)")
+	f.StringVar(&o.Scale, "scale", "", "multiply or divide by the file's factors, or power if they are powers of ten (default: divide by a gain or divisor, else multiply)")
 	return c
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -199,13 +201,15 @@ func parseStates(cell string) (string, error) {
 
 var (
 	notInName = regexp.MustCompile(`[^A-Za-z0-9_]+`)
-	accents   = strings.NewReplacer("ä", "ae", "ö", "oe", "ü", "ue", "Ä", "Ae", "Ö", "Oe", "Ü", "Ue", "ß", "ss",
-		"é", "e", "è", "e", "ê", "e", "É", "E", "á", "a", "à", "a", "å", "a", "í", "i", "ó", "o", "ø", "o", "ú", "u", "ç", "c", "ñ", "n")
+	umlauts   = strings.NewReplacer("ä", "ae", "ö", "oe", "ü", "ue", "Ä", "Ae", "Ö", "Oe", "Ü", "Ue", "ß", "ss")
+	accent    = regexp.MustCompile(`\p{Mn}`)
 )
 
 // pointName makes a name of a label, or returns "" if it has no Latin letters.
 func pointName(label string) string {
-	name := strings.Trim(notInName.ReplaceAllString(accents.Replace(label), "_"), "_")
+	name := umlauts.Replace(norm.NFC.String(label))
+	name = accent.ReplaceAllString(norm.NFKD.String(name), "")
+	name = strings.Trim(notInName.ReplaceAllString(name, "_"), "_")
 	if strings.Trim(name, "0123456789_") == "" {
 		return ""
 	}

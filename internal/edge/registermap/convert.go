@@ -20,13 +20,20 @@ const (
 	modicon  = "40001"
 )
 
+// The values of Options.Scale.
+const (
+	multiply = "multiply"
+	divide   = "divide"
+	power    = "power" // of ten
+)
+
 // A converter makes points of the rows of a sheet.
 type converter struct {
 	sheet     *sheet
 	hex       bool // the column of the addresses is hexadecimal
 	numbering string
 	table     plan.Table // for rows that name none; 0 if the user named none either
-	divide    bool
+	scaling   string
 	notes     []string
 	names     map[string]bool // of the points so far
 }
@@ -108,15 +115,24 @@ func (c *converter) chooseNumbering() error {
 	return errs.E(errs.Invalid, "the file does not show how it counts; for its address %d, set numbering to %s", first.number, choices)
 }
 
+// chooseScaling needs the option if the factors may be powers of ten: beside a -1, a 2 means 100.
 func (c *converter) chooseScaling(option string) error {
-	title := c.sheet.titles[scaleField]
 	switch option {
+	case multiply, divide, power:
+		c.scaling = option
+		return nil
 	case "":
-		c.divide = title == "gain" || strings.HasPrefix(title, "divi")
-	case "multiply", "divide":
-		c.divide = option == "divide"
 	default:
-		return errs.E(errs.Invalid, "scale must be multiply or divide")
+		return errs.E(errs.Invalid, "scale must be multiply, divide or power")
+	}
+	for _, r := range c.sheet.rows {
+		if factor, err := strconv.Atoi(r.cells[scaleField]); err == nil && factor <= 0 && !r.extra {
+			return errs.E(errs.Invalid, "line %d has the factor %d; set scale to power if the factors are powers of ten, or else to multiply or divide", r.line, factor)
+		}
+	}
+	c.scaling = multiply
+	if title := c.sheet.titles[scaleField]; title == "gain" || strings.HasPrefix(title, "divi") {
+		c.scaling = divide
 	}
 	return nil
 }
@@ -275,23 +291,12 @@ func (c *converter) valueKeys(r row, table plan.Table) (keys []string, err error
 // scaleKey returns the key for a row's factor, which its unit may hold too, as in 0.1 V.
 func (c *converter) scaleKey(cell, inUnit string, table plan.Table) (string, error) {
 	one := big.NewRat(1, 1)
-	factor, explicit, err := c.sheet.parseNumber(cmp.Or(cell, "1"))
+	factor, err := c.factorOf(cell)
 	if errors.Is(err, errNoNumber) {
 		return c.scaleFactorKey(cell, table)
 	}
 	if err != nil {
 		return "", fmt.Errorf("the factor %w", err)
-	}
-	if factor.Sign() <= 0 && c.sheet.titles[scaleField] != "multiplier" && !explicit {
-		return "", fmt.Errorf("the factor %s may be a power of ten; write one such as 0.1, or x%[1]s", cell)
-	}
-	switch {
-	case explicit || factor.Cmp(one) == 0 || factor.Sign() == 0:
-	case c.divide:
-		factor.Inv(factor)
-		c.note("Raw values are divided by the file's factors; import with scale multiply if its manual says so.")
-	default:
-		c.note("Raw values are multiplied by the file's factors; import with scale divide if its manual says so.")
 	}
 	unitFactor, _, err := c.sheet.parseNumber(cmp.Or(inUnit, "1"))
 	switch {
@@ -306,6 +311,33 @@ func (c *converter) scaleKey(cell, inUnit string, table plan.Table) (string, err
 		return "", nil
 	}
 	return "scale: " + formatNumber(factor), nil
+}
+
+// factorOf returns what to multiply a raw value by.
+func (c *converter) factorOf(cell string) (*big.Rat, error) {
+	one := big.NewRat(1, 1)
+	if cell == "" {
+		return one, nil
+	}
+	factor, explicit, err := c.sheet.parseNumber(cell)
+	switch {
+	case err != nil || explicit:
+		return factor, err
+	case c.scaling == power:
+		exponent, err := strconv.ParseInt(formatNumber(factor), 10, 6)
+		if err != nil {
+			return nil, fmt.Errorf("%.20q is not a power of ten such as -2", cell)
+		}
+		factor.SetString(fmt.Sprint("1e", exponent))
+		return factor, nil
+	case factor.Sign() == 0 || factor.Cmp(one) == 0: // tables write 0 for none
+		return one, nil
+	case c.scaling == divide:
+		c.note("Raw values are divided by the file's factors; import with scale multiply if its manual says so.")
+		return factor.Inv(factor), nil
+	}
+	c.note("Raw values are multiplied by the file's factors; import with scale divide if its manual says so.")
+	return factor, nil
 }
 
 // scaleFactorKey returns the key for a factor that names another row, as SunSpec's do.

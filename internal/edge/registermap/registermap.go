@@ -31,7 +31,7 @@ type Options struct {
 	Numbering string `json:"numbering,omitempty" maxLength:"10" doc:"What the file calls the first holding register: 0, 1 or 40001. Needed unless the file shows it."`
 	Table     string `json:"table,omitempty" maxLength:"20" doc:"For rows that name none: holding (default), input, coil or discrete."`
 	Order     string `json:"order,omitempty" maxLength:"10" doc:"The byte order: ABCD (default), CDAB, BADC or DCBA."`
-	Scale     string `json:"scale,omitempty" maxLength:"10" doc:"Whether to multiply or divide by the file's factors. Default: divide by a gain or a divisor, and multiply by others."`
+	Scale     string `json:"scale,omitempty" maxLength:"10" doc:"What to do with the file's factors: multiply, divide, or power if they are powers of ten. Default: divide by a gain or a divisor, and multiply by others."`
 }
 
 // A Result is an imported register map.

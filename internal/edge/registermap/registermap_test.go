@@ -62,13 +62,19 @@ var maps = []struct {
 - {name: Mode, holding: 1, bit: 4, bits: 3, states: {0: Off, 1: "Auto run"}}
 - {name: Celsius, holding: 2, offset: -40}
 - {name: Flow, holding: 3, type: float32, order: cdab}`},
-	{"rows in doubt", "Address,Name,Type,Size,Scale\n0,a,,,1/10\n1,b,,2,\n3,c,u16,2,\n5,d,bcd,,\n6,e,,,-1\n7,f,,,0,1\n70000,g,,,\n8,\"h}\n  - name: x\",,,\n",
+	{"powers of ten", "Address,Name,SF\n0,Tempe\u0301rature,-1\n1,b,0\n２,c,2\n3,d,0.5\n",
+		Options{Scale: "power"},
+		`- {name: Temperature, holding: 0, scale: 0.1}
+- {name: b, holding: 1}
+- {name: c, holding: 2, scale: 100}
+# Left out: line 5, d: the factor "0.5" is not a power of ten such as -2`},
+	{"rows in doubt", "Address,Name,Type,Size,Scale\n0,a,,,1/10\n1,b,,2,\n3,c,u16,2,\n5,d,bcd,,\n6,e,,,ten\n7,f,,,0,1\n70000,g,,,\n8,\"h}\n  - name: x\",,,\n",
 		Options{},
 		`- {name: a, holding: 0, scale: 0.1}
 # Left out: line 3, b: it has 2 registers and no type; add one, such as uint32 or float32
 # Left out: line 4, c: its size is 2 registers, and uint16 has 1; if the sizes are bytes, call their column "Bytes"
 # Left out: line 5, d: the type "bcd" is not known; write one such as uint16, int32 or float32
-# Left out: line 6, e: the factor -1 may be a power of ten; write one such as 0.1, or x-1
+# Left out: line 6, e: the factor "ten" is neither a number nor the name of exactly one row
 # Left out: line 7, f: it has more cells than the header; put quotes around a cell that contains ','
 # Left out: line 8, g: holding is 70000, and must be from 0 to 65535
 - {name: h_name_x, holding: 8}`},
@@ -127,6 +133,7 @@ func TestRefusals(t *testing.T) {
 		{"Address,Name\n30775,W\n", Options{}, "set numbering to 40001 if it is input 774, 0 if it is sent as 30775, or 1 if it is sent as 30774"},
 		{"Address,Name\n3000,A\n", Options{}, "set numbering to 0 if it is sent as 3000"},
 		{"Address,Offset,Name\n40001,0,a\n40002,1,b\n", Options{Numbering: "40001"}, `"Value offset"`},
+		{"Address,Name,Scale\n0,a,2\n1,b,-1\n", Options{}, "line 3 has the factor -1; set scale to power"},
 		{"Address,Name\n0,a\n", Options{Numbering: "2"}, "numbering must be"},
 		{"Address,Name\n0,a\n", Options{Table: "x"}, "table must be"},
 		{"Address,Name\n0,a\n", Options{Scale: "x"}, "scale must be"},

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 
+	"golang.org/x/text/width"
+
 	"github.com/keepmq/keepmq/internal/clip"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/userfile"
@@ -205,7 +207,7 @@ func (s *sheet) readRows(h header, r *csv.Reader) error {
 
 // cleanCell returns a cell as one line, or "" for what tables put into an empty one.
 func cleanCell(cell string) string {
-	cell = clip.JoinLines(strings.TrimPrefix(strings.TrimSpace(cell), "'"))
+	cell = clip.JoinLines(strings.TrimPrefix(strings.TrimSpace(width.Fold.String(cell)), "'"))
 	if slices.Contains([]string{"-", "--", "---", "–", "—", "/", "n/a", "na", "none"}, strings.ToLower(cell)) {
 		return ""
 	}
