@@ -139,4 +139,4 @@ bench: build ## measure beside Mosquitto on this machine, and print ratios
 
 .PHONY: clean
 clean: ## remove what was built; data folders stay
-	rm -rf bin dist test/clients/node_modules
+	rm -rf bin dist test/clients/node_modules test/edge/opcua/node_modules

@@ -72,7 +72,7 @@ func TestOPCUA(t *testing.T) {
 	s.write("edge-data/secrets/plc", "open sesame\r\n")
 	s.write("edge-data/secrets/old", "guess")
 	found := s.keepmqEdge("", "discover", "opc.tcp://"+press.address, "--username", "reader", "--password-file", "plc")
-	text := found.ends(0, `security: "encrypt"`, `name: "Press.Oil_C", node: "ns=2;s=Oil °C"}  # 61.7`)
+	text := found.ends(0, `security: "encrypt"`, `name: "Press.Oil_C", node: "nsu=urn:plant;s=Oil °C"}  # 61.7`)
 	s.agent()
 	s.configure(`%s
   - name: open
@@ -94,7 +94,10 @@ host: false
 		t.Errorf("oil %v, strokes %v", oil, strokes)
 	}
 	s.recorded("open.running", 2) // it never changes
-	s.status(`s=Nothing"[^}]*BadNodeIDUnknown`, `s=Broken"[^}]*BadSensorFailure`, `s=Curve"[^}]*array`, `"replaced"[^}]*another fingerprint`, `"locked"[^}]*AccessDenied`)
+	if got := s.recorded("open.curve[1]", 1)[0]; got != 2 {
+		t.Errorf("the second element of an array is %v", got)
+	}
+	s.status(`s=Nothing"[^}]*BadNodeIDUnknown`, `s=Broken"[^}]*BadSensorFailure`, `"replaced"[^}]*another fingerprint`, `"locked"[^}]*AccessDenied`)
 
 	press.pull()
 	s.status(`"source":"open","place":"opc.tcp`)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/gopcua/opcua/id"
 	"github.com/gopcua/opcua/ua"
@@ -13,10 +14,12 @@ import (
 
 const maxBrowsed = 10_000 // nodes
 
-// Discover browses the Objects folder for variables with simple values. Unless the
+var errTooManyNodes = errors.New("the server has more nodes than a device can read")
+
+// Discover browses the Objects folder for variables that have a value. Unless the
 // source says "none", it takes the best security on offer, and notes that and the server's
 // fingerprint in s.Source. With an error it also returns what it has found until then.
-func (s *Server) Discover(ctx context.Context) (found []plan.Finding, err error) {
+func (s *Server) Discover(ctx context.Context) ([]plan.Finding, error) {
 	offered, err := s.endpoints(ctx)
 	if err != nil {
 		return nil, err
@@ -27,46 +30,139 @@ func (s *Server) Discover(ctx context.Context) (found []plan.Finding, err error)
 		s.Source.Security = "none"
 	}
 	if e := offered[s.Source.Security]; e != nil && s.Source.Security != "none" {
-		s.Source.Fingerprint = fingerprint(e)
+		certificate, err := e.certificate()
+		if err != nil {
+			return nil, err
+		}
+		s.Source.Fingerprint = fingerprint(certificate.Raw)
 	}
-	c, err := s.connect(ctx, offered)
+	c, err := s.credentials(offered)
 	if err != nil {
 		return nil, err
 	}
-	defer hangUp(c)
-	type branch struct {
-		node *ua.NodeID
-		path string
+	session, err := openSession(ctx, c)
+	if err != nil {
+		return nil, err
 	}
-	seen := map[string]bool{}
-	for queue := []branch{{node: ua.NewNumericNodeID(0, id.ObjectsFolder)}}; len(queue) > 0; queue = queue[1:] {
-		refs, err := c.Node(queue[0].node).References(ctx, id.HierarchicalReferences, ua.BrowseDirectionForward, ua.NodeClassObject|ua.NodeClassVariable, true)
+	defer session.close()
+	session.namespaces, err = session.readNamespaces(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b := browser{session: session, types: newTypeCache(session), seen: map[string]bool{}, members: map[int]int{}}
+	err = b.run(ctx)
+	b.commentOutExcess()
+	return b.found, err
+}
+
+// A browser searches a server's nodes, breadth first.
+type browser struct {
+	session *session
+	types   *typeCache
+	seen    map[string]bool
+	queue   []branch
+	found   []plan.Finding
+	members map[int]int // how many an array or a structure has, by its index in found
+}
+
+// A branch is a node, and the names that lead to it.
+type branch struct {
+	node *ua.NodeID
+	path string
+}
+
+func (b *browser) run(ctx context.Context) error {
+	var skipped error // a folder that the user may not see costs only itself
+	b.queue = []branch{{node: standardNode(id.ObjectsFolder)}}
+	for len(b.queue) > 0 {
+		parent := b.queue[0]
+		b.queue = b.queue[1:]
+		err := b.visit(ctx, parent)
+		if refusal(err) != 0 {
+			skipped = fmt.Errorf("cannot browse Objects%s: %w", parent.path, err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return skipped
+}
+
+// visit adds a node's variables to the findings, and its other children to the queue.
+func (b *browser) visit(ctx context.Context, parent branch) error {
+	children, err := b.session.browse(ctx, parent.node, id.HierarchicalReferences, ua.BrowseDirectionForward)
+	if err != nil {
+		return err
+	}
+	var variables []branch
+	var tooMany error
+	for _, child := range children {
+		// Namespace 0 holds the server's own diagnostics.
+		if child.node.Namespace() == 0 || b.seen[child.node.String()] {
+			continue
+		}
+		if len(b.seen) == maxBrowsed {
+			tooMany = errTooManyNodes
+			break
+		}
+		b.seen[child.node.String()] = true
+		path := parent.path + "." + child.name
+		next := branch{child.node, path[max(len(path)-maxMemberName, 0):]}
+		if child.class == ua.NodeClassVariable {
+			variables = append(variables, next)
+		} else if child.class == ua.NodeClassObject {
+			b.queue = append(b.queue, next)
+		}
+	}
+	for group := range slices.Chunk(variables, perRequest) {
+		if err := b.addVariables(ctx, group); err != nil {
+			return err
+		}
+	}
+	return tooMany
+}
+
+func (b *browser) addVariables(ctx context.Context, variables []branch) error {
+	var nodes []*ua.NodeID
+	for _, v := range variables {
+		nodes = append(nodes, v.node)
+	}
+	values, err := b.session.read(ctx, nodes)
+	if err != nil {
+		return err
+	}
+	for i, v := range variables {
+		members, _, err := b.types.members(ctx, v.node, values[i])
 		if err != nil {
-			return found, err
+			return err
 		}
-		for _, r := range refs {
-			b := branch{ua.NewNodeIDFromExpandedNodeID(r.NodeID), queue[0].path + "." + r.BrowseName.Name}
-			if b.node.Namespace() == 0 || seen[b.node.String()] { // 0 holds the server's own diagnostics
-				continue
-			}
-			if len(seen) == maxBrowsed || len(found) == plan.MaxPoints {
-				return found, errors.New("the server has more nodes than a device can read")
-			}
-			seen[b.node.String()] = true
-			var value any
-			if r.NodeClass == ua.NodeClassVariable {
-				values, err := read(ctx, c, b.node)
-				if err != nil {
-					return found, err
-				}
-				value, _ = valueOf(values[0])
-			}
-			if value == nil {
-				queue = append(queue, b)
-			} else {
-				found = append(found, plan.Finding{Name: b.path, Keys: fmt.Sprintf("node: %q", b.node), Value: value})
-			}
+		members = slices.DeleteFunc(members, func(m plan.Sample) bool { return m.Value == nil })
+		if len(members) == 0 {
+			// The members of a structure that cannot be decoded may be nodes of their own.
+			b.queue = append(b.queue, v)
+			continue
+		}
+		if len(b.found) == plan.MaxPoints {
+			return errTooManyNodes
+		}
+		f := plan.Finding{Name: v.path, Keys: fmt.Sprintf("node: %q", formatNode(v.node, b.session.namespaces)), Value: members[0].Value}
+		if members[0].Member != "" {
+			f.Value = fmt.Sprintf("%d channels: %s = %v", len(members), members[0].Member, members[0].Value)
+			b.members[len(b.found)] = len(members)
+		}
+		b.found = append(b.found, f)
+	}
+	return nil
+}
+
+// commentOutExcess turns the arrays and structures into comments for whose members a
+// configuration has no room.
+func (b *browser) commentOutExcess() {
+	room := plan.MaxPoints - len(b.found)
+	for i := range b.found {
+		if b.members[i] <= room || i == 0 { // a source needs one point
+			room = max(room-b.members[i], 0)
+		} else {
+			b.found[i].Idle = true
 		}
 	}
-	return found, nil
 }

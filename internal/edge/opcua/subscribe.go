@@ -1,134 +1,206 @@
 package opcua
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
-	gopcua "github.com/gopcua/opcua"
 	"github.com/gopcua/opcua/id"
 	"github.com/gopcua/opcua/ua"
-
-	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
-// checkEvery is how often a server is asked whether it is still there. Silence says
-// nothing, because a subscription reports only changes.
-const checkEvery = 2 * time.Second
+const (
+	// keepAliveEvery is how often an idle subscription should show that it is alive.
+	keepAliveEvery = time.Second
+	// queueBudget is how many values the server is asked to queue for all points together.
+	// Each point gets between leastQueue and mostQueue of them.
+	queueBudget, leastQueue, mostQueue = 20_000, 10, 100
+)
 
-// A subscription is the points of a source in one session.
+// A subscription is the server's side of the monitored points.
 type subscription struct {
-	client *gopcua.Client
-	sub    *gopcua.Subscription
-	source *plan.Source
-	nodes  []*ua.NodeID // by point; nil while the server does not monitor it
-	report plan.Report
+	id        uint32
+	interval  time.Duration     // between publications, as the server revised it
+	keepAlive time.Duration     // the longest silence
+	points    map[uint32]*point // by the handle of their item
+
+	requests     map[uint32]bool // the Publish requests that wait at the server
+	mostRequests int
+	sequence     sequence
+	acks         []*ua.SubscriptionAcknowledgement
+	heard        time.Time // its last message, or else the first request; zero before that
 }
 
-// Run reports each change of the source's points, and all of them at each heartbeat,
-// until ctx ends or the connection fails.
-func (s *Server) Run(ctx context.Context, report plan.Report) error {
-	offered, err := s.endpoints(ctx)
-	if err != nil {
-		return err
-	}
-	c, err := s.connect(ctx, offered)
-	if err != nil {
-		return err
-	}
-	defer hangUp(c)
-	changes := make(chan *gopcua.PublishNotificationData, 4)
-	x := subscription{client: c, source: &s.Source, nodes: make([]*ua.NodeID, len(s.Source.Points)), report: report}
-	x.sub, err = c.Subscribe(ctx, &gopcua.SubscriptionParameters{Interval: min(s.Source.Interval, time.Second), MaxKeepAliveCount: 10, LifetimeCount: 600}, changes)
-	if err == nil {
-		err = x.monitor(ctx)
-	}
-	check, beat := time.Tick(checkEvery), time.Tick(s.Source.Heartbeat)
-	for err == nil {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case n := <-changes:
-			err = x.changed(n)
-		case <-check:
-			_, err = read(ctx, c, ua.NewNumericNodeID(0, id.Server_ServerStatus_State))
-		case <-beat:
-			err = cmp.Or(x.readAll(ctx), x.monitor(ctx))
+// An item is a monitored item.
+type item struct {
+	id, handle uint32
+	sampling   time.Duration // as the server revised it
+}
+
+// resumed forgets the requests on the old channel.
+func (s *subscription) resumed() {
+	s.requests, s.heard = map[uint32]bool{}, time.Time{}
+	s.sequence.resumed()
+}
+
+// subscribe has the server monitor the points that it can, and asks for their changes.
+func (w *watcher) subscribe(ctx context.Context) error {
+	now := time.Now()
+	var ready []*point
+	for _, p := range w.points {
+		if p.item == nil && p.usable && now.After(p.monitorAfter) {
+			ready = append(ready, p)
 		}
 	}
-	return fmt.Errorf("the subscription failed: %w", err)
+	if w.subscription == nil && len(ready) > 0 && now.After(w.subscribeAfter) {
+		err := w.createSubscription(ctx)
+		if refusal(err) != 0 {
+			w.subscribeAfter = now.Add(retryEvery)
+		} else if err != nil {
+			return err
+		}
+	}
+	if w.subscription == nil {
+		return nil
+	}
+	if err := w.monitor(ctx, ready); err != nil {
+		return err
+	}
+	return w.requestPublications(ctx)
 }
 
-// monitor subscribes to the points that are not monitored yet.
-func (x *subscription) monitor(ctx context.Context) error {
-	var faults []plan.Sample
-	var items []*ua.MonitoredItemCreateRequest
-	for i, p := range x.source.Points {
-		if x.nodes[i] != nil {
+func (w *watcher) createSubscription(ctx context.Context) error {
+	interval := min(w.source.Interval, time.Second)
+	r, err := w.session.call(ctx, &ua.CreateSubscriptionRequest{
+		RequestedPublishingInterval: float64(interval.Milliseconds()),
+		RequestedLifetimeCount:      uint32(2 * sessionTimeout / interval),
+		RequestedMaxKeepAliveCount:  uint32(keepAliveEvery / interval),
+		MaxNotificationsPerPublish:  1000,
+		PublishingEnabled:           true,
+	}, id.CreateSubscriptionResponse_Encoding_DefaultBinary)
+	if err != nil {
+		return err
+	}
+	s := &subscription{id: r.uint32(), points: map[uint32]*point{}, requests: map[uint32]bool{}, mostRequests: publishRequests}
+	s.interval = max(r.milliseconds(), time.Millisecond)
+	r.uint32() // its lifetime
+	s.keepAlive = s.interval * time.Duration(min(max(r.uint32(), 1), 10_000))
+	w.subscription = s
+	return r.err
+}
+
+// silent reports whether keep-alives are overdue.
+func (s *subscription) silent(timeout time.Duration) bool {
+	return !s.heard.IsZero() && time.Since(s.heard) > 2*s.keepAlive+timeout
+}
+
+// unsubscribe gives up the subscription, if there is one. Its points are polled until there
+// is a new one.
+func (w *watcher) unsubscribe(ctx context.Context, reason string) error {
+	s := w.subscription
+	if s == nil {
+		return nil
+	}
+	w.subscription = nil
+	for _, p := range s.points {
+		p.item, p.held, p.due = nil, nil, time.Time{}
+	}
+	if s.sequence.next == 0 { // it never worked
+		w.subscribeAfter = time.Now().Add(retryEvery)
+	}
+	w.warn(reason + ", so changes may be missing; the agent subscribes again")
+	request := &ua.DeleteSubscriptionsRequest{SubscriptionIDs: []uint32{s.id}}
+	_, err := w.session.call(ctx, request, id.DeleteSubscriptionsResponse_Encoding_DefaultBinary)
+	return ignoreRefusal(err)
+}
+
+// monitor creates items for points. Those that the server refuses stay polled.
+func (w *watcher) monitor(ctx context.Context, points []*point) error {
+	for _, p := range points {
+		p.monitorAfter = time.Now().Add(retryEvery)
+	}
+	size := w.session.perMonitor
+	for len(points) > 0 {
+		size = min(size, len(points))
+		err := w.createItems(ctx, points[:size])
+		if tooLarge(refusal(err)) && size > 1 {
+			size /= 2
 			continue
 		}
-		n, err := ua.ParseExpandedNodeID(p.Node, x.client.Namespaces())
 		if err != nil {
-			faults = append(faults, plan.Sample{Point: i, Fault: err.Error()})
-			continue
+			return ignoreRefusal(err)
 		}
-		item := gopcua.NewMonitoredItemCreateRequestWithDefaults(ua.NewNodeIDFromExpandedNodeID(n), ua.AttributeIDValue, uint32(i))
-		item.RequestedParameters.SamplingInterval, item.RequestedParameters.QueueSize = float64(x.source.Interval.Milliseconds()), 1
-		items = append(items, item)
+		points = points[size:]
 	}
-	for some := range slices.Chunk(items, perRequest) {
-		res, err := x.sub.Monitor(ctx, ua.TimestampsToReturnNeither, some...)
-		if err != nil || len(res.Results) != len(some) {
-			return cmp.Or(err, errShort)
-		}
-		for k, item := range some {
-			if i, code := int(item.RequestedParameters.ClientHandle), res.Results[k].StatusCode; code>>30 == 0 {
-				x.nodes[i] = item.ItemToMonitor.NodeID
-			} else {
-				faults = append(faults, plan.Sample{Point: i, Fault: code.Error()})
-			}
-		}
-	}
-	x.report(faults)
 	return nil
 }
 
-func (x *subscription) changed(n *gopcua.PublishNotificationData) error {
-	switch v := n.Value.(type) {
-	case *ua.StatusChangeNotification:
-		return v.Status
-	case *ua.DataChangeNotification:
-		var samples []plan.Sample
-		for _, item := range v.MonitoredItems {
-			if item.ClientHandle < uint32(len(x.nodes)) {
-				value, fault := valueOf(item.Value)
-				samples = append(samples, plan.Sample{Point: int(item.ClientHandle), Value: value, Fault: fault})
-			}
-		}
-		x.report(samples)
-	}
-	return n.Error
+// samplesPerPublication returns how many values a queue must hold to lose none.
+func (s *subscription) samplesPerPublication(sampling time.Duration) uint32 {
+	return uint32((s.interval + sampling - 1) / sampling)
 }
 
-func (x *subscription) readAll(ctx context.Context) error {
-	var samples []plan.Sample
-	var nodes []*ua.NodeID
-	for i, n := range x.nodes {
-		if n != nil {
-			samples, nodes = append(samples, plan.Sample{Point: i}), append(nodes, n)
-		}
+func (w *watcher) createItems(ctx context.Context, points []*point) error {
+	s := w.subscription
+	queue := uint32(min(max(queueBudget/len(w.points), leastQueue), mostQueue))
+	queue = max(queue, 3*s.samplesPerPublication(w.source.Interval))
+	request := &ua.CreateMonitoredItemsRequest{SubscriptionID: s.id, TimestampsToReturn: ua.TimestampsToReturnBoth}
+	for _, p := range points {
+		w.lastHandle++ // never reused, so that what an old item has queued is ignored
+		request.ItemsToCreate = append(request.ItemsToCreate, &ua.MonitoredItemCreateRequest{
+			ItemToMonitor:  attributeOf(p.node, ua.AttributeIDValue),
+			MonitoringMode: ua.MonitoringModeReporting,
+			RequestedParameters: &ua.MonitoringParameters{
+				ClientHandle: w.lastHandle, SamplingInterval: float64(w.source.Interval.Milliseconds()),
+				QueueSize: queue, DiscardOldest: true,
+			},
+		})
 	}
-	for at := 0; at < len(nodes); at += perRequest {
-		values, err := read(ctx, x.client, nodes[at:min(at+perRequest, len(nodes))]...)
-		if err != nil {
+	r, err := w.session.call(ctx, request, id.CreateMonitoredItemsResponse_Encoding_DefaultBinary)
+	if err != nil {
+		return err
+	}
+	if r.length() != len(points) {
+		return errShort
+	}
+	now := time.Now()
+	var lossy []*point
+	for i, p := range points {
+		status := r.status()
+		x := &item{id: r.uint32(), handle: request.ItemsToCreate[i].RequestedParameters.ClientHandle}
+		x.sampling = max(r.milliseconds(), w.source.Interval)
+		granted := max(r.uint32(), 1)
+		r.extension() // the result of a filter
+		if r.err != nil {
+			return r.err
+		}
+		if !good(status) {
+			continue
+		}
+		p.item, s.points[x.handle] = x, p
+		if granted < s.samplesPerPublication(x.sampling) {
+			lossy = append(lossy, p) // polling sees more than this queue would keep
+			continue
+		}
+		p.monitorAfter, p.due = time.Time{}, now.Add(w.source.Heartbeat)
+	}
+	return w.unmonitor(ctx, lossy)
+}
+
+// unmonitor deletes the items of points, which are polled from now on.
+func (w *watcher) unmonitor(ctx context.Context, points []*point) error {
+	var items []uint32
+	for _, p := range points {
+		items = append(items, p.item.id)
+		delete(w.subscription.points, p.item.handle)
+		p.item, p.held, p.due = nil, nil, time.Time{}
+	}
+	for some := range slices.Chunk(items, w.session.perMonitor) {
+		request := &ua.DeleteMonitoredItemsRequest{SubscriptionID: w.subscription.id, MonitoredItemIDs: some}
+		_, err := w.session.call(ctx, request, id.DeleteMonitoredItemsResponse_Encoding_DefaultBinary)
+		if ignoreRefusal(err) != nil {
 			return err
 		}
-		for k, v := range values {
-			samples[at+k].Value, samples[at+k].Fault = valueOf(v)
-		}
 	}
-	x.report(samples)
 	return nil
 }
