@@ -46,6 +46,7 @@ func New(p plan.Plan, files Files, keep Keep, log *slog.Logger) *Plant {
 			names.taken[s.Channel(s.Points[i].Name)] = true
 		}
 		broker := &localmqtt.Broker{Source: s}
+		server := &opcua.Server{Source: s, Identity: files.Identity}
 		b.read = func(ctx context.Context, report plan.Report) error {
 			password, roots, err := files.load(s) // each time, so that a corrected file counts
 			if err != nil {
@@ -55,7 +56,8 @@ func New(p plan.Plan, files Files, keep Keep, log *slog.Logger) *Plant {
 				broker.Password, broker.Roots = password, roots
 				return broker.Run(ctx, report)
 			}
-			return (&opcua.Server{Source: s, Password: password, Identity: files.Identity}).Run(ctx, report)
+			server.Password = password
+			return server.Run(ctx, report)
 		}
 		if s.Modbus() {
 			x.buses[s.Target] = cmp.Or(x.buses[s.Target], modbus.NewBus(s))
