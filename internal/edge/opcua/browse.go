@@ -89,19 +89,18 @@ func (b *browser) run(ctx context.Context) error {
 
 // visit adds a node's variables to the findings, and its other children to the queue.
 func (b *browser) visit(ctx context.Context, parent branch) error {
-	children, err := b.session.browse(ctx, parent.node, id.HierarchicalReferences, ua.BrowseDirectionForward)
-	if err != nil {
-		return err
+	children, incomplete := b.session.browse(ctx, parent.node, id.HierarchicalReferences, ua.BrowseDirectionForward)
+	if ignoreRefusal(incomplete) != nil {
+		return incomplete
 	}
 	var variables []branch
-	var tooMany error
 	for _, child := range children {
 		// Namespace 0 holds the server's own diagnostics.
 		if child.node.Namespace() == 0 || b.seen[child.node.String()] {
 			continue
 		}
 		if len(b.seen) == maxBrowsed {
-			tooMany = errTooManyNodes
+			incomplete = errTooManyNodes
 			break
 		}
 		b.seen[child.node.String()] = true
@@ -118,7 +117,7 @@ func (b *browser) visit(ctx context.Context, parent branch) error {
 			return err
 		}
 	}
-	return tooMany
+	return incomplete
 }
 
 func (b *browser) addVariables(ctx context.Context, variables []branch) error {

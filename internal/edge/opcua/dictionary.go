@@ -71,7 +71,7 @@ func (t *typeCache) fromDictionary(ctx context.Context, encoding *ua.NodeID) (*d
 		var parts int
 		d, parts = parseDictionary(file.scalar(ua.TypeIDByteString).bytes(), maxTypeParts-t.parts)
 		t.dictionaries[node.String()] = d
-		t.parts += parts
+		t.parts += parts + len(file.variant)/bytesPerPart
 	}
 	return d.structure(name.scalar(ua.TypeIDString).string(), 0), nil
 }

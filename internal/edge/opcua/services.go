@@ -16,6 +16,8 @@ const (
 	maxValue = 64 << 10
 	// maxReferences is how many references of one node are read.
 	maxReferences = 10_000
+	// maxBrowseBytes is how much is read of the answers about one node.
+	maxBrowseBytes = 4 << 20
 )
 
 var errShort = errors.New("the server's answer does not fit the request")
@@ -116,8 +118,8 @@ type reference struct {
 	class ua.NodeClass
 }
 
-// browse returns a node's references of one type and its subtypes, up to maxReferences.
-// It leaves out those to other servers.
+// browse returns a node's references of one type and its subtypes, except those to other
+// servers. If there are too many, it returns the first ones and a refusedError.
 func (s *session) browse(ctx context.Context, node *ua.NodeID, kind uint32, direction ua.BrowseDirection) ([]reference, error) {
 	r, err := s.call(ctx, &ua.BrowseRequest{
 		View:                          &ua.ViewDescription{ViewID: standardNode(0)},
@@ -128,18 +130,20 @@ func (s *session) browse(ctx context.Context, node *ua.NodeID, kind uint32, dire
 		}},
 	}, id.BrowseResponse_Encoding_DefaultBinary)
 	var all []reference
+	size := 0
 	for pages := 1; err == nil; pages++ {
+		size += len(r.rest)
 		var next []byte
 		all, next, err = s.appendReferences(all, r)
 		if err != nil || len(next) == 0 {
 			break
 		}
 		// A server has few continuation points, so one that is not used up is released.
-		release := len(all) >= maxReferences || pages == maxReferences
+		release := len(all) >= maxReferences || pages == maxReferences || size > maxBrowseBytes
 		request := &ua.BrowseNextRequest{ContinuationPoints: [][]byte{next}, ReleaseContinuationPoints: release}
 		r, err = s.call(ctx, request, id.BrowseNextResponse_Encoding_DefaultBinary)
-		if release {
-			break
+		if release && err == nil {
+			return all, refusedError{ua.StatusBadResponseTooLarge}
 		}
 	}
 	return all, err

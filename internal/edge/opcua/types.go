@@ -16,6 +16,8 @@ import (
 const (
 	// maxTypeParts is how many types and fields are kept for one server.
 	maxTypeParts = 20_000
+	// bytesPerPart is how much text counts as a further part.
+	bytesPerPart = 512
 	// typesLast is how long descriptions of types are trusted. A new PLC program changes them.
 	typesLast = 10 * time.Minute
 	// typesRetry replaces typesLast while a structure cannot be decoded.
@@ -208,7 +210,10 @@ func (t *typeCache) defined(ctx context.Context, typeID *ua.NodeID, depth int) (
 	if err := t.inherit(ctx, d); err != nil {
 		return nil, err
 	}
-	t.parts += 1 + len(d.fields)
+	t.parts++
+	for _, f := range d.fields {
+		t.parts += 1 + (len(f.name)+len(f.typeID.String()))/bytesPerPart
+	}
 	if t.parts > maxTypeParts {
 		result.err = errTooManyTypes
 		return result, nil
