@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -81,6 +82,9 @@ func openChannel(ctx context.Context, source *plan.Source, s security) (*channel
 		return nil, err
 	}
 	c := &channel{transport: t, security: s, asymmetric: protection{keys: keys, encrypt: !s.none()}}
+	// An answer with new keys may restart the sequence numbers. So one that was recorded on an
+	// earlier channel must not fit a request on this one.
+	c.requestID = rand.Uint32N(1 << 30)
 	if err := c.requestToken(ctx, ua.SecurityTokenRequestTypeIssue); err != nil {
 		t.close()
 		return nil, err

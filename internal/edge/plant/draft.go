@@ -41,7 +41,12 @@ func (d *draft) full() bool { return d.points >= plan.MaxPoints || d.text.Len() 
 var errFull = errors.New("there is more than fits into one configuration")
 
 func (d *draft) add(s plan.Source, found []plan.Finding) {
-	if found = slices.DeleteFunc(found, func(f plan.Finding) bool { return len(f.Keys) > 250 }); len(found) == 0 {
+	all := len(found)
+	found = slices.DeleteFunc(found, func(f plan.Finding) bool { return len(f.Keys) > 250 })
+	if len(found) < all {
+		d.note(s.Address, fmt.Errorf("%d values are left out, because a node, or a topic with its field, may have 250 bytes", all-len(found)))
+	}
+	if len(found) == 0 {
 		return
 	}
 	if d.full() || len(d.sources) == plan.MaxSources {
