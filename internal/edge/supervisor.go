@@ -52,12 +52,9 @@ type supervisor struct {
 	refused         refusedDevices
 
 	// Only run uses these.
-	kept versions
-	stop func() // the plant
-
-	// Of the last good version, before the trial.
-	heard   plant.Heard
-	devices map[string]string
+	kept  versions
+	stop  func()      // the plant
+	heard plant.Heard // by the last good version, before the trial
 }
 
 // open reads the folder, and starts the last good version.
@@ -136,11 +133,11 @@ func (s *supervisor) change(ctx context.Context, v link.Version) {
 		time.Sleep(lookEvery)
 	}
 	before := old.Health()
-	s.heard, s.devices = old.Heard(), old.Devices()
+	s.heard = old.Heard()
 	var err error
 	for next := &v; next != nil; {
 		v = *next
-		next, err = s.try(ctx, v, before)
+		next, err = s.try(ctx, v, old, before)
 	}
 	switch {
 	case err == nil:
@@ -161,7 +158,8 @@ func (s *supervisor) change(ctx context.Context, v link.Version) {
 var errLocked = errors.New("the agent runs with --no-remote-config")
 
 // try runs v until the server confirms it, its time is up, or the next version arrives.
-func (s *supervisor) try(ctx context.Context, v link.Version, before map[string]string) (next *link.Version, err error) {
+// before is the health that old, the last good version, had.
+func (s *supervisor) try(ctx context.Context, v link.Version, old *plant.Plant, before map[string]string) (next *link.Version, err error) {
 	if s.locked {
 		return nil, errLocked
 	}
@@ -180,10 +178,11 @@ func (s *supervisor) try(ctx context.Context, v link.Version, before map[string]
 	}
 	s.start(ctx, p)
 	s.refused.forget()
+	before = s.plant.Load().HealthBefore(old, before)
 	s.log.Info("configuration on trial", "version", v.Number)
 	for began, look := time.Now(), time.Tick(lookEvery); ; {
 		x, age := s.plant.Load(), time.Since(began)
-		if err := s.newRefusal(x); err != nil {
+		if err := s.newRefusal(old, x); err != nil {
 			return nil, err
 		}
 		if err = regression(before, x.Health()); err == nil && !s.online() {
@@ -220,10 +219,10 @@ func (s *supervisor) checkDevices(p plan.Plan) error {
 }
 
 // newRefusal reports a device that the version on trial adds, and that the server refuses.
-func (s *supervisor) newRefusal(x *plant.Plant) error {
+func (s *supervisor) newRefusal(old, x *plant.Plant) error {
 	for source, device := range x.Devices() {
 		_, refused := s.refused.problem(source, device)
-		if refused && s.devices[source] != device {
+		if refused && old.Devices()[source] != device {
 			return fmt.Errorf("source %s: the gateway may not publish for %s; create that device, and attach it to the gateway", source, device)
 		}
 	}

@@ -27,6 +27,12 @@ function zoom(from, to) {
   if (from < to) location.hash = `from=${Math.max(0, Math.floor(from))}&to=${Math.ceil(to)}`;
 }
 
+// tickLabels returns short labels, unless two of them would be the same.
+function tickLabels(ticks) {
+  const labels = ticks.map((v) => (Math.abs(v) < 1e15 ? short : huge).format(v));
+  return new Set(labels).size === labels.length ? labels : ticks.map((v) => number.format(v));
+}
+
 function draw(c) {
   const axis = { stroke: () => colour("--dim"), grid: { stroke: () => colour("--line"), width: 1 }, ticks: { show: false }, font: "11px system-ui" };
   const edge = { stroke: "transparent", points: { show: false } };
@@ -34,7 +40,7 @@ function draw(c) {
     width: c.place.clientWidth, height, legend: { show: false },
     cursor: { y: false, sync: { key: "charts" }, drag: { setScale: false } },
     scales: { x: { range: () => [range.from / 1000, range.to / 1000] } },
-    axes: [{ ...axis, size: 36, space: 70 }, { ...axis, size: 48, values: (_, all) => all.map((v) => (Math.abs(v) < 1e15 ? short : huge).format(v)) }],
+    axes: [{ ...axis, size: 36, space: 70 }, { ...axis, size: (_, labels) => 20 + 7 * Math.max(4, ...(labels ?? []).map((l) => l.length)), values: (_, ticks) => tickLabels(ticks) }],
     series: [{}, { stroke: () => colour("--spark"), width: 2, points: { show: (u) => u.data[0].length < 60 } }, edge, edge],
     bands: [{ series: [3, 2], fill: () => colour("--spark") + "40" }],
     hooks: {

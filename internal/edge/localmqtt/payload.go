@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -22,12 +23,13 @@ const (
 // A payload is the values in a message by their paths, such as "energy.phases.0". A bare
 // value has the path "". A value is a string, a bool, a json.Number, or nil for null.
 type payload struct {
-	values map[string]any
-	flaw   string // why fields cannot be found in it, if they cannot
+	values     map[string]any
+	containers map[string]bool // the paths of its objects and arrays
+	flaw       string          // why fields cannot be found in it, if they cannot
 }
 
 func parse(b []byte) payload {
-	p := payload{values: map[string]any{}}
+	p := payload{values: map[string]any{}, containers: map[string]bool{}}
 	if len(b) > maxPayload {
 		p.flaw = "a message was larger than 64 KiB, and was left out"
 		return p
@@ -100,16 +102,35 @@ func (p payload) flatten(path string, v any) {
 	}
 	switch v := v.(type) {
 	case map[string]any:
+		p.containers[strings.TrimPrefix(path, ".")] = true
 		for key, inner := range v {
 			p.flatten(path+"."+key, inner)
 		}
 	case []any:
+		p.containers[strings.TrimPrefix(path, ".")] = true
 		for i, inner := range v {
 			p.flatten(path+"."+strconv.Itoa(i), inner)
 		}
 	default:
 		p.values[strings.TrimPrefix(path, ".")] = v
 	}
+}
+
+// pathsAt returns the path of a field if it is a value, or else those of all values in it.
+func (p payload) pathsAt(field string) (paths []string) {
+	if _, isValue := p.values[field]; isValue {
+		return []string{field}
+	}
+	if !p.containers[field] {
+		return nil
+	}
+	for path := range p.values {
+		if field == "" || strings.HasPrefix(path, field+".") {
+			paths = append(paths, path)
+		}
+	}
+	slices.Sort(paths)
+	return paths
 }
 
 // sampleValue returns a payload's value as a plan.Sample holds it. A text that spells a

@@ -3,6 +3,7 @@ package localmqtt
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/plan"
@@ -27,7 +28,7 @@ type points struct {
 	heard map[channel]time.Time
 }
 
-// A channel is a point, or one of the topics that its wildcards match.
+// A channel is a point, or one of its members: a topic that its wildcards match, or a value in its field.
 type channel struct {
 	point  int
 	member string
@@ -84,18 +85,23 @@ func (p *points) receive(name string, body []byte, retained bool, now time.Time)
 	at, timeWarning := p.times.read(name, content, now)
 	for _, i := range matching {
 		point := &p.source.Points[i]
-		v, has := content.values[point.Field]
-		if !has {
+		paths := content.pathsAt(point.Field)
+		if len(paths) == 0 {
 			samples = append(samples, p.missed(i, content.flaw)...)
-			continue
 		}
-		x := plan.Sample{Point: i, Member: memberOf(point.Topic, name), Value: sampleValue(v, point.Type == "string"), Time: at}
-		x.Unrecorded = retained && at.IsZero()
-		if !retained && x.Value != nil {
-			x.Warning = timeWarning
+		for _, path := range paths {
+			x := plan.Sample{Point: i, Member: memberOf(point.Topic, name), Time: at}
+			if path != point.Field {
+				x.Member += "." + strings.TrimPrefix(path, point.Field+".")
+			}
+			x.Value = sampleValue(content.values[path], point.Type == "string")
+			x.Unrecorded = retained && at.IsZero()
+			if !retained && x.Value != nil {
+				x.Warning = timeWarning
+			}
+			p.hear(channel{i, x.Member}, now)
+			samples = append(samples, x)
 		}
-		p.hear(channel{i, x.Member}, now)
-		samples = append(samples, x)
 	}
 	return samples
 }

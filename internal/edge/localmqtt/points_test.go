@@ -70,6 +70,8 @@ func TestMessages(t *testing.T) {
 		{"", "{name: p, topic: t, field: v, type: string}", "t", `{"v": 1.10}`, `0="1.10"`},
 		{"", field, "t", `{"v": "00317.39"}`, "0=317.39"},
 		{"", field, "t", `{"other": 1}`, ""},
+		{"", "{name: p, topic: 't/+', field: v}", "t/a", `{"v": [1, {"w": 2}], "vv": 3}`, "0.a.0=1, 0.a.1.w=2"},
+		{"", plain, "t", `{"v": 1, "w": [2]}`, "0.v=1, 0.w.0=2"},
 		{"", field, "t", `{"v": 21,5}`, "0=<nil> a message was not valid JSON"},
 		{"", field, "t", `{"v": "` + strings.Repeat("a", maxPayload) + `"}`, "0=<nil> a message was larger"},
 
@@ -84,6 +86,7 @@ func TestMessages(t *testing.T) {
 		{"", field, "t", `{"v": 1, "Time": "2026-10-25T02:30:00"}`, "0=1"},
 		{"time_zone: Europe/Berlin,", field, "t", `{"v": 1, "Time": "2026-10-25T02:30:00"}`, "0=1@-5s"},
 		{"time_zone: Europe/Berlin,", field, "t", `{"v": 1, "Time": "2026-10-24 12:00:00.5"}`, "0=1@-15h30m4.5s"},
+		{"time_zone: UTC,", field, "t", `{"v": 1, "Time": "1970-01-01T00:00:12"}`, "0=1 the time in a message is an uptime"},
 		{"time_field: none,", field, "t", `{"v": 1, "ts": 1792891800}`, "0=1"},
 		{"time_field: meta.at,", field, "t", `{"v": 1, "meta": {"at": "1792891800000"}}`, "0=1@-5s"},
 		{"time_field: at,", field, "t", `{"v": 1}`, "0=1 time_field holds no time"},

@@ -60,8 +60,10 @@ func (r *timeReader) find(p payload, arrived time.Time) (any, time.Time) {
 		}
 		slices.Sort(candidates)
 		for _, path := range candidates {
-			// A small number, which would be a time in the last century, is a duration.
-			if t := r.parse(p.values[path], arrived); t.Year() > 2000 {
+			t := r.parse(p.values[path], arrived)
+			_, isNumber := plan.Float(sampleValue(p.values[path], false))
+			isDuration := isNumber && t.Year() <= 2000
+			if !t.IsZero() && !isDuration {
 				return p.values[path], t
 			}
 		}

@@ -156,3 +156,18 @@ func TestSourceWorksOnceATopicHasHadAValue(t *testing.T) {
 		}
 	}
 }
+
+func TestRenamedSourceKeepsItsHealth(t *testing.T) {
+	parse := func(first, second string) *Plant {
+		p, err := plan.Parse(fmt.Sprintf(`sources: [{name: %s, address: 'mqtt://one', points: [{name: a, topic: a}]},
+			{name: %s, address: 'mqtt://two', points: [{name: a, topic: a}]}]`, first, second))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return New(p, Files{}, nil, slog.New(slog.DiscardHandler))
+	}
+	got := parse("renamed", "b").HealthBefore(parse("a", "b"), map[string]string{"a": "", "b": "dead"})
+	if fmt.Sprint(got) != "map[a: b:dead renamed:]" {
+		t.Error(got)
+	}
+}

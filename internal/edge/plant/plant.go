@@ -10,6 +10,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -114,6 +115,24 @@ func (p *Plant) Health() map[string]string {
 		all[b.source.Name] = b.health()
 	}
 	return all
+}
+
+// HealthBefore returns the health of an earlier plant by the names that its sources have in
+// p. A source whose name is new takes the place of one that is gone and had its address.
+func (p *Plant) HealthBefore(old *Plant, health map[string]string) map[string]string {
+	before, now := maps.Clone(health), p.Health()
+	for _, gone := range old.boards {
+		if _, stays := now[gone.source.Name]; stays {
+			continue
+		}
+		for _, b := range p.boards {
+			if _, known := before[b.source.Name]; !known && b.place() == gone.place() {
+				before[b.source.Name] = health[gone.source.Name]
+				break
+			}
+		}
+	}
+	return before
 }
 
 // Devices returns the sources that are devices of their own, with those devices.

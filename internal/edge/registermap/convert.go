@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,14 @@ const (
 	multiply = "multiply"
 	divide   = "divide"
 	power    = "power" // of ten
+)
+
+var (
+	aboutScaling = regexp.MustCompile(`(?i)scal|skal|fa[ck]t(o|eu)r|gain|multipl|divis|coeff|resolution|auflösung|decimal|exponent`)
+	// bareHex finds 001A, but not a word such as FACE.
+	bareHex = regexp.MustCompile(`^\d[0-9A-Fa-f]{0,2}[A-Fa-f]\d{0,2}$`)
+	// factorInText finds "(x10)", "[0.1V]" and "A/100".
+	factorInText = regexp.MustCompile(`(?:\bx|[×*/]) ?10+\b|\b0[.,]0*1(?:\D|$)`)
 )
 
 // A converter makes points of the rows of a sheet.
@@ -52,6 +61,13 @@ func newConverter(s *sheet, o Options) (*converter, error) {
 	}
 	if s.titles[offsetField] == "offset" && s.offsetsMayBeAddresses() {
 		return nil, errs.E(errs.Invalid, `the column "Offset" can be part of the address or of the value; remove it, or call it "Value offset" if it is added to the value`)
+	}
+	if i := slices.IndexFunc(s.ignored, aboutScaling.MatchString); i >= 0 {
+		return nil, errs.E(errs.Invalid, `the column %.40q may change the values, and is not understood; call it "Scale" if it holds factors, or remove it`, s.ignored[i])
+	}
+	if !c.hex && slices.ContainsFunc(s.rows, func(r row) bool { return bareHex.MatchString(r.cells[addressField]) }) {
+		c.hex = true
+		c.note("All addresses were taken as hexadecimal, because some have letters.")
 	}
 	if err := c.chooseNumbering(); err != nil {
 		return nil, err
@@ -115,7 +131,8 @@ func (c *converter) chooseNumbering() error {
 	return errs.E(errs.Invalid, "the file does not show how it counts; for its address %d, set numbering to %s", first.number, choices)
 }
 
-// chooseScaling needs the option if the factors may be powers of ten: beside a -1, a 2 means 100.
+// chooseScaling needs the option if the factors may be powers of ten, as a 2 beside a -1 is,
+// or if most of them would make values larger: registers hold tenths far more often than tens.
 func (c *converter) chooseScaling(option string) error {
 	switch option {
 	case multiply, divide, power:
@@ -125,14 +142,26 @@ func (c *converter) chooseScaling(option string) error {
 	default:
 		return errs.E(errs.Invalid, "scale must be multiply, divide or power")
 	}
-	for _, r := range c.sheet.rows {
-		if factor, err := strconv.Atoi(r.cells[scaleField]); err == nil && factor <= 0 && !r.extra {
-			return errs.E(errs.Invalid, "line %d has the factor %d; set scale to power if the factors are powers of ten, or else to multiply or divide", r.line, factor)
-		}
-	}
+	title := c.sheet.titles[scaleField]
 	c.scaling = multiply
-	if title := c.sheet.titles[scaleField]; title == "gain" || strings.HasPrefix(title, "divi") {
+	if title == "gain" || strings.HasPrefix(title, "divi") {
 		c.scaling = divide
+	}
+	aboveOne := 0 // how many more factors are above 1 than below
+	for _, r := range c.sheet.rows {
+		factor, explicit, err := c.sheet.parseNumber(r.cells[scaleField])
+		if err != nil || explicit || r.extra {
+			continue
+		}
+		if factor.IsInt() && factor.Sign() <= 0 {
+			return errs.E(errs.Invalid, "line %d has the factor %s; set scale to power if the factors are powers of ten, or else to multiply or divide", r.line, formatNumber(factor))
+		}
+		aboveOne += factor.Cmp(big.NewRat(1, 1))
+	}
+	saysSo := title == "multiplier" || title == "resolution" || strings.HasPrefix(title, "divi")
+	enlarges := c.scaling == multiply && aboveOne > 0 || c.scaling == divide && aboveOne < 0
+	if enlarges && !saysSo {
+		return errs.E(errs.Invalid, "the file does not show what its factors do; set scale to divide if 2301 with the factor 10 means 230.1, or else to multiply")
 	}
 	return nil
 }
@@ -174,6 +203,8 @@ func (c *converter) sizeOf(r row, a address) int {
 	return cmp.Or(max(size, 0), a.size)
 }
 
+var errDamagedAddress = errors.New("its address has a fraction, but it is no bit of a register; check whether the spreadsheet has changed it")
+
 // point returns the keys of a row's point in YAML, or "" for a scale factor, which is read with its values.
 func (c *converter) point(r row) (string, error) {
 	switch access := titleKey(r.cells[accessField]); {
@@ -189,6 +220,9 @@ func (c *converter) point(r row) (string, error) {
 		return "", err
 	}
 	keys := []string{fmt.Sprintf("%v: %d", table, a.number)}
+	if table.Bits() && a.bit != "" {
+		return "", errDamagedAddress
+	}
 	if !table.Bits() {
 		typ, more, err := c.typeKeys(r, a)
 		if err != nil || typ == scaleFactorType {
@@ -226,8 +260,11 @@ func (c *converter) typeKeys(r row, a address) (typ string, keys []string, err e
 		return "", nil, err
 	}
 	bit := r.cells[bitField]
-	if typ == "bool" || a.bit != "0" { // a spreadsheet may write a whole number as 40001.0
+	switch {
+	case typ == "bool" || r.cells[typeField] == "" && a.bit != "0":
 		bit = cmp.Or(bit, a.bit)
+	case a.bit != "" && a.bit != "0": // a spreadsheet may write a whole number as 40001.0
+		return "", nil, errDamagedAddress
 	}
 	width := (&plan.Point{Type: typ}).Width()
 	switch {
@@ -259,9 +296,12 @@ func (c *converter) valueKeys(r row, table plan.Table) (keys []string, err error
 	if parts := scaledUnit.FindStringSubmatch(unit); parts != nil {
 		unitScale, unit = parts[1], parts[2]
 	}
-	scale, err := c.scaleKey(r.cells[scaleField], unitScale, table)
+	scale, err := c.scaleKey(r.cells[scaleField], cmp.Or(c.decimalsFactor(r), unitScale), table)
 	if err != nil {
 		return nil, err
+	}
+	if scale == "" && r.cells[scaleField] == "" && factorInText.MatchString(r.label()+" "+unit) {
+		return nil, errors.New(`its name or unit seems to hold a factor; put that into a column "Scale", or 1 if there is none`)
 	}
 	if scale != "" {
 		keys = append(keys, scale)
@@ -288,8 +328,21 @@ func (c *converter) valueKeys(r row, table plan.Table) (keys []string, err error
 	return keys, nil
 }
 
-// scaleKey returns the key for a row's factor, which its unit may hold too, as in 0.1 V.
-func (c *converter) scaleKey(cell, inUnit string, table plan.Table) (string, error) {
+// decimalsFactor returns the factor for a row's decimal places, which SMA calls FIX2 or TEMP, or "".
+func (c *converter) decimalsFactor(r row) string {
+	cell := strings.ToUpper(r.cells[decimalsField])
+	places, isFix := strings.CutPrefix(cell, "FIX")
+	switch {
+	case cell == "TEMP":
+		return "0.1"
+	case cell == "" || !isFix && strings.Contains(c.sheet.titles[decimalsField], "format"):
+		return ""
+	}
+	return "1e-" + places
+}
+
+// scaleKey returns the key for a row's factor. Its unit or its decimal places may give one too, as in 0.1 V.
+func (c *converter) scaleKey(cell, implied string, table plan.Table) (string, error) {
 	one := big.NewRat(1, 1)
 	factor, err := c.factorOf(cell)
 	if errors.Is(err, errNoNumber) {
@@ -298,14 +351,14 @@ func (c *converter) scaleKey(cell, inUnit string, table plan.Table) (string, err
 	if err != nil {
 		return "", fmt.Errorf("the factor %w", err)
 	}
-	unitFactor, _, err := c.sheet.parseNumber(cmp.Or(inUnit, "1"))
+	unitFactor, _, err := c.sheet.parseNumber(cmp.Or(implied, "1"))
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("the unit %w", err)
+		return "", errors.New("its decimal places, or the factor in its unit, cannot be read")
 	case factor.Cmp(one) == 0:
 		factor = unitFactor
 	case unitFactor.Cmp(one) != 0 && unitFactor.Cmp(factor) != 0:
-		return "", errors.New("its unit has another factor than its scale; remove one")
+		return "", errors.New("its unit or its decimal places give another factor than its scale; remove one")
 	}
 	if factor.Cmp(one) == 0 {
 		return "", nil

@@ -68,6 +68,22 @@ var maps = []struct {
 - {name: b, holding: 1}
 - {name: c, holding: 2, scale: 100}
 # Left out: line 5, d: the factor "0.5" is not a power of ten such as -2`},
+	{"decimal places", "ADR (DEC);Description/Number code;CNT (WORD);Type;Format\n30783;Volts;2;U32;FIX2\n30953;Heat;2;S32;TEMP\n30201;State;2;U32;ENUM\n",
+		Options{Numbering: "0"},
+		`- {name: Volts, holding: 30783, type: uint32, scale: 0.01}
+- {name: Heat, holding: 30953, type: int32, scale: 0.1}
+- {name: State, holding: 30201, type: uint32}`},
+	{"hexadecimal without a sign, and factors in texts", "Address,Name,Decimals,Unit\n0010,a,2,\n001A,b,,\n0020,Heat (x10),,\n0021,Amps,,A/100\n0022,Max 10,,m/s\n",
+		Options{},
+		`- {name: a, holding: 16, scale: 0.01}
+- {name: b, holding: 26}
+# Left out: line 4, Heat (x10): its name or unit seems to hold a factor; put that into a column "Scale", or 1 if there is none
+# Left out: line 5, Amps: its name or unit seems to hold a factor; put that into a column "Scale", or 1 if there is none
+- {name: Max_10, holding: 34, unit: "m/s"}`},
+	{"addresses that a spreadsheet took for fractions", "Register;Name;Type\n40.001;A;U16\n40.01;B;U16\n",
+		Options{Numbering: "40001"},
+		`- {name: A, holding: 0}
+# Left out: line 3, B: its address has a fraction, but it is no bit of a register; check whether the spreadsheet has changed it`},
 	{"rows in doubt", "Address,Name,Type,Size,Scale\n0,a,,,1/10\n1,b,,2,\n3,c,u16,2,\n5,d,bcd,,\n6,e,,,ten\n7,f,,,0,1\n70000,g,,,\n8,\"h}\n  - name: x\",,,\n",
 		Options{},
 		`- {name: a, holding: 0, scale: 0.1}
@@ -134,6 +150,9 @@ func TestRefusals(t *testing.T) {
 		{"Address,Name\n3000,A\n", Options{}, "set numbering to 0 if it is sent as 3000"},
 		{"Address,Offset,Name\n40001,0,a\n40002,1,b\n", Options{Numbering: "40001"}, `"Value offset"`},
 		{"Address,Name,Scale\n0,a,2\n1,b,-1\n", Options{}, "line 3 has the factor -1; set scale to power"},
+		{"Address,Name,Scalefactor\n0,a,10\n1,b,100\n2,c,0.1\n", Options{}, "set scale to divide if"},
+		{"Address,Name,Gain\n0,a,0.1\n", Options{}, "set scale to divide if"},
+		{"Address,Name,Scale,Scaled High\n0,a,1,100\n", Options{}, `the column "Scaled High" may change the values`},
 		{"Address,Name\n0,a\n", Options{Numbering: "2"}, "numbering must be"},
 		{"Address,Name\n0,a\n", Options{Table: "x"}, "table must be"},
 		{"Address,Name\n0,a\n", Options{Scale: "x"}, "scale must be"},

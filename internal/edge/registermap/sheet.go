@@ -31,6 +31,7 @@ const (
 	sizeField
 	unitField
 	scaleField
+	decimalsField
 	offsetField
 	bitField
 	orderField
@@ -42,22 +43,23 @@ const (
 // titles has the usual titles of each field, as titleKey reduces them, the most specific first.
 var titles = [fieldCount]string{
 	addressField: "pduaddress protocoladdress addressdec addressdecimal registerdec registeraddressdec registeraddress modbusaddress " +
-		"startaddress startingaddress address addr adresse registeradresse addressregister modbusregister registernumber regnumber registerno " +
+		"startaddress startingaddress address adrdec addr adr adresse registeradresse addressregister modbusregister registernumber regnumber registerno " +
 		"register reg start addresshex hexaddress registerhex registeraddresshex adressehex hex dec offset",
 	nameField: "name pointname tagname tag signalname registername regname variablename variable parametername parameter " +
-		"signal point label bezeichnung quantityname measurement metric",
-	descriptionField: "description desc regdesc beschreibung meaning",
+		"signal point label bezeichnung nom quantityname measurement metric",
+	descriptionField: "description descriptionnumbercode desc regdesc beschreibung meaning comment",
 	tableField:       "table registertype regtype objecttype functioncode functioncodes function fc area funktionscode",
 	typeField:        "datatype datentyp type typ dataformat format",
 	sizeField: "registers numberofregisters numberofreg registercount words wordcount sizewords lengthwords sizeint16 size length datalength " +
-		"quantity count anzahl länge bytes sizebytes lengthbytes",
-	unitField:   "unit units engineeringunit engineeringunits measurementunit einheit uom",
-	scaleField:  "scale multiplier scalefactor scalingfactor scaling factor faktor skalierung resolution sf gain divisor divider divisionfactor",
-	offsetField: "valueoffset offset",
-	bitField:    "bit bitnumber bitposition",
-	orderField:  "byteorder wordorder order",
-	accessField: "access rw readwrite zugriff",
-	statesField: "states enum enumeration",
+		"quantity count cntword cnt anzahl länge bytes sizebytes lengthbytes",
+	unitField:     "unit units engineeringunit engineeringunits engunits measurementunit dbusunit einheit unité uom",
+	scaleField:    "scale multiplier scalefactor scalingfactor scaling factor faktor facteur skalierung resolution sf gain divisor divider divisionfactor",
+	decimalsField: "decimals decimalplaces nachkommastellen dataformat format",
+	offsetField:   "valueoffset offset",
+	bitField:      "bit bitnumber bitposition",
+	orderField:    "byteorder wordorder order",
+	accessField:   "access clientaccess rw readwrite zugriff",
+	statesField:   "states enum enumeration",
 }
 
 // A sheet is the rows of a register map.
