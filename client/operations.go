@@ -47,6 +47,18 @@ func (c *Client) AddIncidentNote(ctx context.Context, id string, q AddIncidentNo
 	return out, err
 }
 
+// AdoptEdgeDevice: hand a device that was configured by hand to its fleet.
+func (c *Client) AdoptEdgeDevice(ctx context.Context, org string, device string) (out EdgeVariables, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/adopt", nil, &out)
+	return out, err
+}
+
+// ApplyEdgeFleet: create or change a fleet, and roll its template out in phases.
+func (c *Client) ApplyEdgeFleet(ctx context.Context, org string, name string, in EdgeFleetChange) (out EdgeFleetResult, err error) {
+	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/edge-fleets/"+url.PathEscape(name), in, &out)
+	return out, err
+}
+
 // ApproveTunnel: consent to a tunnel.
 func (c *Client) ApproveTunnel(ctx context.Context, org string, id string) (out Tunnel, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/tunnels/"+url.PathEscape(id)+"/approve", nil, &out)
@@ -135,6 +147,12 @@ func (c *Client) ContainIncident(ctx context.Context, id string, q ContainIncide
 		v.Set("org", q.Org)
 	}
 	err = c.Do(ctx, "POST", "/incidents/"+url.PathEscape(id)+"/contain"+"?"+v.Encode(), in, &out)
+	return out, err
+}
+
+// ControlEdgeFleet: pause or resume a fleet, or go back to an earlier revision.
+func (c *Client) ControlEdgeFleet(ctx context.Context, org string, name string, in EdgeFleetControl) (out EdgeFleet, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/edge-fleets/"+url.PathEscape(name)+"/control", in, &out)
 	return out, err
 }
 
@@ -374,6 +392,11 @@ func (c *Client) DeleteDevice(ctx context.Context, org string, typ string, id st
 // DeleteDownloadToken: revoke a download token.
 func (c *Client) DeleteDownloadToken(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/artifact-tokens/"+url.PathEscape(id), nil, nil)
+}
+
+// DeleteEdgeFleet: delete a fleet; its devices keep what they run.
+func (c *Client) DeleteEdgeFleet(ctx context.Context, org string, name string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/edge-fleets/"+url.PathEscape(name), nil, nil)
 }
 
 // DeleteGroup: delete a resource group; its devices stay.
@@ -841,6 +864,24 @@ func (c *Client) GetEdgeDevice(ctx context.Context, org string, device string, q
 		v.Set("values", "true")
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// GetEdgeFleet: show the progress of a fleet.
+func (c *Client) GetEdgeFleet(ctx context.Context, org string, name string) (out EdgeFleet, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge-fleets/"+url.PathEscape(name), nil, &out)
+	return out, err
+}
+
+// GetEdgeFleetRevision: show a revision of a fleet's template.
+func (c *Client) GetEdgeFleetRevision(ctx context.Context, org string, name string, number string) (out EdgeFleetRevision, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge-fleets/"+url.PathEscape(name)+"/revisions/"+url.PathEscape(number), nil, &out)
+	return out, err
+}
+
+// GetEdgeVariables: show the variables and the fleet of a device.
+func (c *Client) GetEdgeVariables(ctx context.Context, org string, device string) (out EdgeVariables, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/variables", nil, &out)
 	return out, err
 }
 
@@ -1484,6 +1525,41 @@ func (c *Client) ListEdgeDevices(ctx context.Context, org string, q ListEdgeDevi
 	return out, err
 }
 
+// ListEdgeFleetDevicesQuery chooses what ListEdgeFleetDevices does; what is empty is left out.
+type ListEdgeFleetDevicesQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+	State string // Only those in this state, or problems for all with a reason.
+}
+
+// ListEdgeFleetDevices: list the devices of a fleet.
+func (c *Client) ListEdgeFleetDevices(ctx context.Context, org string, name string, q ListEdgeFleetDevicesQuery) (out ListEdgeFleetDevice, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	if q.State != "" {
+		v.Set("state", q.State)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge-fleets/"+url.PathEscape(name)+"/devices"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListEdgeFleetRevisions: list the revisions of a fleet's template.
+func (c *Client) ListEdgeFleetRevisions(ctx context.Context, org string, name string) (out ListEdgeFleetRevision, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge-fleets/"+url.PathEscape(name)+"/revisions", nil, &out)
+	return out, err
+}
+
+// ListEdgeFleets: list fleets of edge devices.
+func (c *Client) ListEdgeFleets(ctx context.Context, org string) (out ListEdgeFleet, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge-fleets", nil, &out)
+	return out, err
+}
+
 // ListEdgeVersions: list the versions of a device's configuration.
 func (c *Client) ListEdgeVersions(ctx context.Context, org string, device string) (out ListEdgeVersion, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/versions", nil, &out)
@@ -2053,6 +2129,12 @@ func (c *Client) PreviewCompliance(ctx context.Context, org string, in Policies)
 	return out, err
 }
 
+// PreviewEdgeConfiguration: render a template for a device, without sending it.
+func (c *Client) PreviewEdgeConfiguration(ctx context.Context, org string, device string, in EdgeTemplate) (out EdgeConfiguration, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/preview", in, &out)
+	return out, err
+}
+
 // PreviewImport: preview how many channels an import would add.
 func (c *Client) PreviewImport(ctx context.Context, org string, in ImportPlan) (out ImportPreview, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings/preview", in, &out)
@@ -2324,6 +2406,12 @@ func (c *Client) SetBackupKey(ctx context.Context, in BackupKey) error {
 // SetBackupRetention: set how many backups are kept.
 func (c *Client) SetBackupRetention(ctx context.Context, in BackupRetention) error {
 	return c.Do(ctx, "POST", "/backups/retention", in, nil)
+}
+
+// SetEdgeVariables: set and remove variables of edge devices.
+func (c *Client) SetEdgeVariables(ctx context.Context, org string, in EdgeVariableChanges) (out EdgeVariableResult, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/edge-variables", in, &out)
+	return out, err
 }
 
 // SetPassword: set the caller's password and end their other sessions.

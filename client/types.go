@@ -814,6 +814,92 @@ type EdgeDevice struct {
 	Wanted   int64         `json:"wanted"`          // The version it should run; 0: none.
 }
 
+// EdgeFleet is as the API has it.
+type EdgeFleet struct {
+	Changed      time.Time         `json:"changed"`
+	Devices      map[string]int64  `json:"devices"` // How many devices are in each state.
+	Name         string            `json:"name"`
+	Phase        int64             `json:"phase"`           // From 1.
+	PhaseDevices []int64           `json:"phase_devices"`   // How many devices are changed by the end of each phase.
+	Reason       string            `json:"reason,omitzero"` // Why it halted.
+	Revision     int64             `json:"revision"`
+	Settings     EdgeFleetSettings `json:"settings"`
+	State        string            `json:"state"`
+	Total        int64             `json:"total"`
+	WaitsFor     string            `json:"waits_for,omitzero"` // What it waits for while it is checking or running.
+}
+
+// EdgeFleetChange is as the API has it.
+type EdgeFleetChange struct {
+	Comment     string  `json:"comment,omitzero"`
+	DryRun      bool    `json:"dry_run,omitzero"`      // Only report what would happen.
+	Force       bool    `json:"force,omitzero"`        // Also take over the devices that were configured by hand.
+	Group       string  `json:"group,omitzero"`        // Devices in this resource group.
+	MaxFailures string  `json:"max_failures,omitzero"` // A count, or a percentage of the phases so far. Default: 0.
+	Parallel    int64   `json:"parallel,omitzero"`     // How many devices are on trial at a time. Default: 500.
+	Phases      string  `json:"phases,omitzero"`       // Rising counts or percentages. Default: 1%,10%,100%.
+	Priority    *int64  `json:"priority,omitzero"`     // From -1000 to 1000. Default: 0.
+	SkipInvalid bool    `json:"skip_invalid,omitzero"` // Go ahead without the devices that lack a value or would get an invalid configuration.
+	Soak        string  `json:"soak,omitzero"`         // How long a changed device must stay healthy. Default: 10m.
+	Text        string  `json:"text,omitzero"`         // The template: YAML with variables, at most 256 KiB.
+	Timeout     string  `json:"timeout,omitzero"`      // How long a device may take to report. Default: 1h.
+	Type        string  `json:"type,omitzero"`         // Devices of this type. Giving a type or a group replaces both.
+	Window      *string `json:"window,omitzero"`       // When changes may start, such as Mon-Fri 22:00-04:00 Europe/Berlin. Empty: always.
+}
+
+// EdgeFleetControl is as the API has it.
+type EdgeFleetControl struct {
+	Do         string `json:"do"`
+	Now        bool   `json:"now,omitzero"`         // With back: do not wait for the maintenance window.
+	Revision   int64  `json:"revision,omitzero"`    // With back: the revision. Default: the last one that passed its phases.
+	SkipFailed bool   `json:"skip_failed,omitzero"` // With resume: leave out the failed and the invalid devices.
+}
+
+// EdgeFleetDevice is as the API has it.
+type EdgeFleetDevice struct {
+	Changed time.Time `json:"changed,omitzero"`
+	Device  string    `json:"device"` // TYPE:ID.
+	Online  bool      `json:"online"`
+	Reason  string    `json:"reason,omitzero"`
+	State   string    `json:"state"`
+}
+
+// EdgeFleetResult is as the API has it.
+type EdgeFleetResult struct {
+	Changing   int64             `json:"changing"`         // Devices that get a new version.
+	Devices    []EdgeFleetDevice `json:"devices,omitzero"` // Up to 1,000 devices that will not get it, and why; invalid ones first.
+	Invalid    int64             `json:"invalid"`
+	Manual     int64             `json:"manual"`
+	Matched    int64             `json:"matched"`
+	NoAgent    int64             `json:"no_agent"`
+	Overridden int64             `json:"overridden"`
+	Revision   int64             `json:"revision"`  // The fleet's revision now; 0 after a dry run.
+	Unchecked  int64             `json:"unchecked"` // Changing devices whose configuration there was no time to parse. The fleet does so before it sends anything.
+}
+
+// EdgeFleetRevision is as the API has it.
+type EdgeFleetRevision struct {
+	Comment   string    `json:"comment,omitzero"`
+	Created   time.Time `json:"created"`
+	CreatedBy string    `json:"created_by"`
+	Number    int64     `json:"number"`
+	Previous  int64     `json:"previous,omitzero"` // The revision that going back leads to: the last one that passed its phases.
+	Text      string    `json:"text,omitzero"`     // YAML with variables. Lists leave it out.
+}
+
+// EdgeFleetSettings is as the API has it.
+type EdgeFleetSettings struct {
+	Group       string `json:"group,omitzero"` // Devices in this resource group. With a type, only those of that type.
+	MaxFailures string `json:"max_failures"`
+	Parallel    int64  `json:"parallel"`
+	Phases      string `json:"phases"`
+	Priority    int64  `json:"priority"` // A device that several fleets match belongs to the highest, and among equals to the oldest.
+	Soak        string `json:"soak"`
+	Timeout     string `json:"timeout"`
+	Type        string `json:"type,omitzero"` // Devices of this type.
+	Window      string `json:"window,omitzero"`
+}
+
 // EdgeGap is as the API has it.
 type EdgeGap struct {
 	From     time.Time `json:"from"`
@@ -846,6 +932,11 @@ type EdgeSearch struct {
 	Username      string   `json:"username,omitzero"`
 }
 
+// EdgeTemplate is as the API has it.
+type EdgeTemplate struct {
+	Text string `json:"text,omitzero"` // YAML with variables. Default: the template of the device's fleet.
+}
+
 // EdgeUplink is as the API has it.
 type EdgeUplink struct {
 	Connected  bool      `json:"connected"`
@@ -865,15 +956,48 @@ type EdgeValue struct {
 	Value   string    `json:"value"`
 }
 
+// EdgeVariableChange is as the API has it.
+type EdgeVariableChange struct {
+	Device string            `json:"device"` // ID or TYPE:ID.
+	Set    map[string]string `json:"set,omitzero"`
+	Unset  []string          `json:"unset,omitzero"`
+}
+
+// EdgeVariableChanges is as the API has it.
+type EdgeVariableChanges struct {
+	Csv     string               `json:"csv,omitzero"`     // Instead of devices: up to 2 MiB with a column device, and one for each variable. An empty cell removes it.
+	Devices []EdgeVariableChange `json:"devices,omitzero"` // As many as fit into 64 KiB.
+}
+
+// EdgeVariableResult is as the API has it.
+type EdgeVariableResult struct {
+	Changed int64             `json:"changed"`          // Devices whose variables differ now.
+	Devices []EdgeFleetDevice `json:"devices,omitzero"` // Up to 1,000 of those, and why.
+	Invalid int64             `json:"invalid"`          // Devices that cannot get their fleet's configuration with these values. They keep what they run.
+	Named   int64             `json:"named"`            // Devices in the request.
+	Stopped []string          `json:"stopped,omitzero"` // The paused or halted fleets of these devices, which send nothing until they are resumed.
+	Unused  []string          `json:"unused,omitzero"`  // Variables that were set for a device whose fleet does not use them.
+}
+
+// EdgeVariables is as the API has it.
+type EdgeVariables struct {
+	Device string            `json:"device"`          // TYPE:ID.
+	Fleet  string            `json:"fleet,omitzero"`  // The fleet that the device belongs to.
+	Manual bool              `json:"manual,omitzero"` // It was configured by hand, so its fleet leaves it alone.
+	Values map[string]string `json:"values"`
+}
+
 // EdgeVersion is as the API has it.
 type EdgeVersion struct {
 	Comment   string    `json:"comment,omitzero"`
 	Created   time.Time `json:"created"`
 	CreatedBy string    `json:"created_by"`
+	Fleet     string    `json:"fleet,omitzero"` // The fleet that it came from. Absent if it was sent by hand.
 	Number    int64     `json:"number"`
-	Outcome   string    `json:"outcome,omitzero"` // Absent until the device has tried it.
-	Reason    string    `json:"reason,omitzero"`  // Why it was rolled back.
-	Text      string    `json:"text,omitzero"`    // YAML. Lists leave it out.
+	Outcome   string    `json:"outcome,omitzero"`  // Absent until the device has tried it.
+	Reason    string    `json:"reason,omitzero"`   // Why it was rolled back.
+	Revision  int64     `json:"revision,omitzero"` // Of that fleet.
+	Text      string    `json:"text,omitzero"`     // YAML. Lists leave it out.
 }
 
 // EndingCertificate is as the API has it.
@@ -919,13 +1043,14 @@ type Explanation struct {
 
 // Exposure is as the API has it.
 type Exposure struct {
-	Could      []Right   `json:"could,omitzero"`
-	Credential string    `json:"credential"`
-	Did        []Deed    `json:"did,omitzero"`
-	MadeBy     string    `json:"made_by,omitzero"`
-	MadeWith   string    `json:"made_with,omitzero"` // The audit action.
-	Since      time.Time `json:"since"`
-	Sources    []Origin  `json:"sources,omitzero"`
+	Could      []Right       `json:"could,omitzero"`
+	Credential string        `json:"credential"`
+	Did        []Deed        `json:"did,omitzero"`
+	MadeBy     string        `json:"made_by,omitzero"`
+	MadeWith   string        `json:"made_with,omitzero"` // The audit action.
+	Plant      []PlantSource `json:"plant,omitzero"`     // Of an edge device: the machines in its stored configurations.
+	Since      time.Time     `json:"since"`
+	Sources    []Origin      `json:"sources,omitzero"`
 }
 
 // Factor is as the API has it.
@@ -1357,6 +1482,24 @@ type ListDownloadToken struct {
 type ListEdgeDevice struct {
 	Items []EdgeDevice `json:"items"`         // Sorted by name or by time.
 	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListEdgeFleet is as the API has it.
+type ListEdgeFleet struct {
+	Items []EdgeFleet `json:"items"`         // Sorted by name or by time.
+	Next  string      `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListEdgeFleetDevice is as the API has it.
+type ListEdgeFleetDevice struct {
+	Items []EdgeFleetDevice `json:"items"`         // Sorted by name or by time.
+	Next  string            `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListEdgeFleetRevision is as the API has it.
+type ListEdgeFleetRevision struct {
+	Items []EdgeFleetRevision `json:"items"`         // Sorted by name or by time.
+	Next  string              `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListEdgeVersion is as the API has it.
@@ -2060,6 +2203,16 @@ type Plan struct {
 	Type        string   `json:"type,omitzero"`         // Devices of this type.
 	Via         string   `json:"via,omitzero"`          // https, hawkbit or watson. Default: whichever the device speaks.
 	Window      string   `json:"window,omitzero"`       // When updates may start, such as Mon-Fri 22:00-04:00 Europe/Berlin.
+}
+
+// PlantSource is as the API has it.
+type PlantSource struct {
+	Address      string `json:"address"`
+	Certificate  string `json:"certificate,omitzero"` // The file in the agent's folder with the certificate and key that the machine trusts.
+	Name         string `json:"name"`
+	PasswordFile string `json:"password_file,omitzero"` // In the agent's folder.
+	Username     string `json:"username,omitzero"`
+	Version      int64  `json:"version"` // The last version of the configuration that has it.
 }
 
 // Policies is as the API has it.

@@ -37,6 +37,8 @@ var rules = []About{
 	{"alarm.medium", "Alarm", Medium, "Check the device, and acknowledge the alarm on the Alarms page."},
 	{"backup.undeleted", "Backups cannot be deleted", Medium, "The server's administrator sees the cause with keepmq backup list."},
 	{"edge.gap", "An edge device lost readings", Medium, "Give its agent a larger --spool, free its disk, or read less often."},
+	{"edge.halted", "An edge fleet halted", High, "keepmq edge fleet status shows which devices failed, and why. Then apply a correction, resume, or go back."},
+	{"edge.invalid", "A device cannot get its fleet's configuration", Medium, "It keeps what it runs. Set its variables with keepmq edge variables set."},
 	{"edge.rollback", "An edge configuration was rolled back", Medium, "The device runs its previous version. Correct the configuration and send it again."},
 	{"edge.sensor", "A sensor cannot be read", Medium, "The other sensors are still being read. keepmq edge status lists all problems of the device."},
 	{"history.filling", "The history is nearly full", Medium,

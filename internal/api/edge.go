@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/edge/template"
 	"github.com/keepmq/keepmq/internal/edgehub"
 	"github.com/keepmq/keepmq/internal/registry"
 )
@@ -20,8 +21,11 @@ const edgeVersions = "/orgs/{org}/edge/{device}/versions"
 
 // bodyLimit returns how many bytes a request to a route may have.
 func bodyLimit(route string) int64 {
-	if strings.HasSuffix(route, edgeVersions) {
+	if strings.HasSuffix(route, edgeVersions) || strings.HasSuffix(route, edgeFleet) || strings.HasSuffix(route, edgePreview) {
 		return 4 * plan.MaxSize // with room for JSON's escapes
+	}
+	if strings.HasSuffix(route, edgeVariables) {
+		return 2 * template.MaxSheetSize
 	}
 	if strings.HasSuffix(route, importBatches) {
 		return maxImportBatch

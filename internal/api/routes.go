@@ -89,6 +89,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.monitorRoutes(a)
 	s.historyRoutes(mux, a)
 	s.edgeRoutes(mux, a)
+	s.edgeFleetRoutes(a)
 	s.incidentRoutes(a)
 	s.backupRoutes(a)
 	get(s, a, "/cluster", "get-cluster", "Show the nodes and groups of the cluster, and what is wrong", s.getCluster)
@@ -388,6 +389,22 @@ func (s *server) incidentRoutes(a huma.API) {
 	act(s, a, "/incidents/{id}/notes", "add-incident-note", "Add an internal note to the timeline", s.addIncidentNote)
 	act(s, a, "/incidents/{id}/close", "close-incident", "Close an incident", s.closeIncident)
 	get(s, a, "/incidents/{id}/report", "export-incident-report", "Download the signed report as a ZIP file", s.incidentReport)
+}
+
+// edgeFleetRoutes are the routes of fleets, and of the variables of their devices.
+func (s *server) edgeFleetRoutes(a huma.API) {
+	get(s, a, "/orgs/{org}/edge-fleets", "list-edge-fleets", "List fleets of edge devices", s.listEdgeFleets)
+	get(s, a, edgeFleet, "get-edge-fleet", "Show the progress of a fleet", s.getEdgeFleet)
+	replace(s, a, edgeFleet, "apply-edge-fleet", "Create or change a fleet, and roll its template out in phases", s.applyEdgeFleet)
+	remove(s, a, edgeFleet, "delete-edge-fleet", "Delete a fleet; its devices keep what they run", s.deleteEdgeFleet)
+	act(s, a, edgeFleet+"/control", "control-edge-fleet", "Pause or resume a fleet, or go back to an earlier revision", s.controlEdgeFleet)
+	get(s, a, edgeFleet+"/devices", "list-edge-fleet-devices", "List the devices of a fleet", s.listEdgeFleetDevices)
+	get(s, a, edgeFleet+"/revisions", "list-edge-fleet-revisions", "List the revisions of a fleet's template", s.listEdgeFleetRevisions)
+	get(s, a, edgeFleet+"/revisions/{number}", "get-edge-fleet-revision", "Show a revision of a fleet's template", s.getEdgeFleetRevision)
+	act(s, a, edgeVariables, "set-edge-variables", "Set and remove variables of edge devices", s.setEdgeVariables)
+	get(s, a, "/orgs/{org}/edge/{device}/variables", "get-edge-variables", "Show the variables and the fleet of a device", s.getEdgeVariables)
+	act(s, a, edgePreview, "preview-edge-configuration", "Render a template for a device, without sending it", s.previewEdgeConfiguration)
+	act(s, a, "/orgs/{org}/edge/{device}/adopt", "adopt-edge-device", "Hand a device that was configured by hand to its fleet", s.adoptEdgeDevice)
 }
 
 // edgeRoutes are the routes of edge agents and of tunnels through them.

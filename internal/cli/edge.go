@@ -19,6 +19,8 @@ import (
 func edgeCommand(e *env) *cobra.Command {
 	cmd, check, password := command.Agent(), command.Check(), command.Password()
 	cmd.Args, check.Args, password.Args = args(0, 0), args(1, 1), args(0, 0)
+	checkTemplatesToo(check)
+	cmd.AddCommand(edgeFleetCommand(e), edgeVariablesCommand(e))
 	cmd.AddCommand(check, password, command.Discover(e.discoverFrom), edgeConfigure(e), edgeRollback(e), edgeVersions(e), edgeShow(e),
 		edgeImport(e), edgeList(e), edgeStatus(e), edgeConnect(e), tunnelCommand(e))
 	return cmd

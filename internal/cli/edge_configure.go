@@ -38,6 +38,10 @@ func (x *edgeChange) send(ctx context.Context, e *env, r *remote, path, text str
 		return err
 	}
 	e.note("Version %d is stored.", v.Number)
+	var member client.EdgeVariables
+	if r.call(ctx, http.MethodGet, path+"/variables", nil, &member) == nil && member.Manual && member.Fleet != "" { // older servers have no fleets
+		e.note("The fleet %s leaves this device alone until you run: keepmq edge fleet adopt %s", member.Fleet, member.Device)
+	}
 	for waited := false; ; waited = true {
 		var raw []byte
 		var d client.EdgeDevice
@@ -112,11 +116,18 @@ func edgeVersions(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return showAll(c.Context(), e, r, path+"/versions", []string{"VERSION", "CREATED", "BY", "COMMENT", "OUTCOME"}, func(v client.EdgeVersion) []string {
-				return []string{fmt.Sprint(v.Number), day(v.Created), v.CreatedBy, v.Comment, strings.TrimSuffix(v.Outcome+": "+v.Reason, ": ")}
+			return showAll(c.Context(), e, r, path+"/versions", []string{"VERSION", "CREATED", "BY", "FROM", "COMMENT", "OUTCOME"}, func(v client.EdgeVersion) []string {
+				return []string{fmt.Sprint(v.Number), day(v.Created), v.CreatedBy, versionOrigin(v), v.Comment, strings.TrimSuffix(v.Outcome+": "+v.Reason, ": ")}
 			})
 		},
 	}
+}
+
+func versionOrigin(v client.EdgeVersion) string {
+	if v.Fleet == "" {
+		return "by hand"
+	}
+	return fmt.Sprintf("fleet %s, revision %d", v.Fleet, v.Revision)
 }
 
 func edgeShow(e *env) *cobra.Command {
@@ -128,6 +139,9 @@ func edgeShow(e *env) *cobra.Command {
 				return err
 			}
 			return one(c.Context(), e, r, http.MethodGet, join(path+"/versions", append(a, "latest")[1]), nil, func(v client.EdgeVersion) error {
+				if v.Fleet != "" {
+					e.note("Version %d is from the %s.", v.Number, versionOrigin(v))
+				}
 				_, err := io.WriteString(e.out, v.Text) // YAML admits no escape characters
 				return err
 			})

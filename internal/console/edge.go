@@ -35,6 +35,7 @@ type edgePage struct {
 	Versions []edgehub.EdgeVersion
 	Texts    []edgehub.EdgeVersion // the wanted and the running one, if they differ
 	Form     []input
+	Member   edgeMembership
 }
 
 func (s *server) edgePage(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
@@ -69,6 +70,9 @@ func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor re
 	if err != nil {
 		return err
 	}
+	if p.Member, err = s.readEdgeMembership(r, actor, org, name); err != nil {
+		return err
+	}
 	edit, _ := strconv.ParseInt(r.FormValue("version"), 10, 32)
 	edit = cmp.Or(edit, p.Device.Wanted)
 	editor := input{Name: "text", Label: "YAML", Type: "area", Value: exampleConfiguration, Hint: "An example. keepmq edge discover writes one for your machines."}
@@ -99,8 +103,21 @@ func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor reg
 		return err
 	}
 	name := r.PostFormValue("device")
-	if _, err := s.edge.Configure(r.Context(), actor, org.ID, name, r.PostFormValue("text"), r.PostFormValue("comment")); err != nil {
-		var p edgePage
+	var p edgePage
+	switch posted(r, "do") {
+	case "variables":
+		var result edgehub.EdgeVariableResult
+		result, err = s.replaceEdgeVariables(r, actor, org.ID, name)
+		if err == nil && len(result.Unused)+len(result.Stopped) > 0 {
+			p.Done = variablesSaid(result)
+			return s.showEdgeDevice(w, r, actor, p)
+		}
+	case "adopt":
+		_, err = s.edge.Adopt(r.Context(), actor, org.ID, name)
+	default:
+		_, err = s.edge.Configure(r.Context(), actor, org.ID, name, r.PostFormValue("text"), r.PostFormValue("comment"))
+	}
+	if err != nil {
 		if err := p.refused(err); err != nil {
 			return err
 		}

@@ -40,7 +40,7 @@ func (s *server) protect(next http.Handler) http.Handler {
 		if ownHost(r.Host) {
 			h.Set("Strict-Transport-Security", "max-age=31536000")
 		}
-		if r.Body != nil && r.URL.Path == "/edge" {
+		if r.Body != nil && (r.URL.Path == "/edge" || r.URL.Path == edgeFleetsPath) {
 			r.Body = http.MaxBytesReader(w, r.Body, maxEdgeForm)
 		} else if r.Body != nil && r.URL.Path != uploadPath && r.URL.Path != importPath {
 			r.Body = http.MaxBytesReader(w, r.Body, maxBody)

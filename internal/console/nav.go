@@ -53,8 +53,8 @@ func (f frame) Offers(path string) bool {
 // lacks lists the pages that a profile has no use for.
 var lacks = map[string][]string{
 	registry.ProfileIoT2:  {"/users", "/users/rules"},
-	registry.ProfilePlain: {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/tunnels"},
-	registry.ProfileHome:  {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/tunnels", "/users/rules"},
+	registry.ProfilePlain: {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/edge/fleets", "/tunnels"},
+	registry.ProfileHome:  {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/edge/fleets", "/tunnels", "/users/rules"},
 }
 
 // navigation groups an organisation's pages by subject. The sidebar shows the subjects;
@@ -71,6 +71,7 @@ var navigation = []struct {
 		{"Jobs", "/devices/jobs", permission.DeviceRead, anyGroup},
 		{"Rollouts", "/rollouts", permission.DeviceRead, wholeOrg},
 		{"Edge", "/edge", permission.DeviceRead, anyGroup},
+		{"Edge fleets", "/edge/fleets", permission.DeviceRead, anyGroup},
 		{"Remote access", "/tunnels", permission.DeviceRead, anyGroup},
 		{"MQTT users", "/users", permission.UserRead, anyGroup},
 		{"Shared rules", "/users/rules", permission.RuleRead, anyGroup},

@@ -140,6 +140,8 @@ func (s *server) fleetRoutes(mux *http.ServeMux) {
 	mux.Handle("GET /devices", s.person(s.devices))
 	mux.Handle("GET /edge", s.person(s.edgePage))
 	mux.Handle("POST /edge", s.person(s.configureEdge))
+	mux.Handle("GET /edge/fleets", s.person(s.edgeFleetsPage))
+	mux.Handle("POST /edge/fleets", s.person(s.changeEdgeFleets))
 	mux.Handle("GET /tunnels", s.person(s.tunnelsPage))
 	mux.Handle("POST /tunnels", s.person(s.changeTunnels))
 	mux.Handle("GET /devices/new", s.person(s.newDevice))

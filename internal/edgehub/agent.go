@@ -56,6 +56,7 @@ func (s *Service) Attach(ctx context.Context, c auth.Credentials, upgrade Upgrad
 	a.session = link.Multiplex(conn, true)
 	s.enter(a)
 	defer s.leave(a)
+	s.WakeFleets()
 	var all sync.WaitGroup
 	all.Go(func() { s.follow(a) })
 	s.guard(a)

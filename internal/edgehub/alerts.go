@@ -33,3 +33,11 @@ func consentAlert(t Tunnel) alert.Alert {
 		Summary: fmt.Sprintf("%s asks for %s of access to %s. To allow it: keepmq edge tunnel approve %s. Their reason: %s",
 			t.Requester, t.Duration(), t.Target, t.ID, clip.Quote(t.Reason))}
 }
+
+func haltedAlert(f fleet) alert.Alert {
+	return alert.Alert{Rule: "edge.halted", Org: f.org, Subject: "fleet " + f.name, Summary: fmt.Sprintf("Revision %d: %s.", f.revision, f.reason)}
+}
+
+func invalidAlert(f fleet, device, reason string) alert.Alert {
+	return alert.Alert{Rule: "edge.invalid", Org: f.org, Subject: "fleet " + f.name, Summary: fmt.Sprintf("Device %s: %s.", device, reason)}
+}

@@ -1,5 +1,5 @@
 // Package edgehub is the server's side of edge agents: the versions of their
-// configurations, their state, and tunnels to what is behind them.
+// configurations, fleets that share one, their state, and tunnels to what is behind them.
 //
 // It admits an agent as the broker does, and drops it when the broker would. What an
 // agent says is untrusted, and concerns only its own device. Types whose names begin
@@ -7,7 +7,6 @@
 package edgehub
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"log/slog"
@@ -15,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/alert"
 	"github.com/keepmq/keepmq/internal/auth"
@@ -26,13 +26,16 @@ import (
 	"github.com/keepmq/keepmq/internal/turns"
 )
 
-// A Config is what a Service works with. All fields are required.
+// A Config is what a Service works with. All fields are required but the last two.
 type Config struct {
 	DB        store.DB
 	Registry  *registry.Registry
 	Alerts    *alert.Service
 	Log       *slog.Logger
 	MaxAgents int // connected at once; one organisation may take three quarters
+
+	Restored func(auth.OrgID) time.Time // when it was last restored from a backup; nil: never
+	Now      func() time.Time           // the clock of fleets; nil: time.Now
 }
 
 // A Service is the edge agents of all organisations. It is safe for concurrent use.
@@ -40,7 +43,11 @@ type Service struct {
 	Config
 	busy sync.WaitGroup // links and tunnels, which the HTTP server does not wait for
 
-	parsing turns.Queue // of configurations, which take a hundred times their size
+	parsing   turns.Queue // of configurations, which take a hundred times their size
+	importing turns.Queue // of files with variables
+
+	started   time.Time
+	fleetWake chan struct{}
 
 	mu      sync.Mutex // guards the fields below
 	running bool
@@ -49,7 +56,12 @@ type Service struct {
 }
 
 // New returns a Service, which admits agents while Run runs.
-func New(c Config) *Service { return &Service{Config: c, agents: map[auth.OrgID]map[device]*agent{}} }
+func New(c Config) *Service {
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	return &Service{Config: c, agents: map[auth.OrgID]map[device]*agent{}, started: c.Now(), fleetWake: make(chan struct{}, 1)}
+}
 
 // Run has agents checked again whenever their rights change. When ctx ends, it
 // disconnects them.
@@ -128,25 +140,35 @@ func (s *Service) find(ctx context.Context, a registry.Actor, org auth.OrgID, na
 		return ctx, device{}, err
 	}
 	ctx = store.ForOrg(ctx, string(org))
+	var d device
+	err = s.DB.View(ctx, func(tx *store.Tx) error {
+		d, err = findIn(ctx, tx, org, reach, name)
+		return err
+	})
+	return ctx, d, err
+}
+
+// findIn returns the device called ID or TYPE:ID within a reach.
+func findIn(ctx context.Context, tx *store.Tx, org auth.OrgID, reach registry.Reach, name string) (device, error) {
+	notFound := errs.E(errs.NotFound, "device %.80q not found; keepmq device list shows the devices", name)
+	if !oneLine(name) {
+		return device{}, notFound
+	}
 	query, args := `SELECT d.type FROM device d WHERE d.org = $1 AND d.id = $2 AND `, []any{org, name}
 	if typ, id, ok := strings.Cut(name, ":"); ok {
 		query, args = query+`d.type = $3 AND `, []any{org, id, typ}
 	}
 	where, args := reach.Where("d", args)
-	var types []string
-	if oneLine(name) {
-		err = s.DB.View(ctx, func(tx *store.Tx) error {
-			types, err = store.Column[string](ctx, tx, query+where+` LIMIT 2`, args...)
-			return err
-		})
-	}
+	types, err := store.Column[string](ctx, tx, query+where+` LIMIT 2`, args...)
 	switch {
-	case err != nil || len(types) == 0:
-		return ctx, device{}, cmp.Or(err, errs.E(errs.NotFound, "device %.80q not found; keepmq device list shows the devices", name))
+	case err != nil:
+		return device{}, err
+	case len(types) == 0:
+		return device{}, notFound
 	case len(types) > 1:
-		return ctx, device{}, errs.E(errs.Invalid, "several devices are called %q; name one with its type, as in %s:%[1]s", name, types[0])
+		return device{}, errs.E(errs.Invalid, "several devices are called %q; name one with its type, as in %s:%[1]s", name, types[0])
 	}
-	return ctx, device{org, types[0], args[1].(string)}, nil
+	return device{org, types[0], args[1].(string)}, nil
 }
 
 const maxLine = 200

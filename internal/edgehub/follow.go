@@ -79,6 +79,9 @@ func (s *Service) steer(a *agent, state link.State, known EdgeDevice) error {
 		if err != nil {
 			return err
 		}
+		if withheld, err := s.withheld(a.life, a.device, v); err != nil || withheld {
+			return err
+		}
 		q.Op, q.Version.Text = link.OpConfigure, v.Text
 	}
 	_, err := a.ask(a.life, 2*time.Minute, q)
@@ -98,6 +101,7 @@ func (s *Service) note(a *agent, old, state link.State) error {
 	if err != nil {
 		return err
 	}
+	defer s.WakeFleets()
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO edge_device (org, type, device, state, reported_at) VALUES ($1, $2, $3, $4, $5)
 			ON CONFLICT (org, type, device) DO UPDATE SET state = $4, reported_at = $5`, a.args(string(text), time.Now().UnixMicro())...)

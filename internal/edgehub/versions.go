@@ -6,11 +6,13 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"database/sql"
+	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/edge/template"
 	"github.com/keepmq/keepmq/internal/errs"
 	"github.com/keepmq/keepmq/internal/permission"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -27,15 +29,36 @@ type EdgeVersion struct {
 	Created   time.Time `json:"created"`
 	Outcome   string    `json:"outcome,omitempty" enum:"applied,rolled-back" doc:"Absent until the device has tried it."`
 	Reason    string    `json:"reason,omitempty" doc:"Why it was rolled back."`
+	Fleet     string    `json:"fleet,omitempty" doc:"The fleet that it came from. Absent if it was sent by hand."`
+	Revision  int64     `json:"revision,omitempty" doc:"Of that fleet."`
 	Text      string    `json:"text,omitempty" doc:"YAML. Lists leave it out."`
 }
 
-const selectVersions = `SELECT number, comment, created_by, created_at, outcome, reason, `
+// selectVersions is followed by withText or withoutText.
+const (
+	selectVersions = `SELECT number, comment, created_by, created_at, outcome, reason, fleet, revision, `
+	withText       = `content, (SELECT k.content FROM edge_skeleton k WHERE k.org = edge_version.org AND k.id = skeleton) FROM edge_version WHERE`
+	withoutText    = `'', NULL FROM edge_version WHERE`
+)
+
+// A versionBody is how the text of a version is stored. One from a fleet has only what
+// differs between devices, since 10,000 whole texts could take gigabytes.
+type versionBody struct {
+	content  string // the text, or the JSON of the skeleton's fills
+	skeleton string // its ID
+	digest   string // of the rendering
+}
 
 func scanVersion(rows *sql.Rows) (v EdgeVersion, err error) {
 	var created int64
-	err = rows.Scan(&v.Number, &v.Comment, &v.CreatedBy, &created, &v.Outcome, &v.Reason, &v.Text)
+	var skeleton sql.NullString
+	err = rows.Scan(&v.Number, &v.Comment, &v.CreatedBy, &created, &v.Outcome, &v.Reason, &v.Fleet, &v.Revision, &v.Text, &skeleton)
 	v.Created = time.UnixMicro(created).UTC()
+	if err == nil && skeleton.Valid {
+		var fills []string
+		err = json.Unmarshal([]byte(v.Text), &fills)
+		v.Text = template.Expand(skeleton.String, fills)
+	}
 	return v, err
 }
 
@@ -52,7 +75,8 @@ func (s *Service) checkConfiguration(ctx context.Context, org auth.OrgID, text s
 }
 
 // Configure checks a configuration and makes it the version that the device should run.
-// If the newest version has the same text and is applied, it returns that one.
+// If the newest version has the same text and is applied, it returns that one. Otherwise
+// fleets leave the device alone from now on.
 func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgID, name, text, comment string) (v EdgeVersion, err error) {
 	ctx, d, err := s.find(ctx, a, org, name, permission.DeviceManage)
 	if err != nil {
@@ -66,7 +90,7 @@ func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgI
 		return v, err
 	}
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {
-		last, err := collect(ctx, tx, scanVersion, selectVersions+`content FROM edge_version WHERE`+ofDevice+`ORDER BY number DESC LIMIT 1`, d.args()...)
+		last, err := collect(ctx, tx, scanVersion, selectVersions+withText+ofDevice+`ORDER BY number DESC LIMIT 1`, d.args()...)
 		if err != nil {
 			return err
 		}
@@ -78,27 +102,35 @@ func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgI
 		if v.CreatedBy, err = nameOf(ctx, tx, a); err != nil {
 			return err
 		}
-		if err := insertVersion(ctx, tx, d, &v); err != nil {
+		if err := insertVersion(ctx, tx, d, &v, versionBody{content: text}); err != nil {
 			return err
 		}
 		return a.Record(ctx, tx, org, "edge.configure", d.String(),
 			map[string]any{"version": v.Number, "comment": comment, "sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(text)))})
 	})
-	if agent, offline := s.agentOf(d); offline == nil {
-		poke(agent.wake)
-	}
+	s.wakeAgent(d)
+	s.WakeFleets()
 	return v, err
 }
 
-func insertVersion(ctx context.Context, tx *store.Tx, d device, v *EdgeVersion) error {
+// wakeAgent has a device's newest version sent, if it is online.
+func (s *Service) wakeAgent(d device) {
+	if agent, offline := s.agentOf(d); offline == nil {
+		poke(agent.wake)
+	}
+}
+
+func insertVersion(ctx context.Context, tx *store.Tx, d device, v *EdgeVersion, body versionBody) error {
 	id := rand.Text()
-	err := tx.QueryRowContext(ctx, `INSERT INTO edge_device (org, type, device, wanted, wanted_id) VALUES ($1, $2, $3, 1, $4)
-		ON CONFLICT (org, type, device) DO UPDATE SET wanted = edge_device.wanted + 1, wanted_id = $4 RETURNING wanted`, d.args(id)...).Scan(&v.Number)
+	err := tx.QueryRowContext(ctx, `INSERT INTO edge_device (org, type, device, wanted, wanted_id, wanted_digest, manual) VALUES ($1, $2, $3, 1, $4, $5, $6)
+		ON CONFLICT (org, type, device) DO UPDATE SET wanted = edge_device.wanted + 1, wanted_id = $4, wanted_digest = $5, manual = $6 RETURNING wanted`,
+		d.args(id, body.digest, v.Fleet == "")...).Scan(&v.Number)
 	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO edge_version (org, type, device, number, id, comment, created_by, created_at, content)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`, d.args(v.Number, id, v.Comment, v.CreatedBy, v.Created.UnixMicro(), v.Text)...)
+	_, err = tx.ExecContext(ctx, `INSERT INTO edge_version (org, type, device, number, id, comment, created_by, created_at, content, skeleton, fleet, revision)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
+		d.args(v.Number, id, v.Comment, v.CreatedBy, v.Created.UnixMicro(), body.content, body.skeleton, v.Fleet, v.Revision)...)
 	if err != nil {
 		return err
 	}
@@ -121,7 +153,7 @@ func (s *Service) Versions(ctx context.Context, a registry.Actor, org auth.OrgID
 	if err != nil {
 		return nil, err
 	}
-	return view(ctx, s.DB, scanVersion, selectVersions+`'' FROM edge_version WHERE`+ofDevice+`ORDER BY number DESC`, d.args()...)
+	return view(ctx, s.DB, scanVersion, selectVersions+withoutText+ofDevice+`ORDER BY number DESC`, d.args()...)
 }
 
 // Version returns one version or, for 0, the newest.
@@ -134,7 +166,7 @@ func (s *Service) Version(ctx context.Context, a registry.Actor, org auth.OrgID,
 }
 
 func (s *Service) version(ctx context.Context, d device, number int64) (EdgeVersion, error) {
-	all, err := view(ctx, s.DB, scanVersion, selectVersions+`content FROM edge_version WHERE`+ofDevice+`AND (number = $4 OR $4 = 0) ORDER BY number DESC LIMIT 1`, d.args(number)...)
+	all, err := view(ctx, s.DB, scanVersion, selectVersions+withText+ofDevice+`AND (number = $4 OR $4 = 0) ORDER BY number DESC LIMIT 1`, d.args(number)...)
 	if err != nil || len(all) == 0 {
 		return EdgeVersion{}, cmp.Or(err, errs.E(errs.NotFound, "%s has no such version; keepmq edge versions lists them", d))
 	}

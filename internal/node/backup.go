@@ -40,6 +40,7 @@ func (n *Node) replacing(ctx context.Context, org auth.OrgID, replace func() err
 		defer n.alarms.Reload(org)
 		defer n.artifacts.Reload(org)
 		defer n.rollouts.Wake()
+		defer n.edges.WakeFleets()
 		return replace()
 	})
 }

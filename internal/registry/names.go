@@ -177,6 +177,9 @@ type (
 	TypeFilter       = devices.TypeFilter
 )
 
+// GatewayGroups is how the IDs of the gateways' own resource groups begin.
+const GatewayGroups = records.GatewayGroups
+
 // GatewayGroup calls [devices.GatewayGroup].
 func GatewayGroup(d Device) string {
 	return devices.GatewayGroup(d)

@@ -151,11 +151,7 @@ func (s *Service) count(ctx context.Context, tx *store.Tx, r *Rollout) error {
 	for _, g := range groups {
 		r.Devices[g.state], r.Total = g.n, r.Total+g.n
 	}
-	size, due := 0, r.Total-r.Devices[Current]
-	for _, p := range r.terms.phases {
-		size = max(size, min(p.ceil(due), due))
-		r.Phases = append(r.Phases, size)
-	}
+	r.Phases = Schedule{r.terms}.Sizes(r.Total - r.Devices[Current])
 	r.Waits = r.waitsFor(s.Now())
 	return err
 }

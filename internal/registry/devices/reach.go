@@ -31,6 +31,9 @@ func (r *Service) Reach(ctx context.Context, a core.Actor, org auth.OrgID, p per
 // All refuses who reaches some devices only.
 func (x Reach) All() error { return access.Unlimited(permission.Holder{Limited: x.limited}) }
 
+// CoversGroup reports whether x reaches every device that a resource group has or gets.
+func (x Reach) CoversGroup(id string) bool { return !x.limited || slices.Contains(x.groups, id) }
+
 // Device returns a device that x reaches. Another is not there for it.
 func (x Reach) Device(ctx context.Context, tx *store.Tx, typ, id string) (records.Device, error) {
 	if _, err := records.ReadOrg(ctx, tx, x.org); err != nil {

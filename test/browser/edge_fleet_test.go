@@ -1,0 +1,22 @@
+package browser
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/keepmq/keepmq/test/server"
+)
+
+func TestEdgeFleet(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
+	var enrolment struct{ Token string }
+	api := s.SignIn()
+	api.Call("POST", "/orgs/"+s.Org+"/devices/sensor/sensor-1/enrolments", struct{}{}, &enrolment)
+	api.Call("POST", "/orgs/"+s.Org+"/devices", map[string]string{"type": "sensor", "id": "sensor-2"}, nil)
+	compare(t, run(t, s, "edge_fleet.mjs", map[string]any{"program": server.Program(t), "dir": t.TempDir(), "ca": s.CAFile, "token": enrolment.Token}), map[string]string{
+		"too wide":   `[]`,
+		"axe":        `[]`,
+		"complaints": `[]`,
+	})
+}
