@@ -43,6 +43,9 @@ func (s *Service) Contain(ctx context.Context, a registry.Actor, org auth.OrgID,
 		var plan []Step
 		if plan, c.More, err = s.plan(ctx, x, m, slices.Concat(taken, c.Steps)); err != nil || m.DryRun {
 			c.Steps = append(c.Steps, plan...)
+			if err == nil {
+				c.Steps = append(c.Steps, s.plantSteps(ctx, x, m)...)
+			}
 			return c, err
 		}
 		busy := c.More // the lock is lifted only in a round that finds nothing else
@@ -64,12 +67,13 @@ func (s *Service) Contain(ctx context.Context, a registry.Actor, org auth.OrgID,
 		}
 		c.More = c.More || len(c.Steps) >= 2*maxSteps
 	}
-	untold := entries[len(entries)-1].Kind == "step" // the previous request was cut short
+	c.Steps = append(c.Steps, s.plantSteps(ctx, x, m)...) // last, so that reading configurations delays no lock
+	untold := entries[len(entries)-1].Kind == "step"      // the previous request was cut short
 	if c.More || !untold && !slices.ContainsFunc(c.Steps, func(s Step) bool { return s.State == Done }) {
 		return c, nil
 	}
 	text := "The affected credentials have been shut out."
-	if failed || len(m.Spare) > 0 || slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Action == delegate || s.Action == review }) {
+	if failed || len(m.Spare) > 0 || slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Action == delegate || s.Action == review || s.Action == plant }) {
 		text = "Some of the affected credentials have been shut out."
 	}
 	if _, err := s.announce(ctx, a, x, "update", text, nil); err != nil { // the new tokens must still reach the caller

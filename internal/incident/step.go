@@ -58,6 +58,7 @@ const (
 	outside            = "outside"
 	delegate           = "delegate"
 	review             = "review"
+	plant              = "plant"
 
 	enable       = "enable" // these two only undo others
 	restoreToken = "restore-token"

@@ -59,6 +59,7 @@ type Exposure struct {
 	Could      []registry.Right `json:"could,omitempty"`
 	Sources    []Origin         `json:"sources,omitempty"`
 	Did        []Deed           `json:"did,omitempty"`
+	Plant      []PlantSource    `json:"plant,omitempty" doc:"Of an edge device: the machines in its stored configurations."`
 }
 
 // An Origin is an address that a credential was used from, with one token or certificate.
@@ -92,12 +93,14 @@ type Moment struct {
 	Address string    `json:"address,omitempty"`
 }
 
-// A Service answers questions about reach. All exported fields are required.
+// A Service answers questions about reach. All exported fields but Plant are required.
 type Service struct {
 	Registry *registry.Registry
 	Audit    *audit.Log
 	Activity *activity.Log
 	Now      func() time.Time
+	// Plant returns the sources in the stored configurations of an edge device.
+	Plant func(ctx context.Context, org auth.OrgID, typ, id string) ([]PlantSource, error)
 
 	finding turns.Queue
 }
@@ -184,6 +187,13 @@ func (s *Service) complete(ctx context.Context, l *Lineage, during period.Period
 			rights = rights[len(rights)-room:]
 		}
 		x.Could, room = rights, room-len(rights)
+	}
+	if len(l.Credentials) > 0 { // only the first was stolen with its device; the others were made elsewhere
+		plant, err := s.PlantOf(ctx, l.Org, l.Credentials[0].Credential)
+		if err != nil {
+			return err
+		}
+		l.Credentials[0].Plant = plant
 	}
 	t := newTally(l, during)
 	activityFrom, err := s.Activity.Read(ctx, l.Org, during.From, t.add)

@@ -83,7 +83,7 @@ func (r Reach) Tables(x Exposure, zone *time.Location, most int) []Table {
 		did.Rows = append(did.Rows, []string{d.Action, d.What, d.Address, at(d.First), at(d.Last)})
 	}
 	var all []Table
-	for _, t := range []Table{could, from, did} {
+	for _, t := range []Table{could, plantTable(x.Plant), from, did} {
 		if n := min(len(t.Rows), most); n > 0 {
 			t.Rows, t.More = t.Rows[:n], len(t.Rows)-n
 			all = append(all, t)
