@@ -1073,6 +1073,12 @@ func (c *Client) ImportBatch(ctx context.Context, org string, id string, in Impo
 	return out, err
 }
 
+// ImportEdgeRegisterMap: turn a Modbus register map into a configuration, without sending it.
+func (c *Client) ImportEdgeRegisterMap(ctx context.Context, org string, device string, in EdgeRegisterMap) (out EdgeImport, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/import", in, &out)
+	return out, err
+}
+
 // ImportReadings: add past readings of a channel.
 func (c *Client) ImportReadings(ctx context.Context, org string, in ReadingImport) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings", in, nil)

@@ -908,6 +908,14 @@ type EdgeGap struct {
 	To       time.Time `json:"to"`
 }
 
+// EdgeImport is as the API has it.
+type EdgeImport struct {
+	LeftOut int64    `json:"left_out"`       // Rows that are only comments, each with its reason.
+	Notes   []string `json:"notes,omitzero"` // What was assumed. The text has them too.
+	Points  int64    `json:"points"`
+	Text    string   `json:"text"` // The configuration, in YAML.
+}
+
 // EdgeProblem is as the API has it.
 type EdgeProblem struct {
 	Place   string    `json:"place"`          // The address, register, node or topic.
@@ -915,6 +923,18 @@ type EdgeProblem struct {
 	Problem string    `json:"problem"`
 	Since   time.Time `json:"since"`
 	Source  string    `json:"source"`
+}
+
+// EdgeRegisterMap is as the API has it.
+type EdgeRegisterMap struct {
+	Address   string `json:"address"`            // Of the source, as in modbus://192.168.1.10 or /dev/ttyUSB0.
+	Csv       string `json:"csv"`                // At most 1 MiB.
+	Name      string `json:"name,omitzero"`      // Of the source. Default: meter.
+	Numbering string `json:"numbering,omitzero"` // What the file calls the first holding register: 0, 1 or 40001. Needed unless the file shows it.
+	Order     string `json:"order,omitzero"`     // The byte order: ABCD (default), CDAB, BADC or DCBA.
+	Scale     string `json:"scale,omitzero"`     // What to do with the file's factors: multiply, divide, or power if they are powers of ten. Default: divide by a gain or a divisor, and multiply by others.
+	Table     string `json:"table,omitzero"`     // For rows that name none: holding (default), input, coil or discrete.
+	Unit      string `json:"unit,omitzero"`      // The unit or slave ID. Default: 1.
 }
 
 // EdgeSearch is as the API has it.

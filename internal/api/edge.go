@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/edge/registermap"
 	"github.com/keepmq/keepmq/internal/edge/template"
 	"github.com/keepmq/keepmq/internal/edgehub"
 	"github.com/keepmq/keepmq/internal/registry"
@@ -19,10 +20,16 @@ import (
 // edgeVersions is a route whose body may be larger than maxBody.
 const edgeVersions = "/orgs/{org}/edge/{device}/versions"
 
+// edgeImports is another.
+const edgeImports = "/orgs/{org}/edge/{device}/import"
+
 // bodyLimit returns how many bytes a request to a route may have.
 func bodyLimit(route string) int64 {
 	if strings.HasSuffix(route, edgeVersions) || strings.HasSuffix(route, edgeFleet) || strings.HasSuffix(route, edgePreview) {
 		return 4 * plan.MaxSize // with room for JSON's escapes
+	}
+	if strings.HasSuffix(route, edgeImports) {
+		return 2 * registermap.MaxSize
 	}
 	if strings.HasSuffix(route, edgeVariables) {
 		return 2 * template.MaxSheetSize
@@ -93,6 +100,23 @@ func (s *server) discoverEdgeSources(ctx context.Context, actor registry.Actor, 
 }) (*body[EdgeConfiguration], error) {
 	text, err := s.edge.Discover(ctx, actor, in.org(), in.Device, in.Body)
 	return &body[EdgeConfiguration]{EdgeConfiguration{Text: text}}, err
+}
+
+// EdgeRegisterMap is a Modbus register map, and what it does not say itself.
+type EdgeRegisterMap struct {
+	CSV string `json:"csv" doc:"At most 1 MiB."`
+	registermap.Options
+}
+
+// EdgeImport is the configuration for a register map.
+type EdgeImport registermap.Result
+
+func (s *server) importEdgeRegisterMap(ctx context.Context, actor registry.Actor, in *struct {
+	InEdge
+	Body EdgeRegisterMap
+}) (*body[EdgeImport], error) {
+	result, err := s.edge.ImportRegisterMap(ctx, actor, in.org(), in.Device, in.Body.CSV, in.Body.Options)
+	return &body[EdgeImport]{EdgeImport(result)}, err
 }
 
 // edgeLink is the WebSocket that agents connect to.

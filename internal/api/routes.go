@@ -415,6 +415,7 @@ func (s *server) edgeRoutes(mux *http.ServeMux, a huma.API) {
 	create(s, a, edgeVersions, "create-edge-version", "Check a configuration, and send it to the device", s.createEdgeVersion)
 	get(s, a, edgeVersions+"/{number}", "get-edge-version", "Show a version of a device's configuration", s.getEdgeVersion)
 	act(s, a, "/orgs/{org}/edge/{device}/discover", "discover-edge-sources", "Discover the data sources that a device can read", s.discoverEdgeSources)
+	act(s, a, edgeImports, "import-edge-register-map", "Turn a Modbus register map into a configuration, without sending it", s.importEdgeRegisterMap)
 	mux.HandleFunc("GET "+link.Path, s.edgeLink)
 
 	get(s, a, "/orgs/{org}/tunnels", "list-tunnels", "List current and recent tunnels", s.listTunnels)

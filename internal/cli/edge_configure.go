@@ -76,10 +76,11 @@ func edgeConfigure(e *env) *cobra.Command {
 		Use: "configure DEVICE FILE", Short: "Give a device a new configuration; it rolls back if that fails", Args: args(2, 2),
 		Example: "  keepmq edge discover --device pump-7 192.168.1.0/24 > pump-7.yaml\n  keepmq edge configure pump-7 pump-7.yaml",
 		RunE: func(c *cobra.Command, a []string) error {
-			text, _, err := command.ReadPlan(a[1])
+			text, p, err := command.ReadPlan(a[1])
 			if err != nil {
 				return err
 			}
+			command.Warn(c, p)
 			r, path, err := e.onEdge(c.Context(), a[0])
 			if err != nil {
 				return err

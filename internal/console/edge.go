@@ -36,6 +36,7 @@ type edgePage struct {
 	Texts    []edgehub.EdgeVersion // the wanted and the running one, if they differ
 	Form     []input
 	Member   edgeMembership
+	Import   edgeImport
 }
 
 func (s *server) edgePage(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
@@ -91,6 +92,10 @@ func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor re
 			editor.Value, editor.Hint = v.Text, fmt.Sprintf("From version %d.", edit)
 		}
 	}
+	p.Import = newEdgeImport(r, p.Import.Result)
+	if imported := p.Import.Result.Text; imported != "" && len(p.Versions) == 0 {
+		editor.Value, editor.Hint = imported, "From the register map."
+	}
 	editor.Value = cmp.Or(r.PostFormValue("text"), editor.Value)
 	p.Form = []input{editor, {Name: "comment", Label: "Comment", Max: 200, Optional: true, Value: r.PostFormValue("comment")}}
 	s.render(w, r, p.status(), "edge.html", p)
@@ -110,6 +115,12 @@ func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor reg
 		result, err = s.replaceEdgeVariables(r, actor, org.ID, name)
 		if err == nil && len(result.Unused)+len(result.Stopped) > 0 {
 			p.Done = variablesSaid(result)
+			return s.showEdgeDevice(w, r, actor, p)
+		}
+	case "import":
+		p.Import.Result, err = s.importRegisterMap(r, actor, org.ID, name)
+		if err == nil {
+			p.Done = p.Import.Result.Summary() + " Nothing is sent yet."
 			return s.showEdgeDevice(w, r, actor, p)
 		}
 	case "adopt":

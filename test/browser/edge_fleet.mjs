@@ -1,4 +1,4 @@
-// An owner creates a fleet, sets a variable, sees a bad revision halt, and goes back.
+// An owner creates a fleet, sets a variable, sees a bad revision halt, goes back, and imports a register map.
 import { spawn } from "node:child_process";
 import { createRequire } from "node:module";
 import { params, report } from "../clients/lib.mjs";
@@ -59,6 +59,15 @@ await sees("It cannot get the fleet's configuration");
 await page.getByLabel("YAML").fill("sources: []");
 await press("Check and send");
 await look("fleet-device");
+await page.getByText("Import a Modbus register map").click();
+await page.locator("textarea[name=csv]").fill("Register\tName\tScale\n40011\t<b>Energy</b>\t0,01\n");
+await page.locator("input[name=address]").fill("modbus://127.0.0.1:1");
+await press("Import");
+await sees("set numbering to 40001 if it is holding 10");
+await page.locator("select[name=numbering]").selectOption("40001");
+await press("Import");
+await sees("{name: b_Energy_b, holding: 10, scale: 0.01}");
+await look("edge-import");
 await page.getByText("Hand it to the fleet").click();
 await press("Hand it over");
 await page.getByRole("link", { name: "Edge fleets" }).click();

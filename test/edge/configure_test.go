@@ -78,6 +78,7 @@ func TestRights(t *testing.T) {
 		{"GET", "/edge/pump-7?values=true", nil, "[404 404 403 200]"},
 		{"POST", "/edge/pump-7/versions", map[string]string{"text": "sources: []"}, "[404 404 403 200]"},
 		{"GET", "/edge/pump-7/versions/latest", nil, "[404 404 200 200]"},
+		{"POST", "/edge/pump-7/import", map[string]any{"csv": "Address,Name\n40001,a", "address": "modbus://127.0.0.1"}, "[404 404 403 422]"},
 		{"POST", "/edge/pump-7/discover", map[string]any{"addresses": []string{"mqtts://a:b@" + s.mqtt.address}}, "[404 404 403 422]"},
 		{"POST", "/tunnels", request, "[404 404 403 403]"},
 		{"PUT", "/tunnel-policy", client.TunnelPolicy{MaxSeconds: 1}, "[404 403 403 403]"},

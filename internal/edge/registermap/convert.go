@@ -44,11 +44,17 @@ type converter struct {
 	table     plan.Table // for rows that name none; 0 if the user named none either
 	scaling   string
 	notes     []string
-	names     map[string]bool // of the points so far
+	names     map[string]bool  // of the points so far
+	byName    map[string][]row // in lower case
 }
 
 func newConverter(s *sheet, o Options) (*converter, error) {
 	c := &converter{sheet: s, hex: strings.Contains(s.titles[addressField], "hex"), numbering: o.Numbering, names: map[string]bool{}}
+	c.byName = map[string][]row{}
+	for _, r := range s.rows {
+		name := strings.ToLower(r.cells[nameField])
+		c.byName[name] = append(c.byName[name], r)
+	}
 	for _, name := range plan.ReservedPoints {
 		c.names[name] = true
 	}
@@ -95,7 +101,7 @@ func (s *sheet) offsetsMayBeAddresses() bool {
 }
 
 func (c *converter) note(format string, a ...any) {
-	if text := fmt.Sprintf(format, a...); !slices.Contains(c.notes, text) {
+	if text := comment(fmt.Sprintf(format, a...)); !slices.Contains(c.notes, text) {
 		c.notes = append(c.notes, text)
 	}
 }
@@ -395,17 +401,13 @@ func (c *converter) factorOf(cell string) (*big.Rat, error) {
 
 // scaleFactorKey returns the key for a factor that names another row, as SunSpec's do.
 func (c *converter) scaleFactorKey(name string, table plan.Table) (string, error) {
-	var found []string
-	for _, r := range c.sheet.rows {
-		if !strings.EqualFold(r.cells[nameField], name) {
-			continue
-		}
-		if other, a, err := c.locate(r); err == nil && other == table {
-			found = append(found, fmt.Sprint("scale_factor: ", a.number))
-		}
-	}
-	if len(found) != 1 {
+	rows := c.byName[strings.ToLower(name)]
+	if len(rows) != 1 {
 		return "", fmt.Errorf("the factor %.20q is neither a number nor the name of exactly one row", name)
 	}
-	return found[0], nil
+	other, a, err := c.locate(rows[0])
+	if err != nil || other != table {
+		return "", fmt.Errorf("the row of its factor %.20q has no address in the same table", name)
+	}
+	return fmt.Sprint("scale_factor: ", a.number), nil
 }

@@ -117,7 +117,7 @@ func (c *converter) write(head string) (Result, error) {
 	}
 	r.Notes = c.notes
 	for _, note := range r.Notes {
-		r.Text += "# " + comment(note) + "\n"
+		r.Text += "# " + note + "\n"
 	}
 	r.Text += head + lines.String()
 	if r.Points > plan.MaxPoints || len(r.Text) > plan.MaxSize {
