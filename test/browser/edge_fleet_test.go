@@ -17,6 +17,6 @@ func TestEdgeFleet(t *testing.T) {
 	compare(t, run(t, s, "edge_fleet.mjs", map[string]any{"program": server.Program(t), "dir": t.TempDir(), "ca": s.CAFile, "token": enrolment.Token}), map[string]string{
 		"too wide":   `[]`,
 		"axe":        `[]`,
-		"complaints": `[]`,
+		"complaints": `["Failed to load resource: the server responded with a status of 422 ()"]`, // the import that was refused
 	})
 }
