@@ -22,14 +22,14 @@ linters:
     rules:
       - path: _test\.go
         linters: [bodyclose] # websocket.Dial closes it
-      - path: internal/registry/
+      - path: internal/iam/
         linters: [rowserrcheck, sqlclosecheck] # core.Each checks and closes the rows
-      - path: internal/door/(address|guest)\.go
+      - path: internal/broker/admission/(address|guest)\.go
         text: (before|after|links) is unused # the generic list uses them
-      - path: internal/ca/token/token\.go
+      - path: internal/pki/ca/token/token\.go
         text: whereOf is unused # the pkcs11 build uses it
       # Each of these turns an error into an ordinary result on purpose.
-      - path: internal/(api/est|audit/line|cli/import_mosquitto|console/new_device|monitor/monitor|registry/people/external|twin/state)\.go
+      - path: internal/.*/(api/est|audit/line|cli/import_mosquitto|console/new_device|connevents/monitor|people/external|twin/state)\.go
         linters: [nilerr]
 issues:
   max-issues-per-linter: 0

@@ -38,7 +38,7 @@ ON_STORES = $(shell grep -rl 'dbtest\.Main' --include='*_test.go' internal | xar
 # These run without the race detector. They test the program from outside, or read its
 # source, so the detector would watch little but the test itself. Those that wait most
 # start first, so that the last ones keep both cores busy.
-PLAIN = ./test/crash ./test/cluster ./test/security ./test/running ./test/edge ./test/soak ./test/clients ./test/browser ./test/access ./internal/cli $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/arch
+PLAIN = ./test/crash ./test/cluster ./test/security ./test/running ./test/edge ./test/soak ./test/clients ./test/browser ./test/access ./internal/server/cli $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/base/arch
 
 # Nor has it anything to watch in packages that, like their tests, use no goroutines or locks.
 CONCURRENT = '"sync|^\s*go |\bchan\b|\.Go\(|AfterFunc|t\.Parallel|httptest|dbtest|pgtest'
@@ -46,7 +46,7 @@ SEQUENTIAL = $(filter-out $(PLAIN),$(shell for d in $$(find ./internal -name '*_
 
 # Slow packages start first, so that none is left to run alone at the end. Several run at a
 # time on two cores, because most of them also wait for clocks and disks.
-SLOW  = ./internal/registry ./internal/api ./internal/broker ./internal/console ./internal/engine/embedded ./internal/store/postgres ./test/model
+SLOW  = ./internal/iam/registry ./internal/server/api ./internal/broker ./internal/server/console ./internal/storage/engine/embedded ./internal/storage/store/postgres ./test/model
 RACED = $(filter-out $(shell $(GO) list $(PLAIN) $(SEQUENTIAL)),$(shell $(GO) list $(SLOW) ./...))
 TEST  = -vet=off -timeout 40m -p 3
 
@@ -124,7 +124,7 @@ fuzz: ## run every fuzz target for TIME each (default 30s)
 
 .PHONY: damage
 damage: ## damage every stored file in 200 places, and each file of a backup in 20; SEED chooses them
-	$(GO) test ./internal/engine/embedded ./internal/store/sqlite -run 'Damage|Repair' -timeout 60m -damage.places 200 -damage.seed $(or $(SEED),1)
+	$(GO) test ./internal/storage/engine/embedded ./internal/storage/store/sqlite -run 'Damage|Repair' -timeout 60m -damage.places 200 -damage.seed $(or $(SEED),1)
 	$(GO) test ./test/crash -run DamagedBackup -timeout 60m -damage.places 20 -damage.seed $(or $(SEED),1)
 
 .PHONY: soak

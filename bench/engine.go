@@ -24,7 +24,7 @@ func engineAlone(ctx context.Context, b *bench, r *Result) error {
 		if !ok {
 			return nil
 		}
-		values, err := goBenchmark(ctx, "./internal/engine/embedded", name, engineMessages)
+		values, err := goBenchmark(ctx, "./internal/storage/engine/embedded", name, engineMessages)
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
 // A Curve is what a message costs as something else grows.

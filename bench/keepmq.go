@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
 // keepmq is our server, at its defaults but for what config sets: a

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
 // A Peer is a broker that can be measured. Start runs a fresh one that keeps

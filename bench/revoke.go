@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
 const (

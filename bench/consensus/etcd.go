@@ -14,7 +14,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
-	"github.com/keepmq/keepmq/internal/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
 
 type etcdNode struct {

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"text/tabwriter"
 
-	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/cluster"
-	"github.com/keepmq/keepmq/internal/engine/spread"
+	"github.com/keepmq/keepmq/internal/cluster/sharded"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A design says how organisations are placed on nodes.
@@ -68,7 +68,7 @@ func zipf(n int, total float64) []float64 {
 func (d design) simulate(sizes []float64, nodes int) outcome {
 	groups := make([]float64, d.groups)
 	for org, size := range sizes {
-		for g := spread.GroupOf(auth.OrgID(fmt.Sprintf("%06d", org)), d.groups); size > 0; g++ {
+		for g := sharded.GroupOf(auth.OrgID(fmt.Sprintf("%06d", org)), d.groups); size > 0; g++ {
 			part := min(size, cmp.Or(d.shard, size))
 			groups[g%d.groups] += part
 			size -= part

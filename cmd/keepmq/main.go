@@ -10,7 +10,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/keepmq/keepmq/internal/cli"
+	"github.com/keepmq/keepmq/internal/server/cli"
 )
 
 func main() {

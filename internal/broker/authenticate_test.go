@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/door"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/broker/admission"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // enhance makes a CONNECT one that names an authentication method.
@@ -515,7 +515,7 @@ func TestWillAfterReauthentication(t *testing.T) {
 // Who guesses in re-authentications pays as who guesses in CONNECT does, whatever
 // it has proved before.
 func TestReauthenticationIsCharged(t *testing.T) {
-	bubble(t, func(c *Config) { c.Address = door.Address{FailureRate: 1, FailureBurst: 5} }, func(t *testing.T, w *world) {
+	bubble(t, func(c *Config) { c.Address = admission.Address{FailureRate: 1, FailureBurst: 5} }, func(t *testing.T, w *world) {
 		for i := range 12 {
 			c := w.proved("asking", "u")
 			c.send(again("abc123/v"))

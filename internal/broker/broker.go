@@ -1,14 +1,3 @@
-// Package broker is the server side of MQTT 5.0, 3.1.1 and 3.1.
-//
-// It takes connections, which are TLS 1.2 or better or nothing, finds out by
-// their first bytes whether they speak MQTT or HTTP, and serves sessions: over
-// TLS, over WebSocket, and messages one by one over HTTPS. What it acknowledges
-// the engine has kept; what it delivers the client's grant allows at that
-// moment; and when a grant is gone, so are the connection, the subscriptions
-// and the will behind it.
-//
-// It does not decide who a client is (auth.Verifier does), does not keep
-// messages (engine.Engine does), and opens no socket.
 package broker
 
 import (
@@ -24,12 +13,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/door"
-	"github.com/keepmq/keepmq/internal/engine"
-	"github.com/keepmq/keepmq/internal/poll"
-	"github.com/keepmq/keepmq/internal/quota"
-	"github.com/keepmq/keepmq/internal/refusal"
+	"github.com/keepmq/keepmq/internal/base/netpoll"
+	"github.com/keepmq/keepmq/internal/broker/admission"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A Config is what a Broker is made of. Zero limits stand for their defaults.
@@ -48,7 +37,7 @@ type Config struct {
 	// of them at least, in order. An error refuses them all. nil: each is asked about alone.
 	RenewSome func(context.Context, []auth.Ref) ([]Renewal, error)
 	// Poller serves the connections, and is not closed by Shutdown. nil: the broker opens its own.
-	Poller *poll.Poller
+	Poller *netpoll.Poller
 	// Now is the clock by which messages expire. It must be the engine's. nil: time.Now.
 	Now func() time.Time
 	// Guard looks at messages on topics that a grant says are guarded. nil: such
@@ -60,22 +49,22 @@ type Config struct {
 	Answerer Answerer
 	Log      *slog.Logger // nil: no log
 
-	Limits           quota.Limits     // of clients, types and organisations; quota.Defaults()
-	LimitLog         *quota.Log       // nil: nobody looks who reached a limit
-	Refusals         *refusal.Log     // nil: nobody looks who was refused what
-	Refused          func(Refused)    // told of every refused CONNECT that the Verifier was not asked about, or let in; nil: nobody
-	Connected        func(Connect)    // told of every client that connected, and of takeovers; nil: nobody
-	Disconnected     func(Disconnect) // told of every end of such a client's connection; nil: nobody
-	Used             func(Use)        // told when a client first uses a topic or filter; nil: nobody
-	MaxConnections   int              // open at one time; a million
-	ConnectTimeout   time.Duration    // how long a client may take, in all, until CONNECT has come; 10 s
-	QueueTimeout     time.Duration    // how long a connection may wait for a turn to be served; 30 s
-	MaxKeepAlive     time.Duration    // longer ones are shortened; 0: no bound
-	MaxSessionExpiry time.Duration    // of a session without a connection; 30 days
-	MaxHandshakes    int              // connections with TLS and without CONNECT at one time; 1024
-	Address          door.Address     // what one address may have
-	TopicAliases     int              // topic aliases in use on one connection, each way; 32
-	WriteTimeout     time.Duration    // for a client that reads nothing; 30 s
+	Limits           quota.Limits      // of clients, types and organisations; quota.Defaults()
+	LimitLog         *quota.Log        // nil: nobody looks who reached a limit
+	Refusals         *refusal.Log      // nil: nobody looks who was refused what
+	Refused          func(Refused)     // told of every refused CONNECT that the Verifier was not asked about, or let in; nil: nobody
+	Connected        func(Connect)     // told of every client that connected, and of takeovers; nil: nobody
+	Disconnected     func(Disconnect)  // told of every end of such a client's connection; nil: nobody
+	Used             func(Use)         // told when a client first uses a topic or filter; nil: nobody
+	MaxConnections   int               // open at one time; a million
+	ConnectTimeout   time.Duration     // how long a client may take, in all, until CONNECT has come; 10 s
+	QueueTimeout     time.Duration     // how long a connection may wait for a turn to be served; 30 s
+	MaxKeepAlive     time.Duration     // longer ones are shortened; 0: no bound
+	MaxSessionExpiry time.Duration     // of a session without a connection; 30 days
+	MaxHandshakes    int               // connections with TLS and without CONNECT at one time; 1024
+	Address          admission.Address // what one address may have
+	TopicAliases     int               // topic aliases in use on one connection, each way; 32
+	WriteTimeout     time.Duration     // for a client that reads nothing; 30 s
 	// ResponseTopic begins the response information given to clients that ask
 	// for it and may subscribe below it; "response/".
 	ResponseTopic string
@@ -114,11 +103,11 @@ type Broker struct {
 	verify  func(tls.ConnectionState) error // checks client certificates
 	metrics metrics
 	http    *http.Server
-	web     *handoff            // connections for http
-	door    *door.Door          // what connections come through
-	poll    func() *poll.Poller // made when it is needed; nil: every connection has a goroutine
-	changes atomic.Uint64       // changes of grants seen so far
-	round   atomic.Uint32       // counts calls of Retell
+	web     *handoff               // connections for http
+	door    *admission.Door        // what connections come through
+	poll    func() *netpoll.Poller // made when it is needed; nil: every connection has a goroutine
+	changes atomic.Uint64          // changes of grants seen so far
+	round   atomic.Uint32          // counts calls of Retell
 
 	watching    atomic.Bool   // changes of grants are being followed
 	sweeps      chan struct{} // holds one for each large change that is being applied
@@ -164,7 +153,7 @@ func New(cfg Config) (*Broker, error) {
 	b := &Broker{
 		cfg: cfg, log: cfg.Log, tls: harden(base), verify: verifierOf(base),
 		web: newHandoff(),
-		door: door.New(door.Config{
+		door: admission.New(admission.Config{
 			MaxConnections: cfg.MaxConnections, MaxHandshakes: cfg.MaxHandshakes,
 			ConnectTimeout: cfg.ConnectTimeout, QueueTimeout: cfg.QueueTimeout,
 			Address: cfg.Address, Log: cfg.Log,

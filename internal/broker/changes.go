@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/sleep"
-	"github.com/keepmq/keepmq/internal/topic"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 // changesPause is the longest pause before listening to changes again. What

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // client is a raw MQTT client.

@@ -11,11 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/engine"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/netpoll"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/poll"
-	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A conn is one client connection. One goroutine at a time reads it: its own, or
@@ -29,9 +29,9 @@ type conn struct {
 	b      *Broker
 	nc     net.Conn // what MQTT is spoken on
 	peer   *peer
-	wire   poll.Pollable   // nil unless it is polled; guarded by out.mu
-	name   string          // the client identifier, once CONNECT has said it
-	ctx    context.Context // ends when the connection is to end
+	wire   netpoll.Pollable // nil unless it is polled; guarded by out.mu
+	name   string           // the client identifier, once CONNECT has said it
+	ctx    context.Context  // ends when the connection is to end
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // flusher, pump and their like
 	over   chan struct{}  // closed when nothing of it is left

@@ -4,11 +4,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/base/netpoll"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/poll"
-	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // terms are what CONNECT and CONNACK agreed on. They are constant from then on.
@@ -56,7 +56,7 @@ type deadlines struct {
 
 // inbound is the state of the goroutine that reads a connection. No other may use it.
 type inbound struct {
-	worker    *poll.Worker // nil: it has a goroutine of its own
+	worker    *netpoll.Worker // nil: it has a goroutine of its own
 	in        inbuf
 	at        quota.Moment // see now
 	work      *scratch

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 // Every refusal of a 3.1.1 client that has to do with who it is answers 5, for

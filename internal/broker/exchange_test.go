@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A talk is an exchange with the directory. Its method says how it goes:

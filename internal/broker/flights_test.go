@@ -5,7 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A table of flights does what a map does.

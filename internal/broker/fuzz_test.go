@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A script is a connection of which all that the other end sends is known

@@ -12,11 +12,11 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/netpoll"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/poll"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // All connections of an organisation are served by one broker, its owner. Any other
@@ -102,7 +102,7 @@ func (c *conn) describe(p *mqtt.Connect, ref auth.Ref) *handover {
 
 // exchange sends h after its length, and returns the start of the owner's CONNACK.
 func (h *handover) exchange(owner io.ReadWriter) ([]byte, error) {
-	body, err := wire.Marshal(h)
+	body, err := rpc.Marshal(h)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func readHandover(r io.Reader) (*handover, error) {
 	if _, err := io.ReadFull(r, body); err != nil {
 		return nil, err
 	}
-	h, err := wire.Unmarshal[handover](body)
+	h, err := rpc.Unmarshal[handover](body)
 	return &h, err
 }
 
@@ -161,7 +161,7 @@ func (b *Broker) receive(nc net.Conn) (*peer, error) {
 	nc.SetReadDeadline(time.Time{})
 	p := &peer{Conn: nc, b: b, raw: below(nc), handed: h, front: h.Connect, deadline: deadline,
 		name: h.ServerName, remote: h.Remote, unknown: h.UnknownCertificate, webSocket: h.WebSocket}
-	p.wire, _ = nc.(poll.Pollable)
+	p.wire, _ = nc.(netpoll.Pollable)
 	if h.Certificate != nil {
 		if p.cert, err = x509.ParseCertificate(h.Certificate); err != nil {
 			return nil, err

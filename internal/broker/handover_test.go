@@ -17,12 +17,12 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/cluster/trunk"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nettest"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/cluster/streammux"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/nettest"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // entryTo starts a broker that hands all its clients to owner, over a polled trunk.
@@ -40,11 +40,11 @@ func entryTo(owner *world, change ...func(*Config)) *world {
 	}
 	client, server := tls.Client(owner.b.poll().Wrap(near), w.tlsConfig()), tls.Server(far, owner.b.TLS())
 	var ends sync.WaitGroup
-	ends.Go(func() { _ = server.Handshake(); trunk.New(server).Run(owner.b.ServeHandover) })
+	ends.Go(func() { _ = server.Handshake(); streammux.New(server).Run(owner.b.ServeHandover) })
 	if err := client.Handshake(); err != nil {
 		w.t.Fatal(err)
 	}
-	session := trunk.New(client)
+	session := streammux.New(client)
 	ends.Go(func() { session.Run(nil) })
 	w.t.Cleanup(func() { far.Close(); ends.Wait() })
 	w.serve(func(c *Config) {
@@ -154,7 +154,7 @@ func TestSilentOwnerGetsNoPassword(t *testing.T) {
 }
 
 func FuzzHandover(f *testing.F) {
-	body, _ := wire.Marshal(handover{Client: "c", Connect: hello(mqtt.V5, "c", nil).Append(nil, mqtt.V5), Remote: netip.MustParseAddrPort("[::1]:1")})
+	body, _ := rpc.Marshal(handover{Client: "c", Connect: hello(mqtt.V5, "c", nil).Append(nil, mqtt.V5), Remote: netip.MustParseAddrPort("[::1]:1")})
 	f.Add(slices.Concat(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body, []byte("next")))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := bytes.NewReader(b)

@@ -14,11 +14,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/engine"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/quota"
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // handoff is the listener of the HTTP server: it is given connections that

@@ -13,14 +13,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/door"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/netpoll"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/broker/admission"
+	"github.com/keepmq/keepmq/internal/broker/tlstrim"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/poll"
-	"github.com/keepmq/keepmq/internal/quota"
-	"github.com/keepmq/keepmq/internal/sleep"
-	"github.com/keepmq/keepmq/internal/tlstrim"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 // harden returns base with what the broker insists on: TLS 1.2 or better, and
@@ -73,16 +73,16 @@ type peer struct {
 	net.Conn  // TLS
 	b         *Broker
 	raw       net.Conn          // below TLS
-	wire      poll.Pollable     // raw, if it can be polled
+	wire      netpoll.Pollable  // raw, if it can be polled
 	batch     *batcher          // between TLS and raw; nil if another server did the handshake
 	front     []byte            // read while sniffing, and to be read again
 	cert      *x509.Certificate // until shed
 	subject   string            // its common name
 	name      string            // server name the client asked for
 	remote    netip.AddrPort
-	guest     *door.Guest // nil if it came through another broker
-	handed    *handover   // from that broker, until CONNECT is served
-	deadline  time.Time   // for CONNECT
+	guest     *admission.Guest // nil if it came through another broker
+	handed    *handover        // from that broker, until CONNECT is served
+	deadline  time.Time        // for CONNECT
 	closed    sync.Once
 	record    atomic.Int32 // see sizeRecords
 	unknown   bool         // it showed a certificate of an unknown authority, which is ignored
@@ -142,7 +142,7 @@ func (p *peer) leave() {
 
 // cork saves a packet for each goodbye, which counts when a fleet is disconnected.
 func (p *peer) cork() {
-	if socket, ok := p.wire.(*poll.Conn); ok {
+	if socket, ok := p.wire.(*netpoll.Conn); ok {
 		socket.Cork()
 	}
 }
@@ -237,7 +237,7 @@ func (b *Broker) accept(ln net.Listener) error {
 
 // welcome does the handshake and finds out who came. What has CONNECT behind it and
 // can be polled needs no goroutine any more.
-func (b *Broker) welcome(g *door.Guest) {
+func (b *Broker) welcome(g *admission.Guest) {
 	err := g.Admit()
 	var p *peer
 	if err == nil {
@@ -266,7 +266,7 @@ func deepen() {
 //go:noinline
 func occupy(*[9 << 10]byte) {}
 
-func (b *Broker) handshake(g *door.Guest) (*peer, error) {
+func (b *Broker) handshake(g *admission.Guest) (*peer, error) {
 	batch := &batcher{Conn: g}
 	tc := tls.Server(batch, b.tls)
 	if err := tc.Handshake(); err != nil {
@@ -278,7 +278,7 @@ func (b *Broker) handshake(g *door.Guest) (*peer, error) {
 		return nil, errors.New("TLS version is below 1.2")
 	}
 	p := &peer{Conn: tc, b: b, raw: g.Conn, batch: batch, guest: g, name: st.ServerName, deadline: time.Now().Add(g.Left())}
-	p.wire, _ = g.Conn.(poll.Pollable)
+	p.wire, _ = g.Conn.(netpoll.Pollable)
 	if len(st.PeerCertificates) > 0 {
 		// TLS lets good and unknown certificates pass, and cannot tell us which it was.
 		switch err := b.verify(st); {

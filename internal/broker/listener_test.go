@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/engine"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 func dialRaw(addr string, conf *tls.Config) (net.Conn, error) {

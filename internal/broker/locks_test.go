@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/registry"
 )
 
 // A lock ends the connections that it is of within a second and tells them why; a

@@ -3,8 +3,8 @@ package broker
 import (
 	"sync/atomic"
 
-	"github.com/keepmq/keepmq/internal/door"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/broker/admission"
 )
 
 // metrics are the broker's counters.
@@ -25,21 +25,21 @@ type metrics struct {
 // A Snapshot is the broker's counters at one moment. All but Open and Connected
 // only grow.
 type Snapshot struct {
-	Open, Connected                    int64       // TLS connections; MQTT clients
-	Door                               door.Counts // connections on their way to CONNECT
-	Accepted, HandshakeFailed, NotMQTT uint64      // connections: all, without TLS, with an unknown protocol
-	Connects, Takeovers                uint64      // successful CONNECTs; those that ended another connection
-	Refused                            [8]uint64   // CONNECTs, by errs.Code
-	PublishRefused                     [8]uint64   // PUBLISHes, by errs.Code
-	SubscribeRefused                   uint64      // topic filters
-	MessagesIn, MessagesOut            [3]uint64   // by QoS
-	BytesIn, BytesOut                  uint64      // of MQTT
-	DroppedSlow                        uint64      // QoS 0 to a client that reads too slowly
-	DroppedLarge                       uint64      // larger than the client's Maximum Packet Size
-	DroppedDenied                      uint64      // not allowed at delivery
-	DroppedExpired                     uint64      // expired at delivery
-	RetainedLeftOut                    uint64      // not sent on SUBSCRIBE: the queue was full
-	Wills                              uint64      // published
+	Open, Connected                    int64            // TLS connections; MQTT clients
+	Door                               admission.Counts // connections on their way to CONNECT
+	Accepted, HandshakeFailed, NotMQTT uint64           // connections: all, without TLS, with an unknown protocol
+	Connects, Takeovers                uint64           // successful CONNECTs; those that ended another connection
+	Refused                            [8]uint64        // CONNECTs, by errs.Code
+	PublishRefused                     [8]uint64        // PUBLISHes, by errs.Code
+	SubscribeRefused                   uint64           // topic filters
+	MessagesIn, MessagesOut            [3]uint64        // by QoS
+	BytesIn, BytesOut                  uint64           // of MQTT
+	DroppedSlow                        uint64           // QoS 0 to a client that reads too slowly
+	DroppedLarge                       uint64           // larger than the client's Maximum Packet Size
+	DroppedDenied                      uint64           // not allowed at delivery
+	DroppedExpired                     uint64           // expired at delivery
+	RetainedLeftOut                    uint64           // not sent on SUBSCRIBE: the queue was full
+	Wills                              uint64           // published
 }
 
 // Snapshot returns the counters.

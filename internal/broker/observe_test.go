@@ -7,9 +7,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 // A diary is an Observer that writes a line for everything it sees.

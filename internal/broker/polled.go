@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/poll"
-	"github.com/keepmq/keepmq/internal/quota"
-	"github.com/keepmq/keepmq/internal/tlstrim"
+	"github.com/keepmq/keepmq/internal/base/netpoll"
+	"github.com/keepmq/keepmq/internal/broker/tlstrim"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 // A connection that speaks MQTT over TLS and nothing between them is polled from soon
@@ -19,11 +19,11 @@ import (
 // elsewhere. Whatever may wait calls block first.
 
 // openPoller starts the poller. Without one the broker works all the same.
-func (b *Broker) openPoller() *poll.Poller {
+func (b *Broker) openPoller() *netpoll.Poller {
 	if b.cfg.Poller != nil || b.isDraining() {
 		return b.cfg.Poller
 	}
-	p, err := poll.Open()
+	p, err := netpoll.Open()
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		b.log.Error("connections cannot be polled: each has a goroutine", "err", err)
 	}
@@ -86,8 +86,8 @@ func (c *conn) poll() bool {
 	return true
 }
 
-// Ready is part of poll.Handler.
-func (c *conn) Ready(w *poll.Worker) bool {
+// Ready is part of netpoll.Handler.
+func (c *conn) Ready(w *netpoll.Worker) bool {
 	c.worker, c.work = w, scratches.Get().(*scratch)
 	if c.out.stuck.Load() {
 		c.block() // an answer of TLS itself would wait for the client to read
@@ -102,7 +102,7 @@ func (c *conn) Ready(w *poll.Worker) bool {
 	}
 	scratches.Put(c.work)
 	c.worker, c.work = nil, nil
-	if errors.Is(err, poll.ErrAgain) {
+	if errors.Is(err, netpoll.ErrAgain) {
 		c.in.park()
 		return true
 	}
@@ -158,7 +158,7 @@ func (c *conn) block() {
 	}
 }
 
-// Flush is part of poll.Task: it writes what is there to be written, as far as the
+// Flush is part of netpoll.Task: it writes what is there to be written, as far as the
 // client takes it. What is left, or has to say goodbye, is left to a goroutine.
 func (c *conn) Flush() {
 	if c.flushNow() {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 // A CONNECT that the broker itself refuses is told of, with the reason; what the

@@ -14,14 +14,14 @@ import (
 
 	jose "github.com/go-jose/go-jose/v4"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/auth/authtest"
-	"github.com/keepmq/keepmq/internal/auth/jwt"
-	"github.com/keepmq/keepmq/internal/ca"
-	"github.com/keepmq/keepmq/internal/keyring"
+	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/registry"
-	"github.com/keepmq/keepmq/internal/store/dbtest"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/authtest"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
 // A site is a broker with the real Verifier behind it: an organisation with the

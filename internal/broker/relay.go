@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/poll"
-	"github.com/keepmq/keepmq/internal/tlstrim"
+	"github.com/keepmq/keepmq/internal/base/netpoll"
+	"github.com/keepmq/keepmq/internal/broker/tlstrim"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // relaying registers c for Release until done is called.
@@ -43,7 +43,7 @@ func (c *conn) relay(owner net.Conn, answer []byte) {
 	down := &direction{from: owner, to: c.nc, done: make(chan struct{}), timeout: c.b.cfg.WriteTimeout}
 	// The client may have sent its last packets and left: read those first.
 	down.onFailure = func() { time.AfterFunc(closeTimeout, c.unblock) }
-	if stream, ok := owner.(poll.Pollable); ok && c.wire != nil {
+	if stream, ok := owner.(netpoll.Pollable); ok && c.wire != nil {
 		up.source, up.sink, down.source, down.sink = c.wire, stream, stream, c.wire
 		up.secured, up.back = c.peer.Conn.(*tls.Conn), down
 	}
@@ -67,9 +67,9 @@ func (c *conn) relay(owner net.Conn, answer []byte) {
 // A direction copies one way until reading fails. After a failed write it discards the rest.
 type direction struct {
 	from, to     net.Conn
-	source, sink poll.Pollable // below from and to; nil: it needs a goroutine
-	timeout      time.Duration // for one write; 0: none
-	onFailure    func()        // of a write; may be nil
+	source, sink netpoll.Pollable // below from and to; nil: it needs a goroutine
+	timeout      time.Duration    // for one write; 0: none
+	onFailure    func()           // of a write; may be nil
 	done         chan struct{}
 
 	secured *tls.Conn  // from, if that is a polled client
@@ -100,8 +100,8 @@ type relayScratch struct {
 
 var relayScratches = sync.Pool{New: func() any { return new(relayScratch) }}
 
-// Ready is part of poll.Handler.
-func (d *direction) Ready(w *poll.Worker) bool {
+// Ready is part of netpoll.Handler.
+func (d *direction) Ready(w *netpoll.Worker) bool {
 	work := relayScratches.Get().(*relayScratch)
 	defer relayScratches.Put(work)
 	if d.secured != nil {
@@ -116,7 +116,7 @@ func (d *direction) Ready(w *poll.Worker) bool {
 		if n > 0 && !d.failed {
 			d.pass(w, work.data[:n])
 		}
-		if errors.Is(err, poll.ErrAgain) {
+		if errors.Is(err, netpoll.ErrAgain) {
 			return true
 		} else if err != nil {
 			close(d.done)
@@ -126,7 +126,7 @@ func (d *direction) Ready(w *poll.Worker) bool {
 }
 
 // pass writes b, and releases the worker if the receiver has no room for it.
-func (d *direction) pass(w *poll.Worker, b []byte) {
+func (d *direction) pass(w *netpoll.Worker, b []byte) {
 	if !d.sink.Polled() {
 		w.Block()
 		_, _ = d.Write(b)

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/quota"
-	"github.com/keepmq/keepmq/internal/registry"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 func disable(u *user) { u.refused = errs.E(errs.Denied, "disabled") }
@@ -121,7 +121,7 @@ func (v *countedRenewals) Renew(ctx context.Context, r auth.Ref) (*auth.Grant, e
 		v.n.Add(1)
 	}
 	g, err := v.Verifier.Renew(ctx, r)
-	return g, wire.ErrorOf(err).Err() // as from another node
+	return g, rpc.ErrorOf(err).Err() // as from another node
 }
 
 func TestDisabledOrgTakesOneQuestion(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // Connected returns the clients of an organisation that are connected, by who they are

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/permission"
-	"github.com/keepmq/keepmq/internal/registry"
 )
 
 // What an API key may do changes while it is connected: a subscription that its
@@ -48,7 +48,7 @@ func TestRightsOfAConnectedKey(t *testing.T) {
 	set(registry.Application{})
 	says("second")
 	key.receive("iot-2/type/t/id/one/evt/e/fmt/json", "second")
-	set(registry.Application{Permissions: []string{permission.CommandReceive.String()}})
+	set(registry.Application{Permissions: []string{rbac.CommandReceive.String()}})
 	says("events are not for it")
 	set(registry.Application{})
 	says("and the subscription is gone")

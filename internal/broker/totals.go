@@ -4,7 +4,7 @@ import (
 	"iter"
 	"sync/atomic"
 
-	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // Totals are what the clients of an organisation have sent and were sent since the

@@ -3,7 +3,7 @@ package broker
 import (
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A pace is how many messages were sent, and their bytes.

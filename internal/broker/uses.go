@@ -3,8 +3,8 @@ package broker
 import (
 	"hash/maphash"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/topic"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 // A Use is a topic that a client published on, or a filter that it subscribed to.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A delayedWill is a will that waits for its time or for another attempt. It stays in

@@ -7,32 +7,32 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/sleep"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
 type none struct{}
 
 // Every node answers these.
 const (
-	getReport wire.Method[uint64, report]       = "report" // takes the asker's roster version
-	getStatus wire.Method[none, health.Cluster] = "status"
-	moveGroup wire.Method[[2]uint64, none]      = "move" // takes a group and its next leader
+	getReport rpc.Method[uint64, report]       = "report" // takes the asker's roster version
+	getStatus rpc.Method[none, health.Cluster] = "status"
+	moveGroup rpc.Method[[2]uint64, none]      = "move" // takes a group and its next leader
 )
 
 // The leader of the control group answers these. Other nodes pass them on.
 const (
-	addInvite  wire.Method[[]byte, none]        = "invite" // takes the hash of its secret
-	admitNode  wire.Method[application, []byte] = "admit"  // returns the roster
-	removeNode wire.Method[string, uint64]      = "remove"
-	balance    wire.Method[none, int]           = "balance" // returns how many groups moved
+	addInvite  rpc.Method[[]byte, none]        = "invite" // takes the hash of its secret
+	admitNode  rpc.Method[application, []byte] = "admit"  // returns the roster
+	removeNode rpc.Method[string, uint64]      = "remove"
+	balance    rpc.Method[none, int]           = "balance" // returns how many groups moved
 )
 
 func (c *Cluster) serveNode(_ context.Context, _ uint64, nc net.Conn) {
-	var m wire.Mux
+	var m rpc.Mux
 	getReport.Handle(&m, func(_ context.Context, version uint64) (report, error) {
 		r := c.report()
 		if c.roster.get().Version > version {
@@ -50,16 +50,16 @@ func (c *Cluster) serveNode(_ context.Context, _ uint64, nc net.Conn) {
 	addInvite.Handle(&m, toControl(c, addInvite))
 	removeNode.Handle(&m, toControl(c, removeNode))
 	balance.Handle(&m, toControl(c, balance))
-	wire.Open(nc, &m).Wait()
+	rpc.Open(nc, &m).Wait()
 }
 
-func toControl[In, Out any](c *Cluster, m wire.Method[In, Out]) func(context.Context, In) (Out, error) {
+func toControl[In, Out any](c *Cluster, m rpc.Method[In, Out]) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
 		nc, err := c.Dial(ctx, Control, serviceAdmin)
 		if err != nil {
 			return out, err
 		}
-		link := wire.Open(nc, nil)
+		link := rpc.Open(nc, nil)
 		defer link.Close()
 		return m.Call(ctx, link, in)
 	}
@@ -72,12 +72,12 @@ type admin struct {
 }
 
 func (l *Leader) serveAdmin(_ context.Context, from uint64, nc net.Conn) {
-	a, m := admin{l, from}, new(wire.Mux)
+	a, m := admin{l, from}, new(rpc.Mux)
 	addInvite.Handle(m, a.invite)
 	admitNode.Handle(m, a.admit)
 	removeNode.Handle(m, a.remove)
 	balance.Handle(m, a.balance)
-	wire.Open(nc, m).Wait()
+	rpc.Open(nc, m).Wait()
 }
 
 // edit replicates what change does to a copy of the roster.
@@ -143,7 +143,7 @@ func (c *Cluster) move(ctx context.Context, n int, to uint64) error {
 			return nil
 		}
 		if nc, err := c.dialLeader(ctx, n, serviceNode); err == nil {
-			link := wire.Open(nc, nil)
+			link := rpc.Open(nc, nil)
 			_, _ = moveGroup.Call(ctx, link, [2]uint64{uint64(n), to}) // asked again until it has moved
 			link.Close()
 		}

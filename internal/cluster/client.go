@@ -9,18 +9,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/secret"
-	"github.com/keepmq/keepmq/internal/sleep"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
 // A Client manages the cluster through the node on this machine. It uses that node's
 // key, so it needs no sign-in and also works in a minority.
 type Client struct {
 	node member
-	link *wire.Conn
+	link *rpc.Conn
 }
 
 // Connect connects to the node that runs in dir.
@@ -38,7 +38,7 @@ func Connect(ctx context.Context, dir string) (*Client, error) {
 	if err != nil {
 		return nil, errs.Wrap(errs.Unavailable, err, node.String()+" is not running; start it with keepmq serve, or ask on another node")
 	}
-	return &Client{node, wire.Open(nc, nil)}, nil
+	return &Client{node, rpc.Open(nc, nil)}, nil
 }
 
 // Close closes the connection.
@@ -70,7 +70,7 @@ func (c *Client) Remove(ctx context.Context, node string) error {
 	defer cancel()
 	for sleep.For(ctx, tendEvery) {
 		s, err := c.Status(ctx)
-		exited := id == c.node.ID && errors.Is(err, wire.ErrBroken)
+		exited := id == c.node.ID && errors.Is(err, rpc.ErrBroken)
 		if exited || err == nil && !slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.ID == id }) {
 			return nil
 		}

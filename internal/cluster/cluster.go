@@ -1,9 +1,3 @@
-// Package cluster joins several nodes into one installation.
-//
-// The data is divided into Raft groups (package group), and every node has a copy of
-// each. Group 0 is the control group; the others hold messages. This package knows the
-// members, connects them with mutual TLS, decides who leads what, and routes streams
-// to a group's leader. What a leader does is up to Config.Lead.
 package cluster
 
 import (
@@ -19,10 +13,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/netpoll"
 	"github.com/keepmq/keepmq/internal/cluster/group"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/poll"
 )
 
 // Control is the number of the control group.
@@ -50,7 +44,7 @@ type Config struct {
 	// Clients counts this node's clients in a group.
 	Clients func(group int) int
 	// Poller serves the Trunks that this node opens.
-	Poller *poll.Poller
+	Poller *netpoll.Poller
 }
 
 // A Cluster is one node's part in a cluster.

@@ -4,7 +4,7 @@ import (
 	"crypto/ed25519"
 	"crypto/tls"
 
-	"github.com/keepmq/keepmq/internal/keytls"
+	"github.com/keepmq/keepmq/internal/base/pinnedtls"
 )
 
 // tlsName is the name in every node's certificate. Nodes are told apart by their keys.
@@ -16,7 +16,7 @@ type identity struct {
 }
 
 func newIdentity(key ed25519.PrivateKey) (*identity, error) {
-	cert, err := keytls.Certificate(key, tlsName)
+	cert, err := pinnedtls.Certificate(key, tlsName)
 	return &identity{key, cert}, err
 }
 
@@ -29,7 +29,7 @@ func (i *identity) serverTLS() *tls.Config {
 }
 
 func (i *identity) clientTLS(server ed25519.PublicKey) (*tls.Config, error) {
-	roots, err := keytls.Trust(server)
+	roots, err := pinnedtls.Trust(server)
 	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{i.cert}, RootCAs: roots, ServerName: tlsName,
 		DynamicRecordSizingDisabled: true}, err
 }

@@ -15,10 +15,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/cluster/group"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/secret"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
 const (
@@ -52,7 +52,7 @@ type application struct {
 }
 
 type admission struct {
-	Error          wire.Error
+	Error          rpc.Error
 	Roster, Secret []byte
 }
 
@@ -109,7 +109,7 @@ func (c *Cluster) serveJoin(nc net.Conn, key ed25519.PublicKey) {
 		a.Secret = c.cfg.Secret
 	} else {
 		c.cfg.Log.Info("refused a node that tried to join", "from", nc.RemoteAddr(), "err", err)
-		a.Error = wire.ErrorOf(errs.E(errs.CodeOf(err), "%s", cmp.Or(errs.Message(err), "the cluster could not admit this node; see its log")))
+		a.Error = rpc.ErrorOf(errs.E(errs.CodeOf(err), "%s", cmp.Or(errs.Message(err), "the cluster could not admit this node; see its log")))
 	}
 	_ = writeValue(nc, a) // the newcomer may ask again
 }

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/group"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 // leaderWait is how long Dial waits for an election.

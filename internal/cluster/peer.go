@@ -9,8 +9,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/keepmq/keepmq/internal/sleep"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
 const (
@@ -102,9 +102,9 @@ func (c *Cluster) watch(p *peer) {
 	for ok := true; ok; ok = sleep.For(p.membership, 2*retryPause) {
 		nc, err := c.dialNode(p.membership, p.id, serviceNode, 0)
 		if err == nil {
-			err = c.poll(p, wire.Open(nc, nil))
+			err = c.poll(p, rpc.Open(nc, nil))
 		}
-		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, wire.ErrBroken) {
+		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, rpc.ErrBroken) {
 			err = errSilent
 		}
 		if before := p.seen.Swap(&sighting{contact: noContact, err: err}); before.err == nil && p.membership.Err() == nil {
@@ -114,7 +114,7 @@ func (c *Cluster) watch(p *peer) {
 }
 
 // poll fetches a peer's reports, and sends it Raft's messages while they arrive.
-func (c *Cluster) poll(p *peer, link *wire.Conn) error {
+func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 	var pumps sync.WaitGroup
 	defer pumps.Wait()
 	defer link.Close()

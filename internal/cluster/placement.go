@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 const (

@@ -12,11 +12,11 @@ import (
 	"net"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/keytls"
-	"github.com/keepmq/keepmq/internal/poll"
-	"github.com/keepmq/keepmq/internal/sleep"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/netpoll"
+	"github.com/keepmq/keepmq/internal/base/pinnedtls"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
 // Every connection to the cluster port starts with a hello and its answer. What follows
@@ -45,7 +45,7 @@ type hello struct {
 }
 
 type answer struct {
-	Error   wire.Error
+	Error   rpc.Error
 	Removed bool
 }
 
@@ -71,8 +71,8 @@ func (c *Cluster) serve(nc conn) {
 	if err != nil {
 		return
 	}
-	run, err := c.route(h, keytls.Peer(new(nc.ConnectionState())))
-	if writeValue(nc, answer{wire.ErrorOf(err), errors.Is(err, errRemoved)}) == nil && err == nil {
+	run, err := c.route(h, pinnedtls.Peer(new(nc.ConnectionState())))
+	if writeValue(nc, answer{rpc.ErrorOf(err), errors.Is(err, errRemoved)}) == nil && err == nil {
 		_ = nc.SetDeadline(time.Time{})
 		run(nc)
 	}
@@ -132,7 +132,7 @@ func (c *Cluster) dialNode(ctx context.Context, id uint64, service string, group
 	return nc, err
 }
 
-func dial(ctx context.Context, p *poll.Poller, self *identity, to member, service string, group int) (net.Conn, error) {
+func dial(ctx context.Context, p *netpoll.Poller, self *identity, to member, service string, group int) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
 	config, err := self.clientTLS(to.Key)
@@ -196,7 +196,7 @@ func readFrame(r io.Reader, buffer []byte, limit uint32) ([]byte, error) {
 }
 
 func writeValue(w io.Writer, v any) error {
-	b, err := wire.Marshal(v)
+	b, err := rpc.Marshal(v)
 	if err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func readValue[T any](r io.Reader) (v T, err error) {
 	if err != nil {
 		return v, err
 	}
-	return wire.Unmarshal[T](b)
+	return rpc.Unmarshal[T](b)
 }
 
 func exchange[Out any](nc net.Conn, in any) (out Out, err error) {

@@ -11,9 +11,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/group"
-	"github.com/keepmq/keepmq/internal/sleep"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
 const (
@@ -103,13 +103,13 @@ func (c *Cluster) sendSnapshot(ctx context.Context, group int, m *pb.Message, wr
 	if err := errors.Join(writeMessage(nc, nil, m), write(nc)); err != nil {
 		return err
 	}
-	result, err := readValue[wire.Error](nc)
+	result, err := readValue[rpc.Error](nc)
 	return errors.Join(err, result.Err())
 }
 
 func (c *Cluster) receiveSnapshot(group int, from uint64, nc net.Conn) {
 	defer closeWith(c.peer(from).contact(), nc)()
 	if m, err := readMessage(nc, nil, from); err == nil {
-		_ = writeValue(nc, wire.ErrorOf(c.groups[group].ReceiveSnapshot(m, nc))) // the sender retries
+		_ = writeValue(nc, rpc.ErrorOf(c.groups[group].ReceiveSnapshot(m, nc))) // the sender retries
 	}
 }

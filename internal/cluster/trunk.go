@@ -4,7 +4,7 @@ import (
 	"context"
 	"net"
 
-	"github.com/keepmq/keepmq/internal/cluster/trunk"
+	"github.com/keepmq/keepmq/internal/cluster/streammux"
 )
 
 // A Trunk carries many streams to a service over one connection. A connection for each
@@ -12,7 +12,7 @@ import (
 type Trunk struct {
 	dial    func(context.Context) (net.Conn, error)
 	turn    chan struct{} // one token, which guards session
-	session *trunk.Session
+	session *streammux.Session
 }
 
 // Trunk returns a Trunk to a service that the group's leader offers with Trunked.
@@ -37,12 +37,12 @@ func (t *Trunk) Open(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.session = trunk.New(nc)
+	t.session = streammux.New(nc)
 	go t.session.Run(nil) // ends with nc, when the leader changes or this node stops
 	return t.session.Open()
 }
 
 // Trunked returns a Handler that runs serve for each stream of a Trunk. serve takes over the stream.
 func Trunked(serve func(net.Conn)) Handler {
-	return func(_ context.Context, _ uint64, nc net.Conn) { trunk.New(nc).Run(serve) }
+	return func(_ context.Context, _ uint64, nc net.Conn) { streammux.New(nc).Run(serve) }
 }

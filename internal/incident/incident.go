@@ -1,9 +1,3 @@
-// Package incident leads through the response to a stolen credential: contain it, keep
-// people informed, and write a signed report.
-//
-// Every entry commits together with its audit record and its notifications, and every step
-// of containment together with the change that it makes. Steps run with the rights of
-// whoever asks for them. An incident belongs to an organisation, or with org "" to the operator.
 package incident
 
 import (
@@ -20,18 +14,18 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/keepmq/keepmq/internal/alert"
-	"github.com/keepmq/keepmq/internal/artifact"
-	"github.com/keepmq/keepmq/internal/audit"
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/clip"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/keyring"
-	"github.com/keepmq/keepmq/internal/letter"
-	"github.com/keepmq/keepmq/internal/permission"
-	"github.com/keepmq/keepmq/internal/reach"
-	"github.com/keepmq/keepmq/internal/registry"
-	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 const (
@@ -49,10 +43,10 @@ type Config struct {
 	Ring      *keyring.Ring
 	Registry  *registry.Registry
 	Audit     *audit.Log
-	Reach     *reach.Service
+	Reach     *exposure.Service
 	Alerts    *alert.Service
 	Artifacts *artifact.Service
-	Post      *letter.Post
+	Post      *mailqueue.Post
 	Server    func() string // the console's address
 	Log       *slog.Logger
 	Now       func() time.Time
@@ -153,7 +147,7 @@ func (s *Service) Get(ctx context.Context, a registry.Actor, org auth.OrgID, id 
 	if err := s.Reach.May(ctx, a, org); err != nil {
 		return Incident{}, err
 	}
-	id = clip.Printable(id, 40)
+	id = safetext.Printable(id, 40)
 	all, err := s.find(ctx, org, `org = $1 AND id = $2`, org, strings.ToLower(id))
 	if len(all) == 0 || err != nil {
 		return Incident{}, cmp.Or(err, error(errs.E(errs.NotFound, "incident %q not found", id)))
@@ -166,7 +160,7 @@ func (s *Service) mayLead(ctx context.Context, a registry.Actor, org auth.OrgID)
 	if err := s.Reach.May(ctx, a, org); err != nil || org == "" {
 		return err
 	}
-	return s.Registry.MayAlert(ctx, a, org, permission.LockWrite)
+	return s.Registry.MayAlert(ctx, a, org, rbac.LockWrite)
 }
 
 var errClosed = errs.E(errs.Conflict, "the incident is closed; open a new one")
@@ -177,7 +171,7 @@ func (s *Service) toChange(ctx context.Context, a registry.Actor, org auth.OrgID
 		return Incident{}, err
 	}
 	x, err := s.Get(ctx, a, org, id)
-	if err == nil && x.Credential == reach.Name(a.Principal) {
+	if err == nil && x.Credential == exposure.Name(a.Principal) {
 		err = errSelf
 	}
 	return x, err
@@ -187,9 +181,9 @@ var errSelf = errs.E(errs.Denied, "a credential cannot lead the incident about i
 
 func checkText(field string, text *string, most int) error {
 	*text = strings.TrimSpace(strings.ReplaceAll(*text, "\r\n", "\n"))
-	valid := clip.IsMultiline
+	valid := safetext.IsMultiline
 	if field == "title" {
-		valid = clip.IsLine
+		valid = safetext.IsLine
 	}
 	if n := utf8.RuneCountInString(*text); n == 0 || !valid(*text, most) {
 		return errs.E(errs.Invalid, "%s must be 1 to %d characters of plain text, has %d", field, most, n)
@@ -210,7 +204,7 @@ func (s *Service) Open(ctx context.Context, a registry.Actor, org auth.OrgID, ti
 	if err != nil {
 		return Incident{}, err
 	}
-	x := Incident{Org: org, ID: strings.ToLower(rand.Text()[:10]), Credential: reach.Name(who), Lead: reach.Name(a.Principal)}
+	x := Incident{Org: org, ID: strings.ToLower(rand.Text()[:10]), Credential: exposure.Name(who), Lead: exposure.Name(a.Principal)}
 	if x.Credential == x.Lead {
 		return Incident{}, errSelf
 	}
@@ -264,7 +258,7 @@ func (s *Service) Set(ctx context.Context, a registry.Actor, org auth.OrgID, id,
 	}
 	if lead != "" {
 		who, err := s.Registry.FindCredential(ctx, org, "person:"+strings.TrimPrefix(lead, "person:"))
-		if x.Lead, x.LeadName = reach.Name(who), lead; err != nil || x.Lead == x.Credential {
+		if x.Lead, x.LeadName = exposure.Name(who), lead; err != nil || x.Lead == x.Credential {
 			return Incident{}, errs.Wrap(errs.Invalid, cmp.Or(err, error(errSelf)), "lead must be the e-mail address or id of a member who is not the subject of the incident")
 		}
 	}

@@ -16,20 +16,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/alert"
-	"github.com/keepmq/keepmq/internal/artifact"
-	"github.com/keepmq/keepmq/internal/audit"
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/permission"
-	"github.com/keepmq/keepmq/internal/reach"
-	"github.com/keepmq/keepmq/internal/registry"
-	"github.com/keepmq/keepmq/internal/secret"
-	"github.com/keepmq/keepmq/internal/store/dbtest"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
 func (w *world) open(who auth.Principal) Incident {
-	return must(w.Open(w.ctx, w.admin, w.org, "Stolen <b>key</b>", reach.Name(who), time.Time{}))
+	return must(w.Open(w.ctx, w.admin, w.org, "Stolen <b>key</b>", exposure.Name(who), time.Time{}))
 }
 
 func (w *world) contain(x Incident, m Measures) []Step {
@@ -77,7 +77,7 @@ func TestContainAndUndo(t *testing.T) {
 	_, _, err = w.Artifacts.CreateToken(w.ctx, thief, w.org, artifact.TokenTerms{})
 	ok(err)
 
-	x, m := w.open(thief.Principal), Measures{Spare: []string{reach.Name(spared.who)}, DryRun: true}
+	x, m := w.open(thief.Principal), Measures{Spare: []string{exposure.Name(spared.who)}, DryRun: true}
 	const plan = "planned lock person, planned lock person, planned disable application, planned disable device, planned cancel batch, planned disable device, " +
 		"planned disable webhook, planned cancel download-token, planned revoke-token application, planned revoke-token device, planned revoke-token device, planned revoke-certificates device, manual password person"
 	w.are(w.contain(x, m), plan)
@@ -86,7 +86,7 @@ func TestContainAndUndo(t *testing.T) {
 	w.are(w.contain(x, m), strings.ReplaceAll(plan, Planned, Done))
 	w.connects(false, key, planted)
 	w.connects(true, spared, innocent)
-	w.refused(errs.Denied, w.r.May(w.ctx, friend, w.org, permission.OrgRead))
+	w.refused(errs.Denied, w.r.May(w.ctx, friend, w.org, rbac.OrgRead))
 	w.are(w.contain(x, m), "manual password person")
 	if told := w.sql(`SELECT target FROM alert_delivery`); !slices.Equal(told, []string{w.admin.Principal.ID}) {
 		t.Errorf("told %v, want the owner, once", told)
@@ -99,7 +99,7 @@ func TestContainAndUndo(t *testing.T) {
 	}
 	w.refused(errs.Conflict, second(w.Undo(w.ctx, w.admin, w.org, x.ID, 0)))
 	w.connects(true, key, planted)
-	ok(w.r.May(w.ctx, thief, w.org, permission.OrgRead))
+	ok(w.r.May(w.ctx, thief, w.org, rbac.OrgRead))
 	must(w.r.Enrol(w.ctx, secret.New(again.Secret), registry.DeviceName{}, newRequest(), "192.0.2.1"))
 }
 

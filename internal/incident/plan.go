@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/clip"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/reach"
-	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // maxSteps is roughly how many steps are planned at a time.
@@ -34,8 +34,8 @@ func (s *Service) plan(ctx context.Context, x Incident, m Measures, taken []Step
 	}
 	exposed := lineages[0].Credentials
 	for _, name := range m.Spare {
-		if !slices.ContainsFunc(exposed, func(e reach.Exposure) bool { return e.Credential == name }) {
-			return nil, false, errs.E(errs.Invalid, "spare: %q is not part of this incident; name it as the plan does", clip.Printable(name, 100))
+		if !slices.ContainsFunc(exposed, func(e exposure.Exposure) bool { return e.Credential == name }) {
+			return nil, false, errs.E(errs.Invalid, "spare: %q is not part of this incident; name it as the plan does", safetext.Printable(name, 100))
 		}
 	}
 	done := map[[2]string]bool{}

@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/activity"
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/permission"
-	"github.com/keepmq/keepmq/internal/reach"
-	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident/accesslog"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // Keys create and rotate other keys at random, and connect. Reach must find exactly what a
@@ -28,12 +28,12 @@ func TestDeedsMatchBruteForce(t *testing.T) {
 		type deed struct {
 			first, last int // steps
 			who, made   string
-			event       activity.Event
+			event       accesslog.Event
 		}
 		var diary, open []*deed
 		var times []time.Time
 		keys := []login{must(w.key(w.admin, "manager")), must(w.key(w.admin, "manager"))}
-		note := func(e activity.Event, kind activity.Kind) {
+		note := func(e accesslog.Event, kind accesslog.Kind) {
 			e.Kind = kind
 			w.Reach.Activity.Note(e)
 		}
@@ -42,24 +42,24 @@ func TestDeedsMatchBruteForce(t *testing.T) {
 			w.sql(`SELECT ''`) // takes over a microsecond, so no two steps share a time
 			times = append(times, w.Now())
 			by, other := pick(r, keys...), pick(r, keys...)
-			d := &deed{first: step, last: step, who: reach.Name(by.who)}
+			d := &deed{first: step, last: step, who: exposure.Name(by.who)}
 			var err error
 			switch n := r.IntN(5); {
 			case n == 0:
 				if other, err = w.key(by.actor(), "manager"); err == nil {
-					keys, d.made = append(keys, other), reach.Name(other.who)
+					keys, d.made = append(keys, other), exposure.Name(other.who)
 				}
 			case n == 1:
 				_, err = w.r.RotateToken(w.ctx, by.actor(), other.who, registry.Rotation{})
-				d.made = reach.Name(other.who)
+				d.made = exposure.Name(other.who)
 			case n == 2 && len(open) > 0:
-				note(open[0].event, activity.Disconnect)
+				note(open[0].event, accesslog.Disconnect)
 				open[0].last, open = step, open[1:]
 				continue
 			default:
-				d.last, d.event = math.MaxInt, activity.Event{Who: by.who, Since: w.Now().UnixMicro(), What: fmt.Sprint("t", step)}
-				note(d.event, activity.Connect)
-				note(d.event, activity.Publish)
+				d.last, d.event = math.MaxInt, accesslog.Event{Who: by.who, Since: w.Now().UnixMicro(), What: fmt.Sprint("t", step)}
+				note(d.event, accesslog.Connect)
+				note(d.event, accesslog.Publish)
 				open = append(open, d)
 			}
 			if err == nil {
@@ -68,7 +68,7 @@ func TestDeedsMatchBruteForce(t *testing.T) {
 		}
 		for _, k := range keys {
 			since := r.IntN(len(times))
-			exposed := map[string]int{reach.Name(k.who): since}
+			exposed := map[string]int{exposure.Name(k.who): since}
 			for range diary { // until nothing changes, in no useful order
 				for _, d := range slices.Backward(diary) {
 					if from, is := exposed[d.who]; is && d.made != "" && d.first >= from {
@@ -156,7 +156,7 @@ func TestOwnersSeeOnlyTheirOwn(t *testing.T) {
 	sees(must(w.Show(ctx, w.admin, "", wide.ID)), string(theirs), "their-secret")
 	sees(must(w.Alerts.Alerts(ctx, stranger, theirs, "", "", 9)), "Everywhere", string(w.org))
 	sees(must(w.Alerts.Alerts(ctx, root, unrelated, "", "", 9)), "", "Everywhere")
-	w.refused(errs.NotFound, w.r.May(ctx, both, theirs, permission.OrgRead))
+	w.refused(errs.NotFound, w.r.May(ctx, both, theirs, rbac.OrgRead))
 
 	ok(w.r.DeleteOrg(ctx, root, w.org))
 	sees(w.sql(`SELECT org FROM incident_entry UNION SELECT org FROM rights_fact`), string(theirs), string(w.org))
@@ -176,8 +176,8 @@ func (w *world) busy(n int) login {
 		SELECT $1, 1000 + i, CAST($3 AS BIGINT) + i / 3, $2, 'device', 'device.describe', 'sensor:' || i, '192.0.2.66', '' FROM c`,
 		w.org, k.who.String(), w.Now().Add(-time.Hour).UnixMicro(), n)
 	for i, since := 0, w.Now().Add(-time.Hour).UnixMicro(); i < n; i++ {
-		kind := []activity.Kind{activity.Connect, activity.Subscribe, activity.Publish, activity.Disconnect}[i%4]
-		w.Reach.Activity.Note(activity.Event{Kind: kind, Who: k.who, Since: since + int64(i/4), Client: k.client, Address: "192.0.2.66", What: fmt.Sprint("t/", i%1000)})
+		kind := []accesslog.Kind{accesslog.Connect, accesslog.Subscribe, accesslog.Publish, accesslog.Disconnect}[i%4]
+		w.Reach.Activity.Note(accesslog.Event{Kind: kind, Who: k.who, Since: since + int64(i/4), Client: k.client, Address: "192.0.2.66", What: fmt.Sprint("t/", i%1000)})
 		if i%50_000 == 0 {
 			ok(w.Reach.Activity.Write(w.ctx))
 		}

@@ -17,12 +17,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/audit"
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/clip"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/reach"
-	"github.com/keepmq/keepmq/internal/registry"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
 //go:embed report.html
@@ -30,8 +30,10 @@ var reportFiles embed.FS
 
 var pages = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
-		"time":   func(t time.Time) string { return t.UTC().Format(time.DateTime) },
-		"tables": func(r reach.Reach, x reach.Exposure) []reach.Table { return r.Tables(x, time.UTC, math.MaxInt) },
+		"time": func(t time.Time) string { return t.UTC().Format(time.DateTime) },
+		"tables": func(r exposure.Reach, x exposure.Exposure) []exposure.Table {
+			return r.Tables(x, time.UTC, math.MaxInt)
+		},
 	}).ParseFS(reportFiles, "report.html"))
 })
 
@@ -110,7 +112,7 @@ func VerifyReport(r io.ReaderAt, size int64, verifierKey string) (Incident, erro
 	for _, file := range z.File {
 		want, listed := sums[file.Name]
 		if !listed {
-			return Incident{}, errs.E(errs.Invalid, "%q was added after the report was signed", clip.Printable(file.Name, 100))
+			return Incident{}, errs.E(errs.Invalid, "%q was added after the report was signed", safetext.Printable(file.Name, 100))
 		}
 		delete(sums, file.Name)
 		sum := sha256.New()

@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/period"
-	"github.com/keepmq/keepmq/internal/permission"
-	"github.com/keepmq/keepmq/internal/reach"
-	"github.com/keepmq/keepmq/internal/registry"
-	"github.com/keepmq/keepmq/internal/topic"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/timeset"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 var seeds = flag.Uint64("reach.seeds", 2, "how many random histories to compare with brute force")
@@ -83,7 +83,7 @@ func (h *history) fleetChanges() {
 		func() error { return r.ChangeGroupDevices(ctx, root, org, "g", nil, []registry.DeviceName{name()}) },
 		func() error { return r.DeleteGroup(ctx, root, org, "g") },
 		func() error {
-			return second(r.PutRole(ctx, root, registry.Role{Org: org, Name: "custom", Set: permission.Set(h.Uint64()) & permission.All}))
+			return second(r.PutRole(ctx, root, registry.Role{Org: org, Name: "custom", Set: rbac.Set(h.Uint64()) & rbac.All}))
 		},
 		func() error {
 			return r.SetApplicationDisabled(ctx, root, org, pick(h.Rand, h.keys...).who.ID, h.rarely())
@@ -108,9 +108,9 @@ func (h *history) fleetChanges() {
 		func() error { return r.DeleteTeam(ctx, root, org, "crew") },
 		func() error { return r.SetPersonDisabled(ctx, root, h.ann.Principal.ID, h.rarely()) },
 		func() error {
-			target := pick(h.Rand, "device:sensor:a", "gateway:hub:g", reach.Name(first.who), reach.Name(h.ann.Principal))
+			target := pick(h.Rand, "device:sensor:a", "gateway:hub:g", exposure.Name(first.who), exposure.Name(h.ann.Principal))
 			l := pick(h.Rand, registry.Lock{Org: org, Kind: "principal", Target: target}, registry.Lock{Org: org, Kind: "type", Target: "sensor"},
-				registry.Lock{Kind: "principal", Target: reach.Name(h.ann.Principal)})
+				registry.Lock{Kind: "principal", Target: exposure.Name(h.ann.Principal)})
 			l.Reason, l.Expires = "test", h.soon()
 			return second(r.CreateLock(ctx, root, l))
 		},
@@ -166,7 +166,7 @@ func (h *history) tryAll(into map[auth.Principal][]attempt) {
 		}
 	}
 	for _, a := range []registry.Actor{h.ann, h.keys[0].actor(), h.keys[1].actor()} {
-		who, p := a.Principal, pick(h.Rand, permission.DeviceRead, permission.DeviceWrite, permission.AuditRead, permission.EventReceive)
+		who, p := a.Principal, pick(h.Rand, rbac.DeviceRead, rbac.DeviceWrite, rbac.AuditRead, rbac.EventReceive)
 		who.Org = h.org
 		into[who] = append(into[who], attempt{at, "use", p.String(), h.r.May(h.ctx, a, h.org, p) == nil})
 	}
@@ -174,7 +174,7 @@ func (h *history) tryAll(into map[auth.Principal][]attempt) {
 
 func (a attempt) allowedBy(r registry.Right) bool {
 	matches := func(filter string) bool { return must(topic.ParseFilter(filter)).Match(must(topic.ParseName(a.what))) }
-	return r.Action == a.action && slices.ContainsFunc(r.When, func(p period.Period) bool { return !a.at.Before(p.From) && a.at.Before(p.Until) }) &&
+	return r.Action == a.action && slices.ContainsFunc(r.When, func(p timeset.Period) bool { return !a.at.Before(p.From) && a.at.Before(p.Until) }) &&
 		matches(r.What) && !slices.ContainsFunc(r.Except, matches)
 }
 
@@ -197,7 +197,7 @@ func TestRightsMatchBruteForce(t *testing.T) {
 		allowed := map[auth.Kind]bool{}
 		for _, since := range []time.Time{began, began.Add(time.Duration(h.IntN(59)) * time.Hour)} {
 			for who, all := range attempts {
-				could := must(h.Reach.Explain(h.ctx, root, who.Org, reach.Name(who), since, time.Time{})).Orgs[0].Credentials[0].Could
+				could := must(h.Reach.Explain(h.ctx, root, who.Org, exposure.Name(who), since, time.Time{})).Orgs[0].Credentials[0].Could
 				for _, a := range all {
 					allowed[who.Kind] = allowed[who.Kind] || a.allowed
 					if got := slices.ContainsFunc(could, a.allowedBy); got != (a.allowed && a.at.After(since)) {

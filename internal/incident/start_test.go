@@ -11,22 +11,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/activity"
-	"github.com/keepmq/keepmq/internal/alert"
-	"github.com/keepmq/keepmq/internal/alert/mail"
-	"github.com/keepmq/keepmq/internal/alert/webhook"
-	"github.com/keepmq/keepmq/internal/artifact"
-	"github.com/keepmq/keepmq/internal/audit"
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/ca"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/keyring"
-	"github.com/keepmq/keepmq/internal/letter"
-	"github.com/keepmq/keepmq/internal/reach"
-	"github.com/keepmq/keepmq/internal/registry"
-	"github.com/keepmq/keepmq/internal/secret"
-	"github.com/keepmq/keepmq/internal/store"
-	"github.com/keepmq/keepmq/internal/store/dbtest"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident/accesslog"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
@@ -70,9 +70,9 @@ func start(t testing.TB) *world {
 	sender := must(mail.New(mail.Config{Server: "127.0.0.1:1", From: "keepmq@example.com"})) // never run, so mail only queues
 	w.Service = New(Config{DB: db, Ring: ring, Registry: w.r, Audit: record, Log: log, Now: now, Server: url,
 		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: w.r, Log: log}),
-		Post:      letter.New(letter.Config{DB: db, Ring: ring, Mail: sender, Server: url, Log: log, Now: now}),
+		Post:      mailqueue.New(mailqueue.Config{DB: db, Ring: ring, Mail: sender, Server: url, Log: log, Now: now}),
 		Alerts:    alert.New(alert.Config{DB: db, Ring: ring, Registry: w.r, Webhooks: webhook.New(webhook.Guard{}, nil), Mail: sender, Server: url, Log: log, Now: now}),
-		Reach:     &reach.Service{Registry: w.r, Audit: record, Now: now, Activity: activity.New(activity.Config{DB: db, Ring: ring, Log: log, Now: now})}})
+		Reach:     &exposure.Service{Registry: w.r, Audit: record, Now: now, Activity: accesslog.New(accesslog.Config{DB: db, Ring: ring, Log: log, Now: now})}})
 	return w
 }
 

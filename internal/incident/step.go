@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/alert"
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/reach"
-	"github.com/keepmq/keepmq/internal/registry"
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
 // The states of a step.
@@ -106,9 +106,9 @@ const lockReason = "suspended during an incident"
 func (s *Service) take(ctx context.Context, a registry.Actor, x Incident, action, credential string) (token secret.String, err error) {
 	r := s.Registry
 	kind, id, _ := strings.Cut(credential, ":")
-	who, _ := reach.Principal(x.Org, credential)
+	who, _ := exposure.Principal(x.Org, credential)
 	typ, device := who.TypeAndID()
-	if credential == reach.Name(a.Principal) {
+	if credential == exposure.Name(a.Principal) {
 		return token, errSelf
 	}
 	switch action {

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/period"
-	"github.com/keepmq/keepmq/internal/reach"
-	"github.com/keepmq/keepmq/internal/registry"
-	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/timeset"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // enter adds an entry to an incident and to the audit record. It numbers a new step.
@@ -36,17 +36,17 @@ func (s *Service) enter(ctx context.Context, tx *store.Tx, a registry.Actor, x I
 		return errs.E(errs.Exhausted, "an incident can have %d updates and notes; close it and open another", maxWritten)
 	}
 	const q = `INSERT INTO incident_entry (org, incident, number, at, kind, author, words, step) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-	_, err := tx.ExecContext(ctx, q, x.Org, x.ID, entries, s.Now().UnixMicro(), kind, reach.Name(a.Principal), words, string(text))
+	_, err := tx.ExecContext(ctx, q, x.Org, x.ID, entries, s.Now().UnixMicro(), kind, exposure.Name(a.Principal), words, string(text))
 	return err
 }
 
 // entries returns what people did and wrote, oldest first, and the steps that were taken.
-func (s *Service) entries(ctx context.Context, x Incident) (all []reach.Moment, steps []Step, err error) {
+func (s *Service) entries(ctx context.Context, x Incident) (all []exposure.Moment, steps []Step, err error) {
 	q := `SELECT at, kind, ` + nameOf("author") + `, words, step FROM incident_entry WHERE org = $1 AND incident = $2 ORDER BY number`
 	err = s.DB.View(scoped(ctx, x.Org), func(tx *store.Tx) error {
 		all, steps = nil, []Step{}
 		return store.Each(ctx, tx, func(rows *sql.Rows) error {
-			var m reach.Moment
+			var m exposure.Moment
 			var at int64
 			var text []byte
 			err := rows.Scan(&at, &m.Kind, &m.Who, &m.Text, &text)
@@ -80,12 +80,12 @@ func (s *Service) Note(ctx context.Context, a registry.Actor, org auth.OrgID, id
 	return s.change(ctx, a, x, func(tx *store.Tx) error { return s.enter(ctx, tx, a, x, "note", text, nil) })
 }
 
-func (s *Service) exposed(x Incident) period.Period {
-	return period.Period{From: x.Since, Until: s.Now().UTC().Truncate(time.Microsecond)}
+func (s *Service) exposed(x Incident) timeset.Period {
+	return timeset.Period{From: x.Since, Until: s.Now().UTC().Truncate(time.Microsecond)}
 }
 
 // findings returns the reach of an incident's credential, up to now or to its closing.
-func (s *Service) findings(ctx context.Context, x Incident) (r reach.Reach, err error) {
+func (s *Service) findings(ctx context.Context, x Incident) (r exposure.Reach, err error) {
 	if x.Closed.IsZero() {
 		return s.Reach.Find(ctx, x.Org, x.Credential, s.exposed(x), nil)
 	}
@@ -104,10 +104,10 @@ func (s *Service) findings(ctx context.Context, x Incident) (r reach.Reach, err 
 
 // A Dossier is all that is known about an incident.
 type Dossier struct {
-	Incident Incident       `json:"incident"`
-	Steps    []Step         `json:"steps"`
-	Timeline []reach.Moment `json:"timeline"`
-	Reach    reach.Reach    `json:"reach"`
+	Incident Incident          `json:"incident"`
+	Steps    []Step            `json:"steps"`
+	Timeline []exposure.Moment `json:"timeline"`
+	Reach    exposure.Reach    `json:"reach"`
 }
 
 // Show returns an incident with its reach and its timeline: the audit records by and about
@@ -129,16 +129,16 @@ func (s *Service) Show(ctx context.Context, a registry.Actor, org auth.OrgID, id
 		for _, o := range x.Sources {
 			if k := x.Credential + " " + o.Address; !seen[k] && len(seen) < 200 {
 				seen[k] = true
-				d.Timeline = append(d.Timeline, reach.Moment{Time: o.First, Kind: "seen", Who: x.Credential, Text: "First use from " + o.Address, Address: o.Address})
+				d.Timeline = append(d.Timeline, exposure.Moment{Time: o.First, Kind: "seen", Who: x.Credential, Text: "First use from " + o.Address, Address: o.Address})
 			}
 		}
 	}
-	slices.SortStableFunc(d.Timeline, func(a, b reach.Moment) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(d.Timeline, func(a, b exposure.Moment) int { return a.Time.Compare(b.Time) })
 	return d, outage.Wrap(s.DB.View(scoped(ctx, org), func(tx *store.Tx) error { return namePeople(ctx, tx, d.Timeline) }))
 }
 
 // namePeople replaces the ids of people in a timeline by their names.
-func namePeople(ctx context.Context, tx *store.Tx, timeline []reach.Moment) error {
+func namePeople(ctx context.Context, tx *store.Tx, timeline []exposure.Moment) error {
 	names := map[string]string{}
 	for i, m := range timeline {
 		name, known := names[m.Who]

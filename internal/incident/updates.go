@@ -11,14 +11,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/alert"
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/clip"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/letter"
-	"github.com/keepmq/keepmq/internal/reach"
-	"github.com/keepmq/keepmq/internal/registry"
-	"github.com/keepmq/keepmq/internal/store"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // RemindEvery is how long an open incident may go without an update.
@@ -57,7 +57,7 @@ func (s *Service) announce(ctx context.Context, a registry.Actor, x Incident, ki
 		}
 		for _, org := range orgs {
 			news := alert.Alert{Org: org, Rule: "incident.update", Subject: "incident:" + x.ID,
-				Summary: fmt.Sprintf("%s (%s): %s Status page: %s", x.Title, x.Credential, clip.JoinLines(text), x.StatusPage)}
+				Summary: fmt.Sprintf("%s (%s): %s Status page: %s", x.Title, x.Credential, safetext.JoinLines(text), x.StatusPage)}
 			err := s.raise(ctx, tx, news)
 			if err == nil && kind == "close" {
 				err = s.Alerts.Follow(ctx, tx, news, alert.Resolved)
@@ -83,7 +83,7 @@ func (s *Service) raise(ctx context.Context, tx *store.Tx, a alert.Alert) error 
 
 func reminder(x Incident) alert.Alert {
 	return alert.Alert{Org: x.Org, Rule: "incident.reminder", Subject: "incident:" + x.ID,
-		Summary: fmt.Sprintf("%s: the incident %s has had no update since %s UTC.", x.LeadName, clip.Quote(x.Title), x.Updated.Format("2006-01-02 15:04"))}
+		Summary: fmt.Sprintf("%s: the incident %s has had no update since %s UTC.", x.LeadName, safetext.Quote(x.Title), x.Updated.Format("2006-01-02 15:04"))}
 }
 
 // Run sends reminders until ctx ends.
@@ -123,10 +123,10 @@ func (s *Service) remind(ctx context.Context) error {
 			if err != nil || s.Post == nil || len(to) == 0 {
 				return err
 			}
-			_, err = s.Post.Queue(ctx, tx, letter.Letter{Org: string(x.Org), Person: person, Kind: "incident reminder", To: to[0], Until: next, Content: letter.Content{
+			_, err = s.Post.Queue(ctx, tx, mailqueue.Letter{Org: string(x.Org), Person: person, Kind: "incident reminder", To: to[0], Until: next, Content: mailqueue.Content{
 				Subject: "An incident is waiting for your update",
 				Text:    []string{"You lead this incident. Tell the people affected where it stands, even if nothing has changed."},
-				Facts:   []letter.Fact{{Name: "Incident", Value: letter.Said(x.Title)}, {Name: "Last update", Value: x.Updated.Format("2006-01-02 15:04 UTC")}},
+				Facts:   []mailqueue.Fact{{Name: "Incident", Value: mailqueue.Said(x.Title)}, {Name: "Last update", Value: x.Updated.Format("2006-01-02 15:04 UTC")}},
 				Button:  "Send an update", Link: "/incidents/" + x.ID + "?org=" + string(x.Org)}})
 			return err
 		})
@@ -146,7 +146,7 @@ func (s *Service) proof(id string) string {
 type Status struct {
 	Title, State string
 	Opened       time.Time
-	Updates      []reach.Moment // newest first, without their authors
+	Updates      []exposure.Moment // newest first, without their authors
 }
 
 // Status returns the status page of an incident.
@@ -163,7 +163,7 @@ func (s *Service) Status(ctx context.Context, id, proof string) (Status, error) 
 	entries, _, err := s.entries(ctx, all[0])
 	for _, m := range slices.Backward(entries) {
 		if m.Kind == "update" || m.Kind == "close" {
-			page.Updates = append(page.Updates, reach.Moment{Time: m.Time, Text: m.Text})
+			page.Updates = append(page.Updates, exposure.Moment{Time: m.Time, Text: m.Text})
 		}
 	}
 	return page, err

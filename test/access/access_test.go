@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/permission"
-	"github.com/keepmq/keepmq/internal/profile"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/test/server"
 )
 
@@ -60,18 +60,18 @@ func (s *site) checkOperator(owner *account, requests []string) {
 		owner.call(http.MethodDelete, s.path("/apps/"+key), nil, nil)
 	}
 	owner.call(http.MethodDelete, s.path("/members/"+operator.person), nil, nil)
-	operator.become("the operator", permission.Rights{Set: permission.Of(permission.OrgRead, permission.LimitRead)})
+	operator.become("the operator", rbac.Rights{Set: rbac.Of(rbac.OrgRead, rbac.LimitRead)})
 	operator.collectMail(operatorAddress)
 	operator.sweep(requests)
 	operator.checkMarkers()
 
-	for _, name := range []string{permission.Support, permission.SupportData} {
-		messages := name == permission.SupportData
+	for _, name := range []string{rbac.Support, rbac.SupportData} {
+		messages := name == rbac.SupportData
 		var asked struct{ ID string }
 		operator.call(http.MethodPost, s.path("/support"), object{"reason": "a ticket", "messages": messages}, &asked)
 		owner.call(http.MethodPost, s.path("/support/"+asked.ID+"/grant"), object{"messages": messages}, nil)
-		role, _ := permission.Builtin(name)
-		operator.become(name, permission.Rights{Set: role.Set})
+		role, _ := rbac.Builtin(name)
+		operator.become(name, rbac.Rights{Set: role.Set})
 		operator.sweep(requests)
 		operator.checkMarkers()
 		operator.checkAlarms()
@@ -88,7 +88,7 @@ func (a *account) checkMarkers() {
 		if len(places) > 0 && !m.allows(a.rights) {
 			t.Errorf("%s sees %s in:\n\t%s", a.name, m.kind, strings.Join(places[:min(len(places), 5)], "\n\t"))
 		}
-		if a.name != permission.Owner {
+		if a.name != rbac.Owner {
 			continue
 		}
 		for _, way := range m.ways {
@@ -105,7 +105,7 @@ func (a *account) checkAlarms() {
 	alarm := marker{kind: "the alarm", text: s.alarm}
 	reading := marker{kind: "its reading", text: hallReading}
 	comment := marker{kind: "its comment", text: hallComment}
-	alerts, readings := s.covers(a.rights, permission.AlertRead), s.covers(a.rights, s.receive...)
+	alerts, readings := s.covers(a.rights, rbac.AlertRead), s.covers(a.rights, s.receive...)
 	connected := a.mqtt != nil
 	for _, want := range []struct {
 		marker
@@ -129,8 +129,8 @@ func (a *account) checkAlarms() {
 // acknowledge exactly the alarms that its alert:write covers.
 func (a *account) checkWrites() {
 	s := a.site
-	limited, _ := a.rights.Reach(permission.AlertWrite)
-	for id, allowed := range map[string]bool{s.alarm: s.covers(a.rights, permission.AlertWrite), s.otherAlarm: !limited} {
+	limited, _ := a.rights.Reach(rbac.AlertWrite)
+	for id, allowed := range map[string]bool{s.alarm: s.covers(a.rights, rbac.AlertWrite), s.otherAlarm: !limited} {
 		answer := a.look(http.MethodPost, s.path("/alarms/"+id+"/acknowledge"), object{})
 		if allowed != (answer.status == http.StatusOK) {
 			s.t.Errorf("%s acknowledges alarm %s: %d %s", a.name, id, answer.status, answer.body)
@@ -156,7 +156,7 @@ func (a *account) sweep(addresses []string) {
 			offeredBy[link] = address
 		}
 	}
-	if a.custom || !a.rights.Set().Has(permission.DeviceRead) {
+	if a.custom || !a.rights.Set().Has(rbac.DeviceRead) {
 		return
 	}
 	var refused []string

@@ -11,15 +11,15 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/keepmq/keepmq/internal/permission"
-	"github.com/keepmq/keepmq/internal/profile"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 )
 
 // An account is a person and an API key with the same rights, and all that they have seen.
 type account struct {
 	site   *site
 	name   string
-	rights permission.Held
+	rights rbac.Held
 	custom bool // its role was made to find one marker, and may lack what pages need
 
 	person, email string
@@ -40,24 +40,24 @@ type account struct {
 // not see it.
 func (s *site) newAccounts() []*account {
 	var all []*account
-	made := map[permission.Set]bool{}
-	add := func(role string, set permission.Set) {
+	made := map[rbac.Set]bool{}
+	add := func(role string, set rbac.Set) {
 		made[set] = true
-		all = append(all, s.newAccount(role, role, permission.Rights{Set: set}))
+		all = append(all, s.newAccount(role, role, rbac.Rights{Set: set}))
 	}
-	for _, r := range permission.Roles() {
-		if made[r.Set] || r.Name == permission.Support || r.Name == permission.SupportData {
+	for _, r := range rbac.Roles() {
+		if made[r.Set] || r.Name == rbac.Support || r.Name == rbac.SupportData {
 			continue // checkOperator has the support roles
 		}
 		add(r.Name, r.Set)
-		if s.profile == profile.IoT2 || r.Name == permission.Owner {
+		if s.profile == profile.IoT2 || r.Name == rbac.Owner {
 			all = append(all, s.newAccount(r.Name+" in the hall", r.Name, hallOnly(r.Set)))
 		}
 	}
-	roles := map[permission.Set]string{}
+	roles := map[rbac.Set]string{}
 	for _, m := range s.markers {
 		for _, p := range m.needs {
-			set := permission.All.Without(p) &^ m.also
+			set := rbac.All.Without(p) &^ m.also
 			if set == 0 || made[set] {
 				continue
 			}
@@ -68,20 +68,20 @@ func (s *site) newAccounts() []*account {
 		}
 	}
 	// The role that the manual gives as an example.
-	shift := permission.Of(permission.OrgRead, permission.DeviceRead, permission.EventReceive, permission.AlertRead, permission.AlertWrite)
+	shift := rbac.Of(rbac.OrgRead, rbac.DeviceRead, rbac.EventReceive, rbac.AlertRead, rbac.AlertWrite)
 	s.operator.call(http.MethodPut, s.path("/roles/night-shift"), object{"permissions": shift.Names()}, nil)
 	return append(all, s.newAccount("night-shift", "night-shift", hallOnly(shift)), s.newMixedAccount())
 }
 
-func hallOnly(set permission.Set) permission.Rights {
-	return permission.Rights{Set: set, Limited: true, Groups: []string{"hall"}}
+func hallOnly(set rbac.Set) rbac.Rights {
+	return rbac.Rights{Set: set, Limited: true, Groups: []string{"hall"}}
 }
 
 var shownKey = regexp.MustCompile(`<code>(a-[a-z0-9]+-[a-z0-9]{10})</code>(?s:.*?)<code>([A-Za-z0-9]{32})</code>`)
 
 // makeOwnKey replaces the key that the operator made by one that follows the person's rights.
 func (a *account) makeOwnKey() {
-	page := a.submit("/keys/new", url.Values{"org": {a.site.org}, "name": {"own"}, "role": {permission.Owner}, "days": {"0"}})
+	page := a.submit("/keys/new", url.Values{"org": {a.site.org}, "name": {"own"}, "role": {rbac.Owner}, "days": {"0"}})
 	shown := shownKey.FindStringSubmatch(page.body)
 	if shown == nil {
 		a.site.t.Fatalf("no key on the page: %d %s", page.status, page.body)
@@ -92,9 +92,9 @@ func (a *account) makeOwnKey() {
 // newMixedAccount returns an auditor of the whole organisation, whom a team gives the
 // readings of the hall alone.
 func (s *site) newMixedAccount() *account {
-	auditor, _ := permission.Builtin("auditor")
-	analyst, _ := permission.Builtin("PD_ANALYST_USER")
-	a := s.newAccount("an auditor in a team", permission.Owner, permission.Rights{})
+	auditor, _ := rbac.Builtin("auditor")
+	analyst, _ := rbac.Builtin("PD_ANALYST_USER")
+	a := s.newAccount("an auditor in a team", rbac.Owner, rbac.Rights{})
 	a.makeOwnKey()
 
 	var members struct {
@@ -109,11 +109,11 @@ func (s *site) newMixedAccount() *account {
 	s.operator.call(http.MethodPatch, s.path("/members/"+a.person), object{"role": auditor.Name}, nil)
 	s.operator.call(http.MethodPut, s.path("/teams/crew"), object{"role": analyst.Name, "limited": true, "groups": []string{"hall"}}, nil)
 	s.operator.call(http.MethodPatch, s.path("/teams/crew/members"), object{"add": []string{a.person}}, nil)
-	a.rights = permission.Held{{Set: auditor.Set}, hallOnly(analyst.Set)}
+	a.rights = rbac.Held{{Set: auditor.Set}, hallOnly(analyst.Set)}
 	return a
 }
 
-func (s *site) newAccount(name, role string, rights permission.Rights) *account {
+func (s *site) newAccount(name, role string, rights rbac.Rights) *account {
 	a := &account{site: s}
 	a.become(name, rights)
 	a.email = strings.ToLower(strings.ReplaceAll(name, " ", "-")) + "@example.com"
@@ -134,8 +134,8 @@ func (s *site) newAccount(name, role string, rights permission.Rights) *account 
 
 // become gives the account a name and the rights that the test expects of it, and has it
 // forget what it has seen.
-func (a *account) become(name string, rights permission.Rights) {
-	a.name, a.rights = name, permission.Held{rights}
+func (a *account) become(name string, rights rbac.Rights) {
+	a.name, a.rights = name, rbac.Held{rights}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.seen = map[string]string{}

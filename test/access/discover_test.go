@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/compat"
-	"github.com/keepmq/keepmq/internal/compat/cloudmqtt"
-	"github.com/keepmq/keepmq/internal/compat/watson"
-	"github.com/keepmq/keepmq/internal/profile"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/integration/compat"
+	"github.com/keepmq/keepmq/internal/integration/compat/cloudmqtt"
+	"github.com/keepmq/keepmq/internal/integration/compat/watson"
 )
 
 // A route is a path with {placeholders}, and the names of its query parameters.
@@ -103,7 +103,7 @@ func (s *site) routes(owner *account) []route {
 		}
 	}
 
-	for _, file := range []string{"api/routes.go", "console/routes.go", "ota/ota.go"} {
+	for _, file := range []string{"server/api/routes.go", "server/console/routes.go", "ota/deviceapi/ota.go"} {
 		text, err := os.ReadFile("../../internal/" + file)
 		s.must(err)
 		source := strings.ReplaceAll(string(text), `"+base+"`, "/api/v1")

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/permission"
-	"github.com/keepmq/keepmq/internal/profile"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 )
 
 // The markers. Those of the hall belong to a device in the group to which accounts are
@@ -54,23 +54,23 @@ const (
 type marker struct {
 	kind, text string
 	// needs is the permissions that it takes together. With none, nobody may see it.
-	needs []permission.Permission
+	needs []rbac.Permission
 	// wholeOrg says that it is not for an account that is limited to the hall.
 	wholeOrg bool
 	// also is permissions of which each suffices by itself, if it has no limit.
-	also permission.Set
+	also rbac.Set
 	// ways is where the owner must find it.
 	ways []string
 }
 
-func needs(ps ...permission.Permission) []permission.Permission { return ps }
+func needs(ps ...rbac.Permission) []rbac.Permission { return ps }
 
 // markersOf returns the markers of a site. The audit log has the details of every change,
 // and a trace may have every payload: those permissions say so.
 func markersOf(s *site) []marker {
-	audited, traced := permission.Of(permission.AuditRead), permission.Of(permission.TracePayload)
-	reported := permission.Of(permission.CredentialRead) // its report names each holder of a token
-	alerts, artifacts := needs(permission.AlertRead), needs(permission.ArtifactRead)
+	audited, traced := rbac.Of(rbac.AuditRead), rbac.Of(rbac.TracePayload)
+	reported := rbac.Of(rbac.CredentialRead) // its report names each holder of a token
+	alerts, artifacts := needs(rbac.AlertRead), needs(rbac.ArtifactRead)
 	free := s.profile != profile.IoT2 // free topics belong to no group
 	everywhere := []string{viaAPI, viaPage, viaStream, viaMQTT, viaMail, viaWebhook}
 	all := []marker{
@@ -83,19 +83,19 @@ func markersOf(s *site) []marker {
 		{"a comment of the yard", yardComment, alerts, true, audited | traced, []string{viaAPI, viaPage, viaMQTT}},
 		{"the download log", downloadAgent, artifacts, true, 0, []string{viaAPI, viaWebhook}},
 		{"an artifact", firmware, artifacts, true, 0, []string{viaAPI}},
-		{"an incident's note", incidentNote, needs(permission.AuditRead), true, 0, []string{viaAPI, viaPage}},
-		{"an API key's name", keyName, needs(permission.ApplicationRead), false, audited | reported, []string{viaAPI, viaPage}},
-		{"an invited address", memberAddress, needs(permission.MemberRead), false, audited, []string{viaAPI, viaPage}},
-		{"a lock's reason", lockReason, needs(permission.LockRead), true, audited, []string{viaAPI}},
+		{"an incident's note", incidentNote, needs(rbac.AuditRead), true, 0, []string{viaAPI, viaPage}},
+		{"an API key's name", keyName, needs(rbac.ApplicationRead), false, audited | reported, []string{viaAPI, viaPage}},
+		{"an invited address", memberAddress, needs(rbac.MemberRead), false, audited, []string{viaAPI, viaPage}},
+		{"a lock's reason", lockReason, needs(rbac.LockRead), true, audited, []string{viaAPI}},
 		{"a webhook's name", webhookName, alerts, true, audited, []string{viaAPI, viaPage}},
 		{kind: "another organisation's data", text: otherTenant},
 	}
 	if free {
 		// Whoever may ask who receives a topic, or sees connections, gets names.
-		named := audited | reported | permission.Of(permission.Explain, permission.Trace, permission.DeviceRead)
-		return append(all, marker{"an MQTT user's name", userName, needs(permission.UserRead), false, named, []string{viaAPI, viaPage, viaCloudMQTT}})
+		named := audited | reported | rbac.Of(rbac.Explain, rbac.Trace, rbac.DeviceRead)
+		return append(all, marker{"an MQTT user's name", userName, needs(rbac.UserRead), false, named, []string{viaAPI, viaPage, viaCloudMQTT}})
 	}
-	commands, devices := needs(permission.CommandReceive), needs(permission.DeviceRead)
+	commands, devices := needs(rbac.CommandReceive), needs(rbac.DeviceRead)
 	return append(all, []marker{
 		{"a device's state", hallText, s.receive, false, traced, []string{viaWatson}},
 		{"a command", hallCommand, commands, false, traced, []string{viaMQTT, viaAPI}},
@@ -104,14 +104,14 @@ func markersOf(s *site) []marker {
 		{"metadata of the yard", yardMetadata, devices, true, audited, []string{viaAPI, viaWatson}},
 		{"a device's log", hallLog, devices, false, traced, []string{viaAPI, viaWatson}},
 		{"a log of the yard", yardLog, devices, true, traced, []string{viaAPI, viaWatson}},
-		{"a rule of the yard", yardRule, alerts, true, audited | traced | permission.Of(permission.EventReceive), []string{viaAPI, viaPage}},
-		{"the name of a device in the yard", yardDevice, devices, true, permission.All, []string{viaAPI, viaWatson, viaPage, viaMQTT}},
+		{"a rule of the yard", yardRule, alerts, true, audited | traced | rbac.Of(rbac.EventReceive), []string{viaAPI, viaPage}},
+		{"the name of a device in the yard", yardDevice, devices, true, rbac.All, []string{viaAPI, viaWatson, viaPage, viaMQTT}},
 	}...)
 }
 
 // allows reports whether somebody with the given rights may see the marker.
-func (m marker) allows(rights permission.Held) bool {
-	whole := permission.AllowForAll(permission.Holder{Member: true, Rights: rights})
+func (m marker) allows(rights rbac.Held) bool {
+	whole := rbac.AllowForAll(rbac.Holder{Member: true, Rights: rights})
 	if whole&m.also != 0 {
 		return true
 	}
@@ -119,9 +119,9 @@ func (m marker) allows(rights permission.Held) bool {
 		return false
 	}
 	if m.wholeOrg {
-		return whole.Covers(permission.Of(m.needs...))
+		return whole.Covers(rbac.Of(m.needs...))
 	}
-	return rights.Set().Covers(permission.Of(m.needs...))
+	return rights.Set().Covers(rbac.Of(m.needs...))
 }
 
 // in reports whether content has the marker, as text or in base64.

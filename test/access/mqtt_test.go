@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
+	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/profile"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A login is what an MQTT client connects with.

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/profile"
+	"github.com/keepmq/keepmq/internal/iam/profile"
 )
 
 // plant puts the markers into the organisation's data, as its owner and its devices do.

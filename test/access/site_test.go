@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/permission"
-	"github.com/keepmq/keepmq/internal/profile"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/test/mailbox"
 	"github.com/keepmq/keepmq/test/server"
 )
@@ -38,7 +38,7 @@ type site struct {
 	operatorKeys []string // the API keys that it made
 
 	org, profile string
-	receive      []permission.Permission // what it takes to receive a reading
+	receive      []rbac.Permission // what it takes to receive a reading
 	markers      []marker
 	hall, yard   source
 
@@ -64,9 +64,9 @@ func newSite(t *testing.T, profileName string) *site {
 	t.Cleanup(s.http.CloseIdleConnections)
 	s.operator = s.newOperator()
 
-	s.receive = needs(permission.EventReceive)
+	s.receive = needs(rbac.EventReceive)
 	if profileName != profile.IoT2 {
-		s.receive = needs(permission.EventReceive, permission.CommandReceive)
+		s.receive = needs(rbac.EventReceive, rbac.CommandReceive)
 	}
 	s.markers = markersOf(s)
 	s.org = s.createOrg()
@@ -141,7 +141,7 @@ func (s *site) addSecret(kind, secret string) {
 }
 
 // covers reports whether rights include all of ps for the hall's source.
-func (s *site) covers(rights permission.Held, ps ...permission.Permission) bool {
+func (s *site) covers(rights rbac.Held, ps ...rbac.Permission) bool {
 	return marker{needs: ps, wholeOrg: s.profile != profile.IoT2}.allows(rights)
 }
 

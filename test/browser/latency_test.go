@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/client"
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/test/server"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	jose "github.com/go-jose/go-jose/v4"
 
-	"github.com/keepmq/keepmq/internal/auth/authtest"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/authtest"
 )
 
 // An auther answers AUTH for a Paho client.

@@ -18,7 +18,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata/updater"
 
 	keepmq "github.com/keepmq/keepmq/client"
-	"github.com/keepmq/keepmq/internal/artifact/tuf"
+	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
 )
 
 // rollOut pushes a version of "firmware", starts its rollout, and returns the path of that.

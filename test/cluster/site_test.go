@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/engine/spread"
-	"github.com/keepmq/keepmq/internal/store/postgres/pgtest"
+	"github.com/keepmq/keepmq/internal/cluster/sharded"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/server"
 )
 
@@ -66,7 +66,7 @@ func newServer(t *testing.T, o options) *site {
 	s.tls.RootCAs.AppendCertsFromPEM(roots)
 	s.token = n.signIn(s.welcome.LoginCode)
 	for i := 0; len(s.users) < groups; i++ {
-		if org := fmt.Sprint("plain", i); spread.GroupOf(auth.OrgID(org), groups) == len(s.users) {
+		if org := fmt.Sprint("plain", i); sharded.GroupOf(auth.OrgID(org), groups) == len(s.users) {
 			n.call("POST", "/orgs", object{"id": org, "profile": "plain"}, nil)
 			n.keepmq("limit", "preset", "installation", "--org", org)
 			s.users = append(s.users, n.newUser(org))

@@ -49,7 +49,7 @@
 // ping (client.nothing), or by a message that must come after it (client.reaches:
 // what a session has kept may come after the answer to a ping). What depends
 // on time (keep alive, expiry, delay) is tested in internal/broker and
-// internal/engine with a clock that the test moves, and the rows name those tests.
+// internal/storage/engine with a clock that the test moves, and the rows name those tests.
 //
 // Each test must fail without the behaviour: break the program on purpose once.
 package conformance

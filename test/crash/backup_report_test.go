@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/backup/archive"
+	"github.com/keepmq/keepmq/internal/server/backup/archive"
 )
 
 // What is missing from a place is reported, although every backup there can still be restored.

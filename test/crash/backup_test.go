@@ -17,7 +17,7 @@ import (
 
 	keepmq "github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/store/postgres/pgtest"
+	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/server"
 )
 

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	plain "github.com/keepmq/keepmq/internal/client"
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/secret"
+	plain "github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/test/server"
 )
 

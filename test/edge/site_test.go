@@ -24,7 +24,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
-	"github.com/keepmq/keepmq/internal/store/postgres/pgtest"
+	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/server"
 )
 

@@ -6,10 +6,10 @@ import (
 	"iter"
 	"sync"
 
-	"github.com/keepmq/keepmq/internal/auth"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/quota"
-	"github.com/keepmq/keepmq/internal/topic"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 // A user is somebody the directory knows.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/auth"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // identity names a session: an organisation, one of its users, and the client

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/client"
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/test/server"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/secret"
-	"github.com/keepmq/keepmq/internal/store/postgres/pgtest"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/server"
 )
 

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/client"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
 
 // patience bounds what should happen soon, on a busy machine.

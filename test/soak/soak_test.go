@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/test/server"
 )
 

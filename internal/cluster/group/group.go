@@ -21,8 +21,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/raftlog"
-	"github.com/keepmq/keepmq/internal/sleep"
 )
 
 const (

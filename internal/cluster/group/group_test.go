@@ -23,7 +23,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/keepmq/keepmq/internal/sleep"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
 func must(t testing.TB, err error) {

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/keepmq/keepmq/internal/sleep"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/keepmq/keepmq/internal/damage"
+	"github.com/keepmq/keepmq/internal/storage/corruption"
 )
 
 const (
@@ -105,10 +105,10 @@ func record(b []byte) []byte {
 		return nil
 	}
 	n := int64(be.Uint32(b))
-	if n == 0 || n > int64(len(b)-header) || be.Uint32(b[8:]) != damage.Checksum(b[:8]) {
+	if n == 0 || n > int64(len(b)-header) || be.Uint32(b[8:]) != corruption.Checksum(b[:8]) {
 		return nil
 	}
-	if body := b[header : header+n]; be.Uint32(b[4:]) == damage.Checksum(body) {
+	if body := b[header : header+n]; be.Uint32(b[4:]) == corruption.Checksum(body) {
 		return body
 	}
 	return nil
@@ -151,8 +151,8 @@ func (l *Log) write(state *pb.HardState, m *pb.Message) error {
 		return err
 	}
 	binary.BigEndian.PutUint32(b, uint32(len(b)-header))
-	binary.BigEndian.PutUint32(b[4:], damage.Checksum(b[header:]))
-	binary.BigEndian.PutUint32(b[8:], damage.Checksum(b[:8]))
+	binary.BigEndian.PutUint32(b[4:], corruption.Checksum(b[header:]))
+	binary.BigEndian.PutUint32(b[8:], corruption.Checksum(b[:8]))
 	at := l.size
 	if l.size += int64(len(b)); l.size > l.end && len(b) < ahead/8 {
 		b, l.end = append(b, make([]byte, ahead)...), l.size+ahead

@@ -13,7 +13,7 @@ import (
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/cluster/group"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
 const (
@@ -53,7 +53,7 @@ func (f *files) apply(index uint64, change []byte) error {
 	if index <= f.applied {
 		return nil
 	}
-	c, err := wire.Unmarshal[fileChange](change)
+	c, err := rpc.Unmarshal[fileChange](change)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (w FileWriter) Remove(name string) error {
 }
 
 func (w FileWriter) propose(c fileChange) error {
-	b, err := wire.Marshal(c)
+	b, err := rpc.Marshal(c)
 	if err != nil {
 		return err
 	}

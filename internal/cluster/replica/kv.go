@@ -17,7 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/cluster/group"
-	"github.com/keepmq/keepmq/internal/pebblefs"
+	"github.com/keepmq/keepmq/internal/storage/pebblefs"
 )
 
 // appliedKey sorts before all keys of the message and history stores.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/keepmq/keepmq/internal/store/sqlite"
-	"github.com/keepmq/keepmq/internal/wire"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 )
 
 func must(t testing.TB, err error) {
@@ -27,7 +27,7 @@ func (r *testRoster) Adopt(b []byte) error { r.text = b; return nil }
 func (r *testRoster) Encoded() []byte      { return r.text }
 
 func encodeFile(t testing.TB, c fileChange) []byte {
-	b, err := wire.Marshal(c)
+	b, err := rpc.Marshal(c)
 	must(t, err)
 	return append([]byte{partFiles}, b...)
 }

@@ -14,15 +14,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/keepmq/keepmq/internal/edge"
-	"github.com/keepmq/keepmq/internal/secret"
-	"github.com/keepmq/keepmq/internal/userfile"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/edge/agent"
 )
 
 // Agent returns the command that runs the agent. The caller provides the flags
 // --server, --ca and --token-stdin.
 func Agent() *cobra.Command {
-	var c edge.Config
+	var c agent.Config
 	var tokenFile string
 	var untilEOF bool
 	cmd := &cobra.Command{
@@ -49,7 +49,7 @@ All connections to the server go through $HTTPS_PROXY, if that is set.`,
 	f.StringVar(&c.Broker, "broker", "", "host:port for MQTT; the HTTPS port is tried if it fails (default: the server's host and port 8883)")
 	f.StringVar(&tokenFile, "token-file", "", "file that holds the enrolment token")
 	f.DurationVar(&c.Interval, "interval", 2*time.Second, "time between two readings of this machine's own sensors")
-	f.Int64Var(&c.Spool, "spool", edge.DefaultSpool>>20, "how many MiB of readings are kept while the server is away")
+	f.Int64Var(&c.Spool, "spool", agent.DefaultSpool>>20, "how many MiB of readings are kept while the server is away")
 	f.StringSliceVar(&c.Allow, "allow", nil, "let tunnels reach these targets, as in 192.168.1.20:22,10.0.0.0/24:80-89 (default: none)")
 	f.StringVar(&c.Page, "page", "", "serve the local page with HTTPS on this address, as in :8444 (default: nothing listens)")
 	f.BoolVar(&c.NoRemoteConfig, "no-remote-config", false, "refuse new configurations and searches from the server")
@@ -62,8 +62,8 @@ All connections to the server go through $HTTPS_PROXY, if that is set.`,
 			stopAtEOF(cmd, stop)
 		}
 		if name := cmp.Or(cmd.Flag("ca").Value.String(), os.Getenv("KEEPMQ_CA")); name != "" {
-			if c.CA, err = userfile.ReadPEM(name); err != nil {
-				return &edge.Problem{What: "read the CA file", Do: "give the server's CA file with --ca", Err: err}
+			if c.CA, err = textfile.ReadPEM(name); err != nil {
+				return &agent.Problem{What: "read the CA file", Do: "give the server's CA file with --ca", Err: err}
 			}
 		}
 		c.Server = cmp.Or(cmd.Flag("server").Value.String(), os.Getenv("KEEPMQ_SERVER"))
@@ -74,7 +74,7 @@ All connections to the server go through $HTTPS_PROXY, if that is set.`,
 			c.SpareToken = given
 		}
 		c.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-		c.Enrolled = func(id edge.Identity) {
+		c.Enrolled = func(id agent.Identity) {
 			fmt.Fprintf(cmd.OutOrStdout(), "This is %s. Its sensors are read every %v; Ctrl-C stops.\n", id.ClientID(), c.Interval)
 		}
 		if err := runUpdating(ctx, cmd, c); ctx.Err() == nil {
@@ -124,9 +124,9 @@ func givenToken(cmd *cobra.Command, file string) func() (secret.String, error) {
 }
 
 func readTokenFile(name string) (secret.String, error) {
-	f, err := userfile.Open(name)
+	f, err := textfile.Open(name)
 	if err != nil {
-		return secret.String{}, &edge.Problem{What: "read the " + tokenName, Do: "give the file that holds the token with --token-file", Err: err}
+		return secret.String{}, &agent.Problem{What: "read the " + tokenName, Do: "give the file that holds the token with --token-file", Err: err}
 	}
 	defer f.Close()
 	return readLine(f, tokenName)

@@ -15,11 +15,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/keepmq/keepmq/internal/edge"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/secret"
-	"github.com/keepmq/keepmq/internal/terminal"
-	"github.com/keepmq/keepmq/internal/userfile"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/terminal"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/edge/agent"
 )
 
 // Run is the program keepmq-edge. It returns the exit code: 0 for done, 1 for
@@ -28,7 +28,7 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) 
 	stdout, stderr := terminal.NewWriter(out), terminal.NewWriter(errw)
 	defer func() { _, _ = stdout.Flush(), stderr.Flush() }() // nowhere is left to report a failure
 	cmd := Agent()
-	cmd.Use, cmd.Version = "keepmq-edge", edge.Version()
+	cmd.Use, cmd.Version = "keepmq-edge", agent.Version()
 	cmd.AddCommand(Check(), Discover(nil), Password())
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	f := cmd.Flags()
@@ -42,7 +42,7 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) 
 		if dir == nil {
 			return nil
 		}
-		path, err := userfile.Path(dir.Value.String())
+		path, err := textfile.Path(dir.Value.String())
 		return cmp.Or(err, dir.Value.Set(path))
 	}
 	cmd.SetArgs(args)
@@ -54,7 +54,7 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) 
 		return 0
 	}
 	fmt.Fprintln(stderr, "keepmq-edge:", err)
-	if p := new(edge.Problem); errors.As(err, &p) && p.Do != "" {
+	if p := new(agent.Problem); errors.As(err, &p) && p.Do != "" {
 		fmt.Fprintln(stderr, "  "+p.Do)
 	}
 	return code
@@ -77,7 +77,7 @@ func ask(cmd *cobra.Command, what string) (s secret.String, asked bool, err erro
 }
 
 func readLine(in io.Reader, what string) (secret.String, error) {
-	line, err := bufio.NewReader(io.LimitReader(userfile.Reader(in), 4096)).ReadString('\n')
+	line, err := bufio.NewReader(io.LimitReader(textfile.Reader(in), 4096)).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return secret.String{}, fmt.Errorf("read the %s: %w", what, err)
 	}

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/keepmq/keepmq/internal/edge"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/edge/agent"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/edge/plant"
-	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // Check returns the command that checks a configuration file without a server.
@@ -45,12 +45,12 @@ func Warn(cmd *cobra.Command, p plan.Plan) {
 
 // ReadPlan reads and checks a configuration file. Its error has a line for each mistake.
 func ReadPlan(name string) (text string, p plan.Plan, err error) {
-	f, err := userfile.Open(name)
+	f, err := textfile.Open(name)
 	if err != nil {
 		return "", p, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(userfile.Reader(f), plan.MaxSize+1))
+	b, err := io.ReadAll(io.LimitReader(textfile.Reader(f), plan.MaxSize+1))
 	if err != nil {
 		return "", p, err
 	}
@@ -71,7 +71,7 @@ func Password() *cobra.Command {
 				password, err = readLine(cmd.InOrStdin(), "password")
 			}
 			if err == nil {
-				err = edge.SetPassword(dir, password)
+				err = agent.SetPassword(dir, password)
 			}
 			if err == nil {
 				cmd.PrintErrln("The password is set. The agent serves the page when it runs with --page ADDRESS:PORT.")
@@ -102,7 +102,7 @@ tried. Without one, it searches the USB serial ports and the machine itself.`,
 			if q.Addresses = a; device != "" {
 				text, err = remote(cmd.Context(), device, q)
 			} else {
-				text, err = new(plant.Plant).Discover(cmd.Context(), q, edge.Files(dir))
+				text, err = new(plant.Plant).Discover(cmd.Context(), q, agent.Files(dir))
 			}
 			if err != nil {
 				return err

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/keepmq/keepmq/internal/edge"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/edge/agent"
 	"github.com/keepmq/keepmq/internal/edge/update"
-	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 func updateFlag(cmd *cobra.Command) {
@@ -19,20 +19,20 @@ func updateFlag(cmd *cobra.Command) {
 	cmd.MarkFlagsMutuallyExclusive(update.Flag, "until-eof")
 }
 
-// runUpdating is edge.Run, with updates if the flag asks for them.
-func runUpdating(ctx context.Context, cmd *cobra.Command, c edge.Config) error {
+// runUpdating is agent.Run, with updates if the flag asks for them.
+func runUpdating(ctx context.Context, cmd *cobra.Command, c agent.Config) error {
 	file := cmd.Flag(update.Flag).Value.String()
 	if file == "" {
-		return edge.Run(ctx, c)
+		return agent.Run(ctx, c)
 	}
 	var u *update.Updater
-	root, err := userfile.ReadText(file)
+	root, err := textfile.ReadText(file)
 	if err == nil {
 		u, err = update.Boot(update.Config{Dir: filepath.Join(c.Dir, "update"), Artifact: cmd.Root().Name() + "-" + runtime.GOOS + "-" + runtime.GOARCH,
-			Root: string(root), Version: edge.Version(), Args: os.Args[1:], Log: c.Log})
+			Root: string(root), Version: agent.Version(), Args: os.Args[1:], Log: c.Log})
 	}
 	if err != nil {
-		return &edge.Problem{What: "prepare updates", Do: "give --update-root the output of: keepmq artifact root show", Err: err}
+		return &agent.Problem{What: "prepare updates", Do: "give --update-root the output of: keepmq artifact root show", Err: err}
 	}
 	c.Log.Info("updates are on", "artifact", u.Artifact)
 	running, stop := context.WithCancel(ctx)
@@ -43,7 +43,7 @@ func runUpdating(ctx context.Context, cmd *cobra.Command, c edge.Config) error {
 		restart = u.Run(ctx, base, client)
 		stop()
 	}
-	if err := edge.Run(running, c); !restart || ctx.Err() != nil {
+	if err := agent.Run(running, c); !restart || ctx.Err() != nil {
 		return err
 	}
 	return u.Restart()

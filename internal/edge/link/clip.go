@@ -3,7 +3,7 @@ package link
 import (
 	"time"
 
-	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
 // Clip bounds and cleans a report, which the server cannot trust.
@@ -12,7 +12,7 @@ func (r *Report) Clip() {
 	for _, v := range []*Version{&r.Running, &r.Trying, &r.Failed} {
 		v.Text, texts = "", append(texts, &v.ID)
 	}
-	r.Reason = clip.Printable(r.Reason, 500)
+	r.Reason = safetext.Printable(r.Reason, 500)
 	r.Allow, r.Problems, r.Gaps, r.Values = first(r.Allow, MaxAllow), first(r.Problems, MaxProblems), first(r.Gaps, MaxGaps), first(r.Values, 2500)
 	for i := range r.Allow {
 		texts = append(texts, &r.Allow[i])
@@ -31,7 +31,7 @@ func (r *Report) Clip() {
 	}
 	r.Uplink.Since = sane(r.Uplink.Since)
 	for _, s := range texts {
-		*s = clip.Printable(*s, 300)
+		*s = safetext.Printable(*s, 300)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/coder/websocket"
 	"github.com/hashicorp/yamux"
 
-	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
 // Path is where agents connect.
@@ -37,7 +37,7 @@ func Dial(ctx context.Context, web *http.Client, address string, header http.Hea
 	}
 	var problem struct{ Detail string }
 	if res != nil && res.Body != nil && json.NewDecoder(res.Body).Decode(&problem) == nil && problem.Detail != "" {
-		err = errors.New(clip.Printable(problem.Detail, 500))
+		err = errors.New(safetext.Printable(problem.Detail, 500))
 	}
 	return nil, err
 }

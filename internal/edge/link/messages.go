@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
 // The operations of a Request.

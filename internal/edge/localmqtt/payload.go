@@ -11,8 +11,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/keepmq/keepmq/internal/reading"
-	"github.com/keepmq/keepmq/internal/userfile"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 const (
@@ -34,7 +34,7 @@ func parse(b []byte) payload {
 		p.flaw = "a message was larger than 64 KiB, and was left out"
 		return p
 	}
-	b = bytes.Trim(userfile.Text(b), " \t\r\n\x00")
+	b = bytes.Trim(textfile.Text(b), " \t\r\n\x00")
 	structured := len(b) > 0 && (b[0] == '{' || b[0] == '[')
 	v, ok := decode(b)
 	if !ok && structured {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/reading"
-	"github.com/keepmq/keepmq/internal/topic"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // doubtFieldAfter is how many messages may lack a field that none has had, before that is

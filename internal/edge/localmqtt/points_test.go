@@ -9,7 +9,7 @@ import (
 	_ "time/tzdata"
 
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/topic"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 // arrived is in the hour that Berlin's clocks show for the second time.

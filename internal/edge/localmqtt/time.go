@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // timeFields are where a message's time is looked for, in any letter case, as in the history.

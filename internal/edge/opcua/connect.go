@@ -20,8 +20,8 @@ import (
 	"github.com/gopcua/opcua/id"
 	"github.com/gopcua/opcua/ua"
 
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/secret"
 )
 
 // A Server is an OPC UA server, and how to sign in to it. It remembers a session from one

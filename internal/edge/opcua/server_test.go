@@ -13,8 +13,8 @@ import (
 	"github.com/gopcua/opcua/id"
 	"github.com/gopcua/opcua/ua"
 
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/secret"
 )
 
 const fast = "interval: 100ms"

@@ -12,8 +12,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/secret"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/net/netutil"
 
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/edge/link"
-	"github.com/keepmq/keepmq/internal/secret"
 )
 
 // A Config is what a Panel needs. All fields are required.

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/edge/link"
-	"github.com/keepmq/keepmq/internal/secret"
 )
 
 func TestSignIn(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/topic"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 // NoTimeField as a source's time_field makes the agent ignore the times in messages.

@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
 // MaxText is how many bytes a text may have. It is the history's limit.
@@ -32,7 +32,7 @@ func (x *Names) UnmarshalYAML(n *yaml.Node) error {
 		switch {
 		case err != nil:
 			return mistakeAt(key, "%.20q must be a whole number, followed by a colon, a space and its name", key.Value)
-		case name == "" || len(name) > MaxText || !clip.IsLine(name, MaxText):
+		case name == "" || len(name) > MaxText || !safetext.IsLine(name, MaxText):
 			return mistakeAt(key, "the name of %d must be one line of 1 to %d bytes", number, MaxText)
 		case (*x)[number] != "":
 			return mistakeAt(key, "%d is named twice", number)

@@ -16,9 +16,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/keepmq/keepmq/internal/clip"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/userfile"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
 // Limits of a configuration.
@@ -82,7 +82,7 @@ var indent = regexp.MustCompile(`(?m)^ *\t[ \t]*`)
 
 // Clean undoes what editors do to a file: byte order marks, CRLF and indenting with tabs.
 func Clean(text string) string {
-	text = strings.ReplaceAll(string(userfile.Text([]byte(text))), "\r\n", "\n")
+	text = strings.ReplaceAll(string(textfile.Text([]byte(text))), "\r\n", "\n")
 	return indent.ReplaceAllStringFunc(text, func(s string) string { return strings.ReplaceAll(s, "\t", "  ") })
 }
 
@@ -163,7 +163,7 @@ type mistakes struct {
 
 func (m *mistakes) warn(format string, a ...any) {
 	if len(m.warnings) < maxMistakes {
-		m.warnings = append(m.warnings, clip.Printable(m.where+fmt.Sprintf(format, a...), 400))
+		m.warnings = append(m.warnings, safetext.Printable(m.where+fmt.Sprintf(format, a...), 400))
 	}
 }
 
@@ -172,7 +172,7 @@ func (m *mistakes) add(format string, a ...any) {
 		m.more++
 		return
 	}
-	m.list = append(m.list, clip.Printable(m.where+fmt.Sprintf(format, a...), 400))
+	m.list = append(m.list, safetext.Printable(m.where+fmt.Sprintf(format, a...), 400))
 }
 
 func (m *mistakes) err() error {

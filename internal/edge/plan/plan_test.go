@@ -7,7 +7,7 @@ import (
 	"testing"
 	_ "time/tzdata"
 
-	"github.com/keepmq/keepmq/internal/errs"
+	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
 const clean = "sources:\n  - name: a\n    address: modbus://plc\n    points:\n      - {name: p, holding: 10, type: float32, order: CDAB, count: 2}\n"

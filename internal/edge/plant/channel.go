@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -68,7 +68,7 @@ func (c *channel) convert(p *plan.Point, x plan.Sample) plan.Sample {
 
 func checkText(p *plan.Point, text string) (shown, fault string) {
 	text = strings.ToValidUTF8(text, "?")
-	shown = clip.Bytes(text, plan.MaxText)
+	shown = safetext.Bytes(text, plan.MaxText)
 	switch {
 	case len(text) > plan.MaxText:
 		return shown, fmt.Sprintf("the text is longer than %d bytes", plan.MaxText)
@@ -150,7 +150,7 @@ func (n *channelNames) claim(name string) (refusal string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
-	case len(name) > maxChannelName || !clip.IsLine(name, maxChannelName):
+	case len(name) > maxChannelName || !safetext.IsLine(name, maxChannelName):
 		return fmt.Sprintf("a member is left out, because a channel's name must be one line of at most %d bytes", maxChannelName)
 	case n.taken[name]:
 		return fmt.Sprintf("the member %s is left out, because another point has that channel; rename one of them", name)

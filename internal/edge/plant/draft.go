@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -33,7 +33,7 @@ func (d *draft) note(where string, err error) {
 
 // comment makes text safe behind a #. YAML also breaks lines at U+0085 and U+2028.
 func comment(text string, most int) string {
-	return clip.Mask(clip.Bytes(text, most))
+	return safetext.Mask(safetext.Bytes(text, most))
 }
 
 func (d *draft) full() bool { return d.points >= plan.MaxPoints || d.text.Len() > plan.MaxSize-32<<10 }

@@ -15,13 +15,13 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/localmqtt"
 	"github.com/keepmq/keepmq/internal/edge/modbus"
 	"github.com/keepmq/keepmq/internal/edge/opcua"
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/secret"
-	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // Files is what sources need from the agent's folder.
@@ -85,11 +85,11 @@ func (f Files) load(s plan.Source) (password secret.String, roots *x509.CertPool
 		if b, err = f.Secret(s.PasswordFile); err != nil {
 			return password, nil, err
 		}
-		password = secret.New(strings.TrimRight(string(userfile.Text(b)), "\r\n"))
+		password = secret.New(strings.TrimRight(string(textfile.Text(b)), "\r\n"))
 	}
 	if s.CAFile != "" {
 		roots = x509.NewCertPool()
-		if b, err = f.Secret(s.CAFile); err == nil && !roots.AppendCertsFromPEM(userfile.PEM(b)) {
+		if b, err = f.Secret(s.CAFile); err == nil && !roots.AppendCertsFromPEM(textfile.PEM(b)) {
 			err = fmt.Errorf("ca_file %s holds no certificate", s.CAFile)
 		}
 	}

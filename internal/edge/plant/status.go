@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
@@ -26,7 +26,7 @@ func (f *fault) set(text string, now time.Time) (changed bool) {
 	if changed = (text == "") != (f.text == ""); changed {
 		f.since = now
 	}
-	f.text = clip.Printable(text, 300)
+	f.text = safetext.Printable(text, 300)
 	return changed
 }
 

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/errs"
 )
 
 // The values of Options.Numbering.

@@ -11,10 +11,10 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/userfile"
 )
 
 // Limits of a file.
@@ -59,7 +59,7 @@ func Import(file []byte, o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	text, err := userfile.Sheet(file)
+	text, err := textfile.Sheet(file)
 	if err != nil {
 		return Result{}, errs.E(errs.Invalid, "%v", err)
 	}
@@ -103,7 +103,7 @@ func (c *converter) write(head string) (Result, error) {
 		switch {
 		case keys == "" && err == nil:
 		case err != nil:
-			reason := fmt.Sprintf("line %d, %s: %v", row.line, clip.Ellipsis(row.label(), 40), err)
+			reason := fmt.Sprintf("line %d, %s: %v", row.line, safetext.Ellipsis(row.label(), 40), err)
 			firstReason = cmp.Or(firstReason, reason)
 			fmt.Fprintf(&lines, "      # Left out: %s\n", comment(reason))
 			r.LeftOut++
@@ -145,12 +145,12 @@ func checkPoint(head, keys string) error {
 }
 
 // comment makes text safe behind a #.
-func comment(text string) string { return clip.Mask(clip.Bytes(clip.JoinLines(text), 300)) }
+func comment(text string) string { return safetext.Mask(safetext.Bytes(safetext.JoinLines(text), 300)) }
 
 // plain returns text as a YAML scalar, in quotes unless it is one word.
 func plain(text string) string {
 	if simpleWord.MatchString(text) && !strings.EqualFold(text, "null") {
 		return text
 	}
-	return fmt.Sprintf("%q", clip.Mask(text))
+	return fmt.Sprintf("%q", safetext.Mask(text))
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"unicode/utf16"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/errs"
 )
 
 const meter = "modbus://192.0.2.10"

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/text/width"
 
-	"github.com/keepmq/keepmq/internal/clip"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/userfile"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
 // maxTitleRows is how far down the header may be.
@@ -88,7 +88,7 @@ func (r row) remark() string {
 	if description == "" || r.cells[nameField] == "" {
 		return ""
 	}
-	return "  # " + comment(clip.Ellipsis(description, 60))
+	return "  # " + comment(safetext.Ellipsis(description, 60))
 }
 
 // titleKey reduces a title to its lower-case letters and digits.
@@ -152,7 +152,7 @@ func findHeader(text string, separator rune) (header, *csv.Reader) {
 }
 
 func readSheet(text string) (*sheet, error) {
-	if line, columns := userfile.OversizedRow(text); line > 0 {
+	if line, columns := textfile.OversizedRow(text); line > 0 {
 		return nil, errs.E(errs.Invalid, "line %d has %d columns, which is more than a spreadsheet has", line, columns)
 	}
 	s := new(sheet)
@@ -170,7 +170,7 @@ func readSheet(text string) (*sheet, error) {
 		if f := slices.Index(best.columns[:], i); f >= 0 {
 			s.titles[f] = titleKey(title)
 		} else if strings.TrimSpace(title) != "" {
-			s.ignored = append(s.ignored, clip.JoinLines(title))
+			s.ignored = append(s.ignored, safetext.JoinLines(title))
 		}
 	}
 	return s, s.readRows(best, rest)
@@ -209,7 +209,7 @@ func (s *sheet) readRows(h header, r *csv.Reader) error {
 
 // cleanCell returns a cell as one line, or "" for what tables put into an empty one.
 func cleanCell(cell string) string {
-	cell = clip.JoinLines(strings.TrimPrefix(strings.TrimSpace(width.Fold.String(cell)), "'"))
+	cell = safetext.JoinLines(strings.TrimPrefix(strings.TrimSpace(width.Fold.String(cell)), "'"))
 	if slices.Contains([]string{"-", "--", "---", "–", "—", "/", "n/a", "na", "none"}, strings.ToLower(cell)) {
 		return ""
 	}

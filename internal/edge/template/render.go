@@ -9,8 +9,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/errs"
 )
 
 // Limits of variables.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/csvcell"
-	"github.com/keepmq/keepmq/internal/errs"
-	"github.com/keepmq/keepmq/internal/userfile"
+	"github.com/keepmq/keepmq/internal/base/csvcell"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
 // Limits of a file of values.
@@ -45,11 +45,11 @@ func ReadSheet(file []byte) ([]Row, error) {
 	if len(file) > MaxSheetSize {
 		return nil, errs.E(errs.Invalid, "the file is larger than %d MiB; split it", MaxSheetSize>>20)
 	}
-	text, err := userfile.Sheet(file)
+	text, err := textfile.Sheet(file)
 	if err != nil {
 		return nil, errs.E(errs.Invalid, "%v", err)
 	}
-	if line, columns := userfile.OversizedRow(text); line > 0 {
+	if line, columns := textfile.OversizedRow(text); line > 0 {
 		return nil, errs.E(errs.Invalid, "line %d has %d columns; a device may have %d variables", line, columns, MaxVariables)
 	}
 	h, err := findHeader(text)

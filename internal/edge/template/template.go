@@ -18,9 +18,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/errs"
 )
 
 // The variables that every device has.
@@ -81,7 +81,7 @@ func (t *Template) Names() []string { return t.names }
 func (t *Template) Skeleton() string { return t.skeleton }
 
 func invalid(format string, a ...any) error {
-	return errs.E(errs.Invalid, "the template is not valid: %s", clip.Printable(fmt.Sprintf(format, a...), 400))
+	return errs.E(errs.Invalid, "the template is not valid: %s", safetext.Printable(fmt.Sprintf(format, a...), 400))
 }
 
 // Parse reads a template. Whether it gives a valid configuration depends on the values:

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/link"
-	"github.com/keepmq/keepmq/internal/errs"
 )
 
 var hostName = regexp.MustCompile(`^[a-z0-9_][a-z0-9_.-]*$`)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"github.com/keepmq/keepmq/internal/clip"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/link"
 )
 
@@ -33,7 +33,7 @@ func Enter(ctx context.Context, c net.Conn, own tls.Certificate) (*Entrance, err
 
 func answer(c net.Conn) (a link.Answer, err error) {
 	if err = link.Read(c, &a); err == nil && a.Error != "" {
-		err = errors.New(clip.Printable(a.Error, 500))
+		err = errors.New(safetext.Printable(a.Error, 500))
 	}
 	return a, err
 }

@@ -17,8 +17,8 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/keepmq/keepmq/internal/artifact/pull"
-	"github.com/keepmq/keepmq/internal/artifact/tuf"
+	"github.com/keepmq/keepmq/internal/ota/artifact/pull"
+	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
 )
 
 const (

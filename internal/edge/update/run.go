@@ -19,8 +19,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/artifact/pull"
-	"github.com/keepmq/keepmq/internal/artifact/tuf"
+	"github.com/keepmq/keepmq/internal/ota/artifact/pull"
+	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
 )
 
 // Flag is the agent's flag that turns updates on.

@@ -1,0 +1,170 @@
+package brokerlink
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+type restartOf struct {
+	Org   auth.OrgID
+	Reset bool
+}
+
+const (
+	restart rpc.Method[restartOf, bool] = "front.restart" // true: the organisation is served there
+	retell  rpc.Method[none, none]      = "front.retell"
+)
+
+func (f *Front) handleClients(m *rpc.Mux) {
+	retell.Handle(m, func(context.Context, none) (none, error) { f.retell(); return none{}, nil })
+	restart.Handle(m, func(ctx context.Context, r restartOf) (bool, error) {
+		if f.cfg.Local != nil && !f.cfg.Local(r.Org) {
+			return false, nil
+		}
+		return true, f.broker.Restart(ctx, r.Org, r.Reset)
+	})
+}
+
+// retell reports all open connections. Control skips those that it knows.
+func (f *Front) retell() {
+	f.broker.Retell(func(c broker.Connect) { f.facts.add(fact{Connected: &c}) })
+}
+
+// Restart is broker.Broker.Restart on the front that serves org.
+func (h *Hub) Restart(ctx context.Context, org auth.OrgID, reset bool) error {
+	for _, done := range gather(ctx, h, restart, restartOf{org, reset}) {
+		if done {
+			return nil
+		}
+	}
+	return errNoFront
+}
+
+// Retell is broker.Broker.Retell for all fronts.
+func (h *Hub) Retell(open func(broker.Connect)) {
+	for _, c := range h.clients.list("") {
+		h.clients.ifOpen(c, open)
+	}
+	gather(h.life, h, retell, none{})
+}
+
+// Connected is broker.Broker.Connected for all fronts.
+func (h *Hub) Connected(org auth.OrgID) []broker.Connect {
+	if org == "" {
+		return nil
+	}
+	all := h.clients.list(org)
+	slices.SortFunc(all, func(x, y broker.Connect) int {
+		return cmp.Or(cmp.Compare(x.Who.Kind, y.Who.Kind), cmp.Compare(x.Who.ID, y.Who.ID), cmp.Compare(x.Client, y.Client))
+	})
+	return all
+}
+
+type clientKey struct {
+	who    auth.Principal
+	client string
+}
+
+// A roster knows the clients of each link, so that every connect that control hears of is
+// followed by exactly one disconnect.
+type roster struct {
+	cfg *HubConfig
+
+	mu sync.Mutex // guards of, and orders the calls of observers
+	of map[*peer]map[clientKey][]broker.Connect
+}
+
+func (r *roster) join(p *peer) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.of[p] = map[clientKey][]broker.Connect{}
+}
+
+// find returns the key of c and its index, or -1. mu is held.
+func (r *roster) find(p *peer, c broker.Connect) (clientKey, int) {
+	k := clientKey{c.Who, c.Client}
+	return k, slices.IndexFunc(r.of[p][k], func(x broker.Connect) bool { return x.Since.Equal(c.Since) })
+}
+
+func (r *roster) connected(p *peer, c broker.Connect) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !c.Takeover {
+		k, i := r.find(p, c)
+		if i >= 0 || r.of[p] == nil {
+			return
+		}
+		r.of[p][k] = append(r.of[p][k], c)
+	}
+	r.cfg.Broker.Connected(c)
+}
+
+func (r *roster) disconnected(p *peer, d broker.Disconnect) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	k, i := r.find(p, d.Connect)
+	if i < 0 {
+		return // it was reported when an earlier link ended
+	}
+	if r.of[p][k] = slices.Delete(r.of[p][k], i, i+1); len(r.of[p][k]) == 0 {
+		delete(r.of[p], k)
+	}
+	r.ended(p, d)
+}
+
+func (r *roster) leave(p *peer) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, conns := range r.of[p] {
+		for _, c := range conns {
+			r.ended(p, broker.Disconnect{Connect: c, By: broker.ByServer, Code: mqtt.ServerShuttingDown, Reason: "the client's broker is unavailable"})
+		}
+	}
+	delete(r.of, p)
+}
+
+// ended tells the observers of a disconnect. mu is held.
+func (r *roster) ended(p *peer, d broker.Disconnect) {
+	for other, clients := range r.of {
+		if k, same := r.find(other, d.Connect); other != p && len(clients[k]) > 0 {
+			if same < 0 { // otherwise it is still open, on the front's next link
+				r.cfg.Superseded(d)
+			}
+			return
+		}
+	}
+	r.cfg.Broker.Disconnected(d)
+}
+
+// list returns the clients of org, or all if that is empty.
+func (r *roster) list(org auth.OrgID) (all []broker.Connect) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, clients := range r.of {
+		for k, conns := range clients {
+			if org == "" || k.who.Org == org {
+				all = append(all, conns...)
+			}
+		}
+	}
+	return all
+}
+
+// ifOpen calls open with c unless its disconnect has been reported.
+func (r *roster) ifOpen(c broker.Connect, open func(broker.Connect)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for p := range r.of {
+		if _, i := r.find(p, c); i >= 0 {
+			open(c)
+			return
+		}
+	}
+}

@@ -1,0 +1,214 @@
+package brokerlink
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// The bounds of the queue of facts, in estimated bytes.
+const (
+	maxBatch = 512 << 10
+	maxMinor = 32 << 20 // beyond it, only connects, disconnects, deletions and usage are queued
+	maxQueue = 512 << 20
+)
+
+// A fact is something that a front tells control afterwards. One field is set.
+type fact struct {
+	Connected    *broker.Connect  `cbor:",omitempty"`
+	Disconnected *ending          `cbor:",omitempty"`
+	Failed       *ending          `cbor:",omitempty"`
+	Answered     *ending          `cbor:",omitempty"`
+	Refused      *broker.Refused  `cbor:",omitempty"`
+	Used         *broker.Use      `cbor:",omitempty"`
+	Gone         *auth.Principal  `cbor:",omitempty"`
+	Refusal      *refusal.Refusal `cbor:",omitempty"`
+	Limit        *quota.Event     `cbor:",omitempty"`
+	Warning      *warning         `cbor:",omitempty"`
+	Usage        []increase       `cbor:",omitempty"`
+}
+
+type ending struct {
+	Event broker.Disconnect // without Err
+	Err   rpc.Error
+	Took  time.Duration // to answer the CONNECT
+}
+
+func endingOf(d broker.Disconnect, took time.Duration) *ending {
+	e := &ending{d, rpc.ErrorOf(d.Err), took}
+	e.Event.Err = nil
+	return e
+}
+
+func (e *ending) event() broker.Disconnect {
+	d := e.Event
+	d.Err = e.Err.Err()
+	return d
+}
+
+type warning struct {
+	Queue engine.Queue
+	Kind  engine.Warning
+}
+
+// size estimates a fact's bytes from the texts whose length a client chooses.
+func (x *fact) size() int {
+	const rest = 512
+	switch e := cmp.Or(x.Disconnected, x.Failed, x.Answered); {
+	case e != nil:
+		return rest + len(e.Event.Client) + len(e.Event.Certificate) + 3*len(e.Event.Reason)
+	case x.Connected != nil:
+		return rest + len(x.Connected.Client) + len(x.Connected.Certificate)
+	case x.Refused != nil:
+		return rest + len(x.Refused.Client)
+	case x.Used != nil:
+		return rest + len(x.Used.Client) + len(x.Used.Certificate) + len(x.Used.Topic)
+	case x.Limit != nil:
+		return rest + len(x.Limit.Client)
+	case x.Warning != nil:
+		return 16 << 10
+	}
+	return 2*rest + 100*len(x.Usage)
+}
+
+const report rpc.Method[[]fact, none] = "control.report"
+
+// A factQueue sends facts in order, and holds them while control is away.
+type factQueue struct {
+	wake    chan none
+	sending sync.Mutex
+
+	mu    sync.Mutex // guards the fields below
+	facts []fact
+	size  int
+}
+
+func (q *factQueue) add(x fact) {
+	most := maxMinor
+	if x.Connected != nil || x.Disconnected != nil || x.Gone != nil || x.Usage != nil {
+		most = maxQueue
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.size < most {
+		q.facts, q.size = append(q.facts, x), q.size+x.size()
+		signal(q.wake)
+	}
+}
+
+func (q *factQueue) take() []fact {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n, size := 0, 0
+	for ; n < len(q.facts) && size < maxBatch; n++ {
+		size += q.facts[n].size()
+	}
+	batch := q.facts[:n]
+	if q.facts, q.size = q.facts[n:], q.size-size; len(q.facts) == 0 {
+		q.facts = nil
+	}
+	return batch
+}
+
+func (q *factQueue) flush(ctx context.Context, conn *rpc.Conn) error {
+	q.sending.Lock()
+	defer q.sending.Unlock()
+	for batch := q.take(); len(batch) > 0; batch = q.take() {
+		if _, err := report.Call(ctx, conn, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// run sends facts until ctx ends. After a lost batch it closes the link, so that control
+// gets a fresh list of clients.
+func (q *factQueue) run(ctx context.Context, conn *rpc.Conn) {
+	defer conn.Close()
+	for q.flush(ctx, conn) == nil {
+		select {
+		case <-ctx.Done():
+			return
+		case <-q.wake:
+		}
+	}
+}
+
+// Flush sends the last facts and usage after the broker has shut down.
+func (f *Front) Flush(ctx context.Context) error {
+	u, _ := f.await(ctx, func(*uplink) bool { return true })
+	if u == nil {
+		return errNoLease
+	}
+	f.facts.add(fact{Usage: f.meter.read(f.broker, "")})
+	defer context.AfterFunc(ctx, func() { u.conn.Close() })() // run may be in a call of its own
+	return f.facts.flush(ctx, u.conn)
+}
+
+// LimitLog returns the log whose events go to control.
+func (f *Front) LimitLog() *quota.Log { return f.limitLog }
+
+// Warn tells control of a queue that fills up.
+func (f *Front) Warn(q engine.Queue, kind engine.Warning) {
+	f.facts.add(fact{Warning: &warning{q, kind}})
+}
+
+func (f *Front) fillFacts(c *broker.Config, timed bool) {
+	add := f.facts.add
+	c.LimitLog, c.Refusals = f.limitLog, refusal.NewLog(nil)
+	c.Refusals.Watch(func(r refusal.Refusal) { add(fact{Refusal: &r}) })
+	c.Connected = func(x broker.Connect) { add(fact{Connected: &x}) }
+	c.Disconnected = func(d broker.Disconnect) { add(fact{Disconnected: endingOf(d, 0)}) }
+	c.Failed = func(d broker.Disconnect) { add(fact{Failed: endingOf(d, 0)}) }
+	c.Refused = func(r broker.Refused) { add(fact{Refused: &r}) }
+	c.Used = func(u broker.Use) { add(fact{Used: &u}) }
+	c.Gone = func(p auth.Principal) { add(fact{Gone: &p}) }
+	if timed {
+		c.Answered = func(d broker.Disconnect, began time.Time) { add(fact{Answered: endingOf(d, time.Since(began))}) }
+	}
+}
+
+// report passes facts on. It skips those of a newer version.
+func (p *peer) report(_ context.Context, facts []fact) (none, error) {
+	h, c := p.hub, &p.hub.cfg.Broker
+	for _, x := range facts {
+		switch {
+		case x.Connected != nil:
+			h.clients.connected(p, *x.Connected)
+		case x.Disconnected != nil:
+			h.clients.disconnected(p, x.Disconnected.event())
+		case x.Failed != nil:
+			c.Failed(x.Failed.event())
+		case x.Answered != nil && c.Answered != nil:
+			c.Answered(x.Answered.event(), time.Now().Add(-x.Answered.Took))
+		case x.Refused != nil:
+			c.Refused(*x.Refused)
+		case x.Used != nil:
+			c.Used(*x.Used)
+		case x.Gone != nil:
+			if x.Gone.Kind == auth.AnyKind {
+				c.LimitLog.Forget(string(x.Gone.Org))
+			}
+			c.Gone(*x.Gone)
+		case x.Refusal != nil:
+			x.Refusal.Count = 0
+			c.Refusals.Merge(*x.Refusal)
+		case x.Limit != nil && slices.Contains(quota.All(), x.Limit.Limit) && x.Limit.Outcome <= quota.Ended:
+			c.LimitLog.Add(*x.Limit)
+		case x.Warning != nil:
+			h.cfg.Warn(x.Warning.Queue, x.Warning.Kind)
+		case x.Usage != nil:
+			h.ledger.add(x.Usage)
+		}
+	}
+	return none{}, nil
+}

@@ -1,0 +1,208 @@
+package brokerlink
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/cluster/keyremote"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+)
+
+// A FrontConfig is what a Front is made of. All fields are required except Local.
+type FrontConfig struct {
+	Dial  func(context.Context) (net.Conn, error) // reaches Hub.Serve
+	Log   *slog.Logger
+	Local func(auth.OrgID) bool // as in broker.Config
+	// Configure puts new settings to use.
+	Configure func(Settings) error
+	// Picker reads the choice that was given to Hub.Observe.
+	Picker func(org auth.OrgID, choice []byte) (func(who auth.Principal, client, address string) bool, error)
+	// Accept takes a client from Hub.Carry, before TLS.
+	Accept func(net.Conn)
+	// Lapsed must end every client's connection. No new lease begins until it returns.
+	Lapsed func(why error)
+	// Resumed catches up on wills and deletions after a time without control.
+	// It is retried until it succeeds.
+	Resumed func(context.Context) error
+}
+
+// A Front is the broker's end of the link.
+type Front struct {
+	cfg      FrontConfig
+	broker   *broker.Broker
+	limitLog *quota.Log
+	facts    factQueue
+	meter    meter
+	restored sync.Map // auth.OrgID → string; arrives with each grant
+	resume   chan none
+	failFast atomic.Int64 // until then, Sealer does not wait for a link; in nanoseconds since epoch
+
+	epoch   time.Time
+	until   atomic.Int64 // the end of the lease, in nanoseconds since epoch
+	leasing sync.Mutex   // orders the starts and ends of leases; guards serving
+	serving bool
+
+	mu        sync.Mutex // guards the fields below
+	link      *uplink    // nil: there is none
+	why       error      // for clients, while there is no lease
+	changed   chan none  // closed and replaced when link or lease changes
+	listeners map[chan auth.Change]none
+}
+
+// An uplink is one connection to control.
+type uplink struct {
+	conn    *rpc.Conn
+	leased  atomic.Bool // control has granted a lease on it
+	overdue atomic.Bool // it is older than leaseTime
+	commons sync.Map    // number → *auth.Common
+
+	unbatched atomic.Bool // control is of a release without renewSome
+}
+
+// NewFront returns a Front. Build its broker with Fill, then call Run.
+func NewFront(c FrontConfig) *Front {
+	f := &Front{cfg: c, epoch: time.Now(), why: errNoLease, changed: make(chan none), resume: make(chan none, 1),
+		listeners: map[chan auth.Change]none{}, facts: factQueue{wake: make(chan none, 1)}}
+	f.limitLog = quota.NewRelay(func(e quota.Event) { f.facts.add(fact{Limit: &e}) })
+	return f
+}
+
+// Fill sets the fields of c that need control. timed asks for c.Answered too.
+func (f *Front) Fill(c *broker.Config, timed bool) {
+	c.Verifier, c.Guard, c.Registrar, c.Answerer, c.Lease = f, f, f, f, f.Lease
+	c.RenewSome = f.renewSome
+	c.Restored = func(org auth.OrgID) string {
+		v, _ := f.restored.Load(org)
+		text, _ := v.(string)
+		return text
+	}
+	f.fillFacts(c, timed)
+}
+
+// Run keeps the link up until ctx ends.
+func (f *Front) Run(ctx context.Context, b *broker.Broker) {
+	f.broker = b
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	parts.Go(func() { f.watchLease(ctx) })
+	parts.Go(func() { f.catchUp(ctx) })
+	for again := true; again; again = sleep.For(ctx, redialPause) {
+		within, cancel := context.WithTimeout(ctx, callTimeout)
+		nc, err := f.cfg.Dial(within)
+		cancel()
+		f.update(func() { f.why = errs.Wrap(errs.Unavailable, err, cmp.Or(errs.Message(err), errs.Message(errNoLease))) })
+		if err == nil {
+			f.cfg.Log.Debug("the broker's link has ended", "err", f.serve(ctx, nc))
+		}
+	}
+}
+
+func (f *Front) serve(ctx context.Context, nc net.Conn) error {
+	var m rpc.Mux
+	configure.Handle(&m, func(_ context.Context, s Settings) (none, error) { return none{}, f.cfg.Configure(s) })
+	observe.Handle(&m, f.observe)
+	f.handleUsage(&m)
+	f.handleClients(&m)
+	tunnels := newTunnels(&m, f.cfg.Accept)
+	u := &uplink{conn: rpc.Open(nc, &m)}
+	tunnels.start(u.conn)
+	f.update(func() { f.link = u })
+	defer time.AfterFunc(leaseTime, func() { f.update(func() { u.overdue.Store(true) }) }).Stop()
+
+	ctx, cancel := during(ctx, u.conn)
+	var sender sync.WaitGroup
+	sender.Go(func() { f.facts.run(ctx, u.conn) })
+	err := f.keepLease(ctx, u)
+
+	f.update(func() { f.link = nil })
+	cancel()
+	u.conn.Close()
+	tunnels.close()
+	sender.Wait()
+	u.conn.Wait()
+	return err
+}
+
+// update changes guarded fields, and wakes those who wait for that.
+func (f *Front) update(change func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	change()
+	close(f.changed)
+	f.changed = make(chan none)
+}
+
+// await waits until ready accepts the current link, which may be nil.
+func (f *Front) await(ctx context.Context, ready func(*uplink) bool) (*uplink, error) {
+	for {
+		f.mu.Lock()
+		u, why, changed := f.link, f.why, f.changed
+		f.mu.Unlock()
+		if ready(u) {
+			return u, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, why
+		}
+	}
+}
+
+// Linked waits until the front may serve clients.
+func (f *Front) Linked(ctx context.Context) error {
+	_, err := f.await(ctx, func(u *uplink) bool { return u != nil && u.leased.Load() && f.Lease() == nil })
+	return err
+}
+
+// leased returns the link for a question about a client. If the link is down, it waits
+// for the next one while the lease lasts. On a new link it waits for the first lease, so
+// that a server that has just started refuses nobody.
+func (f *Front) leased(ctx context.Context) (*uplink, error) {
+	var lapsed error
+	u, err := f.await(ctx, func(u *uplink) bool {
+		lapsed = f.Lease()
+		if u == nil {
+			return lapsed != nil
+		}
+		return u.leased.Load() || lapsed != nil && u.overdue.Load()
+	})
+	return u, cmp.Or(err, lapsed)
+}
+
+// ask calls control about a client.
+func ask[In, Out any](ctx context.Context, f *Front, m rpc.Method[In, Out], in In) (out Out, u *uplink, err error) {
+	if u, err = f.leased(ctx); err == nil {
+		out, err = m.Call(ctx, u.conn, in)
+	}
+	return out, u, err
+}
+
+// Sealer returns the sealer for an organisation's messages. It needs no lease, because
+// control's services use the engine before any client is let in.
+func (f *Front) Sealer(ctx context.Context, org auth.OrgID) (*keyring.Sealer, error) {
+	return keyremote.Sealer(ctx, func(ctx context.Context) (*rpc.Conn, error) {
+		// After one wait in vain, a loop over many records must not wait for each.
+		impatient := time.Since(f.epoch) < time.Duration(f.failFast.Load())
+		u, err := f.await(ctx, func(u *uplink) bool { return impatient || u != nil && u.conn.Err() == nil })
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			f.failFast.Store(int64(time.Since(f.epoch) + time.Second))
+		}
+		if u == nil {
+			return nil, cmp.Or(err, errNoLease)
+		}
+		return u.conn, nil
+	}, org)
+}

@@ -1,0 +1,95 @@
+package brokerlink
+
+import (
+	"io"
+	"log/slog"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt"
+)
+
+func TestRosterFollowsAClientBetweenFronts(t *testing.T) {
+	var told string
+	h := NewHub(HubConfig{Superseded: func(broker.Disconnect) { told += "superseded " }, Broker: broker.Config{
+		Connected:    func(broker.Connect) { told += "up " },
+		Disconnected: func(broker.Disconnect) { told += "down " },
+	}})
+	r, a, b := &h.clients, new(peer), new(peer)
+	first, second := broker.Connect{Client: "c", Since: time.Unix(1, 0)}, broker.Connect{Client: "c", Since: time.Unix(2, 0)}
+	r.join(a)
+	r.join(b)
+	r.connected(a, first)
+	r.connected(a, first) // retold
+	r.connected(b, second)
+	r.leave(a)
+	r.leave(b)
+	r.disconnected(b, broker.Disconnect{Connect: second})
+	if told != "up up superseded down " {
+		t.Error(told)
+	}
+}
+
+// A process that was suspended reads an answer to a ping from long ago, before any timer has run.
+func TestLateAnswerGrantsNoLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lapsed := false
+		f, u := NewFront(FrontConfig{Log: slog.New(slog.DiscardHandler), Lapsed: func(error) { lapsed = true }}), new(uplink)
+		if f.extend(u, pong{}, leaseTime); f.Lease() != nil || lapsed {
+			t.Fatal("no lease")
+		}
+		time.Sleep(time.Second)
+		if f.extend(u, pong{}, pingHold+leaseTime); f.Lease() == nil || !lapsed {
+			t.Error("clients are still served")
+		}
+	})
+}
+
+func FuzzSight(f *testing.F) {
+	for _, s := range []sight{{Passed: &broker.Passed{Type: mqtt.CONNECT}, Packet: []byte{0x10, 5}}, {Decided: &broker.Decided{On: broker.OnConnect}}} {
+		b, _ := rpc.Marshal([]sight{s, s})
+		f.Add(b)
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		shown := func(c broker.Connect) {
+			if c.Who.Org != "ours00" {
+				t.Errorf("the trace shows %v", c)
+			}
+		}
+		v := viewer{strangers: map[uint64]stranger{}, Observer: &broker.Observer{Org: "ours00", Claims: func(broker.Connect, string) bool { return false },
+			Passed: func(p broker.Passed) { shown(p.Connect) }, Decided: func(d broker.Decided) { shown(d.Connect) }}}
+		all, _ := rpc.Unmarshal[[]sight](b)
+		for _, s := range all {
+			v.show(s)
+		}
+	})
+}
+
+func TestTunnelOutlastsTheClientsLastByte(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var atControl, atFront rpc.Mux
+		var served net.Conn
+		a, b := net.Pipe()
+		near, far := newTunnels(&atControl, nil), newTunnels(&atFront, func(nc net.Conn) { served = nc })
+		near.start(rpc.Open(a, &atControl))
+		far.start(rpc.Open(b, &atFront))
+		defer near.conn.Close()
+		if _, err := openTunnel.Call(t.Context(), near.conn, opening{Tunnel: 1}); err != nil {
+			t.Fatal(err)
+		}
+		client, socket := newDuplex(nil)
+		near.add(1, struct{ net.Conn }{socket})
+		client.out.Close()
+		_, _ = io.ReadAll(served)
+		synctest.Wait()
+		_, _ = io.WriteString(served, "goodbye")
+		served.Close()
+		if got, _ := io.ReadAll(client); string(got) != "goodbye" {
+			t.Errorf("the client got %q", got)
+		}
+	})
+}

@@ -1,0 +1,71 @@
+package brokerlink
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// batchTime is how long control works on a batch before it sends what it has. A slow
+// database must not make a whole batch miss the broker's deadline.
+const batchTime = 50 * time.Millisecond
+
+type renewal struct {
+	Verdict verdict   `cbor:",omitzero"`
+	Err     rpc.Error `cbor:",omitzero"`
+}
+
+const renewSome rpc.Method[[]auth.Ref, []renewal] = "control.renew-some"
+
+// renewSome is broker.Config.RenewSome.
+func (f *Front) renewSome(ctx context.Context, refs []auth.Ref) ([]broker.Renewal, error) {
+	u, err := f.leased(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if u.unbatched.Load() {
+		g, err := f.Renew(ctx, refs[0])
+		if err != nil && ctx.Err() != nil {
+			return nil, err
+		}
+		return []broker.Renewal{{Grant: g, Err: err}}, nil
+	}
+	answers, err := renewSome.Call(ctx, u.conn, refs)
+	switch {
+	case errors.Is(err, rpc.ErrUnknownMethod):
+		u.unbatched.Store(true)
+		return f.renewSome(ctx, refs)
+	case err != nil:
+		return nil, err
+	case len(answers) == 0 || len(answers) > len(refs):
+		return nil, errGrant
+	}
+	all := make([]broker.Renewal, len(answers))
+	for i, a := range answers {
+		if all[i].Err = a.Err.Err(); all[i].Err == nil {
+			all[i].Grant, all[i].Err = f.grant(ctx, u, a.Verdict)
+		}
+	}
+	return all, nil
+}
+
+// batchRules bounds the size of an answer: a gateway's grant has rules for each of its devices.
+const batchRules = 4096
+
+func (p *peer) renewSome(ctx context.Context, refs []auth.Ref) (answers []renewal, _ error) {
+	began, rules := time.Now(), 0
+	for _, r := range refs {
+		v, err := p.verdict(p.hub.cfg.Broker.Verifier.Renew(ctx, r))
+		if answers = append(answers, renewal{v, rpc.ErrorOf(err)}); v.Grant != nil {
+			rules += len(v.Grant.Rules)
+		}
+		if rules > batchRules || time.Since(began) > batchTime {
+			break
+		}
+	}
+	return answers, nil
+}

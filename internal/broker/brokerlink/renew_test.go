@@ -1,0 +1,60 @@
+package brokerlink
+
+import (
+	"context"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// byName renews clients as their names say.
+type byName struct{ auth.Verifier }
+
+func (byName) Renew(_ context.Context, r auth.Ref) (*auth.Grant, error) {
+	switch r.Client {
+	case "revoked":
+		return nil, errs.E(errs.Denied, "disabled")
+	case "slow":
+		time.Sleep(2 * batchTime)
+	}
+	return auth.NewGrant(auth.Spec{Ref: r}), nil
+}
+
+func TestRenewSome(t *testing.T) {
+	p := &peer{hub: NewHub(HubConfig{Broker: broker.Config{Verifier: byName{}, Restored: func(auth.OrgID) string { return "" }}})}
+	var current, older rpc.Mux
+	p.handleVerifier(&current)
+	renew.Handle(&older, func(ctx context.Context, r auth.Ref) (verdict, error) { return p.verdict(byName{}.Renew(ctx, r)) })
+	for control, want := range map[*rpc.Mux]string{&current: "good disabled slow | last | ", &older: "good | disabled | slow | last | "} {
+		synctest.Test(t, func(t *testing.T) {
+			near, far := net.Pipe()
+			defer rpc.Open(far, control).Close()
+			f, got := NewFront(FrontConfig{}), ""
+			f.link = &uplink{conn: rpc.Open(near, nil)}
+			f.extend(f.link, pong{}, leaseTime)
+			for refs := []auth.Ref{{Client: "good"}, {Client: "revoked"}, {Client: "slow"}, {Client: "last"}}; len(refs) > 0; got += "| " {
+				answers, err := f.renewSome(t.Context(), refs)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, a := range answers {
+					if a.Err != nil {
+						got += errs.Message(a.Err) + " "
+					} else {
+						got += a.Grant.Ref().Client + " "
+					}
+				}
+				refs = refs[len(answers):]
+			}
+			if got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}

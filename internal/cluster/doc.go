@@ -1,0 +1,10 @@
+// Package cluster joins several nodes into one installation.
+//
+// The data is divided into Raft groups (package group), and every node has a copy of
+// each. Group 0 is the control group; the others hold messages. This package knows the
+// members, connects them with mutual TLS, decides who leads what, and routes streams
+// to a group's leader. What a leader does is up to Config.Lead.
+//
+// The packages below it hold all that passes between KeepMQ's own processes: Raft, calls,
+// streams, and the message store as other processes see it.
+package cluster

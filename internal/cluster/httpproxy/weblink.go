@@ -1,0 +1,86 @@
+// Package httpproxy passes HTTPS requests from the process that has the public port to the
+// one that has the store, together with what only the first knows: the client's address,
+// server name and certificate.
+package httpproxy
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/netip"
+	"net/url"
+	"time"
+)
+
+// The header fields of the link. Whatever a client sends in them is dropped.
+const (
+	addressField     = "Keepmq-Link-Address"
+	nameField        = "Keepmq-Link-Server-Name"
+	certificateField = "Keepmq-Link-Certificate"
+)
+
+// Proxy returns the handler for the public port. dial must return mutual TLS. At most
+// most requests are passed on at a time.
+func Proxy(dial func(context.Context) (net.Conn, error), most int, log *slog.Logger) http.Handler {
+	proxy := &httputil.ReverseProxy{
+		Rewrite:  describe,
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		Transport: &http.Transport{
+			DialTLSContext:  func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
+			MaxConnsPerHost: most, MaxIdleConnsPerHost: 64, IdleConnTimeout: 5 * time.Second, // below the server's wait for a first request
+			DisableCompression: true,
+		},
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
+			log.Debug("request not passed on", "err", err)
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.Header().Set("Retry-After", "1")
+			w.WriteHeader(http.StatusServiceUnavailable)
+			_, _ = io.WriteString(w, `{"title":"Service Unavailable","status":503,"detail":"the server's identity role cannot be reached; try again"}`+"\n")
+		},
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		control := http.NewResponseController(w)
+		body := &timedBody{ReadCloser: r.Body, control: control}
+		defer body.detach()
+		r = r.WithContext(r.Context())
+		r.Body = body
+		proxy.ServeHTTP(timedWriter{w, control}, r)
+	})
+}
+
+func describe(p *httputil.ProxyRequest) {
+	u, h := p.Out.URL, p.Out.Header
+	u.Scheme, u.Host, u.RawQuery = "https", "identity", p.In.URL.RawQuery
+	h.Set(addressField, p.In.RemoteAddr)
+	h.Set(nameField, url.QueryEscape(p.In.TLS.ServerName))
+	h.Del(certificateField)
+	if chain := p.In.TLS.PeerCertificates; len(chain) > 0 {
+		h.Set(certificateField, base64.StdEncoding.EncodeToString(chain[0].Raw))
+	}
+}
+
+// Restore returns a request from Proxy as the client sent it. The client has proved that
+// it has the key of its certificate; verify decides whether that is trusted.
+func Restore(r *http.Request, verify func(tls.ConnectionState) error) (*http.Request, error) {
+	address, badAddress := netip.ParseAddrPort(r.Header.Get(addressField))
+	name, badName := url.QueryUnescape(r.Header.Get(nameField))
+	der, badText := base64.StdEncoding.DecodeString(r.Header.Get(certificateField))
+	chain, badChain := x509.ParseCertificates(der)
+	state := tls.ConnectionState{HandshakeComplete: true, ServerName: name, PeerCertificates: chain}
+	if err := errors.Join(badAddress, badName, badText, badChain); err != nil {
+		return nil, err
+	}
+	if err := verify(state); err != nil {
+		return nil, err
+	}
+	r = r.WithContext(r.Context())
+	r.RemoteAddr, r.TLS = address.String(), &state
+	return r, nil
+}

@@ -1,0 +1,113 @@
+// Package remotetest serves real engines over in-memory links that a test can cut.
+package remotetest
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/nettest"
+	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// A Host serves an engine.
+type Host struct {
+	engine  engine.Managed
+	refused atomic.Int64
+
+	mu    sync.Mutex // guards the fields below
+	up    context.Context
+	cut   context.CancelFunc
+	links sync.WaitGroup
+}
+
+// Serve serves e until the test ends.
+func Serve(t testing.TB, e engine.Managed) *Host {
+	h := &Host{engine: e}
+	h.Up()
+	t.Cleanup(h.Down)
+	return h
+}
+
+// Away returns a host for e that is down, and a client of it.
+func Away(t testing.TB, e engine.Managed) (*Host, *remoteengine.Engine) {
+	h := Serve(t, e)
+	h.Down()
+	return h, h.Client(t)
+}
+
+// Client returns a client that is closed when the test ends.
+func (h *Host) Client(t testing.TB) *remoteengine.Engine {
+	e := remoteengine.New(h.Dial)
+	t.Cleanup(func() { _ = e.Close() })
+	return e
+}
+
+// Dial opens a link, unless the host is down.
+func (h *Host) Dial(context.Context) (net.Conn, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	up := h.up
+	if up.Err() != nil {
+		h.refused.Add(1)
+		return nil, errors.New("the host is down")
+	}
+	near, far := nettest.Pipe()
+	h.links.Go(func() { _ = remoteengine.Serve(up, far, h.engine) })
+	return near, nil
+}
+
+// Down cuts all links and refuses new ones.
+func (h *Host) Down() {
+	h.mu.Lock()
+	h.cut()
+	h.mu.Unlock()
+	h.links.Wait()
+}
+
+// Up accepts links again after Down.
+func (h *Host) Up() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.up, h.cut = context.WithCancel(context.Background())
+	h.refused.Store(0)
+}
+
+// Recover waits until a client has found the host down, and then brings it up.
+func (h *Host) Recover(t testing.TB) {
+	t.Helper()
+	Soon(t, "a client dials", func() bool { return h.refused.Load() > 0 })
+	h.Up()
+}
+
+// Soon waits for ok. It gives up before a service's periodic checks could hide a missing retry.
+func Soon(t testing.TB, what string, ok func() bool) {
+	t.Helper()
+	for began := time.Now(); !ok(); time.Sleep(2 * time.Millisecond) {
+		if time.Since(began) > 8*time.Second {
+			t.Fatal("timed out waiting until " + what)
+		}
+	}
+}
+
+// Run runs a service until the test ends.
+func Run(t testing.TB, run func(context.Context)) {
+	var wg sync.WaitGroup
+	wg.Go(func() { run(t.Context()) })
+	t.Cleanup(wg.Wait)
+}
+
+// Await waits until the engine's numbers for who satisfy ok.
+func (h *Host) Await(t testing.TB, what string, who auth.Principal, ok func(engine.Stats) bool) {
+	t.Helper()
+	Soon(t, what, func() bool {
+		s, err := h.engine.Stats(t.Context(), who)
+		return err == nil && ok(s)
+	})
+}

@@ -1,0 +1,70 @@
+package remoteengine
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+func (s *server) handleEngine() {
+	items(s, callRetained, func(ctx context.Context, r request[topic.Filter], send func(engine.Message) error) error {
+		for m, err := range s.engine.Retained(ctx, r.Org, r.Arg) {
+			if err == nil {
+				err = send(*m)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	items(s, callWills, func(ctx context.Context, _ request[none], send func(will) error) error {
+		for w, unreadable := range s.engine.Wills(ctx) {
+			if err := send(will{w, rpc.ErrorOf(unreadable)}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	method(s, callDropWill, func(ctx context.Context, r request[engine.SessionID]) (none, error) {
+		return none{}, s.engine.DropWill(ctx, r.Arg)
+	})
+	method(s, callDrop, func(ctx context.Context, r request[auth.Principal]) (none, error) {
+		return none{}, s.engine.Drop(ctx, r.Arg)
+	})
+	method(s, callStats, func(ctx context.Context, r request[auth.Principal]) (out stats, err error) {
+		out.Stats, err = s.engine.Stats(ctx, r.Arg)
+		out.Health, out.Stats.Err = rpc.ErrorOf(out.Stats.Err), nil
+		return out, err
+	})
+	method(s, callHealth, func(context.Context, request[none]) (none, error) { return none{}, s.engine.Health() })
+	method(s, callSynced, func(context.Context, request[none]) (engine.Tally, error) { return s.engine.Synced(), nil })
+}
+
+func (s *server) handleQueues() {
+	method(s, callQueueOrgs, func(context.Context, request[none]) ([]auth.OrgID, error) { return s.engine.QueueOrgs(), nil })
+	items(s, callQueues, func(ctx context.Context, r request[none], send func(engine.Queue) error) error {
+		var all []engine.Queue // collected first, because the engine must not wait for the link
+		if err := s.engine.EachQueue(ctx, r.Org, func(q engine.Queue) { all = append(all, q) }); err != nil {
+			return err
+		}
+		return sendAll(all, send)
+	})
+	method(s, callClearQueue, func(ctx context.Context, r request[uint64]) (int64, error) {
+		return s.engine.ClearQueue(ctx, r.Org, r.Arg)
+	})
+	method(s, callDeleteQueue, func(ctx context.Context, r request[uint64]) (none, error) {
+		return none{}, s.engine.DeleteQueue(ctx, r.Org, r.Arg)
+	})
+	method(s, callDropOldest, func(ctx context.Context, r request[map[uint64]bool]) (none, error) {
+		return none{}, s.engine.SetDropOldest(ctx, r.Org, func(q engine.Queue) bool {
+			if drop, changed := r.Arg[q.ID]; changed {
+				return drop
+			}
+			return q.DropOldest
+		})
+	})
+}

@@ -1,0 +1,92 @@
+package sharded
+
+import (
+	"context"
+	"iter"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// with runs fn on the engine of org.
+func (e *Engine) with(ctx context.Context, org auth.OrgID, fn func(engine.Managed) error) error {
+	to, err := e.reach(ctx, e.groupOf(org))
+	if err != nil {
+		return err
+	}
+	return fn(to)
+}
+
+// Claim implements engine.Engine.
+func (e *Engine) Claim(ctx context.Context, c engine.Claim) (engine.Claimed, error) {
+	to, err := e.reach(ctx, e.groupOf(c.ID.Owner.Org))
+	if err != nil {
+		return engine.Claimed{}, err
+	}
+	return to.Claim(ctx, c)
+}
+
+// Publish implements engine.Engine.
+func (e *Engine) Publish(ctx context.Context, m *engine.Message, done func(error)) {
+	if to, err := e.reach(ctx, e.groupOf(m.Org)); err == nil {
+		to.Publish(ctx, m, done)
+	} else if done != nil {
+		done(err)
+	}
+}
+
+// Retained implements engine.Engine.
+func (e *Engine) Retained(ctx context.Context, org auth.OrgID, f topic.Filter) iter.Seq2[*engine.Message, error] {
+	return func(yield func(*engine.Message, error) bool) {
+		to, err := e.reach(ctx, e.groupOf(org))
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		to.Retained(ctx, org, f)(yield)
+	}
+}
+
+// Limit implements engine.Engine. Limits do not follow a group to its next engine.
+func (e *Engine) Limit(org auth.OrgID, l quota.Limits) { e.routes[e.groupOf(org)].Load().Limit(org, l) }
+
+// ClearQueue implements engine.Queues.
+func (e *Engine) ClearQueue(ctx context.Context, org auth.OrgID, queue uint64) (int64, error) {
+	to, err := e.reach(ctx, e.groupOf(org))
+	if err != nil {
+		return 0, err
+	}
+	return to.ClearQueue(ctx, org, queue)
+}
+
+// DropWill implements engine.Engine.
+func (e *Engine) DropWill(ctx context.Context, id engine.SessionID) error {
+	return e.with(ctx, id.Owner.Org, func(to engine.Managed) error { return to.DropWill(ctx, id) })
+}
+
+// Drop implements engine.Engine.
+func (e *Engine) Drop(ctx context.Context, owner auth.Principal) error {
+	return e.with(ctx, owner.Org, func(to engine.Managed) error { return to.Drop(ctx, owner) })
+}
+
+// EachQueue implements engine.Queues.
+func (e *Engine) EachQueue(ctx context.Context, org auth.OrgID, fn func(engine.Queue)) error {
+	return e.with(ctx, org, func(to engine.Managed) error { return to.EachQueue(ctx, org, fn) })
+}
+
+// DeleteQueue implements engine.Queues.
+func (e *Engine) DeleteQueue(ctx context.Context, org auth.OrgID, queue uint64) error {
+	return e.with(ctx, org, func(to engine.Managed) error { return to.DeleteQueue(ctx, org, queue) })
+}
+
+// SetDropOldest implements engine.Queues.
+func (e *Engine) SetDropOldest(ctx context.Context, org auth.OrgID, drops func(engine.Queue) bool) error {
+	return e.with(ctx, org, func(to engine.Managed) error { return to.SetDropOldest(ctx, org, drops) })
+}
+
+// Import implements engine.Backups.
+func (e *Engine) Import(ctx context.Context, org auth.OrgID, records engine.Records, before func() error) error {
+	return e.with(ctx, org, func(to engine.Managed) error { return to.Import(ctx, org, records, before) })
+}

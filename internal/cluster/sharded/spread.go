@@ -1,0 +1,116 @@
+// Package sharded joins several engines into one. Every organisation belongs to one
+// group, and each group's engine is either in this process or reached through package
+// remote.
+//
+// It does not decide where an engine runs, and does not move sessions: they are lost
+// when their engine or its link closes, and their holders claim them again.
+package sharded
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"net"
+	"sync"
+	"sync/atomic"
+
+	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// GroupOf returns the group of an organisation, from 0 to groups-1. Stored data depends
+// on the result, so it must never change.
+func GroupOf(org auth.OrgID, groups int) int {
+	sum := sha256.Sum256([]byte(org))
+	return int(binary.BigEndian.Uint64(sum[:]) % uint64(groups))
+}
+
+// An Engine routes each call to the engine of its organisation.
+type Engine struct {
+	dial   func(ctx context.Context, group int) (net.Conn, error)
+	routes []atomic.Pointer[route]
+
+	mu     sync.Mutex // serialises changes of routes; guards closed
+	closed bool
+
+	counting sync.Mutex // guards synced, here and in the routes
+	synced   engine.Tally
+}
+
+var _ engine.Managed = (*Engine)(nil)
+
+// A route leads to the engine of one group.
+type route struct {
+	engine.Managed
+	client *remoteengine.Engine // the same engine; nil if it is local
+	synced engine.Tally         // as last seen
+}
+
+// New returns an Engine whose groups are all remote. dial connects to remoteengine.Serve
+// wherever a group's engine runs now.
+func New(groups int, dial func(ctx context.Context, group int) (net.Conn, error)) *Engine {
+	e := &Engine{dial: dial, routes: make([]atomic.Pointer[route], groups)}
+	for group := range groups {
+		e.Set(group, nil)
+	}
+	return e
+}
+
+// Set makes local the engine of a group or, with nil, makes the group remote. The caller
+// remains responsible for closing local.
+func (e *Engine) Set(group int, local engine.Managed) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	old, next := e.routes[group].Load(), &route{Managed: local}
+	wasRemote := old != nil && old.client != nil
+	if local == nil {
+		if wasRemote {
+			return
+		}
+		next.client = remoteengine.New(func(ctx context.Context) (net.Conn, error) { return e.dial(ctx, group) })
+		next.Managed = next.client
+	}
+	if e.closed {
+		next.close()
+	}
+	e.routes[group].Store(next)
+	if wasRemote {
+		old.close()
+	}
+}
+
+func (r *route) close() {
+	if r.client != nil {
+		_ = r.client.Close() // never fails
+	}
+}
+
+// Local reports whether the engine of org is in this process.
+func (e *Engine) Local(org auth.OrgID) bool { return e.routes[e.groupOf(org)].Load().client == nil }
+
+// Close ends the links to remote engines.
+func (e *Engine) Close() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.closed = true
+	for group := range e.routes {
+		e.routes[group].Load().close()
+	}
+	return nil
+}
+
+func (e *Engine) groupOf(org auth.OrgID) int { return GroupOf(org, len(e.routes)) }
+
+// reach returns the engine of a group, which may become local while we are dialling.
+func (e *Engine) reach(ctx context.Context, group int) (engine.Managed, error) {
+	for {
+		r := e.routes[group].Load()
+		if r.client == nil {
+			return r.Managed, nil
+		}
+		if err := r.client.Connect(ctx); e.routes[group].Load() == r {
+			return r.Managed, err
+		}
+	}
+}

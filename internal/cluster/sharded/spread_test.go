@@ -1,0 +1,136 @@
+package sharded_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
+	"github.com/keepmq/keepmq/internal/cluster/sharded"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/enginetest"
+)
+
+// join makes the first group local and the others remote.
+func join(t *testing.T, all ...engine.Managed) *sharded.Engine {
+	var hosts []*remotetest.Host
+	for _, e := range all {
+		hosts = append(hosts, remotetest.Serve(t, e))
+	}
+	e := sharded.New(len(all), func(ctx context.Context, group int) (net.Conn, error) { return hosts[group].Dial(ctx) })
+	t.Cleanup(func() { e.Close() })
+	e.Set(0, all[0])
+	return e
+}
+
+func TestContract(t *testing.T) {
+	enginetest.Test(t, remotetest.Stores(2, func(t *testing.T, all []engine.Managed) engine.Engine { return join(t, all...) }))
+}
+
+var orgs = []auth.OrgID{"abc123", "other1", "aaaaaa", "zzzzzz", "000000", "keepmq"}
+
+func TestGroupsNeverChange(t *testing.T) {
+	for i, want := range []int{1, 0, 2, 2, 2, 1} {
+		if got := sharded.GroupOf(orgs[i], 6); got != want {
+			t.Errorf("%s is in group %d, want %d", orgs[i], got, want)
+		}
+	}
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+type sink struct{ *engine.Signals }
+
+func (sink) Deliver(*engine.Message, engine.Delivery) {}
+
+// fill gives org three queued messages and a retained one.
+func fill(t *testing.T, e engine.Engine, org auth.OrgID) {
+	c := must(e.Claim(t.Context(), engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User}}, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
+	must(c.Session.Subscribe(t.Context(), []engine.Subscription{{Filter: must(topic.ParseFilter("t")), QoS: 1}}))
+	done := make(chan error, 1)
+	for range 3 {
+		e.Publish(t.Context(), &engine.Message{Org: org, Topic: must(topic.ParseName("t")), QoS: 1, Retain: true, Payload: make([]byte, 200<<10)}, func(err error) { done <- err })
+		must(0, <-done)
+	}
+	must(0, c.Session.Close(t.Context(), engine.Close{Expiry: time.Hour}))
+}
+
+func snapshot(t *testing.T, e engine.Backups) engine.Snapshot {
+	s, resume, err := e.Snapshot()
+	if err != nil || !resume() {
+		t.Fatalf("snapshot: %v", err)
+	}
+	t.Cleanup(func() { must(0, s.Close()) })
+	return s
+}
+
+func TestRestoreIntoOtherGroups(t *testing.T) {
+	from, to := join(t, remotetest.Open(t), remotetest.Open(t)), join(t, remotetest.Open(t), remotetest.Open(t), remotetest.Open(t))
+	for _, org := range orgs {
+		fill(t, from, org)
+	}
+	s, refusal := snapshot(t, from), errors.New("refused")
+	for _, org := range orgs {
+		must(0, from.Drop(t.Context(), auth.Principal{Org: org}))
+		for _, want := range []error{nil, refusal} {
+			if err := to.Import(t.Context(), org, s.Export(t.Context(), org), func() error { return want }); !errors.Is(err, want) {
+				t.Fatalf("import: %v, want %v", err, want)
+			}
+		}
+		if queued, retained, err := snapshot(t, to).Check(t.Context(), org); queued != 3 || retained != 1 || err != nil {
+			t.Errorf("%s: %d queued, %d retained, %v", org, queued, retained, err)
+		}
+	}
+}
+
+func TestEngineClosesDuringExport(t *testing.T) {
+	local := remotetest.Open(t)
+	fill(t, local, "a")
+	err := snapshot(t, join(t, local)).Export(t.Context(), "a")(func(_, _ []byte) error { return local.Close() })
+	if !errors.Is(err, engine.ErrClosed) {
+		t.Errorf("export: %v", err)
+	}
+}
+
+func TestQueues(t *testing.T) {
+	e, ctx := join(t, remotetest.Open(t), remotetest.Open(t)), t.Context()
+	for _, org := range orgs {
+		fill(t, e, org)
+		must(0, e.SetDropOldest(ctx, org, func(engine.Queue) bool { return true }))
+		var q engine.Queue
+		must(0, e.EachQueue(ctx, org, func(found engine.Queue) { q = found }))
+		if n := must(e.ClearQueue(ctx, org, q.ID)); n != 3 || !q.DropOldest || !slices.Equal(e.QueueOrgs(), []auth.OrgID{org}) {
+			t.Errorf("cleared %d of %+v; organisations %v", n, q, e.QueueOrgs())
+		}
+		must(0, e.DeleteQueue(ctx, org, q.ID))
+	}
+}
+
+func TestGroupMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := sharded.New(1, func(ctx context.Context, _ int) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() })
+		defer e.Close()
+		local := remotetest.Open(t)
+		time.AfterFunc(time.Second, func() { e.Set(0, local) })
+		fill(t, e, "a") // starts while the group has no engine
+		synced := e.Synced()
+		if !e.Local("a") || e.Health() != nil || synced == (engine.Tally{}) {
+			t.Error("the group has not arrived")
+		}
+		e.Set(0, nil)
+		if e.Local("a") || e.Health() == nil || e.Synced() != synced {
+			t.Error("the group has not left, or took its counts along")
+		}
+	})
+}

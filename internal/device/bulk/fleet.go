@@ -1,0 +1,44 @@
+// Package bulk finds devices of an organisation, however many it has, by what they are
+// and by whether they are connected; and it does one thing with many of them.
+//
+// It promises that a job goes on after a restart from where it was, and that with each
+// device no more is done than whoever began the job may do at that moment. With a device
+// that was dealt with just before a crash it can be done again.
+package bulk
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/device/lastevent"
+	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Config is what a Service works with. All fields are required except Now.
+type Config struct {
+	DB       store.DB
+	Registry *registry.Registry // decides who may do what with which devices
+	Presence *presence.Service
+	Manage   *mgmt.Service
+	Latest   *lastevent.Service
+	Log      *slog.Logger
+	Now      func() time.Time // nil: time.Now
+}
+
+// A Service works with the devices of one store. Its methods may be called from any
+// goroutine.
+type Service struct {
+	Config
+	wake chan struct{} // of one: there is a new job
+}
+
+// New returns the Service of c.DB.
+func New(c Config) *Service {
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	return &Service{Config: c, wake: make(chan struct{}, 1)}
+}

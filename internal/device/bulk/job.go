@@ -1,0 +1,298 @@
+package bulk
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// The bounds of jobs.
+const (
+	MaxNamed    = 1000 // devices of one job that are named one by one
+	maxRunning  = 10   // jobs of an organisation at a time
+	maxFailures = 1000 // of one job that are kept
+	keepJobs    = 30 * 24 * time.Hour
+)
+
+// The states of a job.
+const (
+	Running   = "running"
+	Done      = "done" // with each device, as far as it could be
+	Cancelled = "cancelled"
+	Stopped   = "stopped" // whoever began it may not go on, or the devices are not to be found
+)
+
+// A NewJob is one thing to do with many devices.
+type NewJob struct {
+	Action  Action
+	Devices []registry.DeviceName // with these; none: with all that Filter finds
+	Filter  Filter
+}
+
+// A Job is one thing that is done with many devices.
+type Job struct {
+	NewJob
+	Org            auth.OrgID
+	ID             string
+	Maker          auth.Principal
+	Created, Ended time.Time // Ended is zero while it runs
+	State          string
+	Problem        string // why it was stopped
+	Total          int64  // devices; 0: not known
+	Done, Failed   int64  // of them
+
+	by       registry.Actor
+	position string
+}
+
+// A Failure is a device with which it could not be done, and why.
+type Failure struct {
+	Device  registry.DeviceName
+	Message string
+}
+
+const jobColumns = `org, id, action, filter, devices, actor, created_at, ended_at, state, problem, position, total, done, failed`
+
+func (j *Job) scan(row interface{ Scan(...any) error }) error {
+	var action, filter, devices, actor string
+	var created, ended int64
+	err := row.Scan(&j.Org, &j.ID, &action, &filter, &devices, &actor, &created, &ended, &j.State, &j.Problem, &j.position, &j.Total, &j.Done, &j.Failed)
+	if err != nil {
+		return err
+	}
+	j.Created = time.UnixMicro(created).UTC()
+	if ended != 0 {
+		j.Ended = time.UnixMicro(ended).UTC()
+	}
+	for line := range strings.Lines(devices) {
+		typ, id, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":")
+		j.Devices = append(j.Devices, registry.DeviceName{Type: typ, ID: id})
+	}
+	err = errors.Join(json.Unmarshal([]byte(action), &j.Action), json.Unmarshal([]byte(filter), &j.Filter), json.Unmarshal([]byte(actor), &j.by))
+	j.Maker = j.by.Principal
+	return err
+}
+
+func (n *NewJob) check() error {
+	n.Devices = slices.Clone(n.Devices)
+	slices.SortFunc(n.Devices, compare)
+	n.Devices = slices.Compact(n.Devices)
+	if len(n.Devices) > MaxNamed {
+		return errs.E(errs.Invalid, "devices must be at most %d, are %d; for more, choose by a filter", MaxNamed, len(n.Devices))
+	}
+	for _, d := range n.Devices {
+		if err := errors.Join(auth.CheckName("device type", d.Type), auth.CheckName("device id", d.ID)); err != nil {
+			return errs.E(errs.Invalid, "devices must be named by type and id")
+		}
+	}
+	if err := n.Filter.check(); err != nil {
+		return err
+	}
+	return n.Action.check()
+}
+
+// Begin begins a job in the name of a. It returns when that is kept; the job is done then,
+// whether or not a waits for it.
+func (s *Service) Begin(ctx context.Context, a registry.Actor, org auth.OrgID, n NewJob) (Job, error) {
+	if a.Scoped {
+		return Job{}, errs.E(errs.Denied, "an application that acts on your behalf cannot start jobs; do it yourself")
+	}
+	if err := n.check(); err != nil {
+		return Job{}, err
+	}
+	if err := s.Registry.May(ctx, a, org, n.Action.needs()); err != nil {
+		return Job{}, err
+	}
+	total, err := s.Count(ctx, a, org, n)
+	if err != nil {
+		return Job{}, err
+	}
+	id, err := uuid.NewV7()
+	if err != nil {
+		return Job{}, fmt.Errorf("make id: %w", err)
+	}
+	j := Job{NewJob: n, Org: org, ID: id.String(), Maker: a.Principal, Created: s.Now().UTC().Truncate(time.Microsecond), State: Running, Total: total}
+	// What it may do follows from who it is. The session may end; the job goes on.
+	j.by = registry.Actor{Principal: a.Principal, Address: a.Address, RequestID: j.ID, Verified: a.Verified, Provider: a.Provider, Within: a.Within}
+	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error { return s.insert(ctx, tx, a, j) })
+	if err != nil {
+		return Job{}, outage.Wrap(err)
+	}
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+	return j, nil
+}
+
+// Count returns how many devices a job would be about; 0: none, or that is not known.
+func (s *Service) Count(ctx context.Context, a registry.Actor, org auth.OrgID, n NewJob) (int64, error) {
+	f := n.Filter
+	switch {
+	case len(n.Devices) > 0:
+		return int64(len(n.Devices)), nil
+	case f.Group != "":
+		all, _, err := s.inGroup(ctx, a, org, f, registry.Page{})
+		return int64(len(all)), err
+	case f.State == Connected || f.State == Away:
+		return 0, nil
+	}
+	of := registry.DeviceFilter{Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway}
+	if f.State == Disabled {
+		yes := true
+		of.Disabled = &yes
+	}
+	return s.Registry.CountDevices(ctx, a, org, of)
+}
+
+func (s *Service) insert(ctx context.Context, tx *store.Tx, a registry.Actor, j Job) error {
+	const prune = `DELETE FROM device_job WHERE org = $1 AND ended_at <> 0 AND ended_at < $2`
+	if _, err := tx.ExecContext(ctx, prune, j.Org, j.Created.Add(-keepJobs).UnixMicro()); err != nil {
+		return fmt.Errorf("delete old jobs: %w", err)
+	}
+	var running int
+	if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM device_job WHERE org = $1 AND state = 'running'`, j.Org).Scan(&running); err != nil {
+		return fmt.Errorf("count jobs: %w", err)
+	}
+	if running >= maxRunning {
+		return errs.E(errs.Exhausted, "%d jobs are running; wait until one is done, or cancel one", running)
+	}
+	action, err := json.Marshal(j.Action)
+	if err != nil {
+		return fmt.Errorf("encode action: %w", err)
+	}
+	filter, err := json.Marshal(j.Filter)
+	if err != nil {
+		return fmt.Errorf("encode filter: %w", err)
+	}
+	actor, err := json.Marshal(j.by)
+	if err != nil {
+		return fmt.Errorf("encode actor: %w", err)
+	}
+	names := make([]string, len(j.Devices))
+	for i, d := range j.Devices {
+		names[i] = d.Type + ":" + d.ID
+	}
+	const q = `INSERT INTO device_job (org, id, action, filter, devices, maker, actor, created_at, state, total) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
+	if _, err := tx.ExecContext(ctx, q, j.Org, j.ID, string(action), string(filter), strings.Join(names, "\n"), j.Maker.String(), string(actor), j.Created.UnixMicro(), j.State, j.Total); err != nil {
+		return fmt.Errorf("insert job: %w", err)
+	}
+	detail := map[string]any{"action": string(action), "filter": string(filter), "devices": len(j.Devices)}
+	return a.Record(ctx, tx, j.Org, "devices.change", j.ID, detail)
+}
+
+func noJob(id string) error {
+	return errs.E(errs.NotFound, "there is no job %q, or it ended more than 30 days ago", id)
+}
+
+// Jobs lists the jobs of an organisation, the latest first. before is the id of the last of
+// the page before, or "". Who reaches some devices only sees what they have begun
+// themselves: others' jobs name other devices.
+func (s *Service) Jobs(ctx context.Context, a registry.Actor, org auth.OrgID, before string, limit int) (all []Job, err error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+	if err != nil {
+		return nil, err
+	}
+	if before == "" {
+		before = "~" // behind every id
+	}
+	by := ""
+	if reach.All() != nil {
+		by = a.Principal.String()
+	}
+	err = s.DB.View(ctx, func(tx *store.Tx) error {
+		const q = `SELECT ` + jobColumns + ` FROM device_job WHERE org = $1 AND id < $2 AND ($3 = '' OR maker = $3) ORDER BY id DESC LIMIT $4`
+		all, err = list[Job](ctx, tx, q, org, before, by, min(max(limit, 1), maxPage))
+		return err
+	})
+	return all, outage.Wrap(err)
+}
+
+// Job returns a job, with the devices with which it could not be done: the first of them,
+// by name.
+func (s *Service) Job(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (j Job, failures []Failure, err error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+	if err != nil {
+		return j, nil, err
+	}
+	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
+		if j, err = readJob(ctx, tx, org, id); err == nil && reach.All() != nil && j.Maker != a.Principal {
+			err = noJob(id)
+		}
+		if err != nil {
+			return err
+		}
+		failures, err = list[Failure](ctx, tx, `SELECT type, device, message FROM device_job_failure WHERE org = $1 AND job = $2 ORDER BY type, device`, org, id)
+		return err
+	})
+	return j, failures, outage.Wrap(err)
+}
+
+func readJob(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (j Job, err error) {
+	err = j.scan(tx.QueryRowContext(ctx, `SELECT `+jobColumns+` FROM device_job WHERE org = $1 AND id = $2`, org, id))
+	if errors.Is(err, sql.ErrNoRows) {
+		return j, noJob(id)
+	}
+	return j, errs.While("read job", err)
+}
+
+// Cancel ends a job: with devices that it has not come to, nothing is done.
+func (s *Service) Cancel(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+	j, _, err := s.Job(ctx, a, org, id)
+	if err != nil {
+		return err
+	}
+	if err := s.Registry.May(ctx, a, org, j.Action.needs()); err != nil {
+		return err
+	}
+	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+		res, err := tx.ExecContext(ctx, `UPDATE device_job SET state = $3, ended_at = $4 WHERE org = $1 AND id = $2 AND state = 'running'`, org, id, Cancelled, s.Now().UnixMicro())
+		if err != nil {
+			return fmt.Errorf("cancel job: %w", err)
+		}
+		if n, err := res.RowsAffected(); err != nil || n == 0 {
+			return errs.While("cancel job", err)
+		}
+		return a.Record(ctx, tx, j.Org, "devices.cancel", j.ID, nil)
+	}))
+}
+
+func (f *Failure) scan(row interface{ Scan(...any) error }) error {
+	return row.Scan(&f.Device.Type, &f.Device.ID, &f.Message)
+}
+
+// list reads all rows.
+func list[T any, P interface {
+	*T
+	scan(interface{ Scan(...any) error }) error
+}](ctx context.Context, tx *store.Tx, q string, args ...any) (all []T, err error) {
+	rows, err := tx.QueryContext(ctx, q, args...)
+	if err != nil {
+		return nil, fmt.Errorf("list: %w", err)
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var x T
+		if err := P(&x).scan(rows); err != nil {
+			return nil, fmt.Errorf("read row: %w", err)
+		}
+		all = append(all, x)
+	}
+	return all, errs.While("list", rows.Err())
+}
+
+// outage is what callers see when the store fails.
+const outage errs.Outage = "device jobs are unavailable; try again"

@@ -1,0 +1,138 @@
+package bulk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const (
+	atOnce = 100 // devices of one job before it is the next one's turn
+	retry  = 5 * time.Second
+	lookAt = time.Minute
+)
+
+// Run does the jobs, until ctx ends. What is left then is done after the next start.
+func (s *Service) Run(ctx context.Context) {
+	next := time.NewTimer(0)
+	defer next.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.wake:
+		case <-next.C:
+		}
+		wait := lookAt
+		if err := s.work(ctx); err != nil && ctx.Err() == nil {
+			s.Log.Error("a device job is stuck; retrying", "err", err)
+			wait = retry
+		}
+		next.Reset(wait)
+	}
+}
+
+// work does all jobs that there are, some devices of each in turn.
+func (s *Service) work(ctx context.Context) error {
+	for ctx.Err() == nil {
+		var all []Job
+		err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+			all, err = list[Job](ctx, tx, `SELECT `+jobColumns+` FROM device_job WHERE state = 'running' ORDER BY id`)
+			return err
+		})
+		if err != nil || len(all) == 0 {
+			return err
+		}
+		var late error // one that cannot go on now does not hold up the others
+		for _, j := range all {
+			if err := s.some(ctx, j); err != nil {
+				late = errors.Join(late, fmt.Errorf("job %s: %w", j.ID, err))
+			}
+		}
+		if late != nil {
+			return late
+		}
+	}
+	return nil
+}
+
+// some does what j asks with its next devices, and notes how far that came.
+func (s *Service) some(ctx context.Context, j Job) error {
+	devices, next, err := s.next(ctx, j)
+	if err != nil {
+		if temporary(err) {
+			return err
+		}
+		j.State, j.Problem = Stopped, errs.Message(err)
+		return s.note(ctx, j, 0, nil)
+	}
+	failures, err := s.do(ctx, j, devices)
+	if err != nil {
+		return err
+	}
+	// Commit point: after a crash before it, these devices come again.
+	if j.position = next; next == "" {
+		j.State = Done
+	}
+	return s.note(ctx, j, len(devices), failures)
+}
+
+// temporary reports whether something may work a little later.
+func temporary(err error) bool {
+	c := errs.CodeOf(err)
+	return c == errs.Unavailable || c == errs.Internal
+}
+
+// next returns the devices to which j comes now, and its position behind them; "": these
+// are the last.
+func (s *Service) next(ctx context.Context, j Job) ([]registry.DeviceName, string, error) {
+	if len(j.Devices) > 0 {
+		after, err := position(j.position)
+		if err != nil {
+			return nil, "", err
+		}
+		rest := j.Devices
+		for len(rest) > 0 && compare(rest[0], after) <= 0 {
+			rest = rest[1:]
+		}
+		names, next := cut(rest, atOnce)
+		return names, next, nil
+	}
+	rows, next, err := s.Find(ctx, j.by, j.Org, j.Filter, registry.Page{Limit: atOnce, After: j.position})
+	names := make([]registry.DeviceName, len(rows))
+	for i, r := range rows {
+		names[i] = registry.DeviceName{Type: r.Type, ID: r.ID}
+	}
+	return names, next, err
+}
+
+// note writes how far j has come. One that was cancelled meanwhile stays so.
+func (s *Service) note(ctx context.Context, j Job, looked int, failures []Failure) error {
+	return s.DB.Update(store.ForOrg(ctx, string(j.Org)), func(tx *store.Tx) error {
+		var ended int64
+		if j.State != Running {
+			ended = s.Now().UnixMicro()
+		}
+		const q = `UPDATE device_job SET position = $3, done = done + $4, failed = failed + $5,
+			state = CASE WHEN state = 'running' THEN $6 ELSE state END, problem = $7, ended_at = CASE WHEN state = 'running' THEN $8 ELSE ended_at END
+			WHERE org = $1 AND id = $2`
+		if _, err := tx.ExecContext(ctx, q, j.Org, j.ID, j.position, looked-len(failures), len(failures), j.State, j.Problem, ended); err != nil {
+			return fmt.Errorf("note progress: %w", err)
+		}
+		for i, f := range failures {
+			if j.Failed+int64(i) >= maxFailures {
+				break
+			}
+			const q = `INSERT INTO device_job_failure (org, job, type, device, message) VALUES ($1, $2, $3, $4, $5) ON CONFLICT (org, job, type, device) DO NOTHING`
+			if _, err := tx.ExecContext(ctx, q, j.Org, j.ID, f.Device.Type, f.Device.ID, f.Message); err != nil {
+				return fmt.Errorf("note failure: %w", err)
+			}
+		}
+		return nil
+	})
+}

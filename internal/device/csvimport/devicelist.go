@@ -1,0 +1,157 @@
+// Package csvimport reads a list of devices from a CSV file as spreadsheets save it.
+//
+// It finds the separator and the header row by itself, and returns either every device
+// or the mistakes with their lines. It creates nothing.
+package csvimport
+
+import (
+	"cmp"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+const (
+	maxDevices  = 100_000
+	maxColumns  = 1000 // that have a title
+	maxMistakes = 20   // that are reported
+	maxInfo     = 500  // characters, as the API allows
+)
+
+// A Device is one row. Its JSON form is the API's request to create it.
+type Device struct {
+	Line    int               `json:"-"`
+	Type    string            `json:"type"`
+	ID      string            `json:"id"`
+	Gateway string            `json:"gateway,omitempty"`
+	Token   string            `json:"token,omitempty"`
+	Info    map[string]string `json:"info,omitempty"`
+}
+
+// A List is the content of a file.
+type List struct {
+	Devices []Device
+	Ignored []string // the titles of unknown columns
+}
+
+// Parse reads a file. defaultType is for rows without a type.
+func Parse(file []byte, defaultType string) (List, error) {
+	text, err := textfile.Sheet(file)
+	if err != nil {
+		return List{}, err
+	}
+	if line, columns := textfile.OversizedRow(text); line > 0 {
+		return List{}, tooManyColumns(line, columns)
+	}
+	h, err := findHeader(text)
+	if err != nil {
+		return List{}, err
+	}
+	if defaultType == "" && !slices.Contains(h.fields, "type") {
+		return List{}, fmt.Errorf(`line %d: there is no column "type"; add one, or give --type`, h.line)
+	}
+	l := List{Ignored: h.ignored}
+	var bad []error
+	seen := map[string]int{}
+	for r := newReader(text[h.end:], h.separator); len(bad) < maxMistakes; {
+		cells, err := r.Read()
+		if syntax := new(csv.ParseError); errors.As(err, &syntax) {
+			bad = append(bad, fmt.Errorf("line %d: %w", h.line+syntax.StartLine, syntax.Err))
+			continue
+		} else if err != nil {
+			break // the end: a string cannot fail otherwise
+		}
+		if strings.TrimSpace(strings.Join(cells, "")) == "" || slices.Equal(cells, h.titles) {
+			continue
+		}
+		d, err := h.device(cells, defaultType)
+		line, _ := r.FieldPos(0)
+		d.Line = h.line + line
+		name := d.Type + ":" + d.ID
+		if err == nil && seen[name] > 0 {
+			err = fmt.Errorf("%s is already in line %d", name, seen[name])
+		}
+		if err != nil {
+			bad = append(bad, fmt.Errorf("line %d: %w", d.Line, err))
+			continue
+		}
+		seen[name] = d.Line
+		if l.Devices = append(l.Devices, d); len(l.Devices) > maxDevices {
+			return List{}, fmt.Errorf("there are more than %d devices; split the file", maxDevices)
+		}
+	}
+	if len(bad) > 0 {
+		return List{}, errors.Join(bad...)
+	}
+	if len(l.Devices) == 0 {
+		return List{}, fmt.Errorf("there are no devices below the header in line %d", h.line)
+	}
+	return l, nil
+}
+
+func tooManyColumns(line, columns int) error {
+	return fmt.Errorf("line %d has %d columns, but a file may have at most %d; remove those that the import does not use",
+		line, columns, maxColumns)
+}
+
+func newReader(text string, separator rune) *csv.Reader {
+	r := csv.NewReader(strings.NewReader(text))
+	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
+	return r
+}
+
+// rounded matches what a spreadsheet makes of a long number, such as an IMEI.
+var rounded = regexp.MustCompile(`^[0-9]([.,][0-9]+)?E\+[0-9]+$`)
+
+// device reads one row.
+func (h header) device(cells []string, defaultType string) (Device, error) {
+	values := map[string]string{}
+	for i, cell := range cells {
+		switch cell = strings.TrimSpace(cell); {
+		case cell == "":
+		case i >= len(h.fields):
+			return Device{}, fmt.Errorf("there are more cells than the header's %d; put quotes around text that contains %q", len(h.fields), h.separator)
+		case h.fields[i] == "":
+		case rounded.MatchString(cell):
+			return Device{}, fmt.Errorf("%s was rounded by the spreadsheet; format the column as text and enter it again", h.fields[i])
+		case utf8.RuneCountInString(cell) > maxInfo:
+			return Device{}, fmt.Errorf("%s has more than %d characters", h.fields[i], maxInfo)
+		default: // a cell may have several lines, a device's details may not
+			text := safetext.JoinLines(cell)
+			if !safetext.IsLine(text, maxInfo) {
+				return Device{}, fmt.Errorf("%s has control characters; remove them", h.fields[i])
+			}
+			values[h.fields[i]] = text
+		}
+	}
+	take := func(field string) string {
+		defer delete(values, field)
+		return values[field]
+	}
+	d := Device{Type: cmp.Or(take("type"), defaultType), ID: take("id"), Gateway: take("gateway"), Token: take("token"), Info: values}
+	return d, d.check()
+}
+
+var tokenForm = regexp.MustCompile(`^[!-~]{8,36}$`)
+
+func (d Device) check() error {
+	if err := cmp.Or(auth.CheckName("id", d.ID), auth.CheckName("type", d.Type)); err != nil {
+		return errors.New(errs.Message(err))
+	}
+	if d.Token != "" && !tokenForm.MatchString(d.Token) {
+		return errors.New("token must have 8 to 36 ASCII characters and no spaces; leave it empty to get a new one")
+	}
+	if typ, id, _ := strings.Cut(d.Gateway, ":"); d.Gateway != "" && cmp.Or(auth.CheckName("type", typ), auth.CheckName("id", id)) != nil {
+		return errors.New("gateway must be TYPE:ID")
+	}
+	return nil
+}

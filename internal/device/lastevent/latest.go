@@ -1,0 +1,359 @@
+// Package lastevent keeps the latest event of each name that a device has sent, for
+// organisations that want it: programs that come later need not wait for the next.
+//
+// It receives events through a session of the engine, like any subscriber, and writes
+// them some at a time, sealed with the organisation's key. It promises no history, and
+// a crash can lose the last second. Of a device it keeps MaxEvents names.
+package lastevent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Limits of what is kept.
+const (
+	MaxEvents   = 5  // names of one device; the one that came last longest ago goes
+	DefaultDays = 7  // for how long, where nothing else was said
+	MaxDays     = 45 // for how long at most
+
+	maxName    = 200      // bytes of an event's name and format; those of longer ones are not kept
+	maxWaiting = 16 << 20 // bytes of one organisation that wait to be written; more is not kept
+	overhead   = 256      // bytes that an event takes beside its texts, about
+	atOnce     = 500      // events in one transaction
+	writeEvery = time.Second
+	lookEvery  = 10 * time.Second // in case a change was missed
+	tidyEvery  = time.Hour
+)
+
+// A Config is what a Service works with. All fields are required except Now.
+type Config struct {
+	DB       store.DB
+	Registry *registry.Registry // decides who may do what
+	Engine   engine.Engine
+	Ring     *keyring.Ring
+	Log      *slog.Logger
+	Now      func() time.Time // nil: time.Now
+}
+
+// A Service keeps the latest events of one store. Its methods may be called from any
+// goroutine.
+type Service struct {
+	Config
+	wake chan struct{} // of one: the settings have changed, or a session was lost
+
+	mu    sync.Mutex // guards feeds
+	feeds map[auth.OrgID]*feed
+}
+
+// New returns the Service of c.DB.
+func New(c Config) *Service {
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	return &Service{Config: c, wake: make(chan struct{}, 1), feeds: map[auth.OrgID]*feed{}}
+}
+
+// A name is one event of one device.
+type name struct{ typ, device, event string }
+
+// An arrived is an event that has not been written yet.
+type arrived struct {
+	format  string
+	payload []byte
+	at      time.Time
+}
+
+// size returns how much room an event takes while it waits. Most of what a device can
+// send is names without a payload.
+func (e arrived) size(n name) int {
+	return overhead + len(n.typ) + len(n.device) + len(n.event) + len(e.format) + len(e.payload)
+}
+
+// A feed is the session of one organisation.
+type feed struct {
+	*engine.Signals
+	now     func() time.Time
+	session engine.Session
+
+	mu      sync.Mutex // guards the fields below
+	waiting map[name]arrived
+	size    int
+	skipped int
+}
+
+// Deliver implements engine.Sink.
+func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
+	// iot-2/type/T/id/D/evt/E/fmt/F, as the subscription says. PostgreSQL has no key of
+	// any length, and one event that cannot be written would hold up all others.
+	l := strings.Split(m.Topic.String(), "/")
+	if len(l) != 9 || len(l[6])+len(l[8]) > maxName {
+		return
+	}
+	n, e := name{l[2], l[4], l[6]}, arrived{format: l[8], payload: m.Payload, at: f.now()}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	size := f.size + e.size(n)
+	if old, ok := f.waiting[n]; ok {
+		size -= old.size(n)
+	}
+	if size > maxWaiting {
+		f.skipped++
+		return
+	}
+	e.payload = append([]byte{}, m.Payload...)
+	f.size, f.waiting[n] = size, e
+}
+
+// Skipped implements engine.Skipper.
+func (f *feed) Skipped(n int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.skipped += n
+}
+
+// take returns what waits to be written.
+func (f *feed) take() (all map[name]arrived, skipped int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	all, skipped = f.waiting, f.skipped
+	f.waiting, f.size, f.skipped = map[name]arrived{}, 0, 0
+	return all, skipped
+}
+
+// back gives back what could not be written, as far as nothing later has arrived.
+func (f *feed) back(all map[name]arrived) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for n, e := range all {
+		if _, newer := f.waiting[n]; !newer && f.size+e.size(n) <= maxWaiting {
+			f.waiting[n] = e
+			f.size += e.size(n)
+		}
+	}
+}
+
+// Run keeps what arrives, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	write, look, tidy := time.NewTicker(writeEvery), time.NewTicker(lookEvery), time.NewTicker(tidyEvery)
+	defer write.Stop()
+	defer look.Stop()
+	defer tidy.Stop()
+	var away engine.Outage
+	follow := func() {
+		if err := s.follow(ctx); away.Note(err) && ctx.Err() == nil {
+			s.Log.Error("could not subscribe to the latest events; retrying", "err", err)
+		}
+	}
+	follow()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.wake:
+			follow()
+		case <-look.C:
+			follow()
+		case <-away.Retry():
+			follow()
+		case <-write.C:
+			s.try(ctx, "write the latest events", s.Write)
+		case <-tidy.C:
+			s.try(ctx, "delete old events", s.tidy)
+		}
+	}
+}
+
+func (s *Service) try(ctx context.Context, what string, do func(context.Context) error) {
+	if err := do(ctx); err != nil && ctx.Err() == nil {
+		s.Log.Error("could not "+what+"; retrying", "err", err)
+	}
+}
+
+// follow has a session for each organisation that wants one, and for no other.
+func (s *Service) follow(ctx context.Context) error {
+	wanted, err := s.wanted(ctx)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	var over []*feed
+	for org, f := range s.feeds {
+		// A feed whose engine went away stays until it is replaced, so that its events are written.
+		if !wanted[org] || f.IsLost() && !engine.InDoubt(f.Reason()) {
+			over = append(over, f)
+			delete(s.feeds, org)
+		}
+	}
+	for org, f := range s.feeds {
+		if !f.IsLost() {
+			delete(wanted, org)
+		}
+	}
+	s.mu.Unlock()
+	var failed []error
+	for _, f := range over {
+		if err := f.session.Close(ctx, engine.Close{}); err != nil && !errors.Is(err, engine.ErrLost) {
+			failed = append(failed, fmt.Errorf("close session: %w", err))
+		}
+	}
+	for org := range wanted {
+		f, err := s.subscribe(ctx, org)
+		if err != nil {
+			failed = append(failed, err)
+			continue
+		}
+		s.mu.Lock()
+		if old := s.feeds[org]; old != nil && engine.InDoubt(old.Reason()) {
+			unwritten, _ := old.take()
+			f.back(unwritten)
+		}
+		s.feeds[org] = f
+		s.mu.Unlock()
+	}
+	return errors.Join(failed...)
+}
+
+func (s *Service) subscribe(ctx context.Context, org auth.OrgID) (*feed, error) {
+	filter, err := topic.ParseFilter("iot-2/type/+/id/+/evt/+/fmt/+")
+	if err != nil {
+		return nil, fmt.Errorf("parse filter: %w", err)
+	}
+	f := &feed{Signals: engine.NewWatchedSignals(s.wake), now: s.Now, waiting: map[name]arrived{}}
+	c, err := s.Engine.Claim(ctx, engine.Claim{
+		ID:    engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.System, ID: "latest"}, Client: "latest"},
+		Clean: true, Sink: f,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("claim session: %w", err)
+	}
+	f.session = c.Session
+	if _, err := c.Session.Subscribe(ctx, []engine.Subscription{{Filter: filter}}); err != nil {
+		return nil, errors.Join(fmt.Errorf("subscribe: %w", err), c.Session.Close(ctx, engine.Close{}))
+	}
+	return f, nil
+}
+
+func (s *Service) wanted(ctx context.Context) (map[auth.OrgID]bool, error) {
+	all := map[auth.OrgID]bool{}
+	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		clear(all)
+		rows, err := tx.QueryContext(ctx, `SELECT org FROM latest_config WHERE kept`)
+		if err != nil {
+			return fmt.Errorf("list organisations: %w", err)
+		}
+		defer rows.Close()
+		for rows.Next() {
+			var org auth.OrgID
+			if err := rows.Scan(&org); err != nil {
+				return fmt.Errorf("read organisation: %w", err)
+			}
+			all[org] = true
+		}
+		return errs.While("list organisations", rows.Err())
+	})
+	return all, err
+}
+
+// Write writes what has arrived.
+func (s *Service) Write(ctx context.Context) error {
+	s.mu.Lock()
+	feeds := make(map[auth.OrgID]*feed, len(s.feeds))
+	for org, f := range s.feeds {
+		feeds[org] = f
+	}
+	s.mu.Unlock()
+	var failed []error
+	for org, f := range feeds {
+		all, skipped := f.take()
+		if skipped > 0 {
+			s.Log.Warn("latest events were not kept, because too many came at once", "org", string(org), "events", skipped)
+		}
+		if err := s.writeOrg(ctx, org, all); err != nil {
+			f.back(all)
+			failed = append(failed, err)
+		}
+	}
+	return errors.Join(failed...)
+}
+
+// writeOrg writes events of one organisation, some at a time, and takes those out of
+// all that it has written.
+func (s *Service) writeOrg(ctx context.Context, org auth.OrgID, all map[name]arrived) error {
+	if len(all) == 0 {
+		return nil
+	}
+	sealer, err := s.Ring.Sealer(ctx, org)
+	if err != nil {
+		return fmt.Errorf("seal events: %w", err)
+	}
+	for len(all) > 0 {
+		var some []name
+		for n := range all {
+			if some = append(some, n); len(some) == atOnce {
+				break
+			}
+		}
+		err := s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+			for _, n := range some {
+				if err := write(ctx, tx, org, n, all[n], sealer.Seal(nil, all[n].payload, n.bound())); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		for _, n := range some {
+			delete(all, n)
+		}
+	}
+	return nil
+}
+
+// bound is what a payload is sealed together with, so that it opens nowhere else.
+func (n name) bound() []byte {
+	return []byte("keepmq latest event 1\x00" + n.typ + "\x00" + n.device + "\x00" + n.event)
+}
+
+// write writes one event, unless its device was deleted, and forgets those of names
+// that are too many.
+func write(ctx context.Context, tx *store.Tx, org auth.OrgID, n name, e arrived, sealed []byte) error {
+	const q = `INSERT INTO latest_event (org, type, device, event, format, payload, received_at)
+		SELECT org, type, id, $4, $5, $6, $7 FROM device WHERE org = $1 AND type = $2 AND id = $3
+		ON CONFLICT (org, type, device, event) DO UPDATE SET format = excluded.format, payload = excluded.payload, received_at = excluded.received_at`
+	if _, err := tx.ExecContext(ctx, q, org, n.typ, n.device, n.event, e.format, sealed, e.at.UnixMicro()); err != nil {
+		return fmt.Errorf("write event: %w", err)
+	}
+	const prune = `DELETE FROM latest_event WHERE org = $1 AND type = $2 AND device = $3 AND event NOT IN (
+		SELECT event FROM latest_event WHERE org = $1 AND type = $2 AND device = $3 ORDER BY received_at DESC, event LIMIT $4)`
+	_, err := tx.ExecContext(ctx, prune, org, n.typ, n.device, MaxEvents)
+	return errs.While("delete events of other names", err)
+}
+
+// tidy deletes events that are too old.
+func (s *Service) tidy(ctx context.Context) error {
+	const day = int64(24 * time.Hour / time.Microsecond)
+	return s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		const q = `DELETE FROM latest_event WHERE received_at < $1 - $2 * (SELECT days FROM latest_config c WHERE c.org = latest_event.org)`
+		_, err := tx.ExecContext(ctx, q, s.Now().UnixMicro(), day)
+		return errs.While("delete old events", err)
+	})
+}
+
+// outage is what callers see when the store fails.
+const outage errs.Outage = "the latest events cannot be told now; try again"

@@ -1,0 +1,137 @@
+// Package mgmt is the management of devices: what they say about themselves,
+// and what they are asked to do.
+//
+// It promises that what a device is told was acknowledged survives a crash, with
+// how far each device has come with what it was asked to do; that a device is
+// answered what it asked, and nothing else; and that one organisation neither sees
+// nor reaches the devices of another.
+//
+// It speaks the device management protocol of the Watson IoT Platform, holds no
+// connection, and does not decide who may speak for a device.
+package mgmt
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Config is what a Service works with. All fields are required except Now, Grant and FirmwareChanged.
+type Config struct {
+	DB       store.DB
+	Registry *registry.Registry // decides who may do what
+	Engine   engine.Engine      // carries what devices are told
+	Log      *slog.Logger
+	Now      func() time.Time // nil: time.Now
+	// Grant returns the secret that lets d download during a request. It is appended to a
+	// firmware URI that ends in GrantQuery when that is sent, and is never stored.
+	Grant func(d Name, request string) string
+	// FirmwareChanged is called when a device names another firmware version than is on record.
+	FirmwareChanged func(ctx context.Context, tx *store.Tx, d Name, version string) error
+}
+
+// A Service is the device management of one store. Its methods may be called from
+// any goroutine.
+type Service struct {
+	Config
+	log   *slog.Logger
+	wake  chan struct{} // has room for one
+	often often
+
+	mu    sync.Mutex // guards turns
+	turns map[auth.OrgID]*turn
+}
+
+// New returns the Service of c.DB.
+func New(c Config) *Service {
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	return &Service{Config: c, log: c.Log, wake: make(chan struct{}, 1), turns: map[auth.OrgID]*turn{}}
+}
+
+// A Name names a device in its organisation.
+type Name struct {
+	Org      auth.OrgID
+	Type, ID string
+}
+
+func (n Name) target() string { return n.Type + ":" + n.ID }
+
+// now returns the time as precisely as it is stored.
+func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microsecond) }
+
+// view runs fn for a, who must be allowed to see the device.
+func (s *Service) view(ctx context.Context, a registry.Actor, d Name, fn func(context.Context, *store.Tx) error) error {
+	ctx, reach, err := s.Registry.Reach(ctx, a, d.Org, rbac.DeviceRead)
+	if err != nil {
+		return err
+	}
+	return outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
+		if _, err := reach.Device(ctx, tx, d.Type, d.ID); err != nil {
+			return err
+		}
+		return fn(ctx, tx)
+	}))
+}
+
+// change runs fn for a, who must be allowed to change the device, and the record of
+// it in one transaction.
+func (s *Service) change(ctx context.Context, a registry.Actor, d Name, action string, detail map[string]any, fn func(context.Context, *store.Tx) error) error {
+	ctx, reach, err := s.Registry.Reach(ctx, a, d.Org, rbac.DeviceWrite)
+	if err != nil {
+		return err
+	}
+	return outage.Wrap(s.DB.Update(ctx, func(tx *store.Tx) error {
+		if _, err := reach.Device(ctx, tx, d.Type, d.ID); err != nil {
+			return err
+		}
+		if err := fn(ctx, tx); err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, d.Org, action, d.target(), detail)
+	}))
+}
+
+// outage is what callers see when the store fails.
+const outage errs.Outage = "device management is unavailable; try again"
+
+// noRow turns "there is no row" into missing.
+func noRow(what string, err, missing error) error {
+	if errors.Is(err, sql.ErrNoRows) {
+		return missing
+	}
+	return errs.While(what, err)
+}
+
+// found turns "no row was changed" into missing.
+func found(what string, res sql.Result, err, missing error) error {
+	if err != nil {
+		return errs.While(what, err)
+	}
+	n, err := res.RowsAffected()
+	if err == nil && n == 0 {
+		return missing
+	}
+	return errs.While(what, err)
+}
+
+// newID returns an id that comes after all before.
+func newID() (string, error) {
+	id, err := uuid.NewV7()
+	return id.String(), errs.While("make id", err)
+}
+
+func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }

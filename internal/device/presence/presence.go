@@ -1,0 +1,332 @@
+// Package presence knows which devices, gateways and applications are connected, since
+// when, and why others are not; and how much organisations use in a day.
+//
+// It is told by the broker, writes a little later and for many at a time, and so costs
+// a connect next to nothing. What it says is up to some seconds old, and a crash can
+// lose as much of it: who must know at once listens to the messages about connections.
+// It keeps the last lines about each client and no history beyond that.
+package presence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const (
+	writeEvery = 2 * time.Second
+	countEvery = time.Minute // what was used
+	atOnce     = 1000        // clients in one transaction
+	maxLog     = 2000        // characters of the log of a client, about 20 lines
+	maxApps    = 10_000      // applications of an organisation; their names are their own
+	maxPending = 200_000     // clients that wait to be written; then lines are left out
+)
+
+// Who ended a connection.
+const (
+	ByClient  = "client"
+	ByServer  = "server"
+	ByNetwork = "network"
+)
+
+// An Event is a client that has connected, or does so no more.
+type Event struct {
+	Who       auth.Principal
+	Client    string // its client identifier
+	Connected bool
+	Protocol  string // "3.1.1"
+	Address   string
+	Cause     string // of an end: ByClient, ByServer or ByNetwork
+	Reason    string // of an end, in the words of MQTT
+}
+
+// A Config is what a Service works with. All fields are required except Now.
+type Config struct {
+	DB       store.DB
+	Registry *registry.Registry // decides who may see what
+	Log      *slog.Logger
+	Now      func() time.Time // nil: time.Now
+	// Carried returns how many bytes organisations have sent and received since it was
+	// called last. It has one caller.
+	Carried func() iter.Seq2[auth.OrgID, int64]
+}
+
+// A Service is the presence of the clients of one store. Its methods may be called
+// from any goroutine.
+type Service struct {
+	Config
+	writing sync.Mutex // keeps two calls of Write in order
+	mu      sync.Mutex // guards pending
+	pending map[key]*news
+
+	// Used by Run, and by Close after it.
+	begun bool                 // it is written that nobody was connected at the start
+	used  map[auth.OrgID]int64 // bytes that are not written yet
+}
+
+type key struct {
+	org    auth.OrgID
+	client string
+}
+
+// news is what has not been written yet about a client.
+type news struct {
+	Event
+	connected, disconnected int64 // in Unix microseconds; 0: it did not
+	log                     string
+}
+
+// New returns the Service of c.DB.
+func New(c Config) *Service {
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	return &Service{Config: c, pending: map[key]*news{}, used: map[auth.OrgID]int64{}}
+}
+
+// Note takes an Event. It does not wait.
+func (s *Service) Note(e Event) {
+	switch e.Who.Kind {
+	case auth.Device, auth.Gateway, auth.Application:
+	default:
+		return
+	}
+	now := s.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k := key{e.Who.Org, e.Client}
+	n := s.pending[k]
+	if n == nil {
+		n = &news{}
+		s.pending[k] = n
+	}
+	n.Event = e
+	if e.Connected {
+		n.connected = now.UnixMicro()
+	} else {
+		n.disconnected = now.UnixMicro()
+	}
+	if len(s.pending) < maxPending {
+		n.log = cutLog(line(now, e) + n.log)
+	}
+}
+
+func line(at time.Time, e Event) string {
+	text := "Connected from " + e.Address + " with MQTT " + e.Protocol
+	if !e.Connected {
+		text = "Disconnected by the " + e.Cause
+		if e.Reason != "" {
+			text += ": " + e.Reason
+		}
+	}
+	return at.UTC().Format(timeFormat) + " " + printable(text) + "\n"
+}
+
+const timeFormat = "2006-01-02T15:04:05.000Z"
+
+// printable keeps a text on its line.
+func printable(s string) string {
+	return strings.Map(func(c rune) rune {
+		if !safetext.IsText(c) {
+			return -1
+		}
+		return c
+	}, strings.ToValidUTF8(s[:min(len(s), 300)], ""))
+}
+
+// cutLog keeps whole lines of the latest that there is room for.
+func cutLog(s string) string {
+	if len(s) <= maxLog {
+		return s
+	}
+	return s[:strings.LastIndexByte(s[:maxLog], '\n')+1]
+}
+
+// Run writes what is noted, until ctx ends. Nobody is connected when it begins.
+func (s *Service) Run(ctx context.Context) {
+	s.try(ctx, "write that nobody is connected", s.keep)
+	s.try(ctx, "count devices", s.countDevices)
+	write, count := time.NewTicker(writeEvery), time.NewTicker(countEvery)
+	defer write.Stop()
+	defer count.Stop()
+	today, hours := dayOf(s.Now()), s.Now().Hour()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-write.C:
+			s.try(ctx, "write who is connected", s.keep)
+		case <-count.C:
+			s.try(ctx, "write what was used", s.writeCarried)
+			now := s.Now().UTC()
+			if day := dayOf(now); day != today {
+				s.try(ctx, "count devices of yesterday", func(ctx context.Context) error { return s.countOn(ctx, today) })
+				today = day
+			}
+			if now.Hour() != hours {
+				s.try(ctx, "count devices", s.countDevices)
+				hours = now.Hour()
+				s.try(ctx, "forget clients", s.forget)
+			}
+		}
+	}
+}
+
+func (s *Service) try(ctx context.Context, what string, do func(context.Context) error) {
+	if err := do(ctx); err != nil && ctx.Err() == nil {
+		s.Log.Error("could not "+what+"; retrying", "err", err)
+	}
+}
+
+// keep is Write, once it is written that nobody was connected at the start.
+func (s *Service) keep(ctx context.Context) error {
+	if !s.begun {
+		if err := s.nobody(ctx); err != nil {
+			return err
+		}
+		s.begun = true
+	}
+	return s.Write(ctx)
+}
+
+// Close writes what there is, when Run has ended and nobody connects any more.
+func (s *Service) Close(ctx context.Context) error {
+	return errors.Join(s.Write(ctx), s.writeCarried(ctx))
+}
+
+// Write writes what was noted. What cannot be written stays noted.
+func (s *Service) Write(ctx context.Context) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.mu.Lock()
+	all := s.pending
+	s.pending = make(map[key]*news, min(len(all), atOnce))
+	s.mu.Unlock()
+	batch := make(map[key]*news, min(len(all), atOnce))
+	for k, n := range all {
+		batch[k] = n
+		if len(batch) < atOnce && len(batch) < len(all) {
+			continue
+		}
+		if err := s.writeSome(ctx, batch); err != nil {
+			s.back(all)
+			return err
+		}
+		for k := range batch {
+			delete(all, k)
+		}
+		clear(batch)
+	}
+	return nil
+}
+
+// back gives back what could not be written, as far as nothing later is known.
+func (s *Service) back(all map[key]*news) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k, old := range all {
+		n := s.pending[k]
+		if n == nil {
+			s.pending[k] = old
+			continue
+		}
+		n.log = cutLog(n.log + old.log)
+		if n.connected == 0 {
+			n.connected = old.connected
+		}
+		if n.disconnected == 0 {
+			n.disconnected = old.disconnected
+		}
+	}
+}
+
+func (s *Service) writeSome(ctx context.Context, batch map[key]*news) error {
+	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		for k, n := range batch {
+			if err := write(ctx, tx, k, n); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
+// write writes what is new about one client. Who was deleted meanwhile is nowhere.
+func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
+	typ, id := n.Who.TypeAndID()
+	from := `'' FROM org WHERE id = $1 AND $4 = '' AND $5 = ''
+		AND (SELECT COUNT(*) FROM client_state WHERE org = $1 AND kind = 3) < ` + fmt.Sprint(maxApps)
+	if n.Who.Kind == auth.Application {
+		typ, id = "", ""
+		const known = `SELECT COUNT(*) FROM client_state WHERE org = $1 AND client = $2`
+		var there int
+		if err := tx.QueryRowContext(ctx, known, k.org, k.client).Scan(&there); err != nil {
+			return fmt.Errorf("look for client: %w", err)
+		}
+		if there > 0 {
+			from = `'' FROM org WHERE id = $1 AND $4 = '' AND $5 = ''`
+		}
+	} else {
+		from = `uid FROM device WHERE org = $1 AND type = $4 AND id = $5`
+	}
+	q := `INSERT INTO client_state (org, client, kind, type, device, connected, connected_at, disconnected_at, cause, reason, protocol, address, log, uid)
+		SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, ` + from + `
+		ON CONFLICT (org, client) DO UPDATE SET uid = excluded.uid, kind = excluded.kind, connected = excluded.connected, cause = excluded.cause, reason = excluded.reason,
+			protocol = excluded.protocol, address = excluded.address,
+			connected_at = CASE WHEN excluded.connected_at > 0 OR client_state.uid <> excluded.uid THEN excluded.connected_at ELSE client_state.connected_at END,
+			disconnected_at = CASE WHEN excluded.disconnected_at > 0 OR client_state.uid <> excluded.uid THEN excluded.disconnected_at ELSE client_state.disconnected_at END,
+			log = CASE WHEN client_state.uid <> excluded.uid THEN excluded.log ELSE substr(excluded.log || client_state.log, 1, ` + fmt.Sprint(maxLog) + `) END`
+	res, err := tx.ExecContext(ctx, q, k.org, k.client, int64(n.Who.Kind), typ, id, n.Connected, n.connected, n.disconnected,
+		n.Cause, printable(n.Reason), n.Protocol, n.Address, n.log)
+	if err != nil {
+		return fmt.Errorf("write state of client: %w", err)
+	}
+	if written, err := res.RowsAffected(); err != nil || written > 0 {
+		return errs.While("write state of client", err)
+	}
+	// Its device was deleted, which ended the connection. Else it would be counted as
+	// connected for as long as the server runs.
+	const gone = `UPDATE client_state SET connected = FALSE, disconnected_at = $3 WHERE org = $1 AND client = $2 AND connected`
+	_, err = tx.ExecContext(ctx, gone, k.org, k.client, max(n.connected, n.disconnected))
+	return errs.While("write end of client", err)
+}
+
+// nobody says that nobody is connected, as is the case when the server starts.
+func (s *Service) nobody(ctx context.Context) error {
+	const q = `UPDATE client_state SET connected = FALSE, disconnected_at = $1, cause = 'server', reason = 'the server was restarted' WHERE connected`
+	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		_, err := tx.ExecContext(ctx, q, s.Now().UnixMicro())
+		return errs.While("disconnect clients", err)
+	}))
+}
+
+// forget deletes what nobody asks for any more: applications that were away for a
+// week, and devices for which there is none.
+func (s *Service) forget(ctx context.Context) error {
+	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		for _, q := range []string{
+			`DELETE FROM client_state WHERE kind = 3 AND NOT connected AND disconnected_at < $1`,
+			`DELETE FROM client_state WHERE kind <> 3 AND NOT connected AND disconnected_at < $1
+				AND NOT EXISTS (SELECT 1 FROM device d WHERE d.org = client_state.org AND d.type = client_state.type AND d.id = client_state.device AND d.uid = client_state.uid)`,
+		} {
+			if _, err := tx.ExecContext(ctx, q, s.Now().AddDate(0, 0, -7).UnixMicro()); err != nil {
+				return fmt.Errorf("delete old clients: %w", err)
+			}
+		}
+		return nil
+	}))
+}
+
+// outage is what callers see when the store fails.
+const outage errs.Outage = "connection states are unavailable now; try again"

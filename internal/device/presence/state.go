@@ -1,0 +1,181 @@
+package presence
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A State is whether a client is connected, and what was last.
+type State struct {
+	Client       string
+	Kind         auth.Kind
+	Type, Device string // of devices and gateways
+	Connected    bool
+	Since        time.Time // when it connected last; zero: that is not known
+	Until        time.Time // when it was disconnected last; zero: never
+	Cause        string    // of that; empty while it is connected
+	Reason       string
+	Protocol     string
+	Address      string
+	Log          []Line // the latest first
+}
+
+// A Line is one thing that happened to a client.
+type Line struct {
+	At      time.Time
+	Message string
+}
+
+const stateColumns = `c.client, c.kind, c.type, c.device, c.connected, c.connected_at, c.disconnected_at, c.cause, c.reason, c.protocol, c.address, c.log`
+
+// there is the condition for what is said about those who still exist, and whom reach
+// reaches. Who reaches some devices only has no applications.
+func there(reach registry.Reach, args []any) (string, []any) {
+	reached, args := reach.Where("d", args)
+	is := `EXISTS (SELECT 1 FROM device d WHERE d.org = c.org AND d.type = c.type AND d.id = c.device AND d.uid = c.uid AND ` + reached + `)`
+	if reach.All() == nil {
+		is = "(c.kind = 3 OR " + is + ")"
+	}
+	return is, args
+}
+
+func (x *State) scan(row interface{ Scan(...any) error }) error {
+	var since, until, kind int64
+	var log string
+	err := row.Scan(&x.Client, &kind, &x.Type, &x.Device, &x.Connected, &since, &until, &x.Cause, &x.Reason, &x.Protocol, &x.Address, &log)
+	x.Kind, x.Since, x.Until, x.Log = auth.Kind(kind), timeOf(since), timeOf(until), readLog(log)
+	return err
+}
+
+func timeOf(us int64) time.Time {
+	if us == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(us).UTC()
+}
+
+// readLog reads lines as Note writes them. The last may have been cut.
+func readLog(s string) (all []Line) {
+	for line := range strings.Lines(s) {
+		at, text, _ := strings.Cut(line, " ")
+		t, err := time.Parse(timeFormat, at)
+		if text, whole := strings.CutSuffix(text, "\n"); err == nil && whole {
+			all = append(all, Line{t, text})
+		}
+	}
+	return all
+}
+
+// A Filter chooses clients. The zero Filter chooses all.
+type Filter struct {
+	Type, Device string // of devices
+	Connected    *bool
+	After        time.Time // that connected last after this
+}
+
+// where returns the conditions for what f chooses of whom reach reaches, and their
+// arguments.
+func (f Filter) where(org auth.OrgID, after string, reach registry.Reach) (string, []any) {
+	reached, args := there(reach, []any{org, after})
+	where := []string{"c.org = $1", "c.client > $2", reached}
+	and := func(condition string, v any) {
+		args = append(args, v)
+		where = append(where, fmt.Sprintf(condition, len(args)))
+	}
+	if f.Type != "" {
+		and("c.type = $%d", f.Type)
+	}
+	if f.Device != "" {
+		and("c.device = $%d", f.Device)
+	}
+	if f.Connected != nil {
+		and("c.connected = $%d", *f.Connected)
+	}
+	if !f.After.IsZero() {
+		and("c.connected_at > $%d", f.After.UnixMicro())
+	}
+	return strings.Join(where, " AND "), args
+}
+
+// Count returns how many clients f chooses, as far as a may see them.
+func (s *Service) Count(ctx context.Context, a registry.Actor, org auth.OrgID, f Filter) (n int64, err error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+	if err != nil {
+		return 0, err
+	}
+	where, args := f.where(org, "", reach)
+	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
+		return errs.While("count clients", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM client_state c WHERE `+where, args...).Scan(&n))
+	}))
+	return n, err
+}
+
+// States lists clients of an organisation by identifier, after the one named after.
+// Who reaches some devices only sees those, and no applications: not even as the place
+// where the next page begins.
+func (s *Service) States(ctx context.Context, a registry.Actor, org auth.OrgID, f Filter, after string, limit int) (all []State, next string, err error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+	if err != nil {
+		return nil, "", err
+	}
+	limit = min(max(limit, 1), 1000)
+	where, args := f.where(org, after, reach)
+	args = append(args, limit+1)
+	q := `SELECT ` + stateColumns + ` FROM client_state c WHERE ` + where + fmt.Sprintf(` ORDER BY c.client LIMIT $%d`, len(args))
+	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
+		next = ""
+		if all, err = list(ctx, tx, q, args...); len(all) > limit {
+			all = all[:limit]
+			next = all[limit-1].Client
+		}
+		return err
+	}))
+	return all, next, err
+}
+
+func list(ctx context.Context, tx *store.Tx, q string, args ...any) (all []State, err error) {
+	rows, err := tx.QueryContext(ctx, q, args...)
+	if err != nil {
+		return nil, fmt.Errorf("list clients: %w", err)
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var x State
+		if err := x.scan(rows); err != nil {
+			return nil, fmt.Errorf("read client: %w", err)
+		}
+		all = append(all, x)
+	}
+	return all, errs.While("list clients", rows.Err())
+}
+
+// State returns the state of one client. errs.NotFound: it was never connected, or is
+// not there for a.
+func (s *Service) State(ctx context.Context, a registry.Actor, org auth.OrgID, client string) (x State, err error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+	if err != nil {
+		return x, err
+	}
+	is, args := there(reach, []any{org, client})
+	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
+		err := x.scan(tx.QueryRowContext(ctx, `SELECT `+stateColumns+` FROM client_state c WHERE c.org = $1 AND c.client = $2 AND `+is, args...))
+		if errors.Is(err, sql.ErrNoRows) {
+			return errs.E(errs.NotFound, "there is no such client, or it was not connected lately")
+		}
+		return errs.While("read client", err)
+	}))
+	if err != nil {
+		return State{}, err
+	}
+	return x, nil
+}

@@ -1,0 +1,241 @@
+package twin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/device/jsonata"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A key names a state in a lot.
+type key struct {
+	typ, device string
+	view        *view
+}
+
+// A lot is some events that are worked off together.
+type lot struct {
+	devices map[[2]string]*device // and things; nil: there is none of that name
+	wholes  map[[2]string][]whole // of which they are part
+	states  map[key]State
+	changed map[key]bool
+	told    []notice
+	size    int // of what was made, about
+}
+
+// Limits of a lot. An event more is always worked off.
+const (
+	maxLot   = 4 << 20 // bytes of states and of what is told
+	maxTurn  = 100 * time.Millisecond
+	underWay = 64 // notices that are being published
+)
+
+// apply makes events into states, and returns how many of them there was room for: at
+// least one.
+func (f *feed) apply(ctx context.Context, events []arrived) (n int, err error) {
+	select {
+	case f.turn <- struct{}{}:
+		defer func() { <-f.turn }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	sealer, err := f.s.Ring.Sealer(ctx, f.org)
+	if err != nil {
+		return 0, fmt.Errorf("seal states: %w", err)
+	}
+	l := &lot{devices: map[[2]string]*device{}, wholes: map[[2]string][]whole{}, states: map[key]State{}, changed: map[key]bool{}}
+	var position engine.Offset
+	err = f.s.DB.View(store.ForOrg(ctx, string(f.org)), func(tx *store.Tx) error {
+		if err := tx.QueryRowContext(ctx, `SELECT position FROM twin_position WHERE org = $1 AND session = $2`, f.org, f.name).Scan(&position); err != nil {
+			return fmt.Errorf("read position: %w", err)
+		}
+		return f.load(ctx, tx, sealer, l, events)
+	})
+	if err != nil {
+		return 0, err
+	}
+	// Not in a transaction: others write meanwhile.
+	n = f.compute(l, events, position)
+	if last := events[n-1].offset; last > position || len(l.changed) > 0 {
+		err = f.s.DB.Update(store.ForOrg(ctx, string(f.org)), func(tx *store.Tx) error {
+			for k := range l.changed {
+				if err := writeState(ctx, tx, sealer, f.org, k.view, l.devices[[2]string{k.typ, k.device}], l.states[k]); err != nil {
+					return err
+				}
+			}
+			if last <= position {
+				return nil
+			}
+			// Commit point: from here on these events have counted, and do not again.
+			const q = `UPDATE twin_position SET position = $3 WHERE org = $1 AND session = $2 AND position = $4`
+			res, err := tx.ExecContext(ctx, q, f.org, f.name, int64(last), int64(position))
+			return found("write position", res, err, errors.New("the events have counted already"))
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return n, f.tell(ctx, l.told)
+}
+
+// load reads what events need: their devices, and the states of these.
+func (f *feed) load(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, l *lot, events []arrived) error {
+	clear(l.devices)
+	clear(l.wholes)
+	clear(l.states)
+	composed := composes(f.models)
+	for _, e := range events {
+		m, name := f.models[e.typ], [2]string{e.typ, e.device}
+		if _, seen := l.devices[name]; seen || m == nil {
+			continue
+		}
+		var info, metadata, ofType string
+		d := &device{typ: e.typ, id: e.device}
+		const q = `SELECT d.created_at, d.info, d.metadata, t.metadata FROM device d JOIN device_type t ON t.org = d.org AND t.id = d.type WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
+		err := noRow("read device", tx.QueryRowContext(ctx, q, f.org, e.typ, e.device).Scan(&d.made, &info, &metadata, &ofType), errNone)
+		if errors.Is(err, errNone) {
+			l.devices[name] = nil
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if d.instance, err = instance(d, info, metadata, ofType); err != nil {
+			return fmt.Errorf("read device: %w", err)
+		}
+		l.devices[name] = d
+		if err := f.loadStates(ctx, tx, sealer, l, d, m); err != nil {
+			return err
+		}
+		if composed {
+			if err := f.loadWholes(ctx, tx, sealer, l, d); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// instance is what expressions see of a device. What its type says holds where it says
+// nothing itself.
+func instance(d *device, info, metadata, ofType string) (map[string]any, error) {
+	all := map[string]any{}
+	about := map[string]any{}
+	for _, x := range []struct {
+		text string
+		into *map[string]any
+	}{{ofType, &all}, {metadata, &all}, {info, &about}} {
+		if x.text == "" {
+			continue
+		}
+		if err := json.Unmarshal([]byte(x.text), x.into); err != nil {
+			return nil, err
+		}
+	}
+	return map[string]any{"typeId": d.typ, "deviceId": d.id, "metadata": maps.Clone(all), "deviceInfo": about}, nil
+}
+
+// compute works out what events make of l, and returns how many it came to. Those up to
+// position have counted already: of them only what was to be told is told again.
+func (f *feed) compute(l *lot, events []arrived, position engine.Offset) int {
+	f.s.busy <- struct{}{}
+	defer func() { <-f.s.busy }()
+	now, begun := f.s.now(), time.Now()
+	again := map[key]bool{}
+	for i, e := range events {
+		if i > 0 && (l.size > maxLot || time.Since(begun) > maxTurn) {
+			return i
+		}
+		d, m := l.devices[[2]string{e.typ, e.device}], f.models[e.typ]
+		if d == nil || m == nil {
+			continue
+		}
+		var payload any
+		var wrong error
+		if len(e.payload) > maxEvent {
+			wrong = fmt.Errorf("the event has more than %d bytes", maxEvent)
+		} else if json.Unmarshal(e.payload, &payload) != nil {
+			wrong = errors.New("the event is not JSON")
+		}
+		budget := jsonata.NewBudget()
+		for _, v := range m.views {
+			if len(v.events[e.event]) == 0 {
+				continue
+			}
+			switch {
+			case e.offset > 0 && e.offset <= position:
+				l.again(f.models, d, v, again)
+			case wrong != nil:
+				l.told = append(l.told, d.failed(v, e.event, wrong, now))
+			default:
+				l.event(f.models, budget, d, v, e.event, payload, now)
+			}
+		}
+	}
+	return len(events)
+}
+
+// tell publishes notices in their order, and returns when all are on their way. Their
+// states are committed and will not be computed again, so it waits out a failover.
+func (f *feed) tell(ctx context.Context, all []notice) error {
+	for began := time.Now(); len(all) > 0; {
+		some := all[:min(len(all), underWay)]
+		results, err := f.publish(ctx, some)
+		if err != nil {
+			return err
+		}
+		told := slices.IndexFunc(results, func(err error) bool { return engine.Away(err) && !errors.Is(err, engine.ErrDropped) })
+		if told < 0 || time.Since(began) > engine.Grace {
+			told = len(some)
+		}
+		if err := cmp.Or(results[:told]...); err != nil {
+			f.s.Log.Info("cannot publish a device state", "org", string(f.org), "err", err)
+		}
+		if all = all[told:]; told < len(some) {
+			select {
+			case <-time.After(engine.RetryAfter):
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+	}
+	return nil
+}
+
+// publish publishes notices together and returns the result of each.
+func (f *feed) publish(ctx context.Context, some []notice) ([]error, error) {
+	results, done := make([]error, len(some)), make(chan struct{}, len(some))
+	for i, n := range some {
+		name, err := topic.ParseName(n.topic)
+		if err != nil {
+			done <- struct{}{} // no device has such a name
+			continue
+		}
+		text, err := json.Marshal(n.body)
+		if err != nil {
+			return nil, fmt.Errorf("encode notice: %w", err)
+		}
+		f.s.Engine.Publish(ctx, &engine.Message{Org: f.org, Topic: name, Payload: text, QoS: 1, From: self(f.org)}, func(err error) {
+			results[i] = err
+			done <- struct{}{}
+		})
+	}
+	for range some {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return results, nil
+}

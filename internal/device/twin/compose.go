@@ -1,0 +1,176 @@
+package twin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/device/jsonata"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A whole is a thing that something is part of, and the name that the part has there.
+type whole struct {
+	thing *device
+	part  string
+}
+
+func (d *device) name() [2]string { return [2]string{d.typ, d.id} }
+
+// composes reports whether any things are made of parts.
+func composes(models map[string]*model) bool {
+	for typ := range models {
+		if isThing(typ) {
+			return true
+		}
+	}
+	return false
+}
+
+// loadWholes reads the things that d is part of, and those that these are part of, with
+// their states.
+func (f *feed) loadWholes(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, l *lot, d *device) error {
+	if _, seen := l.wholes[d.name()]; seen {
+		return nil
+	}
+	l.wholes[d.name()] = nil
+	all, err := wholesOf(ctx, tx, f.org, d.typ, d.id)
+	if err != nil {
+		return err
+	}
+	for _, r := range all {
+		m, name := f.models[r.typ], [2]string{r.typ, r.id}
+		if m == nil {
+			continue // it is not active
+		}
+		t := l.devices[name]
+		if t == nil {
+			if t, err = loadThing(ctx, tx, f.org, m, r.typ, r.id); err != nil {
+				return err
+			}
+			l.devices[name] = t
+			if err := f.loadStates(ctx, tx, sealer, l, t, m); err != nil {
+				return err
+			}
+		}
+		l.wholes[d.name()] = append(l.wholes[d.name()], whole{t, r.name})
+		if err := f.loadWholes(ctx, tx, sealer, l, t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// loadThing returns a thing as its expressions see it.
+func loadThing(ctx context.Context, tx *store.Tx, org auth.OrgID, m *model, typ, id string) (*device, error) {
+	d := &device{typ: typ, id: id}
+	var body string
+	if err := tx.QueryRowContext(ctx, `SELECT body, created_at FROM thing WHERE org = $1 AND type = $2 AND id = $3`, org, typ, id).Scan(&body, &d.made); err != nil {
+		return nil, fmt.Errorf("read thing: %w", err)
+	}
+	var t Thing
+	if err := json.Unmarshal([]byte(body), &t); err != nil {
+		return nil, fmt.Errorf("read thing: %w", err)
+	}
+	all := map[string]any{}
+	for _, text := range []json.RawMessage{m.thing.Metadata, t.Metadata} {
+		if text == nil {
+			continue
+		}
+		if err := json.Unmarshal(text, &all); err != nil {
+			return nil, fmt.Errorf("read metadata of thing: %w", err)
+		}
+	}
+	d.instance = map[string]any{"thingTypeId": typ[len(thingPrefix):], "thingId": id, "name": t.Name, "metadata": all}
+	return d, nil
+}
+
+// spread works out what it means for the things that d is part of that it has a new
+// state, as an interface has it.
+func (l *lot) spread(models map[string]*model, b *jsonata.Budget, d *device, logical string, s State, now time.Time) {
+	for _, x := range l.wholes[d.name()] {
+		m := models[x.thing.typ]
+		if m.thing.Parts[x.part] != logical {
+			continue
+		}
+		for _, v := range m.views {
+			if len(v.events[x.part]) > 0 {
+				l.event(models, b, x.thing, v, x.part, s.Values, now)
+			}
+		}
+	}
+}
+
+// event makes an event into the next state of d, as v has it, and into what follows.
+func (l *lot) event(models map[string]*model, b *jsonata.Budget, d *device, v *view, event string, payload any, now time.Time) {
+	k := key{d.typ, d.id, v}
+	s, known := l.states[k]
+	if !known {
+		s = v.initial()
+	}
+	after, changed, told := v.apply(b, *d, s, event, payload, now)
+	l.told = append(l.told, told...)
+	l.size += overhead + after.size*(1+len(told))
+	if after.Event.Equal(now) {
+		l.states[k], l.changed[k] = after, true
+	}
+	if changed {
+		l.spread(models, b, d, v.id, after, now)
+	}
+}
+
+// again tells once more what d, as v has it, and the things that it is part of have to
+// tell: nobody knows whether it was told.
+func (l *lot) again(models map[string]*model, d *device, v *view, done map[key]bool) {
+	k := key{d.typ, d.id, v}
+	s, known := l.states[k]
+	if !known || done[k] {
+		return
+	}
+	done[k] = true
+	l.told = append(l.told, v.again(*d, s)...)
+	for _, x := range l.wholes[d.name()] {
+		if m := models[x.thing.typ]; m.thing.Parts[x.part] == v.id {
+			for _, v := range m.views {
+				l.again(models, x.thing, v, done)
+			}
+		}
+	}
+}
+
+// loadStates reads what is known of d.
+func (f *feed) loadStates(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, l *lot, d *device, m *model) error {
+	views := map[string]*view{}
+	for _, v := range m.views {
+		views[v.id] = v
+	}
+	table, column := statesOf(d.typ)
+	return each(ctx, tx, `SELECT interface, `+stateColumns+` FROM `+table+` WHERE org = $1 AND type = $2 AND `+column+` = $3`, []any{f.org, d.typ, d.id}, func(scan func(...any) error) error {
+		var id string
+		var sealed []byte
+		var times [3]int64
+		if err := scan(&id, &sealed, &times[0], &times[1], &times[2]); err != nil || views[id] == nil {
+			return err
+		}
+		s, err := readState(sealer, views[id], d.typ, d.id, func(to ...any) error {
+			*to[0].(*[]byte), *to[1].(*int64), *to[2].(*int64), *to[3].(*int64) = sealed, times[0], times[1], times[2]
+			return nil
+		})
+		l.states[key{d.typ, d.id, views[id]}] = s
+		return err
+	})
+}
+
+// statesOf returns the table of the states of a type, and its column of who has them.
+func statesOf(typ string) (table, column string) {
+	if isThing(typ) {
+		return "thing_state", "thing"
+	}
+	return "twin_state", "device"
+}
+
+var errNone = errors.New("none")

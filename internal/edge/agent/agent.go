@@ -1,0 +1,256 @@
+// Package agent is the agent on a device. It enrols the device, reads its
+// sensors, and brings the readings to the server.
+//
+// What it promises: the device's key is made on the device and never leaves
+// it. A reading that was kept on disk reaches the server once and
+// with its original time, however often the connection, the process or the
+// power fails; what could not be kept is counted, and the count is reported as
+// a reading of the source "dropped". Readings arrive in order, unless the
+// configuration lets live ones overtake a backlog. Every connection to the server has TLS.
+package agent
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/edge/sources"
+	"github.com/keepmq/keepmq/internal/edge/tunnel"
+)
+
+// DefaultSpool is how many bytes of readings are kept while the server is away.
+const DefaultSpool = 256 << 20
+
+const (
+	minSpool  = 1 << 20
+	keepAlive = 30 * time.Second
+	leastWait = time.Second
+	mostWait  = time.Minute
+)
+
+// Config says how to run the agent. Server, Broker and CA are needed at the
+// first start; later they replace what the folder remembers.
+type Config struct {
+	Dir    string // the agent's folder: key, certificate, readings
+	Server string // https://host:port of the API
+	Broker string // host:port for MQTT; "": the server's host and port 8883
+	CA     []byte // PEM: the only authorities that are trusted
+	// Token is asked for when the device has no valid certificate; it returns
+	// the zero String if there is none.
+	Token func() (secret.String, error)
+	// SpareToken is asked for whenever the server refuses the certificate. It must not
+	// wait for a person. nil: there is never one.
+	SpareToken func() (secret.String, error)
+	Interval   time.Duration // between two readings of a source
+	Spool      int64         // bytes; 0: DefaultSpool
+	Sources    []sources.Source
+	Log        *slog.Logger
+	// Allow is what tunnels may reach; see tunnel.ParseAllowList. The server cannot change it.
+	Allow []string
+	// Page is the address of the local page; "": nothing listens.
+	Page string
+	// NoRemoteConfig refuses new configurations and searches from the server.
+	NoRemoteConfig bool
+	// Enrolled is told who the device is, before it first connects; may be nil.
+	Enrolled func(Identity)
+	// Update, if set, runs beside the agent, with the address of its updates and a client
+	// that has its certificate. Connected must be set with it, and is told of each connection.
+	Update    func(ctx context.Context, base string, client func() *http.Client)
+	Connected func()
+}
+
+func (c Config) validate() error {
+	var bad []error
+	if c.Dir == "" {
+		bad = append(bad, errors.New("the agent's folder is missing: give it with --dir"))
+	}
+	if c.Interval < 100*time.Millisecond || c.Interval > 24*time.Hour {
+		bad = append(bad, fmt.Errorf("the interval is %v and must be between 100ms and 24h", c.Interval))
+	}
+	if c.Spool < minSpool {
+		bad = append(bad, fmt.Errorf("the spool has %d bytes and needs %d at least", c.Spool, minSpool))
+	}
+	if _, err := tunnel.ParseAllowList(c.Allow); err != nil {
+		bad = append(bad, err)
+	}
+	if err := errors.Join(bad...); err != nil {
+		return errs.Wrap(errs.Invalid, err, "the agent cannot start")
+	}
+	return nil
+}
+
+// Run enrols the device if it has no certificate, and then reads its sensors
+// and publishes the readings until ctx ends. It returns an error only if it
+// cannot start: once started, it goes on whatever fails.
+func Run(ctx context.Context, c Config) error {
+	if c.Spool == 0 {
+		c.Spool = DefaultSpool
+	}
+	if err := c.validate(); err != nil {
+		return err
+	}
+	home, err := openFolder(c.Dir)
+	if err != nil {
+		return fmt.Errorf("open the agent's folder: %w", err)
+	}
+	defer home.Close() //nolint:errcheck // files are synced one by one
+	lock, err := home.lock()
+	if err != nil {
+		return err
+	}
+	defer lock.Close() //nolint:errcheck // ends with the process anyway
+	d, err := prepare(ctx, home, c)
+	if err != nil {
+		return err
+	}
+	if c.Enrolled != nil {
+		c.Enrolled(d.identity)
+	}
+	return d.run(ctx, c)
+}
+
+// A device is an agent that is enrolled.
+type device struct {
+	home     *folder
+	settings settings
+	roots    atomic.Pointer[x509.CertPool] // replaced when the server names others
+	server   *server
+	identity Identity
+	current  atomic.Pointer[tls.Certificate]
+
+	replacing sync.Mutex // held while the certificate is renewed or replaced; guards server
+
+	// Only the uplink uses these.
+	spareToken func() (secret.String, error)
+	spentToken secret.String // the last one that got a certificate
+	sharedPort bool          // MQTT last answered on the HTTPS port
+}
+
+// prepare makes sure that there is a certificate.
+func prepare(ctx context.Context, home *folder, c Config) (*device, error) {
+	kept, err := loadSettings(home)
+	if err != nil {
+		return nil, err
+	}
+	d := &device{home: home, settings: kept.with(c), spareToken: c.SpareToken}
+	roots, err := d.settings.check()
+	if err != nil {
+		return nil, errs.Wrap(errs.Invalid, err, "the agent cannot start")
+	}
+	d.roots.Store(roots)
+	d.server = &server{url: d.settings.Server, roots: roots, now: time.Now}
+	if err := checkPrivate(home); err != nil {
+		return nil, err
+	}
+	key, err := openKey(home)
+	if err != nil {
+		return nil, err
+	}
+	cert, err := d.certificate(ctx, key, c)
+	if err != nil {
+		return nil, err
+	}
+	if d.identity, err = identityOf(cert.Leaf); err != nil {
+		return nil, err
+	}
+	if was := d.settings.Client; was != "" && was != d.identity.ClientID() {
+		return nil, &Problem{fmt.Sprintf("this folder belongs to %s, and the certificate is for %s", was, d.identity.ClientID()),
+			"give the other device a folder of its own with --dir", nil}
+	}
+	d.settings.Client = d.identity.ClientID()
+	d.current.Store(cert)
+	if d.settings != kept {
+		return d, d.settings.save(home)
+	}
+	return d, nil
+}
+
+// certificate returns the one that is kept, or renews it if it has ended and the
+// organisation lets it, or enrols.
+func (d *device) certificate(ctx context.Context, key *ecdsa.PrivateKey, c Config) (*tls.Certificate, error) {
+	cert, err := loadCertificate(d.home, key)
+	if err != nil || cert != nil && !time.Now().After(cert.Leaf.NotAfter) {
+		return cert, err
+	}
+	var why error
+	if cert != nil {
+		c.Log.Info("the certificate has expired; asking for the next one with it", "server", d.settings.Server, "ended", cert.Leaf.NotAfter)
+		var next *tls.Certificate
+		if next, why = renew(ctx, d.home, d.server, cert); why == nil {
+			return next, nil
+		}
+		key = cert.PrivateKey.(*ecdsa.PrivateKey) // loadCertificate returns no other
+	}
+	token, err := c.Token()
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case token.Reveal() != "":
+		c.Log.Info("enrolling", "server", d.settings.Server)
+		d.spentToken = token
+		return enrol(ctx, d.home, d.server, key, token, d.settings.Client)
+	case cert != nil && status(why) == 0:
+		return cert, nil // the server did not say no: the renewer goes on asking
+	case cert != nil:
+		return nil, &Problem{fmt.Sprintf("the device's certificate expired at %s, and the server does not renew it", cert.Leaf.NotAfter.UTC().Format(time.RFC3339)),
+			"check this device's clock; if it is right, " + askForToken + " and start the agent with it", why}
+	}
+	return nil, &Problem{"this device is not enrolled, and there is no enrolment token", askForToken + " and pipe it in with --token-stdin", nil}
+}
+
+// run joins the sampler, the station, the uplink and the renewer until ctx ends.
+func (d *device) run(ctx context.Context, c Config) error {
+	store, err := openFolder(filepath.Join(c.Dir, "spool"))
+	if err != nil {
+		return fmt.Errorf("open spool: %w", err)
+	}
+	defer store.Close() //nolint:errcheck // files are synced one by one
+	s, p, err := openSpool(store, c.Spool, c.Log)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	renewed := make(chan struct{}, 1)
+	log := c.Log.With("org", d.identity.Org, "device", d.identity.Type+":"+d.identity.ID)
+	sample := &sampler{sources: c.Sources, interval: c.Interval, keep: s.append, log: log}
+	if sample.sources == nil {
+		sample.sources = sources.Host()
+	}
+	st, err := d.openStation(ctx, c, s, log)
+	if err != nil {
+		return err
+	}
+	sample.sources = st.watchHost(sample.sources)
+	up := newUplink(s, p, uplink{
+		liveFirst: st.supervisor.liveFirst.Load, note: st.noteUplink, refused: &st.supervisor.refused,
+		dial: d.dial, reset: d.reset, topic: d.identity.topic, renewed: renewed, log: log, backoff: backoff{least: leastWait, most: mostWait},
+	})
+	fresh := &renewer{current: &d.current, renewed: renewed, log: log, renew: func(ctx context.Context, old *tls.Certificate) (*tls.Certificate, error) {
+		d.replacing.Lock()
+		defer d.replacing.Unlock()
+		if err := d.learn(ctx); err != nil {
+			log.Warn("cannot update the server's CA certificates; keeping the current ones", "err", err)
+		}
+		return renew(ctx, d.home, d.server, old)
+	}}
+	var all sync.WaitGroup
+	d.startUpdates(ctx, c, up, &all)
+	all.Go(func() { sample.run(ctx) })
+	all.Go(func() { st.run(ctx) })
+	all.Go(func() { up.run(ctx) })
+	all.Go(func() { fresh.run(ctx) })
+	all.Wait()
+	return nil
+}

@@ -1,0 +1,161 @@
+package agent
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edge/tunnel"
+)
+
+const (
+	maxTunnels     = 4
+	discoverWithin = 25 * time.Second // the API gives a request 30
+)
+
+// keepLink stays connected to the server, and answers its requests until ctx ends.
+func (s *station) keepLink(ctx context.Context) {
+	b, told := backoff{least: leastWait, most: mostWait}, ""
+	for {
+		began := time.Now()
+		err := s.serveLink(ctx)
+		if time.Since(began) > mostWait {
+			b.reset()
+			told = ""
+		}
+		if ctx.Err() == nil && err.Error() != told {
+			told = err.Error()
+			s.log.Info("no link for configuration and remote access; readings do not need it", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.reconnected:
+		case <-time.After(b.next()):
+		}
+	}
+}
+
+func (s *station) serveLink(ctx context.Context) error {
+	var all sync.WaitGroup
+	defer all.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	d, cert := s.device, s.device.current.Load()
+	web := (&server{roots: d.roots.Load()}).client(cert)
+	c, err := link.Dial(ctx, web, d.settings.Server+link.Path+"?client="+url.QueryEscape(d.identity.ClientID()), nil)
+	if err != nil {
+		return err
+	}
+	session := link.Multiplex(c, false)
+	defer session.Close()
+	all.Go(func() { // reconnect after a renewal, so that revoking the current certificate ends the link
+		defer cancel()
+		for look := time.Tick(5 * lookEvery); d.current.Load() == cert && ctx.Err() == nil; {
+			select {
+			case <-ctx.Done():
+			case <-look:
+			}
+		}
+	})
+	for {
+		stream, err := session.AcceptStream()
+		if err != nil {
+			return err
+		}
+		all.Go(func() { s.serve(ctx, stream) })
+	}
+}
+
+func (s *station) serve(ctx context.Context, c net.Conn) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer link.Abort(c)
+	var q link.Request
+	if link.Read(c, &q) != nil {
+		return
+	}
+	if q.Op == link.OpTunnel {
+		s.serveTunnel(ctx, c, q)
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	watching.Go(func() {
+		defer cancel()
+		_, _ = io.Copy(io.Discard, c) // until the server stops waiting
+	})
+	a, err := s.answer(ctx, q)
+	if err != nil {
+		a = link.Answer{Error: err.Error()}
+	}
+	_ = link.Write(c, a) // the server asks again
+}
+
+func (s *station) answer(ctx context.Context, q link.Request) (a link.Answer, err error) {
+	switch q.Op {
+	case link.OpStatus:
+		if a.Report = s.report(); !q.Values {
+			a.Report.Values = nil
+		}
+	case link.OpWatch:
+		return s.watch(ctx, q.Unless)
+	case link.OpConfigure, link.OpConfirm:
+		select {
+		case s.supervisor.orders <- q:
+		case <-ctx.Done():
+		}
+	case link.OpDiscover:
+		if s.supervisor.locked {
+			return a, errLocked
+		}
+		if !s.searching.TryLock() {
+			return a, errors.New("another search is under way")
+		}
+		defer s.searching.Unlock()
+		ctx, cancel := context.WithTimeout(ctx, discoverWithin)
+		defer cancel()
+		a.Text, err = s.supervisor.plant.Load().Discover(ctx, q.Search, s.supervisor.files)
+	default:
+		err = fmt.Errorf("this agent is too old for %q; update it", q.Op)
+	}
+	return a, err
+}
+
+// watch returns the agent's state once its tag differs from unless.
+func (s *station) watch(ctx context.Context, unless string) (a link.Answer, err error) {
+	for look := time.Tick(2 * lookEvery); ; {
+		a.Report.State = s.state()
+		b, err := json.Marshal(a.Report.State)
+		if a.Tag = fmt.Sprintf("%.12x", sha256.Sum256(b)); a.Tag != unless || err != nil {
+			return a, err
+		}
+		select {
+		case <-ctx.Done():
+			return a, ctx.Err()
+		case <-look:
+		}
+	}
+}
+
+func (s *station) serveTunnel(ctx context.Context, c net.Conn, q link.Request) {
+	defer s.tunnels.Add(-1)
+	if s.tunnels.Add(1) > maxTunnels {
+		_ = link.Write(c, link.Answer{Error: fmt.Sprintf("a device carries %d tunnels at a time; close one", maxTunnels)})
+		return
+	}
+	log := s.log.With("user", q.User, "target", q.Target)
+	log.Info("tunnel requested", "seconds", q.Seconds)
+	if err := tunnel.Serve(ctx, c, q, s.allow); err != nil {
+		log.Warn("tunnel refused", "err", err)
+	} else {
+		log.Info("tunnel closed")
+	}
+}

@@ -1,0 +1,105 @@
+package agent
+
+import (
+	"cmp"
+	"encoding/json"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/edge/link"
+)
+
+const gapsFile = "gaps.json"
+
+// gaps remembers the last times from which readings are lost, for the agent's report.
+type gaps struct {
+	disk disk
+
+	mu  sync.Mutex // guards all and its file
+	all []link.EdgeGap
+}
+
+func openGaps(d disk) *gaps {
+	g := &gaps{disk: d}
+	if b, err := readFile(d, gapsFile, maxPosition); err != nil || json.Unmarshal(b, &g.all) != nil {
+		g.all = nil
+	}
+	return g
+}
+
+// add notes a gap, or extends the last one of its reason if they are close.
+func (g *gaps) add(x link.EdgeGap) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	i := slices.IndexFunc(g.all, func(old link.EdgeGap) bool {
+		return old.Reason == x.Reason && x.From.Sub(old.To).Abs() < max(time.Minute, x.To.Sub(x.From)/10)
+	})
+	if i >= 0 {
+		x.From, x.Readings = g.all[i].From, x.Readings+g.all[i].Readings
+		g.all = slices.Delete(g.all, i, i+1)
+	}
+	g.all = append(g.all[max(0, len(g.all)+1-link.MaxGaps):], x)
+	if b, err := json.Marshal(g.all); err == nil {
+		_ = writeAtomic(g.disk, gapsFile, b) // on a full disk, the report still has it
+	}
+}
+
+func (g *gaps) list() []link.EdgeGap {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Clone(g.all)
+}
+
+// account counts the readings in a dropped segment that the server does not have.
+func (s *spool) account(g segment, p position) {
+	gap, lost := link.EdgeGap{Reason: lossFull}, uint64(0)
+	var last []byte
+	for offset := int64(len(segmentMagic)); offset < g.size; {
+		some, next, err := readSegment(s.disk, g, offset, g.first, math.MaxUint64, backlogTurn)
+		if offset = next; err != nil {
+			lost = p.owes(g.first, g.last)
+			gap.Readings = int64(lost)
+			break
+		}
+		for _, r := range some {
+			if p.owes(r.seq, r.seq) == 0 {
+				continue
+			}
+			if lost += weight(r); r.source != sourceDropped {
+				gap.Readings++
+			}
+			if last = r.payload; gap.From.IsZero() {
+				gap.From = timeOf(last)
+			}
+		}
+	}
+	if lost > 0 {
+		gap.To = timeOf(last)
+		gap.From = cmp.Or(gap.From, gap.To)
+		s.log.Warn("spool: full, dropped the oldest readings", "readings", gap.Readings, "from", gap.From, "to", gap.To)
+		s.count(gap, lost)
+	}
+}
+
+// timeOf returns the time of a reading or, if that cannot be read, the present.
+func timeOf(payload []byte) time.Time {
+	var t time.Time
+	var fields map[string]json.RawMessage // a struct would also match a point called "Time"
+	if json.Unmarshal(payload, &fields) != nil || json.Unmarshal(fields["time"], &t) != nil {
+		return time.Now().UTC()
+	}
+	return t
+}
+
+// usage returns how many readings wait for the server, and the size of the spool.
+func (s *spool) usage() (waiting, size int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.protect.Load()
+	for _, g := range s.segments {
+		waiting += int64(p.owes(g.first, g.last))
+	}
+	return max(waiting-int64(len(p.Received)), 0), s.bytes()
+}

@@ -1,0 +1,153 @@
+package agent
+
+import (
+	"context"
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edge/panel"
+	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/edge/sources"
+	"github.com/keepmq/keepmq/internal/edge/tunnel"
+)
+
+// A station is the part of the agent that people manage: the configured sources, the
+// link to the server, tunnels and the local page.
+type station struct {
+	device     *device
+	supervisor *supervisor
+	collector  *collector
+	spool      *spool
+	gaps       *gaps
+	page       *panel.Panel // nil: nothing listens
+	allow      tunnel.AllowList
+	allowed    []string // the same, as it was typed
+	version    string
+	log        *slog.Logger
+
+	reconnected chan struct{} // the uplink is back, so the link need not wait
+	uplink      atomic.Pointer[link.EdgeUplink]
+	tunnels     atomic.Int32
+	searching   sync.Mutex // one discovery at a time
+	host        sync.Map   // source to []link.EdgeValue, of the machine's own sensors
+}
+
+// openStation starts the last good configuration. The caller must call run.
+func (d *device) openStation(ctx context.Context, c Config, sp *spool, log *slog.Logger) (s *station, err error) {
+	s = &station{device: d, spool: sp, gaps: openGaps(d.home), collector: newCollector(sp),
+		allowed: c.Allow, version: Version() + " " + runtime.GOOS + "/" + runtime.GOARCH, log: log, reconnected: make(chan struct{}, 1)}
+	s.uplink.Store(&link.EdgeUplink{Since: time.Now().UTC()})
+	sp.gap = s.gaps.add
+	if s.allow, err = tunnel.ParseAllowList(c.Allow); err != nil {
+		return nil, err
+	}
+	if c.Page != "" {
+		if err := s.openPage(c.Page); err != nil {
+			return nil, err
+		}
+	}
+	s.supervisor = &supervisor{disk: d.home, files: Files(c.Dir), keep: s.collector.keep, locked: c.NoRemoteConfig, log: log,
+		gateway: d.identity.Class == gatewayClass, online: func() bool { return s.uplink.Load().Connected }}
+	s.supervisor.open(ctx)
+	return s, nil
+}
+
+func (s *station) run(ctx context.Context) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	all.Go(s.collector.run)
+	all.Go(func() { s.keepLink(ctx) })
+	if s.page != nil {
+		all.Go(func() { s.page.Run(ctx) })
+	}
+	s.supervisor.run(ctx)
+	s.collector.close()
+}
+
+func (s *station) openPage(address string) error {
+	home := s.device.home
+	hash := func() ([]byte, error) { return readFile(home, passwordFile, 1024) }
+	if _, err := hash(); err != nil {
+		return &Problem{"the local page needs a password", "set one with: keepmq-edge password --dir " + home.root.Name(), ignoreMissing(err)}
+	}
+	cert, err := selfSigned(home, "page", func() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) })
+	if err != nil {
+		return err
+	}
+	s.page, err = panel.Open(panel.Config{Address: address, Certificate: cert, Hash: hash, Device: s.device.identity.ID,
+		Report: s.report, Tunnels: s.tunnels.Load, Log: s.log})
+	if err != nil {
+		return &Problem{"the local page cannot listen", "give --page a free address, such as 192.168.1.5:8444", err}
+	}
+	s.log.Info("local page", "url", s.page.URL(), "sha256", fmt.Sprintf("%x", sha256.Sum256(cert.Certificate[0])))
+	return nil
+}
+
+// noteUplink is told nil when the uplink connects, and otherwise why it is down.
+func (s *station) noteUplink(err error) {
+	now := link.EdgeUplink{Connected: err == nil, Since: time.Now().UTC()}
+	if was := s.uplink.Load(); was.Connected == now.Connected {
+		now.Since = was.Since
+	}
+	if err != nil {
+		now.Error = err.Error()
+	} else {
+		select {
+		case s.reconnected <- struct{}{}:
+		default:
+		}
+	}
+	s.uplink.Store(&now)
+}
+
+// watchHost returns the machine's own sources, such that the configuration can turn them
+// off and the report has their values.
+func (s *station) watchHost(all []sources.Source) (watched []sources.Source) {
+	for _, src := range all {
+		watched = append(watched, sources.Source{Name: src.Name, Read: func(ctx context.Context) (map[string]any, error) {
+			if !s.supervisor.host.Load() {
+				s.host.Delete(src.Name)
+				return nil, sources.ErrAbsent
+			}
+			fields, err := src.Read(ctx)
+			var values []link.EdgeValue
+			for name, v := range fields {
+				values = append(values, link.EdgeValue{Channel: src.Name + "." + name, Value: plan.Format(v), Time: time.Now().UTC()})
+			}
+			s.host.Store(src.Name, values)
+			return fields, err
+		}})
+	}
+	return watched
+}
+
+func (s *station) state() link.State {
+	x := *s.supervisor.state.Load()
+	x.Agent, x.Allow, x.Problems, x.Gaps = s.version, s.allowed, s.supervisor.problems(), s.gaps.list()
+	return x
+}
+
+func (s *station) report() link.Report {
+	r := link.Report{State: s.state(), Uplink: *s.uplink.Load()}
+	r.Uplink.Waiting, r.Uplink.Bytes = s.spool.usage()
+	r.Uplink.Limit = s.spool.limit
+	var host []link.EdgeValue
+	for _, values := range s.host.Range {
+		host = append(host, values.([]link.EdgeValue)...)
+	}
+	slices.SortFunc(host, func(a, b link.EdgeValue) int { return strings.Compare(a.Channel, b.Channel) })
+	r.Values = append(s.supervisor.plant.Load().Values(), host...)
+	return r
+}

@@ -1,0 +1,43 @@
+package hub
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+)
+
+// alertsFor returns what the owner should hear about a change of state.
+func alertsFor(old, now link.State) (all []alert.Alert) {
+	if now.Failed.ID != "" && now.Failed.ID != old.Failed.ID {
+		all = append(all, alert.Alert{Rule: "edge.rollback", Summary: fmt.Sprintf("Version %d was rolled back: %s.", now.Failed.Number, now.Reason)})
+	}
+	if n := len(now.Gaps); n > 0 && !slices.Contains(old.Gaps, now.Gaps[n-1]) {
+		g := now.Gaps[n-1]
+		all = append(all, alert.Alert{Rule: "edge.gap",
+			Summary: fmt.Sprintf("%d readings from %s to %s are lost: %s.", g.Readings, g.From.Format(time.RFC3339), g.To.Format(time.RFC3339), g.Reason)})
+	}
+	for _, p := range now.Problems {
+		if !slices.ContainsFunc(old.Problems, func(q link.EdgeProblem) bool { return p.Source == q.Source && p.Point == q.Point }) {
+			return append(all, alert.Alert{Rule: "edge.sensor", Summary: fmt.Sprintf("%s (%s): %s.", p.Name(), p.Place, p.Problem)})
+		}
+	}
+	return all
+}
+
+func consentAlert(t Tunnel) alert.Alert {
+	return alert.Alert{Rule: "edge.consent", Org: t.device.org, Subject: t.Device + " " + t.ID,
+		Summary: fmt.Sprintf("%s asks for %s of access to %s. To allow it: keepmq edge tunnel approve %s. Their reason: %s",
+			t.Requester, t.Duration(), t.Target, t.ID, safetext.Quote(t.Reason))}
+}
+
+func haltedAlert(f fleet) alert.Alert {
+	return alert.Alert{Rule: "edge.halted", Org: f.org, Subject: "fleet " + f.name, Summary: fmt.Sprintf("Revision %d: %s.", f.revision, f.reason)}
+}
+
+func invalidAlert(f fleet, device, reason string) alert.Alert {
+	return alert.Alert{Rule: "edge.invalid", Org: f.org, Subject: "fleet " + f.name, Summary: fmt.Sprintf("Device %s: %s.", device, reason)}
+}

@@ -1,0 +1,205 @@
+// Package hub is the server's side of edge agents: the versions of their
+// configurations, fleets that share one, their state, and tunnels to what is behind them.
+//
+// It admits an agent as the broker does, and drops it when the broker would. What an
+// agent says is untrusted, and concerns only its own device. Types whose names begin
+// with Edge or Tunnel are also schemas of the REST API.
+package hub
+
+import (
+	"context"
+	"database/sql"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota/fairqueue"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Config is what a Service works with. All fields are required but the last two.
+type Config struct {
+	DB        store.DB
+	Registry  *registry.Registry
+	Alerts    *alert.Service
+	Log       *slog.Logger
+	MaxAgents int // connected at once; one organisation may take three quarters
+
+	Restored func(auth.OrgID) time.Time // when it was last restored from a backup; nil: never
+	Now      func() time.Time           // the clock of fleets; nil: time.Now
+}
+
+// A Service is the edge agents of all organisations. It is safe for concurrent use.
+type Service struct {
+	Config
+	busy sync.WaitGroup // links and tunnels, which the HTTP server does not wait for
+
+	parsing   fairqueue.Queue // of configurations, which take a hundred times their size
+	importing fairqueue.Queue // of files with variables
+
+	started   time.Time
+	fleetWake chan struct{}
+
+	mu      sync.Mutex // guards the fields below
+	running bool
+	agents  map[auth.OrgID]map[device]*agent
+	count   int
+}
+
+// New returns a Service, which admits agents while Run runs.
+func New(c Config) *Service {
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	return &Service{Config: c, agents: map[auth.OrgID]map[device]*agent{}, started: c.Now(), fleetWake: make(chan struct{}, 1)}
+}
+
+// Run has agents checked again whenever their rights change. When ctx ends, it
+// disconnects them.
+func (s *Service) Run(ctx context.Context) {
+	if err := s.endOrphans(ctx); err != nil && ctx.Err() == nil {
+		s.Log.Error("the end of tunnels from before the restart is not recorded", "err", err)
+	}
+	for ctx.Err() == nil {
+		changes := s.Registry.Changes(ctx)
+		for _, a := range s.setRunning(true) { // changes may have been missed
+			poke(a.recheck)
+		}
+		for c, err := range changes {
+			if err == nil && !c.Limits {
+				s.changed(c.Principal)
+			}
+		}
+	}
+	for _, a := range s.setRunning(false) {
+		a.stop()
+	}
+	s.busy.Wait()
+}
+
+func (s *Service) setRunning(running bool) (all []*agent) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running = running
+	for _, some := range s.agents {
+		all = slices.AppendSeq(all, maps.Values(some))
+	}
+	return all
+}
+
+func (s *Service) changed(p auth.Principal) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p.Kind == auth.AnyKind {
+		for _, a := range s.agents[p.Org] {
+			poke(a.recheck)
+		}
+	} else if a := s.agents[p.Org][deviceOf(p)]; a != nil {
+		poke(a.recheck)
+	}
+}
+
+func poke(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+type device struct {
+	org     auth.OrgID
+	typ, id string
+}
+
+func deviceOf(p auth.Principal) device {
+	typ, id := p.TypeAndID()
+	return device{p.Org, typ, id}
+}
+
+func (d device) String() string { return d.typ + ":" + d.id }
+
+// ofDevice is the SQL condition that goes with args.
+const ofDevice = ` org = $1 AND type = $2 AND device = $3 `
+
+func (d device) args(more ...any) []any { return append([]any{d.org, d.typ, d.id}, more...) }
+
+// find returns the device called ID or TYPE:ID, if the actor may do p with it. The
+// context it returns is confined to the organisation.
+func (s *Service) find(ctx context.Context, a registry.Actor, org auth.OrgID, name string, p rbac.Permission) (context.Context, device, error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, p)
+	if err != nil {
+		return ctx, device{}, err
+	}
+	ctx = store.ForOrg(ctx, string(org))
+	var d device
+	err = s.DB.View(ctx, func(tx *store.Tx) error {
+		d, err = findIn(ctx, tx, org, reach, name)
+		return err
+	})
+	return ctx, d, err
+}
+
+// findIn returns the device called ID or TYPE:ID within a reach.
+func findIn(ctx context.Context, tx *store.Tx, org auth.OrgID, reach registry.Reach, name string) (device, error) {
+	notFound := errs.E(errs.NotFound, "device %.80q not found; keepmq device list shows the devices", name)
+	if !oneLine(name) {
+		return device{}, notFound
+	}
+	query, args := `SELECT d.type FROM device d WHERE d.org = $1 AND d.id = $2 AND `, []any{org, name}
+	if typ, id, ok := strings.Cut(name, ":"); ok {
+		query, args = query+`d.type = $3 AND `, []any{org, id, typ}
+	}
+	where, args := reach.Where("d", args)
+	types, err := store.Column[string](ctx, tx, query+where+` LIMIT 2`, args...)
+	switch {
+	case err != nil:
+		return device{}, err
+	case len(types) == 0:
+		return device{}, notFound
+	case len(types) > 1:
+		return device{}, errs.E(errs.Invalid, "several devices are called %q; name one with its type, as in %s:%[1]s", name, types[0])
+	}
+	return device{org, types[0], args[1].(string)}, nil
+}
+
+const maxLine = 200
+
+func oneLine(s string) bool {
+	return safetext.IsLine(s, maxLine)
+}
+
+// collect runs a query, and scans each row with scan.
+func collect[T any](ctx context.Context, tx *store.Tx, scan func(*sql.Rows) (T, error), query string, args ...any) ([]T, error) {
+	rows, err := tx.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	all := []T{}
+	for rows.Next() {
+		x, err := scan(rows)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, x)
+	}
+	return all, rows.Err()
+}
+
+// view is collect in a transaction of its own.
+func view[T any](ctx context.Context, db store.DB, scan func(*sql.Rows) (T, error), query string, args ...any) (all []T, err error) {
+	err = db.View(ctx, func(tx *store.Tx) error {
+		all, err = collect(ctx, tx, scan, query, args...)
+		return err
+	})
+	return all, err
+}

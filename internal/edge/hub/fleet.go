@@ -1,0 +1,326 @@
+package hub
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/rollout"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A fleet gives all devices of a type or group one template. Requests only store what is
+// wanted (fleet_apply.go, fleet_control.go, variables.go). A loop compares that with what
+// devices have (fleet_run.go), moves each device through its states (fleet_member.go),
+// and sends it an ordinary version when its phase allows (fleet_round.go, fleet_write.go).
+// All progress is in the database.
+
+// The states of a fleet. Only the first three are stored.
+const (
+	Running  = rollout.Running
+	Paused   = rollout.Paused
+	Halted   = rollout.Halted
+	Checking = "checking" // also a state of devices
+	Done     = rollout.Done
+)
+
+const maxFleets = 100 // of an organisation
+
+// EdgeFleetSettings says which devices a fleet has, and how carefully they are changed.
+type EdgeFleetSettings struct {
+	Type        string `json:"type,omitempty" doc:"Devices of this type."`
+	Group       string `json:"group,omitempty" doc:"Devices in this resource group. With a type, only those of that type."`
+	Priority    int    `json:"priority" doc:"A device that several fleets match belongs to the highest, and among equals to the oldest."`
+	Phases      string `json:"phases"`
+	Soak        string `json:"soak"`
+	Timeout     string `json:"timeout"`
+	MaxFailures string `json:"max_failures"`
+	Window      string `json:"window,omitempty"`
+	Parallel    int    `json:"parallel"`
+}
+
+// DefaultFleetSettings returns the settings of a new fleet, which are those of rollouts.
+func DefaultFleetSettings() EdgeFleetSettings {
+	p := rollout.Plan{}.WithDefaults()
+	return EdgeFleetSettings{Phases: p.Phases, Soak: p.Soak, Timeout: p.Timeout, MaxFailures: p.MaxFailures, Parallel: p.Parallel}
+}
+
+func (x EdgeFleetSettings) schedule() (rollout.Schedule, error) {
+	p := rollout.Plan{Phases: x.Phases, Soak: x.Soak, Timeout: x.Timeout, MaxFailures: x.MaxFailures, Window: x.Window, Parallel: x.Parallel}
+	return p.Schedule()
+}
+
+// An EdgeFleet is a fleet and its progress.
+type EdgeFleet struct {
+	Name     string            `json:"name"`
+	Settings EdgeFleetSettings `json:"settings"`
+	Revision int64             `json:"revision"`
+	State    string            `json:"state" enum:"checking,running,paused,halted,done"`
+	Reason   string            `json:"reason,omitempty" doc:"Why it halted."`
+	Waits    string            `json:"waits_for,omitempty" doc:"What it waits for while it is checking or running."`
+	Phase    int               `json:"phase" doc:"From 1."`
+	Phases   []int             `json:"phase_devices" doc:"How many devices are changed by the end of each phase."`
+	Total    int               `json:"total"`
+	Devices  map[string]int    `json:"devices" doc:"How many devices are in each state."`
+	Changed  time.Time         `json:"changed"`
+}
+
+// A fleet is a row of edge_fleet.
+type fleet struct {
+	org           auth.OrgID
+	name          string
+	settings      EdgeFleetSettings
+	groupCreated  int64
+	revision      int64
+	state, reason string
+	phase         int
+	checked       bool // the revision has been checked for every device, and may be sent
+	skipInvalid   bool // invalid devices do not stop this revision
+	ignoreWindow  bool // the present phases go on at any time
+	created       time.Time
+	changed       time.Time // by a request
+
+	schedule    rollout.Schedule
+	groupExists bool
+	stored      []byte // the settings
+}
+
+func (f *fleet) fields() []any {
+	return []any{&f.org, &f.name, &f.stored, &f.groupCreated, &f.revision, &f.state, &f.reason, &f.phase,
+		&f.checked, &f.skipInvalid, &f.ignoreWindow, store.Time(&f.created), store.Time(&f.changed)}
+}
+
+const fleetColumns = `org, name, settings, group_created_at, revision, state, reason, phase, checked, skip_invalid, ignore_window, created_at, changed_at`
+
+// readFleets returns an organisation's fleets, in the order in which they claim devices.
+func readFleets(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]fleet, error) {
+	all, err := store.Collect(ctx, tx, (*fleet).fields, `SELECT `+fleetColumns+` FROM edge_fleet WHERE org = $1`, org)
+	if err != nil {
+		return nil, err
+	}
+	for i := range all {
+		f := &all[i]
+		if err := json.Unmarshal(f.stored, &f.settings); err != nil {
+			return nil, fmt.Errorf("read fleet %s: %w", f.name, err)
+		}
+		if f.schedule, err = f.settings.schedule(); err != nil {
+			return nil, err
+		}
+		if f.settings.Group != "" {
+			created, err := groupCreated(ctx, tx, org, f.settings.Group)
+			if err != nil {
+				return nil, err
+			}
+			f.groupExists = created == f.groupCreated
+		}
+	}
+	slices.SortFunc(all, byPrecedence)
+	return all, nil
+}
+
+func byPrecedence(a, b fleet) int {
+	return cmp.Or(cmp.Compare(b.settings.Priority, a.settings.Priority), a.created.Compare(b.created), cmp.Compare(a.name, b.name))
+}
+
+// groupCreated returns when a group was created, or 0 if there is none.
+func groupCreated(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) (created int64, err error) {
+	err = tx.QueryRowContext(ctx, `SELECT COALESCE(MAX(created_at), 0) FROM resource_group WHERE org = $1 AND id = $2`, org, group).Scan(&created)
+	return created, err
+}
+
+func (f fleet) save(ctx context.Context, tx *store.Tx) error {
+	settings, err := json.Marshal(f.settings)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `INSERT INTO edge_fleet (`+fleetColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)
+		ON CONFLICT (org, name) DO UPDATE SET settings = $3, group_created_at = $4, revision = $5, state = $6, reason = $7, phase = $8,
+			checked = $9, skip_invalid = $10, ignore_window = $11, changed_at = $13`,
+		f.org, f.name, string(settings), f.groupCreated, f.revision, f.state, f.reason, f.phase,
+		f.checked, f.skipInvalid, f.ignoreWindow, f.created.UnixMicro(), f.changed.UnixMicro())
+	return err
+}
+
+func (f fleet) lastPhase() bool { return f.phase >= f.schedule.Phases() }
+
+// within reports whether every device that f can ever have is within a reach.
+func (f fleet) within(reach registry.Reach) bool {
+	return reach.All() == nil || f.groupExists && reach.CoversGroup(f.settings.Group)
+}
+
+// matches returns the SQL condition that a row d of device is of f's type and group.
+func (f fleet) matches(args []any) (string, []any) {
+	where := "TRUE"
+	if f.settings.Type != "" {
+		args = append(args, f.settings.Type)
+		where = fmt.Sprintf("d.type = $%d", len(args))
+	}
+	if f.settings.Group == "" {
+		return where, args
+	}
+	if !f.groupExists {
+		return where + " AND FALSE", args
+	}
+	args = append(args, f.settings.Group)
+	return where + fmt.Sprintf(` AND EXISTS (SELECT 1 FROM resource_group_device g
+		WHERE g.org = d.org AND g.type = d.type AND g.device = d.id AND g.group_id = $%d)`, len(args)), args
+}
+
+// claimedBy returns the SQL expression for the fleet that has a row d of device before f
+// can, or an empty text.
+func (f fleet) claimedBy(all []fleet, args []any) (string, []any) {
+	cases := "CASE WHEN FALSE THEN ''"
+	for _, other := range all {
+		if other.name == f.name || byPrecedence(other, f) > 0 {
+			continue
+		}
+		var where string
+		where, args = other.matches(args)
+		args = append(args, other.name)
+		cases += fmt.Sprintf(" WHEN %s THEN CAST($%d AS TEXT)", where, len(args))
+	}
+	return cases + " ELSE '' END", args
+}
+
+// pick returns the fleet with a name, if it is within a reach.
+func pick(all []fleet, name string, reach registry.Reach) (fleet, error) {
+	for _, f := range all {
+		if f.name == name && f.within(reach) {
+			return f, nil
+		}
+	}
+	return fleet{}, errs.E(errs.NotFound, "fleet %.60q not found; keepmq edge fleet list shows the fleets", name)
+}
+
+// withFleet calls fn in a transaction with a fleet that the actor may do p with. For
+// rbac.DeviceManage, fn may write.
+func (s *Service) withFleet(ctx context.Context, a registry.Actor, org auth.OrgID, name string, p rbac.Permission,
+	fn func(context.Context, *store.Tx, fleet) error,
+) error {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, p)
+	if err != nil {
+		return err
+	}
+	ctx = store.ForOrg(ctx, string(org))
+	transact := s.DB.View
+	if p == rbac.DeviceManage {
+		transact = s.DB.Update
+		defer s.WakeFleets()
+	}
+	return transact(ctx, func(tx *store.Tx) error {
+		all, err := readFleets(ctx, tx, org)
+		if err != nil {
+			return err
+		}
+		f, err := pick(all, name, reach)
+		if err != nil {
+			return err
+		}
+		return fn(ctx, tx, f)
+	})
+}
+
+// A tally counts the devices of a fleet by their state.
+type tally struct {
+	all    map[string]int
+	phased map[string]int // those that take part in the present phases
+}
+
+func newTally() tally { return tally{map[string]int{}, map[string]int{}} }
+
+func (t tally) add(p progress, n int) {
+	t.all[p.shown()] += n
+	if p.phased {
+		t.phased[p.shown()] += n
+	}
+}
+
+// due returns how many devices the phases are about.
+func (t tally) due() int {
+	n := t.phased
+	return n[Checking] + n[Waiting] + n[OnTrial] + n[Watching] + n[Healthy] + n[Failed]
+}
+
+func (f fleet) count(ctx context.Context, tx *store.Tx) (tally, error) {
+	type group struct {
+		progress
+		n int
+	}
+	groups, err := store.Collect(ctx, tx, func(g *group) []any { return []any{&g.state, &g.stale, &g.phased, &g.n} },
+		`SELECT state, stale, phased, COUNT(*) FROM edge_fleet_device WHERE org = $1 AND fleet = $2 GROUP BY state, stale, phased`, f.org, f.name)
+	t := newTally()
+	for _, g := range groups {
+		t.add(g.progress, g.n)
+	}
+	return t, err
+}
+
+// describe returns f with its counts.
+func (s *Service) describe(ctx context.Context, tx *store.Tx, f fleet) (EdgeFleet, error) {
+	t, err := f.count(ctx, tx)
+	x := EdgeFleet{Name: f.name, Settings: f.settings, Revision: f.revision, State: f.state, Reason: f.reason,
+		Phase: f.phase, Phases: f.schedule.Sizes(t.due()), Devices: t.all, Changed: f.changed}
+	for _, n := range t.all {
+		x.Total += n
+	}
+	switch {
+	case f.state != Running:
+	case !f.checked || t.all[Checking] > 0:
+		x.State, x.Waits = Checking, "the configuration of each device to be checked"
+	case t.all[OnTrial] > 0:
+		x.Waits = "devices to try it and report"
+	case t.all[Watching] > 0:
+		x.Waits = "devices to stay healthy for " + f.settings.Soak + ", and then to be connected"
+	case t.all[Waiting] == 0:
+		x.State = Done
+	case !f.schedule.Open(s.Now()) && (!f.ignoreWindow || t.phased[Waiting] == 0):
+		x.Waits = "the maintenance window, " + f.settings.Window
+	default:
+		x.Waits = "devices to connect"
+	}
+	return x, err
+}
+
+// Fleets lists the fleets within the actor's reach, in the order in which they claim devices.
+func (s *Service) Fleets(ctx context.Context, a registry.Actor, org auth.OrgID) (list []EdgeFleet, err error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+	if err != nil {
+		return nil, err
+	}
+	ctx = store.ForOrg(ctx, string(org))
+	err = s.DB.View(ctx, func(tx *store.Tx) error {
+		list = []EdgeFleet{}
+		all, err := readFleets(ctx, tx, org)
+		if err != nil {
+			return err
+		}
+		for _, f := range all {
+			if !f.within(reach) {
+				continue
+			}
+			x, err := s.describe(ctx, tx, f)
+			if err != nil {
+				return err
+			}
+			list = append(list, x)
+		}
+		return nil
+	})
+	return list, err
+}
+
+// Fleet returns one fleet.
+func (s *Service) Fleet(ctx context.Context, a registry.Actor, org auth.OrgID, name string) (x EdgeFleet, err error) {
+	err = s.withFleet(ctx, a, org, name, rbac.DeviceRead, func(ctx context.Context, tx *store.Tx, f fleet) error {
+		x, err = s.describe(ctx, tx, f)
+		return err
+	})
+	return x, err
+}

@@ -1,0 +1,141 @@
+package hub
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// An EdgeFleetControl is an order to a fleet.
+type EdgeFleetControl struct {
+	Do         string `json:"do" enum:"pause,resume,back"`
+	SkipFailed bool   `json:"skip_failed,omitempty" doc:"With resume: leave out the failed and the invalid devices."`
+	Revision   int64  `json:"revision,omitempty" doc:"With back: the revision. Default: the last one that passed its phases."`
+	Now        bool   `json:"now,omitempty" doc:"With back: do not wait for the maintenance window."`
+}
+
+// ControlFleet pauses or resumes a fleet, or takes it back to an earlier revision.
+func (s *Service) ControlFleet(ctx context.Context, a registry.Actor, org auth.OrgID, name string, c EdgeFleetControl) (x EdgeFleet, err error) {
+	err = s.withFleet(ctx, a, org, name, rbac.DeviceManage, func(ctx context.Context, tx *store.Tx, f fleet) (err error) {
+		f.changed = s.Now()
+		detail := map[string]any{}
+		switch c.Do {
+		case "pause":
+			if f.state == Halted {
+				return errs.E(errs.Conflict, "the fleet has halted, and sends nothing until you resume it")
+			}
+			f.state = Paused
+		case "resume":
+			detail["skip_failed"] = c.SkipFailed
+			err = f.resume(ctx, tx, c.SkipFailed)
+		case "back":
+			detail["to"], err = s.goBack(ctx, tx, a, &f, c)
+		default:
+			err = errs.E(errs.Invalid, "do must be pause, resume or back")
+		}
+		if err != nil {
+			return err
+		}
+		if err := f.save(ctx, tx); err != nil {
+			return err
+		}
+		if err := s.Alerts.Follow(ctx, tx, haltedAlert(f), alert.Resolved); err != nil {
+			return err
+		}
+		if err := f.record(ctx, tx, a, "edge.fleet."+c.Do, detail); err != nil {
+			return err
+		}
+		x, err = s.describe(ctx, tx, f)
+		return err
+	})
+	return x, err
+}
+
+func (f *fleet) resume(ctx context.Context, tx *store.Tx, skipFailed bool) error {
+	f.state, f.reason = Running, ""
+	if !skipFailed {
+		return f.retry(ctx, tx, `'failed'`)
+	}
+	f.skipInvalid = true
+	_, err := tx.ExecContext(ctx, `UPDATE edge_fleet_device SET state = 'skipped' WHERE org = $1 AND fleet = $2 AND state = 'failed'`, f.org, f.name)
+	return err
+}
+
+// goBack makes an earlier text the newest revision, without phases, and returns its number.
+// Devices that never left it are sent nothing.
+func (s *Service) goBack(ctx context.Context, tx *store.Tx, a registry.Actor, f *fleet, c EdgeFleetControl) (int64, error) {
+	newest, err := f.readRevision(ctx, tx, 0)
+	if err != nil {
+		return 0, err
+	}
+	number := c.Revision
+	if number == 0 {
+		number = newest.Previous
+	}
+	if number == 0 {
+		return 0, errs.E(errs.Conflict, "no earlier revision of this fleet has passed its phases; name one, or return single devices with keepmq edge rollback")
+	}
+	earlier, err := f.readRevision(ctx, tx, number)
+	if err != nil {
+		return 0, err
+	}
+	earlier.Comment = fmt.Sprint("Back to revision ", number)
+	f.state, f.reason, f.phase = Running, "", f.schedule.Phases()
+	f.skipInvalid, f.ignoreWindow = true, c.Now
+	return number, s.addRevision(ctx, tx, a, f, earlier)
+}
+
+// DeleteFleet deletes a fleet. Its devices keep their versions and their variables.
+func (s *Service) DeleteFleet(ctx context.Context, a registry.Actor, org auth.OrgID, name string) error {
+	return s.withFleet(ctx, a, org, name, rbac.DeviceManage, func(ctx context.Context, tx *store.Tx, f fleet) error {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM edge_fleet WHERE org = $1 AND name = $2`, org, f.name); err != nil {
+			return err
+		}
+		for _, x := range []alert.Alert{haltedAlert(f), invalidAlert(f, "", "")} {
+			if err := s.Alerts.Follow(ctx, tx, x, alert.Resolved); err != nil {
+				return err
+			}
+		}
+		if err := dropSkeletons(ctx, tx, org); err != nil {
+			return err
+		}
+		return f.record(ctx, tx, a, "edge.fleet.delete", map[string]any{})
+	})
+}
+
+// Adopt hands a device that was configured by hand to the fleet that matches it.
+func (s *Service) Adopt(ctx context.Context, a registry.Actor, org auth.OrgID, name string) (x EdgeVariables, err error) {
+	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceManage)
+	if err != nil {
+		return x, err
+	}
+	defer s.WakeFleets()
+	err = s.DB.Update(ctx, func(tx *store.Tx) error {
+		if x, _, err = readVariables(ctx, tx, d); err != nil {
+			return err
+		}
+		if x.Fleet == "" {
+			return errs.E(errs.Conflict, "no fleet matches %s; keepmq edge fleet list shows their types and groups", d)
+		}
+		if !x.Manual {
+			return nil
+		}
+		x.Manual = false
+		if _, err := tx.ExecContext(ctx, `UPDATE edge_device SET manual = FALSE WHERE`+ofDevice, d.args()...); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, `UPDATE edge_fleet_device SET state = 'waiting', reason = '', digest = '', stale = TRUE, sent = FALSE
+			WHERE`+ofDevice+`AND fleet = $4`, d.args(x.Fleet)...)
+		if err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, org, "edge.fleet.adopt", d.String(), map[string]any{"fleet": x.Fleet})
+	})
+	return x, err
+}

@@ -1,0 +1,160 @@
+package hub
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Where a device stands with its newest version.
+const (
+	Unconfigured = "unconfigured"
+	Pending      = "pending"
+	OnTrial      = "trial"
+	Applied      = "applied"
+	RolledBack   = "rolled-back"
+)
+
+// An EdgeDevice is what a device should run, what it runs, and how that goes.
+type EdgeDevice struct {
+	Device   string             `json:"device" doc:"TYPE:ID."`
+	Online   bool               `json:"online" doc:"If not, the rest is from its last report."`
+	Reported time.Time          `json:"reported,omitzero"`
+	Agent    string             `json:"agent,omitempty" doc:"Its version and platform."`
+	Wanted   int64              `json:"wanted" doc:"The version it should run; 0: none."`
+	Running  int64              `json:"running" doc:"The version it runs; 0: none."`
+	Progress string             `json:"progress" enum:"unconfigured,pending,trial,applied,rolled-back" doc:"Of the wanted version."`
+	Reason   string             `json:"reason,omitempty" doc:"Why it was rolled back."`
+	Allow    []string           `json:"allow,omitempty" doc:"The targets that the device lets tunnels reach."`
+	Problems []link.EdgeProblem `json:"problems,omitempty" doc:"At most 100."`
+	Gaps     []link.EdgeGap     `json:"gaps,omitempty" doc:"The last 20."`
+	Uplink   *link.EdgeUplink   `json:"uplink,omitempty" doc:"Only of one device that is online."`
+	Values   []link.EdgeValue   `json:"values,omitempty" doc:"Likewise, if asked for; needs event:receive."`
+
+	device   device
+	wantedID string
+	state    link.State
+}
+
+func (x *EdgeDevice) show(state link.State) {
+	x.Device, x.state, x.Reason = x.device.String(), state, ""
+	x.Agent, x.Running, x.Allow, x.Problems, x.Gaps = state.Agent, cmp.Or(state.Trying.Number, state.Running.Number), state.Allow, state.Problems, state.Gaps
+	switch x.wantedID {
+	case "":
+		x.Progress = Unconfigured
+	case state.Running.ID:
+		x.Progress = Applied
+	case state.Trying.ID:
+		x.Progress = OnTrial
+	case state.Failed.ID:
+		x.Progress, x.Reason = RolledBack, state.Reason
+	default:
+		x.Progress = Pending
+	}
+}
+
+const selectDevices = `SELECT e.org, e.type, e.device, e.state, e.reported_at, e.wanted, e.wanted_id FROM edge_device e `
+
+// withDevice joins a table e to the device table d that a Reach asks about.
+const withDevice = ` JOIN device d ON d.org = e.org AND d.type = e.type AND d.id = e.device WHERE e.org = $1 AND `
+
+func scanDevice(rows *sql.Rows) (x EdgeDevice, err error) {
+	var text []byte
+	var reported int64
+	if err := rows.Scan(&x.device.org, &x.device.typ, &x.device.id, &text, &reported, &x.Wanted, &x.wantedID); err != nil {
+		return x, err
+	}
+	if reported != 0 {
+		x.Reported = time.UnixMicro(reported).UTC()
+	}
+	err = json.Unmarshal(text, &x.state)
+	x.show(x.state)
+	return x, err
+}
+
+func (s *Service) stored(ctx context.Context, d device) (EdgeDevice, error) {
+	all, err := view(ctx, s.DB, scanDevice, selectDevices+`WHERE`+ofDevice, d.args()...)
+	if len(all) == 0 {
+		return EdgeDevice{Device: d.String(), Progress: Unconfigured, device: d}, err
+	}
+	return all[0], err
+}
+
+// List returns a page of the devices that have an agent or a configuration, and where the next begins.
+func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, after string, limit int) (all []EdgeDevice, next string, err error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+	if err != nil || !oneLine(after) {
+		return nil, "", cmp.Or(err, errs.E(errs.Invalid, "after must be the last device of the previous page"))
+	}
+	typ, id, _ := strings.Cut(after, ":")
+	where, args := reach.Where("d", []any{org, typ, id, limit + 1})
+	all, err = view(store.ForOrg(ctx, string(org)), s.DB, scanDevice,
+		selectDevices+withDevice+where+` AND (e.type, e.device) > ($2, $3) ORDER BY e.type, e.device LIMIT $4`, args...)
+	if len(all) > limit {
+		all, next = all[:limit], all[limit-1].Device
+	}
+	for i := range all {
+		_, offline := s.agentOf(all[i].device)
+		all[i].Online = offline == nil
+	}
+	return all, next, err
+}
+
+// Status asks a device how it is, or returns its last report if it does not answer.
+// It has values only for an actor who may receive the device's events.
+func (s *Service) Status(ctx context.Context, a registry.Actor, org auth.OrgID, name string, values bool) (EdgeDevice, error) {
+	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceRead)
+	if err == nil && values {
+		_, _, err = s.find(ctx, a, org, d.String(), rbac.EventReceive)
+	}
+	if err != nil {
+		return EdgeDevice{}, err
+	}
+	x, err := s.stored(ctx, d)
+	if agent, offline := s.agentOf(d); err == nil && offline == nil {
+		if answer, silent := agent.ask(ctx, 10*time.Second, link.Request{Op: link.OpStatus, Values: values}); silent == nil {
+			x.show(answer.Report.State)
+			if x.Online, x.Reported, x.Uplink = true, time.Now().UTC(), &answer.Report.Uplink; values {
+				x.Values = answer.Report.Values
+			}
+		}
+	}
+	return x, err
+}
+
+// Discover has a device search its surroundings, and returns a configuration for what it
+// found. That quotes values, so the actor must also be allowed to receive them.
+func (s *Service) Discover(ctx context.Context, a registry.Actor, org auth.OrgID, name string, q link.EdgeSearch) (string, error) {
+	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceManage)
+	if err == nil {
+		_, _, err = s.find(ctx, a, org, d.String(), rbac.EventReceive)
+	}
+	if err == nil {
+		err = q.Check()
+	}
+	if err != nil {
+		return "", err
+	}
+	agent, err := s.agentOf(d)
+	if err == nil {
+		err = s.DB.Update(ctx, func(tx *store.Tx) error {
+			return a.Record(ctx, tx, org, "edge.discover", d.String(), map[string]any{"addresses": safetext.Printable(strings.Join(q.Addresses, " "), 1000)})
+		})
+	}
+	if err != nil {
+		return "", err
+	}
+	answer, err := agent.ask(ctx, 30*time.Second, link.Request{Op: link.OpDiscover, Search: q})
+	return answer.Text, err
+}

@@ -1,0 +1,174 @@
+package hub
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/edge/template"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const keptVersions = 50 // of a device, and its last applied one
+
+// An EdgeVersion is one version of a device's configuration. Its text never changes.
+type EdgeVersion struct {
+	Number    int64     `json:"number"`
+	Comment   string    `json:"comment,omitempty"`
+	CreatedBy string    `json:"created_by"`
+	Created   time.Time `json:"created"`
+	Outcome   string    `json:"outcome,omitempty" enum:"applied,rolled-back" doc:"Absent until the device has tried it."`
+	Reason    string    `json:"reason,omitempty" doc:"Why it was rolled back."`
+	Fleet     string    `json:"fleet,omitempty" doc:"The fleet that it came from. Absent if it was sent by hand."`
+	Revision  int64     `json:"revision,omitempty" doc:"Of that fleet."`
+	Text      string    `json:"text,omitempty" doc:"YAML. Lists leave it out."`
+}
+
+// selectVersions is followed by withText or withoutText.
+const (
+	selectVersions = `SELECT number, comment, created_by, created_at, outcome, reason, fleet, revision, `
+	withText       = `content, (SELECT k.content FROM edge_skeleton k WHERE k.org = edge_version.org AND k.id = skeleton) FROM edge_version WHERE`
+	withoutText    = `'', NULL FROM edge_version WHERE`
+)
+
+// A versionBody is how the text of a version is stored. One from a fleet has only what
+// differs between devices, since 10,000 whole texts could take gigabytes.
+type versionBody struct {
+	content  string // the text, or the JSON of the skeleton's fills
+	skeleton string // its ID
+	digest   string // of the rendering
+}
+
+func scanVersion(rows *sql.Rows) (v EdgeVersion, err error) {
+	var created int64
+	var skeleton sql.NullString
+	err = rows.Scan(&v.Number, &v.Comment, &v.CreatedBy, &created, &v.Outcome, &v.Reason, &v.Fleet, &v.Revision, &v.Text, &skeleton)
+	v.Created = time.UnixMicro(created).UTC()
+	if err == nil && skeleton.Valid {
+		var fills []string
+		err = json.Unmarshal([]byte(v.Text), &fills)
+		v.Text = template.Expand(skeleton.String, fills)
+	}
+	return v, err
+}
+
+// checkConfiguration returns a valid configuration as it is to be stored.
+func (s *Service) checkConfiguration(ctx context.Context, org auth.OrgID, text string) (string, error) {
+	release, err := s.parsing.Take(ctx, org)
+	if err != nil {
+		return "", err
+	}
+	defer release()
+	text = plan.Clean(text)
+	_, err = plan.Parse(text)
+	return text, err
+}
+
+// Configure checks a configuration and makes it the version that the device should run.
+// If the newest version has the same text and is applied, it returns that one. Otherwise
+// fleets leave the device alone from now on.
+func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgID, name, text, comment string) (v EdgeVersion, err error) {
+	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceManage)
+	if err != nil {
+		return v, err
+	}
+	if !oneLine(comment) {
+		return v, errs.E(errs.Invalid, "the comment must be one line of at most %d characters", maxLine)
+	}
+	text, err = s.checkConfiguration(ctx, org, text)
+	if err != nil {
+		return v, err
+	}
+	err = s.DB.Update(ctx, func(tx *store.Tx) error {
+		last, err := collect(ctx, tx, scanVersion, selectVersions+withText+ofDevice+`ORDER BY number DESC LIMIT 1`, d.args()...)
+		if err != nil {
+			return err
+		}
+		if len(last) > 0 && last[0].Text == text && last[0].Outcome == Applied {
+			v = last[0]
+			return nil
+		}
+		v = EdgeVersion{Comment: comment, Created: time.Now().UTC(), Text: text}
+		if v.CreatedBy, err = nameOf(ctx, tx, a); err != nil {
+			return err
+		}
+		if err := insertVersion(ctx, tx, d, &v, versionBody{content: text}); err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, org, "edge.configure", d.String(),
+			map[string]any{"version": v.Number, "comment": comment, "sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(text)))})
+	})
+	s.wakeAgent(d)
+	s.WakeFleets()
+	return v, err
+}
+
+// wakeAgent has a device's newest version sent, if it is online.
+func (s *Service) wakeAgent(d device) {
+	if agent, offline := s.agentOf(d); offline == nil {
+		poke(agent.wake)
+	}
+}
+
+func insertVersion(ctx context.Context, tx *store.Tx, d device, v *EdgeVersion, body versionBody) error {
+	id := rand.Text()
+	err := tx.QueryRowContext(ctx, `INSERT INTO edge_device (org, type, device, wanted, wanted_id, wanted_digest, manual) VALUES ($1, $2, $3, 1, $4, $5, $6)
+		ON CONFLICT (org, type, device) DO UPDATE SET wanted = edge_device.wanted + 1, wanted_id = $4, wanted_digest = $5, manual = $6 RETURNING wanted`,
+		d.args(id, body.digest, v.Fleet == "")...).Scan(&v.Number)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `INSERT INTO edge_version (org, type, device, number, id, comment, created_by, created_at, content, skeleton, fleet, revision)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
+		d.args(v.Number, id, v.Comment, v.CreatedBy, v.Created.UnixMicro(), body.content, body.skeleton, v.Fleet, v.Revision)...)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `DELETE FROM edge_version WHERE`+ofDevice+`AND number <= $4
+		AND number <> (SELECT COALESCE(MAX(number), 0) FROM edge_version WHERE`+ofDevice+`AND outcome = 'applied')`, d.args(v.Number-keptVersions)...)
+	return err
+}
+
+// nameOf returns how people know an actor: by name, or as an API key.
+func nameOf(ctx context.Context, tx *store.Tx, a registry.Actor) (name string, err error) {
+	if a.Principal.Kind == auth.Person {
+		err = tx.QueryRowContext(ctx, `SELECT name FROM person WHERE id = $1`, a.Principal.ID).Scan(&name)
+	}
+	return cmp.Or(name, a.Principal.ID), err
+}
+
+// Versions lists a device's versions without their texts, newest first.
+func (s *Service) Versions(ctx context.Context, a registry.Actor, org auth.OrgID, name string) ([]EdgeVersion, error) {
+	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceRead)
+	if err != nil {
+		return nil, err
+	}
+	return view(ctx, s.DB, scanVersion, selectVersions+withoutText+ofDevice+`ORDER BY number DESC`, d.args()...)
+}
+
+// Version returns one version or, for 0, the newest.
+func (s *Service) Version(ctx context.Context, a registry.Actor, org auth.OrgID, name string, number int64) (EdgeVersion, error) {
+	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceRead)
+	if err != nil {
+		return EdgeVersion{}, err
+	}
+	return s.version(ctx, d, number)
+}
+
+func (s *Service) version(ctx context.Context, d device, number int64) (EdgeVersion, error) {
+	all, err := view(ctx, s.DB, scanVersion, selectVersions+withText+ofDevice+`AND (number = $4 OR $4 = 0) ORDER BY number DESC LIMIT 1`, d.args(number)...)
+	if err != nil || len(all) == 0 {
+		return EdgeVersion{}, cmp.Or(err, errs.E(errs.NotFound, "%s has no such version; keepmq edge versions lists them", d))
+	}
+	return all[0], nil
+}

@@ -1,0 +1,37 @@
+// Package access decides what an actor may do: it finds the rights the actor holds and the
+// locks that apply. It caches accounts and locks, and changes nothing.
+package access
+
+import (
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+)
+
+// A Guard holds the state of this part of the registry. It is safe for concurrent use.
+type Guard struct {
+	core     *core.Core
+	refusals *refusals.Service
+
+	known cache
+	locks core.OrgCache[lockSet]
+}
+
+// New returns a Guard that works on the store of c.
+func New(c *core.Core, refusals *refusals.Service) *Guard {
+	r := &Guard{core: c, refusals: refusals}
+	c.OnChange(r.forget)
+	return r
+}
+
+// forget drops the cached rows that e made stale.
+func (r *Guard) forget(e core.Effect) {
+	if e.Everyone {
+		r.known.clear()
+	}
+	for _, p := range e.Affected {
+		r.known.forget(p)
+	}
+	if e.Locks {
+		r.locks.Clear()
+	}
+}

@@ -1,0 +1,418 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Permit checks that a may do p in org. To whoever has no place in it an
+// organisation is simply not there. The context it returns is for what is done
+// then.
+func (r *Guard) Permit(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
+	ctx, _, err := r.PermitAs(ctx, a, org, p)
+	return ctx, err
+}
+
+// PermitAs is Permit, and returns as what a may do it.
+func (r *Guard) PermitAs(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) (context.Context, rbac.Holder, error) {
+	h, err := r.Holder(ctx, a, org)
+	if err != nil {
+		return ctx, h, err
+	}
+	ctx = core.ForOrg(ctx, org) // from here on nothing else is to be seen
+	switch rbac.Decide(h, p) {
+	case rbac.Allowed:
+		h.Limited, h.Groups = h.Reach(p)
+		if err = r.UnlockedActor(ctx, a, org); err == nil && r.core.Permitted != nil {
+			r.core.Permitted(a, org, p)
+		}
+		return ctx, h, err
+	case rbac.Denied:
+		if h.Unverified {
+			return ctx, h, ErrUnverified
+		}
+		return ctx, h, errs.E(errs.Denied, "this requires the permission %q in organisation %q", p, string(org))
+	}
+	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: a.Principal.Org, Class: refusals.RefusedOrg, Who: a.Principal.String(), Address: a.Address})
+	return ctx, h, core.NoOrg(org)
+}
+
+// May checks that a may do p in org, with some devices at least. What is done then is
+// checked again by whatever does it: this is for a face that reads nothing of a
+// request before it knows that it may be made.
+func (r *Guard) May(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) error {
+	_, err := r.Permit(ctx, a, org, p)
+	return err
+}
+
+// PermitDevice is Permit for what is done with one device. A device outside the
+// resource groups that a is limited to is not there for it.
+func (r *Guard) PermitDevice(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string, p rbac.Permission) (context.Context, error) {
+	ctx, h, err := r.PermitAs(ctx, a, org, p)
+	if err != nil || !h.Limited {
+		return ctx, err
+	}
+	return ctx, r.core.View(ctx, func(tx *store.Tx) error {
+		for _, g := range h.Groups {
+			if is, err := records.InGroup(ctx, tx, org, g, typ, id); is || err != nil {
+				return err
+			}
+		}
+		return records.NoDevice(typ, id)
+	})
+}
+
+// PermitAbout is Permit for what is known about somebody; the zero who is everybody.
+// Rights that are limited to resource groups are for the devices in them.
+func (r *Guard) PermitAbout(ctx context.Context, a core.Actor, org auth.OrgID, who auth.Principal, p rbac.Permission) error {
+	if who.Kind == auth.Device || who.Kind == auth.Gateway {
+		typ, id := who.TypeAndID()
+		_, err := r.PermitDevice(ctx, a, org, typ, id, p)
+		return err
+	}
+	_, h, err := r.PermitAs(ctx, a, org, p)
+	if err == nil {
+		err = Unlimited(h)
+	}
+	return err
+}
+
+// Unlimited refuses a holder whose rights are for some devices only, where there
+// is no telling whose devices are concerned.
+func Unlimited(h rbac.Holder) error {
+	if h.Limited {
+		return errs.E(errs.Denied, "rights that are limited to resource groups do not cover this")
+	}
+	return nil
+}
+
+// MayReceiveFrom checks that a may receive what one device sends.
+func (r *Guard) MayReceiveFrom(ctx context.Context, a core.Actor, org auth.OrgID, d records.DeviceName) error {
+	_, err := r.Device(ctx, a, rbac.EventReceive, org, d.Type, d.ID)
+	return err
+}
+
+// Holder returns what a holds in org, as it is now, and with an access token what
+// of it that is for.
+func (r *Guard) Holder(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.Holder, error) {
+	h, err := r.holds(ctx, a, org)
+	if a.Scoped {
+		h.System, h.Administrator, h.Rights = false, false, h.Rights.Within(rbac.Rights{Set: a.Scope})
+	}
+	return h, err
+}
+
+func (r *Guard) holds(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.Holder, error) {
+	h := rbac.Holder{Administrator: a.Admin}
+	switch a.Principal.Kind {
+	case auth.System:
+		return rbac.Holder{System: true}, nil
+	case auth.Application:
+		if org == "" || a.Principal.Org != org {
+			return rbac.Holder{}, nil
+		}
+		app, err := r.Account(ctx, a.Principal, func(*Account) bool { return true })
+		switch {
+		case errors.Is(err, refusals.ErrNobody):
+			return rbac.Holder{}, nil
+		case err != nil:
+			return h, core.Outage.Wrap(err)
+		}
+		h.Member, h.Administrator, h.Rights = !app.Disabled, false, RightsIn(app.Parts)
+		return h, nil
+	case auth.Person:
+	default:
+		return rbac.Holder{}, nil
+	}
+	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return err
+		}
+		var m Membership
+		m, err = r.Membership(ctx, tx, org, a.Principal.ID)
+		m = ComesFrom(a, org, m)
+		h.Member, h.Rights = m.Holds, RightsIn(m.Parts)
+		h.Unverified = m.Factor && !a.Verified
+		return err
+	})
+	return h, err
+}
+
+// A Membership is what somebody holds in an organisation, and until when.
+type Membership struct {
+	Holds  bool
+	Parts  []profile.Part   // without the devices
+	Until  time.Time        // zero: for good
+	Factor bool             // the organisation asks for a second factor
+	Makers []auth.Principal // who stands behind an API key
+	// provider is the sign-in provider that it comes from: it holds in sessions that
+	// came from it, and for API keys made in them.
+	provider string
+}
+
+// Membership returns what a person holds in org now.
+func (r *Guard) Membership(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (Membership, error) {
+	m, err := records.ReadMember(ctx, tx, org, person)
+	switch {
+	case errs.CodeOf(err) == errs.NotFound && err != nil:
+		return r.supported(ctx, tx, org, person)
+	case err != nil:
+		return Membership{}, err
+	case m.Disabled, !m.Expires.IsZero() && !r.core.Now().Before(m.Expires):
+		return Membership{}, nil
+	}
+	p, err := records.ReadPerson(ctx, tx, person)
+	if err != nil || p.Disabled {
+		return Membership{}, err
+	}
+	held := Membership{Holds: true, provider: m.Provider, Until: m.Expires}
+	if held.Parts, err = records.MemberParts(ctx, tx, m); err != nil {
+		return Membership{}, err
+	}
+	err = tx.QueryRowContext(ctx, `SELECT second_factor FROM org WHERE id = $1`, org).Scan(&held.Factor)
+	return held, errs.While("read organisation", err)
+}
+
+// KeyHolds returns what an API key may do now: what it was given, within the
+// present rights of whoever made it. makers is how many may stand behind it.
+func (r *Guard) KeyHolds(ctx context.Context, tx *store.Tx, p records.Application, makers int) (Membership, error) {
+	rights, err := p.Own(ctx, tx)
+	if err != nil {
+		return Membership{}, err
+	}
+	var above Membership
+	switch p.Maker.Kind {
+	case auth.System:
+		return Membership{Holds: true, Parts: []profile.Part{{Rights: rights}}}, nil
+	case auth.Person:
+		above, err = r.Membership(ctx, tx, p.Org, p.Maker.ID)
+	case auth.Service:
+		above, err = serviceHolds(ctx, tx, p.Org, p.Maker.ID)
+	case auth.Application:
+		var maker records.Application
+		maker, err = records.ReadApplication(ctx, tx, p.Org, p.Maker.ID)
+		switch {
+		case err != nil && errs.CodeOf(err) == errs.NotFound, maker.Disabled, makers == 0:
+			return Membership{}, nil
+		case err == nil:
+			above, err = r.KeyHolds(ctx, tx, maker, makers-1)
+		}
+	}
+	if err != nil || !above.Holds {
+		return Membership{}, err
+	}
+	above.Makers = append(above.Makers, p.Maker)
+	above.Parts = partsWithin(above.Parts, rights)
+	return above, nil
+}
+
+// RightsIn returns the rights in parts.
+func RightsIn(parts []profile.Part) rbac.Held {
+	var all rbac.Held
+	for _, x := range parts {
+		all = append(all, x.Rights)
+	}
+	return all
+}
+
+// partsWithin returns what of parts an API key with rights of its own has.
+func partsWithin(parts []profile.Part, rights rbac.Rights) []profile.Part {
+	var all []profile.Part
+	for _, x := range parts {
+		if m := rbac.Meet(rights, x.Rights); m.Set != 0 {
+			from := ""
+			if x.From != "" {
+				from = "its role, as far as " + x.From + " of who made it goes"
+			}
+			all = append(all, profile.Part{Rights: m, From: from})
+		}
+	}
+	return all
+}
+
+// ReachDevices fills in the devices that each of parts reaches.
+func ReachDevices(ctx context.Context, tx *store.Tx, org auth.OrgID, parts []profile.Part) (err error) {
+	for i := range parts {
+		if parts[i].Devices, err = devicesOf(ctx, tx, org, parts[i].Rights); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// devicesOf returns the devices ("type:id") that rights limited to groups reach.
+func devicesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, rights rbac.Rights) ([]string, error) {
+	var all []string
+	if !rights.Limited {
+		return nil, nil
+	}
+	seen := map[string]bool{}
+	for _, g := range rights.Groups {
+		q, args := records.GroupDevices(org, g)
+		rows, err := tx.QueryContext(ctx, q, args...)
+		if err != nil {
+			return nil, fmt.Errorf("list devices of group: %w", err)
+		}
+		err = core.Each(rows, func() error {
+			var typ, id string
+			if err := rows.Scan(&typ, &id); err != nil {
+				return fmt.Errorf("read device of group: %w", err)
+			}
+			if d := typ + ":" + id; !seen[d] {
+				seen[d] = true
+				all = append(all, d)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// AffectHolders adds everybody to e whose rights follow from roles, members,
+// groups or makers: the API keys and the people of org, not its devices and users.
+func AffectHolders(ctx context.Context, tx *store.Tx, org auth.OrgID, e *core.Effect) error {
+	const q = `SELECT 3, key FROM application WHERE org = $1 UNION ALL SELECT 5, person FROM member WHERE org = $1`
+	rows, err := tx.QueryContext(ctx, q, org)
+	if err != nil {
+		return fmt.Errorf("list holders: %w", err)
+	}
+	return core.Each(rows, func() error {
+		var kind int64
+		var id string
+		if err := rows.Scan(&kind, &id); err != nil {
+			return fmt.Errorf("read holder: %w", err)
+		}
+		e.Affected = append(e.Affected, auth.Principal{Org: org, Kind: auth.Kind(kind), ID: id})
+		return nil
+	})
+}
+
+// An AlertRecipient is a person who gets the alerts of an organisation by e-mail.
+type AlertRecipient struct {
+	Email   string
+	Org     records.Org
+	Allowed rbac.Set // in the whole organisation
+}
+
+// AlertReader returns somebody who is to be told of the alerts of org by e-mail,
+// if they may read them now and have confirmed their address. No session stands
+// behind it: where org asks for a second factor, having one is enough.
+func (r *Guard) AlertReader(ctx context.Context, org auth.OrgID, person string) (to AlertRecipient, err error) {
+	ctx = core.ForOrg(ctx, org)
+	none := errs.E(errs.NotFound, "they may not read the alerts of this organisation, or have confirmed no address")
+	err = r.core.View(ctx, func(tx *store.Tx) error {
+		if to.Org, err = records.ReadOrg(ctx, tx, org); err != nil {
+			return err
+		}
+		m, err := r.Membership(ctx, tx, org, person)
+		if err != nil {
+			return err
+		}
+		p, err := records.ReadPerson(ctx, tx, person)
+		if err != nil {
+			return err
+		}
+		factor, err := records.HasFactor(ctx, tx, person)
+		if err != nil {
+			return err
+		}
+		h := rbac.Holder{Member: m.Holds, Rights: RightsIn(m.Parts), Unverified: m.Factor && !factor}
+		to.Email, to.Allowed = p.Email, allowedForAll(h, to.Org)
+		if !to.Allowed.Has(rbac.AlertRead) || !p.Confirmed {
+			return none
+		}
+		return nil
+	})
+	if err != nil {
+		return AlertRecipient{}, err
+	}
+	// A recipient has no network address, so locks on addresses do not apply.
+	recipient := LockedPrincipal(auth.Principal{Org: org, Kind: auth.Person, ID: person})
+	return to, core.Outage.Wrap(r.Unlocked(ctx, recipient))
+}
+
+// MayAlert checks that a may do p, which is about alerts, in org. They are of all
+// devices.
+func (r *Guard) MayAlert(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) error {
+	ctx, h, err := r.PermitAs(ctx, a, org, p)
+	if err != nil {
+		return err
+	}
+	if err := Unlimited(h); err != nil || !h.System {
+		return err
+	}
+	return r.core.View(ctx, func(tx *store.Tx) error {
+		_, err := records.ReadOrg(ctx, tx, org)
+		return err
+	})
+}
+
+// Allowed returns what a may do in org now, with some devices at least: a face offers
+// nothing else. Whatever is done is checked by itself.
+func (r *Guard) Allowed(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.Set, error) {
+	h, err := r.Holder(ctx, a, org)
+	return rbac.Allow(h), err
+}
+
+// Device returns one device to who may do p with it.
+func (r *Guard) Device(ctx context.Context, a core.Actor, p rbac.Permission, org auth.OrgID, typ, id string) (records.Device, error) {
+	ctx, err := r.PermitDevice(ctx, a, org, typ, id, p)
+	if err != nil {
+		return records.Device{}, err
+	}
+	var d records.Device
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return err
+		}
+		d, err = records.ReadDevice(ctx, tx, org, typ, id)
+		return err
+	})
+	return d, err
+}
+
+// IsAbout reports whether "kind:org:id", as logs have it, is who. A gateway may be
+// called a device, as it is where its credentials are.
+func IsAbout(logged string, who auth.Principal) bool {
+	p := records.ParseLogged(logged)
+	return p.ID == who.ID && (p.Kind == who.Kind || p.Kind == auth.Gateway && who.Kind == auth.Device)
+}
+
+// ComesFrom keeps what a provider gave to sessions that came from it, and those
+// to its organisation.
+func ComesFrom(a core.Actor, org auth.OrgID, m Membership) Membership {
+	if a.Within != "" && a.Within != org || m.provider != "" && m.provider != a.Provider {
+		return Membership{}
+	}
+	return m
+}
+
+// ErrUnverified shuts out who has not proved a second factor where one is needed.
+var ErrUnverified = errs.E(errs.Denied, "this organisation requires a second factor: add one to your account, or verify it in this session")
+
+// serviceHolds returns what the API keys of a service account may do at most now.
+func serviceHolds(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Membership, error) {
+	s, err := records.ReadService(ctx, tx, org, id)
+	switch {
+	case err != nil && errs.CodeOf(err) == errs.NotFound, err == nil && s.Disabled:
+		return Membership{}, nil
+	case err != nil:
+		return Membership{}, err
+	}
+	rights, err := s.Rights(ctx, tx)
+	return Membership{Holds: true, Parts: []profile.Part{{Rights: rights, From: fmt.Sprintf("the role %q of the service account %q", s.Role, s.ID)}}}, err
+}

@@ -1,0 +1,96 @@
+package access
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A DeviceSet is all devices of an organisation, or some of them. The zero value is empty.
+type DeviceSet struct {
+	all   bool
+	names map[string]bool
+}
+
+// Has reports whether the set contains a device, named TYPE:ID. Where topics take the
+// place of devices, a set contains every topic or none.
+func (s DeviceSet) Has(name string) bool { return s.all || s.names[name] }
+
+// Receivable returns the devices whose events a may receive now. It returns an error if
+// a lacks the permission altogether.
+func (r *Guard) Receivable(ctx context.Context, a core.Actor, org auth.OrgID) (DeviceSet, error) {
+	ctx, h, err := r.PermitAs(ctx, a, org, rbac.EventReceive)
+	if err != nil {
+		return DeviceSet{}, err
+	}
+	var o records.Org
+	var names []string
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		o, err = records.ReadOrg(ctx, tx, org)
+		if err != nil {
+			return err
+		}
+		names, err = devicesOf(ctx, tx, org, rbac.Rights{Limited: h.Limited, Groups: h.Groups})
+		return err
+	})
+	if err != nil {
+		return DeviceSet{}, err
+	}
+	if o.Profile != profile.IoT2 {
+		// Free topics belong to no group, and carry commands as well as events.
+		if err := Unlimited(h); err != nil {
+			return DeviceSet{}, err
+		}
+		if err := r.MayAlert(ctx, a, org, rbac.CommandReceive); err != nil {
+			return DeviceSet{}, err
+		}
+	}
+	set := DeviceSet{all: !h.Limited, names: make(map[string]bool, len(names))}
+	for _, name := range names {
+		set.names[name] = true
+	}
+	return set, nil
+}
+
+// PermitForAll is Permit for a change that gives access to every device, such as trusting
+// an identity provider. It refuses an actor who is limited to resource groups.
+func (r *Guard) PermitForAll(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
+	ctx, h, err := r.PermitAs(ctx, a, org, p)
+	if err != nil {
+		return ctx, err
+	}
+	return ctx, Unlimited(h)
+}
+
+// AllowedForAll returns what a may do now in the whole organisation, not only in some
+// resource groups.
+func (r *Guard) AllowedForAll(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.Set, error) {
+	h, err := r.Holder(ctx, a, org)
+	if err != nil {
+		return 0, err
+	}
+	var o records.Org
+	err = r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+		o, err = records.ReadOrg(ctx, tx, org)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return allowedForAll(h, o), nil
+}
+
+// allowedForAll returns what h may do in the whole of o. As in Receivable, receiving the
+// events on free topics also takes the permission to receive commands.
+func allowedForAll(h rbac.Holder, o records.Org) rbac.Set {
+	set := rbac.AllowForAll(h)
+	if o.Profile != profile.IoT2 && !set.Has(rbac.CommandReceive) {
+		return set.Without(rbac.EventReceive)
+	}
+	return set
+}

@@ -1,0 +1,286 @@
+package applications
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// NewKey returns a new API key of org. It is a name, not a secret.
+func NewKey(org auth.OrgID) string {
+	return "a-" + string(org) + "-" + tokens.Random(tokens.LowLetters, 10)
+}
+
+// OrgOfKey returns the organisation that an API key names.
+func OrgOfKey(key string) (auth.OrgID, bool) {
+	rest, ok := strings.CutPrefix(key, "a-")
+	if !ok {
+		return "", false
+	}
+	org, tail, ok := strings.Cut(rest, "-")
+	if !ok || len(tail) != 10 {
+		return "", false
+	}
+	for _, c := range []byte(tail) {
+		if strings.IndexByte(tokens.LowLetters, c) < 0 {
+			return "", false
+		}
+	}
+	id, err := auth.ParseOrgID(org)
+	return id, err == nil
+}
+
+// CreateApplication creates an API key and returns its token, which is never
+// shown again. It cannot have more rights than a has, nor ever will. If p.Maker is a
+// service account, that stands behind it, and else a.
+func (r *Service) CreateApplication(ctx context.Context, a core.Actor, p records.Application) (records.Application, secret.String, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, p.Org, rbac.ApplicationWrite)
+	if err == nil {
+		err = a.MayStandBehind()
+	}
+	if err != nil {
+		return records.Application{}, secret.String{}, err
+	}
+	if p.Maker.Kind == auth.Service {
+		if err := members.Lasting(a); err != nil {
+			return records.Application{}, secret.String{}, err
+		}
+	}
+	if err := p.Complete(a); err != nil {
+		return records.Application{}, secret.String{}, err
+	}
+	if err := records.CheckEnd(p.Expires, r.core.Now()); err != nil {
+		return records.Application{}, secret.String{}, err
+	}
+	p.Key = NewKey(p.Org)
+	p.Disabled, p.Created = false, r.core.Now()
+	f, err := r.tokens.NewFresh(p.Principal())
+	if err != nil {
+		return records.Application{}, secret.String{}, err
+	}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: p.Org, Action: "application.create", Target: p.Key}
+		if p.Maker.Kind == auth.Service {
+			if err := p.OfService(ctx, tx); err != nil {
+				return e, err
+			}
+		}
+		e.Detail = p.Detail()
+		if !p.Expires.IsZero() {
+			e.Detail["expires"] = records.Ending(p.Expires)
+		}
+		if err := r.mayMake(ctx, tx, h, p); err != nil {
+			return e, err
+		}
+		return e, Insert(ctx, r, tx, p, f)
+	})
+	if err != nil {
+		return records.Application{}, secret.String{}, err
+	}
+	return p, f.Token, nil
+}
+
+// mayMake checks that whoever has h may stand behind p as it is now.
+func (r *Service) mayMake(ctx context.Context, tx *store.Tx, h rbac.Holder, p records.Application) error {
+	rights, err := members.Given(ctx, tx, p.Org, p.Role, p.Limited, p.Groups)
+	if err != nil {
+		return err
+	}
+	if len(p.Permissions) > 0 {
+		scope, err := rbac.Parse(p.Permissions)
+		if err != nil {
+			return err
+		}
+		if more := scope &^ rights.Set; more != 0 {
+			return errs.E(errs.Invalid, "permissions: role %q does not have %s; choose a role that does", p.Role, more)
+		}
+		rights.Set &= scope
+	}
+	if err := members.Within(h, rights); err != nil {
+		return err
+	}
+	behind := 0
+	for m := p.Maker; m.Kind == auth.Application; behind++ {
+		if behind == records.MaxMakers {
+			return errs.E(errs.Denied, "this API key descends from %d others already; have a person create it", records.MaxMakers)
+		}
+		maker, err := records.ReadApplication(ctx, tx, p.Org, m.ID)
+		if err != nil {
+			return err
+		}
+		if maker.Key == p.Key {
+			return errs.E(errs.Denied, "an API key cannot own itself")
+		}
+		m = maker.Maker
+	}
+	return nil
+}
+
+// Insert stores a new application with the token f.
+func Insert(ctx context.Context, r *Service, tx *store.Tx, p records.Application, f tokens.Fresh) error {
+	if _, err := records.ReadOrg(ctx, tx, p.Org); err != nil {
+		return err
+	}
+	uid, err := tokens.NewUID()
+	if err != nil {
+		return err
+	}
+	const q = `INSERT INTO application (org, key, uid, name, token_hash, token_version, created_at, token_at, scram, role, permissions, limited, maker_kind, maker, token_until)
+		VALUES ($1, $2, $3, $4, $5, 1, $6, $6, $7, $8, $9, $10, $11, $12, $13)`
+	_, err = tx.ExecContext(ctx, q, p.Org, p.Key, uid, p.Name, tokens.HashToken(r.core.Ring, p.Principal(), f.Token), core.Micros(p.Created), f.Scram,
+		p.Role, strings.Join(p.Permissions, " "), p.Limited, int64(p.Maker.Kind), p.Maker.ID, core.Expiry(p.Expires))
+	if err != nil {
+		return fmt.Errorf("insert application: %w", err)
+	}
+	return records.ReplaceGroupsOf(ctx, tx, p.Principal(), p.Groups)
+}
+
+// Applications lists the API keys of an organisation by key.
+func (r *Service) Applications(ctx context.Context, a core.Actor, org auth.OrgID, p core.Page) ([]records.Application, string, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.ApplicationRead)
+	if err != nil {
+		return nil, "", err
+	}
+	size, err := p.Size()
+	if err != nil {
+		return nil, "", err
+	}
+	key, err := p.Position("application", 1)
+	if err != nil {
+		return nil, "", err
+	}
+	const q = `SELECT ` + records.ApplicationColumns + ` FROM application WHERE org = $1 AND key > $2 ORDER BY key LIMIT $3`
+	all, err := core.List[records.Application](ctx, r.core, q, org, key[0], size+1)
+	if err != nil {
+		return nil, "", err
+	}
+	all, next := core.Cut(all, size, func(p records.Application) string { return core.Cursor("application", p.Key) })
+	return all, next, nil
+}
+
+// Application returns one API key.
+func (r *Service) Application(ctx context.Context, a core.Actor, org auth.OrgID, key string) (records.Application, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.ApplicationRead)
+	if err != nil {
+		return records.Application{}, err
+	}
+	var p records.Application
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return err
+		}
+		p, err = records.ReadApplication(ctx, tx, org, key)
+		return err
+	})
+	return p, err
+}
+
+// Change makes one change to one API key, which do is given as it was.
+// Unless the change only takes from it, a must have all the rights that it has:
+// whoever gets its token has them, too.
+func Change(ctx context.Context, r *Service, a core.Actor, org auth.OrgID, key, action string, takes bool,
+	do func(*store.Tx, records.Application, rbac.Holder, *core.Effect) error) error {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.ApplicationWrite)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: org, Action: action, Target: key}
+		p, err := records.ReadApplication(ctx, tx, org, key)
+		if err != nil {
+			return e, err
+		}
+		if !takes {
+			rights, err := p.Own(ctx, tx)
+			if err == nil {
+				err = members.Within(h, rights)
+			}
+			if err != nil {
+				return e, err
+			}
+		}
+		// Others may have been made with it.
+		if err := access.AffectHolders(ctx, tx, org, &e); err != nil {
+			return e, err
+		}
+		return e, do(tx, p, h, &e)
+	})
+}
+
+// SetApplicationRights gives an API key what to says: role, permissions, and
+// resource groups. Its connections go on with these, and a stands behind it now,
+// unless it is one of a service account.
+func (r *Service) SetApplicationRights(ctx context.Context, a core.Actor, to records.Application) error {
+	if err := a.MayStandBehind(); err != nil {
+		return err
+	}
+	if err := to.Complete(a); err != nil {
+		return err
+	}
+	return Change(ctx, r, a, to.Org, to.Key, "application.rights", false,
+		func(tx *store.Tx, p records.Application, h rbac.Holder, e *core.Effect) error {
+			to.Name = p.Name
+			if p.Maker.Kind == auth.Service {
+				to.Maker = p.Maker
+			}
+			e.Detail = to.Detail()
+			e.Detail["before"] = p.Detail()
+			if err := r.mayMake(ctx, tx, h, to); err != nil {
+				return err
+			}
+			const q = `UPDATE application SET role = $3, permissions = $4, limited = $5, maker_kind = $6, maker = $7 WHERE org = $1 AND key = $2`
+			_, err := tx.ExecContext(ctx, q, to.Org, to.Key, to.Role, strings.Join(to.Permissions, " "), to.Limited,
+				int64(to.Maker.Kind), to.Maker.ID)
+			if err != nil {
+				return fmt.Errorf("update rights: %w", err)
+			}
+			return records.ReplaceGroupsOf(ctx, tx, to.Principal(), to.Groups)
+		})
+}
+
+// SetApplicationDisabled locks an API key out, and those that were made with it,
+// or lets it in again.
+func (r *Service) SetApplicationDisabled(ctx context.Context, a core.Actor, org auth.OrgID, key string, disabled bool) error {
+	return Change(ctx, r, a, org, key, core.EnableAction("application", disabled), disabled,
+		func(tx *store.Tx, _ records.Application, _ rbac.Holder, _ *core.Effect) error {
+			_, err := tx.ExecContext(ctx, `UPDATE application SET disabled = $3 WHERE org = $1 AND key = $2`, org, key, disabled)
+			return errs.While("update application", err)
+		})
+}
+
+// DeleteApplication deletes an API key with which no other was made.
+func (r *Service) DeleteApplication(ctx context.Context, a core.Actor, org auth.OrgID, key string) error {
+	return Change(ctx, r, a, org, key, "application.delete", true,
+		func(tx *store.Tx, p records.Application, _ rbac.Holder, _ *core.Effect) error {
+			if err := notOfBridge(ctx, tx, p); err != nil {
+				return err
+			}
+			if err := records.BehindNone(ctx, tx, p.Principal()); err != nil {
+				return err
+			}
+			if err := records.ReplaceGroupsOf(ctx, tx, p.Principal(), nil); err != nil {
+				return err
+			}
+			if err := records.DropUses(ctx, tx, p.Principal()); err != nil {
+				return err
+			}
+			_, err := tx.ExecContext(ctx, `DELETE FROM application WHERE org = $1 AND key = $2`, org, key)
+			return errs.While("delete application", err)
+		})
+}
+
+// CountApplications returns how many API keys an organisation has.
+func (r *Service) CountApplications(ctx context.Context, a core.Actor, org auth.OrgID) (int64, error) {
+	return r.access.CountOf(ctx, a, org, "application", rbac.ApplicationRead)
+}

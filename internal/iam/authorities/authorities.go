@@ -1,0 +1,272 @@
+package authorities
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const (
+	maxAuthorities = 16        // of an organisation
+	maxProvisioned = 1_000_000 // devices that an authority makes known
+	maxCodeAge     = 7 * 24 * time.Hour
+)
+
+// A ClientAuthority is a certificate authority that an organisation has brought.
+// Devices and gateways with certificates that it has signed are let in, once it is
+// proved that the organisation holds its key. One key signs for one organisation.
+type ClientAuthority struct {
+	Org         auth.OrgID
+	ID          string
+	Name        string
+	Certificate *x509.Certificate
+	Code        string    // to be signed as the proof, within a week
+	Proved      time.Time // zero: not yet
+	Active      bool
+	// Unchecked lets clients in while it cannot be known whether their certificates
+	// are revoked. Without it they wait outside.
+	Unchecked bool
+	Types     []string // of which it makes devices known when they come
+	Most      int64    // how many at most
+	Made      int64    // how many there were
+	Created   time.Time
+}
+
+const authorityColumns = `org, id, name, certificate, code, proved_at, active, unchecked, types, most, made, created_at`
+
+// ScanRow reads the value from a database row.
+func (x *ClientAuthority) ScanRow(row core.Scanner) error {
+	var der []byte
+	var types string
+	var proved, created int64
+	err := row.Scan(&x.Org, &x.ID, &x.Name, &der, &x.Code, &proved, &x.Active, &x.Unchecked, &types, &x.Most, &x.Made, &created)
+	if err != nil {
+		return err
+	}
+	x.Proved, x.Created = core.OrZero(proved), core.FromMicros(created)
+	if err := json.Unmarshal([]byte(types), &x.Types); err != nil {
+		return fmt.Errorf("decode types: %w", err)
+	}
+	x.Certificate, err = x509.ParseCertificate(der)
+	return errs.While("read authority", err)
+}
+
+func noAuthority(id string) error {
+	return errs.E(errs.NotFound, "authority %q not found", core.Clip(id))
+}
+
+// good reports whether the authority's clients are let in now.
+func (x *ClientAuthority) good(now time.Time) bool {
+	return x.Active && !x.Proved.IsZero() && now.Before(x.Certificate.NotAfter)
+}
+
+func (x *ClientAuthority) check() error {
+	var bad core.Mistakes
+	bad.Add(core.CheckText("name", x.Name, 100))
+	for _, t := range x.Types {
+		bad.Add(auth.CheckName("types", t))
+	}
+	if len(x.Types) > core.MaxLimit {
+		return errs.E(errs.Invalid, "types must be at most %d, are %d", core.MaxLimit, len(x.Types))
+	}
+	if x.Most < 0 || x.Most > maxProvisioned {
+		bad.Add(errs.E(errs.Invalid, "most must be 0 to %d, is %d", maxProvisioned, x.Most))
+	}
+	return bad.Err()
+}
+
+func (x *ClientAuthority) detail() map[string]any {
+	return map[string]any{"name": x.Name, "subject": core.Clip(x.Certificate.Subject.String()), "key": ca.KeyIDOf(x.Certificate), "active": x.Active,
+		"unchecked": x.Unchecked, "types": x.Types, "most": x.Most}
+}
+
+func textHash(b []byte) string {
+	h := sha256.Sum256(b)
+	return hex.EncodeToString(h[:])
+}
+
+// CreateAuthority takes in an authority, which lets nobody in before it is proved.
+func (r *Service) CreateAuthority(ctx context.Context, a core.Actor, x ClientAuthority) (ClientAuthority, error) {
+	ctx, err := r.access.PermitForAll(ctx, a, x.Org, rbac.IssuerWrite)
+	if err != nil {
+		return ClientAuthority{}, err
+	}
+	if err := x.check(); err != nil {
+		return ClientAuthority{}, err
+	}
+	if err := ca.CheckOutside(x.Certificate, r.core.Now()); err != nil {
+		return ClientAuthority{}, err
+	}
+	if x.ID, err = tokens.NewUID(); err != nil {
+		return ClientAuthority{}, err
+	}
+	x.Created, x.Proved, x.Made, x.Code = r.core.Now(), time.Time{}, 0, tokens.Random(tokens.Letters, tokens.TokenLength)
+	types, err := json.Marshal(orNone(x.Types))
+	if err != nil {
+		return ClientAuthority{}, fmt.Errorf("encode types: %w", err)
+	}
+	r.outside.Store(true) // before anybody can come with one of its certificates
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: x.Org, Action: "authority.create", Target: x.ID, Detail: x.detail(), Authorities: true}
+		if _, err := records.ReadOrg(ctx, tx, x.Org); err != nil {
+			return e, err
+		}
+		if err := core.CheckRoom(ctx, tx, x.Org, "client_authority", maxAuthorities); err != nil {
+			return e, err
+		}
+		const q = `INSERT INTO client_authority (org, id, name, certificate, subject, key_hash, code, active, unchecked, types, most, created_at)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
+		_, err := tx.ExecContext(ctx, q, x.Org, x.ID, x.Name, x.Certificate.Raw, textHash(x.Certificate.RawSubject), textHash(x.Certificate.RawSubjectPublicKeyInfo),
+			x.Code, x.Active, x.Unchecked, string(types), x.Most, core.Micros(x.Created))
+		return e, errs.While("insert authority", err)
+	})
+	if err != nil {
+		return ClientAuthority{}, err
+	}
+	return x, nil
+}
+
+func orNone(s []string) []string {
+	if s == nil {
+		return []string{}
+	}
+	return s
+}
+
+// ProveAuthority takes the proof that the organisation holds an authority's key: a
+// certificate for its code, which it has signed. From then on its clients are let
+// in, and no other organisation can prove the same key.
+func (r *Service) ProveAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id string, proof *x509.Certificate) (ClientAuthority, error) {
+	return r.changeAuthority(ctx, a, org, id, "authority.prove", func(tx *store.Tx, x *ClientAuthority) error {
+		if !x.Proved.IsZero() {
+			return errs.E(errs.Conflict, "this authority is already verified")
+		}
+		if r.core.Now().Sub(x.Created) > maxCodeAge {
+			return errs.E(errs.Invalid, "the code is too old; delete the authority, and upload it again")
+		}
+		if err := ca.CheckProof(x.Certificate, proof, x.Code, r.core.Now()); err != nil {
+			return err
+		}
+		key := textHash(x.Certificate.RawSubjectPublicKeyInfo)
+		const take = `INSERT INTO client_authority_key (key_hash, org) VALUES ($1, $2) ON CONFLICT (key_hash) DO NOTHING`
+		if _, err := tx.ExecContext(ctx, take, key, org); err != nil {
+			return fmt.Errorf("take key: %w", err)
+		}
+		var n int
+		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM client_authority_key WHERE key_hash = $1 AND org = $2`, key, org).Scan(&n); err != nil {
+			return fmt.Errorf("read key: %w", err)
+		}
+		if n == 0 {
+			return errs.E(errs.Conflict, "this authority already signs for another organisation, and its certificates do not say for which; use one for each")
+		}
+		x.Proved = r.core.Now()
+		return nil
+	})
+}
+
+// An AuthorityChange changes what is not nil.
+type AuthorityChange struct {
+	Name      *string
+	Active    *bool
+	Unchecked *bool
+	Types     *[]string
+	Most      *int64
+}
+
+// UpdateAuthority changes an authority. If it is not active any more, its clients
+// are disconnected.
+func (r *Service) UpdateAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id string, c AuthorityChange) (ClientAuthority, error) {
+	return r.changeAuthority(ctx, a, org, id, "authority.update", func(_ *store.Tx, x *ClientAuthority) error {
+		set(&x.Name, c.Name)
+		set(&x.Active, c.Active)
+		set(&x.Unchecked, c.Unchecked)
+		set(&x.Types, c.Types)
+		set(&x.Most, c.Most)
+		return x.check()
+	})
+}
+
+func set[T any](to, from *T) {
+	if from != nil {
+		*to = *from
+	}
+}
+
+// changeAuthority makes one change to one authority, which do is given as it was.
+func (r *Service) changeAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id, action string, do func(*store.Tx, *ClientAuthority) error) (ClientAuthority, error) {
+	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite)
+	if err != nil {
+		return ClientAuthority{}, err
+	}
+	var x ClientAuthority
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: org, Action: action, Target: id, Authorities: true, Renew: []auth.Principal{{Org: org}}}
+		var err error
+		if x, err = readAuthority(ctx, tx, org, id); err != nil {
+			return e, err
+		}
+		if err := do(tx, &x); err != nil {
+			return e, err
+		}
+		types, err := json.Marshal(orNone(x.Types))
+		if err != nil {
+			return e, fmt.Errorf("encode types: %w", err)
+		}
+		e.Detail = x.detail()
+		const q = `UPDATE client_authority SET name = $3, proved_at = $4, active = $5, unchecked = $6, types = $7, most = $8 WHERE org = $1 AND id = $2`
+		res, err := tx.ExecContext(ctx, q, org, id, x.Name, core.Expiry(x.Proved), x.Active, x.Unchecked, string(types), x.Most)
+		return e, core.Found(res, err, noAuthority(id))
+	})
+	return x, err
+}
+
+func readAuthority(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (ClientAuthority, error) {
+	const q = `SELECT ` + authorityColumns + ` FROM client_authority WHERE org = $1 AND id = $2`
+	return core.One[ClientAuthority](tx.QueryRowContext(ctx, q, org, id), noAuthority(id))
+}
+
+// Authorities lists the authorities that an organisation has brought.
+func (r *Service) Authorities(ctx context.Context, a core.Actor, org auth.OrgID) ([]ClientAuthority, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
+	if err != nil {
+		return nil, err
+	}
+	return core.List[ClientAuthority](ctx, r.core, `SELECT `+authorityColumns+` FROM client_authority WHERE org = $1 ORDER BY id`, org)
+}
+
+// DeleteAuthority forgets an authority. Its clients are disconnected; the devices
+// that it has made known stay.
+func (r *Service) DeleteAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: org, Action: "authority.delete", Target: id, Authorities: true, Renew: []auth.Principal{{Org: org}}}
+		x, err := readAuthority(ctx, tx, org, id)
+		if err != nil {
+			return e, err
+		}
+		e.Detail = x.detail()
+		if _, err := tx.ExecContext(ctx, `DELETE FROM client_authority WHERE org = $1 AND id = $2`, org, id); err != nil {
+			return e, fmt.Errorf("delete authority: %w", err)
+		}
+		const free = `DELETE FROM client_authority_key WHERE org = $1 AND key_hash NOT IN
+			(SELECT key_hash FROM client_authority WHERE org = $1 AND proved_at <> 0)`
+		_, err = tx.ExecContext(ctx, free, org)
+		return e, errs.While("free key", err)
+	})
+}

@@ -1,0 +1,241 @@
+package authorities
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Presented certificate is good for whoever presents it.
+type Presented struct {
+	records.OutsideProof // unless it is ours
+	Expires              time.Time
+	Authority            *ClientAuthority // nil: ours
+}
+
+// Present checks whose the certificate of a claim is, before anything else is said
+// about the name: so a device learns nothing about other names.
+func Present(ctx context.Context, r *Service, cl records.Claim) (Presented, error) {
+	if ours, err := r.isOurs(ctx, cl.Cert); err != nil {
+		return Presented{}, err
+	} else if ours {
+		if owner, err := ca.PrincipalOf(cl.Cert); err != nil || owner != cl.Principal {
+			return Presented{}, refusals.ErrOtherName
+		}
+		return Presented{Expires: cl.Cert.NotAfter}, nil
+	}
+	all, err := r.authoritiesOf(ctx, cl.Principal.Org)
+	if err != nil {
+		return Presented{}, err
+	}
+	i := slices.IndexFunc(all, func(x ClientAuthority) bool {
+		return x.good(r.core.Clock()) && ca.VerifyOutside(x.Certificate, cl.Cert, r.core.Clock()) == nil
+	})
+	if i < 0 {
+		return Presented{}, refusals.ErrOtherName // it may be another organisation's
+	}
+	if owner, err := ca.OutsidePrincipal(cl.Cert, cl.Principal.Org); err != nil || owner != cl.Principal {
+		return Presented{}, refusals.ErrOtherName
+	}
+	p := Presented{Authority: &all[i], OutsideProof: records.OutsideProof{Serial: certificates.SerialOf(cl.Cert), KeyID: ca.KeyIDOf(all[i].Certificate),
+		Key: certificates.KeyOf(cl.Cert.RawSubjectPublicKeyInfo), By: all[i].ID}}
+	p.Expires = cl.Cert.NotAfter
+	if end := all[i].Certificate.NotAfter; end.Before(p.Expires) {
+		p.Expires = end
+	}
+	if url := ca.ListOf(cl.Cert); url != "" {
+		p.List = textHash([]byte(url))[:16]
+		err = r.lists.know(ctx, r, &all[i], p.List, url, ca.PointOf(cl.Cert))
+	} else if url := ca.ResponderOf(cl.Cert); url != "" {
+		p.List = byResponder
+		err = r.statuses.know(ctx, r, &all[i], cl.Principal, cl.Cert, url)
+	} else if len(cl.Cert.OCSPServer)+len(cl.Cert.CRLDistributionPoints) > 0 {
+		p.List = unreadable
+	}
+	if err != nil {
+		return Presented{}, err
+	}
+	return p, CheckOutside(ctx, r, cl.Principal.Org, p.OutsideProof)
+}
+
+// isOurs reports whether our own authority has signed a certificate. As long as no
+// organisation has brought one, TLS lets no others in.
+func (r *Service) isOurs(ctx context.Context, cert *x509.Certificate) (bool, error) {
+	if others, err := r.hasOutside(ctx); err != nil || !others {
+		return true, err
+	}
+	err := r.core.Issuer.VerifyClient(ctx, []*x509.Certificate{cert})
+	if errs.CodeOf(err) == errs.Unauthenticated {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// hasOutside reports whether there is, or was since the start, an authority that an
+// organisation has brought. It never goes back: a connection that one has let
+// through TLS may still be on its way.
+func (r *Service) hasOutside(ctx context.Context) (bool, error) {
+	if r.outside.Load() {
+		return true, nil
+	}
+	if r.onlyOurs.Load() {
+		return r.outside.Load(), nil // it may have changed in between
+	}
+	n := 0
+	err := r.core.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM client_authority`).Scan(&n)
+	})
+	if err != nil {
+		return true, fmt.Errorf("count authorities: %w", err)
+	}
+	if n > 0 {
+		r.outside.Store(true)
+	}
+	r.onlyOurs.Store(n == 0)
+	return r.outside.Load(), nil
+}
+
+// VerifyOutside is for the TLS handshake: it lets a certificate through that an
+// authority of some organisation has signed. Of which, and whose it is, is decided
+// when the client has said who it is.
+func (r *Service) VerifyOutside(ctx context.Context, cert *x509.Certificate) error {
+	if others, err := r.hasOutside(ctx); err != nil || !others {
+		return cmp.Or(err, auth.ErrUnknownAuthority)
+	}
+	const q = `SELECT ` + authorityColumns + ` FROM client_authority WHERE subject = $1 AND active AND proved_at <> 0 ORDER BY id LIMIT 100`
+	all, err := core.List[ClientAuthority](store.ForAll(ctx), r.core, q, textHash(cert.RawIssuer))
+	if err != nil {
+		return err
+	}
+	refused := auth.ErrUnknownAuthority
+	for _, x := range all {
+		if !x.good(r.core.Clock()) {
+			continue
+		}
+		err := ca.VerifyOutside(x.Certificate, cert, r.core.Clock())
+		if err == nil {
+			return nil
+		}
+		if cert.CheckSignatureFrom(x.Certificate) == nil {
+			refused = errs.Wrap(errs.Unauthenticated, err, "the certificate is not valid for client authentication")
+		}
+	}
+	return refused
+}
+
+// authoritiesOf returns the authorities of an organisation, as remembered or else
+// as the store has them.
+func (r *Service) authoritiesOf(ctx context.Context, org auth.OrgID) ([]ClientAuthority, error) {
+	have, generation := r.brought.Get(org)
+	if have != nil {
+		return *have, nil
+	}
+	all, err := core.List[ClientAuthority](core.ForOrg(ctx, org), r.core, `SELECT `+authorityColumns+` FROM client_authority WHERE org = $1 ORDER BY id`, org)
+	if err != nil {
+		return nil, fmt.Errorf("read authorities: %w", err)
+	}
+	r.brought.Put(org, &all, generation)
+	return all, nil
+}
+
+// CheckOutside checks that a certificate of an organisation's own authority is still
+// good: the authority is, and has not revoked it.
+func CheckOutside(ctx context.Context, r *Service, org auth.OrgID, p records.OutsideProof) error {
+	all, err := r.authoritiesOf(ctx, org)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(all, func(x ClientAuthority) bool { return x.ID == p.By && x.good(r.core.Clock()) })
+	if i < 0 {
+		return refusals.ErrCertificateBad
+	}
+	if p.List == "" {
+		return nil // it says that nobody can revoke it; a lock can
+	}
+	look := r.lists.revoked
+	if p.List == byResponder {
+		look = r.statuses.revoked
+	}
+	revoked, err := look(all[i].Org, p, r.core.Clock())
+	switch {
+	case revoked:
+		return refusals.ErrCertificateBad
+	case err != nil && all[i].Unchecked:
+		return nil
+	}
+	return err
+}
+
+// Provision makes a device known that came with a certificate of an authority that
+// may do so. Its token is nobody's.
+func Provision(ctx context.Context, r *Service, cl records.Claim, by *ClientAuthority) error {
+	typ, id := cl.Principal.TypeAndID()
+	if by == nil || !slices.Contains(by.Types, typ) {
+		return refusals.ErrNobody
+	}
+	if err := r.access.Unlocked(ctx, access.LockedPrincipal(cl.Principal)); err != nil {
+		return err
+	}
+	f, err := r.tokens.NewFresh(cl.Principal)
+	if err != nil {
+		return err
+	}
+	d := records.Device{Org: cl.Principal.Org, Type: typ, ID: id, Maker: cl.Principal}
+	err = r.core.Change(core.ForOrg(ctx, d.Org), core.Actor{Principal: cl.Principal, Address: core.AddressText(cl.Address)}, func(tx *store.Tx) (core.Effect, error) {
+		made, err := devices.Insert(ctx, r.devices, tx, d, f)
+		e := core.Effect{Org: d.Org, Action: "device.provision", Target: typ + ":" + id, Affected: made.Affected(), Authorities: true,
+			Detail: map[string]any{"class": made.Class, "authority": by.ID}}
+		if err != nil {
+			return e, err
+		}
+		if records.KindOf(made.Class) != cl.Principal.Kind {
+			return e, refusals.ErrNobody
+		}
+		const q = `UPDATE client_authority SET made = made + 1 WHERE org = $1 AND id = $2 AND made < most AND active`
+		res, err := tx.ExecContext(ctx, q, d.Org, by.ID)
+		return e, core.Found(res, err, errs.E(errs.Denied, "the authority %s has reached its limit of registered devices", safetext.Quote(by.Name)))
+	})
+	switch errs.CodeOf(err) {
+	case errs.Conflict:
+		return nil // the same device came twice at once
+	case errs.NotFound:
+		return refusals.ErrNobody // the type is not there
+	}
+	return err
+}
+
+// NoteOutside notes that a device came with a certificate of its organisation's own
+// authority, for who asks which devices comply with a policy.
+func NoteOutside(ctx context.Context, r *Service, p auth.Principal, with Presented) error {
+	typ, id := p.TypeAndID()
+	ctx = core.ForOrg(ctx, p.Org)
+	known := 0
+	err := r.core.DB.View(ctx, func(tx *store.Tx) error {
+		const q = `SELECT COUNT(*) FROM client_certificate WHERE org = $1 AND type = $2 AND device = $3 AND authority = $4 AND ends_at >= $5`
+		return tx.QueryRowContext(ctx, q, p.Org, typ, id, with.By, core.Micros(with.Expires)).Scan(&known)
+	})
+	if err == nil && known == 0 {
+		err = r.core.DB.Update(ctx, func(tx *store.Tx) error {
+			const q = `INSERT INTO client_certificate (org, type, device, authority, ends_at) VALUES ($1, $2, $3, $4, $5)
+				ON CONFLICT (org, type, device) DO UPDATE SET authority = excluded.authority, ends_at = excluded.ends_at`
+			_, err := tx.ExecContext(ctx, q, p.Org, typ, id, with.By, core.Micros(with.Expires))
+			return err
+		})
+	}
+	return errs.While("note certificate", err)
+}

@@ -1,0 +1,47 @@
+// Package authorities keeps organisations' own certificate authorities and checks their
+// certificates against revocation lists and OCSP.
+package authorities
+
+import (
+	"sync/atomic"
+
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+)
+
+// A Service holds the state of this part of the registry. It is safe for concurrent use.
+type Service struct {
+	core        *core.Core
+	tokens      *tokens.Maker
+	access      *access.Guard
+	devices     *devices.Service
+	listMissing func(MissingList) // may be nil
+
+	brought  core.OrgCache[[]ClientAuthority]
+	lists    lists
+	onlyOurs atomic.Bool // there was none when the store was asked
+	outside  atomic.Bool // an organisation has brought an authority; never reset
+	statuses statuses
+}
+
+// New returns a Service that works on the store of c.
+func New(
+	c *core.Core,
+	tokens *tokens.Maker,
+	access *access.Guard,
+	devices *devices.Service,
+	listMissing func(MissingList),
+) *Service {
+	r := &Service{core: c, tokens: tokens, access: access, devices: devices, listMissing: listMissing}
+	c.OnChange(r.forget)
+	return r
+}
+
+// forget drops the cached rows that e made stale.
+func (r *Service) forget(e core.Effect) {
+	if e.Authorities {
+		r.brought.Clear()
+	}
+}

@@ -1,0 +1,123 @@
+package certificates
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// An Ending is the newest certificate of a device, which ends soon or has ended.
+type Ending struct {
+	Device records.DeviceName
+	devices.Certificate
+	Refused string    // why it was not renewed, the last time the device asked; empty: it did not, or was not refused
+	Asked   time.Time // when that was
+}
+
+// ScanRow reads the value from a database row.
+func (e *Ending) ScanRow(row core.Scanner) error {
+	var issued, notAfter int64
+	err := row.Scan(&e.Device.Type, &e.Device.ID, &e.Serial, &issued, &notAfter, &e.Generation)
+	e.Issued, e.NotAfter = core.FromMicros(issued), core.FromMicros(notAfter)
+	return err
+}
+
+// newest says of a row c of device_certificate that it is the device's last to end.
+const newest = `NOT EXISTS (SELECT 1 FROM device_certificate n WHERE n.org = c.org AND n.type = c.type AND n.device = c.device
+	AND (n.not_after, n.generation, n.serial) > (c.not_after, c.generation, c.serial))`
+
+// An EndingFilter chooses certificates.
+type EndingFilter struct {
+	Within time.Duration // they end within this time
+	Late   bool          // they should have been renewed by now
+}
+
+// EndingCertificates lists the devices whose newest certificate ends soon, or has ended
+// and could still be renewed.
+func (r *Service) EndingCertificates(ctx context.Context, a core.Actor, org auth.OrgID, f EndingFilter, p core.Page) ([]Ending, string, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
+	if err == nil {
+		err = access.Unlimited(h)
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	if f.Within < 0 {
+		return nil, "", errs.E(errs.Invalid, "durations must not be negative")
+	}
+	size, err := p.Size()
+	if err != nil {
+		return nil, "", err
+	}
+	key, err := p.Position("ending", 2)
+	if err != nil {
+		return nil, "", err
+	}
+	now := r.core.Now()
+	late := now
+	if !f.Late {
+		late = now.Add(ca.MaxTTL) // whatever there is
+	}
+	const q = `SELECT c.type, c.device, c.serial, c.issued_at, c.not_after, c.generation FROM device_certificate c
+		WHERE c.org = $1 AND (c.type, c.device) > ($2, $3) AND c.not_after <= $4 AND c.not_after > $5 AND c.late_at <= $6 AND ` + newest + `
+		ORDER BY c.type, c.device LIMIT $7`
+	all, err := core.List[Ending](ctx, r.core, q, org, key[0], key[1], core.Micros(now.Add(f.Within)), core.Micros(now.AddDate(0, 0, -MaxRecoveryDays)), core.Micros(late), size+1)
+	if err != nil {
+		return nil, "", err
+	}
+	all, next := core.Cut(all, size, func(e Ending) string { return core.Cursor("ending", e.Device.Type, e.Device.ID) })
+	refused := map[string]int{}
+	for i, e := range all {
+		for _, k := range []auth.Kind{auth.Device, auth.Gateway} {
+			refused[auth.Principal{Org: org, Kind: k, ID: e.Device.Type + ":" + e.Device.ID}.String()] = i
+		}
+	}
+	for _, x := range r.core.Refusals.List(string(org)) {
+		if i, ok := refused[x.Principal]; ok && x.Action == ActionRenew && x.Last.After(all[i].Issued) {
+			all[i].Refused, all[i].Asked = x.Reason, x.Last
+		}
+	}
+	return all, next, nil
+}
+
+// A Lateness is devices of one type that should have renewed their certificate.
+type Lateness struct {
+	Org     auth.OrgID
+	Type    string
+	Devices int
+	First   string    // the id of one of them
+	Ends    time.Time // when the first of the certificates ends
+}
+
+// ScanRow reads the value from a database row.
+func (l *Lateness) ScanRow(row core.Scanner) error {
+	var ends int64
+	err := row.Scan(&l.Org, &l.Type, &l.Devices, &l.First, &ends)
+	l.Ends = core.FromMicros(ends)
+	return err
+}
+
+// Late returns who should have renewed by now and should not yet have by since:
+// five sixths of the life of their newest certificate have passed in between. A
+// device asks for the next one after two thirds.
+func (r *Service) Late(ctx context.Context, since, now time.Time) ([]Lateness, error) {
+	const q = `SELECT c.org, c.type, COUNT(*), MIN(c.device), MIN(c.not_after) FROM device_certificate c
+		JOIN device d ON d.org = c.org AND d.type = c.type AND d.id = c.device
+		WHERE c.late_at > $1 AND c.late_at <= $2 AND c.not_after > $2 AND d.disabled = FALSE AND ` + newest + `
+		GROUP BY c.org, c.type ORDER BY c.org, c.type`
+	all, err := core.List[Lateness](store.ForAll(ctx), r.core, q, core.Micros(since), core.Micros(now))
+	if err != nil {
+		return nil, fmt.Errorf("look for late renewals: %w", err)
+	}
+	return all, nil
+}

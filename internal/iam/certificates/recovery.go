@@ -1,0 +1,147 @@
+package certificates
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A RecoveryPolicy lets devices that were away for long renew a certificate that
+// has ended. Beyond it they need an enrolment token.
+type RecoveryPolicy struct {
+	Days  int // after the end; 0: none does
+	Times int // how often one device may, until it is given an enrolment token
+}
+
+// DefaultRecovery holds where an organisation has set nothing.
+var DefaultRecovery = RecoveryPolicy{Days: 7, Times: 3}
+
+const (
+	// MaxRecoveryDays is less than for how long the authority remembers certificates
+	// that have ended: what it does not know counts as revoked.
+	MaxRecoveryDays  = 28
+	maxRecoveryTimes = 100
+)
+
+func readRecovery(ctx context.Context, tx *store.Tx, org auth.OrgID) (RecoveryPolicy, error) {
+	var p RecoveryPolicy
+	err := tx.QueryRowContext(ctx, `SELECT days, times FROM recovery_policy WHERE org = $1`, org).Scan(&p.Days, &p.Times)
+	if errors.Is(err, sql.ErrNoRows) {
+		return DefaultRecovery, nil
+	}
+	return p, errs.While("read recovery policy", err)
+}
+
+// Recovery returns the recovery policy of an organisation.
+func (r *Service) Recovery(ctx context.Context, a core.Actor, org auth.OrgID) (RecoveryPolicy, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkRead)
+	if err != nil {
+		return RecoveryPolicy{}, err
+	}
+	var p RecoveryPolicy
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return err
+		}
+		p, err = readRecovery(ctx, tx, org)
+		return err
+	})
+	return p, err
+}
+
+// SetRecovery sets the recovery policy of an organisation.
+func (r *Service) SetRecovery(ctx context.Context, a core.Actor, org auth.OrgID, p RecoveryPolicy) error {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
+	if err != nil {
+		return err
+	}
+	if p.Days < 0 || p.Days > MaxRecoveryDays || p.Times < 0 || p.Times > maxRecoveryTimes {
+		return errs.E(errs.Invalid, "days must be 0 to %d, and times 0 to %d", MaxRecoveryDays, maxRecoveryTimes)
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: org, Action: "recovery.update", Target: string(org)}
+		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return e, err
+		}
+		before, err := readRecovery(ctx, tx, org)
+		if err != nil {
+			return e, err
+		}
+		e.Detail = map[string]any{"days": p.Days, "times": p.Times, "days_before": before.Days, "times_before": before.Times}
+		const q = `INSERT INTO recovery_policy (org, days, times) VALUES ($1, $2, $3)
+			ON CONFLICT (org) DO UPDATE SET days = excluded.days, times = excluded.times`
+		_, err = tx.ExecContext(ctx, q, org, p.Days, p.Times)
+		return e, errs.While("set recovery policy", err)
+	})
+}
+
+// mayRecover checks that p may renew a certificate that has ended, as far as that is
+// known before it is renewed.
+func (r *Service) mayRecover(ctx context.Context, p auth.Principal, serial string, ended time.Time) error {
+	if err := Unrevoked(ctx, r, serial); err != nil {
+		return err
+	}
+	return r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+		policy, err := readRecovery(ctx, tx, p.Org)
+		if err != nil {
+			return err
+		}
+		if days := time.Duration(policy.Days) * 24 * time.Hour; !r.core.Now().Before(ended.Add(days)) {
+			return errs.E(errs.Denied, "the certificate expired at %s, and this organisation allows renewal for %d days after expiry; enrol again with a new token",
+				ended.Format(time.RFC3339), policy.Days)
+		}
+		return nil
+	})
+}
+
+// mayRecoverAgain checks that p may once more renew a certificate after its end.
+// counts is false if that is no other time: it asks again, because an answer was
+// lost, and has a certificate of that generation for the same key.
+func mayRecoverAgain(ctx context.Context, tx *store.Tx, p auth.Principal, at Descent, key []byte, now time.Time) (counts bool, err error) {
+	typ, id := p.TypeAndID()
+	var again, times int
+	const same = `SELECT COUNT(*) FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND line = $4 AND generation = $5 AND key_hash = $6 AND not_after > $7`
+	if err := tx.QueryRowContext(ctx, same, p.Org, typ, id, at.Line, at.Generation, key, core.Micros(now)).Scan(&again); err != nil {
+		return false, fmt.Errorf("look for certificate: %w", err)
+	}
+	if again > 0 {
+		return false, nil
+	}
+	err = tx.QueryRowContext(ctx, `SELECT times FROM certificate_recovery WHERE org = $1 AND type = $2 AND device = $3`, p.Org, typ, id).Scan(&times)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return false, fmt.Errorf("count recoveries: %w", err)
+	}
+	policy, err := readRecovery(ctx, tx, p.Org)
+	if err == nil && times >= policy.Times {
+		err = errs.E(errs.Denied, "the certificate has expired, and this device has renewed an expired one %d times, as often as it may; enrol again, with a new token", times)
+	}
+	return true, err
+}
+
+// countRecovery counts that p renews a certificate after its end.
+func countRecovery(ctx context.Context, tx *store.Tx, p auth.Principal, at Descent, key []byte, now time.Time) error {
+	counts, err := mayRecoverAgain(ctx, tx, p, at, key, now)
+	if err != nil || !counts {
+		return err
+	}
+	typ, id := p.TypeAndID()
+	const q = `INSERT INTO certificate_recovery (org, type, device, times) VALUES ($1, $2, $3, 1)
+		ON CONFLICT (org, type, device) DO UPDATE SET times = certificate_recovery.times + 1`
+	_, err = tx.ExecContext(ctx, q, p.Org, typ, id)
+	return errs.While("count recovery", err)
+}
+
+// ForgetRecoveries begins the count anew, for a device that was given a token.
+func ForgetRecoveries(ctx context.Context, tx *store.Tx, d records.Device) error {
+	_, err := tx.ExecContext(ctx, `DELETE FROM certificate_recovery WHERE org = $1 AND type = $2 AND device = $3`, d.Org, d.Type, d.ID)
+	return errs.While("forget recoveries", err)
+}

@@ -1,0 +1,30 @@
+// Package certificates issues, lists and revokes device certificates, and detects copied
+// keys. A ca.Issuer does the signing.
+package certificates
+
+import (
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+)
+
+// A Service holds the state of this part of the registry. It is safe for concurrent use.
+type Service struct {
+	core     *core.Core
+	refusals *refusals.Service
+	access   *access.Guard
+	devices  *devices.Service
+	renewals *Renewals
+}
+
+// New returns a Service that works on the store of c.
+func New(
+	c *core.Core,
+	refusals *refusals.Service,
+	access *access.Guard,
+	devices *devices.Service,
+	renewals *Renewals,
+) *Service {
+	return &Service{core: c, refusals: refusals, access: access, devices: devices, renewals: renewals}
+}

@@ -1,0 +1,61 @@
+package core
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// An Actor is who asks for something, as its face has authenticated it. Nothing
+// in it is taken from the request itself.
+type Actor struct {
+	Principal auth.Principal
+	Admin     bool // administrator of the installation
+	Address   string
+	RequestID string
+	Session   string // the id of a person's session; empty for others
+	Verified  bool   // the session was proved with a second factor
+	// Provider is the sign-in provider that the session came from, and Within the
+	// organisation that it is for; both are empty for any other.
+	Provider string
+	Within   auth.OrgID
+	// Scoped says that it is an access token with which somebody, or something, works
+	// in a's name: it may do what Scope says, and of that what a may.
+	Scoped bool
+	Scope  rbac.Set
+}
+
+// Self reports whether a is a person, and not something that works in their name:
+// that never reaches their account.
+func (a Actor) Self() bool { return a.Principal.Kind == auth.Person && !a.Scoped }
+
+// MayStandBehind refuses what works in a person's name where it would leave
+// something with their rights behind.
+func (a Actor) MayStandBehind() error {
+	if a.Scoped && a.Principal.Kind == auth.Person {
+		return errs.E(errs.Denied, "an application that acts on your behalf cannot create API keys or enrolment tokens; do it yourself")
+	}
+	return nil
+}
+
+// MayAdminister checks that a may do what concerns the whole installation.
+func (a Actor) MayAdminister() error {
+	if !a.Admin {
+		return errs.E(errs.Denied, "only an administrator may do this")
+	}
+	return nil
+}
+
+// NoOrg returns the error for an unknown organisation.
+func NoOrg(org auth.OrgID) error {
+	return errs.E(errs.NotFound, "organisation %q not found", string(org))
+}
+
+// Record appends what a did to the audit log, in the transaction of the change.
+func (a Actor) Record(ctx context.Context, tx *store.Tx, org auth.OrgID, action, target string, detail map[string]any) error {
+	return audit.Append(ctx, tx, Effect{Org: org, Action: action, Target: target, Detail: detail}.Event(a))
+}

@@ -1,0 +1,98 @@
+package core
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A LimitKey names a device type or, without Type, an organisation.
+type LimitKey struct {
+	Org  auth.OrgID
+	Type string
+}
+
+// An Effect is what a change did: its audit record, and whose grants it touches.
+type Effect struct {
+	By       auth.Principal // who did it, where only the change finds out; else the actor
+	Org      auth.OrgID
+	Action   string
+	Target   string
+	Detail   map[string]any
+	Affected []auth.Principal
+	Everyone bool      // too many to name
+	Limits   *LimitKey // of whom or what limits have changed; nil: of nothing
+
+	Locks       bool // locks have changed
+	Gates       bool // network rules or connection policies have changed
+	Authorities bool // authorities that organisations have brought have changed
+
+	Names bool // names that were given to organisations have changed
+	// Certificates says that the server may have others to show.
+	Certificates bool
+	Renew        []auth.Principal // by these: who is to be asked for again
+}
+
+// Change runs fn and the audit record of what it did in one transaction, and
+// then lets nobody go on with what was true before. fn may run more than once.
+func (r *Core) Change(ctx context.Context, a Actor, fn func(*store.Tx) (Effect, error)) error {
+	return r.ChangeMany(ctx, a, func(tx *store.Tx) ([]Effect, error) {
+		e, err := fn(tx)
+		return []Effect{e}, err
+	})
+}
+
+// ChangeMany is Change for what does several things at once, each with its record.
+func (r *Core) ChangeMany(ctx context.Context, a Actor, fn func(*store.Tx) ([]Effect, error)) error {
+	if writes, ok := ctx.Value(pendingKey{}).(*pending); ok { // inside Atomically
+		*writes = append(*writes, fn)
+		return nil
+	}
+	var did []Effect
+	complete := false
+	err := r.DB.Update(ctx, func(tx *store.Tx) error {
+		complete = false
+		var err error
+		if did, err = fn(tx); err != nil {
+			return err
+		}
+		for _, e := range did {
+			if err := audit.Append(ctx, tx, e.Event(a)); err != nil {
+				return fmt.Errorf("append audit record: %w", err)
+			}
+		}
+		if err := r.Changed(ctx, tx, did); err != nil {
+			return err
+		}
+		complete = true
+		return nil
+	})
+	// Commit point. If the commit reports an error it may still have happened,
+	// so that what we remember is forgotten in either case.
+	if complete {
+		for _, e := range did {
+			r.Announce(e)
+		}
+	}
+	return Outage.Wrap(err)
+}
+
+// Event returns the audit record of e, done by a.
+func (e Effect) Event(a Actor) audit.Event {
+	if e.By == (auth.Principal{}) {
+		e.By = a.Principal
+	}
+	return audit.Event{Org: e.Org, Actor: e.By, Action: e.Action, Target: e.Target,
+		Detail: e.Detail, Address: Clip(a.Address), RequestID: Clip(a.RequestID)}
+}
+
+// EnableAction names the action of disabling or enabling.
+func EnableAction(noun string, disabled bool) string {
+	if disabled {
+		return noun + ".disable"
+	}
+	return noun + ".enable"
+}

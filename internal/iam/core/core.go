@@ -1,0 +1,80 @@
+// Package core is what all parts of the registry share: the actor, paging, row helpers,
+// and the transaction that commits a change with its audit record and then announces it.
+package core
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Core connects the parts to the store and the outside world. Its fields are set
+// once, from registry.Config, which describes them.
+type Core struct {
+	DB       store.DB
+	Ring     *keyring.Ring
+	Issuer   Authority
+	Log      *slog.Logger
+	Clock    func() time.Time
+	Refusals *refusal.Log
+
+	// These may be nil.
+	Post                *mailqueue.Post
+	Country             func(netip.Addr) (string, error)
+	Fetch               func(ctx context.Context, url string, most int64) ([]byte, error)
+	Ask                 func(ctx context.Context, url string, request []byte) ([]byte, error)
+	CertificatesChanged func(context.Context) error
+
+	// Permitted is told of every permission check that passed. It may be nil.
+	Permitted func(Actor, auth.OrgID, rbac.Permission)
+	// Changed runs at the end of every change, inside its transaction.
+	Changed func(context.Context, *store.Tx, []Effect) error
+
+	// Feed tells the broker whose grants may have changed.
+	Feed Feed
+
+	caches []func(Effect)
+}
+
+// OnChange registers a function that drops what a change makes stale in a cache.
+// Call it only while the registry is being built.
+func (r *Core) OnChange(forget func(Effect)) { r.caches = append(r.caches, forget) }
+
+// Forget drops what e makes stale from every cache.
+func (r *Core) Forget(e Effect) {
+	for _, forget := range r.caches {
+		forget(e)
+	}
+}
+
+// Announce makes a committed change take effect. Caches go first, so that whoever
+// hears of the change reads the new state.
+func (r *Core) Announce(e Effect) {
+	r.Forget(e)
+	switch {
+	case e.Everyone:
+		r.Feed.TellEveryone()
+	case len(e.Affected) > 0:
+		r.Feed.Tell(e.Affected)
+	case len(e.Renew) > 0:
+		r.Feed.Tell(e.Renew)
+	}
+	if e.Limits != nil {
+		r.Feed.tellLimits(*e.Limits)
+	}
+	if e.Certificates && r.CertificatesChanged != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		if err := r.CertificatesChanged(ctx); err != nil {
+			r.Log.Error("cannot load the changed server certificates; retrying", "err", err)
+		}
+	}
+}

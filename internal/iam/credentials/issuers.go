@@ -1,0 +1,269 @@
+package credentials
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// An Issuer is an identity provider whose signed tokens let clients of an
+// organisation in. A token stands for the device, gateway, application or user
+// whose ID is in its claim: "type:id", the API key or the user name. It lets
+// nobody in who does not exist here.
+type Issuer struct {
+	Org        auth.OrgID
+	Name       string
+	Issuer     string   // what tokens have in "iss"
+	Audience   string   // what tokens have in "aud", maybe with others
+	Claim      string   // the claim that says whose token it is; "sub" when empty
+	Algorithms []string // with which tokens may be signed
+	Keys       jwt.Keys
+	Version    int // counts its changes
+	Created    time.Time
+	Changed    time.Time
+	uid        string
+}
+
+// MaxIssuers bounds the issuers of one organisation.
+const MaxIssuers = 16
+
+// IssuerColumns lists the columns of one issuer, in the order ScanRow reads them.
+const IssuerColumns = `org, name, uid, version, issuer, audience, claim, algorithms, keys, created_at, changed_at`
+
+// ScanRow reads the value from a database row.
+func (i *Issuer) ScanRow(row core.Scanner) error {
+	var created, changed int64
+	var algorithms, keys string
+	err := row.Scan(&i.Org, &i.Name, &i.uid, &i.Version, &i.Issuer, &i.Audience, &i.Claim, &algorithms, &keys, &created, &changed)
+	if err != nil {
+		return err
+	}
+	i.Created, i.Changed = core.FromMicros(created), core.FromMicros(changed)
+	if err := json.Unmarshal([]byte(algorithms), &i.Algorithms); err != nil {
+		return fmt.Errorf("decode algorithms: %w", err)
+	}
+	i.Keys, err = jwt.ParseKeys([]byte(keys))
+	return errs.While("decode keys", err)
+}
+
+func noIssuer(name string) error { return errs.E(errs.NotFound, "issuer %q not found", name) }
+
+// check checks i and fills in what has a default.
+func (i *Issuer) check() error {
+	var bad core.Mistakes
+	bad.Add(auth.CheckName("name", i.Name))
+	if i.Claim == "" {
+		i.Claim = "sub"
+	}
+	for _, f := range []struct {
+		name, value string
+		most        int
+	}{{"issuer", i.Issuer, 500}, {"audience", i.Audience, 500}, {"claim", i.Claim, 100}} {
+		if f.value == "" {
+			bad.Add(errs.E(errs.Invalid, "%s must not be empty", f.name))
+		}
+		bad.Add(core.CheckIdentifier(f.name, f.value, f.most))
+	}
+	var err error
+	i.Algorithms, err = jwt.ParseAlgorithms(i.Algorithms)
+	bad.Add(err)
+	if len(i.Keys.IDs()) == 0 {
+		bad.Add(errs.E(errs.Invalid, "keys must not be empty"))
+	}
+	return bad.Err()
+}
+
+// detail describes i for the audit record.
+func (i *Issuer) detail() map[string]any {
+	return map[string]any{"issuer": i.Issuer, "audience": i.Audience, "claim": i.Claim,
+		"algorithms": i.Algorithms, "keys": i.Keys.IDs(), "version": i.Version}
+}
+
+// encoded returns the columns of i that hold JSON.
+func (i *Issuer) encoded() (algorithms, keys string, err error) {
+	a, err := json.Marshal(i.Algorithms)
+	if err != nil {
+		return "", "", fmt.Errorf("encode algorithms: %w", err)
+	}
+	k, err := i.Keys.Document()
+	return string(a), string(k), err
+}
+
+// CreateIssuer has an organisation accept the tokens of an issuer.
+func (r *Service) CreateIssuer(ctx context.Context, a core.Actor, i Issuer) (Issuer, error) {
+	ctx, err := r.access.PermitForAll(ctx, a, i.Org, rbac.IssuerWrite)
+	if err != nil {
+		return Issuer{}, err
+	}
+	if err := i.check(); err != nil {
+		return Issuer{}, err
+	}
+	i.Version, i.Created = 1, r.core.Now()
+	i.Changed = i.Created
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		return core.Effect{Org: i.Org, Action: "issuer.create", Target: i.Name, Detail: i.detail()}, insertIssuer(ctx, tx, &i)
+	})
+	if err != nil {
+		return Issuer{}, err
+	}
+	return i, nil
+}
+
+func insertIssuer(ctx context.Context, tx *store.Tx, i *Issuer) error {
+	if _, err := records.ReadOrg(ctx, tx, i.Org); err != nil {
+		return err
+	}
+	var n int
+	if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM issuer WHERE org = $1`, i.Org).Scan(&n); err != nil {
+		return fmt.Errorf("count issuers: %w", err)
+	}
+	if n >= MaxIssuers {
+		return errs.E(errs.Exhausted, "an organisation may have at most %d issuers", MaxIssuers)
+	}
+	algorithms, keys, err := i.encoded()
+	if err != nil {
+		return err
+	}
+	if i.uid, err = tokens.NewUID(); err != nil {
+		return err
+	}
+	const q = `INSERT INTO issuer (` + IssuerColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
+	_, err = tx.ExecContext(ctx, q, i.Org, i.Name, i.uid, i.Version, i.Issuer, i.Audience, i.Claim, algorithms, keys,
+		core.Micros(i.Created), core.Micros(i.Changed))
+	if store.IsUnique(err) {
+		return errs.E(errs.Conflict, "issuer %q exists, or another one has the same iss", i.Name)
+	}
+	return errs.While("insert issuer", err)
+}
+
+// Issuers lists the issuers of an organisation by name.
+func (r *Service) Issuers(ctx context.Context, a core.Actor, org auth.OrgID, p core.Page) ([]Issuer, string, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
+	if err != nil {
+		return nil, "", err
+	}
+	size, err := p.Size()
+	if err != nil {
+		return nil, "", err
+	}
+	key, err := p.Position("issuer", 1)
+	if err != nil {
+		return nil, "", err
+	}
+	const q = `SELECT ` + IssuerColumns + ` FROM issuer WHERE org = $1 AND name > $2 ORDER BY name LIMIT $3`
+	all, err := core.List[Issuer](ctx, r.core, q, org, key[0], size+1)
+	if err != nil {
+		return nil, "", err
+	}
+	all, next := core.Cut(all, size, func(i Issuer) string { return core.Cursor("issuer", i.Name) })
+	return all, next, nil
+}
+
+// Issuer returns one issuer.
+func (r *Service) Issuer(ctx context.Context, a core.Actor, org auth.OrgID, name string) (Issuer, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
+	if err != nil {
+		return Issuer{}, err
+	}
+	var i Issuer
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return err
+		}
+		i, err = readIssuer(ctx, tx, org, name)
+		return err
+	})
+	return i, err
+}
+
+func readIssuer(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (Issuer, error) {
+	const q = `SELECT ` + IssuerColumns + ` FROM issuer WHERE org = $1 AND name = $2`
+	return core.One[Issuer](tx.QueryRowContext(ctx, q, org, name), noIssuer(name))
+}
+
+// UpdateIssuer changes an issuer; what is empty in to stays as it is. Whoever
+// was let in by a token of it has to authenticate again: what the token was
+// checked against is not there any more.
+func (r *Service) UpdateIssuer(ctx context.Context, a core.Actor, to Issuer) (Issuer, error) {
+	ctx, err := r.access.PermitForAll(ctx, a, to.Org, rbac.IssuerWrite)
+	if err != nil {
+		return Issuer{}, err
+	}
+	var i Issuer
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		if _, err := records.ReadOrg(ctx, tx, to.Org); err != nil {
+			return core.Effect{}, err
+		}
+		var err error
+		if i, err = readIssuer(ctx, tx, to.Org, to.Name); err != nil {
+			return core.Effect{}, err
+		}
+		i.take(to)
+		if err := i.check(); err != nil {
+			return core.Effect{}, err
+		}
+		i.Version++
+		i.Changed = r.core.Now()
+		e := core.Effect{Org: i.Org, Action: "issuer.update", Target: i.Name, Detail: i.detail(), Affected: []auth.Principal{{Org: i.Org}}}
+		algorithms, keys, err := i.encoded()
+		if err != nil {
+			return e, err
+		}
+		const q = `UPDATE issuer SET version = $3, issuer = $4, audience = $5, claim = $6, algorithms = $7, keys = $8, changed_at = $9
+			WHERE org = $1 AND name = $2`
+		res, err := tx.ExecContext(ctx, q, i.Org, i.Name, i.Version, i.Issuer, i.Audience, i.Claim, algorithms, keys, core.Micros(i.Changed))
+		if store.IsUnique(err) {
+			return e, errs.E(errs.Conflict, "another issuer has the same iss")
+		}
+		return e, core.Found(res, err, noIssuer(i.Name))
+	})
+	if err != nil {
+		return Issuer{}, err
+	}
+	return i, nil
+}
+
+// take takes over what is not empty in to.
+func (i *Issuer) take(to Issuer) {
+	set := func(v *string, to string) {
+		if to != "" {
+			*v = to
+		}
+	}
+	set(&i.Issuer, to.Issuer)
+	set(&i.Audience, to.Audience)
+	set(&i.Claim, to.Claim)
+	if len(to.Algorithms) > 0 {
+		i.Algorithms = to.Algorithms
+	}
+	if len(to.Keys.IDs()) > 0 {
+		i.Keys = to.Keys
+	}
+}
+
+// DeleteIssuer has an organisation accept no token of an issuer any more.
+// Connections that were made with one end.
+func (r *Service) DeleteIssuer(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
+	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: org, Action: "issuer.delete", Target: name, Affected: []auth.Principal{{Org: org}}}
+		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return e, err
+		}
+		res, err := tx.ExecContext(ctx, `DELETE FROM issuer WHERE org = $1 AND name = $2`, org, name)
+		return e, core.Found(res, err, noIssuer(name))
+	})
+}

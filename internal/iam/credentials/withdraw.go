@@ -1,0 +1,69 @@
+package credentials
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// WithdrawToken revokes the tokens of a device, an API key or an MQTT user during an
+// incident, and a device's enrolment tokens too. It keeps the hash of the current token
+// for RestoreToken.
+func (r *Service) WithdrawToken(ctx context.Context, a core.Actor, p auth.Principal, incident string) error {
+	unknown, err := r.tokens.NewFresh(p) // nobody ever sees it
+	if err != nil {
+		return err
+	}
+	return ChangeToken(ctx, r, a, p, "revoke", true, func(tx *store.Tx, owner auth.Principal, e *core.Effect) error {
+		table, where, args := records.TokenRow(owner)
+		imported := "NULL"
+		if owner.Kind == auth.User {
+			imported = "imported"
+		}
+		q := `INSERT INTO withdrawn_token (org, incident, uid, token_hash, scram, imported, token_until)
+			SELECT org, $4, uid, token_hash, scram, ` + imported + `, token_until FROM ` + table + ` WHERE ` + where + ` ON CONFLICT DO NOTHING`
+		if _, err := tx.ExecContext(ctx, q, append(args, incident)...); err != nil {
+			return fmt.Errorf("keep token: %w", err)
+		}
+		if table == "device" {
+			for _, q := range []string{
+				`DELETE FROM enrolment WHERE org = $1 AND type = $2 AND device = $3`,
+				// A batch token would certify the key that enrolled with it again.
+				`UPDATE enrolment_batch_device SET key_hash = substr(key_hash, 1, 1) WHERE org = $1 AND type = $2 AND device = $3
+					AND batch IN (SELECT id FROM enrolment_batch WHERE org = $1)`,
+			} {
+				if _, err := tx.ExecContext(ctx, q, args...); err != nil {
+					return fmt.Errorf("revoke enrolments: %w", err)
+				}
+			}
+		}
+		return ReplaceToken(ctx, r, tx, owner, Rotation{}, unknown, e)
+	})
+}
+
+// RestoreToken makes the token that WithdrawToken revoked valid again, in place of the current one.
+func (r *Service) RestoreToken(ctx context.Context, a core.Actor, p auth.Principal, incident string) error {
+	return ChangeToken(ctx, r, a, p, "restore", false, func(tx *store.Tx, owner auth.Principal, _ *core.Effect) error {
+		table, where, args := records.TokenRow(owner)
+		var hash, scram, imported []byte
+		var until int64
+		q := `DELETE FROM withdrawn_token WHERE org = $1 AND incident = $4 AND uid = (SELECT uid FROM ` + table + ` WHERE ` + where + `)
+			RETURNING token_hash, scram, imported, token_until`
+		err := tx.QueryRowContext(ctx, q, append(args, incident)...).Scan(&hash, &scram, &imported, &until)
+		if err != nil {
+			return core.NoRow(err, errs.E(errs.NotFound, "%s has no revoked token to restore", owner.ID))
+		}
+		set := `token_hash = $4, scram = $5, token_until = $6, token_version = token_version + 1, old_hash = NULL, old_scram = NULL, old_until = 0`
+		args = append(args, append([]byte{}, hash...), core.OrNull(scram), until)
+		if owner.Kind == auth.User {
+			set, args = set+`, imported = $7`, append(args, core.OrNull(imported))
+		}
+		_, err = tx.ExecContext(ctx, `UPDATE `+table+` SET `+set+` WHERE `+where, args...)
+		return errs.While("restore token", err)
+	})
+}

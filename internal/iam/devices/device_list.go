@@ -1,0 +1,208 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A DeviceFilter chooses devices. The zero filter chooses all.
+type DeviceFilter struct {
+	Type     string             // of this type only
+	Prefix   string             // whose id begins with this
+	ID       string             // whose id is this; Prefix is not looked at then
+	Gateway  string             // attached to this gateway ("type:id")
+	Disabled *bool              // disabled, or not disabled, only
+	Info     records.DeviceInfo // who says the same in each field that is not empty
+
+	groups []string // in one of these resource groups; nil: in any or none
+}
+
+func (f DeviceFilter) check() error {
+	var bad core.Mistakes
+	if f.Type != "" {
+		bad.Add(auth.CheckName("type", f.Type))
+	}
+	if f.Prefix != "" {
+		bad.Add(auth.CheckName("prefix", f.Prefix))
+	}
+	if f.ID != "" {
+		bad.Add(auth.CheckName("id", f.ID))
+	}
+	bad.Add(checkGateway(f.Gateway))
+	return bad.Err()
+}
+
+// Query returns the statement that reads limit devices of org behind the
+// position (typ, id). Its conditions are equalities and one range of an index in
+// whose order it reads, so that a page costs the same in a list of ten and of a
+// million: with a prefix and no type that order is by id, else by type and id.
+// What is compared with an empty string appended is a mere check of what the
+// index found; written so, the planner does not look for another index for it.
+func (f DeviceFilter) Query(org auth.OrgID, typ, id string, limit int) (string, []any) {
+	q, order := f.chosen(org, typ, id)
+	where := strings.Join(q.Where, " AND ")
+	return `SELECT ` + records.DeviceColumns + ` FROM device WHERE ` + where + ` ORDER BY ` + order + ` LIMIT ` + q.Arg(limit), q.Args
+}
+
+// chosen returns the conditions of query, and the order in which it reads.
+func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (core.Statement, string) {
+	q := core.Statement{Args: []any{org}, Where: []string{"org = $1"}}
+	if f.ID != "" {
+		f.Prefix = f.ID
+		q.And("id || '' = %s", f.ID)
+	}
+	says(&q, f.Info)
+	if f.Disabled != nil && f.Gateway == "" {
+		q.And("disabled = %s", *f.Disabled)
+	}
+	order := "type, id"
+	switch {
+	case f.Gateway != "":
+		t, i, _ := strings.Cut(f.Gateway, ":")
+		q.And("gateway_type = %s AND gateway_id = %s AND gateway_id <> ''", t, i)
+		q.And("(type, id) > (%s, %s)", typ, id)
+		if f.Type != "" {
+			q.And("type || '' = %s", f.Type)
+		}
+		if f.Prefix != "" {
+			q.And("id || '' >= %s AND id || '' < %s", f.Prefix, f.Prefix+core.Behind)
+		}
+		if f.Disabled != nil {
+			q.And("disabled = %s", *f.Disabled)
+		}
+	case f.Type != "" && id >= f.Prefix:
+		q.And("type = %s AND id > %s", f.Type, id)
+	case f.Type != "":
+		q.And("type = %s AND id >= %s", f.Type, f.Prefix)
+	case f.Prefix != "" && id >= f.Prefix:
+		q.And("(id, type) > (%s, %s)", id, typ)
+		order = "id, type"
+	case f.Prefix != "":
+		q.And("id >= %s", f.Prefix)
+		order = "id, type"
+	default:
+		q.And("(type, id) > (%s, %s)", typ, id)
+	}
+	if f.Prefix != "" && f.Gateway == "" {
+		q.And("id < %s", f.Prefix+core.Behind)
+	}
+	if f.groups != nil {
+		q.Where = append(q.Where, reached(&q, org, "device", f.groups))
+	}
+	return q, order
+}
+
+// reached returns the condition that a row d of device is in one of groups, which are
+// not none. What an index found is looked up; a group has few devices.
+func reached(q *core.Statement, org auth.OrgID, d string, groups []string) string {
+	is := fmt.Sprintf(`EXISTS (SELECT 1 FROM resource_group_device g WHERE g.org = %[1]s.org
+		AND g.type = %[1]s.type AND g.device = %[1]s.id AND %[2]s)`, d, q.In("g.group_id", groups))
+	for _, g := range groups {
+		if t, i, ok := records.GatewayOf(org, g); ok {
+			is += fmt.Sprintf(` OR %[1]s.type || '' = %[2]s AND %[1]s.id || '' = %[3]s OR %[1]s.gateway_type || '' = %[2]s AND %[1]s.gateway_id || '' = %[3]s`,
+				d, q.Arg(t), q.Arg(i))
+		}
+	}
+	return "(" + is + ")"
+}
+
+// says adds the condition that what is stored as info has the fields of i that are not
+// empty. Within a text of JSON no quotation mark stands alone, so that a field is found
+// nowhere but in its place.
+func says(q *core.Statement, i records.DeviceInfo) {
+	for _, field := range i.Fields() {
+		q.And("REPLACE(info, %s, '') <> info", field)
+	}
+}
+
+// Devices lists the devices of an organisation that f chooses.
+func (r *Service) Devices(ctx context.Context, a core.Actor, org auth.OrgID, f DeviceFilter, p core.Page) ([]records.Device, string, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceRead)
+	if err != nil {
+		return nil, "", err
+	}
+	if err := f.check(); err != nil {
+		return nil, "", err
+	}
+	size, err := p.Size()
+	if err != nil {
+		return nil, "", err
+	}
+	key, err := p.Position("device", 2)
+	if err != nil {
+		return nil, "", err
+	}
+	if h.Limited {
+		f.groups = h.Groups
+		if len(f.groups) == 0 {
+			return nil, "", nil
+		}
+	}
+	q, args := f.Query(org, key[0], key[1], size+1)
+	all, err := core.List[records.Device](ctx, r.core, q, args...)
+	if err != nil {
+		return nil, "", err
+	}
+	all, next := core.Cut(all, size, func(d records.Device) string { return core.Cursor("device", d.Type, d.ID) })
+	return all, next, nil
+}
+
+// DevicesNamed returns the devices that have these names, by type and id. One that is not
+// there, or not for a, is left out.
+func (r *Service) DevicesNamed(ctx context.Context, a core.Actor, org auth.OrgID, names []records.DeviceName) (all []records.Device, err error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceRead)
+	if err != nil || h.Limited && len(h.Groups) == 0 {
+		return nil, err
+	}
+	for some := range slices.Chunk(names, 250) {
+		q := core.Statement{Args: []any{org}}
+		places := make([]string, len(some))
+		for i, d := range some {
+			places[i] = "(" + q.Arg(d.Type) + ", " + q.Arg(d.ID) + ")"
+		}
+		q.Where = []string{"org = $1", "(type, id) IN (VALUES " + strings.Join(places, ", ") + ")"}
+		if h.Limited {
+			q.Where = append(q.Where, reached(&q, org, "device", h.Groups))
+		}
+		found, err := core.List[records.Device](ctx, r.core, `SELECT `+records.DeviceColumns+` FROM device WHERE `+strings.Join(q.Where, " AND "), q.Args...)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	slices.SortFunc(all, func(a, b records.Device) int { return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.ID, b.ID)) })
+	return all, nil
+}
+
+// CountDevices returns how many devices of an organisation f chooses, as far as a may
+// see them. It looks at each of them: ask once, not for every page.
+func (r *Service) CountDevices(ctx context.Context, a core.Actor, org auth.OrgID, f DeviceFilter) (n int64, err error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceRead)
+	if err != nil {
+		return 0, err
+	}
+	if err := f.check(); err != nil {
+		return 0, err
+	}
+	if h.Limited {
+		f.groups = h.Groups
+		if len(f.groups) == 0 {
+			return 0, nil
+		}
+	}
+	q, _ := f.chosen(org, "", "")
+	err = r.core.View(ctx, func(tx *store.Tx) error {
+		return errs.While("count devices", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM device WHERE `+strings.Join(q.Where, " AND "), q.Args...).Scan(&n))
+	})
+	return n, err
+}

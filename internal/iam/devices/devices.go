@@ -1,0 +1,258 @@
+package devices
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+func checkDevice(d records.Device) error {
+	var bad core.Mistakes
+	bad.Add(auth.CheckName("device type", d.Type))
+	bad.Add(auth.CheckName("device id", d.ID))
+	bad.Add(checkGateway(d.Gateway))
+	bad.Add(d.Details.Check())
+	return bad.Err()
+}
+
+func checkGateway(gateway string) error {
+	if gateway == "" {
+		return nil
+	}
+	typ, id, ok := strings.Cut(gateway, ":")
+	if !ok || auth.CheckName("type", typ) != nil || auth.CheckName("id", id) != nil {
+		return errs.E(errs.Invalid, `gateway must be "type:id" of a gateway, or empty`)
+	}
+	return nil
+}
+
+// CreateDevice creates a device and returns its token, which is never shown
+// again.
+func (r *Service) CreateDevice(ctx context.Context, a core.Actor, d records.Device) (records.Device, secret.String, error) {
+	return r.CreateDeviceWith(ctx, a, d, secret.String{})
+}
+
+// CreateDeviceWith creates a device that already has a token, as one that comes from
+// another platform does. Without one it gets a new one.
+func (r *Service) CreateDeviceWith(ctx context.Context, a core.Actor, d records.Device, token secret.String) (records.Device, secret.String, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, d.Org, rbac.DeviceWrite)
+	if err == nil {
+		err = access.Unlimited(h)
+	}
+	if err != nil {
+		return records.Device{}, secret.String{}, err
+	}
+	if err := checkDevice(d); err != nil {
+		return records.Device{}, secret.String{}, err
+	}
+	f, err := r.tokens.ChosenFresh(d.Principal(), token)
+	if err != nil {
+		return records.Device{}, secret.String{}, err
+	}
+	d.Maker = a.Principal
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		var err error
+		d, err = Insert(ctx, r, tx, d, f)
+		e := core.Effect{Org: d.Org, Action: "device.create", Target: d.Type + ":" + d.ID,
+			Detail: map[string]any{"class": d.Class, "gateway": d.Gateway, "registers": d.Registers}, Affected: d.Affected()}
+		if err == nil {
+			err = AffectGatewayGroup(ctx, tx, d.Org, d.Gateway, &e)
+		}
+		return e, err
+	})
+	if err != nil {
+		return records.Device{}, secret.String{}, err
+	}
+	return d, f.Token, nil
+}
+
+// Insert stores a new device with the token f.
+func Insert(ctx context.Context, r *Service, tx *store.Tx, d records.Device, f tokens.Fresh) (records.Device, error) {
+	if _, err := records.ReadOrg(ctx, tx, d.Org); err != nil {
+		return d, err
+	}
+	t, err := records.ReadType(ctx, tx, d.Org, d.Type)
+	if err != nil {
+		return d, err
+	}
+	d.Class, d.Disabled, d.Created, d.TokenVersion = t.Class, false, r.core.Now(), 1
+	if err := gatewayFits(ctx, tx, d, d.Gateway); err != nil {
+		return d, err
+	}
+	if d.Registers {
+		if err := mayRegister(d); err != nil {
+			return d, err
+		}
+	}
+	uid, err := tokens.NewUID()
+	if err != nil {
+		return d, err
+	}
+	gatewayType, gatewayID, _ := strings.Cut(d.Gateway, ":")
+	const q = `INSERT INTO device (org, type, id, uid, class, gateway_type, gateway_id, token_hash, token_version, created_at, token_at, scram, registers,
+			info, metadata, extensions, maker_kind, maker)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $10, $11, $12, $13, $14, $15, $16, $17)`
+	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, uid, d.Class, gatewayType, gatewayID,
+		tokens.HashToken(r.core.Ring, d.Principal(), f.Token), d.TokenVersion, core.Micros(d.Created), f.Scram, d.Registers,
+		d.Info.Text(), d.Metadata, d.Extensions, int64(d.Maker.Kind), d.Maker.ID)
+	if store.IsUnique(err) {
+		return d, errs.E(errs.Conflict, "device %q of type %q exists", d.ID, d.Type)
+	}
+	return d, errs.While("insert device", err)
+}
+
+// gatewayFits checks that d may be attached to gateway ("type:id", or "").
+func gatewayFits(ctx context.Context, tx *store.Tx, d records.Device, gateway string) error {
+	if gateway == "" {
+		return nil
+	}
+	if d.Class == records.ClassGateway {
+		return errs.E(errs.Invalid, "gateway: %q is a gateway itself and cannot be attached to one", d.ID)
+	}
+	typ, id, _ := strings.Cut(gateway, ":")
+	g, err := records.ReadDevice(ctx, tx, d.Org, typ, id)
+	if errs.CodeOf(err) == errs.NotFound || err == nil && g.Class != records.ClassGateway {
+		return errs.E(errs.Invalid, "gateway: there is no gateway %q; create it first", gateway)
+	}
+	return err
+}
+
+// Device returns one device.
+func (r *Service) Device(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string) (records.Device, error) {
+	return r.access.Device(ctx, a, rbac.DeviceRead, org, typ, id)
+}
+
+// Change makes one change to one device, which do is given as it was, for
+// who may do p with it.
+func Change(ctx context.Context, r *Service, a core.Actor, p rbac.Permission, org auth.OrgID, typ, id, action string,
+	do func(*store.Tx, records.Device, *core.Effect) error) error {
+	ctx, err := r.access.PermitDevice(ctx, a, org, typ, id, p)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return core.Effect{}, err
+		}
+		d, err := records.ReadDevice(ctx, tx, org, typ, id)
+		if err != nil {
+			return core.Effect{}, err
+		}
+		e := core.Effect{Org: org, Action: action, Target: typ + ":" + id, Affected: d.Affected()}
+		err = do(tx, d, &e)
+		return e, err
+	})
+}
+
+// SetDeviceDisabled locks a device out or lets it in again. It keeps its token
+// and its certificates, which are refused as long as it is disabled.
+func (r *Service) SetDeviceDisabled(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string, disabled bool) error {
+	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, core.EnableAction("device", disabled), func(tx *store.Tx, _ records.Device, _ *core.Effect) error {
+		const q = `UPDATE device SET disabled = $4 WHERE org = $1 AND type = $2 AND id = $3`
+		_, err := tx.ExecContext(ctx, q, org, typ, id, disabled)
+		return errs.While("update device", err)
+	})
+}
+
+// SetDeviceGateway attaches a device to a gateway ("type:id"), which then may
+// act for it, or detaches it ("").
+func (r *Service) SetDeviceGateway(ctx context.Context, a core.Actor, org auth.OrgID, typ, id, gateway string) error {
+	action := "device.attach"
+	if gateway == "" {
+		action = "device.detach"
+	}
+	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, action, func(tx *store.Tx, d records.Device, e *core.Effect) error {
+		if err := checkGateway(gateway); err != nil {
+			return err
+		}
+		if err := gatewayFits(ctx, tx, d, gateway); err != nil {
+			return err
+		}
+		e.Detail = map[string]any{"gateway": gateway, "before": d.Gateway}
+		for _, g := range []string{d.Gateway, gateway} {
+			if err := AffectGatewayGroup(ctx, tx, org, g, e); err != nil {
+				return err
+			}
+		}
+		d.Gateway = gateway
+		if g, ok := d.GatewayPrincipal(); ok {
+			e.Affected = append(e.Affected, g)
+		}
+		gatewayType, gatewayID, _ := strings.Cut(gateway, ":")
+		const q = `UPDATE device SET gateway_type = $4, gateway_id = $5 WHERE org = $1 AND type = $2 AND id = $3`
+		_, err := tx.ExecContext(ctx, q, org, typ, id, gatewayType, gatewayID)
+		return errs.While("update device", err)
+	})
+}
+
+// DeleteDevice deletes a device with its token and certificates. Devices that
+// were attached to it are attached to nothing then.
+func (r *Service) DeleteDevice(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string) error {
+	all := func(Certificate) bool { return true }
+	if err := RevokeLive(ctx, r, a, rbac.DeviceWrite, org, typ, id, ReasonCessation, all, nil); err != nil {
+		return err
+	}
+	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.delete", func(tx *store.Tx, d records.Device, e *core.Effect) error {
+		// A later device of that name is in none of its groups.
+		if err := affectHoldersOf(ctx, tx, org, records.DeviceName{Type: typ, ID: id}, e); err != nil {
+			return err
+		}
+		if err := AffectGatewayGroup(ctx, tx, org, d.Gateway, e); err != nil {
+			return err
+		}
+		const detach = `UPDATE device SET gateway_type = '', gateway_id = ''
+			WHERE org = $1 AND gateway_type = $2 AND gateway_id = $3 AND gateway_id <> ''`
+		if d.Class == records.ClassGateway {
+			if _, err := tx.ExecContext(ctx, detach, org, typ, id); err != nil {
+				return fmt.Errorf("detach devices: %w", err)
+			}
+			own := typ + ":" + id
+			if err := AffectGatewayGroup(ctx, tx, org, own, e); err != nil {
+				return err
+			}
+			const group = `DELETE FROM resource_group WHERE org = $1 AND id = $2`
+			if _, err := tx.ExecContext(ctx, group, org, gatewayGroup(org, own)); err != nil {
+				return fmt.Errorf("delete group of gateway: %w", err)
+			}
+		}
+		if err := records.DropUses(ctx, tx, d.Principal()); err != nil {
+			return err
+		}
+		const q = `DELETE FROM device WHERE org = $1 AND type = $2 AND id = $3`
+		_, err := tx.ExecContext(ctx, q, org, typ, id)
+		return errs.While("delete device", err)
+	})
+}
+
+// SetDeviceRegisters lets a gateway register the devices that it speaks for, or
+// no more.
+func (r *Service) SetDeviceRegisters(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string, registers bool) error {
+	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.registers", func(tx *store.Tx, d records.Device, e *core.Effect) error {
+		if registers {
+			if err := mayRegister(d); err != nil {
+				return err
+			}
+		}
+		e.Detail = map[string]any{"before": d.Registers, "registers": registers}
+		const q = `UPDATE device SET registers = $4 WHERE org = $1 AND type = $2 AND id = $3`
+		_, err := tx.ExecContext(ctx, q, org, typ, id, registers)
+		return errs.While("update device", err)
+	})
+}
+
+func mayRegister(d records.Device) error {
+	if d.Class != records.ClassGateway {
+		return errs.E(errs.Invalid, "only a gateway can register devices; %q of type %q is not a gateway", d.ID, d.Type)
+	}
+	return nil
+}

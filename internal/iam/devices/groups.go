@@ -1,0 +1,287 @@
+package devices
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// mayGroup is may for what is done with one resource group: one that a is not
+// limited to is not there for it.
+func (r *Service) mayGroup(ctx context.Context, a core.Actor, org auth.OrgID, id string, p rbac.Permission) (context.Context, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, p)
+	if err == nil && h.Limited && !slices.Contains(h.Groups, id) {
+		err = records.NoGroup(id)
+	}
+	return ctx, err
+}
+
+// Groups lists the resource groups of an organisation by id.
+func (r *Service) Groups(ctx context.Context, a core.Actor, org auth.OrgID, p core.Page) ([]records.Group, string, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.GroupRead)
+	if err != nil {
+		return nil, "", err
+	}
+	size, err := p.Size()
+	if err != nil {
+		return nil, "", err
+	}
+	key, err := p.Position("group", 1)
+	if err != nil {
+		return nil, "", err
+	}
+	q := core.Statement{Args: []any{org, key[0]}, Where: []string{"org = $1", "id > $2"}}
+	if h.Limited {
+		if len(h.Groups) == 0 {
+			return nil, "", nil
+		}
+		q.Where = append(q.Where, q.In("id", h.Groups))
+	}
+	text := `SELECT ` + records.GroupColumns + ` FROM resource_group WHERE ` + strings.Join(q.Where, " AND ") + ` ORDER BY id LIMIT ` + q.Arg(size+1)
+	all, err := core.List[records.Group](ctx, r.core, text, q.Args...)
+	if err != nil {
+		return nil, "", err
+	}
+	all, next := core.Cut(all, size, func(g records.Group) string { return core.Cursor("group", g.ID) })
+	return all, next, nil
+}
+
+// Group returns one resource group.
+func (r *Service) Group(ctx context.Context, a core.Actor, org auth.OrgID, id string) (records.Group, error) {
+	ctx, err := r.mayGroup(ctx, a, org, id, rbac.GroupRead)
+	if err != nil {
+		return records.Group{}, err
+	}
+	var g records.Group
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		g, err = records.ReadGroup(ctx, tx, org, id)
+		return err
+	})
+	return g, err
+}
+
+// CreateGroup makes a resource group without devices.
+func (r *Service) CreateGroup(ctx context.Context, a core.Actor, g records.Group) (records.Group, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, g.Org, rbac.GroupWrite)
+	if err == nil {
+		err = access.Unlimited(h)
+	}
+	if err != nil {
+		return records.Group{}, err
+	}
+	var bad core.Mistakes
+	bad.Add(auth.CheckName("group id", g.ID))
+	bad.Add(g.Check())
+	if err := bad.Err(); err != nil {
+		return records.Group{}, err
+	}
+	g.Created = r.core.Now()
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: g.Org, Action: "group.create", Target: g.ID}
+		if _, err := records.ReadOrg(ctx, tx, g.Org); err != nil {
+			return e, err
+		}
+		if err := core.CheckRoom(ctx, tx, g.Org, "resource_group", records.MaxGroups); err != nil {
+			return e, err
+		}
+		const q = `INSERT INTO resource_group (org, id, description, created_at, name, tags) VALUES ($1, $2, $3, $4, $5, $6)`
+		_, err := tx.ExecContext(ctx, q, g.Org, g.ID, g.Description, core.Micros(g.Created), g.Name, strings.Join(g.Tags, "\n"))
+		if store.IsUnique(err) {
+			return e, errs.E(errs.Conflict, "resource group %q exists", g.ID)
+		}
+		return e, errs.While("insert group", err)
+	})
+	if err != nil {
+		return records.Group{}, err
+	}
+	return g, nil
+}
+
+// DescribeGroup changes what is said about a resource group: name, description and
+// tags of to.
+func (r *Service) DescribeGroup(ctx context.Context, a core.Actor, to records.Group) (records.Group, error) {
+	if err := to.Check(); err != nil {
+		return records.Group{}, err
+	}
+	var g records.Group
+	err := r.changeGroup(ctx, a, to.Org, to.ID, "group.describe", func(tx *store.Tx, e *core.Effect) (err error) {
+		if g, err = records.ReadGroup(ctx, tx, to.Org, to.ID); err != nil {
+			return err
+		}
+		g.Name, g.Description, g.Tags = to.Name, to.Description, to.Tags
+		e.Affected, e.Detail = nil, map[string]any{"name": g.Name, "description": g.Description, "tags": g.Tags}
+		const q = `UPDATE resource_group SET name = $3, description = $4, tags = $5 WHERE org = $1 AND id = $2`
+		_, err = tx.ExecContext(ctx, q, g.Org, g.ID, g.Name, g.Description, strings.Join(g.Tags, "\n"))
+		return errs.While("update group", err)
+	})
+	return g, err
+}
+
+// GroupsOf returns the resource groups that a device is in, as far as they are there for
+// a, and of a gateway first the one that it has itself.
+func (r *Service) GroupsOf(ctx context.Context, a core.Actor, d records.Device) (all []string, err error) {
+	ctx, err = r.access.PermitDevice(ctx, a, d.Org, d.Type, d.ID, rbac.DeviceRead)
+	if err != nil {
+		return nil, err
+	}
+	_, h, err := r.access.PermitAs(ctx, a, d.Org, rbac.DeviceRead)
+	if err != nil {
+		return nil, err
+	}
+	const q = `SELECT group_id FROM resource_group_device WHERE org = $1 AND type = $2 AND device = $3 ORDER BY group_id`
+	err = r.core.View(ctx, func(tx *store.Tx) error {
+		all = nil
+		switch {
+		case d.Class == records.ClassGateway:
+			all = append(all, gatewayGroup(d.Org, d.Type+":"+d.ID))
+		case d.Gateway != "":
+			all = append(all, gatewayGroup(d.Org, d.Gateway))
+		}
+		rows, err := tx.QueryContext(ctx, q, d.Org, d.Type, d.ID)
+		if err != nil {
+			return fmt.Errorf("list groups of device: %w", err)
+		}
+		return core.Each(rows, func() error {
+			var g string
+			err := rows.Scan(&g)
+			all = append(all, g)
+			return errs.While("read group of device", err)
+		})
+	})
+	if h.Limited {
+		all = slices.DeleteFunc(all, func(g string) bool { return !slices.Contains(h.Groups, g) })
+	}
+	return all, err
+}
+
+// DeleteGroup deletes a resource group. Who was limited to it reaches its devices
+// no more.
+func (r *Service) DeleteGroup(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+	return r.changeGroup(ctx, a, org, id, "group.delete", func(tx *store.Tx, _ *core.Effect) error {
+		_, err := tx.ExecContext(ctx, `DELETE FROM resource_group WHERE org = $1 AND id = $2`, org, id)
+		return errs.While("delete group", err)
+	})
+}
+
+// changeGroup makes one change to one group, and to what those limited to it may do.
+func (r *Service) changeGroup(ctx context.Context, a core.Actor, org auth.OrgID, id, action string, do func(*store.Tx, *core.Effect) error) error {
+	ctx, err := r.mayGroup(ctx, a, org, id, rbac.GroupWrite)
+	if err != nil {
+		return err
+	}
+	if _, _, ok := records.GatewayOf(org, id); ok {
+		return errs.E(errs.Invalid, "resource group %q belongs to a gateway: attach devices to the gateway, or detach them", core.Clip(id))
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: org, Action: action, Target: id}
+		if _, err := records.ReadGroup(ctx, tx, org, id); err != nil {
+			return e, err
+		}
+		if err := access.AffectHolders(ctx, tx, org, &e); err != nil {
+			return e, err
+		}
+		return e, do(tx, &e)
+	})
+}
+
+// GroupDevices lists the devices in a resource group.
+func (r *Service) GroupDevices(ctx context.Context, a core.Actor, org auth.OrgID, id string) ([]records.DeviceName, error) {
+	ctx, err := r.mayGroup(ctx, a, org, id, rbac.GroupRead)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := r.Group(ctx, a, org, id); err != nil {
+		return nil, err
+	}
+	q, args := records.GroupDevices(org, id)
+	return core.List[records.DeviceName](ctx, r.core, q, args...)
+}
+
+// ChangeGroupDevices puts devices into a resource group and takes others out: all
+// of them, or none if one cannot be. Who changes it must reach the devices that
+// come in.
+func (r *Service) ChangeGroupDevices(ctx context.Context, a core.Actor, org auth.OrgID, id string, in, out []records.DeviceName) error {
+	if len(in)+len(out) > 2*records.MaxGroupDevices {
+		return errs.E(errs.Invalid, "add and remove must name at most %d devices together, name %d", 2*records.MaxGroupDevices, len(in)+len(out))
+	}
+	for _, d := range in {
+		if _, err := r.access.Device(ctx, a, rbac.GroupWrite, org, d.Type, d.ID); err != nil {
+			return err
+		}
+	}
+	return r.changeGroup(ctx, a, org, id, "group.devices", func(tx *store.Tx, e *core.Effect) error {
+		e.Detail = map[string]any{"added": printed(in), "removed": printed(out)}
+		for _, d := range out {
+			const q = `DELETE FROM resource_group_device WHERE org = $1 AND group_id = $2 AND type = $3 AND device = $4`
+			if _, err := tx.ExecContext(ctx, q, org, id, d.Type, d.ID); err != nil {
+				return fmt.Errorf("delete device from group: %w", err)
+			}
+		}
+		for _, d := range in {
+			if err := addToGroup(ctx, tx, org, id, d); err != nil {
+				return err
+			}
+		}
+		var n int
+		const count = `SELECT COUNT(*) FROM resource_group_device WHERE org = $1 AND group_id = $2`
+		if err := tx.QueryRowContext(ctx, count, org, id).Scan(&n); err != nil {
+			return fmt.Errorf("count devices of group: %w", err)
+		}
+		if n > records.MaxGroupDevices {
+			return errs.E(errs.Exhausted, "a resource group may have %d devices, and would have %d", records.MaxGroupDevices, n)
+		}
+		return nil
+	})
+}
+
+func addToGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, id string, d records.DeviceName) error {
+	if _, err := records.ReadDevice(ctx, tx, org, d.Type, d.ID); err != nil {
+		return err
+	}
+	const q = `INSERT INTO resource_group_device (org, group_id, type, device) VALUES ($1, $2, $3, $4)
+		ON CONFLICT (org, group_id, type, device) DO NOTHING`
+	if _, err := tx.ExecContext(ctx, q, org, id, d.Type, d.ID); err != nil {
+		return fmt.Errorf("insert device into group: %w", err)
+	}
+	n, err := groupsOfDevice(ctx, tx, org, d)
+	if err != nil {
+		return err
+	}
+	if n > records.MaxGroupsOf {
+		return errs.E(errs.Exhausted, "device %q of type %q is in %d resource groups already", d.ID, d.Type, records.MaxGroupsOf)
+	}
+	return nil
+}
+
+func printed(all []records.DeviceName) string {
+	names := make([]string, 0, len(all))
+	for _, d := range all {
+		names = append(names, d.Type+":"+d.ID)
+	}
+	return strings.Join(names, " ")
+}
+
+// affectHoldersOf is AffectHolders if the device is in a resource group.
+func affectHoldersOf(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName, e *core.Effect) error {
+	n, err := groupsOfDevice(ctx, tx, org, d)
+	if n == 0 || err != nil {
+		return err
+	}
+	return access.AffectHolders(ctx, tx, org, e)
+}
+
+// groupsOfDevice returns in how many resource groups a device is.
+func groupsOfDevice(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName) (n int, err error) {
+	const q = `SELECT COUNT(*) FROM resource_group_device WHERE org = $1 AND type = $2 AND device = $3`
+	err = tx.QueryRowContext(ctx, q, org, d.Type, d.ID).Scan(&n)
+	return n, errs.While("count groups of device", err)
+}

@@ -1,0 +1,139 @@
+package devices
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Reach is with which devices of an organisation somebody may do something.
+type Reach struct {
+	org     auth.OrgID
+	limited bool
+	groups  []string
+}
+
+// Reach returns with which devices of org a may do p, unless with none. The context
+// is for what is done then.
+func (r *Service) Reach(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) (context.Context, Reach, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, p)
+	return ctx, Reach{org, h.Limited, h.Groups}, err
+}
+
+// All refuses who reaches some devices only.
+func (x Reach) All() error { return access.Unlimited(rbac.Holder{Limited: x.limited}) }
+
+// CoversGroup reports whether x reaches every device that a resource group has or gets.
+func (x Reach) CoversGroup(id string) bool { return !x.limited || slices.Contains(x.groups, id) }
+
+// Device returns a device that x reaches. Another is not there for it.
+func (x Reach) Device(ctx context.Context, tx *store.Tx, typ, id string) (records.Device, error) {
+	if _, err := records.ReadOrg(ctx, tx, x.org); err != nil {
+		return records.Device{}, err
+	}
+	d, err := records.ReadDevice(ctx, tx, x.org, typ, id)
+	if err != nil || !x.limited {
+		return d, err
+	}
+	for _, g := range x.groups {
+		if is, err := records.InGroup(ctx, tx, x.org, g, typ, id); is || err != nil {
+			return d, err
+		}
+	}
+	return records.Device{}, records.NoDevice(typ, id)
+}
+
+// Where returns the condition that x reaches a row d of device, for a statement that has
+// args so far, and its arguments with those of the condition.
+func (x Reach) Where(d string, args []any) (string, []any) {
+	switch {
+	case !x.limited:
+		return "TRUE", args
+	case len(x.groups) == 0:
+		return "FALSE", args
+	}
+	q := core.Statement{Args: args}
+	is := reached(&q, x.org, d, x.groups)
+	return is, q.Args
+}
+
+// Devices checks that x reaches all of the devices, which are few thousand at most.
+func (x Reach) Devices(ctx context.Context, tx *store.Tx, all []records.DeviceName) error {
+	if _, err := records.ReadOrg(ctx, tx, x.org); err != nil {
+		return err
+	}
+	if x.limited { // resource groups are small
+		for _, d := range all {
+			if _, err := x.Device(ctx, tx, d.Type, d.ID); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	for some := range slices.Chunk(all, 250) {
+		q, args := `SELECT type, id FROM device WHERE org = $1 AND (type, id) IN (VALUES `, []any{x.org}
+		for i, d := range some {
+			if i > 0 {
+				q += ", "
+			}
+			q += fmt.Sprintf("($%d, $%d)", len(args)+1, len(args)+2)
+			args = append(args, d.Type, d.ID)
+		}
+		rows, err := tx.QueryContext(ctx, q+")", args...)
+		if err != nil {
+			return fmt.Errorf("find devices: %w", err)
+		}
+		there := map[records.DeviceName]bool{}
+		err = core.Each(rows, func() error {
+			var d records.DeviceName
+			err := d.ScanRow(rows)
+			there[d] = true
+			return errs.While("read device", err)
+		})
+		if err != nil {
+			return err
+		}
+		for _, d := range some {
+			if !there[d] {
+				return records.NoDevice(d.Type, d.ID)
+			}
+		}
+	}
+	return nil
+}
+
+// Describe changes, within tx, what is said about a device, as the device itself says
+// it. Nothing is on the audit record: no more than of what else it reports.
+func (r *Service) Describe(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string, c records.DetailsChange) error {
+	d, known, err := r.described(ctx, tx, org, typ, id, c)
+	if err != nil || known {
+		return err
+	}
+	const q = `UPDATE device SET info = $4, metadata = $5, updated_at = $6 WHERE org = $1 AND type = $2 AND id = $3`
+	_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, core.Micros(r.core.Now()))
+	return errs.While("update device", err)
+}
+
+// Described reports whether all that c says about a device is known already.
+func (r *Service) Described(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string, c records.DetailsChange) (bool, error) {
+	_, known, err := r.described(ctx, tx, org, typ, id, c)
+	return known, err
+}
+
+// described returns a device with what c says about it, and whether that was known.
+func (r *Service) described(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string, c records.DetailsChange) (d records.Device, known bool, err error) {
+	if d, err = records.ReadDevice(ctx, tx, org, typ, id); err != nil {
+		return d, false, err
+	}
+	before := d.Details
+	_, err = c.Apply(&d.Details, r.core.Now())
+	return d, d.Details == before, err
+}

@@ -1,0 +1,160 @@
+package devices
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// CreateDeviceType creates a device type.
+func (r *Service) CreateDeviceType(ctx context.Context, a core.Actor, t records.DeviceType) (records.DeviceType, error) {
+	ctx, err := r.access.Permit(ctx, a, t.Org, rbac.TypeWrite)
+	if err != nil {
+		return records.DeviceType{}, err
+	}
+	if err := t.Check(); err != nil {
+		return records.DeviceType{}, err
+	}
+	if t.Class == "" {
+		t.Class = records.ClassDevice
+	}
+	t.Created = r.core.Now()
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		return core.Effect{Org: t.Org, Action: "type.create", Target: t.ID,
+			Detail: map[string]any{"class": t.Class, "certificate_hours": t.CertificateHours}}, InsertType(ctx, tx, t)
+	})
+	if err != nil {
+		return records.DeviceType{}, err
+	}
+	return t, nil
+}
+
+// InsertType stores a new device type.
+func InsertType(ctx context.Context, tx *store.Tx, t records.DeviceType) error {
+	if _, err := records.ReadOrg(ctx, tx, t.Org); err != nil {
+		return err
+	}
+	const q = `INSERT INTO device_type (org, id, class, description, created_at, certificate_hours, info, metadata) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
+	_, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Class, t.Description, core.Micros(t.Created), t.CertificateHours, t.Info.Text(), t.Metadata)
+	if store.IsUnique(err) {
+		return errs.E(errs.Conflict, "device type %q exists", t.ID)
+	}
+	return errs.While("insert device type", err)
+}
+
+// A TypeFilter chooses device types. The zero filter chooses all.
+type TypeFilter struct {
+	ID    string
+	Class string
+	Info  records.DeviceInfo // that says the same in each field that is not empty
+}
+
+func (f TypeFilter) chosen(org auth.OrgID) core.Statement {
+	q := core.Statement{Args: []any{org}, Where: []string{"org = $1"}}
+	if f.ID != "" {
+		q.And("id = %s", f.ID)
+	}
+	if f.Class != "" {
+		q.And("class = %s", f.Class)
+	}
+	says(&q, f.Info)
+	return q
+}
+
+// DeviceTypes lists the device types of an organisation that f chooses, by id.
+func (r *Service) DeviceTypes(ctx context.Context, a core.Actor, org auth.OrgID, f TypeFilter, p core.Page) ([]records.DeviceType, string, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeRead)
+	if err != nil {
+		return nil, "", err
+	}
+	size, err := p.Size()
+	if err != nil {
+		return nil, "", err
+	}
+	key, err := p.Position("type", 1)
+	if err != nil {
+		return nil, "", err
+	}
+	q := f.chosen(org)
+	q.And("id > %s", key[0])
+	limit := q.Arg(size + 1)
+	all, err := core.List[records.DeviceType](ctx, r.core, `SELECT `+records.TypeColumns+` FROM device_type WHERE `+strings.Join(q.Where, " AND ")+` ORDER BY id LIMIT `+limit, q.Args...)
+	if err != nil {
+		return nil, "", err
+	}
+	all, next := core.Cut(all, size, func(t records.DeviceType) string { return core.Cursor("type", t.ID) })
+	return all, next, nil
+}
+
+// DeviceType returns one device type.
+func (r *Service) DeviceType(ctx context.Context, a core.Actor, org auth.OrgID, id string) (records.DeviceType, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeRead)
+	if err != nil {
+		return records.DeviceType{}, err
+	}
+	var t records.DeviceType
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		t, err = records.ReadType(ctx, tx, org, id)
+		return err
+	})
+	return t, err
+}
+
+// SetCertificateHours sets how long certificates are good that devices of a type
+// get from now on; 0: as long as those of others.
+func (r *Service) SetCertificateHours(ctx context.Context, a core.Actor, org auth.OrgID, id string, hours int) (records.DeviceType, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeWrite)
+	if err != nil {
+		return records.DeviceType{}, err
+	}
+	if err := records.CheckCertificateHours(hours); err != nil {
+		return records.DeviceType{}, err
+	}
+	var t records.DeviceType
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (_ core.Effect, err error) {
+		if t, err = records.ReadType(ctx, tx, org, id); err != nil {
+			return core.Effect{}, err
+		}
+		e := core.Effect{Org: org, Action: "type.certificates", Target: id, Detail: map[string]any{"certificate_hours": hours, "before": t.CertificateHours}}
+		t.CertificateHours = hours
+		_, err = tx.ExecContext(ctx, `UPDATE device_type SET certificate_hours = $3 WHERE org = $1 AND id = $2`, org, id, hours)
+		return e, errs.While("update device type", err)
+	})
+	if err != nil {
+		return records.DeviceType{}, err
+	}
+	return t, nil
+}
+
+// DeleteDeviceType deletes a device type that has no devices.
+func (r *Service) DeleteDeviceType(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeWrite)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: org, Action: "type.delete", Target: id, Limits: &core.LimitKey{Org: org, Type: id}, Gates: true}
+		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return e, err
+		}
+		var device string
+		err := tx.QueryRowContext(ctx, `SELECT id FROM device WHERE org = $1 AND type = $2 LIMIT 1`, org, id).Scan(&device)
+		if err == nil {
+			return e, errs.E(errs.Conflict, "device type %q has devices, for example %q; delete them first", id, device)
+		}
+		if !errors.Is(err, sql.ErrNoRows) {
+			return e, fmt.Errorf("look for devices: %w", err)
+		}
+		res, err := tx.ExecContext(ctx, `DELETE FROM device_type WHERE org = $1 AND id = $2`, org, id)
+		return e, core.Found(res, err, errs.E(errs.NotFound, "device type %q not found", id))
+	})
+}

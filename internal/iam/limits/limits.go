@@ -1,0 +1,391 @@
+package limits
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Limits are what is set for an organisation and, if it was asked for, for a kind of
+// its clients or for a device type and its kind.
+type Limits struct {
+	Org  quota.Limits
+	Kind quota.Limits
+	Type quota.Limits
+}
+
+// Effective returns what holds where base holds for everybody.
+func (l Limits) Effective(base quota.Limits) quota.Limits {
+	return l.Type.Over(l.Kind).Under(l.Org.Over(base))
+}
+
+// The kinds of clients that limits can be set for. No device type has such a name.
+const (
+	OfDevices      = "(devices)"
+	OfGateways     = "(gateways)"
+	OfApplications = auth.Applications
+)
+
+// ParseKind returns how the limits of a kind of clients are called: of "devices",
+// "gateways" or "applications".
+func ParseKind(s string) (string, error) {
+	if kind := "(" + s + ")"; isKind(kind) {
+		return kind, nil
+	}
+	return "", errs.E(errs.NotFound, "there are limits of devices, gateways and applications, not of %q", core.Clip(s))
+}
+
+func isKind(typ string) bool { return typ == OfDevices || typ == OfGateways || typ == OfApplications }
+
+// OrgLimits returns what is set for an organisation.
+func (r *Service) OrgLimits(ctx context.Context, a core.Actor, org auth.OrgID) (Limits, error) {
+	return r.shownLimits(ctx, a, core.LimitKey{Org: org})
+}
+
+// TypeLimits returns what is set for a device type, or for a kind of clients as
+// ParseKind calls it, and its organisation.
+func (r *Service) TypeLimits(ctx context.Context, a core.Actor, org auth.OrgID, typ string) (Limits, error) {
+	if typ == "" {
+		return Limits{}, records.NoType(typ)
+	}
+	return r.shownLimits(ctx, a, core.LimitKey{Org: org, Type: typ})
+}
+
+// ClientLimits returns what is set for the organisation and the group of one client.
+func (r *Service) ClientLimits(ctx context.Context, a core.Actor, p auth.Principal) (Limits, error) {
+	return r.shownLimits(ctx, a, core.LimitKey{Org: p.Org, Type: p.LimitGroup()})
+}
+
+func (r *Service) shownLimits(ctx context.Context, a core.Actor, k core.LimitKey) (Limits, error) {
+	ctx, err := r.access.Permit(ctx, a, k.Org, rbac.LimitRead)
+	if err != nil {
+		return Limits{}, err
+	}
+	var l Limits
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		l, err = readBoth(ctx, tx, k)
+		return err
+	})
+	return l, err
+}
+
+// LimitEvents returns those of events, which are of org, that a may see: of who or,
+// with the zero who, of everybody. They name devices and clients, so that an operator
+// of the installation, who may see limits, does not see them.
+func (r *Service) LimitEvents(ctx context.Context, a core.Actor, org auth.OrgID, who auth.Principal, events []quota.Event) ([]quota.Event, error) {
+	if _, err := r.access.Permit(ctx, a, org, rbac.LimitRead); err != nil {
+		return nil, err
+	}
+	if err := r.access.PermitAbout(ctx, a, org, who, rbac.DeviceRead); err != nil {
+		return nil, err
+	}
+	if who == (auth.Principal{}) {
+		return events, nil
+	}
+	var of []quota.Event
+	for _, e := range events {
+		if access.IsAbout(e.Principal, who) {
+			of = append(of, e)
+		}
+	}
+	return of, nil
+}
+
+// SetOrgLimits changes what is set for an organisation: each limit that change
+// names, to a value or, with nil, back to what holds for everybody. That is for
+// the operator, except that an organisation chooses what its full queues do.
+func (r *Service) SetOrgLimits(ctx context.Context, a core.Actor, org auth.OrgID, change map[string]any) (Limits, error) {
+	err := a.MayAdminister()
+	if _, policy := change[quota.ClientQueueFull.String()]; err != nil && policy && len(change) == 1 {
+		err = r.access.MayAlert(ctx, a, org, rbac.LimitWrite)
+	}
+	if err != nil {
+		return Limits{}, err
+	}
+	return r.setLimits(ctx, a, core.LimitKey{Org: org}, change)
+}
+
+// SetTypeLimits changes what is set for the devices of a type, or for a kind of
+// clients as ParseKind calls it. It can only lower what holds for them.
+func (r *Service) SetTypeLimits(ctx context.Context, a core.Actor, org auth.OrgID, typ string, change map[string]any) (Limits, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.LimitWrite)
+	if err != nil {
+		return Limits{}, err
+	}
+	if typ == "" {
+		return Limits{}, records.NoType(typ)
+	}
+	for name := range change {
+		if l, ok := quota.Named(name); ok && l.OfOrg() {
+			return Limits{}, errs.E(errs.Invalid, "%s: applies to the whole organisation and cannot be set for a device type; an administrator can set it for the organisation", name)
+		}
+	}
+	return r.setLimits(ctx, a, core.LimitKey{Org: org, Type: typ}, change)
+}
+
+// PresetLimits sets the limits of an organisation, and of its kinds of clients, that
+// go by a name. What the preset does not have stays.
+func (r *Service) PresetLimits(ctx context.Context, a core.Actor, org auth.OrgID, name string) (Limits, error) {
+	if err := a.MayAdminister(); err != nil {
+		return Limits{}, err
+	}
+	if _, ok := quota.Preset(name); !ok {
+		return Limits{}, errs.E(errs.NotFound, "there is no preset %q; there are: %s", core.Clip(name), strings.Join(quota.Presets(), ", "))
+	}
+	var now Limits
+	err := r.core.Change(core.ForOrg(ctx, org), a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: org, Action: "org.limits", Target: string(org), Limits: &core.LimitKey{Org: org}, Detail: map[string]any{}}
+		err := PresetLimits(ctx, tx, org, name, e.Detail)
+		if err == nil {
+			now, err = readBoth(ctx, tx, core.LimitKey{Org: org})
+		}
+		return e, err
+	})
+	return now, err
+}
+
+// PresetLimits sets the limits of a preset, and tells in detail what they are and were.
+func PresetLimits(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, detail map[string]any) error {
+	p, _ := quota.Preset(name)
+	detail["preset"] = name
+	for kind, change := range p {
+		if kind != "" {
+			kind = "(" + kind + ")"
+		}
+		before, after, err := changeLimits(ctx, tx, core.LimitKey{Org: org, Type: kind}, change)
+		if err != nil {
+			return err
+		}
+		detail["limits"+kind] = after.Map()
+		if before != (quota.Limits{}) {
+			detail["before"+kind] = before.Map()
+		}
+	}
+	return nil
+}
+
+func (r *Service) setLimits(ctx context.Context, a core.Actor, k core.LimitKey, change map[string]any) (Limits, error) {
+	var now Limits
+	err := r.core.Change(core.ForOrg(ctx, k.Org), a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: k.Org, Action: "org.limits", Target: string(k.Org), Limits: &k}
+		if k.Type != "" {
+			e.Action, e.Target = "type.limits", k.Type
+		}
+		if isKind(k.Type) {
+			e.Action, e.Limits = "kind.limits", &core.LimitKey{Org: k.Org} // for every type of it
+		}
+		before, after, err := changeLimits(ctx, tx, k, change)
+		if err != nil {
+			return e, err
+		}
+		e.Detail = map[string]any{"limits": after.Map(), "before": before.Map()}
+		now, err = readBoth(ctx, tx, k)
+		return e, err
+	})
+	if err != nil {
+		return Limits{}, err
+	}
+	return now, nil
+}
+
+// changeLimits changes what is set for what k names.
+func changeLimits(ctx context.Context, tx *store.Tx, k core.LimitKey, change map[string]any) (before, after quota.Limits, err error) {
+	if before, err = readLimits(ctx, tx, k); err != nil {
+		return before, after, err
+	}
+	if after, err = before.Change(change); err != nil {
+		return before, after, err
+	}
+	update, args := `UPDATE org SET limits = $1 WHERE id = $2`, []any{storedLimits(after), k.Org}
+	switch {
+	case isKind(k.Type):
+		kinds, err := readKinds(ctx, tx, k.Org)
+		if err != nil {
+			return before, after, err
+		}
+		kinds[k.Type] = after
+		text, err := json.Marshal(kinds)
+		if err != nil {
+			return before, after, fmt.Errorf("encode limits: %w", err)
+		}
+		update, args[0] = `UPDATE org SET kind_limits = $1 WHERE id = $2`, string(text)
+	case k.Type != "":
+		update, args = `UPDATE device_type SET limits = $1 WHERE org = $2 AND id = $3`, append(args, k.Type)
+	}
+	_, err = tx.ExecContext(ctx, update, args...)
+	return before, after, errs.While("set limits", err)
+}
+
+// readKinds reads what is set for the kinds of clients of an organisation.
+func readKinds(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[string]quota.Limits, error) {
+	var text string
+	err := tx.QueryRowContext(ctx, `SELECT kind_limits FROM org WHERE id = $1`, org).Scan(&text)
+	if err != nil {
+		return nil, core.NoRow(err, core.NoOrg(org))
+	}
+	kinds := map[string]quota.Limits{}
+	if text == "" {
+		return kinds, nil
+	}
+	if err := json.Unmarshal([]byte(text), &kinds); err != nil {
+		return nil, limitsUnread(err)
+	}
+	return kinds, nil
+}
+
+// readBoth reads what is set for the organisation and for the type that k names.
+func readBoth(ctx context.Context, tx *store.Tx, k core.LimitKey) (l Limits, err error) {
+	if l.Org, err = readLimits(ctx, tx, core.LimitKey{Org: k.Org}); err != nil || k.Type == "" {
+		return l, err
+	}
+	if l.Type, err = readLimits(ctx, tx, k); err == nil && !isKind(k.Type) {
+		l.Kind, err = kindLimits(ctx, tx, k)
+	}
+	return l, err
+}
+
+// kindLimits reads what is set for the kind that the devices of a type are.
+func kindLimits(ctx context.Context, tx *store.Tx, k core.LimitKey) (quota.Limits, error) {
+	kinds, err := readKinds(ctx, tx, k.Org)
+	if err != nil || len(kinds) == 0 {
+		return quota.Limits{}, err
+	}
+	t, err := records.ReadType(ctx, tx, k.Org, k.Type)
+	if records.KindOf(t.Class) == auth.Gateway {
+		return kinds[OfGateways], err
+	}
+	return kinds[OfDevices], err
+}
+
+// readLimits reads what is set for what k names.
+func readLimits(ctx context.Context, tx *store.Tx, k core.LimitKey) (l quota.Limits, err error) {
+	if isKind(k.Type) {
+		kinds, err := readKinds(ctx, tx, k.Org)
+		return kinds[k.Type], err
+	}
+	q, args, missing := `SELECT limits FROM org WHERE id = $1`, []any{k.Org}, core.NoOrg(k.Org)
+	if k.Type != "" {
+		q, args, missing = `SELECT limits FROM device_type WHERE org = $1 AND id = $2`, []any{k.Org, k.Type}, records.NoType(k.Type)
+	}
+	var text string
+	switch err := tx.QueryRowContext(ctx, q, args...).Scan(&text); {
+	case errors.Is(err, sql.ErrNoRows):
+		return l, missing
+	case err != nil:
+		return l, fmt.Errorf("read limits: %w", err)
+	case text == "":
+		return l, nil
+	}
+	// A name that is not known is that of a limit of a newer version. What it
+	// bounds must not go unbounded, so that it is an error.
+	if err := json.Unmarshal([]byte(text), &l); err != nil {
+		return l, limitsUnread(err)
+	}
+	return l, nil
+}
+
+func limitsUnread(err error) error {
+	return errs.Wrap(errs.Unavailable, err, "the limits that are set cannot be read; the log says why")
+}
+
+func storedLimits(l quota.Limits) string {
+	if l == (quota.Limits{}) {
+		return ""
+	}
+	b, _ := json.Marshal(l) // names and numbers always marshal
+	return string(b)
+}
+
+// Limits implements auth.Verifier.
+func (r *Service) Limits(ctx context.Context, org auth.OrgID, typ string) (quota.Limits, error) {
+	k := core.LimitKey{Org: org, Type: typ}
+	l, generation, ok := r.cached.get(k)
+	if ok {
+		return l, nil
+	}
+	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+		if l, err = readLimits(ctx, tx, k); err != nil || typ == "" || isKind(typ) {
+			return err
+		}
+		kind, err := kindLimits(ctx, tx, k)
+		l = l.Over(kind)
+		return err
+	})
+	switch {
+	case err == nil:
+		r.cached.put(k, l, generation)
+	case errs.CodeOf(err) == errs.NotFound:
+		return quota.Limits{}, nil
+	}
+	return l, err
+}
+
+// LimitsOf returns what is set for p's organisation and for its group.
+func LimitsOf(ctx context.Context, r *Service, p auth.Principal) (org, typ quota.Limits, err error) {
+	if org, err = r.Limits(ctx, p.Org, ""); err != nil {
+		return org, typ, err
+	}
+	if name := p.LimitGroup(); name != "" {
+		typ, err = r.Limits(ctx, p.Org, name)
+	}
+	return org, typ, err
+}
+
+// limitCacheSize is how many organisations and device types a limitCache knows;
+// at some 300 bytes each a full one is 3 MB.
+const limitCacheSize = 10_000
+
+// limitCache remembers what is set. It is apart from the accounts, so that a
+// change of limits costs nobody the account that is remembered of it: an
+// organisation may change those of its device types as often as it likes.
+type limitCache struct {
+	mu         sync.RWMutex // guards the fields below
+	set        map[core.LimitKey]quota.Limits
+	generation uint64 // counts what was forgotten
+}
+
+// get and put are those of cache.
+func (c *limitCache) get(k core.LimitKey) (l quota.Limits, generation uint64, ok bool) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	l, ok = c.set[k]
+	return l, c.generation, ok
+}
+
+func (c *limitCache) put(k core.LimitKey, l quota.Limits, generation uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.generation != generation {
+		return
+	}
+	if c.set == nil {
+		c.set = map[core.LimitKey]quota.Limits{}
+	}
+	if len(c.set) >= limitCacheSize {
+		for k := range c.set { // any one
+			delete(c.set, k)
+			break
+		}
+	}
+	c.set[k] = l
+}
+
+func (c *limitCache) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.generation++
+	c.set = nil
+}

@@ -1,0 +1,33 @@
+// Package limits stores the limits of organisations and device types, and counts API
+// requests against them.
+package limits
+
+import (
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+)
+
+// A Service holds the state of this part of the registry. It is safe for concurrent use.
+type Service struct {
+	core   *core.Core
+	access *access.Guard
+	base   quota.Limits // the installation's limits
+
+	cached   limitCache
+	requests rates // to the APIs
+}
+
+// New returns a Service that works on the store of c.
+func New(c *core.Core, access *access.Guard, base quota.Limits) *Service {
+	r := &Service{core: c, access: access, base: base}
+	c.OnChange(r.forget)
+	return r
+}
+
+// forget drops the cached rows that e made stale.
+func (r *Service) forget(e core.Effect) {
+	if e.Everyone || e.Limits != nil {
+		r.cached.clear()
+	}
+}

@@ -1,0 +1,19 @@
+// Package locks creates and lifts the locks that shut out a client, a credential or a
+// network. Package access enforces them.
+package locks
+
+import (
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+)
+
+// A Service holds the state of this part of the registry. It is safe for concurrent use.
+type Service struct {
+	core   *core.Core
+	access *access.Guard
+}
+
+// New returns a Service that works on the store of c.
+func New(c *core.Core, access *access.Guard) *Service {
+	return &Service{core: c, access: access}
+}

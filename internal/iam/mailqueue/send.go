@@ -1,0 +1,236 @@
+package mailqueue
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// The states of a letter.
+const (
+	Waiting   = "waiting"
+	Delivered = "delivered"
+	Failed    = "failed"
+)
+
+// pauses are between an attempt and the next; the last one repeats until the letter
+// is of no use any more.
+var pauses = []time.Duration{5 * time.Second, 20 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour, 4 * time.Hour}
+
+const (
+	together = 8 // letters at one time
+	look     = 5 * time.Second
+	keep     = 30 * 24 * time.Hour // for how long it is to be seen what became of one
+	noText   = "the mail server could not be reached, or rejected the e-mail; the server's log says why"
+)
+
+// A Sent is what is to be seen of a letter: not what it says.
+type Sent struct {
+	ID       string
+	Org      string
+	Person   string
+	Kind     string
+	To       string
+	State    string
+	Attempts int64
+	Next     time.Time // of the next attempt, while it is waiting
+	Until    time.Time
+	Error    string // of the latest attempt
+	Created  time.Time
+	Ended    time.Time // zero: it has not
+
+	body []byte
+}
+
+const sentColumns = `id, COALESCE(org, ''), person, kind, address, body, state, attempts, next_at, until_at, last_error, created_at, ended_at`
+
+func list(ctx context.Context, tx *store.Tx, where string, args ...any) ([]Sent, error) {
+	rows, err := tx.QueryContext(ctx, `SELECT `+sentColumns+` FROM letter `+where, args...)
+	if err != nil {
+		return nil, fmt.Errorf("list letters: %w", err)
+	}
+	defer rows.Close()
+	var all []Sent
+	for rows.Next() {
+		var l Sent
+		var next, until, created, ended int64
+		if err := rows.Scan(&l.ID, &l.Org, &l.Person, &l.Kind, &l.To, &l.body, &l.State, &l.Attempts, &next, &until, &l.Error, &created, &ended); err != nil {
+			return nil, fmt.Errorf("read letter: %w", err)
+		}
+		l.Next, l.Until, l.Created = stored(next), stored(until), stored(created)
+		if ended != 0 {
+			l.Ended = stored(ended)
+		}
+		all = append(all, l)
+	}
+	return all, rows.Err()
+}
+
+func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }
+
+// All lists letters, the latest first; with a state, those that are in it. before is
+// the id of the last of the page before, or "".
+func All(ctx context.Context, db store.DB, state, before string, limit int) (all []Sent, err error) {
+	if before == "" {
+		before = "~" // after every id
+	}
+	err = db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+		all, err = list(ctx, tx, `WHERE ($1 = '' OR state = $1) AND id < $2 ORDER BY id DESC LIMIT $3`, state, before, limit)
+		return err
+	})
+	return all, outage.Wrap(err)
+}
+
+// Latest returns the latest letter of a kind to a person at an address. found is
+// false if there is none.
+func Latest(ctx context.Context, tx *store.Tx, person, kind, to string) (l Sent, found bool, err error) {
+	all, err := list(ctx, tx, `WHERE person = $1 AND kind = $2 AND address = $3 ORDER BY id DESC LIMIT 1`, person, kind, to)
+	if err != nil || len(all) == 0 {
+		return Sent{}, false, err
+	}
+	return all[0], true, nil
+}
+
+// Of returns the letters of a kind that are an organisation's, by their ids.
+func Of(ctx context.Context, tx *store.Tx, org, kind string) (map[string]Sent, error) {
+	all, err := list(ctx, tx, `WHERE org = $1 AND kind = $2 ORDER BY id DESC LIMIT 1000`, org, kind)
+	byID := make(map[string]Sent, len(all))
+	for _, l := range all {
+		byID[l.ID] = l
+	}
+	return byID, err
+}
+
+func (p *Post) kick() {
+	select {
+	case p.wake <- struct{}{}:
+	default: // it is awake
+	}
+}
+
+// Run sends what is due until ctx ends.
+func (p *Post) Run(ctx context.Context) {
+	tick := time.NewTicker(look)
+	defer tick.Stop()
+	tidied := time.Time{}
+	for ctx.Err() == nil {
+		n, err := p.sendDue(ctx)
+		if err != nil && ctx.Err() == nil {
+			p.Log.Error("cannot send e-mail", "err", err)
+		}
+		if now := p.Now(); now.Sub(tidied) > time.Hour {
+			tidied = now
+			if err := p.tidy(ctx, now); err != nil && ctx.Err() == nil {
+				p.Log.Error("cannot delete old e-mails", "err", err)
+			}
+		}
+		if n > 0 && err == nil {
+			continue // there may be more
+		}
+		select {
+		case <-ctx.Done():
+		case <-p.wake:
+		case <-tick.C:
+		}
+	}
+}
+
+// tidy deletes what is old.
+func (p *Post) tidy(ctx context.Context, now time.Time) error {
+	return p.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		_, err := tx.ExecContext(ctx, `DELETE FROM letter WHERE ended_at <> 0 AND ended_at < $1`, now.Add(-keep).UnixMicro())
+		return err
+	})
+}
+
+// sendDue makes an attempt for what is due, and returns for how many it did. People's
+// own accounts go before what organisations send.
+func (p *Post) sendDue(ctx context.Context) (int, error) {
+	var due []Sent
+	err := p.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+		due, err = list(ctx, tx, `WHERE state = 'waiting' AND next_at <= $1 ORDER BY CASE WHEN org IS NULL THEN 0 ELSE 1 END, next_at, id LIMIT $2`,
+			p.Now().UnixMicro(), together)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	var all sync.WaitGroup
+	failed := make([]error, len(due))
+	for i, l := range due {
+		all.Go(func() { failed[i] = p.attempt(ctx, l) })
+	}
+	all.Wait()
+	for _, err := range failed {
+		if err != nil {
+			return 0, err
+		}
+	}
+	return len(due), nil
+}
+
+// attempt makes one attempt, and stores how it ended. That it is made is stored first,
+// with when the next is due: a store that cannot be written to has nothing sent again
+// and again. A crash between the two makes for another attempt.
+func (p *Post) attempt(ctx context.Context, l Sent) error {
+	now := p.Now()
+	next := now.Add(pauses[min(int(l.Attempts), len(pauses)-1)])
+	err := p.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		_, err := tx.ExecContext(ctx, `UPDATE letter SET attempts = attempts + 1, next_at = $2 WHERE id = $1`, l.ID, next.UnixMicro())
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("begin to send letter: %w", err)
+	}
+	err = errs.E(errs.NotFound, "it could not be sent in time")
+	if now.Before(l.Until) {
+		err = p.send(ctx, l)
+	}
+	if ctx.Err() != nil {
+		return ctx.Err() // we stop: that is no failure of the mail server's
+	}
+	l.State, l.Error = Delivered, ""
+	ended := p.Now().UnixMicro()
+	if err != nil {
+		if l.Error = errs.Message(err); l.Error == "" {
+			l.Error = noText
+		}
+		code := errs.CodeOf(err)
+		l.State = Failed
+		if final := code == errs.NotFound || code == errs.Invalid; !final && next.Before(l.Until) {
+			l.State, ended = Waiting, 0
+			p.Log.Warn("cannot send an e-mail; retrying", "letter", l.ID, "kind", l.Kind, "attempt", l.Attempts+1, "err", err)
+		} else {
+			p.Log.Error("gave up sending an e-mail", "letter", l.ID, "kind", l.Kind, "attempt", l.Attempts+1, "err", err)
+		}
+	}
+	if l.State != Waiting {
+		l.body = []byte{} // the codes in it are nobody's any more but the reader's
+	}
+	return p.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		const q = `UPDATE letter SET state = $2, last_error = $3, ended_at = $4, body = $5 WHERE id = $1`
+		_, err := tx.ExecContext(ctx, q, l.ID, l.State, l.Error, ended, l.body)
+		return err
+	})
+}
+
+func (p *Post) send(ctx context.Context, l Sent) error {
+	plain, err := p.Ring.Open(sealPurpose+l.ID, l.body)
+	if err != nil {
+		return fmt.Errorf("open letter: %w", err)
+	}
+	var c Content
+	if err := json.Unmarshal(plain, &c); err != nil {
+		return fmt.Errorf("decode letter: %w", err)
+	}
+	e, err := c.Render(l.ID, p.Server(), l.Created)
+	if err != nil {
+		return err
+	}
+	return p.Mail.Deliver(ctx, l.To, e)
+}

@@ -1,0 +1,77 @@
+package members
+
+import (
+	"context"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// The kinds of those who have a role.
+const (
+	HolderMember      = "member"
+	HolderTeam        = "team"
+	HolderInvitation  = "invitation"
+	HolderService     = "service account"
+	HolderApplication = "API key"
+)
+
+// A RoleHolder is somebody, or something, that has a role in an organisation.
+type RoleHolder struct {
+	Kind string
+	ID   string
+	Name string // for people to read; may be empty
+}
+
+// ScanRow reads the value from a database row.
+func (x *RoleHolder) ScanRow(row core.Scanner) error { return row.Scan(&x.Kind, &x.ID, &x.Name) }
+
+// A RoleCount is how many of a kind have a role.
+type RoleCount struct {
+	Role, Kind string
+	Count      int
+}
+
+// ScanRow reads the value from a database row.
+func (x *RoleCount) ScanRow(row core.Scanner) error { return row.Scan(&x.Role, &x.Kind, &x.Count) }
+
+// RoleHolders lists who has a role in an organisation, as far as a may see them. Of very
+// many it returns the first.
+func (r *Service) RoleHolders(ctx context.Context, a core.Actor, org auth.OrgID, role string) ([]RoleHolder, error) {
+	ctx, holders, err := r.holders(ctx, a, org)
+	if err != nil || holders == "" {
+		return nil, err
+	}
+	return core.List[RoleHolder](ctx, r.core, `SELECT kind, id, name FROM (`+holders+`) AS h WHERE role = $2 ORDER BY kind, id LIMIT $3`, org, role, core.MaxLimit)
+}
+
+// RoleCounts counts who has which role in an organisation, as far as a may see them.
+func (r *Service) RoleCounts(ctx context.Context, a core.Actor, org auth.OrgID) ([]RoleCount, error) {
+	ctx, holders, err := r.holders(ctx, a, org)
+	if err != nil || holders == "" {
+		return nil, err
+	}
+	return core.List[RoleCount](ctx, r.core, `SELECT role, kind, COUNT(*) FROM (`+holders+`) AS h GROUP BY role, kind ORDER BY role, kind`, org)
+}
+
+// holders returns the query for everybody who has a role in org, or "" if a may see none
+// of them.
+func (r *Service) holders(ctx context.Context, a core.Actor, org auth.OrgID) (context.Context, string, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.RoleRead)
+	if err != nil {
+		return ctx, "", err
+	}
+	var parts []string
+	if rbac.Decide(h, rbac.MemberRead) == rbac.Allowed {
+		parts = append(parts, `SELECT m.role AS role, '`+HolderMember+`' AS kind, m.person AS id, p.name AS name FROM member m JOIN person p ON p.id = m.person WHERE m.org = $1`,
+			`SELECT role, '`+HolderTeam+`' AS kind, id, description AS name FROM team WHERE org = $1`,
+			`SELECT role, '`+HolderInvitation+`' AS kind, id, email AS name FROM invitation WHERE org = $1`,
+			`SELECT role, '`+HolderService+`' AS kind, id, description AS name FROM service_account WHERE org = $1`)
+	}
+	if rbac.Decide(h, rbac.ApplicationRead) == rbac.Allowed {
+		parts = append(parts, `SELECT role, '`+HolderApplication+`' AS kind, key AS id, name FROM application WHERE org = $1`)
+	}
+	return ctx, strings.Join(parts, " UNION ALL "), nil
+}

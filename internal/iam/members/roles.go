@@ -1,0 +1,146 @@
+package members
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// MaxRoles is how many roles of its own an organisation may have.
+const MaxRoles = 20
+
+// Roles lists the roles that can be given in an organisation: the built-in ones
+// and its own.
+func (r *Service) Roles(ctx context.Context, a core.Actor, org auth.OrgID) ([]records.Role, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.RoleRead)
+	if err != nil {
+		return nil, err
+	}
+	var all []records.Role
+	for _, b := range rbac.Roles() {
+		if b.Name != rbac.Support && b.Name != rbac.SupportData { // nobody gives these
+			all = append(all, records.Role{Org: org, Name: b.Name, Description: b.Description, Set: b.Set, Builtin: true})
+		}
+	}
+	const q = `SELECT ` + records.RoleColumns + ` FROM role WHERE org = $1 ORDER BY name LIMIT $2`
+	own, err := core.List[records.Role](ctx, r.core, q, org, MaxRoles)
+	return append(all, own...), err
+}
+
+// Within checks that whoever has h may give rights to somebody.
+func Within(h rbac.Holder, rights rbac.Rights) error {
+	if h.System || h.Rights.Covers(rights) {
+		return nil
+	}
+	if lacks := rights.Set &^ h.Rights.Set(); lacks != 0 {
+		return errs.E(errs.Denied, "you cannot grant more rights than you have; you lack: %s", lacks)
+	}
+	return errs.E(errs.Denied, "your rights are limited to resource groups; you can give rights in these only")
+}
+
+// PutRole makes a role of an organisation's own, or changes it. Whoever has it
+// goes on with what it allows now.
+func (r *Service) PutRole(ctx context.Context, a core.Actor, x records.Role) (records.Role, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, x.Org, rbac.RoleWrite)
+	if err != nil {
+		return records.Role{}, err
+	}
+	if err := x.Check(); err != nil {
+		return records.Role{}, err
+	}
+	if err := Within(h, rbac.Rights{Set: x.Set}); err != nil {
+		return records.Role{}, err
+	}
+	x.Created = r.core.Now()
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: x.Org, Action: "role.create", Target: x.Name, Detail: map[string]any{"permissions": x.Set.String()}}
+		old, err := records.ReadRole(ctx, tx, x.Org, x.Name)
+		switch {
+		case err == nil:
+			// Who gives less takes away what was given: that must be theirs, too.
+			if err := Within(h, rbac.Rights{Set: old.Set}); err != nil {
+				return e, err
+			}
+			e.Action, x.Created = "role.update", old.Created
+			e.Detail["before"] = old.Set.String()
+		case errs.CodeOf(err) != errs.NotFound:
+			return e, err
+		default:
+			if err := core.CheckRoom(ctx, tx, x.Org, "role", MaxRoles); err != nil {
+				return e, err
+			}
+		}
+		const q = `INSERT INTO role (org, name, description, permissions, created_at) VALUES ($1, $2, $3, $4, $5)
+			ON CONFLICT (org, name) DO UPDATE SET description = excluded.description, permissions = excluded.permissions`
+		if _, err := tx.ExecContext(ctx, q, x.Org, x.Name, x.Description, x.Set.String(), core.Micros(x.Created)); err != nil {
+			return e, fmt.Errorf("write role: %w", err)
+		}
+		return e, access.AffectHolders(ctx, tx, x.Org, &e)
+	})
+	if err != nil {
+		return records.Role{}, err
+	}
+	return x, nil
+}
+
+// DeleteRole deletes a role of an organisation's own that nobody has.
+func (r *Service) DeleteRole(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.RoleWrite)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: org, Action: "role.delete", Target: name}
+		const users = `SELECT COUNT(*) FROM (SELECT role FROM member WHERE org = $1 AND role = $2
+			UNION ALL SELECT role FROM application WHERE org = $1 AND role = $2
+			UNION ALL SELECT role FROM service_account WHERE org = $1 AND role = $2
+			UNION ALL SELECT role FROM team WHERE org = $1 AND role = $2
+			UNION ALL SELECT role FROM invitation WHERE org = $1 AND role = $2) AS users`
+		var n int
+		if err := tx.QueryRowContext(ctx, users, org, name).Scan(&n); err != nil {
+			return e, fmt.Errorf("count who has a role: %w", err)
+		}
+		if n > 0 {
+			return e, errs.E(errs.Conflict, "role %q is used by %d members, teams, service accounts, API keys or invitations; give them another first", core.Clip(name), n)
+		}
+		res, err := tx.ExecContext(ctx, `DELETE FROM role WHERE org = $1 AND name = $2`, org, name)
+		return e, core.Found(res, err, records.NoRole(name))
+	})
+}
+
+// Given returns the rights that a role and resource groups give in org, or an
+// error if there is no such role or group.
+func Given(ctx context.Context, tx *store.Tx, org auth.OrgID, role string, limited bool, groups []string) (rbac.Rights, error) {
+	rights := rbac.Rights{Limited: limited, Groups: groups}
+	if role == rbac.Support || role == rbac.SupportData {
+		return rights, records.NoRole(role)
+	}
+	if b, ok := rbac.Builtin(role); ok {
+		rights.Set = b.Set
+	} else {
+		x, err := records.ReadRole(ctx, tx, org, role)
+		if err != nil {
+			return rights, err
+		}
+		rights.Set = x.Set
+	}
+	if !limited && len(groups) > 0 {
+		return rights, errs.E(errs.Invalid, "groups apply only to rights that are limited to groups; set limited to true, or leave out groups")
+	}
+	if len(groups) > records.MaxGroupsOf {
+		return rights, errs.E(errs.Invalid, "groups must be at most %d, are %d", records.MaxGroupsOf, len(groups))
+	}
+	for _, g := range groups {
+		if _, err := records.ReadGroup(ctx, tx, org, g); err != nil {
+			return rights, err
+		}
+	}
+	return rights, nil
+}

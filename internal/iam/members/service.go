@@ -1,0 +1,19 @@
+// Package members manages who holds rights in an organisation: members, teams, roles,
+// service accounts and support access.
+package members
+
+import (
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+)
+
+// A Service holds the state of this part of the registry. It is safe for concurrent use.
+type Service struct {
+	core   *core.Core
+	access *access.Guard
+}
+
+// New returns a Service that works on the store of c.
+func New(c *core.Core, access *access.Guard) *Service {
+	return &Service{core: c, access: access}
+}

@@ -1,0 +1,205 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Limits of teams.
+const (
+	maxTeams       = 200  // of an organisation
+	MaxTeamMembers = 1000 // of one team
+	MaxTeamsOf     = 10   // of one member
+)
+
+// Teams lists the teams of an organisation.
+func (r *Service) Teams(ctx context.Context, a core.Actor, org auth.OrgID) ([]records.Team, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
+	if err != nil {
+		return nil, err
+	}
+	const q = `SELECT ` + records.TeamColumns + `, (SELECT COUNT(*) FROM team_member x WHERE x.org = team.org AND x.team = team.id)
+		FROM team WHERE org = $1 ORDER BY id LIMIT $2`
+	return core.List[records.Team](ctx, r.core, q, org, maxTeams)
+}
+
+// Team returns one team.
+func (r *Service) Team(ctx context.Context, a core.Actor, org auth.OrgID, id string) (records.Team, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
+	if err != nil {
+		return records.Team{}, err
+	}
+	var t records.Team
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		t, err = records.ReadTeam(ctx, tx, org, id)
+		return err
+	})
+	return t, err
+}
+
+// TeamMembers lists who is of a team.
+func (r *Service) TeamMembers(ctx context.Context, a core.Actor, org auth.OrgID, id string) ([]records.Member, error) {
+	if _, err := r.Team(ctx, a, org, id); err != nil {
+		return nil, err
+	}
+	const q = `SELECT ` + records.MemberColumns + ` FROM team_member t JOIN member m ON m.org = t.org AND m.person = t.person JOIN person p ON p.id = m.person
+		WHERE t.org = $1 AND t.team = $2 ORDER BY m.person LIMIT $3`
+	return core.List[records.Member](core.ForOrg(ctx, org), r.core, q, org, id, MaxTeamMembers)
+}
+
+// PutTeam makes a team without members, or changes what one gives, to its members
+// at once. Nobody gives or takes rights that they do not have.
+func (r *Service) PutTeam(ctx context.Context, a core.Actor, t records.Team) (records.Team, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, t.Org, rbac.MemberWrite)
+	if err != nil {
+		return records.Team{}, err
+	}
+	t.Groups = core.Tidy(t.Groups)
+	var bad core.Mistakes
+	bad.Add(auth.CheckName("team", t.ID))
+	bad.Add(core.CheckText("description", t.Description, 200))
+	if err := bad.Err(); err != nil {
+		return records.Team{}, err
+	}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: t.Org, Action: "team.create", Target: t.ID, Detail: t.Detail()}
+		if _, err := records.ReadOrg(ctx, tx, t.Org); err != nil {
+			return e, err
+		}
+		rights, err := Given(ctx, tx, t.Org, t.Role, t.Limited, t.Groups)
+		if err == nil {
+			err = Within(h, rights)
+		}
+		if err != nil {
+			return e, err
+		}
+		t.Created = r.core.Now()
+		old, err := records.ReadTeam(ctx, tx, t.Org, t.ID)
+		switch {
+		case err == nil:
+			if err := mayTeam(ctx, tx, h, old); err != nil {
+				return e, err
+			}
+			e.Action, t.Created = "team.update", old.Created
+			e.Detail["before"] = old.Detail()
+		case errs.CodeOf(err) != errs.NotFound:
+			return e, err
+		default:
+			if err := core.CheckRoom(ctx, tx, t.Org, "team", maxTeams); err != nil {
+				return e, err
+			}
+		}
+		const q = `INSERT INTO team (org, id, description, role, limited, created_at) VALUES ($1, $2, $3, $4, $5, $6)
+			ON CONFLICT (org, id) DO UPDATE SET description = excluded.description, role = excluded.role, limited = excluded.limited`
+		if _, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Description, t.Role, t.Limited, core.Micros(t.Created)); err != nil {
+			return e, fmt.Errorf("write team: %w", err)
+		}
+		if err := records.ReplaceGroupsOf(ctx, tx, t.Holder(), t.Groups); err != nil {
+			return e, err
+		}
+		return e, access.AffectHolders(ctx, tx, t.Org, &e)
+	})
+	if err != nil {
+		return records.Team{}, err
+	}
+	return t, nil
+}
+
+// mayTeam checks that whoever has h has what t gives, to give or to take it.
+func mayTeam(ctx context.Context, tx *store.Tx, h rbac.Holder, t records.Team) error {
+	rights, err := t.Rights(ctx, tx)
+	if err != nil {
+		return err
+	}
+	return Within(h, rights)
+}
+
+// changeTeam makes one change to one team, and to what its members may do.
+func (r *Service) changeTeam(ctx context.Context, a core.Actor, org auth.OrgID, id, action string,
+	do func(context.Context, *store.Tx, records.Team, rbac.Holder, *core.Effect) error) error {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: org, Action: action, Target: id}
+		t, err := records.ReadTeam(ctx, tx, org, id)
+		if err == nil {
+			err = mayTeam(ctx, tx, h, t)
+		}
+		if err == nil {
+			err = access.AffectHolders(ctx, tx, org, &e)
+		}
+		if err != nil {
+			return e, err
+		}
+		return e, do(ctx, tx, t, h, &e)
+	})
+}
+
+// DeleteTeam deletes a team. Its members stay, with their own roles.
+func (r *Service) DeleteTeam(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+	return r.changeTeam(ctx, a, org, id, "team.delete", func(ctx context.Context, tx *store.Tx, t records.Team, _ rbac.Holder, _ *core.Effect) error {
+		if err := records.ReplaceGroupsOf(ctx, tx, t.Holder(), nil); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, `DELETE FROM team WHERE org = $1 AND id = $2`, org, id)
+		return errs.While("delete team", err)
+	})
+}
+
+// ChangeTeamMembers takes members into a team and others out: all of them, or none
+// if one cannot be.
+func (r *Service) ChangeTeamMembers(ctx context.Context, a core.Actor, org auth.OrgID, id string, in, out []string) error {
+	if len(in)+len(out) > MaxTeamMembers {
+		return errs.E(errs.Invalid, "add and remove must name at most %d people together, name %d", MaxTeamMembers, len(in)+len(out))
+	}
+	return r.changeTeam(ctx, a, org, id, "team.members", func(ctx context.Context, tx *store.Tx, _ records.Team, _ rbac.Holder, e *core.Effect) error {
+		e.Detail = map[string]any{"added": strings.Join(in, " "), "removed": strings.Join(out, " ")}
+		for _, person := range out {
+			if _, err := tx.ExecContext(ctx, `DELETE FROM team_member WHERE org = $1 AND team = $2 AND person = $3`, org, id, person); err != nil {
+				return fmt.Errorf("delete from team: %w", err)
+			}
+		}
+		for _, person := range in {
+			m, err := records.ReadMember(ctx, tx, org, person)
+			if err != nil {
+				return err
+			}
+			if !slices.Contains(m.Teams, id) && len(m.Teams) >= MaxTeamsOf {
+				return errs.E(errs.Exhausted, "member %q is already in %d teams", core.Clip(person), MaxTeamsOf)
+			}
+			if err := addToTeam(ctx, tx, org, id, person); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// addToTeam makes a member one of a team.
+func addToTeam(ctx context.Context, tx *store.Tx, org auth.OrgID, id, person string) error {
+	const q = `INSERT INTO team_member (org, team, person) VALUES ($1, $2, $3) ON CONFLICT (org, team, person) DO NOTHING`
+	if _, err := tx.ExecContext(ctx, q, org, id, person); err != nil {
+		return fmt.Errorf("insert into team: %w", err)
+	}
+	var n int
+	const count = `SELECT COUNT(*) FROM team_member WHERE org = $1 AND team = $2`
+	if err := tx.QueryRowContext(ctx, count, org, id).Scan(&n); err != nil {
+		return fmt.Errorf("count members of team: %w", err)
+	}
+	if n > MaxTeamMembers {
+		return errs.E(errs.Exhausted, "a team may have %d members", MaxTeamMembers)
+	}
+	return nil
+}

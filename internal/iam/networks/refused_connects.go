@@ -1,0 +1,73 @@
+package networks
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// RefusedConnects says how many connects of a device type were refused, though they
+// proved who they are; without a type, of applications, users and people.
+type RefusedConnects struct {
+	Type    string
+	Policy  int64 // by the connection policy
+	Network int64 // by the network rules
+}
+
+// RefusedConnects returns how many connects network rules and connection policies
+// refused from one hour until another, for each device type of which there were some.
+func (r *Service) RefusedConnects(ctx context.Context, a core.Actor, org auth.OrgID, from, until time.Time) ([]RefusedConnects, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.NetworkRead)
+	if err == nil {
+		err = access.Unlimited(h)
+	}
+	if err == nil && !from.Before(until) {
+		err = errs.E(errs.Invalid, "from must be before until")
+	}
+	if err == nil {
+		err = core.Outage.Wrap(refusals.StoreRefused(ctx, r.refusals))
+	}
+	if err != nil {
+		return nil, err
+	}
+	found := map[string]*RefusedConnects{}
+	err = r.core.View(ctx, func(tx *store.Tx) error {
+		clear(found)
+		const q = `SELECT type, cause, CAST(SUM(count) AS BIGINT) FROM refused_connect WHERE org = $1 AND hour >= $2 AND hour <= $3 GROUP BY type, cause`
+		rows, err := tx.QueryContext(ctx, q, org, refusals.HourOf(from), refusals.HourOf(until.Add(-1)))
+		if err != nil {
+			return fmt.Errorf("count refused connects: %w", err)
+		}
+		return core.Each(rows, func() error {
+			var typ, cause string
+			var n int64
+			if err := rows.Scan(&typ, &cause, &n); err != nil {
+				return fmt.Errorf("read refused connects: %w", err)
+			}
+			if found[typ] == nil {
+				found[typ] = &RefusedConnects{Type: typ}
+			}
+			if refusals.RefusalClass(cause) == refusals.RefusedPolicy {
+				found[typ].Policy = n
+			} else {
+				found[typ].Network = n
+			}
+			return nil
+		})
+	})
+	var all []RefusedConnects
+	for _, typ := range slices.Sorted(maps.Keys(found)) {
+		all = append(all, *found[typ])
+	}
+	return all, err
+}

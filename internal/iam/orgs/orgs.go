@@ -1,0 +1,285 @@
+package orgs
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/limits"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// CreateOrg creates an organisation and the key that its messages are sealed
+// with. The person who does so owns it. One with the topics of the Watson IoT Platform
+// begins with the limits that it had there.
+func (r *Service) CreateOrg(ctx context.Context, a core.Actor, o records.Org) (records.Org, error) {
+	if err := a.MayAdminister(); err != nil {
+		return records.Org{}, err
+	}
+	if err := o.Check(); err != nil {
+		return records.Org{}, err
+	}
+	o = CompleteOrg(r, o)
+	err := r.core.Change(core.ForOrg(ctx, o.ID), a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: o.ID, Action: "org.create", Target: string(o.ID), Detail: o.Detail()}
+		if err := Insert(ctx, r, tx, o); err != nil {
+			return e, err
+		}
+		if o.Profile == records.ProfileIoT2 {
+			if err := limits.PresetLimits(ctx, tx, o.ID, quota.WatsonStandard, e.Detail); err != nil {
+				return e, err
+			}
+		}
+		if a.Principal.Kind != auth.Person {
+			return e, nil
+		}
+		return e, members.Insert(ctx, tx, records.Member{Org: o.ID, Person: a.Principal.ID, Role: rbac.Owner, Created: o.Created})
+	})
+	if err != nil {
+		return records.Org{}, err
+	}
+	if r.orgCreated != nil {
+		r.orgCreated(ctx, o.ID)
+	}
+	return o, nil
+}
+
+// CompleteOrg fills in what the caller left out.
+func CompleteOrg(r *Service, o records.Org) records.Org {
+	if o.ID == "" {
+		o.ID = auth.OrgID(tokens.Random(tokens.LowLetters, 6))
+	}
+	if o.Name == "" {
+		o.Name = string(o.ID)
+	}
+	if o.Profile == "" {
+		o.Profile = records.ProfileIoT2
+	}
+	o.Disabled, o.Created = false, r.core.Now()
+	return o
+}
+
+// Insert stores a new organisation.
+func Insert(ctx context.Context, r *Service, tx *store.Tx, o records.Org) error {
+	var one int
+	err := tx.QueryRowContext(ctx, `SELECT 1 FROM retired_org WHERE id = $1`, o.ID).Scan(&one)
+	if err == nil {
+		return errs.E(errs.Conflict, "organisation id %q belonged to a deleted organisation; choose another", string(o.ID))
+	}
+	if !errors.Is(err, sql.ErrNoRows) {
+		return fmt.Errorf("look for retired organisation: %w", err)
+	}
+	const q = `INSERT INTO org (id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
+	if _, err := tx.ExecContext(ctx, q, o.ID, o.Name, o.Profile, o.Disabled, core.Micros(o.Created),
+		o.Home.Anonymous, o.Home.Prefix, o.Home.V0); err != nil {
+		if store.IsUnique(err) {
+			return errs.E(errs.Conflict, "organisation %q exists; choose another id", string(o.ID))
+		}
+		return fmt.Errorf("insert organisation: %w", err)
+	}
+	if err := r.core.Ring.Create(ctx, tx, o.ID); err != nil {
+		return fmt.Errorf("create data key: %w", err)
+	}
+	if _, err := tx.ExecContext(ctx, `INSERT INTO history_setting (org, enabled) VALUES ($1, $2)`, o.ID, o.Profile == records.ProfileIoT2); err != nil {
+		return fmt.Errorf("turn history on: %w", err)
+	}
+	return nil
+}
+
+// Orgs lists the organisations by id: an administrator sees all, an API key its
+// own, and anybody else those of which they are a member.
+func (r *Service) Orgs(ctx context.Context, a core.Actor, p core.Page) ([]records.Org, string, error) {
+	size, err := p.Size()
+	if err != nil {
+		return nil, "", err
+	}
+	key, err := p.Position("org", 1)
+	if err != nil {
+		return nil, "", err
+	}
+	var all []records.Org
+	switch {
+	case a.Admin:
+		const q = `SELECT ` + records.OrgColumns + ` FROM org WHERE id > $1 ORDER BY id LIMIT $2`
+		all, err = core.List[records.Org](store.ForAll(ctx), r.core, q, key[0], size+1)
+	case a.Self():
+		const q = `SELECT ` + records.OrgColumns + ` FROM org WHERE id > $1
+			AND EXISTS (SELECT 1 FROM member m WHERE m.org = org.id AND m.person = $3 AND NOT m.disabled AND (m.expires_at = 0 OR m.expires_at > $4))
+			ORDER BY id LIMIT $2`
+		all, err = core.List[records.Org](store.ForAll(ctx), r.core, q, key[0], size+1, a.Principal.ID, core.Micros(r.core.Now()))
+	default:
+		org := a.Principal.Org
+		if a.Scoped && org == "" {
+			org = a.Within
+		}
+		o, err := r.Org(ctx, a, org)
+		if err != nil || string(o.ID) <= key[0] {
+			return nil, "", err
+		}
+		return []records.Org{o}, "", nil
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	all, next := core.Cut(all, size, func(o records.Org) string { return core.Cursor("org", string(o.ID)) })
+	return all, next, nil
+}
+
+// Org returns one organisation.
+func (r *Service) Org(ctx context.Context, a core.Actor, id auth.OrgID) (records.Org, error) {
+	ctx, err := r.access.Permit(ctx, a, id, rbac.OrgRead)
+	if err != nil {
+		return records.Org{}, err
+	}
+	var o records.Org
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		o, err = records.ReadOrg(ctx, tx, id)
+		return err
+	})
+	return o, err
+}
+
+// OrgsWith returns the organisations with a profile.
+func (r *Service) OrgsWith(ctx context.Context, profile string) ([]auth.OrgID, error) {
+	var all []auth.OrgID
+	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		all = nil
+		rows, err := tx.QueryContext(ctx, `SELECT id FROM org WHERE profile = $1 ORDER BY id`, profile)
+		if err != nil {
+			return fmt.Errorf("list organisations: %w", err)
+		}
+		defer rows.Close()
+		for rows.Next() {
+			var id auth.OrgID
+			if err := rows.Scan(&id); err != nil {
+				return fmt.Errorf("read organisation: %w", err)
+			}
+			all = append(all, id)
+		}
+		return errs.While("list organisations", rows.Err())
+	})
+	return all, err
+}
+
+// ProfileOf returns the profile of an organisation.
+func (r *Service) ProfileOf(ctx context.Context, org auth.OrgID) (string, error) {
+	var o records.Org
+	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+		o, err = records.ReadOrg(ctx, tx, org)
+		return err
+	})
+	return o.Profile, err
+}
+
+// UpdateOrg changes the name of an organisation. Its profile decides what every
+// topic of it means and cannot be changed.
+func (r *Service) UpdateOrg(ctx context.Context, a core.Actor, o records.Org) (records.Org, error) {
+	ctx, err := r.access.Permit(ctx, a, o.ID, rbac.OrgWrite)
+	if err != nil {
+		return records.Org{}, err
+	}
+	if err := o.Check(); err != nil {
+		return records.Org{}, err
+	}
+	var updated records.Org
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		old, err := records.ReadOrg(ctx, tx, o.ID)
+		if err != nil {
+			return core.Effect{}, err
+		}
+		if o.Profile != "" && o.Profile != old.Profile {
+			return core.Effect{}, errs.E(errs.Invalid, "profile cannot be changed; create another organisation with profile %q", o.Profile)
+		}
+		updated = old
+		if o.Name != "" {
+			updated.Name = o.Name
+		}
+		_, err = tx.ExecContext(ctx, `UPDATE org SET name = $2 WHERE id = $1`, o.ID, updated.Name)
+		return core.Effect{Org: o.ID, Action: "org.update", Target: string(o.ID),
+			Detail: map[string]any{"name": updated.Name, "before": old.Name}}, errs.While("update organisation", err)
+	})
+	if err != nil {
+		return records.Org{}, err
+	}
+	return updated, nil
+}
+
+// SetOrgDisabled locks an organisation out or lets it in again. Everyone of a
+// disabled organisation is refused and disconnected.
+func (r *Service) SetOrgDisabled(ctx context.Context, a core.Actor, id auth.OrgID, disabled bool) error {
+	if err := a.MayAdminister(); err != nil {
+		return err
+	}
+	return r.core.Change(core.ForOrg(ctx, id), a, func(tx *store.Tx) (core.Effect, error) {
+		res, err := tx.ExecContext(ctx, `UPDATE org SET disabled = $2 WHERE id = $1`, id, disabled)
+		return core.Effect{Org: id, Action: core.EnableAction("org", disabled), Target: string(id), Certificates: true,
+			Affected: []auth.Principal{{Org: id}}}, core.Found(res, err, core.NoOrg(id))
+	})
+}
+
+// RestartOrg allows a to have every client of an organisation connect again and, with
+// reset, to have everything deleted that is kept for them. It is on the record before
+// it happens, which is up to the caller.
+func (r *Service) RestartOrg(ctx context.Context, a core.Actor, org auth.OrgID, reset bool) error {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.OrgWrite)
+	if err != nil {
+		return err
+	}
+	action := "org.restart"
+	if reset {
+		action = "org.reset"
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		_, err := records.ReadOrg(ctx, tx, org)
+		return core.Effect{Org: org, Action: action, Target: string(org)}, err
+	})
+}
+
+// DeleteOrg deletes an organisation with everything in it and shreds its data
+// key: what was sealed with it can never be read again, in no backup either. Its
+// id is never given to another.
+func (r *Service) DeleteOrg(ctx context.Context, a core.Actor, id auth.OrgID) error {
+	if err := a.MayAdminister(); err != nil {
+		return err
+	}
+	forget, err := r.core.Issuer.Forget(ctx, id)
+	if errs.CodeOf(err) == errs.NotFound {
+		return core.NoOrg(id)
+	}
+	if err != nil {
+		return core.Outage.Wrap(err)
+	}
+	return r.core.Change(core.ForOrg(ctx, id), a, func(tx *store.Tx) (core.Effect, error) {
+		tx.OnCommit(forget)
+		e := core.Effect{Org: id, Action: "org.delete", Target: string(id), Gates: true, Locks: true, Names: true, Certificates: true, Affected: []auth.Principal{{Org: id}}}
+		// The devices go first: their types must not go before them.
+		if _, err := tx.ExecContext(ctx, `DELETE FROM device WHERE org = $1`, id); err != nil {
+			return e, fmt.Errorf("delete devices: %w", err)
+		}
+		res, err := tx.ExecContext(ctx, `DELETE FROM org WHERE id = $1`, id)
+		if err := core.Found(res, err, core.NoOrg(id)); err != nil {
+			return e, err
+		}
+		if _, err := tx.ExecContext(ctx, `DELETE FROM incident WHERE org = $1`, id); err != nil {
+			return e, fmt.Errorf("delete incidents: %w", err)
+		}
+		if _, err := tx.ExecContext(ctx, `DELETE FROM lockout WHERE org = $1`, id); err != nil {
+			return e, fmt.Errorf("delete locks: %w", err)
+		}
+		const q = `INSERT INTO retired_org (id, deleted_at) VALUES ($1, $2)`
+		if _, err := tx.ExecContext(ctx, q, id, core.Micros(r.core.Now())); err != nil {
+			return e, fmt.Errorf("retire organisation id: %w", err)
+		}
+		return e, errs.While("shred data key", r.core.Ring.Delete(ctx, tx, id))
+	})
+}

@@ -1,0 +1,109 @@
+package people
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// errBadDisown says that a link to say "it was not me" is not good.
+var errBadDisown = errs.E(errs.Unauthenticated, "the link is wrong, was used or is too old; ask for a new password instead")
+
+// Disown is for somebody who was told of something that they did not do. They are
+// signed out everywhere, every device has to be confirmed again, and a link for a new
+// password is sent to the address that was told. If that was taken from them, it is
+// theirs again; if a first second factor was added, it is gone, since it would keep
+// them out.
+func (r *Service) Disown(ctx context.Context, link secret.String, address string) error {
+	if r.core.Post == nil {
+		return errNoMail
+	}
+	from := try{"disown from " + network(address), sourceEvery, sourceBurst}
+	if d := r.tries.take(r.core.Now(), from); d > 0 {
+		return tooMany(d)
+	}
+	err := r.core.Change(store.ForAll(ctx), core.Actor{Address: address}, func(tx *store.Tx) (core.Effect, error) {
+		c, err := r.takeMailed(ctx, tx, mailedDisown, "", link, errBadDisown)
+		if err != nil {
+			return core.Effect{}, err
+		}
+		p, err := records.ReadPerson(ctx, tx, c.person)
+		if err == nil && p.Disabled {
+			err = errBadDisown
+		}
+		if err != nil {
+			return core.Effect{}, err
+		}
+		e := core.Effect{By: auth.Principal{Kind: auth.Person, ID: p.ID}, Action: "account.disown", Target: p.ID, Detail: map[string]any{}}
+		if p.Email != c.address {
+			if !c.restores {
+				return e, errBadDisown // who has that address is nobody here any more
+			}
+			if err := r.restoreAddress(ctx, tx, p, c, &e); err != nil {
+				return e, err
+			}
+		}
+		if c.factor != "" {
+			if err := r.disownFactor(ctx, tx, p.ID, c.factor, &e); err != nil {
+				return e, err
+			}
+		}
+		if _, err := tx.ExecContext(ctx, `DELETE FROM person_known WHERE person = $1`, p.ID); err != nil {
+			return e, fmt.Errorf("forget devices: %w", err)
+		}
+		if err := EndOthers(ctx, r, tx, core.Actor{Principal: e.By}, &e); err != nil {
+			return e, err
+		}
+		return e, r.sendReset(ctx, tx, p.ID, c.address, address)
+	})
+	if err == nil {
+		r.tries.back(r.core.Now(), from)
+	}
+	return err
+}
+
+// restoreAddress gives p back the address that was taken from them. Links that went
+// to others since are good no more, since whoever took it could take it again; and a
+// first second factor that only they were told of is gone.
+func (r *Service) restoreAddress(ctx context.Context, tx *store.Tx, p records.Person, c mailedCode, e *core.Effect) error {
+	e.Detail["email"], e.Detail["before_email"] = c.address, p.Email
+	if err := takeAddress(ctx, tx, p.ID, c.address, e); err != nil {
+		return err
+	}
+	const q = `DELETE FROM mailed_code WHERE person = $1 AND address <> $2 AND created_at >= $3 RETURNING factor`
+	rows, err := tx.QueryContext(ctx, q, p.ID, c.address, c.created)
+	if err != nil {
+		return fmt.Errorf("delete codes: %w", err)
+	}
+	var factors []string // that p was not told of
+	err = core.Each(rows, func() error {
+		var f string
+		err := rows.Scan(&f)
+		if f != "" {
+			factors = append(factors, f)
+		}
+		return errs.While("read code", err)
+	})
+	for _, f := range factors {
+		if err == nil {
+			err = r.disownFactor(ctx, tx, p.ID, f, e)
+		}
+	}
+	return err
+}
+
+// disownFactor takes away a factor, if it is still there.
+func (r *Service) disownFactor(ctx context.Context, tx *store.Tx, person, factor string, e *core.Effect) error {
+	e.Detail["factor"] = factor
+	err := r.dropFactor(ctx, tx, person, factor, e)
+	if errs.CodeOf(err) == errs.NotFound {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,200 @@
+package people
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// External is what a sign-in provider asserts of somebody. The caller has checked
+// that it does.
+type External struct {
+	Subject string
+	Name    string
+	Groups  []string
+	Methods []string // amr and acr
+}
+
+// errNoExternal is the answer wherever somebody may not come in through a provider
+// and has proved nothing.
+var errNoExternal = errs.E(errs.NotFound, "there is no such sign-in")
+
+// SignInNames returns the names of the providers through which people sign in to
+// an organisation. For one that there is not, there are none.
+func (r *Service) SignInNames(ctx context.Context, org auth.OrgID) ([]string, error) {
+	all, err := core.List[SignInProvider](core.ForOrg(ctx, org), r.core, `SELECT `+providerColumns+` FROM sign_in_provider WHERE org = $1 AND NOT disabled ORDER BY name`, org)
+	names := make([]string, 0, len(all))
+	for _, p := range all {
+		names = append(names, p.Name)
+	}
+	return names, err
+}
+
+// SignInThrough returns a provider for somebody who wants to sign in through it,
+// with the secret that we have there.
+func (r *Service) SignInThrough(ctx context.Context, org auth.OrgID, name string) (SignInProvider, secret.String, error) {
+	var p SignInProvider
+	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+		o, err := records.ReadOrg(ctx, tx, org)
+		if err == nil {
+			p, err = readProvider(ctx, tx, org, name)
+		}
+		if err == nil && (o.Disabled || p.Disabled) || errs.CodeOf(err) == errs.NotFound && err != nil {
+			err = errNoExternal
+		}
+		return err
+	})
+	if err != nil || !p.HasSecret() {
+		return p, secret.String{}, err
+	}
+	key, err := r.core.Ring.Open(p.purpose(), p.sealed)
+	if err != nil {
+		return p, secret.String{}, core.Outage.Wrap(err)
+	}
+	return p, secret.New(string(key)), nil
+}
+
+// SignInExternal signs in whom a provider asserts x of. Their membership is what
+// their groups stand for now; without one it ends, and they are refused.
+func (r *Service) SignInExternal(ctx context.Context, through SignInProvider, x External, address, userAgent string) (secret.String, core.Actor, error) {
+	if x.Subject == "" || len(x.Subject) > 255 || core.CheckIdentifier("subject", x.Subject, 255) != nil {
+		return secret.String{}, core.Actor{}, errs.E(errs.Invalid, "the provider does not say who you are (sub)")
+	}
+	token := tokens.NewToken()
+	var a core.Actor
+	var refused error
+	err := r.core.Change(store.ForAll(ctx), core.Actor{Address: address}, func(tx *store.Tx) (e core.Effect, err error) {
+		p, err := readProvider(ctx, tx, through.Org, through.Name)
+		if errs.CodeOf(err) == errs.NotFound && err != nil || err == nil && (p.uid != through.uid || !p.same(through)) {
+			return e, errNoExternal // it was changed meanwhile
+		}
+		if err != nil {
+			return e, err
+		}
+		e = core.Effect{Org: p.Org, Action: "signin", Detail: map[string]any{"purpose": ForConsole, "by": "provider " + p.Name, "subject": core.Clip(x.Subject)}}
+		person, err := r.externalPerson(ctx, tx, p, x)
+		if err != nil {
+			return e, err
+		}
+		e.Target, e.By = person.ID, auth.Principal{Kind: auth.Person, ID: person.ID}
+		a = core.Actor{Principal: e.By, Address: address, Provider: p.uid, Within: p.Org, Verified: slices.ContainsFunc(x.Methods, func(m string) bool { return slices.Contains(p.SecondFactor, m) })}
+		if err := r.access.UnlockedActor(ctx, a, p.Org); err != nil {
+			return e, err
+		}
+		if refused, err = r.provide(ctx, tx, p, person, x, &e); err != nil {
+			return e, err
+		}
+		if refused != nil {
+			e.Action, e.Detail["refused"] = "signin.refused", errs.Message(refused)
+			return e, nil // what the membership was brought in line with is kept
+		}
+		if a.Session, err = InsertSession(ctx, r, tx, person.ID, ForConsole, token, address, userAgent); err != nil {
+			return e, err
+		}
+		e.Detail["session"], e.Detail["second_factor"] = a.Session, a.Verified
+		const q = `UPDATE person_session SET verified = $2, provider = $3, within = $4 WHERE id = $1`
+		_, err = tx.ExecContext(ctx, q, a.Session, a.Verified, p.uid, p.Org)
+		return e, errs.While("note provider", err)
+	})
+	if err == nil {
+		err = refused
+	}
+	if err != nil {
+		return secret.String{}, core.Actor{}, err
+	}
+	return token, a, nil
+}
+
+// externalPerson returns who a subject is here. Whoever comes for the first time
+// is made: nobody gets into an account that there is.
+func (r *Service) externalPerson(ctx context.Context, tx *store.Tx, p SignInProvider, x External) (records.Person, error) {
+	var id string
+	err := tx.QueryRowContext(ctx, `SELECT person FROM sign_in_subject WHERE provider = $1 AND subject = $2`, p.uid, x.Subject).Scan(&id)
+	if err == nil {
+		person, err := records.ReadPerson(ctx, tx, id)
+		if err == nil && person.Disabled {
+			err = errs.E(errs.Denied, "this account is disabled")
+		}
+		return person, err
+	}
+	if !errors.Is(err, sql.ErrNoRows) {
+		return records.Person{}, fmt.Errorf("look for subject: %w", err)
+	}
+	person := records.Person{Name: strings.TrimSpace(core.Clip(x.Name)), Created: r.core.Now()}
+	if person.Name == "" {
+		person.Name = core.Clip(x.Subject)
+	}
+	if n := []rune(person.Name); len(n) > 100 {
+		person.Name = string(n[:100])
+	}
+	if person.ID, err = tokens.NewUID(); err != nil {
+		return person, err
+	}
+	if _, err := tx.ExecContext(ctx, `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $2, FALSE, $3)`, person.ID, person.Name, core.Micros(person.Created)); err != nil {
+		return person, fmt.Errorf("insert person: %w", err)
+	}
+	_, err = tx.ExecContext(ctx, `INSERT INTO sign_in_subject (org, provider, subject, person) VALUES ($1, $2, $3, $4)`, p.Org, p.uid, x.Subject, person.ID)
+	return person, errs.While("insert subject", err)
+}
+
+// provide brings a membership in line with what the groups of x stand for. A
+// membership that came from elsewhere is left alone, and so is one that somebody
+// disabled. refused says why there is none.
+func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, person records.Person, x External, e *core.Effect) (refused, err error) {
+	role := ""
+	for _, g := range p.Roles {
+		if slices.Contains(x.Groups, g.Group) {
+			role = g.Role
+			break
+		}
+	}
+	var before, provider string
+	var disabled bool
+	err = tx.QueryRowContext(ctx, `SELECT role, provider, disabled FROM member WHERE org = $1 AND person = $2`, p.Org, person.ID).Scan(&before, &provider, &disabled)
+	there := err == nil
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return nil, fmt.Errorf("read member: %w", err)
+	}
+	until := r.core.Now().Add(time.Duration(p.Days) * 24 * time.Hour)
+	switch {
+	case there && provider != p.uid:
+		return errs.E(errs.Denied, "you joined by invitation; sign in as you did before"), nil
+	case disabled:
+		return errs.E(errs.Denied, "your membership is disabled"), nil
+	case role == "" && there:
+		_, err = tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND person = $2`, p.Org, person.ID, core.Micros(r.core.Now()))
+	case role == "":
+	case there:
+		_, err = tx.ExecContext(ctx, `UPDATE member SET role = $3, expires_at = $4 WHERE org = $1 AND person = $2`, p.Org, person.ID, role, core.Micros(until))
+	default:
+		const q = `INSERT INTO member (org, person, role, limited, disabled, expires_at, created_at, provider) VALUES ($1, $2, $3, FALSE, FALSE, $4, $5, $6)`
+		_, err = tx.ExecContext(ctx, q, p.Org, person.ID, role, core.Micros(until), core.Micros(r.core.Now()), p.uid)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("bring membership in line: %w", err)
+	}
+	if before != role {
+		e.Detail["role"], e.Detail["role_before"] = role, before
+	}
+	// Others may stand on these rights; their end has moved in any case.
+	if err := access.AffectHolders(ctx, tx, p.Org, e); err != nil {
+		return nil, err
+	}
+	if role == "" {
+		return errs.E(errs.Denied, "none of your groups at the provider maps to a role in this organisation"), nil
+	}
+	return nil, nil
+}

@@ -1,0 +1,432 @@
+package people
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/mail"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// How long an invitation is good for.
+const (
+	DefaultInvitation = 7 * 24 * time.Hour
+	MinInvitation     = time.Hour
+	MaxInvitation     = 30 * 24 * time.Hour
+	maxInvitations    = 1000 // of one organisation, at a time
+)
+
+// An Invitation lets whoever has its code become a member.
+type Invitation struct {
+	Org     auth.OrgID
+	ID      string
+	Email   string // of who is meant
+	Role    string // rbac.Reader when empty
+	Limited bool
+	Groups  []string
+	Teams   []string // that they will be of
+	Maker   string   // the person who invited; empty: an API key or KeepMQ itself
+	Created time.Time
+	Expires time.Time
+	// Mailed says that its code is sent to Email, and nobody else sees it.
+	Mailed  bool
+	State   string // of the letter; empty: there is none, or it was long ago
+	Problem string // of the letter's latest attempt
+
+	letter string // its id
+}
+
+// How often invitations are sent by e-mail: an organisation must not be a way to
+// write to everybody.
+const (
+	mailedEvery   = time.Minute // by one organisation
+	mailedBurst   = 100
+	strangerEvery = 4 * time.Hour // to one address
+	StrangerBurst = 5
+)
+
+const invitationColumns = `org, id, email, role, limited, group_ids, teams, maker, created_at, expires_at, letter`
+
+// ScanRow reads the value from a database row.
+func (i *Invitation) ScanRow(row core.Scanner) error {
+	var created, expires int64
+	var groups, teams string
+	err := row.Scan(&i.Org, &i.ID, &i.Email, &i.Role, &i.Limited, &groups, &teams, &i.Maker, &created, &expires, &i.letter)
+	i.Mailed = i.letter != ""
+	i.Groups, i.Teams, i.Created, i.Expires = strings.Fields(groups), strings.Fields(teams), core.FromMicros(created), core.FromMicros(expires)
+	return err
+}
+
+func (i Invitation) check(life time.Duration) error {
+	var bad core.Mistakes
+	if a, err := mail.ParseAddress(i.Email); err != nil || a.Address != i.Email || len(i.Email) > 254 {
+		bad.Add(errs.E(errs.Invalid, "email must be an address like ann@example.com"))
+	}
+	if life < MinInvitation || life > MaxInvitation {
+		bad.Add(errs.E(errs.Invalid, "ttl must be between %v and %v, is %v", MinInvitation, MaxInvitation, life))
+	}
+	return bad.Err()
+}
+
+// Invite makes an invitation and returns its code, which is never shown again. One
+// that is Mailed returns none: it is sent to the address, and whoever has it has
+// proved that the address is theirs. life 0 is DefaultInvitation. Nobody invites
+// somebody to more rights than their own.
+func (r *Service) Invite(ctx context.Context, a core.Actor, i Invitation, life time.Duration) (Invitation, secret.String, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, i.Org, rbac.MemberWrite)
+	if err != nil {
+		return Invitation{}, secret.String{}, err
+	}
+	if life == 0 {
+		life = DefaultInvitation
+	}
+	if i.Role == "" {
+		i.Role = rbac.Reader
+	}
+	i.Groups, i.Teams = core.Tidy(i.Groups), core.Tidy(i.Teams)
+	if err := i.check(life); err != nil {
+		return Invitation{}, secret.String{}, err
+	}
+	if i.Mailed {
+		if err := r.mayMail(i); err != nil {
+			return Invitation{}, secret.String{}, err
+		}
+	}
+	if i.ID, err = tokens.NewUID(); err != nil {
+		return Invitation{}, secret.String{}, err
+	}
+	if a.Principal.Kind == auth.Person {
+		i.Maker = a.Principal.ID
+	}
+	i.Created = r.core.Now()
+	i.Expires = i.Created.Add(life)
+	code := tokens.NewToken()
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Org: i.Org, Action: "invitation.create", Target: i.ID, Detail: map[string]any{"email": i.Email, "role": i.Role,
+			"limited": i.Limited, "groups": strings.Join(i.Groups, " "), "teams": strings.Join(i.Teams, " "), "expires": i.Expires.Format(time.RFC3339), "mailed": i.Mailed}}
+		rights, err := i.gives(ctx, tx)
+		if err != nil {
+			return e, err
+		}
+		for _, x := range rights {
+			if err := members.Within(h, x); err != nil {
+				return e, err
+			}
+		}
+		if _, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND expires_at < $2`, i.Org, core.Micros(r.core.Now())); err != nil {
+			return e, fmt.Errorf("delete old invitations: %w", err)
+		}
+		if err := core.CheckRoom(ctx, tx, i.Org, "invitation", maxInvitations); err != nil {
+			return e, err
+		}
+		if i.Mailed {
+			if i.letter, err = r.mailInvitation(ctx, tx, i, code); err != nil {
+				return e, err
+			}
+		}
+		const q = `INSERT INTO invitation (org, id, email, role, limited, group_ids, maker, code_hash, created_at, expires_at, teams, letter)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
+		_, err = tx.ExecContext(ctx, q, i.Org, i.ID, i.Email, i.Role, i.Limited, strings.Join(i.Groups, " "), i.Maker,
+			tokens.FindHash(r.core.Ring, "invitation", code), core.Micros(i.Created), core.Micros(i.Expires), strings.Join(i.Teams, " "), i.letter)
+		return e, errs.While("insert invitation", err)
+	})
+	if err != nil {
+		return Invitation{}, secret.String{}, err
+	}
+	if i.Mailed {
+		i.State, code = mailqueue.Waiting, secret.String{}
+	}
+	return i, code, nil
+}
+
+// mayMail bounds how many invitations are sent.
+func (r *Service) mayMail(i Invitation) error {
+	if r.core.Post == nil {
+		return errNoMail
+	}
+	if d := r.tries.take(r.core.Now(), try{"invitations of " + string(i.Org), mailedEvery, mailedBurst},
+		try{"invitations to " + strings.ToLower(i.Email), strangerEvery, StrangerBurst}); d > 0 {
+		return errs.E(errs.Exhausted, "too many invitations were sent; try again in %v, or hand the code over by other means", d.Round(time.Second))
+	}
+	return nil
+}
+
+// mailInvitation sends an invitation to who is meant, and returns the letter's id.
+func (r *Service) mailInvitation(ctx context.Context, tx *store.Tx, i Invitation, code secret.String) (string, error) {
+	o, err := records.ReadOrg(ctx, tx, i.Org)
+	if err != nil {
+		return "", err
+	}
+	by := "An application"
+	if i.Maker != "" {
+		p, err := records.ReadPerson(ctx, tx, i.Maker)
+		if err != nil {
+			return "", err
+		}
+		by = mailqueue.Said(p.Name)
+	}
+	return r.core.Post.Queue(ctx, tx, mailqueue.Letter{Org: string(i.Org), Kind: LetterInvitation, To: i.Email, Until: i.Expires, Content: mailqueue.Content{
+		Subject: "You are invited to an organisation at KeepMQ",
+		Text:    []string{"You are invited to join an organisation on this KeepMQ server."},
+		Facts: []mailqueue.Fact{{Name: "Organisation", Value: mailqueue.Said(o.Name) + " (" + string(o.ID) + ")"}, {Name: "Invited by", Value: by},
+			{Name: "Role", Value: mailqueue.Said(i.Role)}, {Name: "Valid until", Value: i.Expires.Format("2006-01-02 15:04") + " UTC"}},
+		Button: "See the invitation", Link: "/join/" + code.Reveal(),
+		After: []string{"If you do not know the sender, ignore this message."}}})
+}
+
+// An Invited is what whoever has the code of an invitation may see of it.
+type Invited struct {
+	Invitation
+	OrgName string
+	Known   bool // somebody has the address already, and signs in with it
+}
+
+// Invited returns what a code invites to. It uses nothing up.
+func (r *Service) Invited(ctx context.Context, code secret.String) (x Invited, err error) {
+	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE code_hash = $1 AND expires_at > $2`
+		if x.Invitation, err = core.One[Invitation](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "invitation", code), core.Micros(r.core.Now())), errBadInvitation); err != nil {
+			return err
+		}
+		o, err := records.ReadOrg(ctx, tx, x.Org)
+		if err != nil {
+			return err
+		}
+		x.OrgName = o.Name
+		var n int
+		err = tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM person WHERE email = $1 AND confirmed`, strings.ToLower(x.Email)).Scan(&n)
+		x.Known = n > 0 && x.Mailed // else the code proves nothing about the address
+		return errs.While("look for address", err)
+	})
+	return x, err
+}
+
+// gives returns the rights that whoever accepts i gets.
+func (i Invitation) gives(ctx context.Context, tx *store.Tx) (rbac.Held, error) {
+	rights, err := members.Given(ctx, tx, i.Org, i.Role, i.Limited, i.Groups)
+	if err != nil {
+		return nil, err
+	}
+	if len(i.Teams) > members.MaxTeamsOf {
+		return nil, errs.E(errs.Invalid, "teams must be at most %d, are %d", members.MaxTeamsOf, len(i.Teams))
+	}
+	all := rbac.Held{rights}
+	for _, id := range i.Teams {
+		t, err := records.ReadTeam(ctx, tx, i.Org, id)
+		if err != nil {
+			return nil, err
+		}
+		x, err := t.Rights(ctx, tx)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, x)
+	}
+	return all, nil
+}
+
+// Invitations lists the open invitations of an organisation.
+func (r *Service) Invitations(ctx context.Context, a core.Actor, org auth.OrgID) ([]Invitation, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
+	if err != nil {
+		return nil, err
+	}
+	const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE org = $1 AND expires_at > $2 ORDER BY id LIMIT $3`
+	all, err := core.List[Invitation](ctx, r.core, q, org, core.Micros(r.core.Now()), maxInvitations)
+	if err != nil {
+		return nil, err
+	}
+	var letters map[string]mailqueue.Sent
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		letters, err = mailqueue.Of(ctx, tx, string(org), LetterInvitation)
+		return err
+	})
+	for n := range all {
+		l := letters[all[n].letter]
+		all[n].State, all[n].Problem = l.State, l.Error
+	}
+	return all, err
+}
+
+// Uninvite withdraws an invitation.
+func (r *Service) Uninvite(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberWrite)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		res, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND id = $2`, org, id)
+		return core.Effect{Org: org, Action: "invitation.delete", Target: id}, core.Found(res, err, errs.E(errs.NotFound, "invitation %q not found", core.Clip(id)))
+	})
+}
+
+// errBadInvitation says that a code is unknown, used, withdrawn or too old.
+var errBadInvitation = errs.E(errs.Unauthenticated, "the invitation is unknown, was used or withdrawn, or is too old; ask for a new one")
+
+// Accept makes a, a person who is signed in, a member of the organisation that
+// the invitation is for. The code is no more then.
+func (r *Service) Accept(ctx context.Context, a core.Actor, code secret.String) (records.Member, error) {
+	if !a.Self() {
+		return records.Member{}, errs.E(errs.Denied, "only a person can accept an invitation")
+	}
+	var m records.Member
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (e core.Effect, err error) {
+		m, e, err = r.join(ctx, tx, a.Principal.ID, code)
+		return e, err
+	})
+	if err != nil {
+		return records.Member{}, r.refuseSignIn(ctx, a.Address, err)
+	}
+	return m, nil
+}
+
+// Enter is Accept for somebody who is not known yet: it makes a person called
+// name, and signs them in. The session is for ForConsole or ForCLI.
+func (r *Service) Enter(ctx context.Context, code secret.String, name, purpose, address, userAgent string) (secret.String, core.Actor, error) {
+	if name = strings.TrimSpace(name); name == "" {
+		return secret.String{}, core.Actor{}, errs.E(errs.Invalid, "name must not be empty")
+	}
+	if err := core.CheckText("name", name, 100); err != nil {
+		return secret.String{}, core.Actor{}, err
+	}
+	id, err := tokens.NewUID()
+	if err != nil {
+		return secret.String{}, core.Actor{}, err
+	}
+	token := tokens.NewToken()
+	a := core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: id}, Address: address}
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+		const q = `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $2, FALSE, $3)`
+		if _, err := tx.ExecContext(ctx, q, id, name, core.Micros(r.core.Now())); err != nil {
+			return core.Effect{}, fmt.Errorf("insert person: %w", err)
+		}
+		m, e, err := r.join(ctx, tx, id, code)
+		if err != nil {
+			return e, err
+		}
+		if err := r.enterAddress(ctx, tx, id, m, &e); err != nil {
+			return e, err
+		}
+		e.Detail["name"] = name
+		if err := NoteDevice(ctx, r, tx, records.Person{ID: id}, a, userAgent); err != nil {
+			return e, err
+		}
+		a.Session, err = InsertSession(ctx, r, tx, id, purpose, token, address, userAgent)
+		return e, err
+	})
+	if err != nil {
+		return secret.String{}, core.Actor{}, r.refuseSignIn(ctx, address, err)
+	}
+	return token, a, nil
+}
+
+// enterAddress gives somebody new the address of their invitation. Who has it already
+// joins by signing in.
+func (r *Service) enterAddress(ctx context.Context, tx *store.Tx, person string, m records.Member, e *core.Effect) error {
+	if m.Mailed { // the code was to be had nowhere else
+		if err := takeAddress(ctx, tx, person, m.InvitedEmail, e); err != nil && !errors.Is(err, errAddress) {
+			return err
+		}
+		return nil
+	}
+	if r.core.Post != nil { // whoever has the code can have it from anywhere
+		return r.askAddress(ctx, tx, person, m.InvitedEmail)
+	}
+	_, err := tx.ExecContext(ctx, `UPDATE person SET email = $2 WHERE id = $1
+		AND NOT EXISTS (SELECT 1 FROM person WHERE email = $2)`, person, m.InvitedEmail)
+	return errs.While("set e-mail address", err)
+}
+
+// join takes an invitation and makes person a member, with no more rights than
+// whoever invited has now.
+func (r *Service) join(ctx context.Context, tx *store.Tx, person string, code secret.String) (records.Member, core.Effect, error) {
+	const q = `DELETE FROM invitation WHERE code_hash = $1 AND expires_at > $2 RETURNING ` + invitationColumns
+	i, err := core.One[Invitation](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "invitation", code), core.Micros(r.core.Now())), errBadInvitation)
+	if err != nil {
+		return records.Member{}, core.Effect{}, err
+	}
+	gives, err := i.gives(ctx, tx)
+	if err == nil && i.Maker != "" {
+		var above access.Membership
+		above, err = r.access.Membership(ctx, tx, i.Org, i.Maker)
+		for _, x := range gives {
+			if err == nil && !access.RightsIn(above.Parts).Covers(x) {
+				err = errBadInvitation
+			}
+		}
+	}
+	if err != nil {
+		if errs.CodeOf(err) == errs.NotFound { // the role or a group is gone
+			err = errBadInvitation
+		}
+		return records.Member{}, core.Effect{}, err
+	}
+	m := records.Member{InvitedEmail: strings.ToLower(i.Email), Mailed: i.Mailed, Org: i.Org, Person: person, Role: i.Role, Limited: i.Limited, Groups: i.Groups, Teams: i.Teams, Created: r.core.Now()}
+	e := core.Effect{Org: i.Org, Action: "member.join", Target: person, Detail: m.Detail()}
+	e.Detail["invitation"] = i.ID
+	e.Affected = []auth.Principal{m.Principal()}
+	return m, e, members.Insert(ctx, tx, m)
+}
+
+// SetPersonDisabled shuts a person out of the whole installation, with every
+// session and all API keys behind which they stand, or lets them in again.
+func (r *Service) SetPersonDisabled(ctx context.Context, a core.Actor, person string, disabled bool) error {
+	if err := a.MayAdminister(); err != nil {
+		return err
+	}
+	if a.Principal.Kind == auth.Person && a.Principal.ID == person {
+		return errs.E(errs.Invalid, "you cannot disable your own account")
+	}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Action: core.EnableAction("person", disabled), Target: person}
+		res, err := tx.ExecContext(ctx, `UPDATE person SET disabled = $2 WHERE id = $1`, person, disabled)
+		if err := core.Found(res, err, records.NoPerson(person)); err != nil {
+			return e, err
+		}
+		if disabled {
+			if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE person = $1`, person); err != nil {
+				return e, fmt.Errorf("end sessions: %w", err)
+			}
+		}
+		return e, affectOrgsOf(ctx, tx, person, &e)
+	})
+}
+
+// affectOrgsOf is AffectHolders for every organisation of a person.
+func affectOrgsOf(ctx context.Context, tx *store.Tx, person string, e *core.Effect) error {
+	rows, err := tx.QueryContext(ctx, `SELECT org FROM member WHERE person = $1 ORDER BY org`, person)
+	if err != nil {
+		return fmt.Errorf("list organisations: %w", err)
+	}
+	var orgs []auth.OrgID
+	err = core.Each(rows, func() error {
+		var org auth.OrgID
+		if err := rows.Scan(&org); err != nil {
+			return fmt.Errorf("read organisation: %w", err)
+		}
+		orgs = append(orgs, org)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, org := range orgs {
+		if err := access.AffectHolders(ctx, tx, org, e); err != nil {
+			return err
+		}
+	}
+	return nil
+}

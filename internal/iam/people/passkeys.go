@@ -1,0 +1,178 @@
+package people
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// The kinds of second factors.
+const (
+	FactorTOTP    = "totp"    // an authenticator (TOTP, RFC 6238)
+	FactorPasskey = "passkey" // a passkey (WebAuthn), which also signs in by itself
+)
+
+// MaxPasskeys limits the number of passkeys.
+const MaxPasskeys = 20 // of one person
+
+// A Passkey is what has to be known of one to check it.
+type Passkey struct {
+	ID         string
+	Person     string
+	Credential []byte
+	Record     string
+}
+
+// ScanRow reads the value from a database row.
+func (k *Passkey) ScanRow(row core.Scanner) error {
+	return row.Scan(&k.ID, &k.Person, &k.Credential, &k.Record)
+}
+
+var errNoPasskey = errs.E(errs.NotFound, "this passkey is not known here")
+
+// Passkeys returns the passkeys of a.
+func (r *Service) Passkeys(ctx context.Context, a core.Actor) ([]Passkey, error) {
+	if err := onlyPerson(a); err != nil {
+		return nil, err
+	}
+	const q = `SELECT id, person, credential, record FROM person_passkey WHERE person = $1 ORDER BY id`
+	return core.List[Passkey](store.ForAll(ctx), r.core, q, a.Principal.ID)
+}
+
+// MayAddPasskey checks that the session of a may add a passkey.
+func (r *Service) MayAddPasskey(ctx context.Context, a core.Actor) error {
+	if err := onlyPerson(a); err != nil {
+		return err
+	}
+	return r.core.View(store.ForAll(ctx), func(tx *store.Tx) error { return mayChangeFactors(ctx, tx, a) })
+}
+
+// AddPasskey gives a, a person, a passkey that was made, and verifies the session:
+// it was made sure of the person just now. With a first second factor come recovery
+// codes, which are never shown again.
+func (r *Service) AddPasskey(ctx context.Context, a core.Actor, name string, credential []byte, record string) ([]secret.String, error) {
+	if err := onlyPerson(a); err != nil {
+		return nil, err
+	}
+	if name == "" {
+		name = "passkey"
+	}
+	if err := core.CheckText("name", name, 50); err != nil {
+		return nil, err
+	}
+	if len(credential) == 0 || len(credential) > 1023 || len(record) > 16<<10 {
+		return nil, errs.E(errs.Invalid, "the passkey is too large")
+	}
+	id, err := tokens.NewUID()
+	if err != nil {
+		return nil, err
+	}
+	var fresh []secret.String
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+		fresh = nil
+		e := core.Effect{Action: "factor.create", Target: a.Principal.ID, Detail: map[string]any{"factor": id, "kind": FactorPasskey}}
+		if err := mayChangeFactors(ctx, tx, a); err != nil {
+			return e, err
+		}
+		had, err := records.HasFactor(ctx, tx, a.Principal.ID)
+		if err != nil {
+			return e, err
+		}
+		var n int
+		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM person_passkey WHERE person = $1`, a.Principal.ID).Scan(&n); err != nil {
+			return e, fmt.Errorf("count passkeys: %w", err)
+		}
+		if n >= MaxPasskeys {
+			return e, errs.E(errs.Exhausted, "you have %d passkeys; remove one first", n)
+		}
+		const q = `INSERT INTO person_passkey (person, id, name, credential, record, created_at, used_at) VALUES ($1, $2, $3, $4, $5, $6, 0)`
+		_, err = tx.ExecContext(ctx, q, a.Principal.ID, id, name, credential, record, core.Micros(r.core.Now()))
+		if store.IsUnique(err) {
+			return e, errs.E(errs.Conflict, "this passkey is already registered")
+		}
+		if err != nil {
+			return e, fmt.Errorf("insert passkey: %w", err)
+		}
+		news := Notice{Subject: "A passkey was added", Text: "Your account has a new passkey for signing in."}
+		if !had {
+			news.factor = id
+		}
+		if err := r.tellMe(ctx, tx, a, news); err != nil {
+			return e, err
+		}
+		if err := r.verifySession(ctx, tx, a, &e); err != nil || had {
+			return e, err
+		}
+		fresh, err = r.newRecoveries(ctx, tx, a.Principal.ID)
+		return e, err
+	})
+	return fresh, err
+}
+
+// FindPasskey returns a passkey by its credential id, for somebody who signs in
+// with it.
+func (r *Service) FindPasskey(ctx context.Context, credential []byte) (Passkey, error) {
+	var k Passkey
+	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+		const q = `SELECT id, person, credential, record FROM person_passkey WHERE credential = $1`
+		k, err = core.One[Passkey](tx.QueryRowContext(ctx, q, credential), errNoPasskey)
+		return err
+	})
+	return k, err
+}
+
+// SignInPasskey signs in whose passkey k has answered, as the caller has checked
+// against k, and keeps its new record. One that may be there twice (cloned) signs
+// in nobody, and says so on the record.
+func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, cloned bool, address, userAgent string) (secret.String, core.Actor, error) {
+	token := tokens.NewToken()
+	var a core.Actor
+	var person records.Person
+	err := r.core.Change(store.ForAll(ctx), core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.Person}, Address: address}, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Action: "signin", Target: k.Person, Detail: map[string]any{"purpose": ForConsole, "by": FactorPasskey, "factor": k.ID}}
+		var err error
+		if person, err = records.ReadPerson(ctx, tx, k.Person); err != nil || person.Disabled {
+			if err == nil || errs.CodeOf(err) == errs.NotFound {
+				err = errNoPasskey
+			}
+			return e, err
+		}
+		a = core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.Person}, Admin: person.Admin, Address: address, Verified: true}
+		if err := r.access.UnlockedActor(ctx, a, ""); err != nil {
+			return e, err
+		}
+		if cloned {
+			e.Action, e.Detail["refused"] = "signin.refused", "the passkey's counter went backwards: it may have been cloned"
+			return e, nil
+		}
+		// Of two answers at once one wins.
+		const use = `UPDATE person_passkey SET record = $3, used_at = $4 WHERE person = $1 AND id = $2 AND record = $5`
+		res, err := tx.ExecContext(ctx, use, k.Person, k.ID, record, core.Micros(r.core.Now()), k.Record)
+		if err := core.Found(res, err, errNoPasskey); err != nil {
+			return e, err
+		}
+		if err = NoteDevice(ctx, r, tx, person, a, userAgent); err != nil {
+			return e, err
+		}
+		if a.Session, err = InsertSession(ctx, r, tx, k.Person, ForConsole, token, address, userAgent); err != nil {
+			return e, err
+		}
+		e.Detail["session"] = a.Session
+		_, err = tx.ExecContext(ctx, `UPDATE person_session SET verified = TRUE WHERE id = $1`, a.Session)
+		return e, errs.While("note second factor", err)
+	})
+	if err == nil && cloned {
+		err = errs.E(errs.Denied, "this passkey may have been cloned and is not accepted; sign in another way, and remove it")
+	}
+	if err != nil {
+		return secret.String{}, core.Actor{}, err
+	}
+	return token, a, nil
+}

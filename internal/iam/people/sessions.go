@@ -1,0 +1,275 @@
+package people
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Session is where a person is signed in.
+type Session struct {
+	ID        string
+	Person    string
+	Purpose   string // ForConsole, ForCLI or ForApp
+	Created   time.Time
+	Expires   time.Time
+	Address   string // where it was signed in from
+	UserAgent string
+	Verified  bool      // with a second factor
+	Used      time.Time // last; within a minute
+	UsedFrom  string    // then
+
+	App   string   // of ForApp: which of the organisation's applications
+	Scope rbac.Set // of ForApp: what that may do in the person's name
+
+	Provider string     `json:"-"` // the uid of the sign-in provider that it came from
+	Within   auth.OrgID `json:"-"`
+}
+
+// SessionColumns lists the columns of one session, in the order ScanRow reads them.
+const SessionColumns = `id, person, purpose, created_at, expires_at, address, user_agent, verified, used_at, used_from, provider, within, app, scope`
+
+// ScanRow reads the value from a database row.
+func (s *Session) ScanRow(row core.Scanner) error {
+	var created, expires, used int64
+	var scope string
+	err := row.Scan(&s.ID, &s.Person, &s.Purpose, &created, &expires, &s.Address, &s.UserAgent, &s.Verified, &used, &s.UsedFrom, &s.Provider, &s.Within, &s.App, &scope)
+	s.Scope = rbac.Stored(scope)
+	s.Created, s.Expires = core.FromMicros(created), core.FromMicros(expires)
+	if s.Used = s.Created; used != 0 {
+		s.Used = core.FromMicros(used)
+	}
+	return err
+}
+
+// InsertSession makes a session and returns its id. Sessions that ran out go at
+// the same time.
+func InsertSession(ctx context.Context, r *Service, tx *store.Tx, person, purpose string, token secret.String,
+	address, userAgent string) (string, error) {
+	now := r.core.Now()
+	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE expires_at < $1`, core.Micros(now)); err != nil {
+		return "", fmt.Errorf("delete old sessions: %w", err)
+	}
+	id, err := tokens.NewUID()
+	if err != nil {
+		return "", err
+	}
+	life := ConsoleLife
+	if purpose != ForConsole {
+		life = AccessLife
+	}
+	if err := r.tellSignedIn(ctx, tx, Session{ID: id, Person: person, Purpose: purpose, Created: now, Expires: now.Add(life), Address: core.Clip(address), UserAgent: core.Clip(userAgent)}); err != nil {
+		return "", err
+	}
+	const q = `INSERT INTO person_session (id, person, purpose, token_hash, created_at, expires_at, address, user_agent)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
+	_, err = tx.ExecContext(ctx, q, id, person, purpose, tokens.FindHash(r.core.Ring, "session", token),
+		core.Micros(now), core.Micros(now.Add(life)), core.Clip(address), core.Clip(userAgent))
+	return id, errs.While("insert session", err)
+}
+
+// tellSignedIn has it told, once tx is committed, that s began.
+func (r *Service) tellSignedIn(ctx context.Context, tx *store.Tx, s Session) error {
+	if r.signedIn == nil {
+		return nil
+	}
+	rows, err := tx.QueryContext(ctx, `SELECT `+SessionColumns+` FROM person_session WHERE person = $1 ORDER BY id DESC LIMIT $2`, s.Person, core.MaxLimit)
+	if err != nil {
+		return fmt.Errorf("list sessions: %w", err)
+	}
+	var before []Session
+	err = core.Each(rows, func() error {
+		var one Session
+		if err := one.ScanRow(rows); err != nil {
+			return fmt.Errorf("read session: %w", err)
+		}
+		before = append(before, one)
+		return nil
+	})
+	if err == nil {
+		tx.OnCommit(func() { r.signedIn(s, before) })
+	}
+	return err
+}
+
+// Session returns who is signed in with token. It is read from the store every
+// time, so that a session that was ended is over at once.
+func (r *Service) Session(ctx context.Context, token secret.String, address string) (core.Actor, error) {
+	var s Session
+	var p records.Person
+	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+		s, p, err = ReadSession(ctx, r, tx, token)
+		return err
+	})
+	if err != nil {
+		if errors.Is(err, refusals.ErrNoSession) {
+			r.refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedSession, Address: address})
+		}
+		return core.Actor{}, err
+	}
+	a := core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.ID}, Admin: p.Admin, Address: address, Session: s.ID, Verified: s.Verified,
+		Provider: s.Provider, Within: s.Within}
+	if err := r.access.UnlockedActor(ctx, a, ""); err != nil {
+		if errs.CodeOf(err) == errs.Denied {
+			r.refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedRule, Who: a.Principal.String(), Address: address})
+		}
+		return core.Actor{}, err
+	}
+	NoteUse(ctx, r, s, address)
+	return a, nil
+}
+
+// UseEvery is how exactly the last use of a session is known.
+const UseEvery = time.Minute
+
+// NoteUse notes that a session is used. If it cannot be noted, the request goes on:
+// nothing depends on it.
+func NoteUse(ctx context.Context, r *Service, s Session, address string) {
+	if r.core.Now().Sub(s.Used) < UseEvery && (s.UsedFrom == address || s.UsedFrom == "" && s.Address == address) {
+		return
+	}
+	err := r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		_, err := tx.ExecContext(ctx, `UPDATE person_session SET used_at = $2, used_from = $3 WHERE id = $1`, s.ID, core.Micros(r.core.Now()), core.Clip(address))
+		return err
+	})
+	if err != nil {
+		r.core.Log.WarnContext(ctx, "cannot record the use of a session", "err", err)
+	}
+}
+
+// ReadSession returns the session of token and its person, if both are good.
+func ReadSession(ctx context.Context, r *Service, tx *store.Tx, token secret.String) (Session, records.Person, error) {
+	const q = `SELECT ` + SessionColumns + ` FROM person_session WHERE token_hash = $1`
+	s, err := core.One[Session](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "session", token)), refusals.ErrNoSession)
+	if err != nil {
+		return s, records.Person{}, err
+	}
+	p, err := SessionPerson(ctx, r, tx, s)
+	return s, p, err
+}
+
+// SessionPerson returns the person of s, if s has not ended.
+func SessionPerson(ctx context.Context, r *Service, tx *store.Tx, s Session) (records.Person, error) {
+	p, err := records.ReadPerson(ctx, tx, s.Person)
+	if errs.CodeOf(err) == errs.NotFound || err == nil && (p.Disabled || !r.core.Now().Before(s.Expires)) {
+		return records.Person{}, refusals.ErrNoSession
+	}
+	if err == nil && s.App != "" {
+		err = appLets(ctx, tx, s)
+	}
+	return p, err
+}
+
+// SignOut ends the session of token, and the connections made with it.
+func (r *Service) SignOut(ctx context.Context, token secret.String) error {
+	return r.core.Change(store.ForAll(ctx), core.Actor{}, func(tx *store.Tx) (core.Effect, error) {
+		s, p, err := ReadSession(ctx, r, tx, token)
+		if err != nil {
+			return core.Effect{}, err
+		}
+		e := core.Effect{By: auth.Principal{Kind: auth.Person, ID: p.ID}, Action: "signout", Target: s.ID}
+		err = EndSession(ctx, r, tx, s.Person, s.ID, &e)
+		return e, err
+	})
+}
+
+// Sessions lists where a is signed in.
+func (r *Service) Sessions(ctx context.Context, a core.Actor) ([]Session, error) {
+	if !a.Self() {
+		return nil, errs.E(errs.Denied, "only a person has sessions")
+	}
+	const q = `SELECT ` + SessionColumns + ` FROM person_session WHERE person = $1 AND expires_at > $2 ORDER BY id`
+	return core.List[Session](store.ForAll(ctx), r.core, q, a.Principal.ID, core.Micros(r.core.Now()))
+}
+
+// RevokeSession ends one of a's sessions, and the connections made with it.
+func (r *Service) RevokeSession(ctx context.Context, a core.Actor, id string) error {
+	if !a.Self() {
+		return errs.E(errs.Denied, "only a person has sessions")
+	}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Action: "session.revoke", Target: id}
+		err := EndSession(ctx, r, tx, a.Principal.ID, id, &e)
+		return e, err
+	})
+}
+
+// EndOtherSessions ends all of a's sessions but the one a works with, and the
+// connections made with them.
+func (r *Service) EndOtherSessions(ctx context.Context, a core.Actor) error {
+	if !a.Self() {
+		return errs.E(errs.Denied, "only a person has sessions")
+	}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+		e := core.Effect{Action: "session.revoke_others", Target: a.Principal.ID}
+		return e, EndOthers(ctx, r, tx, a, &e)
+	})
+}
+
+// EndOthers ends every session of a's person but a's own, and adds that to e.
+func EndOthers(ctx context.Context, r *Service, tx *store.Tx, a core.Actor, e *core.Effect) error {
+	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE person = $1 AND id <> $2`, a.Principal.ID, a.Session); err != nil {
+		return fmt.Errorf("delete sessions: %w", err)
+	}
+	// A code or a link would be a session again.
+	const links = `DELETE FROM mailed_code WHERE person = $1 AND (purpose = $2 OR purpose = $3)`
+	if _, err := tx.ExecContext(ctx, links, a.Principal.ID, mailedPassword, mailedDevice); err != nil {
+		return fmt.Errorf("delete codes: %w", err)
+	}
+	if _, err := tx.ExecContext(ctx, `DELETE FROM sign_in_code WHERE person = $1`, a.Principal.ID); err != nil {
+		return fmt.Errorf("delete sign-in codes: %w", err)
+	}
+	return affectPerson(ctx, tx, a.Principal.ID, e)
+}
+
+// EndSession ends one session of a person, and adds that to e.
+func EndSession(ctx context.Context, r *Service, tx *store.Tx, person, id string, e *core.Effect) error {
+	res, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE person = $1 AND id = $2`, person, id)
+	if err := core.Found(res, err, errs.E(errs.NotFound, "session %q not found", id)); err != nil {
+		return err
+	}
+	return affectPerson(ctx, tx, person, e)
+}
+
+// affectPerson adds a person to e in every organisation, because a person may
+// be connected in each.
+func affectPerson(ctx context.Context, tx *store.Tx, person string, e *core.Effect) error {
+	rows, err := tx.QueryContext(ctx, `SELECT id FROM org ORDER BY id LIMIT $1`, core.MaxLimit+1)
+	if err != nil {
+		return fmt.Errorf("list organisations: %w", err)
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var org auth.OrgID
+		if err := rows.Scan(&org); err != nil {
+			return fmt.Errorf("read organisation: %w", err)
+		}
+		e.Affected = append(e.Affected, auth.Principal{Org: org, Kind: auth.Person, ID: person})
+	}
+	e.Everyone = len(e.Affected) > core.MaxLimit
+	return errs.While("list organisations", rows.Err())
+}
+
+// appLets checks that the application behind a session is still in use.
+func appLets(ctx context.Context, tx *store.Tx, s Session) error {
+	var n int
+	const q = `SELECT COUNT(*) FROM sign_in_app WHERE org = $1 AND id = $2 AND NOT disabled`
+	if err := tx.QueryRowContext(ctx, q, s.Within, s.App).Scan(&n); err != nil {
+		return fmt.Errorf("look for application: %w", err)
+	}
+	if n != 1 {
+		return refusals.ErrNoSession
+	}
+	return nil
+}

@@ -1,0 +1,71 @@
+package records
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Role is a named set of permissions: a built-in one, or an organisation's own.
+type Role struct {
+	Org         auth.OrgID
+	Name        string
+	Description string
+	Set         rbac.Set
+	Builtin     bool
+	Created     time.Time // of an organisation's own
+}
+
+// RoleColumns lists the columns of one role, in the order ScanRow reads them.
+const RoleColumns = `org, name, description, permissions, created_at`
+
+// ScanRow reads the value from a database row.
+func (x *Role) ScanRow(row core.Scanner) error {
+	var created int64
+	var permissions string
+	err := row.Scan(&x.Org, &x.Name, &x.Description, &permissions, &created)
+	x.Set, x.Created = rbac.Stored(permissions), core.FromMicros(created)
+	return err
+}
+
+// NoRole returns the error for an unknown role.
+func NoRole(name string) error { return errs.E(errs.NotFound, "role %q not found", core.Clip(name)) }
+
+// ReadRole reads one role from the store.
+func ReadRole(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (Role, error) {
+	const q = `SELECT ` + RoleColumns + ` FROM role WHERE org = $1 AND name = $2`
+	return core.One[Role](tx.QueryRowContext(ctx, q, org, name), NoRole(name))
+}
+
+// Check reports what is wrong with the value.
+func (x Role) Check() error {
+	var bad core.Mistakes
+	bad.Add(auth.CheckName("role name", x.Name))
+	bad.Add(core.CheckText("description", x.Description, 200))
+	if _, taken := rbac.Builtin(x.Name); taken || strings.HasPrefix(x.Name, "PD_") {
+		bad.Add(errs.E(errs.Invalid, "role %q is a built-in one; choose another name", core.Clip(x.Name)))
+	}
+	if x.Set == 0 {
+		bad.Add(errs.E(errs.Invalid, "permissions must name at least one"))
+	}
+	return bad.Err()
+}
+
+// roleSet returns what a role of org allows. One that there is not, or not any
+// more, allows nothing.
+func roleSet(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (rbac.Set, error) {
+	if b, ok := rbac.Builtin(name); ok {
+		return b.Set, nil
+	}
+	role, err := ReadRole(ctx, tx, org, name)
+	if err != nil && errs.CodeOf(err) == errs.NotFound {
+		return 0, nil
+	}
+	return role.Set, err
+}

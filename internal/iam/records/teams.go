@@ -1,0 +1,112 @@
+package records
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// teamHolder is the kind under which the resource groups of a team are stored. No
+// principal has it.
+const teamHolder auth.Kind = 64
+
+// A Team is members of an organisation who have a role together, beside their own.
+type Team struct {
+	Org         auth.OrgID
+	ID          string
+	Description string
+	Role        string
+	Limited     bool     // to the devices in Groups
+	Groups      []string // resource groups; not in a list
+	Created     time.Time
+	Members     int // how many it has; in a list only
+}
+
+// TeamColumns lists the columns of one team, in the order ScanRow reads them.
+const TeamColumns = `org, id, description, role, limited, created_at`
+
+// ScanRow reads the value from a database row.
+func (t *Team) ScanRow(row core.Scanner) error {
+	var created int64
+	err := row.Scan(&t.Org, &t.ID, &t.Description, &t.Role, &t.Limited, &created, &t.Members)
+	t.Created = core.FromMicros(created)
+	return err
+}
+
+// Holder returns under what the team's resource groups are stored.
+func (t Team) Holder() auth.Principal { return auth.Principal{Org: t.Org, Kind: teamHolder, ID: t.ID} }
+
+// Rights returns what the team gives its members.
+func (t Team) Rights(ctx context.Context, tx *store.Tx) (rbac.Rights, error) {
+	set, err := roleSet(ctx, tx, t.Org, t.Role)
+	return rbac.Rights{Set: set, Limited: t.Limited, Groups: t.Groups}, err
+}
+
+// Detail describes a team for the audit record.
+func (t Team) Detail() map[string]any {
+	return map[string]any{"role": t.Role, "limited": t.Limited, "groups": strings.Join(t.Groups, " "), "description": t.Description}
+}
+
+func noTeam(id string) error { return errs.E(errs.NotFound, "team %q not found", core.Clip(id)) }
+
+// ReadTeam reads one team from the store.
+func ReadTeam(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Team, error) {
+	const q = `SELECT ` + TeamColumns + `, 0 FROM team WHERE org = $1 AND id = $2`
+	t, err := core.One[Team](tx.QueryRowContext(ctx, q, org, id), noTeam(id))
+	if err == nil && t.Limited {
+		t.Groups, err = readGroupsOf(ctx, tx, t.Holder())
+	}
+	return t, err
+}
+
+// names reads a column of names.
+func names(ctx context.Context, tx *store.Tx, what, query string, args ...any) ([]string, error) {
+	rows, err := tx.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", what, err)
+	}
+	var all []string
+	return all, core.Each(rows, func() error {
+		var s string
+		if err := rows.Scan(&s); err != nil {
+			return fmt.Errorf("read %s: %w", what, err)
+		}
+		all = append(all, s)
+		return nil
+	})
+}
+
+// teamsOf returns the teams of a member.
+func teamsOf(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) ([]string, error) {
+	return names(ctx, tx, "teams", `SELECT team FROM team_member WHERE org = $1 AND person = $2 ORDER BY team`, org, person)
+}
+
+// MemberParts returns what a member may do: by their own role, and as one of their
+// teams.
+func MemberParts(ctx context.Context, tx *store.Tx, m Member) ([]profile.Part, error) {
+	set, err := roleSet(ctx, tx, m.Org, m.Role)
+	if err != nil {
+		return nil, err
+	}
+	parts := []profile.Part{{Rights: rbac.Rights{Set: set, Limited: m.Limited, Groups: m.Groups}, From: fmt.Sprintf("the role %q", m.Role)}}
+	for _, id := range m.Teams {
+		t, err := ReadTeam(ctx, tx, m.Org, id)
+		if err != nil {
+			return nil, err
+		}
+		rights, err := t.Rights(ctx, tx)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, profile.Part{Rights: rights, From: fmt.Sprintf("the role %q of the team %q", t.Role, t.ID)})
+	}
+	return parts, nil
+}

@@ -1,0 +1,209 @@
+package records
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A User is an MQTT user of an organisation with the plain or the home profile.
+// It connects as "org/name" with its password and any client id.
+type User struct {
+	Org      auth.OrgID
+	Name     string
+	Disabled bool
+	Created  time.Time
+	Role     string // in a home: "actor", "provider" or "bridge"
+	Rules    []Rule // after those of the organisation; the last rule that matches decides. In a home: see profile.CheckHomeRules
+	// Clients are the client identifiers that %c may stand for, of which each
+	// belongs to one user at most; nil at creation: the user's name, but in a home.
+	Clients []string
+	// Imported says that the user has not connected yet since its password was
+	// imported.
+	Imported bool
+}
+
+// A Rule allows or denies a user something on the topics that Filter matches.
+type Rule struct {
+	Action string // "publish", "subscribe" or "receive"
+	Filter string
+	Deny   bool
+}
+
+// Limits on topic rules.
+const (
+	MaxRules  = 100
+	MaxFilter = 256 // bytes; so that all rules fit into one audit record
+)
+
+// Everything is what a user may do unless told otherwise.
+func Everything() []Rule {
+	return []Rule{{Action: "publish", Filter: "#"}, {Action: "subscribe", Filter: "#"}, {Action: "receive", Filter: "#"}}
+}
+
+// Parse checks rule number n and returns it as the broker knows it.
+func (r Rule) Parse(n int) (auth.Rule, error) {
+	f, err := topic.ParseFilter(r.Filter)
+	if err != nil {
+		return auth.Rule{}, errs.E(errs.Invalid, "rule %d: %s", n, errs.Message(err))
+	}
+	if len(r.Filter) > MaxFilter {
+		return auth.Rule{}, errs.E(errs.Invalid, "rule %d: filter must have at most %d bytes, has %d", n, MaxFilter, len(r.Filter))
+	}
+	for _, action := range []auth.Action{auth.Publish, auth.Subscribe, auth.Receive} {
+		if r.Action == action.String() {
+			return auth.Rule{Action: action, Filter: f, Deny: r.Deny}, nil
+		}
+	}
+	return auth.Rule{}, errs.E(errs.Invalid, `rule %d: action must be "publish", "subscribe" or "receive", is %q`, n, r.Action)
+}
+
+// ParseRules returns all rules, or every mistake in them.
+func ParseRules(rules []Rule) ([]auth.Rule, error) {
+	var bad core.Mistakes
+	if len(rules) > MaxRules {
+		return nil, errs.E(errs.Invalid, "rules must be at most %d, are %d", MaxRules, len(rules))
+	}
+	parsed := make([]auth.Rule, 0, len(rules))
+	for i, rule := range rules {
+		p, err := rule.Parse(i + 1)
+		bad.Add(err)
+		parsed = append(parsed, p)
+	}
+	return parsed, bad.Err()
+}
+
+// Principal returns who the user is when it connects.
+func (u User) Principal() auth.Principal {
+	return auth.Principal{Org: u.Org, Kind: auth.User, ID: u.Name}
+}
+
+// UserColumns lists the columns of one user, in the order ScanRow reads them.
+const UserColumns = `org, name, disabled, role, rules, created_at, imported IS NOT NULL`
+
+// ScanRow reads the value from a database row.
+func (u *User) ScanRow(row core.Scanner) error {
+	var created int64
+	var rules string
+	if err := row.Scan(&u.Org, &u.Name, &u.Disabled, &u.Role, &rules, &created, &u.Imported); err != nil {
+		return err
+	}
+	u.Created = core.FromMicros(created)
+	return DecodeRules(rules, &u.Rules)
+}
+
+// DecodeRules reads stored rules.
+func DecodeRules(s string, rules *[]Rule) error {
+	return errs.While("decode rules", json.Unmarshal([]byte(s), rules))
+}
+
+// NoUser returns the error for an unknown user.
+func NoUser(name string) error { return errs.E(errs.NotFound, "user %q not found", name) }
+
+// ReadUser reads one user from the store.
+func ReadUser(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (User, error) {
+	if _, err := ReadOrg(ctx, tx, org); err != nil {
+		return User{}, err
+	}
+	const q = `SELECT ` + UserColumns + ` FROM mqtt_user WHERE org = $1 AND name = $2`
+	u, err := core.One[User](tx.QueryRowContext(ctx, q, org, name), NoUser(name))
+	if err == nil {
+		u.Clients, err = ReadClients(ctx, tx, org, name)
+	}
+	return u, err
+}
+
+// CheckHomeRules checks the rules of a user of a home.
+func CheckHomeRules(ctx context.Context, tx *store.Tx, org auth.OrgID, rules []Rule) error {
+	o, err := ReadOrg(ctx, tx, org)
+	if err != nil {
+		return err
+	}
+	if len(rules) > 0 && !o.Home.V0 {
+		return errs.E(errs.Invalid, "in a home a user has a role; rules are for the topics of version 0, which this home does not have: keepmq org home %s --v0", string(o.ID))
+	}
+	parsed, err := ParseRules(rules)
+	if err != nil {
+		return err
+	}
+	return profile.CheckHomeRules(parsed)
+}
+
+// Settle checks a new user against the profile of its organisation, and
+// completes it.
+func (u *User) Settle(ctx context.Context, tx *store.Tx) error {
+	o, err := ReadOrg(ctx, tx, u.Org)
+	if err != nil {
+		return err
+	}
+	if o.Profile == ProfileHome {
+		if len(u.Clients) > 0 {
+			return errs.E(errs.Invalid, "a user of an organisation with profile %q has a role, and no client ids", ProfileHome)
+		}
+		var bad core.Mistakes
+		bad.Add(CheckHomeRules(ctx, tx, u.Org, u.Rules))
+		bad.Add(profile.CheckRole(u.Role))
+		bad.Add(profile.CheckHomeName(u.Name))
+		return bad.Err()
+	}
+	if u.Role != "" {
+		return errs.E(errs.Invalid, "roles are for users of organisations with profile %q", ProfileHome)
+	}
+	patterns, err := ReadOrgRules(ctx, tx, u.Org)
+	if err != nil {
+		return err
+	}
+	if len(u.Rules)+len(patterns) == 0 {
+		u.Rules = Everything()
+	}
+	if u.Clients == nil {
+		u.Clients = []string{u.Name}
+	}
+	return nil
+}
+
+// ReadOrgRules returns the rules of a plain organisation.
+func ReadOrgRules(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]Rule, error) {
+	o, err := ReadOrg(ctx, tx, org)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.hasUsers(); err != nil {
+		return nil, err
+	}
+	var text string
+	if err := tx.QueryRowContext(ctx, `SELECT rules FROM org WHERE id = $1`, org).Scan(&text); err != nil {
+		return nil, fmt.Errorf("read rules: %w", err)
+	}
+	var rules []Rule
+	if text != "" {
+		err = DecodeRules(text, &rules)
+	}
+	return rules, err
+}
+
+// ReadClients returns the client identifiers of a user.
+func ReadClients(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) ([]string, error) {
+	rows, err := tx.QueryContext(ctx, `SELECT client FROM mqtt_client WHERE org = $1 AND name = $2 ORDER BY client`, org, name)
+	if err != nil {
+		return nil, fmt.Errorf("list client ids: %w", err)
+	}
+	defer rows.Close()
+	var all []string
+	for rows.Next() {
+		var c string
+		if err := rows.Scan(&c); err != nil {
+			return nil, fmt.Errorf("read client id: %w", err)
+		}
+		all = append(all, c)
+	}
+	return all, errs.While("list client ids", rows.Err())
+}

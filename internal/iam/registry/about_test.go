@@ -1,0 +1,90 @@
+package registry
+
+import (
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+)
+
+// Which limits were reached, and what was refused, names devices: whoever is limited to
+// some devices learns it of those, and an operator of nobody.
+func TestWhatIsKnownOfOthers(t *testing.T) {
+	h := newHeld(t)
+	ctx := t.Context()
+	org := string(h.org)
+	d, other := auth.Principal{Kind: auth.Device, ID: "t:d"}, auth.Principal{Kind: auth.Device, ID: "t:other"}
+	key := auth.Principal{Kind: auth.Application, ID: h.key.Key}
+	var events []quota.Event
+	numbers := map[auth.Principal]string{}
+	for _, who := range []auth.Principal{d, other, key} {
+		name := who.Kind.String() + ":" + org + ":" + who.ID
+		events = append(events, quota.Event{Org: org, Principal: name})
+		numbers[who] = h.core.Refusals.Note(refusal.Refusal{Org: org, Principal: name, Action: "publish"})
+	}
+	p, _, err := h.CreateApplication(ctx, h.admin, Application{Org: h.org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
+	check(t, err)
+	limited := Actor{Principal: p.Principal()}
+	h.newPerson(t, "operator")
+	operator := Actor{Principal: auth.Principal{Kind: auth.Person, ID: "operator"}, Admin: true}
+	everybody := auth.Principal{}
+	for _, tt := range []struct {
+		name string
+		a    Actor
+		who  auth.Principal
+		want int // of 3; else
+		code errs.Code
+	}{
+		{"a manager, of all", h.admin, everybody, 3, 0},
+		{"a manager, of one", h.admin, d, 1, 0},
+		{"a manager, of a key", h.admin, key, 1, 0},
+		{"limited, of their device", limited, d, 1, 0},
+		{"limited, of another", limited, other, 0, errs.NotFound},
+		{"limited, of a key", limited, key, 0, errs.Denied},
+		{"limited, of all", limited, everybody, 0, errs.Denied},
+		{"an operator, of all", operator, everybody, 0, errs.Denied},
+		{"an operator, of one", operator, d, 0, errs.Denied},
+	} {
+		reached, err := h.LimitEvents(ctx, tt.a, h.org, tt.who, events)
+		refused, err2 := h.RefusedLately(ctx, tt.a, h.org, tt.who)
+		if len(reached) != tt.want || len(refused) != tt.want {
+			t.Errorf("%s: %d events and %d refusals, want %d", tt.name, len(reached), len(refused), tt.want)
+		}
+		if tt.want == 0 {
+			wantCode(t, err, tt.code)
+			wantCode(t, err2, tt.code)
+		} else {
+			check(t, err)
+			check(t, err2)
+		}
+	}
+	check(t, second(h.Refused(ctx, limited, h.org, numbers[d])))
+	for _, who := range []auth.Principal{other, key} {
+		wantCode(t, second(h.Refused(ctx, limited, h.org, numbers[who])), errs.NotFound)
+	}
+}
+
+// A gateway may be called a device, as it is where its credentials are; nobody else is
+// called what they are not.
+func TestIsAbout(t *testing.T) {
+	for _, tt := range []struct {
+		logged string
+		who    auth.Principal
+		want   bool
+	}{
+		{"device:o:t:d", auth.Principal{Kind: auth.Device, ID: "t:d"}, true},
+		{"gateway:o:t:d", auth.Principal{Kind: auth.Device, ID: "t:d"}, true},
+		{"device:o:t:d", auth.Principal{Kind: auth.Gateway, ID: "t:d"}, false},
+		{"user:o:t:d", auth.Principal{Kind: auth.Device, ID: "t:d"}, false},
+		{"device:o:t:de", auth.Principal{Kind: auth.Device, ID: "t:d"}, false},
+		{"device", auth.Principal{Kind: auth.Device, ID: "t:d"}, false},
+	} {
+		if access.IsAbout(tt.logged, tt.who) != tt.want {
+			t.Errorf("%q, %v: %v", tt.logged, tt.who, !tt.want)
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package registry
+
+import (
+	"bytes"
+	"errors"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/verify"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+)
+
+func aBridge(org auth.OrgID, name string) Bridge {
+	return Bridge{Org: org, Name: name, Password: secret.New("at the other broker"), BridgeSettings: BridgeSettings{Address: "mq.example.com:8883", Username: "plant",
+		Routes: []BridgeRoute{{Direction: BridgeOut, Filter: "iot-2/type/+/id/+/evt/+/fmt/+", QoS: 1}}}}
+}
+
+func bridgeLogin(b Bridge, pass secret.String) auth.Credentials {
+	return auth.Credentials{ClientID: "a:" + string(b.Org) + ":" + b.Name, HasUsername: true, Username: b.Key, HasPassword: true, Password: pass,
+		Remote: netip.MustParseAddrPort("127.0.0.1:5")}
+}
+
+func filterOf(t testing.TB, s string) topic.Filter {
+	t.Helper()
+	f, err := topic.ParseFilter(s)
+	check(t, err)
+	return f
+}
+
+func nameOf(t testing.TB, s string) topic.Name {
+	t.Helper()
+	n, err := topic.ParseName(s)
+	check(t, err)
+	return n
+}
+
+// A bridge is an API key that comes in with a pass, once, and never may do more than
+// whoever made it.
+func TestBridge(t *testing.T) {
+	h := newHeld(t)
+	ctx := t.Context()
+	h.newPerson(t, "eve")
+	eve := h.join(t, h.org, "eve", "manager")
+	b, err := h.CreateBridge(ctx, eve, aBridge(h.org, "site"))
+	check(t, err)
+	if b.Key == "" || b.Client == "" || b.Password.Reveal() != "" || sizeOf(b, "sealed") != 0 {
+		t.Fatalf("%+v", b)
+	}
+	running, err := h.RunningBridges(ctx, "")
+	check(t, err)
+	if len(running) != 1 || running[0].Key != b.Key {
+		t.Fatalf("%+v", running)
+	}
+	open, err := h.OpenBridge(ctx, running[0])
+	check(t, err)
+	if open.Password.Reveal() != "at the other broker" {
+		t.Error("the password is another")
+	}
+	if bytes.Contains(dbtest.Dump(t, h.file), []byte("at the other broker")) || strings.Contains(h.log.String(), "at the other broker") {
+		t.Error("the password is stored in the clear")
+	}
+	// Network rules are for who comes over a network.
+	check(t, second(h.SetNetwork(ctx, h.admin, h.org, Network{Mode: NetworkAllow, Ranges: []string{"192.0.2.0/24"}})))
+	pass := h.BridgePass(b)
+	g, err := h.Verify(ctx, bridgeLogin(b, pass))
+	check(t, err)
+	event := auth.Principal{Org: h.org, Kind: auth.Application, ID: b.Key}
+	if g.Principal() != event || g.AllowFilter(filterOf(t, "iot-2/type/+/id/+/evt/+/fmt/+")) != nil || g.AllowFilter(filterOf(t, "#")) == nil {
+		t.Error("it may do another thing than it was made for")
+	}
+	if g.Allow(auth.Publish, nameOf(t, "iot-2/type/t/id/d/evt/e/fmt/json")) == nil {
+		t.Error("a bridge that only sends out may publish here")
+	}
+	wantCode(t, second(h.Verify(ctx, bridgeLogin(b, pass))), errs.Unauthenticated) // it was used
+	late := h.BridgePass(b)
+	h.clock.move(2 * verify.PassLife)
+	wantCode(t, second(h.Verify(ctx, bridgeLogin(b, late))), errs.Unauthenticated)
+	other, _, err := h.CreateApplication(ctx, eve, Application{Org: h.org})
+	check(t, err)
+	wantCode(t, second(h.Verify(ctx, applicationLogin(other, h.BridgePass(b)))), errs.Unauthenticated)
+
+	goes := func(what string, want bool) {
+		t.Helper()
+		_, renewed := h.Renew(ctx, g.Ref())
+		_, let := h.Verify(ctx, bridgeLogin(b, h.BridgePass(b)))
+		if (renewed == nil) != want || (let == nil) != want {
+			t.Errorf("%s: it goes on: %v, is let in: %v, want %v", what, renewed, let, want)
+		}
+	}
+	goes("made", true)
+	check(t, h.SetBridgeDisabled(ctx, eve, h.org, "site", true))
+	goes("disabled", false)
+	check(t, h.SetBridgeDisabled(ctx, eve, h.org, "site", false))
+	goes("enabled", true)
+	wantCode(t, h.DeleteApplication(ctx, eve, h.org, b.Key), errs.Conflict)
+	reader := "PD_READER_USER"
+	check(t, second(h.SetMember(ctx, h.admin, h.org, "eve", MemberChange{Role: &reader})))
+	goes("its maker may receive nothing any more", false)
+	check(t, h.DeleteBridge(ctx, h.admin, h.org, "site"))
+	wantCode(t, second(h.Renew(ctx, g.Ref())), errs.NotFound) // so that its queue goes
+	wantCode(t, h.DeleteBridge(ctx, h.admin, h.org, "site"), errs.NotFound)
+	if h.count(t, "bridge") != 0 {
+		t.Error("it is still there")
+	}
+	records := strings.Join(h.records(t), " ")
+	for _, action := range []string{"bridge.create", "bridge.disable", "bridge.enable", "bridge.delete"} {
+		if !strings.Contains(records, action) {
+			t.Errorf("%s is not on the record", action)
+		}
+	}
+}
+
+func TestBridgeRefusals(t *testing.T) {
+	h := newHeld(t)
+	ctx := t.Context()
+	h.newPerson(t, "eve")
+	auditor := h.join(t, h.org, "eve", "auditor")
+	h.newPerson(t, "stranger")
+	stranger := Actor{Principal: auth.Principal{Kind: auth.Person, ID: "stranger"}}
+	wantCode(t, second(h.CreateBridge(ctx, auditor, aBridge(h.org, "x"))), errs.Denied)
+	wantCode(t, second(h.CreateBridge(ctx, stranger, aBridge(h.org, "x"))), errs.NotFound)
+	wantCode(t, second(h.Bridges(ctx, stranger, h.org)), errs.NotFound)
+	for want, change := range map[string]func(*Bridge){
+		"bridge may":                   func(b *Bridge) { b.Name = "a/b" },
+		"at most 28":                   func(b *Bridge) { b.Name = strings.Repeat("x", 30) },
+		"address must":                 func(b *Bridge) { b.Address = "https://mq.example.com" },
+		"8883":                         func(b *Bridge) { b.Address = "mq.example.com:0" },
+		"needs a username":             func(b *Bridge) { b.Username = "" },
+		"authority must":               func(b *Bridge) { b.Authority = "x" },
+		"go together":                  func(b *Bridge) { b.Certificate = "x" },
+		"belong to each other":         func(b *Bridge) { b.Certificate, b.PrivateKey = "x", secret.New("y") },
+		"routes must":                  func(b *Bridge) { b.Routes = nil },
+		"route 1: direction":           func(b *Bridge) { b.Routes[0].Direction = "up" },
+		"route 1: qos":                 func(b *Bridge) { b.Routes[0].QoS = 3 },
+		"route 1: local and remote":    func(b *Bridge) { b.Routes[0].Local = "+/" },
+		"route 1: a bridge has no sha": func(b *Bridge) { b.Routes[0].Remote = "$share/x/" },
+		"route 1: ":                    func(b *Bridge) { b.Routes[0].Filter = "a#" },
+	} {
+		b := aBridge(h.org, "x")
+		change(&b)
+		_, err := h.CreateBridge(ctx, h.admin, b)
+		wantCode(t, err, errs.Invalid)
+		if !strings.Contains(errs.Message(err), want) || strings.Contains(errs.Message(err), "other broker") && want == "needs a username" {
+			t.Errorf("%s: %v", want, err)
+		}
+	}
+	_, err := h.CreateBridge(ctx, h.admin, aBridge(h.org, "x"))
+	check(t, err)
+	keys := h.count(t, "application")
+	wantCode(t, second(h.CreateBridge(ctx, h.admin, aBridge(h.org, "x"))), errs.Conflict)
+	h.db.failCommits(errors.New("the disk is gone"))
+	wantCode(t, second(h.CreateBridge(ctx, h.admin, aBridge(h.org, "y"))), errs.Unavailable)
+	h.db.failCommits(nil)
+	if h.count(t, "application") != keys {
+		t.Error("a bridge that was not made has left its key")
+	}
+}

@@ -1,0 +1,150 @@
+package registry
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"net"
+	"sync"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/broker/brokerlink"
+	"github.com/keepmq/keepmq/internal/iam/verify"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/authtest"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+)
+
+func TestVerifierContract(t *testing.T) {
+	verifierContract(t, func(_ *testing.T, v auth.Verifier) auth.Verifier { return v })
+}
+
+func TestVerifierContractOverLink(t *testing.T) {
+	t.Parallel()
+	verifierContract(t, overLink)
+}
+
+// overLink returns v as a broker in another process sees it.
+func overLink(t *testing.T, v auth.Verifier) auth.Verifier {
+	log := slog.New(slog.DiscardHandler)
+	hub := brokerlink.NewHub(brokerlink.HubConfig{
+		Broker:       broker.Config{Verifier: v, Log: log, Restored: func(auth.OrgID) string { return "" }},
+		VerifyClient: func(tls.ConnectionState) error { return nil }, // the contract leaves that to TLS
+		Settings:     func() (brokerlink.Settings, error) { return brokerlink.Settings{}, nil },
+	})
+	hub.Admit()
+	var parts sync.WaitGroup
+	t.Cleanup(parts.Wait)
+	front := brokerlink.NewFront(brokerlink.FrontConfig{Log: log, Lapsed: func(error) {}, Resumed: func(context.Context) error { return nil },
+		Dial: func(context.Context) (net.Conn, error) {
+			near, far := net.Pipe()
+			parts.Go(func() { _ = hub.Serve(t.Context(), "front", far) })
+			return near, nil
+		}})
+	parts.Go(func() { front.Run(t.Context(), new(broker.Broker)) })
+	if err := front.Linked(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return front
+}
+
+func verifierContract(t *testing.T, through func(*testing.T, auth.Verifier) auth.Verifier) {
+	authtest.Run(t, func(t *testing.T) authtest.World {
+		w := newWorld(t)
+		orgs := []auth.OrgID{w.newOrg(t, ProfileIoT2), w.newOrg(t, ProfileIoT2)}
+		for _, org := range orgs {
+			if _, err := w.PresetLimits(t.Context(), w.admin, org, quota.Installation); err != nil { // the contract sets its own
+				t.Fatal(err)
+			}
+			w.newType(t, org, "type", ClassDevice)
+			w.newType(t, org, "gateways", ClassGateway)
+		}
+		return authtest.World{
+			Verifier: through(t, w),
+			Kinds:    []auth.Kind{auth.Device, auth.Gateway, auth.Application},
+			Add: func(ctx context.Context, kind auth.Kind, org int, name string) (authtest.Client, error) {
+				if kind == auth.Application {
+					return w.contractApplication(ctx, orgs[org], name)
+				}
+				return w.contractDevice(ctx, kind, orgs[org], name)
+			},
+			DisableOrg: func(ctx context.Context, org int) error { return w.SetOrgDisabled(ctx, w.admin, orgs[org], true) },
+			DeleteOrg:  func(ctx context.Context, org int) error { return w.DeleteOrg(ctx, w.admin, orgs[org]) },
+			SetLimits: func(ctx context.Context, org int, typ string, l quota.Limits) error {
+				return w.replaceLimits(ctx, orgs[org], typ, l)
+			},
+			Break: func() func() {
+				w.db.fail(errDisk)
+				w.core.Feed.TellEveryone()
+				return func() { w.db.fail(nil) }
+			},
+		}
+	})
+}
+
+func (w *world) contractApplication(ctx context.Context, org auth.OrgID, name string) (authtest.Client, error) {
+	p, token, err := w.CreateApplication(ctx, w.admin, Application{Org: org, Name: name})
+	c := authtest.Client{
+		Principal:   p.Principal(),
+		Credentials: login("a:"+string(org)+":"+name, p.Key, token),
+		Disable:     func(ctx context.Context) error { return w.SetApplicationDisabled(ctx, w.admin, org, p.Key, true) },
+		Rotate: func(ctx context.Context) error {
+			_, err := w.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Application, ID: p.Key}, Rotation{})
+			return err
+		},
+		Delete: func(ctx context.Context) error { return w.DeleteApplication(ctx, w.admin, org, p.Key) },
+	}
+	return c, err
+}
+
+func (w *world) contractDevice(ctx context.Context, kind auth.Kind, org auth.OrgID, name string) (authtest.Client, error) {
+	typ, letter := "type", "d:"
+	if kind == auth.Gateway {
+		typ, letter = "gateways", "g:"
+	}
+	d, token, err := w.CreateDevice(ctx, w.admin, Device{Org: org, Type: typ, ID: name})
+	c := authtest.Client{
+		Principal:   d.Principal(),
+		Credentials: login(letter+string(org)+":"+typ+":"+name, verify.UserDeviceToken, token),
+		Certificate: func(ctx context.Context) (*x509.Certificate, error) {
+			token, err := w.CreateEnrolment(ctx, w.admin, org, typ, name, 0)
+			if err != nil {
+				return nil, err
+			}
+			csr, err := makeCSR()
+			if err != nil {
+				return nil, err
+			}
+			chain, err := w.Enrol(ctx, token, DeviceName{}, csr, "")
+			if err != nil {
+				return nil, err
+			}
+			return chain[0], nil
+		},
+		Disable: func(ctx context.Context) error { return w.SetDeviceDisabled(ctx, w.admin, org, typ, name, true) },
+		Rotate: func(ctx context.Context) error {
+			_, err := w.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Device, ID: typ + ":" + name}, Rotation{})
+			return err
+		},
+		Delete: func(ctx context.Context) error { return w.DeleteDevice(ctx, w.admin, org, typ, name) },
+	}
+	return c, err
+}
+
+// replaceLimits sets what l sets, and unsets the rest.
+func (w *world) replaceLimits(ctx context.Context, org auth.OrgID, typ string, l quota.Limits) error {
+	change := map[string]any{}
+	for _, k := range quota.All() {
+		if typ == "" || !k.OfOrg() {
+			change[k.String()] = l.Value(k)
+		}
+	}
+	if typ == "" {
+		_, err := w.SetOrgLimits(ctx, w.admin, org, change)
+		return err
+	}
+	_, err := w.SetTypeLimits(ctx, w.admin, org, typ, change)
+	return err
+}

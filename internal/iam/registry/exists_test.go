@@ -1,0 +1,41 @@
+package registry
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// Who is there is there also when disabled, and not as somebody of another kind or of
+// another organisation.
+func TestExists(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	org, _ := w.simple(t)
+	w.newType(t, org, "g", ClassGateway)
+	w.newDevice(t, Device{Org: org, Type: "g", ID: "one"})
+	for p, want := range map[auth.Principal]bool{
+		{Org: org, Kind: auth.Gateway, ID: "g:one"}:      true,
+		{Org: org, Kind: auth.Device, ID: "g:one"}:       false,
+		{Org: org, Kind: auth.Gateway, ID: "g:two"}:      false,
+		{Org: "zzzzzz", Kind: auth.Gateway, ID: "g:one"}: false,
+	} {
+		if got, err := w.Exists(ctx, p); err != nil || got != want {
+			t.Errorf("%v: %v, %v", p, got, err)
+		}
+	}
+	if profile, err := w.ProfileOf(ctx, org); err != nil || profile != ProfileIoT2 {
+		t.Errorf("profile %q, %v", profile, err)
+	}
+	if _, err := w.ProfileOf(ctx, "zzzzzz"); errs.CodeOf(err) != errs.NotFound {
+		t.Errorf("profile of nobody: %v", err)
+	}
+	for profile, want := range map[string]bool{ProfileIoT2: true, ProfileHome: false} {
+		all, err := w.OrgsWith(ctx, profile)
+		if err != nil || slices.Contains(all, org) != want {
+			t.Errorf("organisations with %s: %v, %v", profile, all, err)
+		}
+	}
+}

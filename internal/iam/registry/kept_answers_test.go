@@ -1,0 +1,91 @@
+package registry
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/idempotency"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A server that stops between a change and its answer knows afterwards whether the
+// change was made: it is on the record under the number of the request.
+func TestRepeatableAfterCrash(t *testing.T) {
+	w := newWorld(t)
+	ctx, org := t.Context(), w.newOrg(t, ProfilePlain)
+	as := func(request string) Actor {
+		a := w.admin
+		a.RequestID = request
+		return a
+	}
+	begin := func(request, key string) ([]byte, error) {
+		return w.BeginRepeatable(ctx, as(request), Repeatable{Org: org, Key: key, Asked: []byte("x")})
+	}
+	for _, key := range []string{"done", "not done"} {
+		if answer, err := begin("1 "+key, key); answer != nil || err != nil {
+			t.Fatal(answer, err)
+		}
+		if _, err := begin("2 "+key, key); !errors.Is(err, ErrAtWork) || errs.CodeOf(err) != errs.Conflict {
+			t.Errorf("while it is carried out: %v", err)
+		}
+	}
+	_, _, err := w.CreateUser(ctx, as("1 done"), User{Org: org, Name: "ann"})
+	check(t, err)
+	w.clock.move(idempotency.AtWork)
+	if _, err := begin("3", "done"); errs.CodeOf(err) != errs.Conflict || errors.Is(err, ErrAtWork) {
+		t.Errorf("it would be done twice: %v", err)
+	}
+	if answer, err := begin("4", "not done"); answer != nil || err != nil {
+		t.Errorf("it is not done at all: %q, %v", answer, err)
+	}
+	q := Repeatable{Org: org, Key: "not done", Asked: []byte("x")}
+	check(t, w.EndRepeatable(ctx, as("1 not done"), q, []byte("late"), false)) // of the one that is over
+	check(t, w.EndRepeatable(ctx, as("4"), q, []byte("the answer"), false))
+	if answer, err := begin("5", "not done"); string(answer) != "the answer" || err != nil {
+		t.Errorf("%q, %v", answer, err)
+	}
+	w.clock.move(idempotency.KeepAnswers + time.Second)
+	if answer, err := begin("6", "not done"); answer != nil || err != nil {
+		t.Errorf("after a day: %q, %v", answer, err)
+	}
+}
+
+// Who has fewer rights than when they asked is not told the answer again, and it is
+// nowhere in clear.
+func TestKeptAnswerIsForTheSameRights(t *testing.T) {
+	w := newWorld(t)
+	ctx, org := t.Context(), w.newOrg(t, ProfilePlain)
+	w.newPerson(t, "ann")
+	ann := w.join(t, org, "ann", "manager")
+	ann.RequestID = "1"
+	q := Repeatable{Org: org, Key: "k", Asked: []byte("x")}
+	_, err := w.BeginRepeatable(ctx, ann, q)
+	check(t, err)
+	check(t, w.EndRepeatable(ctx, ann, q, []byte("the secret answer"), false))
+	if answer, err := w.BeginRepeatable(ctx, ann, q); string(answer) != "the secret answer" || err != nil {
+		t.Errorf("%q, %v", answer, err)
+	}
+	check(t, w.db.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		var kept []byte
+		err := tx.QueryRowContext(ctx, `SELECT answer FROM kept_answer`).Scan(&kept)
+		if len(kept) == 0 || bytes.Contains(kept, []byte("secret")) {
+			t.Errorf("kept as %q", kept)
+		}
+		return err
+	}))
+	scoped := ann
+	scoped.Scoped = true
+	if answer, err := w.BeginRepeatable(ctx, scoped, q); answer != nil || err != nil {
+		t.Errorf("what works in ann's name: %q, %v", answer, err)
+	}
+	role := rbac.Reader
+	_, err = w.SetMember(ctx, w.admin, org, "ann", MemberChange{Role: &role})
+	check(t, err)
+	if answer, err := w.BeginRepeatable(ctx, ann, q); answer != nil || errs.CodeOf(err) != errs.Denied {
+		t.Errorf("with fewer rights: %q, %v", answer, err)
+	}
+}

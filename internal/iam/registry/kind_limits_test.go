@@ -1,0 +1,144 @@
+package registry
+
+import (
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/limits"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// rateOf returns how many messages a second somebody may send who connects so.
+func (h *held) rateOf(t *testing.T, c auth.Credentials) (int64, error) {
+	t.Helper()
+	g, err := h.Verify(t.Context(), c)
+	if err != nil {
+		return 0, err
+	}
+	l := g.Limits(quota.Defaults())
+	return l.Get(quota.ClientMessageRate), nil
+}
+
+// What is set for a kind of clients holds for those of it whose type has nothing, now
+// and later, and only below their organisation's.
+func TestKindLimits(t *testing.T) {
+	h := newHeld(t)
+	ctx := t.Context()
+	h.withoutLimits(t, h.org)
+	h.newType(t, h.org, "gw", ClassGateway)
+	gateway := h.newDevice(t, Device{Org: h.org, Type: "gw", ID: "g", Class: ClassGateway})
+	device := h.newDevice(t, Device{Org: h.org, Type: "t", ID: "limited"})
+	rate := func() (of [3]int64) {
+		t.Helper()
+		for i, c := range []func() (int64, error){
+			func() (int64, error) { return h.rateOf(t, deviceLogin(h.org, "t:limited", device)) },
+			func() (int64, error) {
+				c := deviceLogin(h.org, "gw:g", gateway)
+				c.ClientID = "g" + c.ClientID[1:]
+				return h.rateOf(t, c)
+			},
+			func() (int64, error) { return h.rateOf(t, applicationLogin(h.key, h.token)) },
+		} {
+			var err error
+			of[i], err = c()
+			check(t, err)
+		}
+		return of
+	}
+	set := func(typ string, value any) {
+		t.Helper()
+		check(t, second(h.SetTypeLimits(ctx, h.admin, h.org, typ, map[string]any{"client.message_rate": value})))
+	}
+	base := quota.Defaults()
+	most := base.Get(quota.ClientMessageRate)
+	set("(devices)", 10)
+	if got := rate(); got != [3]int64{10, most, most} {
+		t.Errorf("devices: %v", got)
+	}
+	set("(applications)", 20)
+	set("(gateways)", most+1) // no more than everybody has
+	if got := rate(); got != [3]int64{10, most, 20} {
+		t.Errorf("applications: %v", got)
+	}
+	set("t", 15) // its own
+	if got := rate(); got[0] != 15 {
+		t.Errorf("the type has its own: %v", got)
+	}
+	set("t", nil)
+	check(t, second(h.PresetLimits(ctx, h.admin, h.org, "watson-standard")))
+	if got := rate(); got != [3]int64{10, 100, 20} {
+		t.Errorf("preset: %v", got)
+	}
+	l, err := h.TypeLimits(ctx, h.admin, h.org, "t")
+	check(t, err)
+	holds := l.Effective(base)
+	if l.Type != (quota.Limits{}) || holds.Get(quota.ClientMessageRate) != 10 || holds.Get(quota.ClientInflight) != 10 || holds.Get(quota.OrgMessageRate) != 6000 {
+		t.Errorf("shown: %+v", l)
+	}
+	wantCode(t, second(h.PresetLimits(ctx, h.admin, h.org, "x")), errs.NotFound)
+	wantCode(t, second(h.PresetLimits(ctx, h.member, h.org, "watson-standard")), errs.Denied)
+	wantCode(t, second(h.SetTypeLimits(ctx, h.admin, h.org, "(devices)", map[string]any{"org.queue": 1000})), errs.Invalid)
+	wantCode(t, second(h.SetTypeLimits(ctx, h.admin, h.org, "(others)", map[string]any{"client.queue": 1000})), errs.NotFound)
+	wantCode(t, second(ParseKind("others")), errs.NotFound)
+}
+
+// withoutLimits unsets the limits that a new organisation has.
+func (w *world) withoutLimits(t *testing.T, org auth.OrgID) {
+	t.Helper()
+	check(t, second(w.PresetLimits(t.Context(), w.admin, org, quota.Installation)))
+}
+
+// A new organisation has the limits that its clients had on the Watson IoT Platform, if
+// they speak its topics, from the first connection on and on the record; that of the
+// first start has none.
+func TestLimitsOfNewOrganisations(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	base := quota.Defaults()
+	for profile, want := range map[string][4]int64{
+		ProfileIoT2:  {10, 100, 20, 6000},
+		ProfilePlain: {50_000, 50_000, 50_000, 500_000},
+		ProfileHome:  {50_000, 50_000, 50_000, 500_000},
+	} {
+		org := w.newOrg(t, profile)
+		var got [4]int64
+		for i, kind := range []string{limits.OfDevices, limits.OfGateways, limits.OfApplications} {
+			l, err := w.TypeLimits(ctx, w.admin, org, kind)
+			check(t, err)
+			holds := l.Effective(base)
+			got[i], got[3] = holds.Get(quota.ClientMessageRate), holds.Get(quota.OrgMessageRate)
+			if queue := holds.Get(quota.ClientQueue); kind == limits.OfDevices && queue != base.Get(quota.ClientQueue) {
+				t.Errorf("%s: the queue of a device has %d messages: one that is away would end the connections of applications", profile, queue)
+			}
+		}
+		if got != want {
+			t.Errorf("%s: %v messages a second, want %v", profile, got, want)
+		}
+	}
+	org, token := w.simple(t)
+	g, err := w.Verify(ctx, deviceLogin(org, "t:d", token))
+	check(t, err)
+	if l := g.Limits(base); l.Get(quota.ClientMessageRate) != 10 || l.Get(quota.ClientInflight) != 10 {
+		t.Errorf("its first device: %v", l.Map())
+	}
+	check(t, w.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		var n int
+		err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM audit_event WHERE record LIKE '%org.create%' AND record LIKE '%watson-standard%'`).Scan(&n)
+		if n != 2 { // and the one above
+			t.Errorf("%d organisations with it are on the record", n)
+		}
+		return err
+	}))
+	w.withoutLimits(t, org)
+	l, err := w.TypeLimits(ctx, w.admin, org, "t")
+	if check(t, err); l != (Limits{}) {
+		t.Errorf("without them: %+v", l)
+	}
+	first, err := w.Bootstrap(ctx)
+	check(t, err)
+	if l, err := w.TypeLimits(ctx, w.admin, first.Org.ID, first.Device.Type); err != nil || l != (Limits{}) {
+		t.Errorf("the organisation of the first start: %+v, %v", l, err)
+	}
+}

@@ -1,0 +1,550 @@
+package registry
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/test/mailbox"
+)
+
+// withMail gives w a mail server, and has letters sent until the test ends.
+func (w *world) withMail(t *testing.T) *mailbox.Server {
+	t.Helper()
+	s := mailbox.New(t, mailbox.Options{})
+	sender, err := mail.New(mail.Config{Server: s.Addr, From: "keepmq@example.org", Roots: s.Roots})
+	check(t, err)
+	w.core.Post = mailqueue.New(mailqueue.Config{DB: w.file, Ring: w.ring, Mail: sender, Log: w.Registry.core.Log, Now: w.clock.now,
+		Server: func() string { return "https://mq.example.org" }})
+	ctx, stop := context.WithCancel(t.Context())
+	var all sync.WaitGroup
+	all.Go(func() { w.core.Post.Run(ctx) })
+	all.Go(func() { w.AnswerForgotten(ctx) })
+	t.Cleanup(func() { stop(); all.Wait() })
+	return s
+}
+
+// ann is a person who has a password and has confirmed her address.
+func (w *world) ann(t *testing.T) (Actor, *mailbox.Server) {
+	t.Helper()
+	s := w.withMail(t)
+	_, a, err := w.SignIn(t.Context(), w.bootstrapped(t).ConsoleCode, "192.0.2.7:1", "test/1.0")
+	check(t, err)
+	w.confirm(t, s, a, annsEmail)
+	check(t, w.SetPassword(t.Context(), a, secret.String{}, secret.New(annsPassword)))
+	w.subject(t, s, annsEmail, "Your password was changed")
+	return a, s
+}
+
+// confirm gives a person an address, with the code that is sent there.
+func (w *world) confirm(t *testing.T, s *mailbox.Server, a Actor, email string) {
+	t.Helper()
+	n := len(s.All(email))
+	p, err := w.SetMe(t.Context(), a, PersonChange{Email: &email, Present: secret.New(annsPassword)})
+	check(t, err)
+	if p.Email == email && p.Confirmed {
+		t.Fatalf("%s holds before it is confirmed", email)
+	}
+	code := s.Next(t, email, n).Code()
+	p, err = w.ConfirmAddress(t.Context(), a, secret.New(strings.ToLower(code)))
+	check(t, err)
+	if p.Email != email || !p.Confirmed {
+		t.Fatalf("%+v", p)
+	}
+}
+
+// subject waits for the latest letter with a subject.
+func (w *world) subject(t *testing.T, s *mailbox.Server, to, subject string) mailbox.Letter {
+	t.Helper()
+	for n := 0; ; n++ {
+		l := s.Next(t, to, n)
+		if l.Subject != subject {
+			continue
+		}
+		all := s.All(to)
+		for i := len(all) - 1; i > n; i-- {
+			if all[i].Subject == subject {
+				return all[i]
+			}
+		}
+		return l
+	}
+}
+
+// code returns the end of a link in a letter.
+func linkIn(t *testing.T, l mailbox.Letter, prefix string) secret.String {
+	t.Helper()
+	path := l.Path(prefix)
+	if path == "" {
+		t.Fatalf("no link to %s in %q", prefix, l.Text)
+	}
+	return secret.New(strings.TrimPrefix(path, prefix))
+}
+
+// count returns how many letters with a subject have come to an address.
+func countSubject(s *mailbox.Server, to, subject string) (n int) {
+	for _, l := range s.All(to) {
+		if l.Subject == subject {
+			n++
+		}
+	}
+	return n
+}
+
+// settled waits until nothing is to be sent any more.
+func (w *world) settled(t *testing.T) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		waiting := 0
+		check(t, w.file.View(store.ForAll(t.Context()), func(tx *store.Tx) error {
+			return tx.QueryRowContext(t.Context(), `SELECT (SELECT COUNT(*) FROM letter WHERE state = 'waiting') + (SELECT COUNT(*) FROM password_ask)`).Scan(&waiting)
+		}))
+		if waiting == 0 {
+			return
+		}
+	}
+	t.Fatal("letters are still waiting")
+}
+
+// An address holds once its code was typed; the one before is told, and who only
+// said that it was theirs has it no more.
+func TestAddressIsConfirmed(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	bob := w.newPerson(t, "bob")
+	taken := annsEmail
+	check(t, second(w.SetMe(ctx, bob, PersonChange{Email: &taken}))) // there is no mail server yet
+	a, s := w.ann(t)
+	if p, err := w.Person(ctx, bob, "bob"); err != nil || p.Email != "" {
+		t.Errorf("who never confirmed has it still: %+v %v", p, err)
+	}
+	if w.sentTo(t, "bob") != 0 {
+		t.Error("an address that was never confirmed got a letter")
+	}
+	check(t, third(w.logIn(ctx, annsPassword, "", "192.0.2.7:1")))
+
+	moved := "ann@example.net"
+	wantCode(t, second(w.SetMe(ctx, a, PersonChange{Email: &moved})), errs.Denied) // without the password
+	wantCode(t, second(w.SetMe(ctx, a, PersonChange{Email: &moved, Present: secret.New("x")})), errs.Denied)
+	w.confirm(t, s, a, moved)
+	l := w.subject(t, s, annsEmail, "Your e-mail address was changed")
+	if strings.Contains(l.Text, moved) {
+		t.Error("the old address is told the new one")
+	}
+	if waits, err := w.Pending(ctx, a); err != nil || waits != nil {
+		t.Errorf("%+v %v", waits, err)
+	}
+	wantCode(t, second(w.ConfirmAddress(ctx, a, secret.New("ABCD-EFGH"))), errs.Denied)
+	wantCode(t, second(w.ConfirmAddress(ctx, systemActor("x"), secret.String{})), errs.Denied)
+
+	// Another's code is nobody else's, and an address that somebody proved stays theirs.
+	n := len(s.All(moved))
+	check(t, second(w.SetMe(ctx, bob, PersonChange{Email: &moved})))
+	code := s.Next(t, moved, n).Code()
+	wantCode(t, second(w.ConfirmAddress(ctx, a, secret.New(code))), errs.Denied)
+	wantCode(t, second(w.ConfirmAddress(ctx, bob, secret.New(code))), errs.Invalid)
+	w.clock.move(people.AddressCodeLife)
+	wantCode(t, second(w.ConfirmAddress(ctx, bob, secret.New(code))), errs.Denied)
+}
+
+// sentTo returns how many letters a person was sent.
+func (w *world) sentTo(t *testing.T, person string) (n int) {
+	t.Helper()
+	check(t, w.file.View(store.ForAll(t.Context()), func(tx *store.Tx) error {
+		return tx.QueryRowContext(t.Context(), `SELECT COUNT(*) FROM letter WHERE person = $1`, person).Scan(&n)
+	}))
+	return n
+}
+
+func TestForgottenPassword(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	wantCode(t, w.ForgotPassword(ctx, annsEmail, home1), errs.NotFound) // there is no mail server
+	a, s := w.ann(t)
+	console, _, err := w.logIn(ctx, annsPassword, "", "192.0.2.7:1")
+	check(t, err)
+	// What is answered, and stored while somebody waits, is the same for everybody.
+	check(t, w.ForgotPassword(ctx, "nobody@example.com", home1))
+	check(t, w.ForgotPassword(ctx, " ANN@example.com", home1))
+	l := w.subject(t, s, annsEmail, "A new password")
+	w.settled(t)
+	if len(s.All("nobody@example.com")) != 0 {
+		t.Error("a letter to nobody")
+	}
+	link := linkIn(t, l, "/reset/")
+	fresh := secret.New("another long and fine one")
+	reset := func(x Reset) error { return w.ResetPassword(ctx, x, home1, "firefox") }
+	wantCode(t, reset(Reset{Link: secret.New("x"), Password: fresh}), errs.Unauthenticated)
+	wantCode(t, reset(Reset{Link: link, Password: secret.New("short")}), errs.Invalid)
+	check(t, reset(Reset{Link: link, Password: fresh}))
+	w.subject(t, s, annsEmail, "Your password was changed")
+	wantCode(t, reset(Reset{Link: link, Password: fresh}), errs.Unauthenticated) // once
+	_, err = w.Session(ctx, console, home1)
+	wantCode(t, err, errs.Unauthenticated)
+	_, _, err = w.logIn(ctx, annsPassword, "", "192.0.2.7:1")
+	wantCode(t, err, errs.Unauthenticated)
+	// She has read her e-mail here just now, and need not confirm it again.
+	check(t, third(w.LogIn(ctx, Login{Email: annsEmail, Password: fresh, Purpose: ForConsole}, home1, "firefox")))
+
+	// A link is good for an hour, and not after the address has moved.
+	check(t, w.ForgotPassword(ctx, annsEmail, home1))
+	w.settled(t)
+	old := linkIn(t, w.subject(t, s, annsEmail, "A new password"), "/reset/")
+	w.clock.move(people.ResetLife)
+	wantCode(t, reset(Reset{Link: old, Password: fresh}), errs.Unauthenticated)
+	check(t, w.SetPersonDisabled(ctx, systemActor("x"), a.Principal.ID, true))
+	before := countSubject(s, annsEmail, "A new password")
+	check(t, w.ForgotPassword(ctx, annsEmail, home1))
+	w.settled(t)
+	if n := countSubject(s, annsEmail, "A new password"); n != before {
+		t.Error("somebody who is shut out gets a link")
+	}
+	for _, secret := range []string{link.Reveal(), old.Reveal()} {
+		if strings.Contains(w.log.String(), secret) {
+			t.Error("the log has a link")
+		}
+	}
+}
+
+// While somebody waits for the answer, the same is done whoever they ask for.
+func TestForgottenTellsNothing(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	a := w.signInWithout(t)
+	check(t, w.exec(t, `UPDATE person SET email = 'ann@example.com', confirmed = TRUE WHERE id = '`+a.Principal.ID+`'`))
+	for n, email := range []string{annsEmail, "nobody@example.com"} {
+		records := len(w.records(t))
+		check(t, w.ForgotPassword(ctx, email, home1))
+		if asked, letters := w.count(t, "password_ask"), w.count(t, "letter"); asked != n+1 || letters != 0 || len(w.records(t)) != records {
+			t.Errorf("%s: %d questions, %d letters, %d records", email, asked, letters, len(w.records(t))-records)
+		}
+	}
+	check(t, people.AnswerAsks(ctx, w.peoplePart))
+	if asked, letters := w.count(t, "password_ask"), w.count(t, "letter"); asked != 0 || letters != 1 {
+		t.Errorf("%d questions are left, and %d letters", asked, letters)
+	}
+}
+
+// signInWithout signs the administrator in, and has nobody send letters.
+func (w *world) signInWithout(t *testing.T) Actor {
+	t.Helper()
+	w.core.Post = mailqueue.New(mailqueue.Config{DB: w.file, Ring: w.ring, Log: w.Registry.core.Log, Now: w.clock.now})
+	_, a := w.signIn(t, w.bootstrapped(t).ConsoleCode)
+	return a
+}
+
+// A second factor is needed for a new password as for a sign-in.
+func TestResetTakesTheSecondFactor(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	a, s := w.ann(t)
+	f, url, err := w.AddFactor(ctx, a, "")
+	check(t, err)
+	recovery, err := w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))
+	check(t, err)
+	w.subject(t, s, annsEmail, "An authenticator was added")
+	check(t, w.ForgotPassword(ctx, annsEmail, home1))
+	link := linkIn(t, w.subject(t, s, annsEmail, "A new password"), "/reset/")
+	if factor, err := w.CheckReset(ctx, link); err != nil || !factor {
+		t.Errorf("%v %v", factor, err)
+	}
+	x := Reset{Link: link, Password: secret.New("another long and fine one")}
+	if err := w.ResetPassword(ctx, x, home1, ""); err != ErrSecondFactor {
+		t.Errorf("without a code: %v", err)
+	}
+	x.Code = secret.New("000000")
+	wantCode(t, w.ResetPassword(ctx, x, home1, ""), errs.Denied)
+	x.Code = recovery[0]
+	check(t, w.ResetPassword(ctx, x, home1, ""))
+	w.subject(t, s, annsEmail, "A recovery code was used")
+}
+
+// Strangers who ask for somebody's password fill no mailbox, and leave her a link.
+func TestAskingFillsNoMailbox(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	_, s := w.ann(t)
+	check(t, third(w.logIn(ctx, annsPassword, "", "192.0.2.7:1")))
+	for n := range 40 {
+		check(t, w.ForgotPassword(ctx, annsEmail, fmt.Sprintf("198.51.100.%d:1", n)))
+	}
+	w.settled(t)
+	if n := countSubject(s, annsEmail, "A new password"); n != people.LinkBurst {
+		t.Errorf("%d links, want %d", n, people.LinkBurst)
+	}
+	w.clock.move(people.LinkEvery - time.Minute) // until the next may come
+	good := 0
+	for _, l := range s.All(annsEmail) {
+		if l.Subject != "A new password" {
+			continue
+		}
+		if _, err := w.CheckReset(ctx, linkIn(t, l, "/reset/")); err == nil {
+			good++
+		}
+	}
+	if good != 1 {
+		t.Errorf("away from home she has %d links that are good still, want 1", good)
+	}
+	check(t, w.ForgotPassword(ctx, annsEmail, "192.0.2.7:9")) // from home
+	w.settled(t)
+	if n := countSubject(s, annsEmail, "A new password"); n != people.LinkBurst+1 {
+		t.Error("she gets no link, because others asked")
+	}
+	var err error
+	for range people.AsksBurst + 1 {
+		err = w.ForgotPassword(ctx, "nobody@example.com", "203.0.113.1:1")
+	}
+	wantCode(t, err, errs.Exhausted)
+}
+
+// A password alone opens nothing from where nobody knows its owner.
+func TestNewDeviceIsConfirmed(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	_, s := w.ann(t)
+	const away = "198.51.100.1:9"
+	for range 30 { // whoever knows the password neither fills the mailbox nor the record
+		if _, _, err := w.logIn(ctx, annsPassword, "", away); err != ErrMailedCode {
+			t.Fatalf("without a code: %v", err)
+		}
+	}
+	w.settled(t)
+	const subject = "Your code for signing in"
+	if n := countSubject(s, annsEmail, subject); n != 1 {
+		t.Errorf("%d codes were sent", n)
+	}
+	asked := 0
+	for _, action := range w.records(t) {
+		if action == "signin.ask_code" {
+			asked++
+		}
+	}
+	if asked != 1 {
+		t.Errorf("%d records", asked)
+	}
+	typed := w.subject(t, s, annsEmail, subject).Code()
+	_, _, err := w.logIn(ctx, annsPassword, "ABCD-EFGH", away)
+	wantCode(t, err, errs.Unauthenticated)
+	_, _, err = w.logIn(ctx, "wrong", typed, away)
+	wantCode(t, err, errs.Unauthenticated)
+	check(t, third(w.logIn(ctx, annsPassword, typed, away)))
+	l := w.subject(t, s, annsEmail, "New sign-in to your account")
+	if !strings.Contains(l.Text, "198.51.100.1") || !strings.Contains(l.Text, "test/") {
+		t.Errorf("%s", l.Text)
+	}
+	check(t, third(w.logIn(ctx, annsPassword, "", away))) // it is known now
+	if _, _, err := w.logIn(ctx, annsPassword, typed, "198.51.100.2:9"); err == nil {
+		t.Error("the code is good twice")
+	}
+}
+
+// Whoever took over an account loses it with one press of a button: sessions, the
+// address and the second factor that would keep its owner out.
+func TestDisown(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	a, s := w.ann(t)
+	token, thief, err := w.logIn(ctx, annsPassword, "", "192.0.2.7:1")
+	check(t, err)
+	w.confirm(t, s, thief, "thief@example.com")
+	f, url, err := w.AddFactor(ctx, thief, "")
+	check(t, err)
+	check(t, second(w.ConfirmFactor(ctx, thief, f.ID, secret.New(code(t, url, w.core.Now())))))
+	theirs := linkIn(t, w.subject(t, s, "thief@example.com", "An authenticator was added"), "/disown/")
+	mine := linkIn(t, w.subject(t, s, annsEmail, "Your e-mail address was changed"), "/disown/")
+	wantCode(t, w.Disown(ctx, secret.New("x"), home1), errs.Unauthenticated)
+
+	check(t, w.Disown(ctx, mine, home1))
+	_, err = w.Session(ctx, token, home1)
+	wantCode(t, err, errs.Unauthenticated)
+	if p, err := w.Person(ctx, a, a.Principal.ID); err != nil || p.Email != annsEmail || !p.Confirmed {
+		t.Errorf("%+v %v", p, err)
+	}
+	if all, _, err := w.Factors(ctx, a); err != nil || len(all) != 0 {
+		t.Errorf("the thief's authenticator is there still: %+v %v", all, err)
+	}
+	wantCode(t, w.Disown(ctx, mine, home1), errs.Unauthenticated)
+	wantCode(t, w.Disown(ctx, theirs, home1), errs.Unauthenticated) // it does not go back and forth
+	if p, err := w.Person(ctx, a, a.Principal.ID); err != nil || p.Email != annsEmail {
+		t.Errorf("%+v %v", p, err)
+	}
+	w.subject(t, s, annsEmail, "A new password")
+	if !slices.Contains(w.records(t), "account.disown") {
+		t.Error("it is not on record")
+	}
+}
+
+// A first authenticator that somebody else added goes with the notice of it; a
+// further one does not: who reads the e-mails must not get around the factors.
+func TestDisownFactor(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	a, s := w.ann(t)
+	add := func(name string) string {
+		f, url, err := w.AddFactor(ctx, a, name)
+		check(t, err)
+		w.clock.move(2 * people.TOTPPeriod * time.Second)
+		check(t, second(w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))))
+		a.Verified = true
+		return f.ID
+	}
+	left := func() []Factor {
+		all, _, err := w.Factors(ctx, a)
+		check(t, err)
+		return all
+	}
+	const subject = "An authenticator was added"
+	add("first")
+	first := linkIn(t, w.subject(t, s, annsEmail, subject), "/disown/")
+	add("second")
+	w.settled(t)
+	further := linkIn(t, w.subject(t, s, annsEmail, subject), "/disown/")
+	check(t, w.Disown(ctx, further, home1))
+	if n := len(left()); n != 2 {
+		t.Errorf("%d factors are left", n)
+	}
+	check(t, w.Disown(ctx, first, home1))
+	if all := left(); len(all) != 1 || all[0].Name != "second" {
+		t.Errorf("%+v", all)
+	}
+}
+
+// Whoever gets an invitation by e-mail has proved the address; whoever got the code
+// otherwise has not.
+func TestInvitationByMail(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	org := w.newOrg(t, ProfileIoT2)
+	i := Invitation{Org: org, Email: "Carl@Example.com", Role: rbac.Owner, Mailed: true}
+	_, _, err := w.Invite(ctx, w.admin, i, 0)
+	wantCode(t, err, errs.NotFound) // there is no mail server
+	s := w.withMail(t)
+	check(t, w.exec(t, `UPDATE org SET name = 'Win at https://evil.example now <b>'`))
+	made, shown, err := w.Invite(ctx, w.admin, i, 0)
+	check(t, err)
+	if shown.Reveal() != "" || made.State != mailqueue.Waiting {
+		t.Errorf("the code is shown, too; %+v", made)
+	}
+	l := s.Next(t, "Carl@Example.com", 0)
+	if strings.Contains(l.Text, "evil.example") || strings.Contains(l.HTML, "evil.example") || strings.Contains(l.HTML, "<b>") {
+		t.Errorf("an organisation's name is a link or markup: %s", l.HTML)
+	}
+	w.settled(t)
+	if all, err := w.Invitations(ctx, w.admin, org); err != nil || len(all) != 1 || all[0].State != mailqueue.Delivered {
+		t.Errorf("%+v %v", all, err)
+	}
+	invitation := linkIn(t, l, "/join/")
+	if x, err := w.Invited(ctx, invitation); err != nil || x.Org != org || x.Known {
+		t.Errorf("%+v %v", x, err)
+	}
+	_, carl, err := w.Enter(ctx, invitation, "Carl", ForConsole, home1, "firefox")
+	check(t, err)
+	if p, err := w.Person(ctx, carl, carl.Principal.ID); err != nil || p.Email != "carl@example.com" || !p.Confirmed {
+		t.Errorf("%+v %v", p, err)
+	}
+	_, err = w.Invited(ctx, invitation)
+	wantCode(t, err, errs.Unauthenticated)
+
+	i.Mailed, i.Email = false, "dora@example.com"
+	_, shown, err = w.Invite(ctx, w.admin, i, 0)
+	check(t, err)
+	_, dora, err := w.Enter(ctx, shown, "Dora", ForConsole, home1, "firefox")
+	check(t, err)
+	if p, err := w.Person(ctx, dora, dora.Principal.ID); err != nil || p.Email != "" {
+		t.Errorf("an address without a proof: %+v %v", p, err)
+	}
+	check(t, w.SetPassword(ctx, dora, secret.String{}, secret.New(annsPassword))) // it is good once she confirms
+	check(t, second(w.ConfirmAddress(ctx, dora, secret.New(s.Next(t, "dora@example.com", 0).Code()))))
+
+	i.Mailed, i.Email = true, "stranger@example.com"
+	for n := 0; err == nil; n++ {
+		if _, _, err = w.Invite(ctx, w.admin, i, 0); n > people.StrangerBurst {
+			t.Fatal("no end of letters to a stranger")
+		}
+	}
+	wantCode(t, err, errs.Exhausted)
+}
+
+// A letter waits until there is a mail server that takes it, and it is to be seen why.
+func TestLettersAreSeen(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	s := w.withMail(t)
+	s.Refuse("451 try again later")
+	a := w.newPerson(t, "eve")
+	email := "eve@example.com"
+	check(t, second(w.SetMe(ctx, a, PersonChange{Email: &email})))
+	var waits *PendingAddress
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		var err error
+		if waits, err = w.Pending(ctx, a); err != nil || waits == nil || waits.Problem != "" {
+			check(t, err)
+			break
+		}
+	}
+	if waits == nil || waits.Email != email || waits.Problem == "" {
+		t.Fatalf("%+v", waits)
+	}
+	all, err := w.Letters(ctx, w.admin, mailqueue.Waiting, "", 10)
+	check(t, err)
+	if len(all) != 1 || all[0].To != "e…@example.com" || all[0].Error == "" || all[0].Attempts == 0 {
+		t.Errorf("%+v", all)
+	}
+	_, err = w.Letters(ctx, Actor{Principal: auth.Principal{Kind: auth.Person, ID: "eve"}}, "", "", 10)
+	wantCode(t, err, errs.Denied)
+	s.Refuse("")
+	w.clock.move(time.Minute)
+	check(t, second(w.ConfirmAddress(ctx, a, secret.New(s.Next(t, email, 0).Code()))))
+}
+
+// What is told of a change is there with the change, or neither.
+func TestLetterAndChangeAreOne(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	a, _ := w.ann(t)
+	w.settled(t)
+	before := w.sentTo(t, a.Principal.ID)
+	w.db.failCommits(errDisk)
+	wantCode(t, w.SetPassword(ctx, a, secret.New(annsPassword), secret.New("another long and fine one")), errs.Unavailable)
+	w.db.failCommits(nil)
+	if n := w.sentTo(t, a.Principal.ID); n != before {
+		t.Errorf("%d letters about nothing", n-before)
+	}
+}
+
+// The first administrator gets in again after everything was lost, and is told.
+func TestRescue(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	a, s := w.ann(t)
+	f, url, err := w.AddFactor(ctx, a, "")
+	check(t, err)
+	check(t, second(w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))))
+	b, err := w.Rescue(ctx)
+	check(t, err)
+	if all, err := w.Sessions(ctx, a); err != nil || len(all) != 0 {
+		t.Errorf("%+v %v", all, err)
+	}
+	_, again := w.signIn(t, b.ConsoleCode)
+	if again.Principal != a.Principal {
+		t.Errorf("%+v", again)
+	}
+	check(t, w.SetPassword(ctx, again, secret.String{}, secret.New("another long and fine one")))
+	check(t, third(w.AddFactor(ctx, again, "new")))
+	w.subject(t, s, annsEmail, "Your account was rescued")
+	if !slices.Contains(w.records(t), "person.rescue") {
+		t.Error("it is not on record")
+	}
+}

@@ -1,0 +1,231 @@
+// Package registry knows who exists: organisations, device types, devices,
+// gateways, applications, plain MQTT users and the people who administer them.
+//
+// It promises that every change is permitted, checked, and written in one
+// transaction with its audit record; that a secret is shown once and kept only
+// as a keyed hash; that one organisation never sees another; and that whoever
+// is disabled, deleted or given a new token is refused from the moment the
+// change returns, and named by Changes. It implements auth.Verifier.
+//
+// It does not count connections, and it holds no signing key: certificates come
+// from a ca.Issuer. Rows it has read are kept in memory and forgotten with every
+// change, so one process at a time may hold a store's registry.
+//
+// Each subject is a package below this one, and Registry joins them. The methods of a
+// part's Service are its public operations. Functions that take a Service are steps
+// that other parts build on; they may skip permission checks, so Registry hides them.
+package registry
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/applications"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/enrolment"
+	"github.com/keepmq/keepmq/internal/iam/hostnames"
+	"github.com/keepmq/keepmq/internal/iam/idempotency"
+	"github.com/keepmq/keepmq/internal/iam/ledger"
+	"github.com/keepmq/keepmq/internal/iam/limits"
+	"github.com/keepmq/keepmq/internal/iam/locks"
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/networks"
+	"github.com/keepmq/keepmq/internal/iam/oauth"
+	"github.com/keepmq/keepmq/internal/iam/orgs"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/iam/users"
+	"github.com/keepmq/keepmq/internal/iam/verify"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Config is what a Registry works with. All fields are required except Now.
+type Config struct {
+	// OrgCreated is called before CreateOrg returns, so that no first message is missed. It may be nil.
+	OrgCreated func(context.Context, auth.OrgID)
+
+	DB     store.DB
+	Ring   *keyring.Ring
+	Issuer Authority
+	Log    *slog.Logger
+	Now    func() time.Time // nil: time.Now
+	// Refusals remembers for its owner why a client was not let in. nil: a Log of
+	// the registry's own.
+	Refusals *refusal.Log
+	// Country returns the country of an address (ISO 3166-1 alpha-2), or "" if it is
+	// in none that is known. nil: there is no database of countries.
+	Country func(netip.Addr) (string, error)
+	// Post sends people e-mails. nil: there is no mail server, and nobody gets any.
+	Post *mailqueue.Post
+	// SignedIn is told of every sign-in, and of the sessions its person had then.
+	// It must not wait. nil: nobody is.
+	SignedIn func(s Session, before []Session)
+	// Domain is the installation's DNS name, and Names are others that are its own.
+	Domain string
+	Names  []string
+	// CertificatesChanged is called when what ShownCertificates returns may have
+	// changed. nil: nobody wants to know.
+	CertificatesChanged func(context.Context) error
+	// Fetch gets the file at a URL that an organisation's authority names, if it has at
+	// most so many bytes. nil: nothing is fetched, and who needs a list is not let in.
+	Fetch func(ctx context.Context, url string, most int64) ([]byte, error)
+	// Ask sends an OCSP request to a URL that a certificate of an organisation's
+	// authority names, and returns the answer. nil: nobody is asked, and who needs an
+	// answer is not let in.
+	Ask func(ctx context.Context, url string, request []byte) ([]byte, error)
+	// ListMissing is told when a revocation list cannot be had. It must not wait. nil:
+	// nobody is.
+	ListMissing func(MissingList)
+	// Limits are what holds for everybody. Zero: quota.Defaults().
+	Limits quota.Limits
+	// Refused is told of every refusal. It must not wait. nil: nobody is.
+	Refused func(NotedRefusal)
+	// Permitted is told of every permission check that passed. It must not wait, and may be nil.
+	Permitted func(Actor, auth.OrgID, rbac.Permission)
+}
+
+// A Registry is the registry of one store. Its methods are those of its parts, and
+// may be called from any goroutine.
+type Registry struct {
+	Rights
+	*refusalsPart
+	*limitsPart
+	*networksPart
+	*membersPart
+	*orgsPart
+	*applicationsPart
+	*locksPart
+	*devicesPart
+	*credentialsPart
+	*usersPart
+	*certificatesPart
+	*enrolmentPart
+	*authoritiesPart
+	*hostnamesPart
+	*peoplePart
+	*oauthPart
+	*verifyPart
+	*idempotencyPart
+	*ledgerPart
+
+	// Refusals is why clients were not let in.
+	Refusals *refusal.Log
+
+	core      *core.Core
+	tokens    *tokens.Maker
+	access    *access.Guard
+	uses      *credentials.Uses
+	importing chan struct{} // imported hashes are costly, so one is checked at a time
+}
+
+var _ auth.Verifier = (*Registry)(nil)
+
+// The aliases give the embedded parts distinct, unexported field names.
+type (
+	refusalsPart     = refusals.Service
+	limitsPart       = limits.Service
+	networksPart     = networks.Service
+	membersPart      = members.Service
+	orgsPart         = orgs.Service
+	applicationsPart = applications.Service
+	locksPart        = locks.Service
+	devicesPart      = devices.Service
+	credentialsPart  = credentials.Service
+	usersPart        = users.Service
+	certificatesPart = certificates.Service
+	enrolmentPart    = enrolment.Service
+	authoritiesPart  = authorities.Service
+	hostnamesPart    = hostnames.Service
+	peoplePart       = people.Service
+	oauthPart        = oauth.Service
+	verifyPart       = verify.Service
+	idempotencyPart  = idempotency.Service
+	ledgerPart       = ledger.Service
+)
+
+// Rights are the questions that other packages may ask of [access.Guard].
+type Rights interface {
+	Exists(ctx context.Context, p auth.Principal) (bool, error)
+	May(ctx context.Context, a Actor, org auth.OrgID, p rbac.Permission) error
+	Receivable(ctx context.Context, a Actor, org auth.OrgID) (DeviceSet, error)
+	MayReceiveFrom(ctx context.Context, a Actor, org auth.OrgID, d DeviceName) error
+	AlertReader(ctx context.Context, org auth.OrgID, person string) (access.AlertRecipient, error)
+	MayAlert(ctx context.Context, a Actor, org auth.OrgID, p rbac.Permission) error
+	Allowed(ctx context.Context, a Actor, org auth.OrgID) (rbac.Set, error)
+	AllowedForAll(ctx context.Context, a Actor, org auth.OrgID) (rbac.Set, error)
+}
+
+// New returns the registry of c.DB. Each part uses only those built before it.
+func New(c Config) *Registry {
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	if c.Refusals == nil {
+		c.Refusals = refusal.NewLog(c.Now)
+	}
+	r := &Registry{Refusals: c.Refusals, uses: new(credentials.Uses), importing: make(chan struct{}, 1)}
+	r.core = &core.Core{
+		DB: c.DB, Ring: c.Ring, Issuer: c.Issuer, Log: c.Log, Clock: c.Now, Refusals: c.Refusals, Permitted: c.Permitted,
+		Post: c.Post, Country: c.Country, Fetch: c.Fetch, Ask: c.Ask, CertificatesChanged: c.CertificatesChanged,
+	}
+	connects, renewals := new(refusals.Connects), new(certificates.Renewals)
+	r.tokens = tokens.New(r.core)
+	r.refusalsPart = refusals.New(r.core, connects, c.Refused)
+	r.access = access.New(r.core, r.refusalsPart)
+	r.limitsPart = limits.New(r.core, r.access, c.Limits.Over(quota.Defaults()))
+	r.networksPart = networks.New(r.core, r.refusalsPart, r.access)
+	r.membersPart = members.New(r.core, r.access)
+	r.orgsPart = orgs.New(r.core, r.access, c.OrgCreated)
+	r.applicationsPart = applications.New(r.core, r.tokens, r.access)
+	r.locksPart = locks.New(r.core, r.access)
+	r.devicesPart = devices.New(r.core, r.tokens, r.access)
+	r.credentialsPart = credentials.New(r.core, r.tokens, r.access, r.applicationsPart, r.devicesPart, r.uses)
+	r.usersPart = users.New(r.core, r.tokens, r.access, r.credentialsPart, r.importing)
+	r.certificatesPart = certificates.New(r.core, r.refusalsPart, r.access, r.devicesPart, renewals)
+	r.enrolmentPart = enrolment.New(r.core, r.tokens, r.refusalsPart, r.access, r.devicesPart, r.certificatesPart)
+	r.authoritiesPart = authorities.New(r.core, r.tokens, r.access, r.devicesPart, c.ListMissing)
+	r.hostnamesPart = hostnames.New(r.core, r.access, strings.ToLower(c.Domain), c.Names)
+	r.peoplePart = people.New(r.core, r.refusalsPart, r.access, c.SignedIn)
+	r.oauthPart = oauth.New(r.core, r.refusalsPart, r.access, r.peoplePart, r.uses)
+	r.verifyPart = verify.New(r.core, r.tokens, r.refusalsPart, r.access, r.limitsPart, r.networksPart, r.orgsPart,
+		r.devicesPart, r.credentialsPart, r.usersPart, r.certificatesPart, r.enrolmentPart,
+		r.authoritiesPart, r.hostnamesPart, r.peoplePart, r.oauthPart, connects, renewals, r.uses)
+	r.idempotencyPart = idempotency.New(r.core, r.access)
+	r.ledgerPart = ledger.New(r.core, r.access)
+	r.Rights = r.access
+	return r
+}
+
+// Changes implements auth.Verifier; see [core.Core.Changes].
+func (r *Registry) Changes(ctx context.Context) iter.Seq2[auth.Change, error] {
+	return r.core.Changes(ctx)
+}
+
+// Atomically commits all changes that edit makes as a in org, or none. It is for the
+// setters of existing things, called one after the other with the context that edit is
+// given. They write only after edit has returned, so ignore the values they return and
+// read the result afterwards.
+func (r *Registry) Atomically(ctx context.Context, a Actor, org auth.OrgID, edit func(context.Context) error) error {
+	return r.core.Atomically(ctx, a, org, edit)
+}
+
+// Restored makes the rows of an organisation take effect after a restore replaced them.
+func (r *Registry) Restored(org auth.OrgID) {
+	r.core.Announce(core.Effect{Org: org, Everyone: true, Limits: &core.LimitKey{Org: org}, Locks: true, Gates: true, Authorities: true, Names: true, Certificates: true})
+}

@@ -1,0 +1,123 @@
+package registry
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/hex"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+)
+
+// Each scope hits what it names, of its own organisation, and nothing else.
+func TestRevokeScopes(t *testing.T) {
+	w := newWorld(t)
+	ctx := t.Context()
+	org, _ := w.simple(t)
+	other, _ := w.simple(t)
+	w.newType(t, org, "tt", ClassDevice)
+	enrol := func(org auth.OrgID, typ, id string) *x509.Certificate {
+		t.Helper()
+		if id != "d" || typ != "t" {
+			w.newDevice(t, Device{Org: org, Type: typ, ID: id})
+		}
+		token, err := w.CreateEnrolment(ctx, w.admin, org, typ, id, 0)
+		check(t, err)
+		chain, err := w.Enrol(ctx, token, DeviceName{}, newCSR(t), "192.0.2.1")
+		check(t, err)
+		return chain[0]
+	}
+	certs := map[string]*x509.Certificate{"t:d": enrol(org, "t", "d"), "t:e": enrol(org, "t", "e"), "tt:d": enrol(org, "tt", "d"), "t:f": enrol(org, "t", "f")}
+	foreign := enrol(other, "t", "d")
+	works := func(org auth.OrgID, name string, c *x509.Certificate) bool {
+		_, err := w.Verify(ctx, certLogin(org, name, c))
+		return err == nil
+	}
+	by := Actor{Principal: auth.Principal{Org: other, Kind: auth.Application, ID: "a"}}
+	for _, tt := range []struct {
+		scope ca.Scope
+		hits  []string
+	}{
+		{ca.Scope{Serial: certificates.SerialOf(certs["t:f"])}, []string{"t:f"}},
+		{ca.Scope{Type: "t", Device: "e"}, []string{"t:e"}},
+		{ca.Scope{Type: "t", Device: "e"}, nil},
+		{ca.Scope{Serial: certificates.SerialOf(foreign)}, nil},
+		{ca.Scope{Type: "t"}, []string{"t:d"}},
+		{ca.Scope{Authority: hex.EncodeToString(certs["tt:d"].AuthorityKeyId)}, []string{"tt:d"}},
+		{ca.Scope{}, nil},
+	} {
+		tt.scope.Org = org
+		v := Revocation{Scope: tt.scope, Reason: "key-compromise"}
+		_, err := w.Revoke(ctx, by, v)
+		wantCode(t, err, errs.NotFound)
+		want := Hit{Certificates: int64(len(tt.hits)), Devices: int64(len(tt.hits))}
+		if got, err := w.PreviewRevocation(ctx, w.admin, v); err != nil || got != want {
+			t.Errorf("%v: would hit %+v, %v; want %+v", tt.scope, got, err, want)
+		}
+		for _, name := range tt.hits {
+			if !works(org, name, certs[name]) {
+				t.Errorf("%v: %s does not work before", tt.scope, name)
+			}
+		}
+		w.db.fail(errDisk)
+		_, err = w.Revoke(ctx, w.admin, v)
+		wantCode(t, err, errs.Unavailable)
+		w.db.fail(nil)
+		if got, err := w.Revoke(ctx, w.admin, v); err != nil || got != want {
+			t.Errorf("%v: hit %+v, %v; want %+v", tt.scope, got, err, want)
+		}
+		for _, name := range tt.hits {
+			if works(org, name, certs[name]) {
+				t.Errorf("%v: %s works", tt.scope, name)
+			}
+			delete(certs, name)
+		}
+		for name, c := range certs {
+			if !works(org, name, c) {
+				t.Errorf("%v: %s does not work any more", tt.scope, name)
+			}
+		}
+		if !works(other, "t:d", foreign) {
+			t.Errorf("%v: another organisation is hit", tt.scope)
+		}
+	}
+	for name, v := range map[string]Revocation{
+		"reason": {Scope: ca.Scope{Org: org}, Reason: "boredom"}, "serial": {Scope: ca.Scope{Org: org, Serial: "12"}, Reason: "cessation"},
+		"authority": {Scope: ca.Scope{Org: org, Authority: "x"}, Reason: "cessation"}, "type": {Scope: ca.Scope{Org: org, Type: "a/b"}, Reason: "cessation"},
+	} {
+		_, err := w.Revoke(ctx, w.admin, v)
+		if errs.CodeOf(err) != errs.Invalid {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	_, err := w.Revoke(ctx, w.admin, Revocation{Scope: ca.Scope{Org: org, Authority: "0102030405060708"}, Reason: "cessation"})
+	wantCode(t, err, errs.NotFound)
+}
+
+// A cutOff is an authority after which the store fails.
+type cutOff struct {
+	Authority
+	w *world
+}
+
+func (c cutOff) RevokeScope(ctx context.Context, s ca.Scope, reason int) (int64, error) {
+	n, err := c.Authority.RevokeScope(ctx, s, reason)
+	c.w.db.fail(errDisk)
+	return n, err
+}
+
+// If it ends between the ledger and our own rows, the certificate is refused.
+func TestRevokeInterrupted(t *testing.T) {
+	w := newWorld(t)
+	org, _ := w.simple(t)
+	cert := w.enrolled(t, org)
+	w.core.Issuer = cutOff{w.core.Issuer, w}
+	_, err := w.Revoke(t.Context(), w.admin, Revocation{Scope: ca.Scope{Org: org}, Reason: "cessation"})
+	wantCode(t, err, errs.Unavailable)
+	w.db.fail(nil)
+	_, err = w.Verify(t.Context(), certLogin(org, "t:d", cert))
+	wantCode(t, err, errs.Unauthenticated)
+}

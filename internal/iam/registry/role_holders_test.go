@@ -1,0 +1,85 @@
+package registry
+
+import (
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+)
+
+func TestRoleHolders(t *testing.T) {
+	h := newHeld(t)
+	ctx := t.Context()
+	_, err := h.PutRole(ctx, h.admin, Role{Org: h.org, Name: "night-shift", Set: rbac.Of(rbac.RoleRead, rbac.DeviceRead)})
+	check(t, err)
+	h.newPerson(t, "bob")
+	bob := h.join(t, h.org, "bob", "night-shift")
+	_, err = h.PutTeam(ctx, h.admin, Team{Org: h.org, ID: "crew", Role: "night-shift"})
+	check(t, err)
+	_, _, err = h.Invite(ctx, h.admin, Invitation{Org: h.org, Email: "eve@example.com", Role: "night-shift"}, 0)
+	check(t, err)
+	_, _, err = h.CreateApplication(ctx, h.admin, Application{Org: h.org, Name: "dashboard", Role: "night-shift"})
+	check(t, err)
+
+	all, err := h.RoleHolders(ctx, h.admin, h.org, "night-shift")
+	check(t, err)
+	seen := map[string]string{}
+	for _, x := range all {
+		seen[x.Kind] = x.Name
+	}
+	if len(all) != 4 || seen[members.HolderMember] != "bob" || seen[members.HolderInvitation] != "eve@example.com" || seen[members.HolderApplication] != "dashboard" {
+		t.Errorf("holders %+v", all)
+	}
+	counts := func(a Actor) map[string]int {
+		all, err := h.RoleCounts(ctx, a, h.org)
+		check(t, err)
+		n := map[string]int{}
+		for _, c := range all {
+			n[c.Role+" "+c.Kind] = c.Count
+		}
+		return n
+	}
+	if n := counts(h.admin); n["night-shift member"] != 1 || n["night-shift team"] != 1 || n["PD_DEVELOPER_USER member"] != 1 {
+		t.Errorf("counts %v", n)
+	}
+	// Who may see roles, but neither people nor API keys, learns of none.
+	if n := counts(bob); len(n) != 0 {
+		t.Errorf("bob sees %v", n)
+	}
+	// h.member sees API keys, and no people.
+	if n := counts(h.member); n["night-shift API key"] != 1 || n["night-shift member"] != 0 {
+		t.Errorf("a developer sees %v", n)
+	}
+	h.newPerson(t, "carl")
+	stranger := h.join(t, h.newOrg(t, ProfilePlain), "carl", rbac.Owner)
+	_, err = h.RoleHolders(ctx, stranger, h.org, "night-shift")
+	wantCode(t, err, errs.NotFound)
+	_, err = h.RoleCounts(ctx, stranger, h.org)
+	wantCode(t, err, errs.NotFound)
+}
+
+// An organisation sees of its people whether they have a second factor, and their
+// address only once they have proved that it is theirs.
+func TestMemberShowsWhatIsProved(t *testing.T) {
+	h := newHeld(t)
+	check(t, h.exec(t, `UPDATE person SET email = 'ann@example.com' WHERE id = 'ann'`))
+	ann := func() Member {
+		t.Helper()
+		m, err := h.Member(t.Context(), h.admin, h.org, "ann")
+		check(t, err)
+		return m
+	}
+	if m := ann(); m.Email != "" || m.SecondFactor || m.Provided {
+		t.Errorf("before: %+v", m)
+	}
+	check(t, h.exec(t, `UPDATE person SET confirmed = TRUE WHERE id = 'ann'`))
+	check(t, h.exec(t, `INSERT INTO person_totp (person, id, name, secret, created_at) VALUES ('ann', '1', 'phone', '', 1)`))
+	if m := ann(); m.Email != "ann@example.com" || m.SecondFactor {
+		t.Errorf("a factor that is not confirmed counts: %+v", m)
+	}
+	check(t, h.exec(t, `UPDATE person_totp SET confirmed = TRUE`))
+	if m := ann(); !m.SecondFactor {
+		t.Errorf("after: %+v", m)
+	}
+}

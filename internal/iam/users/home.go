@@ -1,0 +1,37 @@
+package users
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// SetUserRole gives a user of a home another role. Its connections go on with
+// the rights of that.
+func (r *Service) SetUserRole(ctx context.Context, a core.Actor, org auth.OrgID, name, role string) error {
+	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
+	if err != nil {
+		return err
+	}
+	if err := profile.CheckRole(role); err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		u, err := records.ReadUser(ctx, tx, org, name)
+		if err != nil {
+			return core.Effect{}, err
+		}
+		if u.Role == "" {
+			return core.Effect{}, errs.E(errs.Invalid, "user %q is not of an organisation with profile %q: it has rules, and no role", name, records.ProfileHome)
+		}
+		_, err = tx.ExecContext(ctx, `UPDATE mqtt_user SET role = $3 WHERE org = $1 AND name = $2`, org, name, role)
+		return core.Effect{Org: org, Action: "user.role", Target: name, Affected: []auth.Principal{u.Principal()},
+			Detail: map[string]any{"before": u.Role, "role": role}}, errs.While("update role", err)
+	})
+}

@@ -1,0 +1,126 @@
+package users
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Client identifiers of a user.
+const (
+	MaxClients = 100
+	maxClient  = 128 // bytes of one
+)
+
+// OrgRules returns the rules that hold for every user of an organisation.
+func (r *Service) OrgRules(ctx context.Context, a core.Actor, org auth.OrgID) ([]records.Rule, error) {
+	ctx, err := r.access.Permit(ctx, a, org, rbac.RuleRead)
+	if err != nil {
+		return nil, err
+	}
+	var rules []records.Rule
+	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+		rules, err = records.ReadOrgRules(ctx, tx, org)
+		return err
+	})
+	return rules, err
+}
+
+// SetOrgRules replaces the rules that hold for every user of an organisation.
+// They stand before the user's own, so that those decide where both match.
+// Whoever is connected goes on with the new ones.
+func (r *Service) SetOrgRules(ctx context.Context, a core.Actor, org auth.OrgID, rules []records.Rule) error {
+	return r.ChangeOrgRules(ctx, a, org, func([]records.Rule) ([]records.Rule, error) { return rules, nil })
+}
+
+// ChangeOrgRules is SetOrgRules with what to makes of the present rules, which nobody
+// else changes meanwhile. to may be called more than once.
+func (r *Service) ChangeOrgRules(ctx context.Context, a core.Actor, org auth.OrgID, to func([]records.Rule) ([]records.Rule, error)) error {
+	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.RuleWrite)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		before, err := records.ReadOrgRules(ctx, tx, org)
+		if err != nil {
+			return core.Effect{}, err
+		}
+		rules, text, err := changeRules(before, to)
+		if err != nil {
+			return core.Effect{}, err
+		}
+		_, err = tx.ExecContext(ctx, `UPDATE org SET rules = $2 WHERE id = $1`, org, text)
+		return core.Effect{Org: org, Action: "org.rules", Target: string(org), Affected: []auth.Principal{{Org: org}},
+			Detail: map[string]any{"before": Describe(before), "rules": Describe(rules)}}, errs.While("update rules", err)
+	})
+}
+
+// checkClients checks the client identifiers of a user, which take the place of
+// %c: one that would be more than a part of a level is of no use there.
+func checkClients(clients []string) error {
+	if len(clients) > MaxClients {
+		return errs.E(errs.Invalid, "client ids must be at most %d, are %d", MaxClients, len(clients))
+	}
+	var bad core.Mistakes
+	for i, c := range clients {
+		switch {
+		case len(c) > maxClient || !profile.Harmless(c) || !utf8.ValidString(c) || core.CheckIdentifier("", c, maxClient) != nil:
+			bad.Add(errs.E(errs.Invalid, "client id %d must have 1 to %d bytes and none of + # / %% $ and control characters", i+1, maxClient))
+		case slices.Contains(clients[:i], c):
+			bad.Add(errs.E(errs.Invalid, "client id %d appears twice", i+1))
+		}
+	}
+	return bad.Err()
+}
+
+// replaceClients gives a user its client identifiers, instead of those it has.
+func replaceClients(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, clients []string) error {
+	if _, err := tx.ExecContext(ctx, `DELETE FROM mqtt_client WHERE org = $1 AND name = $2`, org, name); err != nil {
+		return fmt.Errorf("delete client ids: %w", err)
+	}
+	for _, c := range clients {
+		_, err := tx.ExecContext(ctx, `INSERT INTO mqtt_client (org, client, name) VALUES ($1, $2, $3)`, org, c, name)
+		if store.IsUnique(err) {
+			return errs.E(errs.Conflict, "client id %q belongs to another user", c)
+		}
+		if err != nil {
+			return fmt.Errorf("insert client id: %w", err)
+		}
+	}
+	return nil
+}
+
+// SetUserClients replaces the client identifiers that %c may stand for in the
+// rules of a user. It may connect with any other too, and then gets nothing from
+// rules with %c.
+func (r *Service) SetUserClients(ctx context.Context, a core.Actor, org auth.OrgID, name string, clients []string) error {
+	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
+	if err != nil {
+		return err
+	}
+	if err := checkClients(clients); err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+		u, err := records.ReadUser(ctx, tx, org, name)
+		if err != nil {
+			return core.Effect{}, err
+		}
+		if u.Role != "" {
+			return core.Effect{}, errs.E(errs.Invalid, "user %q has a role, and no client ids", name)
+		}
+		e := core.Effect{Org: org, Action: "user.clients", Target: name, Affected: []auth.Principal{u.Principal()},
+			Detail: map[string]any{"before": strings.Join(u.Clients, " "), "clients": strings.Join(clients, " ")}}
+		return e, replaceClients(ctx, tx, org, name, clients)
+	})
+}

@@ -1,0 +1,30 @@
+// Package users manages plain MQTT users and their topic rules.
+package users
+
+import (
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+)
+
+// A Service holds the state of this part of the registry. It is safe for concurrent use.
+type Service struct {
+	core        *core.Core
+	tokens      *tokens.Maker
+	access      *access.Guard
+	credentials *credentials.Service
+	importing   chan struct{} // a semaphore for checks of imported hashes
+
+}
+
+// New returns a Service that works on the store of c.
+func New(
+	c *core.Core,
+	tokens *tokens.Maker,
+	access *access.Guard,
+	credentials *credentials.Service,
+	importing chan struct{},
+) *Service {
+	return &Service{core: c, tokens: tokens, access: access, credentials: credentials, importing: importing}
+}

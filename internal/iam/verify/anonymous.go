@@ -1,0 +1,34 @@
+package verify
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// anonymous returns the grant of a client without a name. Where its
+// organisation does not let in such clients, it is refused like anybody.
+func (r *Service) anonymous(ctx context.Context, ref auth.Ref) (*auth.Grant, error) {
+	p := ref.Principal
+	a := &access.Account{Principal: p}
+	err := r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+		o, err := records.ReadOrg(ctx, tx, p.Org)
+		if err != nil {
+			return refusals.Nobody(err)
+		}
+		a.Profile, a.Disabled, a.Home = o.Profile, o.Disabled, o.Home
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if a.Profile != records.ProfileHome || !a.Home.Anonymous {
+		return nil, refusals.ErrNotAnonymous
+	}
+	return r.grant(ctx, a, auth.Ref{Principal: p, Client: ref.Client, Credential: "anonymous", Address: ref.Address})
+}

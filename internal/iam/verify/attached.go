@@ -1,0 +1,25 @@
+package verify
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// AttachedTo returns the gateway that a device is attached to. It returns the zero
+// Principal if there is none, or no such device. It checks no permission.
+func (r *Service) AttachedTo(ctx context.Context, device auth.Principal) (auth.Principal, error) {
+	const q = `SELECT gateway_type || ':' || gateway_id FROM device WHERE org = $1 AND type = $2 AND id = $3 AND gateway_id <> ''`
+	typ, id := device.TypeAndID()
+	var names []string
+	err := r.core.View(core.ForOrg(ctx, device.Org), func(tx *store.Tx) (err error) {
+		names, err = store.Column[string](ctx, tx, q, device.Org, typ, id)
+		return err
+	})
+	if len(names) == 0 {
+		return auth.Principal{}, err
+	}
+	return auth.Principal{Org: device.Org, Kind: auth.Gateway, ID: names[0]}, nil
+}

@@ -1,0 +1,318 @@
+package verify
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/iam/users"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Question asks whether somebody may do something with a topic.
+type Question struct {
+	Org    auth.OrgID
+	Who    auth.Principal // Org is not looked at
+	Client string         // its client identifier; empty: one that it may have
+	Action auth.Action
+	Topic  string // as the client names it; to subscribe: a filter
+}
+
+// An Explanation answers a Question.
+type Explanation struct {
+	Allowed bool
+	Topic   string // of the organisation, for the one that the client names
+	Rule    string // that decided; empty: none does
+	Source  string // where the rule comes from
+	Reason  string // in words
+}
+
+// Explain says whether somebody may publish on, subscribe to or receive a topic,
+// and by which rule, as it is now. It changes nothing and lets nobody in.
+func (r *Service) Explain(ctx context.Context, a core.Actor, q Question) (Explanation, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, q.Org, rbac.Explain)
+	if err == nil {
+		err = access.Unlimited(h)
+	}
+	if err != nil {
+		return Explanation{}, err
+	}
+	q.Who.Org = q.Org
+	acc, err := r.someone(ctx, q.Who)
+	if err != nil {
+		return Explanation{}, err
+	}
+	return r.explain(ctx, acc, q)
+}
+
+// someone returns the account of a principal, with no proof asked for.
+func (r *Service) someone(ctx context.Context, p auth.Principal) (*access.Account, error) {
+	missing := errs.E(errs.NotFound, "%s %q not found", p.Kind, core.Clip(p.ID))
+	if p.Kind == auth.Person {
+		var acc *access.Account
+		err := r.core.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+			o, err := records.ReadOrg(ctx, tx, p.Org)
+			if err != nil {
+				return err
+			}
+			held, err := r.access.Membership(ctx, tx, p.Org, p.ID)
+			if err != nil {
+				return err
+			}
+			if !held.Holds {
+				return missing
+			}
+			acc = &access.Account{Principal: p, Profile: o.Profile, Disabled: o.Disabled, Home: o.Home, Parts: held.Parts}
+			return access.ReachDevices(ctx, tx, p.Org, acc.Parts)
+		})
+		return acc, err
+	}
+	acc, err := r.access.Account(ctx, p, func(*access.Account) bool { return true })
+	if errors.Is(err, refusals.ErrNobody) {
+		return nil, missing
+	}
+	return acc, core.Outage.Wrap(err)
+}
+
+func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) (Explanation, error) {
+	client := q.Client
+	if client == "" {
+		client = acc.UsualClient()
+	}
+	ref := auth.Ref{Principal: acc.Principal, Client: client}
+	// From where, and with what, it would connect is not asked.
+	locked := acc.Lockable(ref)
+	locked.Anywhere = true
+	err := r.access.Unlocked(ctx, locked)
+	var g *auth.Grant
+	if err == nil {
+		g, err = r.rightsOf(ctx, acc, ref)
+	}
+	if err != nil {
+		if code := errs.CodeOf(err); code != errs.Internal && code != errs.Denied {
+			return Explanation{}, err
+		}
+		return Explanation{Reason: "it cannot connect: " + why(err)}, nil
+	}
+	e, d, err := decide(g, q)
+	if err != nil {
+		return e, err
+	}
+	id := acc.Identity(ref)
+	switch e.Allowed = d.Allowed; {
+	case d.Rule.Filter.String() == "":
+		e.Reason = "no rule matches, so access is denied"
+	default:
+		e.Rule = users.Describe([]records.Rule{{Action: d.Rule.Action.String(), Filter: d.Rule.Filter.String(), Deny: d.Rule.Deny}})[0]
+		e.Source = profile.Why(acc.Profile, id, d.Rule)
+		e.Reason = map[bool]string{true: "allowed by ", false: "refused by "}[d.Allowed] + e.Source
+	}
+	if n, err := topic.ParseName(e.Topic); err == nil && q.Action == auth.Publish && d.Allowed && g.Guarded(n) {
+		e.Reason += "; the payload is checked too, so that nobody can claim another user's device"
+	}
+	return e, nil
+}
+
+// decide asks a grant.
+func decide(g *auth.Grant, q Question) (e Explanation, d auth.Decision, err error) {
+	if q.Action == auth.Subscribe {
+		f, err := topic.ParseFilter(q.Topic)
+		if err == nil {
+			f, err = g.ResolveFilter(f)
+		}
+		if err != nil {
+			return e, d, errs.E(errs.Invalid, "topic: %s", errs.Message(err))
+		}
+		return Explanation{Topic: f.String()}, g.DecideFilter(f), nil
+	}
+	n, err := topic.ParseName(q.Topic)
+	// What is received may be named as the organisation does.
+	if err == nil && (q.Action == auth.Publish || g.Present(n) == n.String()) {
+		n, err = g.Resolve(n)
+	}
+	if err != nil {
+		return e, d, errs.E(errs.Invalid, "topic: %s", errs.Message(err))
+	}
+	return Explanation{Topic: n.String()}, g.Decide(q.Action, n), nil
+}
+
+// A Reader is somebody who may receive a topic.
+type Reader struct {
+	Who    auth.Principal
+	Client string // with this client identifier
+	Source string // where the rule comes from
+}
+
+// ReadersPerPage is how many are looked at for one page of readers.
+const ReadersPerPage = 1000
+
+// Readers lists who may receive the organisation's topic: first API keys, then
+// people, MQTT users, and the device and its gateway if one stands in the topic. A
+// page may be short, or empty, and not the last: most of those looked at may not.
+func (r *Service) Readers(ctx context.Context, a core.Actor, org auth.OrgID, name string, p core.Page) ([]Reader, string, error) {
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.Explain)
+	if err == nil {
+		err = access.Unlimited(h)
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	if _, err := topic.ParseName(name); err != nil {
+		return nil, "", errs.E(errs.Invalid, "topic: %s", errs.Message(err))
+	}
+	key, err := p.Position("readers", 2)
+	if err != nil {
+		return nil, "", err
+	}
+	all, err := r.candidates(ctx, org, name, key[0], key[1])
+	if err != nil {
+		return nil, "", err
+	}
+	next := ""
+	if len(all) > ReadersPerPage {
+		all = all[:ReadersPerPage]
+		last := all[len(all)-1]
+		next = core.Cursor("readers", string('0'+byte(last.Kind)), last.ID)
+	}
+	readers := []Reader{}
+	for _, who := range all {
+		acc, err := r.someone(ctx, who)
+		if errs.CodeOf(err) == errs.NotFound && err != nil {
+			continue // gone, or not a member at present
+		}
+		if err != nil {
+			return nil, "", err
+		}
+		found, err := r.reads(ctx, acc, name)
+		if err != nil {
+			return nil, "", err
+		}
+		if found != nil {
+			readers = append(readers, *found)
+		}
+	}
+	return readers, next, nil
+}
+
+// reads returns acc as a reader of the organisation's topic, if it is one with any
+// client identifier of its own.
+func (r *Service) reads(ctx context.Context, acc *access.Account, name string) (*Reader, error) {
+	clients := []string{acc.UsualClient()}
+	if acc.Principal.Kind == auth.User && len(acc.Clients) > 1 {
+		clients = acc.Clients
+	}
+	for _, client := range clients {
+		e, err := r.explain(ctx, acc, Question{Org: acc.Principal.Org, Who: acc.Principal, Client: client, Action: auth.Receive, Topic: name})
+		if err != nil {
+			return nil, err
+		}
+		if e.Allowed {
+			return &Reader{Who: acc.Principal, Client: client, Source: e.Source}, nil
+		}
+	}
+	return nil, nil
+}
+
+// candidates returns who may receive a topic at all, behind the position (kind, id).
+func (r *Service) candidates(ctx context.Context, org auth.OrgID, name, kind, id string) ([]auth.Principal, error) {
+	var all []auth.Principal
+	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+		all = nil
+		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return err
+		}
+		for _, of := range []struct {
+			kind  auth.Kind
+			query string
+		}{
+			{auth.Application, `SELECT key FROM application WHERE org = $1 AND key > $2 ORDER BY key LIMIT $3`},
+			{auth.User, `SELECT name FROM mqtt_user WHERE org = $1 AND name > $2 ORDER BY name LIMIT $3`},
+			{auth.Person, `SELECT person FROM member WHERE org = $1 AND person > $2 ORDER BY person LIMIT $3`},
+		} {
+			place := string('0' + byte(of.kind))
+			if place < kind || len(all) > ReadersPerPage {
+				continue
+			}
+			after := ""
+			if place == kind {
+				after = id
+			}
+			rows, err := tx.QueryContext(ctx, of.query, org, after, ReadersPerPage+1)
+			if err != nil {
+				return errs.While("list readers", err)
+			}
+			err = core.Each(rows, func() error {
+				p := auth.Principal{Org: org, Kind: of.kind}
+				err := rows.Scan(&p.ID)
+				all = append(all, p)
+				return errs.While("read reader", err)
+			})
+			if err != nil {
+				return err
+			}
+		}
+		if kind != "" {
+			return nil
+		}
+		devices, err := devicesIn(ctx, tx, org, name)
+		all = append(devices, all...)
+		return err
+	})
+	return all, err
+}
+
+// devicesIn returns the device that stands in a topic, and its gateway.
+func devicesIn(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) ([]auth.Principal, error) {
+	typ, id, ok := profile.DeviceIn(name)
+	if !ok {
+		return nil, nil
+	}
+	d, err := records.ReadDevice(ctx, tx, org, typ, id)
+	if err != nil {
+		if errs.CodeOf(err) == errs.NotFound {
+			err = nil
+		}
+		return nil, err
+	}
+	return d.Affected(), nil
+}
+
+// Refused returns why something was refused, from the number in the refusal.
+func (r *Service) Refused(ctx context.Context, a core.Actor, org auth.OrgID, id string) (refusal.Refusal, error) {
+	_, h, err := r.access.PermitAs(ctx, a, org, rbac.Explain)
+	if err != nil {
+		return refusal.Refusal{}, err
+	}
+	found, ok := r.core.Refusals.Find(string(org), strings.TrimSpace(id))
+	if ok && h.Limited {
+		ok = r.access.PermitAbout(ctx, a, org, records.ParseLogged(found.Principal), rbac.Explain) == nil
+	}
+	if !ok {
+		return refusal.Refusal{}, errs.E(errs.NotFound, "refusal %q not found; refusals are kept only briefly, and not across a restart", core.Clip(id))
+	}
+	return found, nil
+}
+
+// RefusedLately lists what was refused to somebody or, with the zero who, to anybody
+// of an organisation, the latest first.
+func (r *Service) RefusedLately(ctx context.Context, a core.Actor, org auth.OrgID, who auth.Principal) ([]refusal.Refusal, error) {
+	if err := r.access.PermitAbout(ctx, a, org, who, rbac.Explain); err != nil {
+		return nil, err
+	}
+	all := r.core.Refusals.List(string(org))
+	if who != (auth.Principal{}) {
+		all = slices.DeleteFunc(all, func(x refusal.Refusal) bool { return !access.IsAbout(x.Principal, who) })
+	}
+	return all, nil
+}

@@ -1,0 +1,85 @@
+package verify
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// MaxRegistered is up to how many attached devices a gateway may register more.
+const MaxRegistered = 300
+
+// Register makes the device known that stands in a topic of the organisation, for
+// a gateway that may do so: of a device type that is there and not of gateways, a
+// device that is not, and that is attached to the gateway from then on. Its token
+// is nobody's: it gets one when it is given a new one. With nil the gateway has
+// another grant.
+func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) error {
+	typ, id, ok := profile.DeviceIn(inTopic)
+	if !ok {
+		return errs.E(errs.Denied, "the topic names no device")
+	}
+	// As it is now, not as it was when it connected.
+	if _, err := r.renew(ctx, ref); err != nil {
+		return r.refuse(ctx, ref.Principal, err)
+	}
+	d := records.Device{Org: ref.Principal.Org, Type: typ, ID: id, Gateway: ref.Principal.ID, Maker: ref.Principal}
+	device := auth.Principal{Org: d.Org, Kind: auth.Device, ID: typ + ":" + id}
+	if err := core.Outage.Wrap(r.access.Unlocked(ctx, access.LockedPrincipal(device))); err != nil {
+		if errs.CodeOf(err) == errs.Denied {
+			err = errs.Wrap(errs.Denied, err, "this device cannot be registered")
+		}
+		return err
+	}
+	f, err := r.tokens.NewFresh(device)
+	if err != nil {
+		return core.Outage.Wrap(err)
+	}
+	err = r.core.Change(core.ForOrg(ctx, d.Org), core.Actor{Principal: ref.Principal}, func(tx *store.Tx) (core.Effect, error) {
+		if err := readRegistrar(ctx, tx, ref.Principal); err != nil {
+			return core.Effect{}, err
+		}
+		made, err := devices.Insert(ctx, r.devices, tx, d, f)
+		e := core.Effect{Org: d.Org, Action: "device.register", Target: typ + ":" + id, Affected: made.Affected(),
+			Detail: map[string]any{"class": made.Class, "gateway": made.Gateway}}
+		if err == nil {
+			err = devices.AffectGatewayGroup(ctx, tx, d.Org, made.Gateway, &e)
+		}
+		return e, err
+	})
+	switch errs.CodeOf(err) {
+	case errs.Conflict, errs.NotFound, errs.Invalid:
+		// What is there already, and what types there are, is not for the gateway to find out.
+		return errs.Wrap(errs.Denied, err, "this device cannot be registered")
+	}
+	return err
+}
+
+// readRegistrar checks that gateway p may register one more device.
+func readRegistrar(ctx context.Context, tx *store.Tx, p auth.Principal) error {
+	typ, id := p.TypeAndID()
+	g, err := records.ReadDevice(ctx, tx, p.Org, typ, id)
+	if err != nil {
+		return err
+	}
+	if p.Kind != auth.Gateway || g.Class != records.ClassGateway || g.Disabled || !g.Registers {
+		return errs.E(errs.Denied, "this gateway may not register devices")
+	}
+	var n int
+	const q = `SELECT COUNT(*) FROM device WHERE org = $1 AND gateway_type = $2 AND gateway_id = $3 AND gateway_id <> ''`
+	if err := tx.QueryRowContext(ctx, q, p.Org, typ, id).Scan(&n); err != nil {
+		return fmt.Errorf("count attached devices: %w", err)
+	}
+	if n >= MaxRegistered {
+		return errs.E(errs.Exhausted, "a gateway with %d devices cannot register more", n)
+	}
+	return nil
+}

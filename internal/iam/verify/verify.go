@@ -1,0 +1,517 @@
+package verify
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/applications"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/enrolment"
+	"github.com/keepmq/keepmq/internal/iam/limits"
+	"github.com/keepmq/keepmq/internal/iam/networks"
+	"github.com/keepmq/keepmq/internal/iam/oauth"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// errGone is Renew's answer about who does not exist any more.
+var errGone = errs.E(errs.NotFound, "this client does not exist any more")
+
+// refuse turns the reason why p is not let in into the answer, logs it, and keeps
+// it for p's organisation under the number that is in the answer. The number is
+// that of p, whatever the reason.
+func (r *Service) refuse(ctx context.Context, p auth.Principal, reason error) error {
+	return r.refuseFrom(ctx, p, "", reason)
+}
+
+// refuseFrom is refuse for somebody at an address.
+func (r *Service) refuseFrom(ctx context.Context, p auth.Principal, address string, reason error) error {
+	class := refusals.ClassOf(reason)
+	r.byRules.Note(p, class, r.core.Now())
+	return r.refuseTo(ctx, p, "connect", class, address, reason)
+}
+
+// refuseTo is refuseFrom for another action than to connect.
+func (r *Service) refuseTo(ctx context.Context, p auth.Principal, action string, class refusals.RefusalClass, address string, reason error) error {
+	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: p.Org, Class: class, Who: p.String(), Address: address})
+	note := func() string {
+		return r.core.Refusals.Note(refusal.Refusal{Org: string(p.Org), Principal: p.String(), Action: action, Reason: why(reason)})
+	}
+	for _, known := range refusals.Reasons {
+		if errors.Is(reason, known) {
+			r.core.Log.InfoContext(ctx, "client refused", "org", string(p.Org), "client", p.String(), "err", reason)
+			return numbered(refusals.ErrRefused, note(), reason)
+		}
+	}
+	if errs.CodeOf(reason) == errs.Denied {
+		// It is who it says it is, and has no place in this organisation's profile.
+		r.core.Log.InfoContext(ctx, "client refused", "org", string(p.Org), "client", p.String(), "err", reason)
+		return numbered(reason, note(), reason)
+	}
+	level := slog.LevelError
+	if errors.Is(ctx.Err(), context.Canceled) { // the client left, or the server is stopping
+		level = slog.LevelInfo
+	}
+	r.core.Log.Log(ctx, level, "client refused: it could not be checked", "org", string(p.Org), "client", p.String(), "err", reason)
+	note()
+	return errs.Wrap(errs.Unavailable, reason, "credentials cannot be checked now; try again")
+}
+
+// refuseMalformed refuses what can be refused without asking who the client is; p
+// is what it says of that. The answer is that of every other refusal.
+func (r *Service) refuseMalformed(ctx context.Context, c auth.Credentials, p auth.Principal, reason error) error {
+	if errs.CodeOf(reason) == errs.Unavailable {
+		return r.refuseFrom(ctx, p, core.AddressText(c.Remote.Addr()), reason)
+	}
+	r.core.Log.InfoContext(ctx, "client refused", "client", core.Clip(c.ClientID), "err", reason)
+	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: p.Org, Class: refusals.RefusedMalformed, Who: c.ClientID, Address: core.AddressText(c.Remote.Addr())})
+	return numbered(refusals.ErrRefused, r.core.Refusals.Note(refusal.Refusal{
+		Org: string(p.Org), Principal: p.String(), Client: core.Clip(c.ClientID), Action: "connect", Reason: reason.Error()}), reason)
+}
+
+// why says for the owner why somebody is refused.
+func why(reason error) string {
+	if errs.CodeOf(reason) == errs.Internal || errs.Message(reason) == "" {
+		for _, known := range refusals.Reasons {
+			if errors.Is(reason, known) {
+				return known.Error()
+			}
+		}
+		return "it could not be checked; the server's log says why"
+	}
+	return errs.Message(reason)
+}
+
+// numbered puts the number of a refusal into its message.
+func numbered(refused error, id string, why error) error {
+	if id != "" {
+		refused = errs.E(errs.CodeOf(refused), "%s (refusal %s)", errs.Message(refused), id)
+	}
+	for _, cause := range []error{auth.ErrNoCertificate, auth.ErrCertificate} {
+		if errors.Is(why, cause) {
+			return because{refused, cause}
+		}
+	}
+	return refused
+}
+
+// A because is a refusal with what the organisation may know of its cause. It reads as
+// every other.
+type because struct {
+	error
+	cause error
+}
+
+func (b because) Unwrap() []error { return []error{b.error, b.cause} }
+
+// Verify implements auth.Verifier.
+func (r *Service) Verify(ctx context.Context, c auth.Credentials) (*auth.Grant, error) {
+	cl, err := r.readClaim(ctx, c)
+	if err != nil {
+		return nil, r.refuseMalformed(ctx, c, cl.Principal, err)
+	}
+	g, err := r.verify(ctx, cl)
+	if err != nil {
+		return nil, r.refuseFrom(ctx, cl.Principal, core.AddressText(cl.Address), err)
+	}
+	return g, nil
+}
+
+func (r *Service) verify(ctx context.Context, cl records.Claim) (*auth.Grant, error) {
+	switch cl.Principal.Kind {
+	case auth.Person:
+		return r.verifyPerson(ctx, cl)
+	case auth.Anonymous:
+		return r.anonymous(ctx, auth.Ref{Principal: cl.Principal, Client: cl.Client, Address: cl.Address})
+	}
+	if cl.Enrols {
+		return r.verifyVoucher(ctx, cl)
+	}
+	switch cl.Principal.Kind {
+	case auth.User:
+		return r.verifyUser(ctx, cl)
+	case auth.Application:
+		return r.verifyApplication(ctx, cl)
+	}
+	return r.verifyToken(ctx, cl)
+}
+
+// verifyToken lets in who has the token, the certificate or both.
+func (r *Service) verifyToken(ctx context.Context, cl records.Claim) (*auth.Grant, error) {
+	return r.admit(ctx, cl, proof{
+		accept: func(a *access.Account) (access.Accepted, bool) {
+			return credentials.ByToken(r.credentials, a, cl.Token)
+		},
+	})
+}
+
+// A proof is what a client presents beside a certificate: a token, or what an
+// authentication method makes of one.
+type proof struct {
+	accept func(*access.Account) (access.Accepted, bool) // what it is, if it is good for the account
+}
+
+// admit lets in who is as claimed: by the proof, the certificate or both.
+func (r *Service) admit(ctx context.Context, cl records.Claim, p proof) (*auth.Grant, error) {
+	var brought authorities.Presented
+	if cl.Cert != nil {
+		var err error
+		if brought, err = authorities.Present(ctx, r.authorities, cl); err != nil {
+			return nil, err
+		}
+	}
+	var with access.Accepted
+	accept := func(a *access.Account) (ok bool) {
+		if !cl.HasToken {
+			return true
+		}
+		with, ok = p.accept(a)
+		return ok
+	}
+	a, err := r.access.Account(ctx, cl.Principal, accept)
+	if errors.Is(err, refusals.ErrNobody) && brought.Authority != nil && !cl.HasToken {
+		if err = authorities.Provision(ctx, r.authorities, cl, brought.Authority); err == nil {
+			a, err = r.access.Account(ctx, cl.Principal, accept)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	ref := auth.Ref{Principal: cl.Principal, Client: cl.Client, Expires: with.Expires, Address: cl.Address}
+	var proofs []string
+	known := true // the certificate, if there is one, was presented before
+	if cl.HasToken {
+		proofs = append(proofs, with.Credential)
+	}
+	if cl.Cert != nil {
+		if brought.Authority != nil {
+			proofs = append(proofs, brought.String())
+		} else if known, err = r.checkHeld(ctx, a, certificates.SerialOf(cl.Cert)); err != nil {
+			return nil, err
+		} else {
+			proofs = append(proofs, certificates.ShownOf(cl.Cert).Proof())
+		}
+		if ref.Expires.IsZero() || brought.Expires.Before(ref.Expires) {
+			ref.Expires = brought.Expires
+		}
+	}
+	ref.Credential = strings.Join(proofs, ",")
+	g, err := r.grant(ctx, a, ref)
+	if err == nil && !known {
+		err = certificates.NotePresented(ctx, r.certificates, cl.Principal, certificates.SerialOf(cl.Cert), certificates.KeyOf(cl.Cert.RawSubjectPublicKeyInfo))
+	}
+	if err == nil && brought.Authority != nil {
+		err = authorities.NoteOutside(ctx, r.authorities, cl.Principal, brought)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.uses.Note(a, with.Version, r.core.Now(), core.AddressText(cl.Address))
+	return g, nil
+}
+
+// grant returns the grant of a, unless a is disabled or locked, ref has expired, or
+// the connection is not as a's organisation wants it.
+func (r *Service) grant(ctx context.Context, a *access.Account, ref auth.Ref) (*auth.Grant, error) {
+	if a.Disabled {
+		return nil, refusals.ErrDisabled
+	}
+	if err := r.access.Unlocked(ctx, a.Lockable(ref)); err != nil {
+		return nil, err
+	}
+	if !ofBridge(ref) {
+		if err := networks.Passes(ctx, r.networks, ref); err != nil {
+			return nil, err
+		}
+	}
+	return r.rightsOf(ctx, a, ref)
+}
+
+// rightsOf returns what a may do, from wherever and with whatever it connects.
+func (r *Service) rightsOf(ctx context.Context, a *access.Account, ref auth.Ref) (*auth.Grant, error) {
+	if a.Disabled {
+		return nil, refusals.ErrDisabled
+	}
+	if x, ok := oauth.ParseAccessRef(ref.Credential); ok {
+		of := *a
+		of.Parts = oauth.ScopedTo(a.Parts, x.Scope)
+		a = &of
+	}
+	if !a.Until.IsZero() && (ref.Expires.IsZero() || a.Until.Before(ref.Expires)) {
+		ref.Expires = a.Until
+	}
+	if k := a.Principal.Kind; (k == auth.Application || k == auth.Person) && access.RightsIn(a.Parts).Set() == 0 {
+		return nil, refusals.ErrNoRights
+	}
+	if !ref.Expires.IsZero() && !r.core.Clock().Before(ref.Expires) {
+		return nil, refusals.ErrEnded
+	}
+	ref.UID = a.UID
+	id := a.Identity(ref)
+	var err error
+	if id.Attached, err = r.access.UnlockedOf(ctx, a.Principal.Org, a.Attached); err != nil {
+		return nil, err
+	}
+	if id.OrgLimits, id.TypeLimits, err = limits.LimitsOf(ctx, r.limits, a.Principal); err != nil {
+		return nil, err
+	}
+	g, err := profile.Grant(a.Profile, id)
+	if err != nil {
+		return nil, errs.Wrap(errs.Denied, err, errs.Message(err))
+	}
+	return g, nil
+}
+
+// checkHeld is CheckCertificate for the device of a. That it was given a certificate, and
+// has presented it, is remembered with a; whether that was revoked is not.
+func (r *Service) checkHeld(ctx context.Context, a *access.Account, serial string) (known bool, err error) {
+	if c := a.Presented.Load(); c != nil && c.Serial == serial && r.core.Now().Before(c.Ends) {
+		return true, certificates.Unrevoked(ctx, r.certificates, serial)
+	}
+	known, ends, err := certificates.CheckCertificate(ctx, r.certificates, a.Principal, serial)
+	if err == nil && known {
+		a.Presented.Store(&access.HeldCertificate{Serial: serial, Ends: ends})
+	}
+	return known, err
+}
+
+// verifyPerson lets a person in with an access token, who may do what the role in
+// the organisation allows.
+func (r *Service) verifyPerson(ctx context.Context, cl records.Claim) (*auth.Grant, error) {
+	if strings.Contains(cl.Token.Reveal(), ".") {
+		s, err := oauth.Signing(ctx, r.oauth)
+		if err != nil {
+			return nil, err
+		}
+		return r.admitAccess(ctx, s, cl, cl.Token.Reveal())
+	}
+	if x, ok := r.passing.take(cl.Principal, cl.Token, r.core.Clock()); ok {
+		return r.renewPerson(ctx, auth.Ref{Principal: x.holder, Client: cl.Client, Credential: "session:" + x.name, Address: cl.Address})
+	}
+	var s people.Session
+	return r.personGrant(ctx, auth.Ref{Principal: cl.Principal, Client: cl.Client, Address: cl.Address}, func(tx *store.Tx) (_ people.Session, p records.Person, err error) {
+		s, p, err = people.ReadSession(ctx, r.people, tx, cl.Token)
+		return s, p, err
+	})
+}
+
+// personGrant returns the grant of the person whose session find finds, in the
+// organisation and for the client of ref.
+func (r *Service) personGrant(ctx context.Context, ref auth.Ref,
+	find func(*store.Tx) (people.Session, records.Person, error)) (*auth.Grant, error) {
+	var a *access.Account
+	var expires time.Time
+	var session string
+	org := ref.Principal.Org
+	err := r.core.DB.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+		s, p, err := find(tx)
+		if err != nil {
+			return err
+		}
+		o, err := records.ReadOrg(ctx, tx, org)
+		if err != nil {
+			return refusals.Nobody(err)
+		}
+		held, err := r.access.Membership(ctx, tx, org, p.ID)
+		if err != nil {
+			return err
+		}
+		held = access.ComesFrom(core.Actor{Provider: s.Provider, Within: s.Within}, org, held)
+		if !held.Holds {
+			return refusals.ErrNotMember
+		}
+		if held.Factor && !s.Verified {
+			return access.ErrUnverified
+		}
+		if s.App != "" {
+			held.Parts = oauth.ScopedTo(held.Parts, s.Scope)
+		}
+		a = &access.Account{Principal: auth.Principal{Org: org, Kind: auth.Person, ID: p.ID}, Profile: o.Profile, Disabled: o.Disabled, Home: o.Home,
+			Parts: held.Parts, Until: held.Until}
+		expires, session = s.Expires, s.ID
+		if s.App != "" && !ref.Expires.IsZero() && ref.Expires.Before(expires) {
+			expires = ref.Expires // of the access token; the session goes on without it
+		}
+		return access.ReachDevices(ctx, tx, org, a.Parts)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return r.grant(ctx, a, auth.Ref{Principal: a.Principal, Client: ref.Client, Credential: "session:" + session, Expires: expires,
+		Address: ref.Address})
+}
+
+// Renew implements auth.Verifier.
+func (r *Service) Renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) {
+	g, err := r.renew(ctx, ref)
+	switch {
+	case err == nil:
+		return g, nil
+	case errors.Is(err, refusals.ErrNobody):
+		return nil, errGone
+	case errors.Is(err, auth.ErrOrgDisabled):
+		return nil, because{refusals.ErrRefused, auth.ErrOrgDisabled}
+	case ref == auth.Ref{Principal: ref.Principal} && (errors.Is(err, refusals.ErrCredentialChanged) || errors.Is(err, refusals.ErrNoSession)):
+		return nil, refusals.ErrRefused // it was asked only whether it exists
+	}
+	return nil, r.refuse(ctx, ref.Principal, err)
+}
+
+// exists returns ErrNobody if there is no organisation of that name, and a
+// refusal if there is: nobody is let in as a whole organisation.
+func (r *Service) exists(ctx context.Context, org auth.OrgID) error {
+	return r.core.DB.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+		o, err := records.ReadOrg(ctx, tx, org)
+		if err != nil {
+			return refusals.Nobody(err)
+		}
+		if o.Disabled {
+			return auth.ErrOrgDisabled
+		}
+		return refusals.ErrCredentialChanged
+	})
+}
+
+func (r *Service) renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) {
+	switch ref.Principal.Kind {
+	case auth.Person:
+		return r.renewPerson(ctx, ref)
+	case auth.AnyKind:
+		return nil, r.exists(ctx, ref.Principal.Org)
+	case auth.System:
+		return nil, refusals.ErrCredentialChanged // it has none
+	case auth.Anonymous:
+		return r.anonymous(ctx, ref)
+	}
+	if id, ok := strings.CutPrefix(ref.Credential, voucherProof); ok {
+		return r.enrolling(ctx, enrolment.VoucherKey{Org: ref.Principal.Org, ID: id}, ref)
+	}
+	a, err := r.access.Account(ctx, ref.Principal, func(*access.Account) bool { return true })
+	if err != nil {
+		return nil, err
+	}
+	if ref.UID != a.UID {
+		return nil, refusals.ErrCredentialChanged
+	}
+	if !ref.Expires.IsZero() && !r.core.Clock().Before(ref.Expires) {
+		return nil, refusals.ErrEnded
+	}
+	for proof := range strings.SplitSeq(ref.Credential, ",") {
+		kind, serial, _ := strings.Cut(proof, ":")
+		switch kind {
+		case "token":
+			t, ok := a.Named(proof)
+			if !ok {
+				return nil, refusals.ErrCredentialChanged
+			}
+			// When the token ends may have changed; what else there is, has not.
+			if proof == ref.Credential || !t.Expires.IsZero() && (ref.Expires.IsZero() || t.Expires.Before(ref.Expires)) {
+				ref.Expires = t.Expires
+			}
+		case "cert":
+			serial, _, _ = strings.Cut(serial, ":")
+			if _, err := r.checkHeld(ctx, a, serial); err != nil {
+				return nil, err
+			}
+		case "outside":
+			p, _ := records.ParseOutside(proof)
+			if err := authorities.CheckOutside(ctx, r.authorities, ref.Principal.Org, p); err != nil {
+				return nil, err
+			}
+		case "access":
+			x, _ := oauth.ParseAccessRef(proof)
+			t, ok := a.Named("token:" + x.Version)
+			if !ok {
+				return nil, refusals.ErrCredentialChanged
+			}
+			if err := oauth.NotRevoked(ctx, r.oauth, ref.Principal.Org, x.ID); err != nil {
+				return nil, err
+			}
+			if !t.Expires.IsZero() && t.Expires.Before(ref.Expires) {
+				ref.Expires = t.Expires
+			}
+		case "bridge":
+			if err := r.bridgeRuns(ctx, ref.Principal, serial); err != nil {
+				return nil, err
+			}
+		case "issuer":
+			if err := r.checkIssuer(ctx, ref.Principal.Org, serial); err != nil {
+				return nil, err
+			}
+		default:
+			return nil, refusals.ErrCredentialChanged
+		}
+	}
+	return r.grant(ctx, a, ref)
+}
+
+func (r *Service) renewPerson(ctx context.Context, ref auth.Ref) (*auth.Grant, error) {
+	id, _ := strings.CutPrefix(ref.Credential, "session:")
+	return r.personGrant(ctx, ref, func(tx *store.Tx) (people.Session, records.Person, error) {
+		if _, err := records.ReadPerson(ctx, tx, ref.Principal.ID); err != nil {
+			return people.Session{}, records.Person{}, refusals.Nobody(err)
+		}
+		if _, err := records.ReadOrg(ctx, tx, ref.Principal.Org); err != nil {
+			return people.Session{}, records.Person{}, refusals.Nobody(err)
+		}
+		const q = `SELECT ` + people.SessionColumns + ` FROM person_session WHERE id = $1 AND person = $2`
+		s, err := core.One[people.Session](tx.QueryRowContext(ctx, q, id, ref.Principal.ID), refusals.ErrNoSession)
+		if err != nil {
+			return s, records.Person{}, err
+		}
+		p, err := people.SessionPerson(ctx, r.people, tx, s)
+		return s, p, err
+	})
+}
+
+// ApplicationActor returns the actor that an API key and its token stand for,
+// for a face that gets them with every request.
+func (r *Service) ApplicationActor(ctx context.Context, key string, token secret.String, address string) (core.Actor, error) {
+	a, _, err := r.byKey(ctx, key, token, address)
+	if err != nil {
+		return core.Actor{}, err
+	}
+	return core.Actor{Principal: a.Principal, Address: address}, nil
+}
+
+// byKey returns the account of an API key, and what its token is.
+func (r *Service) byKey(ctx context.Context, key string, token secret.String, address string) (*access.Account, access.Accepted, error) {
+	p := auth.Principal{Kind: auth.Application, ID: key}
+	p.Org, _ = applications.OrgOfKey(key) // of a malformed key there is no account
+	var with access.Accepted
+	a, err := r.access.Account(ctx, p, func(a *access.Account) (ok bool) {
+		with, ok = credentials.ByToken(r.credentials, a, token)
+		return ok
+	})
+	switch {
+	case err != nil:
+	case !with.Expires.IsZero() && !r.core.Clock().Before(with.Expires):
+		err = refusals.ErrEnded
+	case a.Disabled:
+		err = refusals.ErrDisabled
+	case access.RightsIn(a.Parts).Set() == 0:
+		err = refusals.ErrNoRights
+	}
+	if err != nil {
+		return nil, with, r.refuseFrom(ctx, p, address, err)
+	}
+	if err := r.access.UnlockedActor(ctx, core.Actor{Principal: p, Address: address}, p.Org); err != nil {
+		return nil, with, r.refuseFrom(ctx, p, address, err)
+	}
+	r.uses.Note(a, with.Version, r.core.Now(), credentials.HostOf(address))
+	return a, with, nil
+}

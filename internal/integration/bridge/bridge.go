@@ -1,0 +1,168 @@
+// Package bridge passes messages on between organisations and brokers elsewhere.
+//
+// A bridge is a client of both: here with the rights of an API key of its own, there
+// as whoever it was told to be, over TLS. It keeps nothing. What one side has sent is
+// acknowledged to it when the other has taken it, under the same packet identifier,
+// so that the two persistent sessions hold all the state that there is. It promises
+// that no acknowledged message with QoS 1 or 2 is lost when either side or this
+// process is killed, that one with QoS 2 is not doubled either, and that what has left
+// an organisation over a bridge does not come back over one.
+//
+// It does not decide who may have a bridge, nor where one may connect to.
+package bridge
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+)
+
+// A Config is what a Service works with. All fields are required.
+type Config struct {
+	Registry *registry.Registry
+	Log      *slog.Logger
+	// Local says how to connect to this server.
+	Local func() client.Config
+	// Dial connects to other brokers, and Check refuses addresses that it does not
+	// connect to.
+	Dial  func(ctx context.Context, network, address string) (net.Conn, error)
+	Check func(netip.Addr) error
+}
+
+// A Service runs the bridges of this server. Its methods may be called from any
+// goroutine.
+type Service struct {
+	cfg  Config
+	wake chan struct{} // has room for one
+
+	mu      sync.Mutex              // guards the fields below
+	changed map[auth.OrgID]bool     // whose bridges are to be looked at; "": all
+	running map[auth.Principal]*run // by who they are here
+}
+
+// New returns a Service that runs nothing before Run.
+func New(c Config) *Service {
+	return &Service{cfg: c, wake: make(chan struct{}, 1), changed: map[auth.OrgID]bool{}, running: map[auth.Principal]*run{}}
+}
+
+// Create makes a bridge, which runs at once.
+func (s *Service) Create(ctx context.Context, a registry.Actor, b registry.Bridge) (registry.Bridge, error) {
+	if host, _, err := net.SplitHostPort(b.Address); err == nil {
+		if addr, err := netip.ParseAddr(host); err == nil && s.cfg.Check(addr) != nil {
+			return registry.Bridge{}, errs.E(errs.Invalid, "address must name a host on the public internet, or one that the server's operator allows (bridges.allow)")
+		}
+	}
+	return s.cfg.Registry.CreateBridge(ctx, a, b)
+}
+
+// State returns how a bridge is doing.
+func (s *Service) State(b registry.Bridge) State {
+	s.mu.Lock()
+	r := s.running[b.Principal()]
+	s.mu.Unlock()
+	if r == nil {
+		return State{Status: Stopped}
+	}
+	return r.state.get()
+}
+
+// look has the bridges of org looked at.
+func (s *Service) look(org auth.OrgID) {
+	s.mu.Lock()
+	s.changed[org] = true
+	s.mu.Unlock()
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// retryList is the pause after bridges could not be listed.
+const retryList = 5 * time.Second
+
+// Run runs bridges until ctx ends. It returns when none runs any more.
+func (s *Service) Run(ctx context.Context) {
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	parts.Go(func() { s.watch(ctx) })
+	again := time.NewTimer(retryList)
+	again.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.wake:
+		case <-again.C:
+		}
+		s.mu.Lock()
+		orgs := s.changed
+		s.changed = map[auth.OrgID]bool{}
+		s.mu.Unlock()
+		for org := range orgs {
+			if err := s.settle(ctx, &parts, org); err != nil && ctx.Err() == nil {
+				s.cfg.Log.Error("cannot list bridges; retrying", "org", string(org), "err", err)
+				s.mu.Lock()
+				s.changed[org] = true
+				s.mu.Unlock()
+				again.Reset(retryList)
+			}
+		}
+	}
+}
+
+// watch notes whose bridges may have changed. Who lost a right loses the connection
+// to this server by that, and the other with it; here it is found out what goes on.
+func (s *Service) watch(ctx context.Context) {
+	for ctx.Err() == nil {
+		changes := s.cfg.Registry.Changes(ctx)
+		s.look("") // whatever was missed
+		for ch, err := range changes {
+			if err != nil {
+				break
+			}
+			if !ch.Limits && (ch.Kind == auth.Application || ch.Kind == auth.AnyKind) {
+				s.look(ch.Org)
+			}
+		}
+	}
+}
+
+// settle starts and stops bridges of org as the registry has them, and has those try
+// again at once that wait.
+func (s *Service) settle(ctx context.Context, parts *sync.WaitGroup, org auth.OrgID) error {
+	all, err := s.cfg.Registry.RunningBridges(ctx, org)
+	if err != nil {
+		return err
+	}
+	there := map[auth.Principal]bool{}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, b := range all {
+		p := b.Principal()
+		there[p] = true
+		if r := s.running[p]; r != nil {
+			r.poke()
+			continue
+		}
+		r := newRun(s.cfg, b)
+		s.running[p] = r
+		own, stop := context.WithCancel(ctx)
+		r.stop = stop
+		parts.Go(func() { r.run(own) })
+	}
+	for p, r := range s.running {
+		if (org == "" || p.Org == org) && !there[p] {
+			r.stop()
+			delete(s.running, p)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+)
+
+// A flow passes messages on in one direction over two connections, and answers back.
+type flow struct {
+	plan
+	from, to *client.Client
+	side     string        // of to, for who reads of a refusal
+	free     chan struct{} // closed when the bridge's own SUBSCRIBE uses no packet identifier of to any more
+	count    func(*State)
+	state    *status
+	end      context.CancelCauseFunc // of both connections
+}
+
+// run ends with a connection or ctx.
+func (f *flow) run(ctx context.Context) error {
+	for {
+		m, err := f.from.Receive(ctx)
+		if err != nil {
+			return err
+		}
+		if err := f.take(ctx, m); err != nil {
+			return at(f.side, err)
+		}
+	}
+}
+
+// take hands one packet of the sender on. The order keeps what is promised: the sender
+// hears of it when the receiver has answered, and never before.
+func (f *flow) take(ctx context.Context, m client.Message) error {
+	id, qos := m.PacketID(), m.QoS
+	if m.Released {
+		return f.send(ctx, func() error {
+			return f.to.Release(ctx, id, func(client.Ack) { f.answer(mqtt.PUBCOMP, id) })
+		})
+	}
+	if f.pass(&m) != passes {
+		f.done(qos, id)
+		return nil
+	}
+	if !f.to.Server().Properties.RetainAvailable.Or(true) {
+		m.Retain = false
+	}
+	m.QoS = min(m.QoS, f.to.Server().MaximumQoS)
+	var err error
+	if m.QoS == 0 {
+		if err = f.to.PublishAsync(ctx, m, func(error) {}); err == nil {
+			f.state.change(f.count)
+			f.done(qos, id)
+		}
+	} else {
+		err = f.send(ctx, func() error {
+			return f.to.Post(ctx, id, m.Dup, m, func(a client.Ack) { f.answered(qos, a) })
+		})
+	}
+	if no := new(client.Refusal); errors.As(err, &no) {
+		f.lose(no)
+		f.done(qos, id)
+		return nil
+	}
+	return err
+}
+
+// send sends a packet under the identifier that its sender chose, when that is free.
+func (f *flow) send(ctx context.Context, packet func() error) error {
+	err := packet()
+	if no := new(client.Refusal); err == nil || errors.As(err, &no) || errs.CodeOf(err) != errs.Conflict {
+		return err
+	}
+	select {
+	case <-f.free:
+		return packet()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// answered takes the receiver's PUBACK or PUBREC for a message that was sent to the
+// bridge with qos. It must not wait.
+func (f *flow) answered(qos byte, a client.Ack) {
+	switch no := (&client.Refusal{Packet: a.Type, Code: a.Code, Reason: a.Reason}); {
+	case !a.Code.IsError():
+		f.state.change(f.count)
+	case hopeless(a.Code):
+		f.lose(no)
+	default:
+		// It may take the message later: the sender keeps it until then.
+		f.end(at(f.side, no))
+		return
+	}
+	f.done(qos, a.PacketID)
+}
+
+// done acknowledges a message to its sender.
+func (f *flow) done(qos byte, id uint16) {
+	switch qos {
+	case 1:
+		f.answer(mqtt.PUBACK, id)
+	case 2:
+		f.answer(mqtt.PUBREC, id)
+	}
+}
+
+// answer needs no error: without a connection the sender sends again.
+func (f *flow) answer(t mqtt.Type, id uint16) { _ = f.from.Answer(t, id, mqtt.Success) }
+
+// hopeless reports whether a receiver that answers so will never take this message.
+func hopeless(c mqtt.ReasonCode) bool {
+	return c == mqtt.NotAuthorized || c == mqtt.TopicNameInvalid || c == mqtt.PayloadFormatInvalid || c == mqtt.PacketTooLarge
+}
+
+// lose counts a message that the receiver will never take.
+func (f *flow) lose(why *client.Refusal) {
+	text := f.side + ": " + safetext.Printable(why.Error(), maxQuoted)
+	f.state.change(func(s *State) { s.Lost, s.Refusal = s.Lost+1, text })
+}

@@ -1,0 +1,104 @@
+package bridge
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+)
+
+// subscribeTime bounds the wait for the answer to a SUBSCRIBE.
+const subscribeTime = 30 * time.Second
+
+// A link is a bridge over the two connections that it has now.
+type link struct {
+	near, far *client.Client
+	out, in   flow
+	end       context.CancelCauseFunc
+	parts     sync.WaitGroup
+}
+
+// open has messages pass in both directions. A flow runs before the side that it takes
+// from has answered a SUBSCRIBE, because messages may come before the answer.
+func (l *link) open(ctx context.Context) error {
+	start := func(f *flow) { l.parts.Go(func() { l.end(f.run(ctx)) }) }
+	near, far := l.near.Server().SessionPresent, l.far.Server().SessionPresent
+	switch {
+	case far && !near && l.out.exact():
+		start(&l.in)
+		if err := sweep(ctx, l.far); err != nil {
+			return at(there, err)
+		}
+		start(&l.out)
+	case near && !far && l.in.exact():
+		start(&l.out)
+		if err := sweep(ctx, l.near); err != nil {
+			return at(here, err)
+		}
+		start(&l.in)
+	default:
+		start(&l.in)
+		start(&l.out)
+	}
+	// One after the other: a flow that has to wait for the identifier of one SUBSCRIBE
+	// does not keep the answer to the other from being read.
+	if err := subscribe(ctx, l.near, l.out.plan); err != nil {
+		return at(here, err)
+	}
+	close(l.in.free)
+	if err := subscribe(ctx, l.far, l.in.plan); err != nil {
+		return at(there, err)
+	}
+	close(l.out.free)
+	return nil
+}
+
+// wait returns when neither connection is open any more. One never outlives the other:
+// who is locked out here is off there, too.
+func (l *link) wait(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-l.near.Done():
+		l.end(at(here, l.near.Err()))
+	case <-l.far.Done():
+		l.end(at(there, l.far.Err()))
+	}
+	l.near.Abort()
+	l.far.Abort()
+	l.parts.Wait()
+}
+
+func subscribe(ctx context.Context, c *client.Client, p plan) error {
+	subs := p.subscriptions()
+	if len(subs) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, subscribeTime)
+	defer cancel()
+	_, err := c.Subscribe(ctx, subs...)
+	return err
+}
+
+// sweep has c forget all packet identifiers under which it has received something
+// with QoS 2. It is for when who sent under them has lost their session: a new message
+// would else be taken for an old one.
+func sweep(ctx context.Context, c *client.Client) error {
+	forgotten := make(chan struct{}, mqtt.MaxPacketID)
+	for id := uint16(1); id != 0; id++ {
+		if err := c.Release(ctx, id, func(client.Ack) { forgotten <- struct{}{} }); err != nil {
+			return err
+		}
+	}
+	for range mqtt.MaxPacketID {
+		select {
+		case <-forgotten:
+		case <-c.Done():
+			return c.Err()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}

@@ -1,0 +1,45 @@
+package bridge
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+)
+
+func TestEngineOutage(t *testing.T) {
+	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
+	db := dbtest.Open(t, dir)
+	ring, err := keyring.Open(ctx, dir, db)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := Config{Registry: registry.New(registry.Config{DB: db, Ring: ring, Log: log}), Log: log}
+	synctest.Test(t, func(t *testing.T) {
+		dials := 0
+		c.Local = func() client.Config {
+			return client.Config{Address: "localhost:1", TLS: &tls.Config{MinVersion: tls.VersionTLS12}, Dial: func(context.Context, string, string) (net.Conn, error) {
+				dials++
+				return nil, net.ErrClosed
+			}}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second-time.Millisecond)
+		defer cancel()
+		if newRun(c, registry.Bridge{Org: "ours00", Name: "b", Key: "k"}).run(ctx); dials != 20 {
+			t.Errorf("%d attempts in 20 seconds, want one a second", dials)
+		}
+	})
+}
+
+func TestMain(m *testing.M) {
+	os.Exit(dbtest.Main(m))
+}

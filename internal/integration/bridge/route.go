@@ -1,0 +1,122 @@
+package bridge
+
+import (
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+)
+
+// markKey is the user property by which a message is known that has left an
+// organisation over a bridge.
+const markKey = "keepmq-bridge"
+
+// maxMarks is over how many bridges a message may have come.
+const maxMarks = 16
+
+// A route takes topics that begin with from, and match filter after that, to those
+// that begin with to.
+type route struct {
+	from, to string
+	filter   topic.Filter // with from
+	qos      byte
+}
+
+// A plan is what passes in one direction.
+type plan struct {
+	routes []route
+	mark   string // of the organisation
+	leaves bool   // messages leave it; else they come
+}
+
+// plans returns what leaves the organisation of b, and what comes.
+func plans(b registry.Bridge, mark string) (out, in plan, err error) {
+	out, in = plan{mark: mark, leaves: true}, plan{mark: mark}
+	for _, x := range b.Routes {
+		here, err := topic.ParseFilter(x.Local + x.Filter)
+		if err != nil {
+			return out, in, err
+		}
+		there, err := topic.ParseFilter(x.Remote + x.Filter)
+		if err != nil {
+			return out, in, err
+		}
+		if x.Direction != registry.BridgeIn {
+			out.routes = append(out.routes, route{x.Local, x.Remote, here, x.QoS})
+		}
+		if x.Direction != registry.BridgeOut {
+			in.routes = append(in.routes, route{x.Remote, x.Local, there, x.QoS})
+		}
+	}
+	return out, in, nil
+}
+
+// exact reports whether anything passes with QoS 2.
+func (p plan) exact() bool {
+	for _, r := range p.routes {
+		if r.qos == 2 {
+			return true
+		}
+	}
+	return false
+}
+
+// subscriptions returns what to subscribe to where the messages come from. What the
+// bridge itself has published there does not come back. Retained messages come when
+// the subscription is new, and not at each connect.
+func (p plan) subscriptions() []mqtt.Subscription {
+	var all []mqtt.Subscription
+	seen := map[string]int{}
+	for _, r := range p.routes {
+		f := r.filter.String()
+		if i, ok := seen[f]; ok {
+			all[i].QoS = max(all[i].QoS, r.qos)
+			continue
+		}
+		seen[f] = len(all)
+		all = append(all, mqtt.Subscription{Filter: f, QoS: r.qos, NoLocal: true, RetainAsPublished: true, RetainHandling: mqtt.RetainSendIfNew})
+	}
+	return all
+}
+
+// A verdict is what becomes of a message.
+type verdict byte
+
+const (
+	passes  verdict = iota
+	foreign         // no route is for it: the other side sends what was not asked for
+	looped          // it has been here
+)
+
+// pass turns m into what the other side gets.
+func (p plan) pass(m *client.Message) verdict {
+	name, err := topic.ParseName(m.Topic)
+	if err != nil {
+		return foreign
+	}
+	q := m.Properties()
+	marks := 0
+	for _, u := range q.UserProperties {
+		if u.Key != markKey {
+			continue
+		}
+		if marks++; marks > maxMarks || !p.leaves && u.Value == p.mark {
+			return looped
+		}
+	}
+	for _, r := range p.routes {
+		if !r.filter.Match(name) {
+			continue
+		}
+		m.Topic = r.to + strings.TrimPrefix(m.Topic, r.from)
+		m.QoS = min(m.QoS, r.qos)
+		if p.leaves {
+			q.UserProperties = append(q.UserProperties, mqtt.UserProperty{Key: markKey, Value: p.mark})
+			m.SetProperties(&q)
+		}
+		return passes
+	}
+	return foreign
+}

@@ -1,0 +1,212 @@
+package bridge
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+)
+
+const (
+	here  = "here"  // this server, in errors
+	there = "there" // the other broker
+
+	// window is how many messages are under way in one direction at most.
+	window = 64
+
+	minPause = time.Second
+	maxPause = time.Minute
+	// steady is how long a connection has to last for the next pause to be short again.
+	steady = time.Minute
+	// buffer holds what a sender may have under way, and its PUBRELs, as far as that
+	// takes no more memory than bufferBytes: whoever has a bridge chooses the other
+	// broker, which may send whatever it likes, and read nothing.
+	buffer      = 2 * window
+	bufferBytes = window * 64 << 10
+)
+
+// A run is one bridge that runs.
+type run struct {
+	cfg   Config
+	b     registry.Bridge // with sealed secrets
+	state status
+	retry chan struct{} // has room for one: try again now
+	stop  context.CancelFunc
+	most  uint16 // how many messages the other broker takes at a time, as far as is known
+}
+
+func newRun(c Config, b registry.Bridge) *run {
+	r := &run{cfg: c, b: b, retry: make(chan struct{}, 1), most: window}
+	r.state.now(Connecting)
+	return r
+}
+
+// poke has the bridge try again soon if it waits.
+func (r *run) poke() {
+	select {
+	case r.retry <- struct{}{}:
+	default:
+	}
+}
+
+// run keeps the bridge connected until ctx ends.
+func (r *run) run(ctx context.Context) {
+	log := r.cfg.Log.With("org", string(r.b.Org), "bridge", r.b.Name)
+	pause, told := minPause, ""
+	for ctx.Err() == nil {
+		r.state.now(Connecting)
+		began := time.Now()
+		err := r.connected(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if errors.Is(err, errAgain) {
+			continue
+		}
+		r.state.failed(err)
+		if text := explain(err); text != told { // the same once, not once a minute
+			log.Info("bridge: not connected; messages wait where they are", "err", err)
+			told = text
+		}
+		if time.Since(began) > steady || errors.Is(err, errAway) {
+			pause = minPause
+		}
+		r.rest(ctx, began, pause/2+rand.N(pause/2)) // bridges that lost a broker together do not come back together
+		pause = min(2*pause, maxPause)
+	}
+}
+
+// rest waits for a pause, or until the bridge is to try again now. But two attempts
+// never begin within minPause: who changes their organisation all the time would have
+// another's broker flooded.
+func (r *run) rest(ctx context.Context, began time.Time, pause time.Duration) {
+	select {
+	case <-ctx.Done():
+		return
+	case <-time.After(pause):
+	case <-r.retry:
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(minPause - time.Since(began)):
+	}
+}
+
+// errAway marks a failure to reach this server, as during a failover. The other broker
+// has not been dialled, so there is no reason to back off.
+var errAway = errors.New("this server is unavailable")
+
+// errAgain says that the next connections will fit together.
+var errAgain = errors.New("the other broker takes fewer messages at a time")
+
+// connected passes messages on until one of the connections ends, and says why. This
+// server comes first: who may not connect here does not connect there.
+func (r *run) connected(ctx context.Context) error {
+	out, in, err := plans(r.b, r.cfg.Registry.BridgeMark(r.b.Org))
+	if err != nil {
+		return err
+	}
+	near, err := r.near(ctx)
+	if code := errs.CodeOf(err); err != nil && (code == errs.Unavailable || code == errs.Internal) {
+		err = fmt.Errorf("%w: %w", errAway, err)
+	}
+	if err != nil {
+		return at(here, err)
+	}
+	defer near.Abort()
+	far, err := r.far(ctx, near.Server())
+	if err != nil {
+		return errors.Join(at(there, err), at(here, keep(ctx, near, out)))
+	}
+	defer far.Abort()
+	if most := far.Server().ReceiveMaximum; most < r.most {
+		r.most = most
+		_, _ = near.Close(ctx), far.Close(ctx) // nothing has passed
+		return errAgain
+	}
+	both, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	l := &link{near: near, far: far, end: end,
+		out: flow{plan: out, from: near, to: far, side: there, free: make(chan struct{}), state: &r.state, end: end, count: func(s *State) { s.Out++ }},
+		in:  flow{plan: in, from: far, to: near, side: here, free: make(chan struct{}), state: &r.state, end: end, count: func(s *State) { s.In++ }}}
+	if err := l.open(both); err == nil {
+		r.state.now(Connected)
+		r.cfg.Log.Info("bridge: connected", "org", string(r.b.Org), "bridge", r.b.Name)
+	} else {
+		end(err)
+	}
+	l.wait(both)
+	return context.Cause(both)
+}
+
+// keep leaves a session here in which messages wait for the other side.
+func keep(ctx context.Context, near *client.Client, out plan) error {
+	var drain sync.WaitGroup
+	defer drain.Wait()
+	defer near.Abort()
+	drain.Go(func() { // what comes now is not acknowledged, and comes again
+		for {
+			if _, err := near.Receive(ctx); err != nil {
+				return
+			}
+		}
+	})
+	if err := subscribe(ctx, near, out); err != nil {
+		return err
+	}
+	return near.Close(ctx)
+}
+
+// near connects to this server.
+func (r *run) near(ctx context.Context) (*client.Client, error) {
+	c := r.cfg.Local()
+	c.ClientID = "a:" + string(r.b.Org) + ":" + r.b.Name
+	c.Username, c.Password = r.b.Key, r.cfg.Registry.BridgePass(r.b)
+	return dial(ctx, c, r.most)
+}
+
+// far connects to the other broker, which sends no more messages ahead, and no larger
+// ones, than this server takes.
+func (r *run) far(ctx context.Context, takes client.Server) (*client.Client, error) {
+	b, err := r.cfg.Registry.OpenBridge(ctx, r.b)
+	if err != nil {
+		return nil, err
+	}
+	t := &tls.Config{MinVersion: tls.VersionTLS12}
+	if b.Authority != "" {
+		t.RootCAs = x509.NewCertPool()
+		if !t.RootCAs.AppendCertsFromPEM([]byte(b.Authority)) {
+			return nil, errs.E(errs.Invalid, "the authority of the bridge cannot be read")
+		}
+	}
+	if b.Certificate != "" {
+		pair, err := tls.X509KeyPair([]byte(b.Certificate), []byte(b.PrivateKey.Reveal()))
+		if err != nil {
+			return nil, errs.Wrap(errs.Invalid, err, "the certificate of the bridge cannot be read")
+		}
+		t.Certificates = []tls.Certificate{pair}
+	}
+	c := client.Config{Address: b.Address, TLS: t, Dial: r.cfg.Dial, ClientID: b.Client, Username: b.Username, Password: secret.New(b.Password.Reveal()), KeepAlive: time.Duration(b.KeepAlive) * time.Second}
+	c.MaxPacketSize = takes.MaximumPacketSize
+	return dial(ctx, c, min(takes.ReceiveMaximum, window))
+}
+
+// dial connects in a persistent session.
+func dial(ctx context.Context, c client.Config, most uint16) (*client.Client, error) {
+	c.Relay, c.SessionExpiry, c.ReceiveMaximum, c.Buffer, c.BufferBytes = true, client.Never, most, buffer, bufferBytes
+	conn, err := client.Dial(ctx, c)
+	if err == nil && conn.Server().MaximumQoS == 0 {
+		conn.Abort()
+		return nil, errs.E(errs.Invalid, "it acknowledges no messages (QoS 0 only)")
+	}
+	return conn, err
+}

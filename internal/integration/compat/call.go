@@ -1,0 +1,94 @@
+package compat
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"mime"
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A Call is a request whose maker is known and may make it.
+type Call struct {
+	Actor   registry.Actor
+	Org     auth.OrgID // that of the caller
+	Request *http.Request
+	Status  int // of the answer, which a route may change
+}
+
+// errTooLarge is returned by Read for a body that is longer than it may be.
+var errTooLarge = errs.E(errs.Invalid, "the body is too large")
+
+// Path returns the part of the path that the route calls name.
+func (c *Call) Path(name string) string { return c.Request.PathValue(name) }
+
+// Query returns the first value of a parameter, or "".
+func (c *Call) Query(name string) string { return c.Request.URL.Query().Get(name) }
+
+// Read reads the body, one JSON value. Fields that are not known are left alone:
+// clients of another platform send what that platform knew. A body of another type
+// than JSON is refused, so that no web page can have a browser send one.
+func (c *Call) Read(into any) error {
+	kind, _, err := mime.ParseMediaType(c.Request.Header.Get("Content-Type"))
+	if err != nil || kind != "application/json" {
+		return errs.E(errs.Invalid, "the content type must be application/json")
+	}
+	d := json.NewDecoder(c.Request.Body)
+	err = d.Decode(into)
+	if err == nil {
+		if _, more := d.Token(); more != io.EOF {
+			err = errors.Join(more, errors.New("there is more than one value"))
+		}
+	}
+	var wrong *json.UnmarshalTypeError
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, new(*http.MaxBytesError)):
+		return errTooLarge
+	case errs.CodeOf(err) == errs.Invalid: // from the type's own UnmarshalJSON
+		return err
+	case errors.As(err, &wrong) && wrong.Field != "":
+		return errs.Wrap(errs.Invalid, err, wrong.Field+" has the wrong type") // and its value is not repeated
+	}
+	return errs.Wrap(errs.Invalid, err, "the body is not the JSON that is expected here")
+}
+
+// status is the only translation of codes to HTTP in the faces of other platforms.
+func status(err error) int {
+	if errors.Is(err, errTooLarge) {
+		return http.StatusRequestEntityTooLarge
+	}
+	switch errs.CodeOf(err) {
+	case errs.Invalid:
+		return http.StatusBadRequest
+	case errs.Unauthenticated:
+		return http.StatusUnauthorized
+	case errs.Denied:
+		return http.StatusForbidden
+	case errs.NotFound:
+		return http.StatusNotFound
+	case errs.Conflict:
+		return http.StatusConflict
+	case errs.Exhausted:
+		return http.StatusTooManyRequests
+	case errs.Unavailable:
+		return http.StatusServiceUnavailable
+	}
+	return http.StatusInternalServerError
+}
+
+// answer writes out as JSON, or nothing if there is nothing.
+func answer(w http.ResponseWriter, status int, out any) {
+	if out == nil {
+		w.WriteHeader(status)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(out) // the caller may be gone: nobody is left to be told
+}

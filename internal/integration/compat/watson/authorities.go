@@ -1,0 +1,80 @@
+package watson
+
+import (
+	"context"
+	"encoding/pem"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/integration/compat"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+)
+
+// An authority is a certificate authority that the organisation has brought.
+type authority struct {
+	ID          string    `json:"id"`
+	Comments    string    `json:"comments"`
+	Certificate string    `json:"certificate"`
+	Subject     string    `json:"subject"`
+	Active      bool      `json:"active"` // its devices are let in
+	Expires     time.Time `json:"notAfter"`
+	Created     time.Time `json:"created"`
+	// Code is there until it is proved that the organisation holds the authority's key:
+	// the common name of a certificate that is to be signed with it.
+	Code string `json:"code,omitempty"`
+}
+
+func authorityOf(x registry.ClientAuthority) authority {
+	out := authority{ID: x.ID, Comments: x.Name, Subject: x.Certificate.Subject.String(), Active: x.Active && !x.Proved.IsZero(),
+		Certificate: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: x.Certificate.Raw})),
+		Expires:     utc(x.Certificate.NotAfter), Created: utc(x.Created)}
+	if x.Proved.IsZero() {
+		out.Code = x.Code
+	}
+	return out
+}
+
+func (s *server) listAuthorities(ctx context.Context, c *compat.Call) (any, error) {
+	all, err := s.Registry.Authorities(ctx, c.Actor, c.Org)
+	if err != nil {
+		return nil, err
+	}
+	return newList(page{total: -1}, all, "", authorityOf, nil)
+}
+
+func (s *server) createAuthority(ctx context.Context, c *compat.Call) (any, error) {
+	var in struct {
+		Comments    string `json:"comments"`
+		Certificate string `json:"certificate"`
+	}
+	if err := c.Read(&in); err != nil {
+		return nil, err
+	}
+	cert, err := ca.ParseOutside([]byte(in.Certificate))
+	if err != nil {
+		return nil, err
+	}
+	x, err := s.Registry.CreateAuthority(ctx, c.Actor, registry.ClientAuthority{Org: c.Org, Name: in.Comments, Certificate: cert, Active: true})
+	if err != nil {
+		return nil, err
+	}
+	return authorityOf(x), nil
+}
+
+func (s *server) getAuthority(ctx context.Context, c *compat.Call) (any, error) {
+	all, err := s.Registry.Authorities(ctx, c.Actor, c.Org)
+	if err != nil {
+		return nil, err
+	}
+	for _, x := range all {
+		if x.ID == c.Path("id") {
+			return authorityOf(x), nil
+		}
+	}
+	return nil, errs.E(errs.NotFound, "there is no such certificate authority")
+}
+
+func (s *server) deleteAuthority(ctx context.Context, c *compat.Call) (any, error) {
+	return nil, s.Registry.DeleteAuthority(ctx, c.Actor, c.Org, c.Path("id"))
+}

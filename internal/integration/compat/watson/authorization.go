@@ -1,0 +1,192 @@
+package watson
+
+import (
+	"context"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/integration/compat"
+)
+
+// The states of a device, a user and an API key.
+const (
+	blocked = 0
+	active  = 1
+)
+
+func stateOf(disabled bool) int {
+	if disabled {
+		return blocked
+	}
+	return active
+}
+
+// disabled reads a state.
+func disabled(status int) (bool, error) {
+	if status != blocked && status != active {
+		return false, errs.E(errs.Invalid, "status must be %d (active) or %d (blocked)", active, blocked)
+	}
+	return status == blocked, nil
+}
+
+// deviceRights are who may be a device, and for which devices it speaks.
+type deviceRights struct {
+	ID     string              `json:"id"` // its client identifier
+	Type   string              `json:"typeId"`
+	Device string              `json:"deviceId"`
+	Status int                 `json:"status"`
+	Roles  []role              `json:"roles"`
+	Groups map[string][]string `json:"rolesToGroups"`
+	In     []string            `json:"groups,omitempty"` // the groups that it is in
+}
+
+func rightsOfDevice(d registry.Device) deviceRights {
+	r := deviceRights{ID: clientID(d), Type: d.Type, Device: d.ID, Status: stateOf(d.Disabled), Roles: []role{}, Groups: map[string][]string{}}
+	if d.Class == registry.ClassGateway {
+		name := standardGateway
+		if d.Registers {
+			name = privilegedGateway
+		}
+		r.Roles = append(r.Roles, role{name, active})
+		r.Groups[name] = []string{registry.GatewayGroup(d)}
+	}
+	return r
+}
+
+// accessControl answers who turns access control on, which is never off here.
+func (s *server) accessControl(_ context.Context, c *compat.Call) (any, error) {
+	var in struct {
+		Enable *bool `json:"enable"`
+	}
+	if err := c.Read(&in); err != nil {
+		return nil, err
+	}
+	if in.Enable == nil || !*in.Enable {
+		return nil, errs.E(errs.Invalid, "access control cannot be turned off here")
+	}
+	return in, nil
+}
+
+func (s *server) listDeviceRights(ctx context.Context, c *compat.Call) (any, error) {
+	p, err := pageOf(c, []string{"typeId,deviceId"})
+	if err != nil {
+		return nil, err
+	}
+	all, next, err := s.Registry.Devices(ctx, c.Actor, c.Org, registry.DeviceFilter{}, p.Page)
+	if err != nil {
+		return nil, err
+	}
+	return newList(p, all, next, rightsOfDevice, func() (int64, error) {
+		return s.Registry.CountDevices(ctx, c.Actor, c.Org, registry.DeviceFilter{})
+	})
+}
+
+// client returns the device that the client identifier in the path names.
+func (s *server) client(ctx context.Context, c *compat.Call) (registry.Device, error) {
+	id := strings.Split(c.Path("client"), ":")
+	none := errs.E(errs.NotFound, "there is no such device; its name here is its client identifier, as in d:%s:TYPE:DEVICE", string(c.Org))
+	if len(id) != 4 || id[1] != string(c.Org) {
+		return registry.Device{}, none
+	}
+	d, err := s.Registry.Device(ctx, c.Actor, c.Org, id[2], id[3])
+	if err == nil && clientID(d) != c.Path("client") {
+		err = none
+	}
+	return d, err
+}
+
+func (s *server) getDeviceRights(ctx context.Context, c *compat.Call) (any, error) {
+	d, err := s.client(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	r := rightsOfDevice(d)
+	r.In, err = s.Registry.GroupsOf(ctx, c.Actor, d)
+	return r, err
+}
+
+// updateDeviceRights blocks a device or lets it in again, and gives a gateway a role.
+func (s *server) updateDeviceRights(ctx context.Context, c *compat.Call) (any, error) {
+	var in struct {
+		Status *int      `json:"status"`
+		Roles  roleNames `json:"roles"`
+	}
+	if err := c.Read(&in); err != nil {
+		return nil, err
+	}
+	d, err := s.client(ctx, c)
+	if err == nil && len(in.Roles) > 0 {
+		err = checkRole(d, in.Roles)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if in.Status != nil {
+		off, err := disabled(*in.Status)
+		if err != nil {
+			return nil, err
+		}
+		if off != d.Disabled {
+			if err := s.Registry.SetDeviceDisabled(ctx, c.Actor, c.Org, d.Type, d.ID, off); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if len(in.Roles) > 0 {
+		if err := s.giveRole(ctx, c, d, in.Roles); err != nil {
+			return nil, err
+		}
+	}
+	return s.getDeviceRights(ctx, c)
+}
+
+func checkRole(d registry.Device, roles roleNames) error {
+	if d.Class != registry.ClassGateway || len(roles) != 1 || roles[0] != privilegedGateway && roles[0] != standardGateway {
+		return errs.E(errs.Invalid, "roles must be one of %s and %s, which only gateways have", standardGateway, privilegedGateway)
+	}
+	return nil
+}
+
+// giveRole says whether a gateway may make devices known.
+func (s *server) giveRole(ctx context.Context, c *compat.Call, d registry.Device, roles roleNames) error {
+	if err := checkRole(d, roles); err != nil {
+		return err
+	}
+	if registers := roles[0] == privilegedGateway; registers != d.Registers {
+		return s.Registry.SetDeviceRegisters(ctx, c.Actor, c.Org, d.Type, d.ID, registers)
+	}
+	return nil
+}
+
+// deviceRoles is a part of deviceRights.
+type deviceRoles struct {
+	Roles  []role              `json:"roles"`
+	Groups map[string][]string `json:"rolesToGroups"`
+}
+
+func (s *server) getDeviceRoles(ctx context.Context, c *compat.Call) (any, error) {
+	d, err := s.client(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	r := rightsOfDevice(d)
+	return deviceRoles{r.Roles, r.Groups}, nil
+}
+
+func (s *server) updateDeviceRoles(ctx context.Context, c *compat.Call) (any, error) {
+	var in struct {
+		Roles roleNames `json:"roles"`
+	}
+	if err := c.Read(&in); err != nil {
+		return nil, err
+	}
+	d, err := s.client(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.giveRole(ctx, c, d, in.Roles); err != nil {
+		return nil, err
+	}
+	return s.getDeviceRoles(ctx, c)
+}

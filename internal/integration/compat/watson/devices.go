@@ -1,0 +1,234 @@
+package watson
+
+import (
+	"context"
+	"encoding/json"
+	"net/url"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/integration/compat"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+type device struct {
+	Client     string              `json:"clientId"`
+	Type       string              `json:"typeId"`
+	ID         string              `json:"deviceId"`
+	Info       registry.DeviceInfo `json:"deviceInfo"`
+	Metadata   json.RawMessage     `json:"metadata"`
+	Extensions json.RawMessage     `json:"extensions,omitempty"`
+	Refs       refs                `json:"refs"`
+
+	Registration registration `json:"registration"`
+	Status       deviceStatus `json:"status"`
+	Token        string       `json:"authToken,omitempty"` // shown once
+}
+
+// refs is where more about a device is.
+type refs struct {
+	Diag struct {
+		Errors string `json:"errorCodes"`
+		Logs   string `json:"logs"`
+	} `json:"diag"`
+	Location   string `json:"location"`
+	Management string `json:"mgmt"`
+}
+
+// A registration says who made a device known, and when.
+type registration struct {
+	Auth *maker    `json:"auth,omitempty"`
+	Date time.Time `json:"date"`
+}
+
+type maker struct {
+	ID   string `json:"id"`
+	Type string `json:"type"`
+}
+
+type deviceStatus struct {
+	Alert struct {
+		Enabled   bool       `json:"enabled"`
+		Timestamp *time.Time `json:"timestamp,omitempty"`
+	} `json:"alert"`
+}
+
+func deviceOf(d registry.Device) device {
+	at := base + "/device/types/" + url.PathEscape(d.Type) + "/devices/" + url.PathEscape(d.ID)
+	out := device{Client: clientID(d), Type: d.Type, ID: d.ID, Info: d.Info, Metadata: object(d.Metadata),
+		Refs: refs{Location: at + "/location", Management: at + "/mgmt"}, Registration: registration{Date: utc(d.Created)}}
+	out.Refs.Diag.Errors, out.Refs.Diag.Logs = at+"/diag/errorCodes", at+"/diag/logs"
+	if d.Extensions != "" {
+		out.Extensions = object(d.Extensions)
+	}
+	if d.Maker.Kind != 0 {
+		out.Registration.Auth = &maker{ID: d.Maker.ID, Type: makerType(d.Maker.Kind)}
+	}
+	if out.Status.Alert.Enabled = d.Alert; !d.Alerted.IsZero() {
+		at := utc(d.Alerted)
+		out.Status.Alert.Timestamp = &at
+	}
+	return out
+}
+
+func makerType(k auth.Kind) string {
+	if k == auth.Application {
+		return "app"
+	}
+	return k.String()
+}
+
+// clientID returns the client identifier with which d connects.
+func clientID(d registry.Device) string {
+	class := "d:"
+	if d.Class == registry.ClassGateway {
+		class = "g:"
+	}
+	return class + string(d.Org) + ":" + d.Type + ":" + d.ID
+}
+
+// listDevices lists devices of all types.
+func (s *server) listDevices(ctx context.Context, c *compat.Call) (any, error) {
+	return s.devices(ctx, c, registry.DeviceFilter{Type: c.Query("typeId")}, "typeId")
+}
+
+func (s *server) listDevicesOfType(ctx context.Context, c *compat.Call) (any, error) {
+	if _, err := s.Registry.DeviceType(ctx, c.Actor, c.Org, c.Path("type")); err != nil {
+		return nil, err
+	}
+	return s.devices(ctx, c, registry.DeviceFilter{Type: c.Path("type")})
+}
+
+// listAttached lists the devices that are attached to a gateway.
+func (s *server) listAttached(ctx context.Context, c *compat.Call) (any, error) {
+	g, err := s.Registry.Device(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"))
+	if err != nil {
+		return nil, err
+	}
+	if g.Class != registry.ClassGateway {
+		return nil, errs.E(errs.NotFound, "%q is not a gateway", g.ID)
+	}
+	return s.devices(ctx, c, registry.DeviceFilter{Gateway: g.Type + ":" + g.ID})
+}
+
+func (s *server) devices(ctx context.Context, c *compat.Call, f registry.DeviceFilter, filters ...string) (any, error) {
+	sorts := []string{"typeId,deviceId", "typeId"}
+	if f.Type != "" {
+		sorts = append(sorts, "deviceId")
+	}
+	f.ID, f.Info = c.Query("deviceId"), infoOf(c)
+	p, err := pageOf(c, sorts, append(append(filters, "deviceId"), infoFilters...)...)
+	if err != nil {
+		return nil, err
+	}
+	all, next, err := s.Registry.Devices(ctx, c.Actor, c.Org, f, p.Page)
+	if err != nil {
+		return nil, err
+	}
+	return newList(p, all, next, deviceOf, func() (int64, error) { return s.Registry.CountDevices(ctx, c.Actor, c.Org, f) })
+}
+
+// A newDevice is what a device is made from.
+type newDevice struct {
+	Type     string          `json:"typeId"` // where the path does not say it
+	ID       string          `json:"deviceId"`
+	Token    string          `json:"authToken"` // empty: it gets a new one
+	Info     json.RawMessage `json:"deviceInfo"`
+	Metadata json.RawMessage `json:"metadata"`
+	Location json.RawMessage `json:"location"`
+}
+
+// place returns where it is, if that is said.
+func (n newDevice) place() (*location, error) {
+	if given(n.Location) == nil {
+		return nil, nil
+	}
+	l, err := parsePlace(n.Location)
+	return &l, err
+}
+
+// device returns what is to be made, and with which token.
+func (n newDevice) device(org auth.OrgID) (registry.Device, secret.String, error) {
+	d := registry.Device{Org: org, Type: n.Type, ID: n.ID, Details: registry.Details{Metadata: string(given(n.Metadata))}}
+	return d, secret.New(n.Token), readInfo(n.Info, &d.Info)
+}
+
+func (s *server) createDevice(ctx context.Context, c *compat.Call) (any, error) {
+	var in newDevice
+	if err := c.Read(&in); err != nil {
+		return nil, err
+	}
+	in.Type = c.Path("type")
+	d, token, err := in.device(c.Org)
+	if err != nil {
+		return nil, err
+	}
+	at, err := in.place()
+	if err != nil {
+		return nil, err
+	}
+	d, token, err = s.Registry.CreateDeviceWith(ctx, c.Actor, d, token)
+	if err != nil {
+		return nil, err
+	}
+	s.locate(ctx, c, d, at)
+	out := deviceOf(d)
+	out.Token = token.Reveal()
+	return out, nil
+}
+
+// locate says where a new device is, and reports whether that is kept. That it is not is
+// no reason to hold back the token, which is told once: the location can be set again.
+func (s *server) locate(ctx context.Context, c *compat.Call, d registry.Device, at *location) bool {
+	if at == nil {
+		return true
+	}
+	_, err := s.Manage.SetLocation(ctx, c.Actor, mgmt.Name{Org: d.Org, Type: d.Type, ID: d.ID}, at.domain())
+	if err != nil && ctx.Err() == nil { // without time none of the rest is kept either
+		s.Log.WarnContext(ctx, "the location of a new device was not kept", "org", string(d.Org), "device", d.Type+":"+d.ID, "err", err)
+	}
+	return err == nil
+}
+
+func (s *server) getDevice(ctx context.Context, c *compat.Call) (any, error) {
+	d, err := s.Registry.Device(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"))
+	if err != nil {
+		return nil, err
+	}
+	return deviceOf(d), nil
+}
+
+// A deviceChange changes what is neither absent nor null.
+type deviceChange struct {
+	Info       json.RawMessage `json:"deviceInfo"`
+	Metadata   json.RawMessage `json:"metadata"`
+	Extensions json.RawMessage `json:"extensions"`
+	Status     struct {
+		Alert struct {
+			Enabled *bool `json:"enabled"`
+		} `json:"alert"`
+	} `json:"status"`
+}
+
+func (x deviceChange) details() registry.DetailsChange {
+	return registry.DetailsChange{Info: given(x.Info), Metadata: given(x.Metadata), Extensions: given(x.Extensions), Alert: x.Status.Alert.Enabled}
+}
+
+func (s *server) updateDevice(ctx context.Context, c *compat.Call) (any, error) {
+	var in deviceChange
+	if err := c.Read(&in); err != nil {
+		return nil, err
+	}
+	d, err := s.Registry.DescribeDevice(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"), in.details())
+	if err != nil {
+		return nil, err
+	}
+	return deviceOf(d), nil
+}
+
+func (s *server) deleteDevice(ctx context.Context, c *compat.Call) (any, error) {
+	return nil, s.Registry.DeleteDevice(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"))
+}

@@ -1,0 +1,183 @@
+package watson
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/integration/compat"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+type group struct {
+	ID          string    `json:"id"`
+	Name        string    `json:"name"`
+	Description string    `json:"description"`
+	Tags        []string  `json:"searchTags"`
+	Created     time.Time `json:"created"`
+}
+
+func groupOf(g registry.Group) group {
+	if g.Name == "" {
+		g.Name = g.ID
+	}
+	return group{ID: g.ID, Name: g.Name, Description: g.Description, Tags: append([]string{}, g.Tags...), Created: utc(g.Created)}
+}
+
+func (s *server) listGroups(ctx context.Context, c *compat.Call) (any, error) {
+	p, err := pageOf(c, []string{"id"}, "searchTags")
+	if err != nil {
+		return nil, err
+	}
+	all, next, err := s.Registry.Groups(ctx, c.Actor, c.Org, p.Page)
+	if err != nil {
+		return nil, err
+	}
+	if tag := c.Query("searchTags"); tag != "" {
+		some := []registry.Group{}
+		for _, g := range all {
+			if strings.Contains("\n"+strings.Join(g.Tags, "\n")+"\n", "\n"+tag+"\n") {
+				some = append(some, g)
+			}
+		}
+		all = some
+	}
+	return newList(p, all, next, groupOf, func() (int64, error) { return s.Registry.CountGroups(ctx, c.Actor, c.Org) })
+}
+
+func (s *server) readGroup(c *compat.Call) (registry.Group, error) {
+	var in struct {
+		Name        string   `json:"name"`
+		Description string   `json:"description"`
+		Tags        []string `json:"searchTags"`
+	}
+	err := c.Read(&in)
+	if err == nil && in.Name == "" {
+		err = errs.E(errs.Invalid, "name is needed")
+	}
+	return registry.Group{Org: c.Org, Name: in.Name, Description: in.Description, Tags: in.Tags}, err
+}
+
+// createGroup makes a group whose id is its name, where that can be one.
+func (s *server) createGroup(ctx context.Context, c *compat.Call) (any, error) {
+	g, err := s.readGroup(c)
+	if err != nil {
+		return nil, err
+	}
+	if g.ID = g.Name; auth.CheckName("group id", g.ID) != nil {
+		g.ID = strings.ToLower(rand.Text())
+	}
+	if g, err = s.Registry.CreateGroup(ctx, c.Actor, g); err != nil {
+		return nil, err
+	}
+	return groupOf(g), nil
+}
+
+func (s *server) getGroup(ctx context.Context, c *compat.Call) (any, error) {
+	g, err := s.Registry.Group(ctx, c.Actor, c.Org, c.Path("group"))
+	if err != nil {
+		return nil, err
+	}
+	return groupOf(g), nil
+}
+
+func (s *server) updateGroup(ctx context.Context, c *compat.Call) (any, error) {
+	g, err := s.readGroup(c)
+	if err != nil {
+		return nil, err
+	}
+	g.ID = c.Path("group")
+	if g, err = s.Registry.DescribeGroup(ctx, c.Actor, g); err != nil {
+		return nil, err
+	}
+	return groupOf(g), nil
+}
+
+func (s *server) deleteGroup(ctx context.Context, c *compat.Call) (any, error) {
+	return nil, s.Registry.DeleteGroup(ctx, c.Actor, c.Org, c.Path("group"))
+}
+
+// groupDevices lists the devices of a group: on one page, unless it is that of a gateway
+// with very many.
+func (s *server) groupDevices(ctx context.Context, c *compat.Call) (any, error) {
+	p, err := pageOf(c, nil)
+	if err != nil {
+		return nil, err
+	}
+	names, err := s.Registry.GroupDevices(ctx, c.Actor, c.Org, c.Path("group"))
+	if err != nil {
+		return nil, err
+	}
+	total := int64(len(names))
+	typ, id, _ := strings.Cut(p.After, ":")
+	names = slices.DeleteFunc(names, func(n registry.DeviceName) bool {
+		return p.After != "" && cmp.Or(strings.Compare(n.Type, typ), strings.Compare(n.ID, id)) <= 0
+	})
+	next := ""
+	if most := first(p.Limit, 1000); len(names) > most {
+		names = names[:most]
+		next = names[most-1].Type + ":" + names[most-1].ID
+	}
+	all := make([]registry.Device, 0, len(names))
+	for _, n := range names {
+		d, err := s.Registry.Device(ctx, c.Actor, c.Org, n.Type, n.ID)
+		if errs.CodeOf(err) == errs.NotFound { // deleted meanwhile
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, d)
+	}
+	return newList(p, all, next, deviceOf, func() (int64, error) { return total, nil })
+}
+
+func (s *server) groupIDs(ctx context.Context, c *compat.Call) (any, error) {
+	names, err := s.Registry.GroupDevices(ctx, c.Actor, c.Org, c.Path("group"))
+	if err != nil {
+		return nil, err
+	}
+	return newList(page{total: -1}, names, "", func(n registry.DeviceName) deviceName { return deviceName{n.Type, n.ID} }, nil)
+}
+
+func (s *server) addToGroup(ctx context.Context, c *compat.Call) (any, error) {
+	all, err := readNames(c)
+	if err != nil {
+		return nil, err
+	}
+	return []struct{}{}, s.changeGroup(ctx, c, all, nil)
+}
+
+func (s *server) removeFromGroup(ctx context.Context, c *compat.Call) (any, error) {
+	all, err := readNames(c)
+	if err != nil {
+		return nil, err
+	}
+	return []struct{}{}, s.changeGroup(ctx, c, nil, all)
+}
+
+// changeGroup puts devices into a group, or takes them out. Those in that of a gateway are
+// the ones that it speaks for.
+func (s *server) changeGroup(ctx context.Context, c *compat.Call, in, out []registry.DeviceName) error {
+	if ok, err := s.Registry.ChangeGatewayGroup(ctx, c.Actor, c.Org, c.Path("group"), in, out); ok || err != nil {
+		return err
+	}
+	return s.Registry.ChangeGroupDevices(ctx, c.Actor, c.Org, c.Path("group"), in, out)
+}
+
+func readNames(c *compat.Call) ([]registry.DeviceName, error) {
+	var in []deviceName
+	if err := c.Read(&in); err != nil {
+		return nil, err
+	}
+	all := make([]registry.DeviceName, len(in))
+	for i, d := range in {
+		all[i] = registry.DeviceName{Type: d.Type, ID: d.ID}
+	}
+	return all, nil
+}

@@ -1,0 +1,307 @@
+// Package connevents tells the applications of an organisation who connects, who does not
+// any more and who could not, on the topics that the Watson IoT Platform has for it:
+// iot-2/type/TYPE/id/DEVICE/mon and iot-2/app/APPLICATION/mon.
+//
+// It is told by the broker and publishes a moment later, so that no client waits for
+// it. It promises that the last word about a device is the retained one: when more
+// clients come and go than can be told of, words before the last are left out; and what
+// a crash or a stop has cut off, the next start tells. It does not decide who may
+// listen, which the profile does; and nobody else may speak there.
+package connevents
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+const (
+	maxWaiting = 50_000 // events that wait before all but the last of each client are left out
+	maxFailed  = 1000   // waiting events of refused clients, which anybody can cause
+	// pause lets events gather between two rounds, so that they share a commit, and a device
+	// that connects and leaves costs one retained message.
+	pause      = 25 * time.Millisecond
+	retryAfter = 5 * time.Second
+)
+
+// A Config is what a Service works with. All fields are required.
+type Config struct {
+	Engine engine.Engine
+	Log    *slog.Logger
+	Port   func() int // on which clients connect
+	// Orgs returns the organisations that have these topics.
+	Orgs func(context.Context) ([]auth.OrgID, error)
+	// Has reports whether an organisation is one of them, which never changes.
+	Has func(context.Context, auth.OrgID) (bool, error)
+	// Exists reports whether a device or gateway does.
+	Exists func(context.Context, auth.Principal) (bool, error)
+}
+
+// A Service tells of the clients of one engine.
+type Service struct {
+	cfg   Config
+	retry time.Duration       // until a start is tried again
+	wake  chan struct{}       // has room for one
+	has   map[auth.OrgID]bool // what Config.Has has said; used by Run only
+
+	mu      sync.Mutex // guards the fields below
+	waiting []Event
+	failed  int // of them, those of refused clients
+	most    int // that may wait before some are left out
+}
+
+// New returns a Service.
+func New(c Config) *Service {
+	return &Service{cfg: c, retry: retryAfter, wake: make(chan struct{}, 1), has: map[auth.OrgID]bool{}, most: maxWaiting}
+}
+
+// Note takes an Event. It does not wait.
+func (s *Service) Note(e Event) {
+	if e.Who == (auth.Principal{}) {
+		e.Who = claimed(e.Client)
+	}
+	switch e.Who.Kind {
+	case auth.Device, auth.Gateway, auth.Application:
+	default:
+		return
+	}
+	e.at = time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e.Action == Failed {
+		if s.failed >= maxFailed {
+			return
+		}
+		s.failed++
+	}
+	if len(s.waiting) >= s.most {
+		s.thin()
+	}
+	s.waiting = append(s.waiting, e)
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Forget takes note that a device or gateway does not exist any more.
+func (s *Service) Forget(p auth.Principal) {
+	if p.Kind == auth.Device || p.Kind == auth.Gateway {
+		s.Note(Event{Action: gone, Who: p})
+	}
+}
+
+// thin leaves of each client the last event only, and that it was deleted. There are
+// then as many as there are clients, however long nothing can be published. mu is held.
+func (s *Service) thin() {
+	last := lasts(s.waiting)
+	kept := s.waiting[:0]
+	for i, e := range s.waiting {
+		if at, ok := last[e.about()]; e.Action == gone || ok && at == i {
+			kept = append(kept, e)
+		}
+	}
+	clear(s.waiting[len(kept):])
+	s.waiting, s.failed = kept, 0
+	s.most = max(maxWaiting, 2*len(kept))
+}
+
+// lasts returns where the last word about each client is.
+func lasts(all []Event) map[auth.Principal]int {
+	last := make(map[auth.Principal]int, len(all))
+	for i := range all {
+		if all[i].Action != Failed && all[i].Action != gone {
+			last[all[i].about()] = i
+		}
+	}
+	return last
+}
+
+func (s *Service) take() []Event {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := s.waiting
+	s.waiting, s.failed, s.most = nil, 0, maxWaiting
+	return all
+}
+
+// Run tells until ctx ends. Nobody is connected when it begins, and who was before is
+// seen to first: what is noted meanwhile is later than that.
+func (s *Service) Run(ctx context.Context) {
+	stale, err := s.cfg.Orgs(ctx)
+	for ; err != nil; stale, err = s.cfg.Orgs(ctx) {
+		if ctx.Err() == nil {
+			s.cfg.Log.Error("cannot publish the disconnects from before the start; retrying", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(s.retry):
+		}
+	}
+	var away engine.Outage
+	var retry <-chan time.Time
+	held := map[auth.OrgID]error{} // whose events wait for retry, and why
+	for ctx.Err() == nil {
+		stale = slices.DeleteFunc(stale, func(org auth.OrgID) bool {
+			if held[org] == nil {
+				held[org] = s.recall(ctx, org)
+			}
+			return held[org] == nil
+		})
+		s.tellAll(ctx, held)
+		maps.DeleteFunc(held, func(_ auth.OrgID, err error) bool { return err == nil })
+		if retry == nil {
+			err := cmp.Or(slices.Collect(maps.Values(held))...)
+			if away.Note(err) && ctx.Err() == nil {
+				s.cfg.Log.Error("cannot publish connection events; retrying", "err", err)
+			}
+			if err != nil {
+				retry = cmp.Or(away.Retry(), time.After(s.retry))
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
+		}
+		select {
+		case <-ctx.Done():
+		case <-s.wake:
+		case <-retry:
+			retry = nil
+			clear(held)
+		}
+	}
+}
+
+// tellAll publishes the waiting events, except those of held organisations. It adds to
+// held those whose engine is away.
+func (s *Service) tellAll(ctx context.Context, held map[auth.OrgID]error) {
+	all := s.take()
+	last := lasts(all)
+	var later []Event
+	for i := 0; i < len(all) && ctx.Err() == nil; i++ {
+		e := &all[i]
+		if held[e.Who.Org] == nil {
+			at, ok := last[e.about()]
+			if err := s.tell(ctx, e, ok && at == i); engine.Away(err) && !errors.Is(err, engine.ErrDropped) {
+				held[e.Who.Org] = err
+			} else if err != nil && ctx.Err() == nil {
+				s.cfg.Log.Info("cannot publish a connection event", "org", e.Who.Org, "client", e.Client, "err", err)
+			}
+		}
+		if held[e.Who.Org] != nil && e.Action != Failed { // anybody can cause refusals, so they do not pile up
+			later = append(later, *e)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiting = append(later, s.waiting...)
+}
+
+// tell publishes what is to be said of e. last says that it is the last word about the
+// client until now; what is retained of others would be written for nothing.
+func (s *Service) tell(ctx context.Context, e *Event, last bool) error {
+	if has, err := s.hasTopics(ctx, e.Who.Org); err != nil || !has {
+		return err
+	}
+	n, err := e.topic()
+	if err != nil {
+		return nil // an application that does not call itself one has no topic
+	}
+	exists := true
+	if e.Who.Kind != auth.Application && (e.Action == Failed || e.Action == gone || e.revoked()) {
+		// A stranger must not make up devices, and nothing is left of one that was deleted.
+		if exists, err = s.cfg.Exists(ctx, e.Who); err != nil {
+			return err
+		}
+	}
+	retain := last && exists && (e.Action == Connected || e.Action == Disconnected && e.Who.Kind != auth.Application)
+	switch {
+	case e.Action == gone && exists, e.Action == Failed && !exists: // it is there again; it was made up
+		return nil
+	case e.Action == gone:
+		return s.publish(ctx, removal(e.Who.Org, n))
+	}
+	m := message(e.Who.Org, n, e.body(s.cfg.Port()))
+	m.Retain = retain
+	if err := s.publish(ctx, m); err != nil {
+		return err
+	}
+	if last && !retain {
+		return s.publish(ctx, removal(e.Who.Org, n))
+	}
+	return nil
+}
+
+func (s *Service) hasTopics(ctx context.Context, org auth.OrgID) (bool, error) {
+	if has, known := s.has[org]; known {
+		return has, nil
+	}
+	has, err := s.cfg.Has(ctx, org)
+	switch {
+	case errs.CodeOf(err) == errs.NotFound: // deleted, or made up by a stranger
+		return false, nil
+	case err == nil:
+		s.has[org] = has
+	}
+	return has, err
+}
+
+// publish has the engine pass m on. An organisation that may have no more retained
+// messages hears of its clients nevertheless.
+func (s *Service) publish(ctx context.Context, m *engine.Message) error {
+	for {
+		done := make(chan error, 1)
+		s.cfg.Engine.Publish(ctx, m, func(err error) { done <- err })
+		select {
+		case err := <-done:
+			if errs.CodeOf(err) != errs.Exhausted || !m.Retain {
+				return err
+			}
+			m.Retain = false
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// recall says of who was connected when the server ended that it is not any more.
+func (s *Service) recall(ctx context.Context, org auth.OrgID) error {
+	s.has[org] = true
+	for _, f := range filters {
+		for m, err := range s.cfg.Engine.Retained(ctx, org, f) {
+			if err == nil {
+				err = s.cut(ctx, m)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// cut says that the client of a retained message is not connected, if that says so.
+func (s *Service) cut(ctx context.Context, m *engine.Message) error {
+	b, ok := parse(m.Payload)
+	switch {
+	case isApplication(m.Topic):
+		return s.publish(ctx, removal(m.Org, m.Topic))
+	case !ok || b.Action != Connected.String():
+		return nil
+	}
+	b.cut(time.Now())
+	next := message(m.Org, m.Topic, b)
+	next.Retain = true
+	return s.publish(ctx, next)
+}

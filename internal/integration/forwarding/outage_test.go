@@ -1,0 +1,31 @@
+package forwarding
+
+import (
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+func TestEngineOutage(t *testing.T) {
+	w := start(t)
+	c := w.connect()
+	w.stop()
+	host, client := remotetest.Away(t, w.engine)
+	w.Engine = client
+	w.Service = New(w.Config)
+	remotetest.Run(t, w.Run)
+	for sent := range uint64(2) {
+		w.publish(ours, "iot-2/type/pump/id/p/evt/e/fmt/json", "1", 1)
+		host.Recover(t)
+		host.Await(t, "the queue is empty", auth.Principal{Org: ours}, func(s engine.Stats) bool { return s.Queued == 0 })
+		if got := w.State(ours, c.ID); got != (State{Sent: sent + 1}) {
+			t.Errorf("state %+v", got)
+		}
+		host.Down()
+	}
+	must(t, w.DeleteConnector(t.Context(), root, ours, c.ID))
+	host.Recover(t)
+	host.Await(t, "the session ends", auth.Principal{Org: ours}, func(s engine.Stats) bool { return s.Sessions == 0 })
+}

@@ -1,0 +1,383 @@
+// Package alert notices what is unusual in an organisation and tells its people:
+// alerts are kept, sent by e-mail, and to webhooks.
+//
+// It promises that an alert and what is to be sent for it are stored together;
+// that what is to be sent is tried again with growing pauses for about three
+// days, also after a restart, each time with the same id; that the same alert
+// within Window is counted and not sent again; and that one organisation can
+// neither see nor hold up another.
+//
+// A receiver can get the same message twice, if its answer was lost.
+package alert
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Window is for how long the same alert is counted and not sent again.
+const Window = time.Hour
+
+const (
+	maxAlerts     = 2000 // kept of an organisation; the oldest goes first
+	maxDeliveries = 2000
+	maxText       = 300
+	maxUpdate     = 4500 // has room for the whole of an incident's update
+	keep          = 90 * 24 * time.Hour
+)
+
+// A Config is what a Service works with. All fields are required except Mail,
+// Recipients, Server and Now.
+type Config struct {
+	DB       store.DB
+	Ring     *keyring.Ring
+	Registry *registry.Registry // decides who may do what
+	Webhooks *webhook.Client
+	Mail     *mail.Sender // nil: no e-mail is sent
+	// Recipients get the alerts of all organisations by e-mail.
+	Recipients []string
+	// Server returns the console's address, for links in notifications. Needed with
+	// Mail.
+	Server func() string
+	Log    *slog.Logger
+	Now    func() time.Time // nil: time.Now
+}
+
+// A Service is the alerts of one store. Its methods may be called from any
+// goroutine.
+type Service struct {
+	Config
+	// AlarmFollows acknowledges an alarm, or takes that back, in the transaction that
+	// changes its alert. Package alarm sets it.
+	AlarmFollows func(ctx context.Context, tx *store.Tx, by registry.Actor, org auth.OrgID, alarm string, acknowledged bool) error
+
+	wake  chan struct{} // something is to be sent
+	facts facts
+}
+
+// New returns the Service of c.DB.
+func New(c Config) *Service {
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	return &Service{Config: c, wake: make(chan struct{}, 1), facts: facts{wake: make(chan struct{}, 1)}}
+}
+
+// The states of an alert.
+const (
+	Open         = "open"
+	Acknowledged = "acknowledged"
+	Resolved     = "resolved"
+)
+
+// An Alert says that something is unusual.
+type Alert struct {
+	Org       auth.OrgID
+	ID        string
+	Rule      string // what was noticed, as "takeover"
+	Subject   string // whom or what it is about
+	Summary   string // in one sentence
+	State     string
+	Count     int64 // how often since First
+	First     time.Time
+	Last      time.Time
+	Changed   time.Time // when somebody changed its state; zero: nobody did
+	ChangedBy string
+	Alarm     string // the ID of the alarm that raised it, if one did
+
+	notice *AlarmNotice // set while an alarm's notifications are queued
+}
+
+const alertColumns = `org, id, rule, subject, summary, state, count, first_at, last_at, changed_at, changed_by, alarm`
+
+type scanner interface{ Scan(...any) error }
+
+func (a *Alert) scan(row scanner) error {
+	var first, last, changed int64
+	err := row.Scan(&a.Org, &a.ID, &a.Rule, &a.Subject, &a.Summary, &a.State, &a.Count, &first, &last, &changed, &a.ChangedBy, &a.Alarm)
+	a.First, a.Last = stored(first), stored(last)
+	if changed != 0 {
+		a.Changed = stored(changed)
+	}
+	return err
+}
+
+func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }
+
+func newID() (string, error) {
+	id, err := uuid.NewV7()
+	return id.String(), err
+}
+
+// Raise stores an alert and what is to be sent for it, or counts it if the same
+// is there already. Of a only Org, Rule, Subject and Summary are used.
+func (s *Service) Raise(ctx context.Context, a Alert) error {
+	err := s.DB.Update(store.ForOrg(ctx, string(a.Org)), func(tx *store.Tx) error { return s.raiseIn(ctx, tx, a) })
+	if err == nil {
+		s.kick()
+	}
+	return err
+}
+
+// raiseIn is Raise within a transaction.
+func (s *Service) raiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
+	most := maxText
+	if a.Rule == incidentUpdate {
+		most = maxUpdate
+	}
+	a.Subject, a.Summary = safetext.Printable(a.Subject, maxText), safetext.Printable(a.Summary, most)
+	now := s.Now().UTC()
+	same, err := count(ctx, tx, a, now)
+	if err != nil || same {
+		return err
+	}
+	_, err = s.insert(ctx, tx, a, now)
+	return err
+}
+
+// insert stores a new alert and what is to be sent for it. It reports whether the hourly
+// limit allowed sending.
+func (s *Service) insert(ctx context.Context, tx *store.Tx, a Alert, now time.Time) (sent bool, err error) {
+	if a.ID, err = newID(); err != nil {
+		return false, err
+	}
+	a.State, a.Count, a.First, a.Last = Open, 1, now, now
+	if err := prune(ctx, tx, "alert", a.Org, maxAlerts); err != nil {
+		return false, err
+	}
+	const q = `INSERT INTO alert (org, id, rule, subject, summary, state, count, first_at, last_at, alarm) VALUES ($1, $2, $3, $4, $5, $6, 1, $7, $7, $8)`
+	if _, err := tx.ExecContext(ctx, q, a.Org, a.ID, a.Rule, a.Subject, a.Summary, a.State, now.UnixMicro(), a.Alarm); err != nil {
+		return false, fmt.Errorf("insert alert: %w", err)
+	}
+	if sent, err = s.maySend(ctx, tx, a, now); err != nil {
+		return false, err
+	}
+	if sent {
+		err = s.enqueue(ctx, tx, a, typeOpened, now)
+	} else {
+		err = s.raiseUnsent(ctx, tx, a.Org)
+	}
+	if err != nil {
+		return false, err
+	}
+	if err := s.enqueueOwners(ctx, tx, a, now); err != nil {
+		return false, err
+	}
+	return sent, audit.Append(ctx, tx, audit.Event{Org: a.Org, Actor: auth.Principal{Kind: auth.System, ID: "alert"}, Action: "alert.raise", Target: a.ID,
+		Detail: map[string]any{"rule": a.Rule, "subject": a.Subject}})
+}
+
+// count counts a for the same alert of before, if there is one.
+func count(ctx context.Context, tx *store.Tx, a Alert, now time.Time) (bool, error) {
+	const q = `UPDATE alert SET count = count + 1, last_at = $5, summary = $6
+		WHERE org = $1 AND rule = $2 AND subject = $3 AND first_at > $4 AND state <> 'resolved'`
+	res, err := tx.ExecContext(ctx, q, a.Org, a.Rule, a.Subject, now.Add(-Window).UnixMicro(), now.UnixMicro(), a.Summary)
+	if err != nil {
+		return false, fmt.Errorf("count alert: %w", err)
+	}
+	n, err := res.RowsAffected()
+	return n > 0, err
+}
+
+// prune makes room for one more row of an organisation; ids are in the order of
+// time.
+func prune(ctx context.Context, tx *store.Tx, table string, org auth.OrgID, most int) error {
+	q := `DELETE FROM ` + table + ` WHERE org = $1 AND id <= (SELECT id FROM ` + table + ` WHERE org = $1 ORDER BY id DESC LIMIT 1 OFFSET $2)`
+	if _, err := tx.ExecContext(ctx, q, org, most-1); err != nil {
+		return fmt.Errorf("delete old rows of %s: %w", table, err)
+	}
+	return nil
+}
+
+// A payload is what is sent to a webhook.
+type payload struct {
+	Type      string    `json:"type"`
+	Timestamp time.Time `json:"timestamp"`
+	Data      data      `json:"data"`
+}
+
+type data struct {
+	Org     auth.OrgID `json:"org"`
+	ID      string     `json:"id"`
+	Rule    string     `json:"rule"`
+	Subject string     `json:"subject"`
+	Summary string     `json:"summary"`
+
+	Alarm *AlarmNotice `json:"alarm,omitempty"`
+}
+
+func (a Alert) data() data {
+	return data{Org: a.Org, ID: a.ID, Rule: a.Rule, Subject: a.Subject, Summary: a.Summary, Alarm: a.notice}
+}
+
+// enqueue stores what is to be sent for a: to each webhook, and to each address. news is
+// typeOpened or typeResolved.
+func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, news string, now time.Time) error {
+	body, err := json.Marshal(payload{news, now, a.data()})
+	if err != nil {
+		return err
+	}
+	d := Delivery{Org: a.Org, Alert: a.ID, Created: now, body: string(body), followUp: news == typeResolved}
+	hooks, err := collect[Webhook](ctx, tx, `SELECT `+webhookColumns+` FROM webhook WHERE org = $1 AND disabled = FALSE ORDER BY id`, a.Org)
+	if err != nil {
+		return err
+	}
+	for _, h := range hooks {
+		if !a.Severity().atLeast(h.Severity) || aboutWebhook(a.Rule) && a.Subject == "webhook:"+h.ID || d.followUp && h.SkipCleared {
+			continue
+		}
+		if _, err := insertDelivery(ctx, tx, d.to(kindWebhook, h.ID)); err != nil {
+			return err
+		}
+	}
+	if s.Mail == nil {
+		return nil
+	}
+	if err := enqueuePeople(ctx, tx, a.Severity(), d); err != nil {
+		return err
+	}
+	to, err := readEmails(ctx, tx, a.Org)
+	if err != nil {
+		return err
+	}
+	sent := map[string]bool{}
+	for _, address := range append(to.Addresses, s.Recipients...) {
+		if k := strings.ToLower(address); sent[k] {
+			continue
+		} else {
+			sent[k] = true
+		}
+		if _, err := insertDelivery(ctx, tx, d.to(kindMail, address)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// collect reads all rows that query finds.
+func collect[T any, P interface {
+	*T
+	scan(scanner) error
+}](ctx context.Context, tx *store.Tx, query string, args ...any) ([]T, error) {
+	rows, err := tx.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, fmt.Errorf("list: %w", err)
+	}
+	defer rows.Close()
+	var all []T
+	for rows.Next() {
+		var t T
+		if err := P(&t).scan(rows); err != nil {
+			return nil, fmt.Errorf("read row: %w", err)
+		}
+		all = append(all, t)
+	}
+	return all, rows.Err()
+}
+
+// Alerts lists the alerts of an organisation, the latest first; with a state,
+// those that are in it. before is the id of the last of the page before, or "".
+func (s *Service) Alerts(ctx context.Context, a registry.Actor, org auth.OrgID, state, before string, limit int) ([]Alert, error) {
+	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertRead); err != nil {
+		return nil, err
+	}
+	if before == "" {
+		before = "~" // after every id
+	}
+	const q = `SELECT ` + alertColumns + ` FROM alert WHERE org = $1 AND ($2 = '' OR state = $2) AND id < $3 ORDER BY id DESC LIMIT $4`
+	all, err := view[Alert](store.ForOrg(ctx, string(org)), s.DB, q, org, state, before, limit)
+	if err != nil {
+		return nil, err
+	}
+	withheld, err := s.withheld(ctx, a, org)
+	if err != nil {
+		return nil, err
+	}
+	for i, x := range all {
+		all[i].Summary = redact(x.Rule, x.Summary, withheld)
+	}
+	return all, nil
+}
+
+func view[T any, P interface {
+	*T
+	scan(scanner) error
+}](ctx context.Context, db store.DB, query string, args ...any) ([]T, error) {
+	var all []T
+	err := db.View(ctx, func(tx *store.Tx) (err error) {
+		all, err = collect[T, P](ctx, tx, query, args...)
+		return err
+	})
+	return all, outage.Wrap(err)
+}
+
+// outage is what callers see when the store fails.
+const outage errs.Outage = "alerts cannot be read or changed now; try again"
+
+// SetState acknowledges, resolves or reopens an alert. If an alarm raised it, the first two
+// acknowledge the alarm, and the last makes it active again.
+func (s *Service) SetState(ctx context.Context, a registry.Actor, org auth.OrgID, id, state string) (Alert, error) {
+	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertWrite); err != nil {
+		return Alert{}, err
+	}
+	if state != Open && state != Acknowledged && state != Resolved {
+		return Alert{}, errs.E(errs.Invalid, "state must be %q, %q or %q", Open, Acknowledged, Resolved)
+	}
+	withheld, err := s.withheld(ctx, a, org)
+	if err != nil {
+		return Alert{}, err
+	}
+	var now Alert
+	err = s.change(ctx, a, org, "alert."+state, id, nil, func(tx *store.Tx) error {
+		const q = `UPDATE alert SET state = $3, changed_at = $4, changed_by = $5 WHERE org = $1 AND id = $2 RETURNING ` + alertColumns
+		all, err := collect[Alert](ctx, tx, q, org, id, state, s.Now().UnixMicro(), a.Principal.String())
+		if err != nil {
+			return err
+		}
+		if len(all) == 0 {
+			return errs.E(errs.NotFound, "alert %q not found", safetext.Printable(id, maxText))
+		}
+		now = all[0]
+		now.Summary = redact(now.Rule, now.Summary, withheld)
+		if now.Alarm == "" || s.AlarmFollows == nil {
+			return nil
+		}
+		return s.AlarmFollows(ctx, tx, a, org, now.Alarm, state != Open)
+	})
+	return now, err
+}
+
+// change runs fn and the record of it in one transaction.
+func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, action, target string, detail map[string]any, fn func(*store.Tx) error) error {
+	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+		if err := fn(tx); err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, org, action, target, detail)
+	}))
+}
+
+// jitter spreads what would be sent at the same time.
+func jitter(d time.Duration) time.Duration {
+	var b [1]byte
+	_, _ = rand.Read(b[:]) // it never fails
+	return d + d*time.Duration(b[0])/2560
+}

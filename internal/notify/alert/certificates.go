@@ -1,0 +1,55 @@
+package alert
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// everyLate is how often it is looked for devices that do not renew.
+const everyLate = 5 * time.Minute
+
+// WatchCertificates raises an alert when devices have not renewed their certificates
+// in time, once for each, before they end. It returns when ctx ends.
+func (s *Service) WatchCertificates(ctx context.Context) {
+	tick := time.NewTicker(everyLate)
+	defer tick.Stop()
+	var since time.Time // the first time, whoever is late
+	for {
+		next, err := s.raiseLate(ctx, since)
+		if err != nil && ctx.Err() == nil {
+			s.Log.Error("cannot check for expiring certificates; retrying", "err", err)
+		}
+		since = next
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// raiseLate raises an alert for each device type of which some should have renewed
+// after since, and returns from when to look the next time.
+func (s *Service) raiseLate(ctx context.Context, since time.Time) (next time.Time, err error) {
+	now := s.Now()
+	all, err := s.Registry.Late(ctx, since, now)
+	if err != nil {
+		return since, err
+	}
+	for _, l := range all {
+		s.raise(ctx, late(l))
+	}
+	return now, nil
+}
+
+func late(l registry.Lateness) Alert {
+	who, end := l.First+" has", "its certificate, which expires at"
+	if l.Devices > 1 {
+		who, end = fmt.Sprintf("%d devices of this type, %s among them, have", l.Devices, l.First), "their certificates; the first expires at"
+	}
+	return Alert{Org: l.Org, Rule: "certificate.ending", Subject: "type:" + l.Type,
+		Summary: fmt.Sprintf("%s not renewed %s %s.", who, end, l.Ends.UTC().Format(time.RFC3339))}
+}

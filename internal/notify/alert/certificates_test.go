@@ -1,0 +1,52 @@
+package alert
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// Devices that should have renewed are told of before their certificates end, and
+// once.
+func TestLateRenewals(t *testing.T) {
+	w := newWorld(t, nil)
+	ctx := t.Context()
+	_, err := w.Registry.CreateDeviceType(ctx, w.admin, registry.DeviceType{Org: w.org, ID: "pump"})
+	must(t, err)
+	_, token, err := w.Registry.CreateBatch(ctx, w.admin, registry.Batch{Org: w.org, Types: []string{"pump"}, Most: 2}, 0)
+	must(t, err)
+	for _, id := range []string{"p-1", "p-2"} {
+		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		must(t, err)
+		csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
+		must(t, err)
+		_, err = w.Registry.Enrol(ctx, token, registry.DeviceName{Type: "pump", ID: id}, csr, "")
+		must(t, err)
+	}
+	var since time.Time
+	look := func(want int) []Alert {
+		t.Helper()
+		since, err = w.raiseLate(ctx, since)
+		must(t, err)
+		all, err := w.Alerts(ctx, w.admin, w.org, "", "", 10)
+		must(t, err)
+		if len(all) != want {
+			t.Fatalf("%d alerts, want %d: %+v", len(all), want, all)
+		}
+		return all
+	}
+	look(0)
+	w.move(21 * time.Hour)
+	a := look(1)[0]
+	if a.Rule != "certificate.ending" || a.Subject != "type:pump" || !strings.HasPrefix(a.Summary, "2 devices of this type, p-1 among them") {
+		t.Errorf("%+v", a)
+	}
+	w.move(2 * time.Hour) // the same alert would be a new one by now
+	look(1)
+}

@@ -1,0 +1,335 @@
+package alert
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// The kinds and states of a delivery.
+const (
+	kindWebhook = "webhook"
+	kindMail    = "mail"   // to an address of the organisation's or the operator's
+	kindPerson  = "person" // to somebody who chose so
+	kindDigest  = "digest" // … the alerts of a day
+	kindOwner   = "owner"  // to an owner, about a broken webhook
+
+	Waiting   = "waiting"
+	Delivered = "delivered"
+	Failed    = "failed"
+)
+
+// pauses are between an attempt and the next; about three days together.
+var pauses = []time.Duration{5 * time.Second, time.Minute, 5 * time.Minute, 30 * time.Minute, 2 * time.Hour, 5 * time.Hour,
+	10 * time.Hour, 14 * time.Hour, 18 * time.Hour, 22 * time.Hour}
+
+const (
+	perOrg   = 4  // deliveries of one organisation at one time
+	together = 32 // at one time
+	look     = 5 * time.Second
+)
+
+// A Delivery is something that is to be sent, or was.
+type Delivery struct {
+	Org      auth.OrgID
+	ID       string
+	Kind     string
+	Target   string
+	Alert    string // empty: a test
+	State    string
+	Attempts int64
+	Next     time.Time // of the next attempt, while it is waiting
+	Error    string    // of the latest attempt
+	Created  time.Time
+	Ended    time.Time // zero: it has not
+
+	body     string
+	followUp bool // it says that an alarm has cleared; set only while it is queued
+}
+
+// to returns a copy of d for one recipient.
+func (d Delivery) to(kind, target string) Delivery {
+	d.Kind, d.Target = kind, target
+	return d
+}
+
+const deliveryColumns = `org, id, kind, target, alert, body, state, attempts, next_at, last_error, created_at, ended_at`
+
+func (d *Delivery) scan(row scanner) error {
+	var next, created, ended int64
+	err := row.Scan(&d.Org, &d.ID, &d.Kind, &d.Target, &d.Alert, &d.body, &d.State, &d.Attempts, &next, &d.Error, &created, &ended)
+	d.Next, d.Created = stored(next), stored(created)
+	if ended != 0 {
+		d.Ended = stored(ended)
+	}
+	return err
+}
+
+func insertDelivery(ctx context.Context, tx *store.Tx, d Delivery) (Delivery, error) {
+	var err error
+	if d.ID, err = newID(); err != nil {
+		return d, err
+	}
+	d.State, d.Next = Waiting, d.Created
+	if err := pruneDeliveries(ctx, tx, d); err != nil {
+		return d, err
+	}
+	const q = `INSERT INTO alert_delivery (org, id, kind, target, alert, body, state, attempts, next_at, created_at, follow_up)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, 0, $8, $8, $9)`
+	_, err = tx.ExecContext(ctx, q, d.Org, d.ID, d.Kind, d.Target, d.Alert, d.body, d.State, d.Created.UnixMicro(), d.followUp)
+	if err != nil {
+		return d, fmt.Errorf("insert delivery: %w", err)
+	}
+	return d, nil
+}
+
+// Deliveries lists what was and is to be sent to a webhook, the latest first.
+func (s *Service) Deliveries(ctx context.Context, a registry.Actor, org auth.OrgID, hook, before string, limit int) ([]Delivery, error) {
+	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertRead); err != nil {
+		return nil, err
+	}
+	if before == "" {
+		before = "~" // after every id
+	}
+	var all []Delivery
+	err := s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
+		if _, err := readWebhook(ctx, tx, org, hook); err != nil {
+			return err
+		}
+		const q = `SELECT ` + deliveryColumns + ` FROM alert_delivery WHERE org = $1 AND target = $2 AND id < $3 ORDER BY id DESC LIMIT $4`
+		all, err = collect[Delivery](ctx, tx, q, org, hook, before, limit)
+		return err
+	})
+	return all, outage.Wrap(err)
+}
+
+func (s *Service) kick() {
+	select {
+	case s.wake <- struct{}{}:
+	default: // it is awake
+	}
+}
+
+// Run sends what is due until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	tick := time.NewTicker(look)
+	defer tick.Stop()
+	tidied := time.Time{}
+	for ctx.Err() == nil {
+		n, err := s.deliverDue(ctx)
+		if err != nil && ctx.Err() == nil {
+			s.Log.Error("alerts cannot be sent", "err", err)
+		}
+		if looked, err := s.digests(ctx); err != nil && ctx.Err() == nil {
+			s.Log.Error("cannot create the daily e-mails", "err", err)
+		} else if looked > 0 {
+			continue
+		}
+		if now := s.Now(); now.Sub(tidied) > time.Hour {
+			tidied = now
+			if err := s.tidy(ctx, now); err != nil && ctx.Err() == nil {
+				s.Log.Error("old alerts cannot be deleted", "err", err)
+			}
+		}
+		if n > 0 && err == nil {
+			continue // there may be more
+		}
+		select {
+		case <-ctx.Done():
+		case <-s.wake:
+		case <-tick.C:
+		}
+	}
+}
+
+// tidy deletes what is old.
+func (s *Service) tidy(ctx context.Context, now time.Time) error {
+	old := now.Add(-keep).UnixMicro()
+	return s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM alert_delivery WHERE ended_at <> 0 AND ended_at < $1`, old); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, `DELETE FROM alert WHERE last_at < $1`, old)
+		return err
+	})
+}
+
+// deliverDue makes an attempt for what is due, of no organisation more than a few
+// at one time, and returns for how many it did. A follow-up waits for the delivery that it follows.
+func (s *Service) deliverDue(ctx context.Context) (int, error) {
+	const q = `SELECT ` + deliveryColumns + ` FROM (
+			SELECT ` + deliveryColumns + `, ROW_NUMBER() OVER (PARTITION BY org ORDER BY alert LIKE '` + eventMark + `%', next_at, id) AS place
+			FROM alert_delivery WHERE state = 'waiting' AND next_at <= $1 AND NOT EXISTS (
+				SELECT 1 FROM webhook h WHERE h.org = alert_delivery.org AND h.id = alert_delivery.target AND h.paused_until > $1)
+			AND (follow_up = FALSE OR NOT EXISTS (
+				SELECT 1 FROM alert_delivery e WHERE e.org = alert_delivery.org AND e.target = alert_delivery.target
+					AND e.alert = alert_delivery.alert AND e.follow_up = FALSE AND e.state = 'waiting'))) AS due
+		WHERE place <= $2 ORDER BY next_at LIMIT $3`
+	due, err := view[Delivery](store.ForAll(ctx), s.DB, q, s.Now().UnixMicro(), perOrg, together)
+	if err != nil {
+		return 0, err
+	}
+	var all sync.WaitGroup
+	failed := make([]error, len(due))
+	for i, d := range due {
+		all.Go(func() { failed[i] = s.attempt(ctx, d) })
+	}
+	all.Wait()
+	for _, err := range failed {
+		if err != nil {
+			return 0, err
+		}
+	}
+	return len(due), nil
+}
+
+// attempt makes one attempt, and stores how it ended. That it is made is stored
+// first, with when the next is due: a store that cannot be written to has nothing
+// sent again and again. A crash between the two makes for another attempt.
+func (s *Service) attempt(ctx context.Context, d Delivery) error {
+	last := d.Attempts >= int64(len(pauses))
+	next := s.Now().Add(jitter(pauses[min(int(d.Attempts), len(pauses)-1)]))
+	err := s.DB.Update(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) error {
+		_, err := tx.ExecContext(ctx, `UPDATE alert_delivery SET attempts = attempts + 1, next_at = $3 WHERE org = $1 AND id = $2`, d.Org, d.ID, next.UnixMicro())
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("begin delivery: %w", err)
+	}
+	begun, clock := s.Now(), time.Now()
+	answer, err := s.send(ctx, d)
+	took := time.Since(clock)
+	if ctx.Err() != nil {
+		return ctx.Err() // we stop: that is no failure of the receiver's
+	}
+	d.State, d.Error = Delivered, ""
+	ended := s.Now().UnixMicro()
+	if err != nil {
+		d.State, d.Error = Failed, safetext.Printable(errs.Message(err), maxText)
+		if d.Error == "" {
+			d.Error = "it could not be sent; the server's log says why"
+		}
+		s.Log.Info("alert was not sent", "org", d.Org, "delivery", d.ID, "attempt", d.Attempts+1, "err", err)
+		if final := errs.CodeOf(err) == errs.NotFound || answer.Status == http.StatusGone; !last && !final {
+			d.State, ended = Waiting, 0
+			if resume := s.Now().Add(answer.Pause); resume.After(next) {
+				next = resume
+			}
+		}
+	}
+	return s.DB.Update(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) error {
+		const q = `UPDATE alert_delivery SET state = $3, last_error = $4, ended_at = $5, next_at = $6 WHERE org = $1 AND id = $2`
+		if _, err := tx.ExecContext(ctx, q, d.Org, d.ID, d.State, d.Error, ended, next.UnixMicro()); err != nil || d.Kind != kindWebhook {
+			return err
+		}
+		if err := noteAttempt(ctx, tx, d, Attempt{Made: begun, Took: took, Status: answer.Status, Error: d.Error}); err != nil || d.State == Delivered {
+			return err
+		}
+		return s.webhookFailed(ctx, tx, d, answer)
+	})
+}
+
+// send makes one attempt, and returns the answer if it went to a webhook.
+func (s *Service) send(ctx context.Context, d Delivery) (_ webhook.Answer, err error) {
+	switch d.Kind {
+	case kindMail:
+		return webhook.Answer{}, s.sendListed(ctx, d)
+	case kindOwner:
+		return webhook.Answer{}, s.sendOwner(ctx, d)
+	case kindPerson, kindDigest:
+		return webhook.Answer{}, s.sendPerson(ctx, d)
+	}
+	var h Webhook
+	var name string
+	err = s.DB.View(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) (err error) {
+		if h, err = readWebhook(ctx, tx, d.Org, d.Target); err != nil {
+			return err
+		}
+		name, err = orgName(ctx, tx, d.Org)
+		return err
+	})
+	if err != nil {
+		return webhook.Answer{}, err
+	}
+	if h.Disabled {
+		return webhook.Answer{}, errs.E(errs.NotFound, "the webhook is disabled")
+	}
+	// Somebody with fewer permissions may have changed the URL since the delivery was queued.
+	if d.Event() != "" && !wants(h.Events, d.Event()) {
+		return webhook.Answer{}, errs.E(errs.NotFound, "the webhook no longer asks for the event %s", d.Event())
+	}
+	request, err := s.request(d, h, name, h.Withheld)
+	if err != nil {
+		return webhook.Answer{}, err
+	}
+	address, err := s.address(ctx, h)
+	if err != nil {
+		return webhook.Answer{}, err
+	}
+	now := s.Now()
+	secrets, err := s.secrets(ctx, h, now)
+	if err != nil {
+		return webhook.Answer{}, err
+	}
+	answer, err := s.Webhooks.Send(ctx, address, webhook.Message{ID: d.ID, Body: []byte(request.Body), Header: request.Header, Secrets: secrets}, now)
+	answer.URL = h.destination()
+	return answer, err
+}
+
+// sendListed e-mails an address of the organisation's list, or of the server's configuration.
+func (s *Service) sendListed(ctx context.Context, d Delivery) error {
+	var list EmailList
+	err := s.DB.View(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) (err error) {
+		list, err = readEmails(ctx, tx, d.Org)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if slices.Contains(list.Addresses, d.Target) {
+		return s.sendMail(ctx, d, list.Withheld)
+	}
+	if slices.Contains(s.Recipients, d.Target) {
+		return s.sendMail(ctx, d, withheldFrom(0)) // the operator has no permissions in the organisation
+	}
+	return errs.E(errs.NotFound, "the address no longer gets alerts")
+}
+
+func (s *Service) sendMail(ctx context.Context, d Delivery, withheld rbac.Set) error {
+	if s.Mail == nil {
+		return errs.E(errs.NotFound, "this server sends no e-mail")
+	}
+	p, err := s.readPayload(d.body, withheld)
+	if err != nil {
+		return err
+	}
+	var name string
+	err = s.DB.View(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) (err error) {
+		name, err = orgName(ctx, tx, d.Org)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if p.Data.Alarm == nil {
+		return s.Mail.Send(ctx, d.Target, mail.Message{ID: d.ID, Org: string(d.Org), OrgName: name, Rule: p.Data.Rule,
+			Subject: p.Data.Subject, Summary: p.Data.Summary, At: p.Timestamp})
+	}
+	e, err := p.alarmLetter(name).Render(d.ID, s.Server(), p.Timestamp)
+	if err != nil {
+		return err
+	}
+	return s.Mail.Deliver(ctx, d.Target, e)
+}

@@ -1,0 +1,128 @@
+package alert
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// aboutWebhook reports whether alerts of a rule say that a webhook is broken.
+func aboutWebhook(rule string) bool { return rule == "webhook.gone" || rule == "webhook.failed" }
+
+// webhookFailed acts on a failed attempt as Standard Webhooks asks: it disables an
+// endpoint that is gone, pauses one that is overloaded, and reports a delivery that has
+// run out of attempts.
+func (s *Service) webhookFailed(ctx context.Context, tx *store.Tx, d Delivery, answer webhook.Answer) error {
+	h, err := readWebhook(ctx, tx, d.Org, d.Target)
+	if errs.CodeOf(err) == errs.NotFound || h.Disabled {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if answer.URL == h.destination() { // its owner may have changed it during the attempt
+		if answer.Status == http.StatusGone {
+			return s.disableGone(ctx, tx, h)
+		}
+		if answer.Pause > 0 {
+			if err := pauseWebhook(ctx, tx, h, s.Now().Add(answer.Pause)); err != nil {
+				return err
+			}
+		}
+	}
+	if d.State != Failed {
+		return nil
+	}
+	var p payload
+	if err := json.Unmarshal([]byte(d.body), &p); err != nil {
+		return fmt.Errorf("read delivery: %w", err)
+	}
+	if aboutWebhook(p.Data.Rule) {
+		return nil // two broken webhooks would report each other for ever
+	}
+	return s.raiseIn(ctx, tx, Alert{Org: h.Org, Rule: "webhook.failed", Subject: "webhook:" + h.ID,
+		Summary: fmt.Sprintf("A delivery to the webhook %s failed after %d attempts: %s.", safetext.Quote(h.Name), d.Attempts+1, d.Error)})
+}
+
+func (s *Service) disableGone(ctx context.Context, tx *store.Tx, h Webhook) error {
+	if _, err := tx.ExecContext(ctx, `UPDATE webhook SET disabled = TRUE WHERE org = $1 AND id = $2`, h.Org, h.ID); err != nil {
+		return fmt.Errorf("disable webhook: %w", err)
+	}
+	err := s.raiseIn(ctx, tx, Alert{Org: h.Org, Rule: "webhook.gone", Subject: "webhook:" + h.ID,
+		Summary: fmt.Sprintf("The webhook %s answered 410 Gone and was disabled.", safetext.Quote(h.Name))})
+	if err != nil {
+		return err
+	}
+	return audit.Append(ctx, tx, audit.Event{Org: h.Org, Actor: auth.Principal{Kind: auth.System, ID: "alert"}, Action: "webhook.update", Target: h.ID,
+		Detail: map[string]any{"name": h.Name, "disabled": true, "reason": "the receiver answered 410 Gone"}})
+}
+
+// pauseWebhook holds back all deliveries to h, those made later too.
+func pauseWebhook(ctx context.Context, tx *store.Tx, h Webhook, until time.Time) error {
+	const q = `UPDATE webhook SET paused_until = $3 WHERE org = $1 AND id = $2 AND paused_until < $3`
+	_, err := tx.ExecContext(ctx, q, h.Org, h.ID, until.UnixMicro())
+	return err
+}
+
+// resumeWebhook ends a pause, for somebody who asks to send at once.
+func resumeWebhook(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) error {
+	_, err := tx.ExecContext(ctx, `UPDATE webhook SET paused_until = 0 WHERE org = $1 AND id = $2`, org, id)
+	return err
+}
+
+type personID string
+
+func (p *personID) scan(row scanner) error { return row.Scan((*string)(p)) }
+
+// incidentUpdate is the rule whose alerts always reach the owners in full.
+const incidentUpdate = "incident.update"
+
+// enqueueOwners e-mails an alert about a broken webhook to the organisation's owners,
+// since that webhook may be the only place where alerts go. It skips owners who get
+// this alert anyway, or were told the same within a day. Updates on incidents go to all owners.
+func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now time.Time) error {
+	if s.Mail == nil || !aboutWebhook(a.Rule) && a.Rule != incidentUpdate {
+		return nil
+	}
+	since := now.Add(-day)
+	if a.Rule == incidentUpdate {
+		since = now
+	}
+	const q = `SELECT person FROM member WHERE org = $1 AND role = $2 AND person NOT IN (
+		SELECT d.target FROM alert_delivery d JOIN alert a ON a.org = d.org AND a.id = d.alert
+		WHERE d.org = $1 AND a.rule = $3 AND a.subject = $4 AND d.created_at > $5)`
+	owners, err := collect[personID](ctx, tx, q, a.Org, rbac.Owner, a.Rule, a.Subject, since.UnixMicro())
+	if err != nil {
+		return err
+	}
+	body, err := json.Marshal(payload{typeOpened, now, a.data()})
+	if err != nil {
+		return err
+	}
+	for _, p := range owners {
+		if _, err := insertDelivery(ctx, tx, Delivery{Org: a.Org, Kind: kindOwner, Target: string(p), Alert: a.ID, body: string(body), Created: now}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendOwner e-mails an owner who still may read the organisation's alerts.
+func (s *Service) sendOwner(ctx context.Context, d Delivery) error {
+	to, err := s.Registry.AlertReader(ctx, d.Org, d.Target)
+	if err != nil {
+		return err
+	}
+	d.Target = to.Email
+	return s.sendMail(ctx, d, withheldFrom(to.Allowed))
+}

@@ -1,0 +1,20 @@
+package alert
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Follow lets an alert follow the state of what it is about, within the caller's
+// transaction: Open raises it, and any other state changes it. The caller records those.
+func (s *Service) Follow(ctx context.Context, tx *store.Tx, a Alert, state string) error {
+	if state == Open {
+		tx.OnCommit(s.kick)
+		return s.raiseIn(ctx, tx, a)
+	}
+	_, err := tx.ExecContext(ctx, `UPDATE alert SET state = $4, changed_at = $5 WHERE org = $1 AND rule = $2 AND subject = $3 AND state <> 'resolved'`,
+		a.Org, a.Rule, safetext.Printable(a.Subject, maxText), state, s.Now().UnixMicro())
+	return err
+}

@@ -1,0 +1,50 @@
+package alert
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Limits of an organisation's deliveries in an hour. Alerts beyond them are only kept.
+const (
+	maxPerHour     = 200
+	maxHighPerHour = 400 // so that a flood of lesser alerts holds back no urgent one
+)
+
+// unsent is the alert that says so. It is sent in any case, and merged like any other.
+var unsent = Alert{Rule: "alert.unsent", Subject: "notifications",
+	Summary: fmt.Sprintf("More than %d e-mails and webhooks were due within an hour. Further alerts and alarms are stored, but not sent; those of high severity are sent up to %d.",
+		maxPerHour, maxHighPerHour)}
+
+// maySend reports whether an alert is within its organisation's hourly limit of deliveries.
+func (s *Service) maySend(ctx context.Context, tx *store.Tx, a Alert, now time.Time) (bool, error) {
+	var lately int64
+	const hour = `SELECT COUNT(*) FROM alert_delivery WHERE org = $1 AND created_at > $2 AND follow_up = FALSE AND alert NOT LIKE '` + eventMark + `%'`
+	if err := tx.QueryRowContext(ctx, hour, a.Org, now.Add(-time.Hour).UnixMicro()).Scan(&lately); err != nil {
+		return false, fmt.Errorf("count deliveries: %w", err)
+	}
+	if lately < maxPerHour || a.Severity() == High && lately < maxHighPerHour || a.Rule == unsent.Rule {
+		return true, nil
+	}
+	s.Log.Warn("an organisation raises alerts too fast; they are stored but not all sent", "org", a.Org)
+	return false, nil
+}
+
+// raiseUnsent tells an organisation that an alert was not sent. It counts further ones within the
+// hour, also if somebody has resolved it, so that resolving cannot lift the limit.
+func (s *Service) raiseUnsent(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
+	now := s.Now().UTC()
+	const q = `UPDATE alert SET count = count + 1, last_at = $4 WHERE org = $1 AND rule = $2 AND first_at > $3 RETURNING id`
+	known, err := store.Column[string](ctx, tx, q, org, unsent.Rule, now.Add(-Window).UnixMicro(), now.UnixMicro())
+	if err != nil || len(known) > 0 {
+		return err
+	}
+	a := unsent
+	a.Org = org
+	_, err = s.insert(ctx, tx, a, now)
+	return err
+}

@@ -1,0 +1,155 @@
+package alert
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/chat"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// alarmPath returns the page of an alarm in the console.
+func alarmPath(org auth.OrgID, id string) string { return "/alarms/" + id + "?org=" + string(org) }
+
+// link returns the address of a page of the console, or "" if there is no console.
+func (s *Service) link(path string) string {
+	if s.Server == nil {
+		return ""
+	}
+	return s.Server() + path
+}
+
+// readPayload returns the stored body of an alert's delivery, without the withheld details.
+func (s *Service) readPayload(body string, withheld rbac.Set) (payload, error) {
+	var p payload
+	if err := json.Unmarshal([]byte(body), &p); err != nil {
+		return p, fmt.Errorf("read delivery: %w", err)
+	}
+	p.Data.redact(withheld)
+	if n := p.Data.Alarm; n != nil {
+		n.URL = s.link(alarmPath(p.Data.Org, n.ID))
+	}
+	return p, nil
+}
+
+func orgName(ctx context.Context, tx *store.Tx, org auth.OrgID) (name string, err error) {
+	if err := tx.QueryRowContext(ctx, `SELECT name FROM org WHERE id = $1`, org).Scan(&name); err != nil {
+		return "", fmt.Errorf("read organisation: %w", err)
+	}
+	return name, nil
+}
+
+// alarmTitle names the rule, the device and the value, as in "Too warm on fridge:a, celsius 9.5".
+func (p payload) alarmTitle() string {
+	n := p.Data.Alarm
+	title := n.Rule + " on " + safetext.Chars(n.Device, 80)
+	if n.reading() != "" {
+		title += ", " + safetext.Chars(n.Channel, 40) + " " + safetext.Chars(n.reading(), 40)
+	}
+	return title
+}
+
+// alarmLetter writes the e-mail about an alarm that was raised or has cleared.
+func (p payload) alarmLetter(orgName string) mailqueue.Content {
+	n := p.Data.Alarm
+	subject, news := "KeepMQ alarm: ", "An alarm was raised"
+	if p.Type == typeResolved {
+		subject, news = "KeepMQ alarm cleared: ", "An alarm has cleared"
+	}
+	if n.Reason != "" {
+		news += ", because " + n.Reason
+	}
+	c := mailqueue.Content{Subject: subject + chat.Inert(p.alarmTitle()), Text: []string{news + "."}, Button: "Open the alarm", Link: alarmPath(p.Data.Org, n.ID)}
+	add := func(name, value string) { c.Facts = append(c.Facts, mailqueue.Fact{Name: name, Value: value}) }
+	add("Rule", mailqueue.Said(n.Rule))
+	add("Device", mailqueue.Said(n.Device))
+	add("Condition", mailqueue.Said(n.Condition))
+	switch {
+	case n.Withheld:
+		add("Reading", "requires the permission event:receive")
+	case n.Text != "":
+		add("Reading", mailqueue.Said(n.Text))
+	case n.Value != "":
+		add("Reading", string(n.Value))
+	}
+	add("Severity", string(SeverityOf(p.Data.Rule)))
+	add("Organisation", mailqueue.Said(orgName)+" ("+string(p.Data.Org)+")")
+	add("Time", p.Timestamp.UTC().Format("2006-01-02 15:04:05 UTC"))
+	if p.Type != typeResolved {
+		c.After = []string{strings.TrimSpace(acknowledgeHint) + " " + n.ID + " --org " + string(p.Data.Org)}
+	}
+	return c
+}
+
+var tones = map[Severity]chat.Tone{Low: chat.Info, Medium: chat.Warning, High: chat.Urgent}
+
+// chatMessage writes an alert for a chat service.
+func (s *Service) chatMessage(p payload) chat.Message {
+	d := p.Data
+	about := AboutRule(d.Rule)
+	switch {
+	case p.Type == typeTest:
+		return chat.Message{Title: "Test from KeepMQ", Text: "Alerts and alarms will appear here.", Link: s.link("/webhooks?org=" + string(d.Org))}
+	case d.Alarm == nil:
+		return chat.Message{Title: about.Words + ": " + d.Subject, Text: d.Summary + " " + about.Advice, Tone: tones[about.Severity], Link: s.link("/alerts?org=" + string(d.Org))}
+	case p.Type == typeResolved:
+		return chat.Message{Title: "Cleared: " + p.alarmTitle(), Text: d.Summary, Tone: chat.Good, Link: d.Alarm.URL}
+	}
+	text := strings.TrimSuffix(d.Summary, acknowledgeHint+d.Alarm.ID)
+	return chat.Message{Title: "Alarm: " + p.alarmTitle(), Text: text, Tone: tones[about.Severity], Link: d.Alarm.URL}
+}
+
+// eventMessage writes an event for a chat service: its type, and the simple fields of its data.
+func eventMessage(body string) (chat.Message, error) {
+	var event struct {
+		Type string
+		Data map[string]any
+	}
+	decoder := json.NewDecoder(strings.NewReader(body))
+	decoder.UseNumber()
+	if err := decoder.Decode(&event); err != nil {
+		return chat.Message{}, fmt.Errorf("read delivery: %w", err)
+	}
+	var fields []string
+	for _, name := range slices.Sorted(maps.Keys(event.Data)) {
+		switch value := event.Data[name].(type) {
+		case string, json.Number, bool:
+			fields = append(fields, fmt.Sprintf("%s: %v", name, value))
+		}
+	}
+	return chat.Message{Title: event.Type, Text: strings.Join(fields, ", ")}, nil
+}
+
+// request returns what d posts to h, without the withheld details.
+func (s *Service) request(d Delivery, h Webhook, orgName string, withheld rbac.Set) (chat.Request, error) {
+	var m chat.Message
+	if d.Event() != "" {
+		if h.Format == Standard {
+			return chat.Request{Body: d.body}, nil
+		}
+		var err error
+		if m, err = eventMessage(d.body); err != nil {
+			return chat.Request{}, err
+		}
+	} else {
+		p, err := s.readPayload(d.body, withheld)
+		if err != nil {
+			return chat.Request{}, err
+		}
+		if h.Format == Standard {
+			body, err := json.Marshal(p)
+			return chat.Request{Body: string(body)}, err
+		}
+		m = s.chatMessage(p)
+	}
+	m.Footer = orgName + " (" + string(d.Org) + ")"
+	return chat.Format(h.Format).Write(m)
+}

@@ -1,0 +1,217 @@
+package alert
+
+import (
+	"context"
+	"iter"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// maxFacts is how many facts may wait. What comes when there are more is not
+// looked at: whoever tells of it must not wait.
+const maxFacts = 8192
+
+// gathering is how long facts gather before they are looked at. Most are connects, and
+// to be woken for each would cost more than to look at it.
+const gathering = 20 * time.Millisecond
+
+// everyMinute is how often the traffic of the devices is looked at.
+const everyMinute = time.Minute
+
+// A signedIn is a sign-in, and where the person is signed in besides.
+type signedIn struct {
+	now    SignIn
+	before []SignIn
+}
+
+// facts is what waits to be looked at.
+type facts struct {
+	wake chan struct{} // something waits
+	lost atomic.Int64
+
+	mu      sync.Mutex // guards the fields below
+	all     []Fact
+	signIns []signedIn
+}
+
+// put has x wait among others, unless these are too many.
+func put[T any](f *facts, others *[]T, x T) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(*others) >= maxFacts {
+		f.lost.Add(1)
+		return
+	}
+	*others = append(*others, x)
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}
+
+// take returns what waits.
+func (f *facts) take() (all []Fact, signIns []signedIn) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	all, signIns = f.all, f.signIns
+	f.all, f.signIns = nil, nil
+	return all, signIns
+}
+
+// Note takes in a fact. It never waits.
+func (s *Service) Note(f Fact) {
+	if f.Org != "" { // else there is nobody to tell but the log, which knows already
+		put(&s.facts, &s.facts.all, f)
+	}
+}
+
+// NoteSignIn takes in that a person signed in, who is signed in as before says
+// besides. It never waits.
+func (s *Service) NoteSignIn(now SignIn, before []SignIn) {
+	put(&s.facts, &s.facts.signIns, signedIn{now, before})
+}
+
+// NoteSession is NoteSignIn for a session, and those there were before.
+func (s *Service) NoteSession(now registry.Session, before []registry.Session) {
+	place := func(x registry.Session) SignIn { return SignIn{x.Person, x.Address, x.UserAgent} }
+	all := make([]SignIn, 0, len(before))
+	for _, b := range before {
+		all = append(all, place(b))
+	}
+	if !firstOfItsKind(now, before) {
+		s.NoteSignIn(place(now), all)
+	}
+}
+
+// firstOfItsKind reports whether somebody adds the console to their command line, or the
+// reverse, from the same network. The program differs then, but that is no new device.
+func firstOfItsKind(now registry.Session, before []registry.Session) bool {
+	known := false
+	for _, b := range before {
+		if b.Purpose == now.Purpose {
+			return false
+		}
+		known = known || network(b.Address) == network(now.Address)
+	}
+	return known
+}
+
+// NoteRefusal takes in a refusal. It never waits.
+func (s *Service) NoteRefusal(n registry.NotedRefusal) {
+	f := Fact{Org: n.Org, Who: n.Who, Address: n.Address}
+	switch n.Class {
+	case registry.RefusedCredential, registry.RefusedCertificate, registry.RefusedAttempts:
+		f.Kind = ConnectRefused
+	case registry.RefusedPublish, registry.RefusedReceive, registry.RefusedPermission, registry.RefusedOrg, registry.RefusedRights:
+		f.Kind = PermissionRefused
+	case registry.RefusedRule, registry.RefusedNetwork, registry.RefusedPolicy:
+		f.Kind = RuleRefused
+	case registry.RefusedRenewal:
+		f.Kind = RenewalRefused
+	case registry.RefusedClone:
+		f.Kind = Cloned
+	default:
+		return
+	}
+	s.Note(f)
+}
+
+// NoteMissingList takes in that a revocation list cannot be had. It never waits.
+func (s *Service) NoteMissingList(m registry.MissingList) {
+	s.Note(Fact{Kind: ListMissing, Org: m.Org, Who: "authority:" + m.Authority})
+}
+
+// Watch looks at facts, and once a minute at the traffic, until ctx ends. traffic
+// returns how many messages each device has sent since it was asked last.
+func (s *Service) Watch(ctx context.Context, traffic func() iter.Seq2[auth.Principal, int64]) {
+	d := NewDetector()
+	tick := time.NewTicker(everyMinute)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.facts.wake:
+			time.Sleep(gathering)
+			s.look(ctx, d)
+		case <-tick.C:
+			for who, n := range traffic() {
+				if a, ok := d.Traffic(who, n); ok {
+					s.raise(ctx, a)
+				}
+			}
+			if n := s.facts.lost.Swap(0); n > 0 {
+				s.Log.Warn("too many events: some were not checked for unusual activity", "left_out", n)
+			}
+		}
+	}
+}
+
+// look looks at all that waits.
+func (s *Service) look(ctx context.Context, d *Detector) {
+	all, signIns := s.facts.take()
+	for _, f := range all {
+		if a, ok := d.Observe(f, s.Now()); ok {
+			s.raise(ctx, a)
+		}
+	}
+	for _, in := range signIns {
+		s.signedIn(ctx, in)
+	}
+}
+
+// raise is Raise for what a client said the organisation is: it may not be there.
+func (s *Service) raise(ctx context.Context, a Alert) {
+	err := s.DB.View(store.ForOrg(ctx, string(a.Org)), func(tx *store.Tx) error {
+		var n int
+		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM org WHERE id = $1`, a.Org).Scan(&n); err != nil {
+			return err
+		}
+		if n == 0 {
+			return errs.E(errs.NotFound, "there is no such organisation")
+		}
+		return nil
+	})
+	if err == nil {
+		err = s.Raise(ctx, a)
+	}
+	if err != nil && errs.CodeOf(err) != errs.NotFound && ctx.Err() == nil {
+		s.Log.Error("an alert is lost", "org", a.Org, "rule", a.Rule, "err", err)
+	}
+}
+
+// maxOrgs bounds in how many organisations a person's sign-in raises an alert.
+const maxOrgs = 50
+
+// signedIn raises the alerts of a sign-in in each organisation that the person
+// belongs to.
+func (s *Service) signedIn(ctx context.Context, in signedIn) {
+	all := NewPlace(in.now, in.before)
+	if len(all) == 0 {
+		return
+	}
+	var orgs []member
+	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+		orgs, err = collect[member](ctx, tx, `SELECT org FROM member WHERE person = $1 ORDER BY org LIMIT $2`, in.now.Person, maxOrgs)
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		s.Log.Error("cannot check a sign-in for unusual activity", "err", err)
+	}
+	for _, a := range all {
+		for _, m := range orgs {
+			a.Org = m.org
+			s.raise(ctx, a)
+		}
+	}
+}
+
+type member struct{ org auth.OrgID }
+
+func (m *member) scan(row scanner) error { return row.Scan(&m.org) }

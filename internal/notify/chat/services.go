@@ -1,0 +1,123 @@
+package chat
+
+import (
+	"encoding/base64"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/safetext"
+)
+
+// The services refuse a whole message if one part is too long.
+const (
+	slackHeader        = 150
+	slackText          = 3000
+	discordTitle       = 256
+	discordDescription = 4096
+	teamsText          = 5000 // a card may have 28 KB
+	ntfyBytes          = 4000 // from 4,096 bytes on, a message becomes an attachment
+	shortText          = 250  // other titles, and footers
+)
+
+// slack writes Block Kit for an incoming webhook.
+func slack(m Message) (Request, error) {
+	plain := func(s string, limit int) object {
+		return object{"type": "plain_text", "text": fit(s, limit, verbatim), "emoji": false}
+	}
+	blocks := []object{{"type": "header", "text": plain(m.Title, slackHeader)}}
+	if m.Text != "" {
+		blocks = append(blocks, object{"type": "section", "text": plain(m.Text, slackText)})
+	}
+	var footer []object
+	if m.Footer != "" {
+		footer = append(footer, plain(m.Footer, shortText))
+	}
+	if m.Link != "" {
+		// A button would need an app that answers interactions.
+		footer = append(footer, object{"type": "mrkdwn", "text": "<" + fit(m.Link, slackText/2, escapeSlack) + "|" + linkLabel + ">"})
+	}
+	if footer != nil {
+		blocks = append(blocks, object{"type": "context", "elements": footer})
+	}
+	// text is what a phone's notification shows.
+	return jsonRequest(object{"text": fit(m.Title, slackText, escapeSlack), "mrkdwn": false, "unfurl_links": false, "blocks": blocks})
+}
+
+func escapeSlack(c rune) string {
+	switch c {
+	case '&':
+		return "&amp;"
+	case '<':
+		return "&lt;"
+	case '>':
+		return "&gt;"
+	}
+	return string(c)
+}
+
+var teamsColors = map[Tone]string{Info: "Default", Warning: "Warning", Urgent: "Attention", Good: "Good"}
+
+// teams writes an Adaptive Card for a workflow that is triggered by a Teams webhook request.
+// A TextBlock would read Markdown, and a TextRun does not. Workflows show no card above version 1.4.
+func teams(m Message) (Request, error) {
+	var body []object
+	add := func(text string, limit int, run object) {
+		if text == "" {
+			return
+		}
+		run["type"], run["text"] = "TextRun", fit(text, limit, verbatim)
+		body = append(body, object{"type": "RichTextBlock", "inlines": []object{run}})
+	}
+	add(m.Title, shortText, object{"size": "Medium", "weight": "Bolder", "color": teamsColors[m.Tone]})
+	add(m.Text, teamsText, object{})
+	add(m.Footer, shortText, object{"size": "Small", "isSubtle": true})
+	card := object{"$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "type": "AdaptiveCard", "version": "1.4", "body": body}
+	if m.Link != "" {
+		card["actions"] = []object{{"type": "Action.OpenUrl", "title": linkLabel, "url": m.Link}}
+	}
+	attachment := object{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}
+	return jsonRequest(object{"type": "message", "attachments": []object{attachment}})
+}
+
+var discordColors = map[Tone]int{Info: 0x6b7280, Warning: 0xd97706, Urgent: 0xdc2626, Good: 0x16a34a}
+
+// discord writes one embed. Its parts stay below the 6,000 characters of a message.
+func discord(m Message) (Request, error) {
+	embed := object{"title": fit(m.Title, discordTitle, escapeDiscord), "color": discordColors[m.Tone]}
+	if m.Text != "" {
+		embed["description"] = fit(m.Text, discordDescription, escapeDiscord)
+	}
+	if m.Footer != "" {
+		embed["footer"] = object{"text": fit(m.Footer, shortText, verbatim)} // it has no Markdown
+	}
+	if m.Link != "" {
+		embed["url"] = m.Link
+	}
+	return jsonRequest(object{"embeds": []object{embed}, "allowed_mentions": object{"parse": []string{}}})
+}
+
+func escapeDiscord(c rune) string {
+	if strings.ContainsRune("\\*_~`|[]>#", c) {
+		return `\` + string(c)
+	}
+	return string(c)
+}
+
+var (
+	ntfyPriorities = map[Tone]string{Info: "2", Warning: "3", Urgent: "4", Good: "3"}
+	ntfyTags       = map[Tone]string{Info: "information_source", Warning: "warning", Urgent: "rotating_light", Good: "white_check_mark"}
+)
+
+// ntfy writes plain text for a topic's URL, with the rest in headers.
+func ntfy(m Message) (Request, error) {
+	title := base64.StdEncoding.EncodeToString([]byte(fit(m.Title, shortText, verbatim)))
+	header := map[string]string{
+		"Content-Type": "text/plain; charset=utf-8",
+		"X-Title":      "=?UTF-8?B?" + title + "?=", // RFC 2047, which ntfy decodes
+		"X-Priority":   ntfyPriorities[m.Tone],
+		"X-Tags":       ntfyTags[m.Tone],
+	}
+	if m.Link != "" {
+		header["X-Click"] = m.Link
+	}
+	return Request{Body: safetext.Ellipsis(strings.TrimSpace(m.Text+"\n"+m.Footer), ntfyBytes), Header: header}, nil
+}

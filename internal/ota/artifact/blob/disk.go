@@ -1,0 +1,127 @@
+package blob
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+const (
+	incoming  = "incoming"
+	headroom  = 256 << 20 // of the disk, which uploads leave for messages
+	syncEvery = 8 << 20   // one sync of gigabytes would stall those of the broker
+)
+
+type disk struct {
+	dir     string
+	replica Replica // if not nil, it makes all changes to dir
+}
+
+func openDisk(dir string) (*disk, error) {
+	d := &disk{dir: dir}
+	return d, os.RemoveAll(d.path(incoming))
+}
+
+func (d *disk) path(name string) string { return filepath.Join(d.dir, name) }
+
+func (d *disk) room(size int64) error {
+	var s unix.Statfs_t
+	if err := unix.Statfs(filepath.Dir(d.dir), &s); err != nil {
+		return err
+	}
+	if float64(s.Bavail)*float64(s.Bsize) < float64(size+headroom) {
+		return errs.Wrap(errs.Unavailable, unix.ENOSPC, "the server's disk has no room for this file; delete old versions, or ask the operator for more space")
+	}
+	return nil
+}
+
+func (d *disk) put(_ context.Context, name string, size int64, r io.Reader) error {
+	if d.replica != nil {
+		if err := d.room(size); err != nil {
+			return err
+		}
+		return d.replica.Put(name, size, r)
+	}
+	folder := filepath.Dir(d.path(name))
+	if err := cmp.Or(d.room(size), os.MkdirAll(d.path(incoming), 0o700), os.MkdirAll(folder, 0o700)); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(d.path(incoming), "")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	for left := size; left > 0 && err == nil; left -= syncEvery {
+		if err = d.room(left); err == nil {
+			_, err = io.CopyN(f, r, min(left, syncEvery))
+			err = cmp.Or(err, f.Sync())
+		}
+	}
+	if err = cmp.Or(err, f.Close()); err != nil {
+		return err
+	}
+	return cmp.Or(os.Rename(f.Name(), d.path(name)), syncFolder(folder), syncFolder(d.dir), syncFolder(filepath.Dir(d.dir)))
+}
+
+func syncFolder(name string) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+func (d *disk) open(_ context.Context, name string, offset int64) (io.ReadCloser, int64, error) {
+	f, err := os.Open(d.path(name))
+	if err != nil {
+		return nil, 0, err
+	}
+	size, err := f.Seek(0, io.SeekEnd)
+	if err == nil {
+		_, err = f.Seek(offset, io.SeekStart)
+	}
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	return f, size, nil
+}
+
+func (d *disk) list(_ context.Context, org auth.OrgID) ([]string, error) {
+	return d.matching(cmp.Or(string(org), "."), objectName)
+}
+
+func (d *disk) listParts(context.Context) ([]string, error) { return d.matching(partsFolder, partName) }
+
+func (d *disk) matching(folder string, pattern *regexp.Regexp) (names []string, err error) {
+	err = fs.WalkDir(os.DirFS(d.dir), folder, func(name string, _ fs.DirEntry, err error) error {
+		if pattern.MatchString(name) {
+			names = append(names, name)
+		}
+		return unlessMissing(err)
+	})
+	return names, err
+}
+
+func (d *disk) remove(_ context.Context, name string) error {
+	if d.replica != nil {
+		return d.replica.Remove(name)
+	}
+	return unlessMissing(os.Remove(d.path(name)))
+}
+
+func unlessMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

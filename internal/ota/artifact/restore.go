@@ -1,0 +1,42 @@
+package artifact
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Files returns the files that a restore of an organisation has to bring back, with the
+// versions that use each as NAME@VERSION. It leaves out what the server knew to be damaged.
+func Files(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[blob.Ref][]string, error) {
+	const q = `SELECT name, version, sha256, size FROM artifact WHERE org = $1 AND state <> 'deleted' AND reason <> $2 ORDER BY name, version`
+	rows, err := tx.QueryContext(ctx, q, org, damaged)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	files := map[blob.Ref][]string{}
+	for rows.Next() {
+		x := Artifact{Org: org}
+		if err := rows.Scan(&x.Name, &x.Version, &x.SHA256, &x.Size); err != nil {
+			return nil, err
+		}
+		files[x.ref()] = append(files[x.ref()], x.String())
+	}
+	return files, rows.Err()
+}
+
+// QuarantineLost withdraws the versions whose file a restore could not bring back, until
+// they are pushed again. The caller audits the restore.
+func QuarantineLost(ctx context.Context, tx *store.Tx, file blob.Ref) error {
+	const q = `UPDATE artifact SET state = 'quarantined', reason = $3 WHERE org = $1 AND sha256 = $2 AND state = 'available'`
+	if _, err := tx.ExecContext(ctx, q, file.Org, file.SHA256, damaged); err != nil {
+		return err
+	}
+	restoredNow := func(auth.OrgID) time.Time { return time.Now() }
+	offline := &Service{Config: Config{Now: time.Now, Restored: restoredNow}}
+	return offline.outdate(ctx, tx, file.Org)
+}

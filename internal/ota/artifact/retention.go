@@ -1,0 +1,173 @@
+package artifact
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const (
+	tidyEvery = time.Hour
+	keepLog   = 400 * 24 * time.Hour
+	maxLog    = 1_000_000 // entries of an organisation
+	logChunk  = 2000      // entries that one transaction deletes
+)
+
+// A RetentionRule keeps the versions of a name that meet either condition. The newest
+// one stays anyway, and so do those that are quarantined or in use.
+type RetentionRule struct {
+	Name     string `json:"name"`
+	Versions int    `json:"versions,omitempty" doc:"Keep this many of the newest."`
+	Days     int    `json:"days,omitempty" doc:"Keep those pushed within this many days."`
+}
+
+func rules(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]RetentionRule, error) {
+	return store.Collect(ctx, tx, func(r *RetentionRule) []any { return []any{&r.Name, &r.Versions, &r.Days} },
+		`SELECT name, versions, days FROM artifact_retention WHERE org = $1 AND versions + days > 0 ORDER BY name`, org)
+}
+
+// Retention lists the rules.
+func (s *Service) Retention(ctx context.Context, a registry.Actor, org auth.OrgID) (all []RetentionRule, err error) {
+	if err := s.mayList(ctx, a, org); err != nil {
+		return nil, err
+	}
+	err = s.view(ctx, org, func(tx *store.Tx) error {
+		all, err = rules(ctx, tx, org)
+		return err
+	})
+	return all, err
+}
+
+// SetRetention sets a rule and applies it. One without conditions keeps everything.
+func (s *Service) SetRetention(ctx context.Context, a registry.Actor, org auth.OrgID, r RetentionRule) error {
+	defer s.Tidy()
+	return s.change(ctx, a, org, func(tx *store.Tx) error {
+		if r.Versions < 0 || r.Versions > maxVersions || r.Days < 0 || r.Days > 36500 {
+			return errs.E(errs.Invalid, "versions must be 0 to %d, and days 0 to 36500", maxVersions)
+		}
+		if _, err := read(ctx, tx, org, r.Name, Latest); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, `INSERT INTO artifact_retention (org, name, versions, days) VALUES ($1, $2, $3, $4)
+			ON CONFLICT (org, name) DO UPDATE SET versions = excluded.versions, days = excluded.days`, org, r.Name, r.Versions, r.Days)
+		return cmp.Or(err, a.Record(ctx, tx, org, "artifact.retain", r.Name, map[string]any{"versions": r.Versions, "days": r.Days}), s.expire(ctx, tx, org))
+	})
+}
+
+// expire deletes the versions that the rules do not keep.
+func (s *Service) expire(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
+	all, err := rules(ctx, tx, org)
+	for _, r := range all {
+		old, err := store.Collect(ctx, tx, (*Artifact).fields, selectArtifacts+`name = $2 AND state = 'available' ORDER BY created_at DESC LIMIT $3 OFFSET $4`,
+			org, r.Name, maxVersions, max(r.Versions, 1))
+		old = slices.DeleteFunc(old, func(x Artifact) bool { return x.Created.AddDate(0, 0, r.Days).After(s.Now()) })
+		var used []string
+		if len(old) > 0 {
+			used, err = s.InUse(ctx, tx, org, r.Name, true)
+		}
+		for _, x := range old {
+			if x.State, x.Reason = Deleted, "retention"; err == nil && !slices.Contains(used, x.Version) {
+				err = s.save(ctx, tx, self, x)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// Tidy asks Run for a round.
+func (s *Service) Tidy() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run applies retention, deletes files that nothing needs, and warns of expiring roots, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	watcher.Go(func() { s.watchDeletions(ctx) })
+	for ctx.Err() == nil {
+		began, wait := time.Now(), tidyEvery
+		if err := s.tidy(ctx); err != nil && ctx.Err() == nil {
+			if wait = 10 * time.Second; !errors.Is(err, blob.ErrBusy) {
+				wait = time.Minute
+				s.Log.Error("cannot clean up the artifact store", "err", err)
+			}
+		}
+		rest := time.After(min(4*time.Since(began), 10*time.Second))
+		select {
+		case <-ctx.Done():
+		case <-s.wake:
+		case <-time.After(wait):
+		}
+		select {
+		case <-ctx.Done():
+		case <-rest:
+		}
+	}
+}
+
+// watchDeletions frees the space of a deleted organisation at once. Its files are
+// unreadable already, so one that is missed can wait for the hourly round.
+func (s *Service) watchDeletions(ctx context.Context) {
+	for ctx.Err() == nil {
+		for change, err := range s.Registry.Changes(ctx) {
+			if err != nil || change.Kind != auth.AnyKind || change.Org == "" {
+				continue
+			}
+			if _, err := s.Registry.ProfileOf(ctx, change.Org); errs.CodeOf(err) == errs.NotFound {
+				s.tenants.Delete(change.Org)
+				s.Tidy()
+			}
+		}
+	}
+}
+
+func (s *Service) tidy(ctx context.Context) (err error) {
+	var orgs []auth.OrgID
+	err = s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		orgs, err = store.Column[auth.OrgID](ctx, tx, `SELECT DISTINCT org FROM artifact`)
+		return err
+	})
+	for _, org := range orgs {
+		err = errors.Join(err, s.update(ctx, org, func(tx *store.Tx) error { return s.expire(ctx, tx, org) }), s.pruneLog(ctx, org))
+	}
+	err = errors.Join(err, s.tidyUploads(ctx), s.warnOfExpiry(ctx))
+	return cmp.Or(err, s.Blobs.Sweep(ctx, func(org auth.OrgID) (digests []string, err error) {
+		err = s.view(ctx, org, func(tx *store.Tx) error {
+			digests, err = store.Column[string](ctx, tx, `SELECT sha256 FROM artifact WHERE org = $1 AND state <> 'deleted'`, org)
+			return err
+		})
+		return digests, err
+	}))
+}
+
+func (s *Service) pruneLog(ctx context.Context, org auth.OrgID) (err error) {
+	var excess, gone []string
+	err = s.view(ctx, org, func(tx *store.Tx) error {
+		excess, err = store.Column[string](ctx, tx, `SELECT id FROM artifact_download WHERE org = $1 ORDER BY id DESC LIMIT 1 OFFSET $2`, org, maxLog)
+		return err
+	})
+	const q = `DELETE FROM artifact_download WHERE org = $1 AND id IN (SELECT id FROM artifact_download WHERE org = $1 ORDER BY id LIMIT $2)
+		AND (id <= $3 OR started_at < $4) RETURNING id`
+	for more := true; more && err == nil; more = len(gone) == logChunk {
+		err = s.update(ctx, org, func(tx *store.Tx) error {
+			gone, err = store.Column[string](ctx, tx, q, org, logChunk, cmp.Or(excess...), s.Now().Add(-keepLog).UnixMicro())
+			return err
+		})
+	}
+	return err
+}

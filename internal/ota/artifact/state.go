@@ -1,0 +1,104 @@
+package artifact
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// damaged is the reason of a quarantine that a new push lifts. It is stored.
+const damaged = "the stored file is damaged; push it again"
+
+func checkLine(field, text string, most int) error {
+	if !safetext.IsLine(text, most) {
+		return errs.E(errs.Invalid, "%s must be one line of at most %d characters", field, most)
+	}
+	return nil
+}
+
+// Quarantine stops the downloads and rollouts of a version, and withdraws its signature.
+func (s *Service) Quarantine(ctx context.Context, a registry.Actor, org auth.OrgID, name, version, reason string) (Artifact, error) {
+	return s.move(ctx, a, org, name, version, Quarantined, cmp.Or(reason, "no reason was given"))
+}
+
+// Release ends a quarantine.
+func (s *Service) Release(ctx context.Context, a registry.Actor, org auth.OrgID, name, version string) (Artifact, error) {
+	return s.move(ctx, a, org, name, version, Available, "")
+}
+
+// Delete deletes a version that no open rollout needs.
+func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, name, version string) error {
+	_, err := s.move(ctx, a, org, name, version, Deleted, "")
+	s.Tidy()
+	return err
+}
+
+func (s *Service) move(ctx context.Context, a registry.Actor, org auth.OrgID, name, version, state, reason string) (x Artifact, err error) {
+	err = s.change(ctx, a, org, func(tx *store.Tx) error {
+		if version == Latest {
+			return errs.E(errs.Invalid, "name the exact version, as NAME@VERSION")
+		}
+		x, err = read(ctx, tx, org, name, version)
+		if err := cmp.Or(err, checkLine("reason", reason, 200)); err != nil || x.State == state && x.Reason == reason {
+			return err
+		}
+		if state == Deleted {
+			if used, err := s.InUse(ctx, tx, org, name, false); err != nil || slices.Contains(used, version) {
+				return cmp.Or(err, errs.E(errs.Conflict, "an open rollout needs %s; cancel the rollout, or quarantine the version", x))
+			}
+		}
+		x.State, x.Reason = state, reason
+		return s.save(ctx, tx, a, x)
+	})
+	return x, err
+}
+
+func (s *Service) save(ctx context.Context, tx *store.Tx, a registry.Actor, x Artifact) error {
+	_, err := tx.ExecContext(ctx, `UPDATE artifact SET state = $4, reason = $5 WHERE org = $1 AND name = $2 AND version = $3`, x.Org, x.Name, x.Version, x.State, x.Reason)
+	if err != nil {
+		return err
+	}
+	action := map[string]string{Available: "artifact.release", Quarantined: "artifact.quarantine", Deleted: "artifact.delete"}[x.State]
+	return s.changed(ctx, tx, a, x, action, action+"d")
+}
+
+// changed outdates the signatures, tells webhooks and writes the audit record.
+func (s *Service) changed(ctx context.Context, tx *store.Tx, a registry.Actor, x Artifact, action, event string) error {
+	return cmp.Or(s.outdate(ctx, tx, x.Org), s.Alerts.Announce(ctx, tx, x.Org, event, x),
+		a.Record(ctx, tx, x.Org, action, x.String(), map[string]any{"sha256": x.SHA256, "size": x.Size, "reason": x.Reason}))
+}
+
+func damageAlert(x Artifact) alert.Alert {
+	return alert.Alert{Org: x.Org, Rule: "artifact.damaged", Subject: x.String(), Summary: "The stored file is damaged or missing, and is not served."}
+}
+
+// unreadable reports a file that cannot be read, and returns the error for the client.
+// A missing file is not quarantined, because its disk or bucket may come back.
+func (s *Service) unreadable(ctx context.Context, x Artifact, cause error) error {
+	broken := errors.Is(cause, blob.ErrDamaged)
+	if !broken && !errors.Is(cause, fs.ErrNotExist) {
+		return outage.Wrap(cause)
+	}
+	err := s.update(ctx, x.Org, func(tx *store.Tx) error {
+		x, err := Usable(ctx, tx, x.Org, x.Name, x.Version)
+		if x.State, x.Reason = Quarantined, damaged; err == nil && broken {
+			err = s.save(ctx, tx, self, x)
+		}
+		if err != nil {
+			return err
+		}
+		return s.Alerts.Follow(ctx, tx, damageAlert(x), alert.Open)
+	})
+	s.Log.Error("an artifact cannot be read", "org", x.Org, "artifact", x.String(), "err", errors.Join(cause, err))
+	return errs.E(errs.Conflict, "the stored file of %s is damaged or missing; push it again", x)
+}

@@ -1,0 +1,90 @@
+package artifact
+
+import (
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
+
+// A world is the real service with one organisation, on a clock that tests move.
+type world struct {
+	*Service
+	t             *testing.T
+	dir           string // of the files
+	admin         registry.Actor
+	org           auth.OrgID
+	now, restored time.Time
+}
+
+func newWorld(t *testing.T) *world {
+	t.Helper()
+	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
+	w := &world{t: t, dir: dir + "/artifacts", now: time.Now(), admin: registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
+	db := dbtest.Open(t, dir)
+	ring, err := keyring.Open(ctx, dir, db)
+	w.must(err)
+	_, err = audit.Open(ctx, db, ring)
+	w.must(err)
+	authority, err := ca.Open(ctx, db, ring)
+	w.must(err)
+	blobs, err := blob.Open(w.dir, ring)
+	w.must(err)
+	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Webhooks: webhook.New(webhook.Guard{}, nil), Log: log}) // never run, so nothing is sent
+	w.Service = New(Config{DB: db, Ring: ring, Registry: r, Blobs: blobs, Alerts: alerts, Log: log,
+		Now: func() time.Time { return w.now }, Restored: func(auth.OrgID) time.Time { return w.restored }})
+	w.must(db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		_, err := tx.ExecContext(ctx, `INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
+		return err
+	}))
+	w.org = w.newOrg()
+	return w
+}
+
+func (w *world) newOrg() auth.OrgID {
+	w.t.Helper()
+	o, err := w.Registry.CreateOrg(w.t.Context(), w.admin, registry.Org{Name: "Test", Profile: registry.ProfileIoT2})
+	w.must(err)
+	return o.ID
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) refused(err error, want string) {
+	w.t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		w.t.Fatalf("got %v, want %q", err, want)
+	}
+}
+
+// alerts checks how many alerts are open, and how many there are in all.
+func (w *world) alerts(open, all int) {
+	w.t.Helper()
+	for state, want := range map[string]int{alert.Open: open, "": all} {
+		got, err := w.Alerts.Alerts(w.t.Context(), w.admin, w.org, state, "", 100)
+		w.must(err)
+		if len(got) != want {
+			w.t.Fatalf("alerts in state %q: %+v, want %d", state, got, want)
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Wake makes Run look at the rollouts soon.
+func (s *Service) Wake() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run advances the rollouts until ctx ends. It works at most a fifth of the time.
+func (s *Service) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		began, wait := time.Now(), time.Second
+		if n, err := s.round(ctx); err != nil && ctx.Err() == nil {
+			s.Log.Error("cannot advance a rollout", "err", err)
+			wait = 10 * time.Second
+		} else if n == 0 {
+			wait = time.Minute
+		}
+		rest := time.After(min(max(4*time.Since(began), 50*time.Millisecond), 10*time.Second))
+		select {
+		case <-ctx.Done():
+		case <-s.wake:
+		case <-time.After(max(wait, min(30*time.Since(began), 10*time.Second))): // a large rollout may idle for weeks
+		}
+		select {
+		case <-ctx.Done():
+		case <-rest:
+		}
+	}
+}
+
+// round takes one step with each rollout that has work, and returns how many have.
+func (s *Service) round(ctx context.Context) (int, error) {
+	var all []Rollout
+	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+		all, err = selectRollouts(ctx, tx, `(`+isOpen+` OR EXISTS (SELECT 1 FROM rollout_device t
+			WHERE t.org = r.org AND t.rollout = r.id AND t.state IN ('updating', 'watching', 'reverting'))) AND r.org IN (SELECT id FROM org WHERE NOT disabled)`)
+		return err
+	})
+	if err == nil && len(all) > 0 {
+		err = s.Presence.Write(ctx)
+	}
+	if err != nil {
+		return 0, err
+	}
+	for _, r := range all {
+		for _, step := range []func(context.Context, Rollout) error{s.examine, s.advance, s.tell} {
+			if problem := step(ctx, r); problem != nil {
+				err = errors.Join(err, fmt.Errorf("%s of %s: %w", r.ID, r.org, problem))
+				break
+			}
+		}
+	}
+	return len(all), err
+}
+
+// A writer makes the changes that were found necessary.
+type writer func() error
+
+// ifNeeded calls decide on a snapshot. If that finds something to write, it decides
+// again under the write lock, and writes. Most rounds and polls so cost only a read.
+func (s *Service) ifNeeded(ctx context.Context, org auth.OrgID, decide func(*store.Tx) (writer, error)) error {
+	var write writer
+	err := s.view(ctx, org, func(tx *store.Tx) (err error) {
+		write, err = decide(tx)
+		return err
+	})
+	if err != nil || write == nil {
+		return err
+	}
+	turn, _ := s.turns.LoadOrStore(org, new(sync.Mutex))
+	turn.(*sync.Mutex).Lock()
+	defer turn.(*sync.Mutex).Unlock()
+	return s.update(ctx, org, func(tx *store.Tx) error {
+		if write, err = decide(tx); err != nil || write == nil {
+			return err
+		}
+		return write()
+	})
+}
+
+// free returns how many more devices may start. A tolerated failure frees its slot.
+func (r Rollout) free() int {
+	n := r.Devices
+	room := r.Plan.Parallel - n[Updating] - n[Reverting]
+	switch r.State {
+	case Running:
+		return max(0, min(room, r.Phases[r.Phase-1]-n[Updating]-n[Watching]-n[Healthy]))
+	case RollingBack:
+		return max(0, room)
+	}
+	return 0
+}
+
+// advance stops or ends a rollout, opens its next phase, or refills its slots.
+func (s *Service) advance(ctx context.Context, which Rollout) error {
+	return s.ifNeeded(ctx, which.org, func(tx *store.Tx) (writer, error) {
+		r, err := read(ctx, tx, which.org, which.ID)
+		if err := cmp.Or(err, s.count(ctx, tx, &r)); err != nil {
+			return nil, err
+		}
+		state, reason, err := s.trouble(ctx, tx, r)
+		enter := func(state, reason string) writer {
+			return func() error { return s.enter(ctx, tx, self, &r, state, reason) }
+		}
+		n := r.Devices
+		switch busy := n[Updating] + n[Watching] + n[Reverting]; {
+		case err != nil:
+		case state != "":
+			return func() error { return s.stop(ctx, tx, r, state, reason) }, nil
+		case r.State == RollingBack && busy+n[ToRevert] == 0:
+			return enter(RolledBack, r.Reason), nil
+		case r.State == Running && busy+n[Waiting] == 0:
+			return enter(Done, ""), nil
+		case r.State == Running && busy == 0 && r.free() == 0 && r.Phase < len(r.Phases):
+			for r.free() == 0 && r.Phase < len(r.Phases) { // in a small fleet, phases coincide
+				r.Phase++
+			}
+			return enter(Running, ""), nil
+		case r.slots != r.free():
+			return func() error {
+				_, err := tx.ExecContext(ctx, `UPDATE rollout SET slots = $3 WHERE org = $1 AND id = $2`, r.org, r.ID, r.free())
+				return err
+			}, nil
+		}
+		return nil, err
+	})
+}
+
+// stop halts r or rolls it back, and raises an alert.
+func (s *Service) stop(ctx context.Context, tx *store.Tx, r Rollout, state, reason string) error {
+	err := s.enter(ctx, tx, self, &r, state, reason)
+	if err != nil {
+		return err
+	}
+	return s.Alerts.Follow(ctx, tx, alert.Alert{Org: r.org, Rule: "rollout.stopped", Subject: r.Plan.Artifact + ", rollout " + r.ID, Summary: reason}, alert.Open)
+}
+
+const restoredReason = "it was restored from a backup; resume it if it is still wanted"
+
+// restored reports whether r comes from a backup, and may have been stopped since that was taken.
+func (s *Service) restored(r Rollout) bool {
+	return r.State == Running && s.Restored != nil && s.Restored(r.org).After(r.Changed)
+}
+
+// trouble returns the state that a rollout must stop in, if any, and why.
+func (s *Service) trouble(ctx context.Context, tx *store.Tx, r Rollout) (state, reason string, err error) {
+	if !r.delivers() {
+		return "", "", nil
+	}
+	if s.restored(r) {
+		return Halted, restoredReason, nil
+	}
+	failures, tolerated := r.Devices[Failed], r.terms.failures.floor(r.Phases[r.Phase-1])
+	if failures <= tolerated {
+		if _, err = artifact.Usable(ctx, tx, r.org, r.name, r.version); errs.Message(err) != "" {
+			return Halted, errs.Message(err), nil
+		}
+		return "", "", err
+	}
+	var settled, byFirmware int
+	const of = ` FROM rollout_device WHERE org = $1 AND rollout = $2 AND state = `
+	const q = `SELECT device || ': ' || reason, (SELECT COUNT(*)` + of + `'healthy' AND changed_at < $3), (SELECT COUNT(*)` + of + `'failed' AND cause = '')` +
+		of + `'failed' ORDER BY cause <> '', changed_at DESC LIMIT 1`
+	err = tx.QueryRowContext(ctx, q, r.org, r.ID, s.Now().Add(-proven).UnixMicro()).Scan(&reason, &settled, &byFirmware)
+	reason = "device " + reason
+	if failures > 1 {
+		reason = fmt.Sprintf("%d devices failed, last %s", failures, reason)
+	}
+	isProven := r.wasDone || settled > r.Total/2 // a latecomer does not undo such a release
+	if r.Plan.OnFailure == "halt" || isProven || byFirmware <= tolerated {
+		return Halted, reason, err
+	}
+	return RollingBack, reason, err
+}

@@ -1,0 +1,160 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Control is an operator's order to a rollout.
+type Control struct {
+	Do         string `json:"do" enum:"pause,resume,back,cancel"`
+	SkipFailed bool   `json:"skip_failed,omitempty" doc:"With resume: leave the failed devices out, instead of trying them again."`
+	Now        bool   `json:"now,omitempty" doc:"With back: ignore the maintenance window."`
+}
+
+var orders = map[string]struct {
+	to   string
+	from []string
+}{
+	"pause":  {Paused, []string{Running, Paused}},
+	"resume": {Running, []string{Running, Paused, Halted}},
+	"back":   {RollingBack, []string{Running, Paused, Halted, RollingBack, RolledBack, Done, Cancelled}},
+	"cancel": {Cancelled, []string{Running, Paused, Halted, RollingBack, Cancelled}},
+}
+
+// Allows reports whether an order applies in the rollout's state.
+func (r Rollout) Allows(order string) bool { return slices.Contains(orders[order].from, r.State) }
+
+// Control carries out an order.
+func (s *Service) Control(ctx context.Context, a registry.Actor, org auth.OrgID, id string, c Control) (r Rollout, err error) {
+	if err := s.may(ctx, a, org, rbac.DeviceManage); err != nil {
+		return r, err
+	}
+	err = s.update(ctx, org, func(tx *store.Tx) error {
+		if r, err = read(ctx, tx, org, id); err != nil {
+			return err
+		}
+		if !r.Allows(c.Do) {
+			return errs.E(errs.Conflict, "cannot %.10s rollout %s, which is %s", c.Do, r.ID, strings.ReplaceAll(r.State, "_", " "))
+		}
+		switch c.Do {
+		case "resume":
+			r.Reason, err = "", s.retry(ctx, tx, r, c.SkipFailed)
+		case "back":
+			err = s.retryStuck(ctx, tx, r)
+			if c.Now {
+				r.Plan.Window, r.terms.window = "", nil
+			}
+		}
+		if err != nil {
+			return err
+		}
+		return s.enter(ctx, tx, a, &r, orders[c.Do].to, r.Reason)
+	})
+	return r, err
+}
+
+// retry gives failed devices another attempt, or another soak if they have the version.
+func (s *Service) retry(ctx context.Context, tx *store.Tx, r Rollout, skip bool) error {
+	if _, err := artifact.Usable(ctx, tx, r.org, r.name, r.version); err != nil {
+		return err
+	}
+	if skip {
+		return s.applyAll(ctx, tx, r, leftOut, `TRUE`)
+	}
+	err := s.applyAll(ctx, tx, r, leftOut, `superseded`)
+	if err != nil {
+		return err
+	}
+	const forget = `UPDATE rollout_device SET reason = '', started_at = $3, ` + forgetFailure + ` WHERE org = $1 AND rollout = $2 AND state = 'failed'`
+	_, err = tx.ExecContext(ctx, forget, r.org, r.ID, s.Now().UnixMicro())
+	if err != nil {
+		return err
+	}
+	err = s.applyAll(ctx, tx, r, rewatched, `installed`)
+	if err != nil {
+		return err
+	}
+	return s.applyAll(ctx, tx, r, retried, `state = 'failed'`)
+}
+
+// forgetFailure resets all that a device can fail by. It keeps that it has had the file.
+const forgetFailure = `cause = '', tries = 0, fallbacks = 0, connects = 0, seen = FALSE, partial = FALSE, fetched = CASE WHEN fetched > 0 THEN 1 ELSE 0 END`
+
+// retryStuck lets the devices that could not go back try again. Their earlier version may
+// have been pushed since, with or without a v.
+func (s *Service) retryStuck(ctx context.Context, tx *store.Tx, r Rollout) error {
+	const stuck = ` org = $1 AND rollout = $2 AND state = 'stuck' AND NOT superseded`
+	versions, err := store.Column[string](ctx, tx, `SELECT DISTINCT previous FROM rollout_device WHERE`+stuck, r.org, r.ID)
+	if err != nil {
+		return err
+	}
+	for _, version := range versions {
+		stored, err := storedVersion(ctx, tx, r.org, r.name, version)
+		if err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, `UPDATE rollout_device SET previous = $4, `+forgetFailure+` WHERE previous = $3 AND`+stuck, r.org, r.ID, version, stored)
+		if err != nil {
+			return err
+		}
+	}
+	return s.applyAll(ctx, tx, r, retried, stuck)
+}
+
+// reopen lets a rollout that has ended serve a device that has lost the version, or has
+// turned up with the withdrawn one.
+func (s *Service) reopen(ctx context.Context, tx *store.Tx, r Rollout) error {
+	if r.State == RolledBack {
+		return s.enter(ctx, tx, self, &r, RollingBack, r.Reason)
+	}
+	r.State = Running
+	if s.restored(r) {
+		return s.stop(ctx, tx, r, Halted, restoredReason)
+	}
+	return s.enter(ctx, tx, self, &r, Running, "")
+}
+
+// enter moves a rollout and its devices to a state, and records and announces that.
+func (s *Service) enter(ctx context.Context, tx *store.Tx, a registry.Actor, r *Rollout, state, reason string) (err error) {
+	if r.State, r.Reason, r.Changed = state, reason, s.Now().UTC(); state != Running {
+		tx.Raise(store.Urgent) // a full disk must not keep bad firmware flowing
+	}
+	switch state {
+	case RollingBack:
+		err = s.applyAll(ctx, tx, *r, withheld, `NOT superseded`)
+		if err == nil {
+			err = s.applyAll(ctx, tx, *r, rolledBack, `NOT superseded AND installed AND phase > 0`)
+		}
+	case Cancelled:
+		err = s.applyAll(ctx, tx, *r, cancelled, `NOT superseded`)
+	case Done:
+		r.wasDone = true
+	}
+	if err != nil {
+		return err
+	}
+	plan, err := json.Marshal(r.Plan)
+	if err != nil {
+		return err
+	}
+	err = s.count(ctx, tx, r)
+	if err != nil {
+		return err
+	}
+	tx.OnCommit(s.Wake)
+	_, err = tx.ExecContext(ctx, `UPDATE rollout SET state = $3, reason = $4, phase = $5, slots = $6, changed_at = $7, plan = $8, was_done = $9 WHERE org = $1 AND id = $2`,
+		r.org, r.ID, state, reason, r.Phase, r.free(), r.Changed.UnixMicro(), string(plan), r.wasDone)
+	return cmp.Or(err, s.Alerts.Announce(ctx, tx, r.org, "rollout."+state, r),
+		a.Record(ctx, tx, r.org, "rollout."+state, r.ID, map[string]any{"artifact": r.Plan.Artifact, "devices": r.Total, "phase": r.Phase, "reason": reason}))
+}

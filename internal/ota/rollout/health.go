@@ -1,0 +1,157 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const (
+	// proven is how long a healthy device is still watched while its phase stays open.
+	proven = 24 * time.Hour
+	// leastPollTime leaves a device several of the polls that it is told to make every 30 s.
+	leastPollTime = 2 * time.Minute
+	chunk         = 100 // devices in one transaction, so that no revocation waits long
+)
+
+// SQL about the device d of a target t: its own connection c, and its gateway's g.
+const (
+	withConnections = ` JOIN device d ON d.org = t.org AND d.type = t.type AND d.id = t.device
+		LEFT JOIN client_state c ON c.org = t.org AND c.client = CASE d.class WHEN 'Gateway' THEN 'g:' ELSE 'd:' END || t.org || ':' || t.type || ':' || t.device
+		LEFT JOIN client_state g ON g.org = t.org AND g.client = 'g:' || t.org || ':' || d.gateway_type || ':' || d.gateway_id `
+	isOnline    = `COALESCE(c.connected OR g.connected, FALSE)`
+	withRequest = ` LEFT JOIN management_request q ON q.org = t.org AND q.id = t.request
+		LEFT JOIN management_target m ON m.org = t.org AND m.request = t.request AND m.type = t.type AND m.device = t.device `
+)
+
+// An observation is a device with what the other services know about it.
+type observation struct {
+	Target
+	disabled, online bool
+	arrived, left    time.Time // its latest connect and disconnect
+	alarm            string    // a rule that it has set off since it started
+	canGoBack        bool
+
+	// Of its request in device management.
+	asked   string
+	status  mgmt.Status
+	message string
+}
+
+func (o *observation) fields() []any {
+	return append(o.Target.fields(), &o.disabled, &o.online, store.Time(&o.arrived), store.Time(&o.left), &o.alarm, &o.canGoBack, &o.asked, &o.status, &o.message)
+}
+
+// observe returns the devices whose state may change without a word from them. An alarm
+// that came and went during the installation does not count.
+func (s *Service) observe(ctx context.Context, tx *store.Tx, r Rollout) ([]observation, error) {
+	const stored = `t.previous IN (SELECT version FROM artifact WHERE org = $1 AND name = $3 AND version <> $4 AND state = 'available')`
+	const q = `SELECT ` + targetColumns + `, d.disabled, ` + isOnline + `, COALESCE(c.connected_at, g.connected_at), COALESCE(c.disconnected_at, g.disconnected_at),
+			COALESCE((SELECT rule FROM alarm a WHERE a.org = t.org AND a.source = t.type || ':' || t.device AND a.raised_at >= t.started_at
+				AND (a.cleared_at = 0 OR a.raised_at >= t.changed_at) LIMIT 1), ''),
+			` + stored + `, COALESCE(q.action, ''), COALESCE(m.status, $8), COALESCE(m.message, 'its request was deleted')
+		FROM rollout_device t` + withConnections + withRequest + `
+		WHERE t.org = $1 AND t.rollout = $2 AND t.state IN ('updating', 'watching', 'reverting', 'to_revert', $5) AND t.superseded = FALSE
+			AND (t.state <> 'healthy' OR t.phase = $6 AND t.changed_at > $7) AND (t.state <> 'to_revert' OR NOT ` + stored + `)`
+	also := ""
+	if r.watchesPhase() {
+		also = Healthy
+	}
+	return store.Collect(ctx, tx, (*observation).fields, q, r.org, r.ID, r.name, r.version, also, r.Phase, s.Now().Add(-proven).UnixMicro(), int(mgmt.Cancelled))
+}
+
+// watchesPhase reports whether the healthy devices of the current phase can still fail.
+func (r Rollout) watchesPhase() bool {
+	return r.delivers() && !r.wasDone && r.Phase < len(r.terms.phases)
+}
+
+// watches reports whether a healthy device can still fail.
+func (r Rollout) watches(t Target, now time.Time) bool {
+	return r.watchesPhase() && t.Phase == r.Phase && now.Sub(t.Changed) < proven
+}
+
+// examine judges the devices of a rollout.
+func (s *Service) examine(ctx context.Context, r Rollout) error {
+	var all []observation
+	now := s.Now()
+	err := s.view(ctx, r.org, func(tx *store.Tx) (err error) {
+		all, err = s.observe(ctx, tx, r)
+		return err
+	})
+	all = slices.DeleteFunc(all, func(o observation) bool { return s.judge(r, o, now) == o.Target })
+	for some := range slices.Chunk(all, chunk) {
+		err := s.update(ctx, r.org, func(tx *store.Tx) error {
+			r, err := read(ctx, tx, r.org, r.ID) // an operator may have stopped it since
+			for i := 0; i < len(some) && err == nil; i++ {
+				err = s.save(ctx, tx, r, some[i].Target, s.judge(r, some[i], now))
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// overdue reports whether the server has been up for limit since a moment.
+func (s *Service) overdue(since time.Time, limit time.Duration, now time.Time) bool {
+	return min(now.Sub(since), now.Sub(s.started)) > limit
+}
+
+// withdrawn reports whether a device that has started must not get its file any more.
+func withdrawn(r Rollout, t Target) bool {
+	return t.goesBack() && r.State != RollingBack || !t.goesBack() && !r.delivers()
+}
+
+// judge returns what becomes of a device.
+func (s *Service) judge(r Rollout, o observation, now time.Time) Target {
+	t := o.Target
+	late := s.overdue(t.Changed, r.terms.timeout, now)
+	switch {
+	case t.State == ToRevert && t.Previous == "":
+		t.fail(ofFirmware, "its earlier version is unknown", now)
+	case t.State == ToRevert && !o.canGoBack:
+		t.fail(ofFirmware, r.name+"@"+t.Previous+" is not available", now)
+	case o.disabled: // by an operator, which says nothing about the firmware
+		t.apply(disabled, now)
+	case !t.busy():
+		return s.watch(r, o, now)
+	case t.Via == Watson:
+		return s.follow(r, o, late, now)
+	case t.fetched == 0 && withdrawn(r, t):
+		t.postpone(r, now)
+	case late:
+		s.timeOut(r, &t, now)
+	}
+	return t
+}
+
+// watch judges a device that has reported success. One that uses MQTT must stay
+// connected. Any other must ask for updates once more after the soak.
+func (s *Service) watch(r Rollout, o observation, now time.Time) Target {
+	t := o.Target
+	if t.State == Watching && o.arrived.After(t.Changed) && o.arrived.After(t.connected) {
+		t.connects, t.connected = t.connects+1, o.arrived
+	}
+	usesMQTT := o.online || o.left.After(t.started) || t.Via == Watson
+	soakEnd := t.Changed.Add(r.terms.soak)
+	switch {
+	case o.alarm != "":
+		t.fail(ofFirmware, fmt.Sprintf("raised the alarm %q after the update", o.alarm), now)
+	case t.connects > r.Plan.Reconnects:
+		t.fail(ofFirmware, fmt.Sprintf("reconnected %d times after the update", t.connects), now)
+	case usesMQTT && !o.online && s.overdue(o.left, r.terms.grace, now) && now.Sub(t.Changed) > r.terms.grace:
+		t.fail(ofFirmware, "disconnected for more than "+r.Plan.Grace+" after the update", now)
+	case t.State == Healthy || now.Before(soakEnd):
+	case o.online, o.arrived.After(soakEnd), !usesMQTT && (t.seen || r.terms.soak == 0):
+		t.apply(soaked, now)
+	case !usesMQTT && s.overdue(soakEnd, max(r.terms.timeout, leastPollTime), now):
+		t.fail(ofFirmware, "stopped asking for updates after the update", now)
+	}
+	return t
+}

@@ -1,0 +1,244 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// An assignment is a device's part in its latest rollout of one artifact name.
+type assignment struct {
+	Target
+	in Rollout
+}
+
+// assignments returns a device's part in its latest rollout of each artifact name.
+func assignments(ctx context.Context, tx *store.Tx, device auth.Principal) ([]assignment, error) {
+	typ, id := device.TypeAndID()
+	all, err := store.Collect(ctx, tx, func(a *assignment) []any { return append(a.fields(), a.in.fields()...) },
+		`SELECT `+targetColumns+`, `+rolloutColumns+` FROM rollout_device t JOIN rollout r ON r.org = t.org AND r.id = t.rollout
+		WHERE t.org = $1 AND t.type = $2 AND t.device = $3 AND t.superseded = FALSE ORDER BY r.created_at`, device.Org, typ, id)
+	for i := range all {
+		err = cmp.Or(err, all[i].in.decode())
+	}
+	return all, err
+}
+
+func lastAction(all []assignment) (last int64) {
+	for _, a := range all {
+		last = max(last, a.action)
+	}
+	return last
+}
+
+// change lets edit alter a device's assignments, and saves those that it has altered.
+func (s *Service) change(ctx context.Context, device auth.Principal, edit func(*store.Tx, []assignment) error) error {
+	return s.ifNeeded(ctx, device.Org, func(tx *store.Tx) (writer, error) {
+		return s.edit(ctx, tx, device, edit)
+	})
+}
+
+// edit is change within a transaction. It returns nil if there is nothing to save.
+func (s *Service) edit(ctx context.Context, tx *store.Tx, device auth.Principal, edit func(*store.Tx, []assignment) error) (writer, error) {
+	before, err := assignments(ctx, tx, device)
+	if err != nil {
+		return nil, err
+	}
+	all := slices.Clone(before)
+	err = edit(tx, all)
+	if err != nil || slices.EqualFunc(all, before, func(a, b assignment) bool { return a.Target == b.Target }) {
+		return nil, err
+	}
+	return func() error {
+		for i, a := range all {
+			err := s.save(ctx, tx, a.in, before[i].Target, a.Target)
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}, nil
+}
+
+// A Poll is an authenticated device that asks for updates.
+type Poll struct {
+	Device  auth.Principal
+	Via     string
+	Name    string // of the artifact; "": any
+	Running string // its version on the device; "": unknown
+	Peek    bool   // start nothing
+}
+
+// An Action is an attempt to install an artifact. hawkBit's devices know it by its number.
+type Action struct {
+	artifact.Artifact
+	ID int64 // 0: there is none
+}
+
+// An Offer is the answer to a Poll.
+type Offer struct {
+	Install Action
+	New     bool // it was offered moments ago
+	Soon    bool // a rollout waits for the device, which should ask more often
+
+	// For hawkBit only.
+	Confirm Action // waits for the device's consent
+	Cancel  int64  // an action that was withdrawn before the device had its file
+}
+
+// Next takes in which version a device runs, returns what it is to install, and gives it
+// a slot if its turn has come.
+func (s *Service) Next(ctx context.Context, p Poll) (o Offer, err error) {
+	if p.Running != "" {
+		err = s.Runs(ctx, p.Device, p.Name, p.Running)
+		if err != nil && errs.CodeOf(err) != errs.NotFound { // the artifact may be pushed later
+			return o, err
+		}
+	}
+	err = s.change(ctx, p.Device, func(tx *store.Tx, all []assignment) error {
+		o = Offer{}
+		for i := range all {
+			a := &all[i]
+			if cmp.Or(p.Name, a.in.name) != a.in.name || cmp.Or(a.in.Plan.Via, p.Via) != p.Via {
+				continue
+			}
+			a.hear(a.in, s.Now())
+			err := s.offer(ctx, tx, p, a, all, &o)
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return o, err
+}
+
+// hear takes in that a device is alive.
+func (t *Target) hear(r Rollout, now time.Time) {
+	switch since := now.Sub(t.Changed); {
+	case t.State == Watching && since >= r.terms.soak:
+		t.seen = true
+	case t.busy() && t.Via == HawkBit && t.fetched == 0 && since >= r.terms.timeout/2:
+		t.seen = true
+	}
+}
+
+// offer adds to o what a has for the device. A device does one update at a time.
+func (s *Service) offer(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) error {
+	o.Soon = o.Soon || a.queued() || a.busy() || a.State == Watching
+	// After its reboot, SWUpdate reports on whichever action its poll shows, and on no other.
+	awaitsResult := p.Via == HawkBit && a.mayHaveInstalled()
+	owesOther := awaitsResult && a.offered != a.wanted(a.in)
+	if a.queued() && !withdrawn(a.in, a.Target) && !owesOther {
+		err := s.takeTurn(ctx, tx, p, a, all, o)
+		if err != nil {
+			return err
+		}
+	}
+	if a.Via != p.Via {
+		return nil
+	}
+	switch {
+	case a.busy() && !withdrawn(a.in, a.Target), awaitsResult && o.Install.ID == 0:
+		x, usable, err := findArtifact(ctx, tx, a.in, a.offered)
+		if usable || awaitsResult {
+			o.Install, o.New = Action{x, a.action}, a.justOffered(s.Now())
+		}
+		return err
+	case p.Via == HawkBit && a.isCancelledAction():
+		o.Cancel = a.action
+	}
+	return nil
+}
+
+// takeTurn starts a queued device if it may, or asks for its consent.
+func (s *Service) takeTurn(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) error {
+	due := !p.Peek && a.in.slots > 0 && s.mayStart(a.in, a.Target) && !slices.ContainsFunc(all, assignment.busy)
+	if !due && !a.pending {
+		return nil
+	}
+	x, usable, err := findArtifact(ctx, tx, a.in, a.wanted(a.in))
+	if !usable {
+		return err
+	}
+	mustAsk, err := lacksConsent(ctx, tx, p.Device, *a)
+	switch {
+	case err != nil:
+		return err
+	case mustAsk: // without a slot, so that a device that takes its time delays nobody
+		a.prepare(a.in, lastAction(all), s.Now())
+		a.Via, o.Confirm = p.Via, Action{x, a.action}
+		return nil
+	case !due:
+		return nil
+	}
+	a.begin(a.in, p.Via, lastAction(all), s.Now())
+	return choosePrevious(ctx, tx, a.in, &a.Target, cmp.Or(p.Running, a.Runs))
+}
+
+// justOffered reports whether the download has yet to begin, moments after the offer. It is
+// false for repeated tries, which should not follow each other quickly.
+func (t Target) justOffered(now time.Time) bool {
+	return t.fetched == 0 && !t.partial && t.tries <= 1 && now.Sub(t.Changed) < 10*time.Second
+}
+
+// findArtifact returns a version of r's artifact, also a quarantined or deleted one.
+func findArtifact(ctx context.Context, tx *store.Tx, r Rollout, version string) (x artifact.Artifact, usable bool, err error) {
+	x, err = artifact.Usable(ctx, tx, r.org, r.name, version)
+	if errs.Message(err) != "" {
+		return x, false, nil
+	}
+	return x, err == nil, err
+}
+
+// isCancelledAction reports whether the device must be told to drop its action.
+func (a assignment) isCancelledAction() bool {
+	if !a.pending || a.fetched > 0 {
+		return false
+	}
+	return withdrawn(a.in, a.Target) || !a.queued() && !a.busy()
+}
+
+// mayStart applies the maintenance window, for which a broken device's way back does not wait.
+func (s *Service) mayStart(r Rollout, t Target) bool {
+	return !withdrawn(r, t) && !s.restored(r) && (r.terms.window.open(s.Now()) || t.goesBack() && t.Reason != "")
+}
+
+// choosePrevious settles what a device that starts would go back to: what it runs, unless
+// that was rolled back itself; else its last good version; else the plan's fallback.
+func choosePrevious(ctx context.Context, tx *store.Tx, r Rollout, t *Target, running string) error {
+	if t.goesBack() {
+		return nil
+	}
+	running, err := storedVersion(ctx, tx, r.org, r.name, safetext.Printable(running, 64))
+	if err != nil {
+		return err
+	}
+	if running != "" && running != artifact.Latest && !sameVersion(running, r.version) {
+		last, err := store.Column[string](ctx, tx, `SELECT state FROM rollout WHERE org = $1 AND name = $2 AND version = $3 ORDER BY created_at DESC LIMIT 1`, r.org, r.name, running)
+		if err != nil {
+			return err
+		}
+		if t.Previous == "" || !(Rollout{State: cmp.Or(last...)}).goesBack() {
+			t.Previous = running
+		}
+	}
+	if sameVersion(t.Previous, r.version) {
+		t.Previous = ""
+	}
+	if r.Plan.Fallback == "" {
+		return nil
+	}
+	_, usable, err := findArtifact(ctx, tx, r, t.Previous)
+	if !usable {
+		t.Previous = r.Plan.Fallback
+	}
+	return err
+}

@@ -1,0 +1,78 @@
+package rollout
+
+import (
+	"context"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+var errNotAsked = errs.E(errs.NotFound, "this device was not asked to install that")
+
+// A Result is a device's report on an update, which it names by Action or by Name and Version.
+type Result struct {
+	Device        auth.Principal
+	Action        int64
+	Name, Version string
+	Failed        bool
+	Reason        string
+}
+
+func (x Result) isAbout(a assignment) bool {
+	if x.Action != 0 {
+		return a.offered != "" && a.action == x.Action
+	}
+	return a.Phase > 0 && a.in.name == x.Name && sameVersion(a.offered, x.Version)
+}
+
+// Report takes in a result. A success counts only after a download. One without is refused,
+// except over hawkBit: SWUpdate repeats a refused report for ever, and does nothing else.
+func (s *Service) Report(ctx context.Context, x Result) error {
+	return s.change(ctx, x.Device, func(_ *store.Tx, all []assignment) error {
+		i := slices.IndexFunc(all, x.isAbout)
+		if i < 0 && 0 < x.Action && x.Action <= lastAction(all) { // an action that has ended
+			return nil
+		}
+		if i < 0 {
+			return errNotAsked
+		}
+		a := &all[i]
+		if x.Action == 0 && !x.Failed && a.fetched == 0 && !sameVersion(a.Runs, x.Version) {
+			return errs.E(errs.Conflict, "this device has not downloaded %s@%s; if it runs that version, ask for updates with ?version=%[2]s", a.in.name, a.offered)
+		}
+		s.takeResult(a.in, &a.Target, x, s.Now())
+		return nil
+	})
+}
+
+// Logged takes in an error from a progress report. The first one of an action is kept,
+// because SWUpdate's final report names only what followed from it.
+func (s *Service) Logged(ctx context.Context, device auth.Principal, action int64, line string) error {
+	return s.change(ctx, device, func(_ *store.Tx, all []assignment) error {
+		for i := range all {
+			if all[i].action == action && all[i].pending && all[i].logged == "" {
+				all[i].logged = safetext.Printable(line, 200)
+			}
+		}
+		return nil
+	})
+}
+
+// Cancelled takes in a device's answer to the cancellation of an action. Whatever it says,
+// the action ends: the device never had the file.
+func (s *Service) Cancelled(ctx context.Context, device auth.Principal, action int64) error {
+	return s.change(ctx, device, func(_ *store.Tx, all []assignment) error {
+		if action > lastAction(all) {
+			return errNotAsked
+		}
+		for i := range all {
+			if all[i].action == action && all[i].isCancelledAction() {
+				all[i].pending = false
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,137 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Target is one device of a rollout.
+type Target struct {
+	Type     string    `json:"type"`
+	Device   string    `json:"id"`
+	State    string    `json:"state" enum:"waiting,updating,watching,healthy,current,failed,skipped,to_revert,reverting,reverted,stuck"`
+	Reason   string    `json:"reason,omitempty" doc:"What went wrong."`
+	Phase    int       `json:"phase,omitempty" doc:"In which it started."`
+	Runs     string    `json:"runs,omitempty" doc:"The version it was last known to run."`
+	Previous string    `json:"previous,omitempty" doc:"The version it would go back to."`
+	Via      string    `json:"via,omitempty"`
+	Changed  time.Time `json:"changed,omitzero"`
+
+	attempt
+	revision  int64  // counts writes, so that a verdict on an older row is dropped
+	request   string // of device management
+	installed bool   // it has what the rollout brings
+	confirmed bool   // it has consented to the update
+	tries     int    // downloads that came to nothing
+	fallbacks int    // how often it has lost the version lately
+	cause     cause  // of its failure
+	seen      bool   // it polled after the soak, or late in the time for its download
+	connects  int    // during the soak
+	connected time.Time
+	started   time.Time
+}
+
+const targetColumns = `t.type, t.device, t.state, t.reason, t.phase, t.previous, t.via, t.changed_at, t.revision, t.request,
+	t.action, t.offered, t.pending, t.fetched, t.partial, t.installed, t.confirmed, t.tries, t.fallbacks, t.cause,
+	t.seen, t.connects, t.connected_at, t.started_at, t.logged,
+	COALESCE((SELECT w.version FROM device_software w WHERE w.org = t.org AND w.type = t.type AND w.device = t.device
+		AND w.name = (SELECT name FROM rollout WHERE org = t.org AND id = t.rollout)), '')`
+
+func (t *Target) fields() []any {
+	return []any{&t.Type, &t.Device, &t.State, &t.Reason, &t.Phase, &t.Previous, &t.Via, store.Time(&t.Changed), &t.revision, &t.request,
+		&t.action, &t.offered, &t.pending, &t.fetched, &t.partial, &t.installed, &t.confirmed, &t.tries, &t.fallbacks, &t.cause,
+		&t.seen, &t.connects, store.Time(&t.connected), store.Time(&t.started), &t.logged, &t.Runs}
+}
+
+func (t Target) name() string { return t.Type + ":" + t.Device }
+
+// wanted returns the version that t is to install.
+func (t Target) wanted(r Rollout) string {
+	if t.goesBack() {
+		return t.Previous
+	}
+	return r.version
+}
+
+// save writes t, unless its row has changed since it was read as old.
+func (s *Service) save(ctx context.Context, tx *store.Tx, r Rollout, old, t Target) error {
+	if t == old {
+		return nil
+	}
+	const q = `UPDATE rollout_device SET revision = revision + 1, state = $6, reason = $7, phase = $8, previous = $9, via = $10, request = $11,
+		action = $12, offered = $13, pending = $14, fetched = $15, partial = $16, installed = $17, confirmed = $18, tries = $19, fallbacks = $20, cause = $21,
+		seen = $22, connects = $23, connected_at = $24, started_at = $25, changed_at = $26, logged = $27
+		WHERE org = $1 AND rollout = $2 AND type = $3 AND device = $4 AND revision = $5 RETURNING revision`
+	saved, err := store.Column[int64](ctx, tx, q, r.org, r.ID, t.Type, t.Device, t.revision, t.State, t.Reason, t.Phase, t.Previous, t.Via, t.request,
+		t.action, t.offered, t.pending, t.fetched, t.partial, t.installed, t.confirmed, t.tries, t.fallbacks, string(t.cause),
+		t.seen, t.connects, max(t.connected.UnixMicro(), 0), max(t.started.UnixMicro(), 0), max(t.Changed.UnixMicro(), 0), t.logged)
+	tx.OnCommit(s.Wake)
+	if err != nil || len(saved) == 0 {
+		return err
+	}
+	if t.Runs != old.Runs {
+		err = s.saveSoftware(ctx, tx, r.org, registry.DeviceName{Type: t.Type, ID: t.Device}, Software{Name: r.name, Version: t.Runs})
+		if err != nil {
+			return err
+		}
+	}
+	err = record(ctx, tx, r, old, t)
+	if err != nil || t.State == old.State {
+		return err
+	}
+	switch {
+	case t.State == Failed: // nobody else starts before the failure is weighed
+		_, err = tx.ExecContext(ctx, `UPDATE rollout SET slots = 0 WHERE org = $1 AND id = $2`, r.org, r.ID)
+	case t.busy():
+		_, err = tx.ExecContext(ctx, `UPDATE rollout SET slots = slots - 1 WHERE org = $1 AND id = $2`, r.org, r.ID)
+	case t.queued() && !r.Open():
+		err = s.reopen(ctx, tx, r)
+	}
+	return err
+}
+
+// record audits a device's consent, its results and its failures.
+func record(ctx context.Context, tx *store.Tx, r Rollout, old, t Target) error {
+	gaveUp := t.State != old.State && (t.State == Failed || t.State == Stuck)
+	switch {
+	case t.confirmed != old.confirmed:
+		return self.Record(ctx, tx, r.org, "rollout.confirm", t.name(), map[string]any{"rollout": r.ID, "confirmed": t.confirmed})
+	case t.installed != old.installed, gaveUp:
+		return self.Record(ctx, tx, r.org, "rollout.result", t.name(), map[string]any{"rollout": r.ID, "version": t.wanted(r), "state": t.State, "reason": t.Reason})
+	}
+	return nil
+}
+
+// Targets returns a page of a rollout's devices: all, those in one state, or Problems.
+func (s *Service) Targets(ctx context.Context, a registry.Actor, org auth.OrgID, id, state string, p registry.Page) (all []Target, next string, err error) {
+	if err := s.may(ctx, a, org, rbac.DeviceRead); err != nil {
+		return nil, "", err
+	}
+	if known := append(DeviceStates(), Problems); !slices.Contains(known, cmp.Or(state, Problems)) {
+		return nil, "", errs.E(errs.Invalid, "state must be one of %s", strings.Join(known, ", "))
+	}
+	const q = `SELECT ` + targetColumns + ` FROM rollout_device t WHERE org = $1 AND rollout = $2 AND (type, device) > ($3, $4)
+		AND ($5 IN ('', state) OR $5 = 'problems' AND reason <> '') ORDER BY type, device LIMIT $6`
+	typ, device, _ := strings.Cut(safetext.Line(p.After, 100), ":")
+	err = s.view(ctx, org, func(tx *store.Tx) error {
+		r, err := read(ctx, tx, org, id)
+		if err == nil {
+			all, err = store.Collect(ctx, tx, (*Target).fields, q, org, r.ID, typ, device, state, p.Limit+1)
+		}
+		return err
+	})
+	if len(all) > p.Limit {
+		all, next = all[:p.Limit], all[p.Limit-1].name()
+	}
+	return all, next, err
+}

@@ -1,0 +1,218 @@
+package rollout
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
+
+// A world is the real services on a clock that tests move, with the devices pump:0, pump:1, …
+type world struct {
+	*Service
+	t         testing.TB
+	artifacts *artifact.Service
+	admin     registry.Actor
+	org       auth.OrgID
+	now       time.Time
+	name, id  string // of the artifact and the rollout in question
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) refused(err error, want string) {
+	w.t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		w.t.Errorf("got %v, want %q", err, want)
+	}
+}
+
+func newWorld(t testing.TB) *world {
+	w := &world{t: t, name: "fw", now: time.Now().Truncate(24 * time.Hour), admin: registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
+	ctx, dir, log, now := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler), func() time.Time { return w.now }
+	db := dbtest.Open(t, dir)
+	ring, err := keyring.Open(ctx, dir, db)
+	w.must(err)
+	_, err = audit.Open(ctx, db, ring)
+	w.must(err)
+	authority, err := ca.Open(ctx, db, ring)
+	w.must(err)
+	blobs, err := blob.Open(dir+"/artifacts", ring)
+	w.must(err)
+	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Webhooks: webhook.New(webhook.Guard{}, nil), Log: log}) // never run, so nothing is sent
+	w.artifacts = artifact.New(artifact.Config{DB: db, Ring: ring, Registry: r, Blobs: blobs, Alerts: alerts, Log: log, InUse: InUse, Now: now})
+	w.Service = New(Config{DB: db, Ring: ring, Registry: r, Alerts: alerts, Log: log, Now: now, URL: func() string { return "https://localhost" },
+		Manage: mgmt.New(mgmt.Config{DB: db, Registry: r, Log: log, Now: now}), Presence: presence.New(presence.Config{DB: db, Registry: r, Log: log, Now: now})})
+	w.exec(`INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
+	return w
+}
+
+func (w *world) exec(q string, args ...any) {
+	w.must(w.DB.Update(store.ForAll(w.t.Context()), func(tx *store.Tx) error {
+		_, err := tx.ExecContext(w.t.Context(), q, args...)
+		return err
+	}))
+}
+
+// fleet moves on to a new organisation with n devices and the versions 1, 2 and 3, at midnight.
+func (w *world) fleet(n int) {
+	ctx := w.t.Context()
+	if w.org != "" {
+		w.must(w.Registry.DeleteOrg(ctx, w.admin, w.org))
+	}
+	o, err := w.Registry.CreateOrg(ctx, w.admin, registry.Org{Name: "Test", Profile: registry.ProfileIoT2})
+	w.must(err)
+	w.org, w.now = o.ID, w.now.Truncate(24*time.Hour).Add(24*time.Hour)
+	w.restart()
+	_, err = w.Registry.CreateDeviceType(ctx, w.admin, registry.DeviceType{Org: o.ID, ID: "pump"})
+	w.must(err)
+	w.exec(`WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < $2)
+		INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) SELECT $1, 'pump', CAST(i AS TEXT), CAST(i AS TEXT), 'Device', $3, 1, 1 FROM n`, w.org, n, []byte{0})
+	for _, v := range []string{"1", "2", "3"} {
+		w.now = w.now.Add(time.Second)
+		_, err := w.artifacts.Push(ctx, w.admin, artifact.Artifact{Org: w.org, Name: w.name, Version: v, Size: 1, SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte(v)))}, strings.NewReader(v))
+		w.must(err)
+	}
+}
+
+func (w *world) start(version string, p Plan) {
+	w.t.Helper()
+	p.Artifact, p.All = w.name+"@"+version, true
+	r, err := w.Start(w.t.Context(), w.admin, w.org, p)
+	w.must(err)
+	w.id = r.ID
+}
+
+func (w *world) order(c Control) {
+	w.t.Helper()
+	_, err := w.Control(w.t.Context(), w.admin, w.org, w.id, c)
+	w.must(err)
+}
+
+func (w *world) device(i int) auth.Principal {
+	return auth.Principal{Org: w.org, Kind: auth.Device, ID: fmt.Sprint("pump:", i)}
+}
+
+func (w *world) next(i int, running string) string {
+	o, err := w.Next(w.t.Context(), Poll{Device: w.device(i), Via: HTTPS, Name: w.name, Running: running})
+	w.must(err)
+	return o.Install.Version
+}
+
+func (w *world) polls(i int, running, want string) {
+	w.t.Helper()
+	if got := w.next(i, running); got != want {
+		w.t.Fatalf("device %d is offered %q, want %q", i, got, want)
+	}
+}
+
+// request begins a download of the whole file, as the HTTPS port does.
+func (w *world) request(i int, version string) error {
+	ctx, d := w.t.Context(), Download{w.device(i), w.name, version}
+	refusal := w.MayDownload(ctx, d)
+	if refusal != nil {
+		w.must(w.Refused(ctx, d))
+		return refusal
+	}
+	return w.update(ctx, w.org, func(tx *store.Tx) error { return w.Downloading(ctx, tx, d, true) })
+}
+
+// finish brings a download to its end.
+func (w *world) finish(i int, version string) error {
+	ctx := w.t.Context()
+	return w.update(ctx, w.org, func(tx *store.Tx) error { return w.Fetched(ctx, tx, Download{w.device(i), w.name, version}) })
+}
+
+func (w *world) fetch(i int, version string) error {
+	err := w.request(i, version)
+	if err != nil {
+		return err
+	}
+	return w.finish(i, version)
+}
+
+// ddi polls as a hawkBit device.
+func (w *world) ddi(i int) Offer {
+	o, err := w.Next(w.t.Context(), Poll{Device: w.device(i), Via: HawkBit})
+	w.must(err)
+	return o
+}
+
+// closes gives the result of a hawkBit action. With a reason, that is a failure.
+func (w *world) closes(i int, action int64, reason string) {
+	w.t.Helper()
+	w.must(w.Report(w.t.Context(), Result{Device: w.device(i), Action: action, Failed: reason != "", Reason: reason}))
+}
+
+// restart is a restart of the server, which keeps nothing about rollouts in memory.
+func (w *world) restart() {
+	w.now = w.now.Add(time.Second)
+	w.Service = New(w.Config)
+}
+
+func (w *world) targets() []Target {
+	all, _, err := w.Targets(w.t.Context(), w.admin, w.org, w.id, "", registry.Page{Limit: 100})
+	w.must(err)
+	return all
+}
+
+// shows checks that want is part of "STATE RUNS REASON" of a device.
+func (w *world) shows(i int, want string) {
+	w.t.Helper()
+	t := w.targets()[i]
+	if got := fmt.Sprintln(t.State, t.Runs, t.Reason); !strings.Contains(got, want) {
+		w.t.Fatalf("device %d shows %q, want %q", i, got, want)
+	}
+}
+
+// installs takes a device through an update. With a reason, that fails.
+func (w *world) installs(i int, from, to, reason string) {
+	w.t.Helper()
+	w.polls(i, from, to)
+	w.must(w.fetch(i, to))
+	w.must(w.Report(w.t.Context(), Result{Device: w.device(i), Name: w.name, Version: to, Failed: reason != "", Reason: reason}))
+}
+
+func (w *world) connects(i int, connected bool) {
+	w.now = w.now.Add(time.Millisecond)
+	w.Presence.Note(presence.Event{Who: w.device(i), Client: "d:" + string(w.org) + ":" + w.device(i).ID, Connected: connected})
+}
+
+// after lets time pass and takes a step. want is part of "STATE PHASE COUNTS REASON".
+func (w *world) after(d time.Duration, want string) Rollout {
+	w.t.Helper()
+	w.now = w.now.Add(d)
+	_, err := w.round(w.t.Context())
+	w.must(err)
+	r, err := w.Get(w.t.Context(), w.admin, w.org, w.id)
+	w.must(err)
+	if got := strings.Replace(fmt.Sprintln(r.State, r.Phase, r.Devices, r.Reason), "map", "", 1); !strings.Contains(got, want) {
+		w.t.Fatalf("got %q, want %q", got, want)
+	}
+	return r
+}

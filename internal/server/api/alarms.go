@@ -1,0 +1,189 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+)
+
+// AlarmRule is a condition on a channel: above, below, both for a range, rate, equals, or silence.
+type AlarmRule struct {
+	Name       string   `json:"name" maxLength:"80"`
+	Channel    string   `json:"channel" maxLength:"200"`
+	Device     string   `json:"device,omitempty" maxLength:"200" doc:"Default: every device with the channel."`
+	Type       string   `json:"type,omitempty" maxLength:"200" doc:"Only the devices of this type."`
+	Group      string   `json:"group,omitempty" maxLength:"200" doc:"Only the devices that are in this group at the time."`
+	Above      *float64 `json:"above,omitempty"`
+	Below      *float64 `json:"below,omitempty"`
+	Rate       *float64 `json:"rate,omitempty" doc:"Change per minute, up or down."`
+	Equals     string   `json:"equals,omitempty" maxLength:"100" doc:"A text in any letter case, a number, true or false."`
+	Silent     int64    `json:"silent_seconds,omitempty" minimum:"0" maximum:"31622400" doc:"Time without a reading."`
+	For        int64    `json:"for_seconds,omitempty" minimum:"0" maximum:"31622400" doc:"How long the condition must hold."`
+	Hysteresis float64  `json:"hysteresis,omitempty" doc:"How far the value must come back for the alarm to clear."`
+	Severity   string   `json:"severity,omitempty" enum:"low,medium,high" doc:"Default: medium."`
+	Condition  string   `json:"condition,omitempty" readOnly:"true" doc:"The condition in words."`
+	Warning    string   `json:"warning,omitempty" readOnly:"true" doc:"Why the rule cannot raise an alarm as things are."`
+}
+
+func alarmRuleOf(r alarm.Rule) AlarmRule {
+	return AlarmRule{Name: r.Name, Channel: r.Channel, Device: r.Source, Type: r.Type, Group: r.Group,
+		Above: r.Above, Below: r.Below, Rate: r.Rate, Equals: r.Equals, Silent: int64(r.Silent.Seconds()), For: int64(r.For.Seconds()),
+		Hysteresis: r.Hysteresis, Severity: string(r.Severity), Condition: r.Condition(), Warning: r.Warning}
+}
+
+func (s *server) listAlarmRules(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[AlarmRule]], error) {
+	all, err := s.alarms.Rules(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", alarmRuleOf), nil
+}
+
+func (s *server) createAlarmRule(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body AlarmRule
+}) (*body[AlarmRule], error) {
+	b := in.Body
+	r, err := s.alarms.Create(ctx, actor, in.org(), alarm.Rule{Name: b.Name, Channel: b.Channel, Source: b.Device, Type: b.Type, Group: b.Group,
+		Above: b.Above, Below: b.Below, Rate: b.Rate, Equals: b.Equals, Silent: time.Duration(b.Silent) * time.Second,
+		For: time.Duration(b.For) * time.Second, Hysteresis: b.Hysteresis, Severity: alert.Severity(b.Severity)})
+	if err != nil {
+		return nil, err
+	}
+	return &body[AlarmRule]{Body: alarmRuleOf(r)}, nil
+}
+
+// AlarmRuleChange is a change of a rule. What is absent stays, except that a condition of
+// another kind replaces the rule's, and that a device, a type and a group replace each other.
+type AlarmRuleChange struct {
+	Channel    *string  `json:"channel,omitempty" maxLength:"200"`
+	Device     *string  `json:"device,omitempty" maxLength:"200" doc:"Empty: every device with the channel."`
+	Type       *string  `json:"type,omitempty" maxLength:"200"`
+	Group      *string  `json:"group,omitempty" maxLength:"200"`
+	Above      *float64 `json:"above,omitempty"`
+	Below      *float64 `json:"below,omitempty"`
+	Remove     []string `json:"remove,omitempty" maxItems:"2" enum:"above,below" doc:"A limit to remove from a range."`
+	Rate       *float64 `json:"rate,omitempty"`
+	Equals     *string  `json:"equals,omitempty" maxLength:"100"`
+	Silent     *int64   `json:"silent_seconds,omitempty" minimum:"0" maximum:"31622400"`
+	For        *int64   `json:"for_seconds,omitempty" minimum:"0" maximum:"31622400"`
+	Hysteresis *float64 `json:"hysteresis,omitempty"`
+	Severity   *string  `json:"severity,omitempty" enum:"low,medium,high"`
+}
+
+// valueOr returns what p points to, or otherwise.
+func valueOr[T any](p *T, otherwise T) T {
+	if p == nil {
+		return otherwise
+	}
+	return *p
+}
+
+func (c AlarmRuleChange) apply(r *alarm.Rule) {
+	r.Channel = valueOr(c.Channel, r.Channel)
+	r.Severity = alert.Severity(valueOr(c.Severity, string(r.Severity)))
+	if c.Device != nil || c.Type != nil || c.Group != nil {
+		r.Source, r.Type, r.Group = valueOr(c.Device, ""), valueOr(c.Type, ""), valueOr(c.Group, "")
+	}
+	c.applyCondition(r)
+	if slices.Contains(c.Remove, "above") {
+		r.Above = nil
+	}
+	if slices.Contains(c.Remove, "below") {
+		r.Below = nil
+	}
+	r.Hysteresis = valueOr(c.Hysteresis, r.Hysteresis)
+	if c.For != nil {
+		r.For = time.Duration(*c.For) * time.Second
+	}
+}
+
+func (c AlarmRuleChange) applyCondition(r *alarm.Rule) {
+	limits := c.Above != nil || c.Below != nil
+	equals, silent := valueOr(c.Equals, ""), time.Duration(valueOr(c.Silent, 0))*time.Second
+	if !limits && c.Rate == nil && c.Equals == nil && c.Silent == nil {
+		return
+	}
+	sameKind := limits && (r.Above != nil || r.Below != nil) || c.Rate != nil && r.Rate != nil
+	if !sameKind {
+		r.Above, r.Below, r.Hysteresis = nil, nil, 0
+	}
+	if c.Above != nil {
+		r.Above = c.Above
+	}
+	if c.Below != nil {
+		r.Below = c.Below
+	}
+	r.Rate, r.Equals, r.Silent = c.Rate, equals, silent
+	if silent != 0 {
+		r.For = 0
+	}
+}
+
+// InAlarmRule names an alarm rule.
+type InAlarmRule struct {
+	InOrg
+	Name string `path:"name" maxLength:"80"`
+}
+
+func (s *server) updateAlarmRule(ctx context.Context, actor registry.Actor, in *struct {
+	InAlarmRule
+	Body AlarmRuleChange
+}) (*body[AlarmRule], error) {
+	r, err := s.alarms.Update(ctx, actor, in.org(), in.Name, in.Body.apply)
+	if err != nil {
+		return nil, err
+	}
+	return &body[AlarmRule]{Body: alarmRuleOf(r)}, nil
+}
+
+func (s *server) deleteAlarmRule(ctx context.Context, actor registry.Actor, in *InAlarmRule) error {
+	return s.alarms.Delete(ctx, actor, in.org(), in.Name)
+}
+
+// listAlarms has the parameters of InPage, but for the higher limit that it was released with.
+func (s *server) listAlarms(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	All    bool   `query:"all" doc:"Cleared alarms too."`
+	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"The maximum number of results."`
+	After  string `query:"after" maxLength:"1024" doc:"The next value of the previous page; absent for the first."`
+	Device string `query:"device" maxLength:"200" doc:"Only the alarms of this device or topic."`
+}) (*body[list[alarm.Alarm]], error) {
+	f := alarm.Filter{Cleared: in.All}
+	if in.Device != "" {
+		f.Sources = []string{in.Device}
+	}
+	all, next, err := s.alarms.List(ctx, actor, in.org(), f, registry.Page{Limit: in.Limit, After: in.After})
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, next, func(a alarm.Alarm) alarm.Alarm { return a }), nil
+}
+
+// InAlarm names an alarm.
+type InAlarm struct {
+	InOrg
+	ID string `path:"id" maxLength:"100"`
+}
+
+func (s *server) getAlarm(ctx context.Context, actor registry.Actor, in *InAlarm) (*body[alarm.Alarm], error) {
+	a, err := s.alarms.Get(ctx, actor, in.org(), in.ID)
+	return &body[alarm.Alarm]{Body: a}, err
+}
+
+// AlarmComment is what somebody says when they acknowledge an alarm.
+type AlarmComment struct {
+	Comment string `json:"comment,omitempty" maxLength:"500"`
+}
+
+func (s *server) acknowledgeAlarm(ctx context.Context, actor registry.Actor, in *struct {
+	InAlarm
+	Body AlarmComment
+}) (*body[alarm.Alarm], error) {
+	a, err := s.alarms.Acknowledge(ctx, actor, in.org(), in.ID, in.Body.Comment)
+	return &body[alarm.Alarm]{Body: a}, err
+}

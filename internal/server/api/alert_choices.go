@@ -1,0 +1,51 @@
+package api
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+)
+
+// AlertChoice is which alerts of an organisation the caller is told of by e-mail.
+type AlertChoice struct {
+	Severity string `json:"severity" enum:"low,medium,high" doc:"The least."`
+	Often    string `json:"often" enum:"never,now,daily" doc:"One e-mail per alert, or a daily digest."`
+}
+
+// OrgAlertChoice is an AlertChoice with whose alerts it is about.
+type OrgAlertChoice struct {
+	Org string `json:"org"`
+	AlertChoice
+	Warning string `json:"warning,omitempty" doc:"Why the caller cannot get these e-mails now, and what to do."`
+}
+
+func choiceOf(c alert.Choice) OrgAlertChoice {
+	return OrgAlertChoice{string(c.Org), AlertChoice{string(c.Severity), c.Often}, c.Warning}
+}
+
+func (s *server) listAlertChoices(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[OrgAlertChoice]], error) {
+	all, err := s.alerts.Choices(ctx, actor)
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", choiceOf), nil
+}
+
+func (s *server) putAlertChoice(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body AlertChoice
+}) (*body[OrgAlertChoice], error) {
+	c := alert.Choice{Org: in.org(), Severity: alert.Severity(in.Body.Severity), Often: in.Body.Often}
+	if err := s.alerts.Choose(ctx, actor, c); err != nil {
+		return nil, err
+	}
+	if c.Often != alert.Never {
+		warning, err := s.alerts.MailWarning(ctx, actor, c.Org)
+		if err != nil {
+			return nil, err
+		}
+		c.Warning = warning
+	}
+	return &body[OrgAlertChoice]{Body: choiceOf(c)}, nil
+}

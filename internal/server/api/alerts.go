@@ -1,0 +1,282 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+)
+
+// Alert says that something is unusual.
+type Alert struct {
+	ID        string     `json:"id"`
+	Rule      string     `json:"rule" doc:"What was noticed."`
+	Subject   string     `json:"subject" doc:"Whom or what it is about."`
+	Summary   string     `json:"summary"`
+	Severity  string     `json:"severity" enum:"low,medium,high" doc:"The severity of this rule's alerts."`
+	Advice    string     `json:"advice,omitempty" doc:"What to do about it."`
+	State     string     `json:"state" enum:"open,acknowledged,resolved"`
+	Count     int64      `json:"count" doc:"How many times it has occurred."`
+	First     time.Time  `json:"first"`
+	Last      time.Time  `json:"last"`
+	Changed   *time.Time `json:"changed,omitempty" doc:"When its state last changed."`
+	ChangedBy string     `json:"changedBy,omitempty"`
+	Alarm     string     `json:"alarm,omitempty" doc:"The ID of the alarm that raised it. Acknowledging either acknowledges both."`
+}
+
+func alertOf(a alert.Alert) Alert {
+	return Alert{ID: a.ID, Rule: a.Rule, Subject: a.Subject, Summary: a.Summary, Severity: string(a.Severity()), Advice: a.About().Advice, State: a.State, Count: a.Count,
+		First: utc(a.First), Last: utc(a.Last), Changed: optional(a.Changed), ChangedBy: a.ChangedBy, Alarm: a.Alarm}
+}
+
+// InID names an alert or a webhook.
+type InID struct {
+	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The alert or webhook."`
+}
+
+// next is the position of the page after a full one.
+func next[T any](all []T, limit int, id func(T) string) string {
+	if len(all) < limit {
+		return ""
+	}
+	return id(all[len(all)-1])
+}
+
+func (s *server) listAlerts(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InPage
+	State string `query:"state" enum:"open,acknowledged,resolved" doc:"Only alerts in this state."`
+}) (*body[list[Alert]], error) {
+	all, err := s.alerts.Alerts(ctx, actor, in.org(), in.State, in.After, in.Limit)
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, next(all, in.Limit, func(a alert.Alert) string { return a.ID }), alertOf), nil
+}
+
+func (s *server) updateAlert(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InID
+	Body struct {
+		State string `json:"state" enum:"open,acknowledged,resolved"`
+	}
+}) (*body[Alert], error) {
+	a, err := s.alerts.SetState(ctx, actor, in.org(), in.ID, in.Body.State)
+	if err != nil {
+		return nil, err
+	}
+	return &body[Alert]{Body: alertOf(a)}, nil
+}
+
+// AlertEmails is to which addresses alerts go.
+type AlertEmails struct {
+	Emails []string `json:"emails" maxItems:"20" doc:"E-mail addresses."`
+
+	Withheld string `json:"withheld,omitempty" readOnly:"true" doc:"Space-separated permissions that somebody who added an address lacks. The e-mails leave out the details that need them."`
+}
+
+func alertEmailsOf(l alert.EmailList) *body[AlertEmails] {
+	return &body[AlertEmails]{Body: AlertEmails{Emails: append([]string{}, l.Addresses...), Withheld: l.Withheld.String()}}
+}
+
+func (s *server) getAlertEmails(ctx context.Context, actor registry.Actor, in *InOrg) (*body[AlertEmails], error) {
+	list, err := s.alerts.Emails(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return alertEmailsOf(list), nil
+}
+
+func (s *server) putAlertEmails(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body AlertEmails
+}) (*body[AlertEmails], error) {
+	list, err := s.alerts.SetEmails(ctx, actor, in.org(), in.Body.Emails)
+	if err != nil {
+		return nil, err
+	}
+	return alertEmailsOf(list), nil
+}
+
+// Webhook is a receiver of alerts.
+type Webhook struct {
+	ID       string    `json:"id"`
+	Name     string    `json:"name"`
+	URL      string    `json:"url" doc:"For a chat service only the host, because the rest is a secret."`
+	Severity string    `json:"severity" enum:"low,medium,high" doc:"Less severe alerts are not sent."`
+	Events   string    `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
+	Disabled bool      `json:"disabled"`
+	Withheld string    `json:"withheld,omitempty" doc:"Space-separated permissions that whoever set the URL lacks. Alerts leave out the details that need them."`
+	Created  time.Time `json:"created"`
+	Secret   string    `json:"secret,omitempty" doc:"The signing secret (Standard Webhooks). Returned only when it is created or replaced."`
+
+	Format      string `json:"format" enum:"standard,slack,teams,discord,ntfy"`
+	SkipCleared bool   `json:"skip_cleared,omitempty" doc:"It is not told when an alarm clears."`
+}
+
+func webhookOf(h alert.Webhook) Webhook {
+	return Webhook{ID: h.ID, Name: h.Name, URL: h.URL, Severity: string(h.Severity), Events: h.Events, Disabled: h.Disabled,
+		Withheld: h.Withheld.String(), Created: utc(h.Created), Format: h.Format, SkipCleared: h.SkipCleared}
+}
+
+func (s *server) listWebhooks(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Webhook]], error) {
+	all, err := s.alerts.AllWebhooks(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", webhookOf), nil
+}
+
+func (s *server) createWebhook(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body struct {
+		Name string `json:"name" minLength:"1" maxLength:"100"`
+		URL  string `json:"url" minLength:"1" maxLength:"1000" doc:"https:// only, on the public internet."`
+
+		Severity string `json:"severity,omitempty" enum:"low,medium,high" default:"low" doc:"Send only alerts of at least this severity."`
+		Events   string `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
+
+		Format      string `json:"format,omitempty" enum:"standard,slack,teams,discord,ntfy" doc:"Default: slack or discord for their URLs, otherwise standard."`
+		SkipCleared bool   `json:"skip_cleared,omitempty" doc:"Send nothing when an alarm clears."`
+	}
+}) (*body[Webhook], error) {
+	h, plain, err := s.alerts.CreateWebhook(ctx, actor, alert.Webhook{Org: in.org(), Name: in.Body.Name, URL: in.Body.URL, Severity: alert.Severity(in.Body.Severity), Events: in.Body.Events,
+		Format: in.Body.Format, SkipCleared: in.Body.SkipCleared})
+	if err != nil {
+		return nil, err
+	}
+	x := webhookOf(h)
+	x.Secret = plain.Reveal()
+	return &body[Webhook]{Body: x}, nil
+}
+
+func (s *server) updateWebhook(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InID
+	Body struct {
+		Name     *string         `json:"name,omitempty" minLength:"1" maxLength:"100"`
+		URL      *string         `json:"url,omitempty" minLength:"1" maxLength:"1000"`
+		Severity *alert.Severity `json:"severity,omitempty" enum:"low,medium,high"`
+		Disabled *bool           `json:"disabled,omitempty"`
+		Events   *string         `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
+
+		Format      *string `json:"format,omitempty" enum:"standard,slack,teams,discord,ntfy"`
+		SkipCleared *bool   `json:"skip_cleared,omitempty" doc:"Send nothing when an alarm clears."`
+	}
+}) (*body[Webhook], error) {
+	h, err := s.alerts.UpdateWebhook(ctx, actor, in.org(), in.ID, alert.WebhookChange(in.Body))
+	if err != nil {
+		return nil, err
+	}
+	return &body[Webhook]{Body: webhookOf(h)}, nil
+}
+
+func (s *server) deleteWebhook(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InID
+}) error {
+	return s.alerts.DeleteWebhook(ctx, actor, in.org(), in.ID)
+}
+
+// Delivery is something that was or is to be sent.
+type Delivery struct {
+	ID       string     `json:"id" doc:"The webhook-id of every attempt."`
+	Alert    string     `json:"alert,omitempty" doc:"Absent: a test."`
+	State    string     `json:"state" enum:"waiting,delivered,failed"`
+	Attempts int64      `json:"attempts"`
+	Next     *time.Time `json:"next,omitempty" doc:"When it is tried next, while it is waiting."`
+	Error    string     `json:"error,omitempty" doc:"Of the latest attempt."`
+	Created  time.Time  `json:"created"`
+	Ended    *time.Time `json:"ended,omitempty"`
+}
+
+func deliveryOf(d alert.Delivery) Delivery {
+	x := Delivery{ID: d.ID, Alert: d.Alert, State: d.State, Attempts: d.Attempts, Error: d.Error, Created: utc(d.Created), Ended: optional(d.Ended)}
+	if d.State == alert.Waiting {
+		x.Next = optional(d.Next)
+	}
+	return x
+}
+
+func (s *server) listDeliveries(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InID
+	InPage
+}) (*body[list[Delivery]], error) {
+	all, err := s.alerts.Deliveries(ctx, actor, in.org(), in.ID, in.After, in.Limit)
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, next(all, in.Limit, func(d alert.Delivery) string { return d.ID }), deliveryOf), nil
+}
+
+// InDelivery names a delivery to a webhook.
+type InDelivery struct {
+	InOrg
+	InID
+	Delivery string `path:"delivery" minLength:"1" maxLength:"64"`
+}
+
+// Sent is a delivery with what was sent, and each attempt.
+type Sent struct {
+	Delivery
+	Body string    `json:"body" doc:"The exact body that is signed and sent, unless the caller may not read all of it."`
+	Log  []Attempt `json:"log" doc:"The result of each attempt, latest first."`
+}
+
+// Attempt is one time that something was sent to a webhook.
+type Attempt struct {
+	Number int64     `json:"number"`
+	Made   time.Time `json:"made"`
+	Millis float64   `json:"milliseconds" doc:"How long it took."`
+	Status int       `json:"status,omitempty" doc:"HTTP status of the answer; absent: there was none."`
+	Error  string    `json:"error,omitempty"`
+}
+
+func (s *server) getDelivery(ctx context.Context, actor registry.Actor, in *InDelivery) (*body[Sent], error) {
+	d, err := s.alerts.OneDelivery(ctx, actor, in.org(), in.ID, in.Delivery)
+	if err != nil {
+		return nil, err
+	}
+	x := Sent{Delivery: deliveryOf(d.Delivery), Body: d.Body, Log: []Attempt{}}
+	for _, a := range d.Attempts {
+		x.Log = append(x.Log, Attempt{a.Number, utc(a.Made), float64(a.Took.Microseconds()) / 1000, a.Status, a.Error})
+	}
+	return &body[Sent]{Body: x}, nil
+}
+
+func (s *server) resendDelivery(ctx context.Context, actor registry.Actor, in *InDelivery) (*body[Delivery], error) {
+	d, err := s.alerts.Resend(ctx, actor, in.org(), in.ID, in.Delivery)
+	if err != nil {
+		return nil, err
+	}
+	return &body[Delivery]{Body: deliveryOf(d)}, nil
+}
+
+func (s *server) testWebhook(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InID
+}) (*body[Delivery], error) {
+	d, err := s.alerts.Test(ctx, actor, in.org(), in.ID)
+	if err != nil {
+		return nil, err
+	}
+	return &body[Delivery]{Body: deliveryOf(d)}, nil
+}
+
+// WebhookSecret is the new secret of a webhook.
+type WebhookSecret struct {
+	Secret string `json:"secret" doc:"Shown once."`
+}
+
+func (s *server) rotateWebhookSecret(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InID
+}) (*body[WebhookSecret], error) {
+	plain, err := s.alerts.RotateSecret(ctx, actor, in.org(), in.ID)
+	if err != nil {
+		return nil, err
+	}
+	return &body[WebhookSecret]{Body: WebhookSecret{plain.Reveal()}}, nil
+}

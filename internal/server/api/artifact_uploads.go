@@ -1,0 +1,91 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+)
+
+// These two routes are the core of the tus protocol, version 1.0.0. The body of
+// appendRoute is a piece of a file, and is not bound by maxBody.
+const (
+	offsetRoute = "HEAD " + base + "/orgs/{org}/artifact-uploads/{id}"
+	appendRoute = "PATCH " + base + "/orgs/{org}/artifact-uploads/{id}"
+)
+
+// ArtifactUpload is a push that can be resumed.
+type ArtifactUpload artifact.Upload
+
+func (s *server) startArtifactUpload(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body artifact.UploadFile
+}) (*body[ArtifactUpload], error) {
+	u, err := s.artifacts.StartUpload(ctx, actor, in.org(), in.Body)
+	return &body[ArtifactUpload]{ArtifactUpload(u)}, err
+}
+
+func (s *server) listArtifactUploads(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[ArtifactUpload]], error) {
+	all, err := s.artifacts.Uploads(ctx, actor, in.org())
+	return newList(all, "", func(u artifact.Upload) ArtifactUpload { return ArtifactUpload(u) }), err
+}
+
+func (s *server) cancelArtifactUpload(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InID
+}) error {
+	return s.artifacts.CancelUpload(ctx, actor, in.org(), in.ID)
+}
+
+// A tusHandler returns the offset of an upload after the request.
+type tusHandler func(ctx context.Context, w http.ResponseWriter, r *http.Request, org auth.OrgID) (int64, error)
+
+// tus authenticates a request about an upload, and answers it with the offset.
+func (s *server) tus(h tusHandler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Tus-Resumable", "1.0.0")
+		s.authenticate(humago.NewContext(&huma.Operation{}, r, w), func(c huma.Context) {
+			ctx := c.Context()
+			var offset int64
+			org, err := auth.ParseOrgID(r.PathValue("org"))
+			if err == nil {
+				offset, err = h(ctx, w, r, org)
+			}
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxTime))
+			if err != nil {
+				s.noteDenied(ctx, err)
+				s.problem(ctx, err).write(w)
+				return
+			}
+			w.Header().Set("Upload-Offset", strconv.FormatInt(offset, 10))
+			w.WriteHeader(http.StatusNoContent)
+		})
+	}
+}
+
+func (s *server) uploadOffset(ctx context.Context, w http.ResponseWriter, r *http.Request, org auth.OrgID) (int64, error) {
+	u, err := s.artifacts.Upload(ctx, actorOf(ctx), org, r.PathValue("id"))
+	if err != nil {
+		return 0, err
+	}
+	w.Header().Set("Upload-Length", strconv.FormatInt(u.Size, 10))
+	return u.Offset, nil
+}
+
+func (s *server) appendToUpload(ctx context.Context, w http.ResponseWriter, r *http.Request, org auth.OrgID) (int64, error) {
+	offset, err := strconv.ParseInt(r.Header.Get("Upload-Offset"), 10, 64)
+	if err != nil || offset < 0 {
+		return 0, errs.E(errs.Invalid, "the header Upload-Offset must be the upload's offset, which a HEAD request returns")
+	}
+	content := s.artifacts.Incoming(w, r.Body, s.stillMay(r, org, rbac.ArtifactWrite))
+	return s.artifacts.Append(ctx, actorOf(ctx), org, artifact.Chunk{Upload: r.PathValue("id"), Offset: offset, Length: r.ContentLength, Content: content})
+}

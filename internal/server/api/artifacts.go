@@ -1,0 +1,206 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
+)
+
+// pushRoute is a route whose body is a file, and is not bound by maxBody.
+const pushRoute = "PUT " + base + "/orgs/{org}/artifacts/{name}/{version}/content"
+
+// InArtifact names a version of an artifact.
+type InArtifact struct {
+	InOrg
+	Name    string `path:"name" maxLength:"64"`
+	Version string `path:"version" maxLength:"64"`
+}
+
+func pageWith[T any](items []T, next string) *body[list[T]] {
+	return newList(items, next, func(x T) T { return x })
+}
+
+func (s *server) listArtifacts(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Name string `query:"name" doc:"Only the versions of this name."`
+}) (*body[list[artifact.Artifact]], error) {
+	all, err := s.artifacts.List(ctx, actor, in.org(), in.Name)
+	return pageWith(all, ""), err
+}
+
+func (s *server) getArtifact(ctx context.Context, actor registry.Actor, in *InArtifact) (*body[artifact.Artifact], error) {
+	x, err := s.artifacts.Get(ctx, actor, in.org(), in.Name, in.Version)
+	return &body[artifact.Artifact]{x}, err
+}
+
+func (s *server) deleteArtifact(ctx context.Context, actor registry.Actor, in *InArtifact) error {
+	return s.artifacts.Delete(ctx, actor, in.org(), in.Name, in.Version)
+}
+
+// Quarantine says why a version must not be used.
+type Quarantine struct {
+	Reason string `json:"reason,omitempty" doc:"Shown to clients that request the file."`
+}
+
+func (s *server) quarantineArtifact(ctx context.Context, actor registry.Actor, in *struct {
+	InArtifact
+	Body Quarantine
+}) (*body[artifact.Artifact], error) {
+	x, err := s.artifacts.Quarantine(ctx, actor, in.org(), in.Name, in.Version, in.Body.Reason)
+	return &body[artifact.Artifact]{x}, err
+}
+
+func (s *server) releaseArtifact(ctx context.Context, actor registry.Actor, in *InArtifact) (*body[artifact.Artifact], error) {
+	x, err := s.artifacts.Release(ctx, actor, in.org(), in.Name, in.Version)
+	return &body[artifact.Artifact]{x}, err
+}
+
+// stillMay returns the check that ends a transfer when its caller loses access.
+func (s *server) stillMay(r *http.Request, org auth.OrgID, p rbac.Permission) func() error {
+	return func() error {
+		actor, err := s.caller(r)
+		if err != nil {
+			return err
+		}
+		return s.artifacts.May(r.Context(), actor, org, p)
+	}
+}
+
+func (s *server) pushArtifact(w http.ResponseWriter, r *http.Request) {
+	s.authenticate(humago.NewContext(&huma.Operation{}, r, w), func(c huma.Context) {
+		ctx := c.Context()
+		org, err := auth.ParseOrgID(r.PathValue("org"))
+		x := artifact.Artifact{Org: org, Name: r.PathValue("name"), Version: r.PathValue("version"), Size: r.ContentLength, SHA256: r.URL.Query().Get("sha256")}
+		if err == nil {
+			x, err = s.artifacts.Push(ctx, actorOf(ctx), x, s.artifacts.Incoming(w, r.Body, s.stillMay(r, org, rbac.ArtifactWrite)))
+		}
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxTime))
+		if err != nil {
+			s.noteDenied(ctx, err)
+			s.problem(ctx, err).write(w)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(x)
+	})
+}
+
+func (s *server) downloadArtifact(_ context.Context, actor registry.Actor, in *InArtifact) (*huma.StreamResponse, error) {
+	return &huma.StreamResponse{Body: func(c huma.Context) {
+		r, w := humago.Unwrap(c)
+		q := artifact.Request{Org: in.org(), Name: in.Name, Version: in.Version, Who: actor.Principal, Check: s.stillMay(r, in.org(), rbac.ArtifactRead)}
+		if err := s.artifacts.Serve(w, r, q); err != nil {
+			s.noteDenied(c.Context(), err)
+			s.problem(c.Context(), err).write(w)
+		}
+	}}, nil
+}
+
+func (s *server) listDownloads(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InPage
+	Name    string `query:"name" doc:"Only of this artifact."`
+	Version string `query:"version" doc:"Only of this version."`
+}) (*body[list[artifact.Download]], error) {
+	all, next, err := s.artifacts.Downloads(ctx, actor, in.org(), in.Name, in.Version, in.page())
+	return pageWith(all, next), err
+}
+
+func (s *server) listArtifactRetention(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[artifact.RetentionRule]], error) {
+	all, err := s.artifacts.Retention(ctx, actor, in.org())
+	return pageWith(all, ""), err
+}
+
+func (s *server) setArtifactRetention(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body artifact.RetentionRule
+}) error {
+	return s.artifacts.SetRetention(ctx, actor, in.org(), in.Body)
+}
+
+func (s *server) listDownloadTokens(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[artifact.DownloadToken]], error) {
+	all, err := s.artifacts.Tokens(ctx, actor, in.org())
+	return pageWith(all, ""), err
+}
+
+// NewDownloadToken is a token with its secret.
+type NewDownloadToken struct {
+	artifact.DownloadToken
+	Token string `json:"token" doc:"Shown only this once."`
+}
+
+func (s *server) createDownloadToken(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body artifact.TokenTerms
+}) (*body[NewDownloadToken], error) {
+	t, token, err := s.artifacts.CreateToken(ctx, actor, in.org(), in.Body)
+	return &body[NewDownloadToken]{NewDownloadToken{t, token.Reveal()}}, err
+}
+
+func (s *server) deleteDownloadToken(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InID
+}) error {
+	return s.artifacts.DeleteToken(ctx, actor, in.org(), in.ID)
+}
+
+// ArtifactProof is the TUF metadata of an organisation.
+type ArtifactProof tuf.Proof
+
+func (s *server) getArtifactProof(ctx context.Context, actor registry.Actor, in *InOrg) (*body[ArtifactProof], error) {
+	p, err := s.artifacts.Proof(ctx, actor, in.org())
+	return &body[ArtifactProof]{ArtifactProof(p)}, err
+}
+
+// ArtifactKey is the online key that the next root must name.
+type ArtifactKey struct {
+	Public []byte `json:"public" doc:"Ed25519."`
+}
+
+func (s *server) createArtifactKey(ctx context.Context, actor registry.Actor, in *InOrg) (*body[ArtifactKey], error) {
+	key, err := s.artifacts.NewKey(ctx, actor, in.org())
+	return &body[ArtifactKey]{ArtifactKey{key}}, err
+}
+
+// ArtifactRoot is a signed root.json.
+type ArtifactRoot struct {
+	Root string `json:"root" maxLength:"16000"`
+}
+
+func (s *server) addArtifactRoot(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body ArtifactRoot
+}) error {
+	return s.artifacts.AddRoots(ctx, actor, in.org(), in.Body.Root)
+}
+
+// ArtifactRootChain is signed root.json files, which continue the server's.
+type ArtifactRootChain struct {
+	Roots []string `json:"roots" maxItems:"100" doc:"In the order of their versions. The last names the online key."`
+}
+
+func (s *server) addArtifactRootChain(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body ArtifactRootChain
+}) error {
+	return s.artifacts.AddRoots(ctx, actor, in.org(), in.Body.Roots...)
+}
+
+func (s *server) getArtifactRootStatus(ctx context.Context, actor registry.Actor, in *InOrg) (*body[artifact.RootStatus], error) {
+	status, err := s.artifacts.RootStatus(ctx, actor, in.org())
+	return &body[artifact.RootStatus]{status}, err
+}
+
+func (s *server) deleteArtifactRoots(ctx context.Context, actor registry.Actor, in *InOrg) error {
+	return s.artifacts.DeleteRoots(ctx, actor, in.org())
+}

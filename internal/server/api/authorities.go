@@ -1,0 +1,133 @@
+package api
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/pem"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+)
+
+// Authority is a certificate authority that an organisation has brought.
+type Authority struct {
+	ID          string     `json:"id"`
+	Name        string     `json:"name"`
+	Subject     string     `json:"subject"`
+	KeyID       string     `json:"key_id" doc:"Its key identifier, which you use to lock it."`
+	Certificate string     `json:"certificate" doc:"PEM."`
+	Expires     time.Time  `json:"expires"`
+	Code        string     `json:"code,omitempty" doc:"To prove ownership, sign a certificate with this common name and upload it."`
+	Proved      *time.Time `json:"proved,omitempty"`
+	Active      bool       `json:"active"`
+	Unchecked   bool       `json:"unchecked"`
+	Types       []string   `json:"types"`
+	Most        int64      `json:"most"`
+	Made        int64      `json:"made" doc:"How many devices it has registered."`
+	Created     time.Time  `json:"created"`
+}
+
+func authority(x registry.ClientAuthority) Authority {
+	out := Authority{ID: x.ID, Name: x.Name, Subject: x.Certificate.Subject.String(), KeyID: ca.KeyIDOf(x.Certificate),
+		Certificate: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: x.Certificate.Raw})), Expires: utc(x.Certificate.NotAfter),
+		Active: x.Active, Unchecked: x.Unchecked, Types: append([]string{}, x.Types...), Most: x.Most, Made: x.Made, Created: utc(x.Created)}
+	if x.Proved.IsZero() {
+		out.Code = x.Code
+	} else {
+		at := utc(x.Proved)
+		out.Proved = &at
+	}
+	return out
+}
+
+// certificateFile reads a certificate as text: PEM, or DER in base64.
+func certificateFile(text string) []byte {
+	if !strings.Contains(text, "-----BEGIN") {
+		if der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(text), "")); err == nil {
+			return der
+		}
+	}
+	return []byte(text)
+}
+
+type InAuthority struct {
+	InOrg
+	ID string `path:"id" minLength:"1" maxLength:"36" doc:"The authority's id."`
+}
+
+func (s *server) listAuthorities(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Authority]], error) {
+	all, err := s.registry.Authorities(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", authority), nil
+}
+
+func (s *server) createAuthority(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body struct {
+		Certificate string   `json:"certificate" minLength:"1" maxLength:"24000" doc:"The certificate of the authority that directly signs the devices: PEM, or DER in base64."`
+		Name        string   `json:"name,omitempty" maxLength:"100"`
+		Unchecked   bool     `json:"unchecked,omitempty" doc:"Accept devices while both its revocation list and its OCSP responder are unreachable."`
+		Types       []string `json:"types,omitempty" maxItems:"1000" doc:"Device types whose devices it registers when they first connect."`
+		Most        int64    `json:"most,omitempty" minimum:"0" maximum:"1000000" doc:"How many devices it may register."`
+	}
+}) (*created[Authority], error) {
+	cert, err := ca.ParseOutside(certificateFile(in.Body.Certificate))
+	if err != nil {
+		return nil, err
+	}
+	b := in.Body
+	x, err := s.registry.CreateAuthority(ctx, actor, registry.ClientAuthority{Org: in.org(), Name: b.Name, Certificate: cert, Active: true,
+		Unchecked: b.Unchecked, Types: b.Types, Most: b.Most})
+	if err != nil {
+		return nil, err
+	}
+	return &created[Authority]{Location: base + "/orgs/" + in.Org + "/authorities/" + url.PathEscape(x.ID), Body: authority(x)}, nil
+}
+
+func (s *server) proveAuthority(ctx context.Context, actor registry.Actor, in *struct {
+	InAuthority
+	Body struct {
+		Certificate string `json:"certificate" minLength:"1" maxLength:"24000" doc:"Signed by the authority, with the code as its common name: PEM, or DER in base64."`
+	}
+}) (*body[Authority], error) {
+	proof, err := ca.ParseOutside(certificateFile(in.Body.Certificate))
+	if err != nil {
+		return nil, err
+	}
+	x, err := s.registry.ProveAuthority(ctx, actor, in.org(), in.ID, proof)
+	if err != nil {
+		return nil, err
+	}
+	return &body[Authority]{authority(x)}, nil
+}
+
+func (s *server) updateAuthority(ctx context.Context, actor registry.Actor, in *struct {
+	InAuthority
+	Body struct {
+		Name      *string  `json:"name,omitempty" maxLength:"100"`
+		Active    *bool    `json:"active,omitempty" doc:"false: its devices are disconnected and refused."`
+		Unchecked *bool    `json:"unchecked,omitempty"`
+		Types     []string `json:"types,omitempty" maxItems:"1000"`
+		Most      *int64   `json:"most,omitempty" minimum:"0" maximum:"1000000"`
+	}
+}) (*body[Authority], error) {
+	b := in.Body
+	c := registry.AuthorityChange{Name: b.Name, Active: b.Active, Unchecked: b.Unchecked, Most: b.Most}
+	if b.Types != nil {
+		c.Types = &b.Types
+	}
+	x, err := s.registry.UpdateAuthority(ctx, actor, in.org(), in.ID, c)
+	if err != nil {
+		return nil, err
+	}
+	return &body[Authority]{authority(x)}, nil
+}
+
+func (s *server) deleteAuthority(ctx context.Context, actor registry.Actor, in *InAuthority) error {
+	return s.registry.DeleteAuthority(ctx, actor, in.org(), in.ID)
+}

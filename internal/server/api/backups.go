@@ -1,0 +1,155 @@
+package api
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/server/backup"
+	"github.com/keepmq/keepmq/internal/server/backup/archive"
+	"github.com/keepmq/keepmq/internal/server/backup/place"
+)
+
+// Backups is the settings of the server's backups, and their results.
+type Backups struct {
+	Recipient string          `json:"recipient" doc:"The age public key; empty until one is set."`
+	Keep      BackupRetention `json:"keep"`
+	Places    []BackupPlace   `json:"places"`
+}
+
+// BackupRetention says of how many days, weeks and months the last backup is kept.
+type BackupRetention struct {
+	Days   int `json:"days" minimum:"0" maximum:"1000"`
+	Weeks  int `json:"weeks" minimum:"0" maximum:"1000"`
+	Months int `json:"months" minimum:"0" maximum:"1000"`
+
+	Forever bool `json:"forever,omitempty" doc:"Keep every backup, whatever the numbers say."`
+}
+
+// BackupPlace is where backups go.
+type BackupPlace struct {
+	Address    string      `json:"address"`
+	Backups    []time.Time `json:"backups,omitempty" doc:"Oldest first."`
+	Bytes      int64       `json:"bytes" doc:"The data in the last backup."`
+	Written    int64       `json:"written_bytes" doc:"What the last backup added to the place."`
+	Error      string      `json:"error,omitempty" doc:"Why the last attempt failed."`
+	Overdue    string      `json:"overdue,omitempty"`
+	Drill      *time.Time  `json:"drill,omitempty"`
+	DrillError string      `json:"drill_error,omitempty"`
+	Pending    []string    `json:"pending_deletions,omitempty" doc:"Deleted organisations that may still be readable here."`
+
+	Damaged  []time.Time `json:"damaged,omitempty" doc:"The backups that cannot be restored whole."`
+	Verified *time.Time  `json:"verified,omitempty" doc:"When the last check of everything in the place ended."`
+	Locked   int         `json:"locked_objects,omitempty" doc:"Objects that are due for deletion, but under Object Lock."`
+	Warnings []string    `json:"warnings,omitempty"`
+}
+
+// BackupAccess is a place with its credentials.
+type BackupAccess place.Access
+
+// BackupJob is a backup, check or restore. Poll it until it is done.
+type BackupJob struct {
+	ID    string `json:"id"`
+	Done  bool   `json:"done"`
+	Error string `json:"error,omitempty"`
+	Lost  string `json:"lost,omitempty" doc:"What a restore could not bring back, one line for each thing."`
+}
+
+func backupJobOf(j backup.Job, err error) (*body[BackupJob], error) {
+	return &body[BackupJob]{Body: BackupJob{j.ID, j.Done, j.Error, strings.Join(j.Lost, "\n")}}, err
+}
+
+func (s *server) getBackups(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[Backups], error) {
+	status, err := s.backups.Status(ctx, actor)
+	out := Backups{status.Recipient, BackupRetention(status.Keep), []BackupPlace{}}
+	for _, p := range status.Places {
+		x := BackupPlace{Address: p.Address, Backups: p.Backups, Bytes: p.Bytes, Written: p.Written, Error: p.Error, Overdue: p.Problem(time.Now()), DrillError: p.Drill.Error, Pending: p.Pending}
+		x.Damaged, x.Locked, x.Warnings = p.Damaged, p.Locked, p.Warnings()
+		if !p.Verified.IsZero() {
+			x.Verified = &p.Verified
+		}
+		if !p.Drill.Time.IsZero() {
+			x.Drill = &p.Drill.Time
+		}
+		out.Places = append(out.Places, x)
+	}
+	return &body[Backups]{Body: out}, err
+}
+
+// BackupKey is the key that backups are encrypted to.
+type BackupKey struct {
+	Recipient string `json:"recipient" maxLength:"2000" doc:"An age public key."`
+	Replace   bool   `json:"replace,omitempty"`
+}
+
+func (s *server) setBackupKey(ctx context.Context, actor registry.Actor, in *struct{ Body BackupKey }) error {
+	return s.backups.SetKey(ctx, actor, in.Body.Recipient, in.Body.Replace)
+}
+
+func (s *server) setBackupRetention(ctx context.Context, actor registry.Actor, in *struct{ Body BackupRetention }) error {
+	return s.backups.SetRetention(ctx, actor, archive.Retention(in.Body))
+}
+
+// NewBackup asks for a backup.
+type NewBackup struct {
+	To       *BackupAccess `json:"to,omitempty" doc:"A place to add. Default: every known place."`
+	TakeOver bool          `json:"take_over,omitempty" doc:"Write where another copy of this server wrote."`
+}
+
+func (s *server) createBackup(ctx context.Context, actor registry.Actor, in *struct{ Body NewBackup }) (*body[BackupJob], error) {
+	return backupJobOf(s.backups.Create(ctx, actor, (*place.Access)(in.Body.To), in.Body.TakeOver))
+}
+
+func (s *server) verifyBackups(_ context.Context, actor registry.Actor, _ *struct{}) (*body[BackupJob], error) {
+	return backupJobOf(s.backups.Verify(actor))
+}
+
+func (s *server) getBackupJob(_ context.Context, actor registry.Actor, in *struct {
+	ID string `path:"id" maxLength:"64"`
+}) (*body[BackupJob], error) {
+	return backupJobOf(s.backups.Job(actor, in.ID))
+}
+
+// BackupAddress names a place of the server.
+type BackupAddress struct {
+	Address string `json:"address" maxLength:"1000"`
+}
+
+func (s *server) forgetBackupPlace(ctx context.Context, actor registry.Actor, in *struct{ Body BackupAddress }) error {
+	return s.backups.Forget(ctx, actor, in.Body.Address)
+}
+
+// BackupDrop names one backup.
+type BackupDrop struct {
+	Address string    `json:"address" maxLength:"1000"`
+	Backup  time.Time `json:"backup" doc:"Its exact time."`
+}
+
+func (s *server) dropBackup(ctx context.Context, actor registry.Actor, in *struct{ Body BackupDrop }) (*body[BackupJob], error) {
+	return backupJobOf(s.backups.Drop(ctx, actor, in.Body.Address, in.Body.Backup))
+}
+
+// BackupDrill is the result of a trial restore.
+type BackupDrill struct {
+	Address string `json:"address" maxLength:"1000"`
+	Error   string `json:"error,omitempty" maxLength:"1000" doc:"Empty if the drill passed."`
+}
+
+func (s *server) noteBackupDrill(ctx context.Context, actor registry.Actor, in *struct{ Body BackupDrill }) error {
+	return s.backups.NoteDrill(ctx, actor, in.Body.Address, in.Body.Error)
+}
+
+// BackupRestore asks to replace one organisation by its copy in a backup.
+type BackupRestore struct {
+	From BackupAccess      `json:"from"`
+	At   time.Time         `json:"at,omitzero" required:"false" doc:"Default: the latest backup."`
+	Keys map[string]string `json:"keys" doc:"The private keys of two parts: installation, and the organisation's id."`
+
+	AllowLoss bool `json:"allow_loss,omitempty" doc:"Restore what is intact, even if something else is damaged."`
+}
+
+func (s *server) restoreOrg(ctx context.Context, actor registry.Actor, in *struct{ Body BackupRestore }) (*body[BackupJob], error) {
+	r := backup.OrgRestore{From: place.Access(in.Body.From), At: in.Body.At, Keys: in.Body.Keys, AllowLoss: in.Body.AllowLoss}
+	return backupJobOf(s.backups.RestoreOrg(ctx, actor, r))
+}

@@ -1,0 +1,89 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// NewBatch is what a token for many devices is made of.
+type NewBatch struct {
+	Description string   `json:"description,omitempty" maxLength:"200"`
+	Types       []string `json:"types" minItems:"1" maxItems:"20" doc:"The device types that may enrol."`
+	Names       string   `json:"names,omitempty" maxLength:"72" doc:"What ids must look like: * stands for any characters, ? for one. Absent: anything."`
+	Devices     int      `json:"devices" minimum:"1" maximum:"100000" doc:"How many may enrol."`
+	TTL         int      `json:"ttl_seconds,omitempty" minimum:"60" maximum:"31622400" default:"604800" doc:"Seconds from now."`
+}
+
+// Batch is a token with which many devices enrol.
+type Batch struct {
+	ID          string     `json:"id"`
+	Description string     `json:"description,omitempty"`
+	Types       []string   `json:"types"`
+	Names       string     `json:"names,omitempty"`
+	Devices     int        `json:"devices" doc:"How many may enrol."`
+	Enrolled    int        `json:"enrolled" doc:"How many have."`
+	Maker       string     `json:"maker" doc:"Its creator, as kind:org:id. It stops working if they lose that permission."`
+	Created     time.Time  `json:"created"`
+	Expires     time.Time  `json:"expires"`
+	Ended       *time.Time `json:"ended,omitempty" doc:"When it was revoked."`
+	Token       string     `json:"token,omitempty" doc:"Only in the answer to its creation; the server keeps a hash only."`
+}
+
+func batch(b registry.Batch) Batch {
+	return Batch{ID: b.ID, Description: b.Description, Types: b.Types, Names: b.Names, Devices: b.Most, Enrolled: b.Used,
+		Maker: b.Maker.String(), Created: utc(b.Created), Expires: utc(b.Expires), Ended: optional(b.Ended)}
+}
+
+func (s *server) listBatches(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Batch]], error) {
+	all, err := s.registry.Batches(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", batch), nil
+}
+
+func (s *server) createBatch(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body NewBatch
+}) (*body[Batch], error) {
+	n := in.Body
+	b, token, err := s.registry.CreateBatch(ctx, actor, registry.Batch{Org: in.org(), Description: n.Description, Types: n.Types,
+		Names: n.Names, Most: n.Devices}, time.Duration(n.TTL)*time.Second)
+	if err != nil {
+		return nil, err
+	}
+	made := batch(b)
+	made.Token = token.Reveal()
+	return &body[Batch]{Body: made}, nil
+}
+
+// BatchDevice is a device that enrolled with a token for many.
+type BatchDevice struct {
+	Type    string    `json:"type"`
+	ID      string    `json:"id"`
+	Time    time.Time `json:"time"`
+	Address string    `json:"address,omitempty"`
+}
+
+func (s *server) listBatchDevices(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InID
+	InPage
+}) (*body[list[BatchDevice]], error) {
+	all, next, err := s.registry.BatchUses(ctx, actor, in.org(), in.ID, in.page())
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, next, func(u registry.BatchUse) BatchDevice {
+		return BatchDevice{Type: u.Device.Type, ID: u.Device.ID, Time: utc(u.At), Address: u.Address}
+	}), nil
+}
+
+func (s *server) endBatch(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InID
+}) error {
+	return s.registry.EndBatch(ctx, actor, in.org(), in.ID)
+}

@@ -1,0 +1,129 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/integration/bridge"
+)
+
+// BridgeRoute says which topics go which way over a bridge.
+type BridgeRoute struct {
+	Direction string `json:"direction" enum:"in,out,both" doc:"in: from the other broker to this organisation."`
+	Filter    string `json:"filter" minLength:"1" maxLength:"768" doc:"A topic filter, without the prefixes."`
+	QoS       int    `json:"qos" minimum:"0" maximum:"2" default:"1" doc:"The maximum QoS. 1: no loss; 2: no loss and no duplicates."`
+	Local     string `json:"local,omitempty" maxLength:"768" doc:"The local topic prefix."`
+	Remote    string `json:"remote,omitempty" maxLength:"768" doc:"The remote topic prefix."`
+}
+
+// BridgeSettings are what a bridge is made from.
+type BridgeSettings struct {
+	Name        string        `json:"name" minLength:"1" maxLength:"28" pattern:"^[A-Za-z0-9._-]+$" patternDescription:"letters, digits, dot, underscore and hyphen"`
+	Address     string        `json:"address" minLength:"3" maxLength:"260" doc:"host:port of the other broker's TLS listener."`
+	Client      string        `json:"client,omitempty" maxLength:"1000" doc:"The client identifier at the other broker; generated if absent."`
+	Username    string        `json:"username,omitempty" maxLength:"1000" doc:"The user name at the other broker."`
+	Authority   string        `json:"authority,omitempty" maxLength:"16000" doc:"CA certificates (PEM) for verifying the other broker; default: the system's."`
+	Certificate string        `json:"certificate,omitempty" maxLength:"16000" doc:"A client certificate (PEM) for the other broker."`
+	KeepAlive   int           `json:"keep_alive,omitempty" minimum:"5" maximum:"3600" doc:"The keep-alive interval in seconds; default: 60."`
+	Routes      []BridgeRoute `json:"routes" minItems:"1" maxItems:"50" doc:"The first that matches a message decides."`
+}
+
+// NewBridge is what a bridge is made from, with its secrets.
+type NewBridge struct {
+	BridgeSettings
+	Password   string `json:"password,omitempty" maxLength:"1000" doc:"The password at the other broker. It is stored encrypted and never shown."`
+	PrivateKey string `json:"private_key,omitempty" maxLength:"16000" doc:"The key (PEM) of certificate. It is sealed, and never shown."`
+}
+
+// Bridge passes messages on between the organisation and another broker.
+type Bridge struct {
+	BridgeSettings
+	Key      string      `json:"key" doc:"The API key that the bridge uses locally."`
+	Disabled bool        `json:"disabled"`
+	Created  time.Time   `json:"created"`
+	State    BridgeState `json:"state"`
+}
+
+// BridgeState is how a bridge is doing since the server started.
+type BridgeState struct {
+	Status  string     `json:"status" enum:"stopped,connecting,connected,waiting" doc:"waiting: it could not connect, and tries again. What is sent meanwhile is kept."`
+	Since   *time.Time `json:"since,omitempty"`
+	Error   string     `json:"error,omitempty" doc:"The last one."`
+	Failed  *time.Time `json:"failed,omitempty" doc:"When that was."`
+	In      uint64     `json:"in" doc:"Messages that came in."`
+	Out     uint64     `json:"out" doc:"Messages that the other broker accepted."`
+	Lost    uint64     `json:"lost" doc:"Messages that either side permanently rejected."`
+	Refusal string     `json:"refusal,omitempty" doc:"Why the last one was rejected."`
+}
+
+func (s *server) bridge(b registry.Bridge) Bridge {
+	x := Bridge{BridgeSettings: BridgeSettings{Name: b.Name, Address: b.Address, Client: b.Client, Username: b.Username, Authority: b.Authority, Certificate: b.Certificate, KeepAlive: b.KeepAlive},
+		Key: b.Key, Disabled: b.Disabled, Created: utc(b.Created)}
+	for _, r := range b.Routes {
+		x.Routes = append(x.Routes, BridgeRoute{r.Direction, r.Filter, int(r.QoS), r.Local, r.Remote})
+	}
+	is := bridge.State{Status: bridge.Stopped}
+	if s.bridges != nil {
+		is = s.bridges.State(b)
+	}
+	x.State = BridgeState{is.Status, optional(is.Since), is.Error, optional(is.Failed), is.In, is.Out, is.Lost, is.Refusal}
+	return x
+}
+
+type InBridge struct {
+	InOrg
+	Name string `path:"name" minLength:"1" maxLength:"28" doc:"The bridge."`
+}
+
+func (s *server) listBridges(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Bridge]], error) {
+	all, err := s.registry.Bridges(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", s.bridge), nil
+}
+
+func (s *server) createBridge(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body NewBridge
+}) (*created[Bridge], error) {
+	x := in.Body
+	for _, text := range []*string{&x.Authority, &x.Certificate, &x.PrivateKey} {
+		*text = string(textfile.PEM([]byte(*text)))
+	}
+	b := registry.Bridge{Org: in.org(), Name: x.Name, Password: secret.New(x.Password), PrivateKey: secret.New(x.PrivateKey),
+		BridgeSettings: registry.BridgeSettings{Address: x.Address, Client: x.Client, Username: x.Username, Authority: x.Authority, Certificate: x.Certificate, KeepAlive: x.KeepAlive}}
+	for _, r := range x.Routes {
+		b.Routes = append(b.Routes, registry.BridgeRoute{Direction: r.Direction, Filter: r.Filter, QoS: byte(r.QoS), Local: r.Local, Remote: r.Remote})
+	}
+	b, err := s.bridges.Create(ctx, actor, b)
+	if err != nil {
+		return nil, err
+	}
+	return &created[Bridge]{Location: base + "/orgs/" + in.Org + "/bridges/" + b.Name, Body: s.bridge(b)}, nil
+}
+
+func (s *server) getBridge(ctx context.Context, actor registry.Actor, in *InBridge) (*body[Bridge], error) {
+	b, err := s.registry.Bridge(ctx, actor, in.org(), in.Name)
+	if err != nil {
+		return nil, err
+	}
+	return &body[Bridge]{Body: s.bridge(b)}, nil
+}
+
+func (s *server) updateBridge(ctx context.Context, actor registry.Actor, in *struct {
+	InBridge
+	Body disable
+}) (*body[Bridge], error) {
+	if err := s.registry.SetBridgeDisabled(ctx, actor, in.org(), in.Name, in.Body.Disabled); err != nil {
+		return nil, err
+	}
+	return s.getBridge(ctx, actor, &in.InBridge)
+}
+
+func (s *server) deleteBridge(ctx context.Context, actor registry.Actor, in *InBridge) error {
+	return s.registry.DeleteBridge(ctx, actor, in.org(), in.Name)
+}

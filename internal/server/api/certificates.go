@@ -1,0 +1,169 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+)
+
+// DeviceCertificate is a certificate that a device has.
+type DeviceCertificate struct {
+	Serial     string     `json:"serial"`
+	Issued     time.Time  `json:"issued"`
+	Expires    time.Time  `json:"expires"`
+	Generation int64      `json:"generation" doc:"Counts the renewals since the device enrolled, from 1."`
+	Key        string     `json:"key,omitempty" doc:"The SHA-256 of its public key, in hexadecimal, which you use to lock the key."`
+	Used       *time.Time `json:"used,omitempty" doc:"When the device first presented it."`
+}
+
+func deviceCertificate(c registry.Certificate) DeviceCertificate {
+	return DeviceCertificate{Serial: c.Serial, Issued: utc(c.Issued), Expires: utc(c.NotAfter), Generation: c.Generation, Key: c.Key, Used: optional(c.Used)}
+}
+
+func (s *server) listCertificates(ctx context.Context, actor registry.Actor, in *InDevice) (*body[list[DeviceCertificate]], error) {
+	all, err := s.registry.Certificates(ctx, actor, in.org(), in.Type, in.ID)
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", deviceCertificate), nil
+}
+
+func (s *server) revokeCertificate(ctx context.Context, actor registry.Actor, in *struct {
+	InDevice
+	Serial string `path:"serial" minLength:"1" maxLength:"64" doc:"The serial number, in hexadecimal digits."`
+}) error {
+	return s.registry.RevokeCertificate(ctx, actor, in.org(), in.Type, in.ID, in.Serial)
+}
+
+// EndingCertificate is the newest certificate of a device.
+type EndingCertificate struct {
+	Type       string     `json:"type"`
+	ID         string     `json:"id"`
+	Serial     string     `json:"serial"`
+	Issued     time.Time  `json:"issued"`
+	Expires    time.Time  `json:"expires"`
+	Generation int64      `json:"generation"`
+	Refused    string     `json:"refused,omitempty" doc:"Why it was not renewed, when the device last asked."`
+	Asked      *time.Time `json:"asked,omitempty" doc:"When that was."`
+}
+
+func (s *server) listEnding(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InPage
+	Within int64 `query:"expires_within" minimum:"0" maximum:"7776000" default:"7776000" doc:"Only those that expire within this many seconds."`
+	Late   bool  `query:"late" doc:"Only those that should have been renewed by now."`
+}) (*body[list[EndingCertificate]], error) {
+	all, next, err := s.registry.EndingCertificates(ctx, actor, in.org(), registry.EndingFilter{Within: time.Duration(in.Within) * time.Second, Late: in.Late}, in.page())
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, next, func(e registry.Ending) EndingCertificate {
+		return EndingCertificate{Type: e.Device.Type, ID: e.Device.ID, Serial: e.Serial, Issued: utc(e.Issued), Expires: utc(e.NotAfter),
+			Generation: e.Generation, Refused: e.Refused, Asked: optional(e.Asked)}
+	}), nil
+}
+
+// CertificateStanding is how the devices of one type stand.
+type CertificateStanding struct {
+	Type  string `json:"type"`
+	Hours int    `json:"certificate_hours" doc:"The lifetime of their certificates."`
+	Good  int64  `json:"good" doc:"Devices with a valid certificate."`
+	Late  int64  `json:"late" doc:"Those of them that are overdue for renewal."`
+	Ended int64  `json:"ended" doc:"Devices whose latest certificate has expired."`
+}
+
+func (s *server) certificateStandings(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[CertificateStanding]], error) {
+	all, err := s.registry.CertificateStandings(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", func(x registry.CertificateStanding) CertificateStanding {
+		if x.Hours == 0 {
+			x.Hours = int(ca.DefaultTTL / time.Hour)
+		}
+		return CertificateStanding(x)
+	}), nil
+}
+
+// Renewals are how all devices stand, and how renewing goes.
+type Renewals struct {
+	Good    int64 `json:"good" doc:"Devices with a valid certificate, counted once a minute."`
+	Late    int64 `json:"late" doc:"Those of them that are overdue for renewal."`
+	Ended   int64 `json:"ended" doc:"Devices whose latest certificate has expired."`
+	Renewed int64 `json:"renewed" doc:"Renewals since the start of the server."`
+	Refused int64 `json:"refused" doc:"Those that were refused or failed."`
+}
+
+func (s *server) getRenewals(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[Renewals], error) {
+	if err := actor.MayAdminister(); err != nil {
+		return nil, err
+	}
+	t, err := s.registry.CertificateTotals(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &body[Renewals]{Renewals(t)}, nil
+}
+
+// Recovery says whether devices that were away for long renew a certificate that has
+// ended.
+type Recovery struct {
+	Days  int `json:"days" minimum:"0" maximum:"28" doc:"How many days after expiry a certificate can be renewed; 0: not at all."`
+	Times int `json:"times" minimum:"0" maximum:"100" doc:"How many times a device may do so before it needs an enrolment token."`
+}
+
+func (s *server) getRecovery(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Recovery], error) {
+	p, err := s.registry.Recovery(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return &body[Recovery]{Body: Recovery(p)}, nil
+}
+
+func (s *server) putRecovery(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body Recovery
+}) (*body[Recovery], error) {
+	if err := s.registry.SetRecovery(ctx, actor, in.org(), registry.RecoveryPolicy(in.Body)); err != nil {
+		return nil, err
+	}
+	return &body[Recovery]{Body: in.Body}, nil
+}
+
+// Revocation is which certificates were revoked, or would be.
+type Revocation struct {
+	Certificates int64 `json:"certificates"`
+	Devices      int64 `json:"devices" doc:"How many devices had them."`
+	Revoked      bool  `json:"revoked" doc:"false: it was only counted."`
+}
+
+func (s *server) revokeCertificates(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body struct {
+		Serial    string `json:"serial,omitempty" maxLength:"64" doc:"This certificate, by its serial number in hexadecimal digits."`
+		Type      string `json:"type,omitempty" maxLength:"36" doc:"Those of devices of this type."`
+		Device    string `json:"device,omitempty" maxLength:"36" doc:"Those of this device of the type."`
+		Authority string `json:"authority,omitempty" maxLength:"200" doc:"Those that this authority issued, by its key identifier in hexadecimal digits."`
+		All       bool   `json:"all,omitempty" doc:"All of the organisation. Required if nothing else is named."`
+		Reason    string `json:"reason" enum:"unspecified,key-compromise,affiliation-changed,superseded,cessation,privilege-withdrawn"`
+		Preview   bool   `json:"preview,omitempty" doc:"Only count them."`
+	}
+}) (*body[Revocation], error) {
+	b := in.Body
+	v := registry.Revocation{Scope: ca.Scope{Org: in.org(), Serial: b.Serial, Type: b.Type, Device: b.Device, Authority: b.Authority}, Reason: b.Reason}
+	if b.All != (v.Scope == ca.Scope{Org: v.Org}) {
+		return nil, errs.E(errs.Invalid, "name what to revoke: serial, type, device with its type, or authority; or say all, and nothing else")
+	}
+	do := s.registry.Revoke
+	if b.Preview {
+		do = s.registry.PreviewRevocation
+	}
+	hit, err := do(ctx, actor, v)
+	if err != nil {
+		return nil, err
+	}
+	return &body[Revocation]{Revocation{hit.Certificates, hit.Devices, !b.Preview}}, nil
+}

@@ -1,0 +1,24 @@
+package api_test // a test inside package api would compile that large package twice
+
+import (
+	"bytes"
+	"encoding/pem"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/server/api"
+)
+
+func FuzzParseCSR(f *testing.F) {
+	f.Add("-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n")
+	f.Add("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")
+	f.Fuzz(func(t *testing.T, s string) {
+		der, err := api.ParseCSR(s)
+		if err != nil {
+			return
+		}
+		again, err := api.ParseCSR(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})))
+		if err != nil || !bytes.Equal(der, again) {
+			t.Errorf("%x became %x, %v", der, again, err)
+		}
+	})
+}

@@ -1,0 +1,113 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/bulk"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// DeviceFilter chooses devices. What is absent does not matter.
+type DeviceFilter struct {
+	Type    string `json:"type,omitempty" maxLength:"36" doc:"Of this type."`
+	Prefix  string `json:"prefix,omitempty" maxLength:"36" doc:"Only ids with this prefix."`
+	Gateway string `json:"gateway,omitempty" maxLength:"73" doc:"Attached to this gateway, given as type:id."`
+	Group   string `json:"group,omitempty" maxLength:"100" doc:"In this resource group."`
+	State   string `json:"state,omitempty" enum:"connected,away,disabled" doc:"Away: connected before, and not now."`
+}
+
+// NewDeviceJob is one thing to do with many devices: those named, or all that a filter finds.
+type NewDeviceJob struct {
+	Action  string        `json:"action" enum:"disable,enable,lock,delete,group,restart" doc:"Lock needs a reason, group a group."`
+	Group   string        `json:"group,omitempty" maxLength:"36" doc:"The resource group to add them to."`
+	Reason  string        `json:"reason,omitempty" maxLength:"200" doc:"The reason for the lock, shown to the devices."`
+	Until   *time.Time    `json:"until,omitempty" doc:"When the lock expires; absent: never."`
+	Devices []DeviceName  `json:"devices,omitempty" maxItems:"1000" doc:"The devices; absent: all that the filter finds."`
+	Filter  *DeviceFilter `json:"filter,omitempty" doc:"Selects the devices; an empty filter matches all."`
+}
+
+// DeviceJob is one thing that is done with many devices.
+type DeviceJob struct {
+	ID       string          `json:"id"`
+	Action   string          `json:"action"`
+	State    string          `json:"state" enum:"running,done,cancelled,stopped"`
+	Problem  string          `json:"problem,omitempty" doc:"Why it was stopped."`
+	Maker    string          `json:"maker" doc:"Who started it, as kind:org:id."`
+	Created  time.Time       `json:"created"`
+	Ended    *time.Time      `json:"ended,omitempty"`
+	Total    int64           `json:"total,omitempty" doc:"How many devices there were when it began; absent: that is not known."`
+	Done     int64           `json:"done" doc:"How many devices succeeded."`
+	Failed   int64           `json:"failed" doc:"How many devices failed."`
+	Failures []DeviceFailure `json:"failures,omitempty" doc:"The first 1000 of them; only where one job is shown."`
+}
+
+// DeviceFailure is a device with which a job could not do what it does.
+type DeviceFailure struct {
+	DeviceName
+	Message string `json:"message"`
+}
+
+func job(j bulk.Job) DeviceJob {
+	return DeviceJob{ID: j.ID, Action: j.Action.Do, State: j.State, Problem: j.Problem, Maker: j.Maker.String(), Created: utc(j.Created), Ended: optional(j.Ended),
+		Total: j.Total, Done: j.Done, Failed: j.Failed}
+}
+
+func (s *server) listJobs(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InPage
+}) (*body[list[DeviceJob]], error) {
+	all, err := s.fleet.Jobs(ctx, actor, in.org(), in.After, in.Limit)
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, next(all, in.Limit, func(j bulk.Job) string { return j.ID }), job), nil
+}
+
+func (s *server) createJob(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body NewDeviceJob
+}) (*created[DeviceJob], error) {
+	b := in.Body
+	if len(b.Devices) == 0 && b.Filter == nil {
+		return nil, errs.E(errs.Invalid, "name devices, or give a filter; an empty filter finds all")
+	}
+	n := bulk.NewJob{Action: bulk.Action{Do: b.Action, Group: b.Group, Reason: b.Reason}}
+	if b.Until != nil {
+		n.Action.Until = *b.Until
+	}
+	if b.Filter != nil {
+		n.Filter = bulk.Filter(*b.Filter)
+	}
+	for _, d := range b.Devices {
+		n.Devices = append(n.Devices, registry.DeviceName(d))
+	}
+	j, err := s.fleet.Begin(ctx, actor, in.org(), n)
+	if err != nil {
+		return nil, err
+	}
+	return &created[DeviceJob]{Location: base + "/orgs/" + in.Org + "/device-jobs/" + j.ID, Body: job(j)}, nil
+}
+
+// InJob names a job.
+type InJob struct {
+	InOrg
+	ID string `path:"id" maxLength:"36" doc:"The job."`
+}
+
+func (s *server) getJob(ctx context.Context, actor registry.Actor, in *InJob) (*body[DeviceJob], error) {
+	j, failures, err := s.fleet.Job(ctx, actor, in.org(), in.ID)
+	if err != nil {
+		return nil, err
+	}
+	out := job(j)
+	for _, f := range failures {
+		out.Failures = append(out.Failures, DeviceFailure{DeviceName(f.Device), f.Message})
+	}
+	return &body[DeviceJob]{Body: out}, nil
+}
+
+func (s *server) cancelJob(ctx context.Context, actor registry.Actor, in *InJob) error {
+	return s.fleet.Cancel(ctx, actor, in.org(), in.ID)
+}

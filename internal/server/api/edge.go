@@ -1,0 +1,132 @@
+package api
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/edge/hub"
+	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/edge/registermap"
+	"github.com/keepmq/keepmq/internal/edge/template"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// edgeVersions is a route whose body may be larger than maxBody.
+const edgeVersions = "/orgs/{org}/edge/{device}/versions"
+
+// edgeImports is another.
+const edgeImports = "/orgs/{org}/edge/{device}/import"
+
+// bodyLimit returns how many bytes a request to a route may have.
+func bodyLimit(route string) int64 {
+	if strings.HasSuffix(route, edgeVersions) || strings.HasSuffix(route, edgeFleet) || strings.HasSuffix(route, edgePreview) {
+		return 4 * plan.MaxSize // with room for JSON's escapes
+	}
+	if strings.HasSuffix(route, edgeImports) {
+		return 2 * registermap.MaxSize
+	}
+	if strings.HasSuffix(route, edgeVariables) {
+		return 2 * template.MaxSheetSize
+	}
+	if strings.HasSuffix(route, importBatches) {
+		return maxImportBatch
+	}
+	return maxBody
+}
+
+// InEdge names an edge device.
+type InEdge struct {
+	InOrg
+	Device string `path:"device" maxLength:"200" doc:"ID or TYPE:ID."`
+}
+
+// EdgeConfiguration is a configuration of an edge device.
+type EdgeConfiguration struct {
+	Text    string `json:"text" doc:"YAML, at most 256 KiB."`
+	Comment string `json:"comment,omitempty" maxLength:"200"`
+}
+
+func (s *server) listEdgeDevices(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InPage
+}) (*body[list[hub.EdgeDevice]], error) {
+	all, next, err := s.edge.List(ctx, actor, in.org(), in.After, in.Limit)
+	return &body[list[hub.EdgeDevice]]{list[hub.EdgeDevice]{all, next}}, err
+}
+
+func (s *server) getEdgeDevice(ctx context.Context, actor registry.Actor, in *struct {
+	InEdge
+	Values bool `query:"values" doc:"The current values too."`
+}) (*body[hub.EdgeDevice], error) {
+	x, err := s.edge.Status(ctx, actor, in.org(), in.Device, in.Values)
+	return &body[hub.EdgeDevice]{x}, err
+}
+
+func (s *server) createEdgeVersion(ctx context.Context, actor registry.Actor, in *struct {
+	InEdge
+	Body EdgeConfiguration
+}) (*body[hub.EdgeVersion], error) {
+	v, err := s.edge.Configure(ctx, actor, in.org(), in.Device, in.Body.Text, in.Body.Comment)
+	v.Text = ""
+	return &body[hub.EdgeVersion]{v}, err
+}
+
+func (s *server) listEdgeVersions(ctx context.Context, actor registry.Actor, in *InEdge) (*body[list[hub.EdgeVersion]], error) {
+	all, err := s.edge.Versions(ctx, actor, in.org(), in.Device)
+	return &body[list[hub.EdgeVersion]]{list[hub.EdgeVersion]{Items: all}}, err
+}
+
+func (s *server) getEdgeVersion(ctx context.Context, actor registry.Actor, in *struct {
+	InEdge
+	Number string `path:"number" maxLength:"20" doc:"The version's number, or latest."`
+}) (*body[hub.EdgeVersion], error) {
+	n, _ := strconv.ParseInt(in.Number, 10, 32)
+	if n == 0 && in.Number != "latest" {
+		n = -1 // not found, for who may ask
+	}
+	v, err := s.edge.Version(ctx, actor, in.org(), in.Device, n)
+	return &body[hub.EdgeVersion]{v}, err
+}
+
+func (s *server) discoverEdgeSources(ctx context.Context, actor registry.Actor, in *struct {
+	InEdge
+	Body link.EdgeSearch
+}) (*body[EdgeConfiguration], error) {
+	text, err := s.edge.Discover(ctx, actor, in.org(), in.Device, in.Body)
+	return &body[EdgeConfiguration]{EdgeConfiguration{Text: text}}, err
+}
+
+// EdgeRegisterMap is a Modbus register map, and what it does not say itself.
+type EdgeRegisterMap struct {
+	CSV string `json:"csv" doc:"At most 1 MiB."`
+	registermap.Options
+}
+
+// EdgeImport is the configuration for a register map.
+type EdgeImport registermap.Result
+
+func (s *server) importEdgeRegisterMap(ctx context.Context, actor registry.Actor, in *struct {
+	InEdge
+	Body EdgeRegisterMap
+}) (*body[EdgeImport], error) {
+	result, err := s.edge.ImportRegisterMap(ctx, actor, in.org(), in.Device, in.Body.CSV, in.Body.Options)
+	return &body[EdgeImport]{EdgeImport(result)}, err
+}
+
+// edgeLink is the WebSocket that agents connect to.
+func (s *server) edgeLink(w http.ResponseWriter, r *http.Request) {
+	c := auth.Credentials{ClientID: r.URL.Query().Get("client")}
+	c.Remote, _ = netip.ParseAddrPort(r.RemoteAddr)
+	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+		c.Certificate, c.ServerName = r.TLS.PeerCertificates[0], r.TLS.ServerName
+	}
+	if err := s.edge.Attach(r.Context(), c, func() (net.Conn, error) { return link.Accept(w, r) }); err != nil {
+		s.problem(r.Context(), err).write(w)
+	}
+}

@@ -1,0 +1,227 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+)
+
+// Limit is a limit as the API shows it. Its values are whole numbers, except
+// those of client.queue_full, which are words.
+type Limit struct {
+	Name      string `json:"name"`
+	About     string `json:"about" doc:"What is bounded, and in what unit."`
+	AtLimit   string `json:"at_limit" doc:"What happens at the limit."`
+	Default   any    `json:"default" doc:"The installation's limit."`
+	Set       any    `json:"set" doc:"What is set here; null: nothing."`
+	Effective any    `json:"effective" doc:"The effective limit. A device type's limit cannot exceed its organisation's."`
+	Used      *int64 `json:"used,omitempty" doc:"Current usage: the highest for per-connection and per-session limits, and the last minute's average for rates. Absent if it is not measured."`
+}
+
+// showLimits lists limits: what is set, what holds, and what is used.
+func (s *server) showLimits(ctx context.Context, org auth.OrgID, typ string, l registry.Limits) (*body[list[Limit]], error) {
+	used, err := s.usage(ctx, org, typ)
+	if err != nil {
+		return nil, err
+	}
+	set := l.Org
+	if typ != "" {
+		set = l.Type
+	}
+	holds := l.Effective(s.limits)
+	out := &body[list[Limit]]{Body: list[Limit]{Items: []Limit{}}}
+	for _, k := range quota.All() {
+		if typ != "" && k.OfOrg() {
+			continue
+		}
+		if typ == ofDevices || typ == ofGateways {
+			delete(used, k) // that is counted by type
+		}
+		limit := Limit{Name: k.String(), About: k.About(), AtLimit: k.AtLimit(),
+			Default: s.limits.Value(k), Set: set.Value(k), Effective: holds.Value(k)}
+		if n, ok := used[k]; ok {
+			limit.Used = &n
+		}
+		out.Body.Items = append(out.Body.Items, limit)
+	}
+	return out, nil
+}
+
+func (s *server) listLimits(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Limit]], error) {
+	l, err := s.registry.OrgLimits(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return s.showLimits(ctx, in.org(), "", l)
+}
+
+// LimitChange is a change of limits, by name; those that are absent stay as they are.
+type LimitChange map[string]any
+
+func (s *server) updateLimits(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body LimitChange `doc:"Values by limit name; null unsets a limit."`
+}) (*body[list[Limit]], error) {
+	l, err := s.registry.SetOrgLimits(ctx, actor, in.org(), in.Body)
+	if err != nil {
+		return nil, err
+	}
+	return s.showLimits(ctx, in.org(), "", l)
+}
+
+func (s *server) listTypeLimits(ctx context.Context, actor registry.Actor, in *InType) (*body[list[Limit]], error) {
+	l, err := s.registry.TypeLimits(ctx, actor, in.org(), in.Type)
+	if err != nil {
+		return nil, err
+	}
+	return s.showLimits(ctx, in.org(), in.Type, l)
+}
+
+func (s *server) updateTypeLimits(ctx context.Context, actor registry.Actor, in *struct {
+	InType
+	Body LimitChange `doc:"Values by limit name; null unsets a limit."`
+}) (*body[list[Limit]], error) {
+	l, err := s.registry.SetTypeLimits(ctx, actor, in.org(), in.Type, in.Body)
+	if err != nil {
+		return nil, err
+	}
+	return s.showLimits(ctx, in.org(), in.Type, l)
+}
+
+// The kinds whose types are counted each by itself.
+const ofDevices, ofGateways = "(devices)", "(gateways)"
+
+type InKind struct {
+	InOrg
+	Kind string `path:"kind" enum:"devices,gateways,applications" doc:"Whose limits."`
+}
+
+func (s *server) listKindLimits(ctx context.Context, actor registry.Actor, in *InKind) (*body[list[Limit]], error) {
+	kind, err := registry.ParseKind(in.Kind)
+	if err != nil {
+		return nil, err
+	}
+	l, err := s.registry.TypeLimits(ctx, actor, in.org(), kind)
+	if err != nil {
+		return nil, err
+	}
+	return s.showLimits(ctx, in.org(), kind, l)
+}
+
+func (s *server) updateKindLimits(ctx context.Context, actor registry.Actor, in *struct {
+	InKind
+	Body LimitChange `doc:"Values by limit name; null unsets a limit."`
+}) (*body[list[Limit]], error) {
+	kind, err := registry.ParseKind(in.Kind)
+	if err != nil {
+		return nil, err
+	}
+	l, err := s.registry.SetTypeLimits(ctx, actor, in.org(), kind, in.Body)
+	if err != nil {
+		return nil, err
+	}
+	return s.showLimits(ctx, in.org(), kind, l)
+}
+
+// LimitPreset names limits that go together.
+type LimitPreset struct {
+	Name string `json:"name" minLength:"1" maxLength:"60" doc:"watson-standard: the limits of the Watson IoT Platform's Standard plan, the default for the profile iot-2. installation: the server's defaults."`
+}
+
+func (s *server) presetLimits(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body LimitPreset
+}) (*body[list[Limit]], error) {
+	l, err := s.registry.PresetLimits(ctx, actor, in.org(), in.Body.Name)
+	if err != nil {
+		return nil, err
+	}
+	return s.showLimits(ctx, in.org(), "", l)
+}
+
+// clientLimits lists what holds for one client, and what it uses.
+func (s *server) clientLimits(ctx context.Context, actor registry.Actor, p auth.Principal) (*body[list[Limit]], error) {
+	l, err := s.registry.ClientLimits(ctx, actor, p)
+	if err != nil {
+		return nil, err
+	}
+	used, err := s.clientUsage(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	holds := l.Effective(s.limits)
+	out := &body[list[Limit]]{Body: list[Limit]{Items: []Limit{}}}
+	for _, k := range quota.All() {
+		if !k.OfClient() {
+			continue
+		}
+		limit := Limit{Name: k.String(), About: k.About(), AtLimit: k.AtLimit(), Default: s.limits.Value(k), Effective: holds.Value(k)}
+		if n, ok := used[k]; ok {
+			limit.Used = &n
+		}
+		out.Body.Items = append(out.Body.Items, limit)
+	}
+	return out, nil
+}
+
+func (s *server) listDeviceLimits(ctx context.Context, actor registry.Actor, in *InDevice) (*body[list[Limit]], error) {
+	d, err := s.registry.Device(ctx, actor, in.org(), in.Type, in.ID)
+	if err != nil {
+		return nil, err
+	}
+	return s.clientLimits(ctx, actor, d.Principal())
+}
+
+func (s *server) listAppLimits(ctx context.Context, actor registry.Actor, in *InApp) (*body[list[Limit]], error) {
+	p, err := s.registry.Application(ctx, actor, in.org(), in.Key)
+	if err != nil {
+		return nil, err
+	}
+	return s.clientLimits(ctx, actor, p.Principal())
+}
+
+func (s *server) listUserLimits(ctx context.Context, actor registry.Actor, in *InUser) (*body[list[Limit]], error) {
+	u, err := s.registry.User(ctx, actor, in.org(), in.Name)
+	if err != nil {
+		return nil, err
+	}
+	return s.clientLimits(ctx, actor, u.Principal())
+}
+
+// LimitEvent is that a client reached a limit, once or many times.
+type LimitEvent struct {
+	Principal string    `json:"principal" doc:"Who reached it, as kind:org:id."`
+	Client    string    `json:"client,omitempty" doc:"Its MQTT client identifier; absent if it has no session."`
+	Limit     string    `json:"limit"`
+	Value     int64     `json:"value" doc:"The value of the limit at that time."`
+	Outcome   string    `json:"outcome" enum:"refused,delayed,dropped,ended"`
+	Count     int64     `json:"count" doc:"How often."`
+	First     time.Time `json:"first"`
+	Last      time.Time `json:"last"`
+}
+
+func (s *server) listLimitEvents(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	InWho
+	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"The maximum number of results."`
+}) (*body[list[LimitEvent]], error) {
+	who, err := in.who()
+	if err != nil {
+		return nil, err
+	}
+	events, err := s.registry.LimitEvents(ctx, actor, in.org(), who, s.limitEvents(in.org()))
+	if err != nil {
+		return nil, err
+	}
+	out := &body[list[LimitEvent]]{Body: list[LimitEvent]{Items: []LimitEvent{}}}
+	for _, e := range events[:min(len(events), in.Limit)] {
+		out.Body.Items = append(out.Body.Items, LimitEvent{
+			Principal: e.Principal, Client: e.Client, Limit: e.Limit.String(), Value: e.Value, Outcome: e.Outcome.String(),
+			Count: e.Count, First: utc(e.First), Last: utc(e.Last),
+		})
+	}
+	return out, nil
+}

@@ -1,0 +1,53 @@
+package api
+
+import (
+	"context"
+	"net/url"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// Monitor is a program that reads the metrics.
+type Monitor struct {
+	Name    string     `json:"name"`
+	Created time.Time  `json:"created"`
+	Used    *time.Time `json:"used,omitempty" doc:"When it was last used, to the hour; absent: never."`
+}
+
+// MonitorWithToken is a new monitor.
+type MonitorWithToken struct {
+	Monitor
+	Token string `json:"token" doc:"For the header Authorization: Bearer of GET /metrics. Shown this once."`
+}
+
+func monitor(m registry.Monitor) Monitor {
+	return Monitor{Name: m.Name, Created: utc(m.Created), Used: optional(m.Used)}
+}
+
+func (s *server) listMonitors(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[Monitor]], error) {
+	all, err := s.registry.Monitors(ctx, actor)
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", monitor), nil
+}
+
+func (s *server) createMonitor(ctx context.Context, actor registry.Actor, in *struct {
+	Body struct {
+		Name string `json:"name" minLength:"1" maxLength:"36" doc:"What it is called, for example prometheus."`
+	}
+}) (*created[MonitorWithToken], error) {
+	m, token, err := s.registry.CreateMonitor(ctx, actor, in.Body.Name)
+	if err != nil {
+		return nil, err
+	}
+	return &created[MonitorWithToken]{Location: base + "/monitors/" + url.PathEscape(m.Name),
+		Body: MonitorWithToken{Monitor: monitor(m), Token: token.Reveal()}}, nil
+}
+
+func (s *server) deleteMonitor(ctx context.Context, actor registry.Actor, in *struct {
+	Name string `path:"name" minLength:"1" maxLength:"36" doc:"The monitor."`
+}) error {
+	return s.registry.DeleteMonitor(ctx, actor, in.Name)
+}

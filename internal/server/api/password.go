@@ -1,0 +1,158 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// LogIn is what a person signs in with.
+type LogIn struct {
+	Email    string `json:"email" minLength:"3" maxLength:"254"`
+	Password string `json:"password" minLength:"1" maxLength:"512"`
+	Code     string `json:"code,omitempty" maxLength:"32" doc:"A second-factor or recovery code, or the code e-mailed for a sign-in from a new network or program. If one is needed, the error has the type urn:keepmq:second-factor or urn:keepmq:mailed-code."`
+}
+
+func (s *server) logIn(ctx context.Context, actor registry.Actor, in *struct{ Body LogIn }) (*body[SignedIn], error) {
+	l := registry.Login{Email: in.Body.Email, Password: secret.New(in.Body.Password), Code: secret.New(in.Body.Code), Purpose: registry.ForCLI}
+	token, who, err := s.registry.LogIn(ctx, l, actor.Address, requestOf(ctx).raw.UserAgent())
+	if err != nil {
+		return nil, err
+	}
+	m, err := s.who(ctx, who)
+	if err != nil {
+		return nil, err
+	}
+	return &body[SignedIn]{Body: SignedIn{Token: token.Reveal(), Me: m}}, nil
+}
+
+// MeChange is what people change of themselves; what is left out stays.
+type MeChange struct {
+	Name    *string `json:"name,omitempty" minLength:"1" maxLength:"100"`
+	Email   *string `json:"email,omitempty" maxLength:"254" doc:"The sign-in address; empty: none. If the server sends e-mail, it takes effect once confirmed. Set it again to get a new code."`
+	Present string  `json:"present,omitempty" maxLength:"512" doc:"The current password, if there is one. Required to change the address."`
+}
+
+func (s *server) updateMe(ctx context.Context, actor registry.Actor, in *struct{ Body MeChange }) (*body[Me], error) {
+	if _, err := s.registry.SetMe(ctx, actor, registry.PersonChange{Name: in.Body.Name, Email: in.Body.Email, Present: secret.New(in.Body.Present)}); err != nil {
+		return nil, err
+	}
+	return s.me(ctx, actor, nil)
+}
+
+// NewPassword is a password, and the one before.
+type NewPassword struct {
+	Password string `json:"password" minLength:"1" maxLength:"512" doc:"At least 10 characters, and not a common password."`
+	Present  string `json:"present,omitempty" maxLength:"512" doc:"The current password, if there is one."`
+}
+
+func (s *server) setPassword(ctx context.Context, actor registry.Actor, in *struct{ Body NewPassword }) error {
+	return s.registry.SetPassword(ctx, actor, secret.New(in.Body.Present), secret.New(in.Body.Password))
+}
+
+func (s *server) deleteOtherSessions(ctx context.Context, actor registry.Actor, _ *struct{}) error {
+	return s.registry.EndOtherSessions(ctx, actor)
+}
+
+// Factor is a second factor: an authenticator or a passkey.
+type Factor struct {
+	ID        string     `json:"id"`
+	Kind      string     `json:"kind" enum:"totp,passkey" doc:"Passkeys are made in the console."`
+	Name      string     `json:"name"`
+	Confirmed bool       `json:"confirmed" doc:"It was confirmed with a code, and is active."`
+	Created   time.Time  `json:"created"`
+	Used      *time.Time `json:"used,omitempty" doc:"When a passkey was last used."`
+}
+
+func factor(f registry.Factor) Factor {
+	x := Factor{ID: f.ID, Kind: f.Kind, Name: f.Name, Confirmed: f.Confirmed, Created: utc(f.Created)}
+	if !f.Used.IsZero() {
+		used := utc(f.Used)
+		x.Used = &used
+	}
+	return x
+}
+
+// Factors are the second factors of a person.
+type Factors struct {
+	Items    []Factor `json:"items"`
+	Recovery int      `json:"recovery_codes" doc:"How many recovery codes are left."`
+}
+
+func (s *server) listFactors(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[Factors], error) {
+	all, left, err := s.registry.Factors(ctx, actor)
+	if err != nil {
+		return nil, err
+	}
+	return &body[Factors]{Body: Factors{Items: newList(all, "", factor).Body.Items, Recovery: left}}, nil
+}
+
+// NewFactor names an authenticator.
+type NewFactor struct {
+	Name string `json:"name,omitempty" maxLength:"50" doc:"A name that tells it apart from others."`
+}
+
+// FactorWithURL is a new authenticator.
+type FactorWithURL struct {
+	Factor
+	URL string `json:"url" doc:"otpauth, for the authenticator: as a QR code, or to copy. It has the secret, and is shown this once."`
+}
+
+func (s *server) createFactor(ctx context.Context, actor registry.Actor, in *struct{ Body NewFactor }) (*body[FactorWithURL], error) {
+	f, url, err := s.registry.AddFactor(ctx, actor, in.Body.Name)
+	if err != nil {
+		return nil, err
+	}
+	return &body[FactorWithURL]{Body: FactorWithURL{Factor: factor(f), URL: url.Reveal()}}, nil
+}
+
+type InFactor struct {
+	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The second factor."`
+}
+
+// Code is one of a second factor.
+type Code struct {
+	Code string `json:"code" minLength:"1" maxLength:"32"`
+}
+
+// RecoveryCodes are good once each, in place of an authenticator.
+type RecoveryCodes struct {
+	Codes []string `json:"recovery_codes,omitempty" doc:"Shown only once. Absent: the previous ones stay valid."`
+}
+
+func recoveryCodes(all []secret.String) *body[RecoveryCodes] {
+	var b body[RecoveryCodes]
+	for _, c := range all {
+		b.Body.Codes = append(b.Body.Codes, c.Reveal())
+	}
+	return &b
+}
+
+func (s *server) confirmFactor(ctx context.Context, actor registry.Actor, in *struct {
+	InFactor
+	Body Code
+}) (*body[RecoveryCodes], error) {
+	all, err := s.registry.ConfirmFactor(ctx, actor, in.ID, secret.New(in.Body.Code))
+	if err != nil {
+		return nil, err
+	}
+	return recoveryCodes(all), nil
+}
+
+func (s *server) deleteFactor(ctx context.Context, actor registry.Actor, in *InFactor) error {
+	return s.registry.DeleteFactor(ctx, actor, in.ID)
+}
+
+func (s *server) renewRecovery(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[RecoveryCodes], error) {
+	all, err := s.registry.RenewRecoveries(ctx, actor)
+	if err != nil {
+		return nil, err
+	}
+	return recoveryCodes(all), nil
+}
+
+func (s *server) verifyMe(ctx context.Context, actor registry.Actor, in *struct{ Body Code }) error {
+	return s.registry.VerifySession(ctx, actor, secret.New(in.Body.Code))
+}

@@ -1,0 +1,261 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// Recording says what an organisation records, and for how many days it keeps it.
+type Recording struct {
+	Enabled    *bool    `json:"enabled,omitempty"`
+	Topics     []string `json:"topics,omitempty" doc:"Topic filters, in an organisation without devices. None: all topics."`
+	RawDays    int64    `json:"raw_days,omitempty" minimum:"1"`
+	MinuteDays int64    `json:"minute_days,omitempty" minimum:"1"`
+	HourDays   int64    `json:"hour_days,omitempty" minimum:"1"`
+	DayDays    int64    `json:"day_days,omitempty" minimum:"1"`
+}
+
+func recordingOf(s history.Settings, err error) (*body[Recording], error) {
+	return &body[Recording]{Body: Recording{&s.Enabled, s.Topics, s.Keep.Raw, s.Keep.Minutes, s.Keep.Hours, s.Keep.Days}}, err
+}
+
+func (s *server) getRecording(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Recording], error) {
+	return recordingOf(s.history.Settings(ctx, actor, in.org()))
+}
+
+func (s *server) updateRecording(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body Recording
+}) (*body[Recording], error) {
+	b := in.Body
+	return recordingOf(s.history.Configure(ctx, actor, in.org(), history.Change{Enabled: b.Enabled, Topics: b.Topics,
+		Keep: tsdb.Retention{Raw: b.RawDays, Minutes: b.MinuteDays, Hours: b.HourDays, Days: b.DayDays}}))
+}
+
+// Reading is one value of a channel, or the aggregate of a step that starts at its time.
+type Reading struct {
+	Time   time.Time   `json:"time"`
+	Value  exactNumber `json:"value,omitempty" doc:"The number, or the average of the step. Booleans are 0 and 1."`
+	Text   storedText  `json:"text,omitempty"`
+	Min    *float64    `json:"min,omitempty"`
+	Max    *float64    `json:"max,omitempty"`
+	Count  int64       `json:"count,omitempty"`
+	Digits string      `json:"digits,omitempty" doc:"The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round."`
+	Empty  bool        `json:"empty,omitempty" doc:"The reading is a text without characters."`
+}
+
+// A storedText is a text as the history has it.
+type storedText string
+
+// MarshalJSON implements json.Marshaler.
+func (t storedText) MarshalJSON() ([]byte, error) { return json.Marshal(reading.PlainText(string(t))) }
+
+// An exactNumber is a number that is sent with all its digits.
+type exactNumber string
+
+// MarshalJSON implements json.Marshaler.
+func (n exactNumber) MarshalJSON() ([]byte, error) { return []byte(n), nil }
+
+// Schema implements huma.SchemaProvider.
+func (exactNumber) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Type: huma.TypeNumber, Format: "double"}
+}
+
+func readingOf(p tsdb.Point, aggregate bool) Reading {
+	r := Reading{Time: p.At(), Text: storedText(p.Text), Empty: p.Text == reading.EmptyText}
+	switch {
+	case p.Text != "":
+	case !aggregate && reading.IsLongInteger(p.Sum, p.Residue):
+		r.Digits = reading.FormatNumber(p.Sum, p.Residue)
+		r.Value = exactNumber(r.Digits)
+	default:
+		number, _ := json.Marshal(p.Mean()) // it is finite
+		r.Value = exactNumber(number)
+	}
+	if aggregate {
+		r.Min, r.Max, r.Count = &p.Min, &p.Max, p.Count
+	}
+	return r
+}
+
+// Channel is a series of readings of one device.
+type Channel struct {
+	Device  string   `json:"device" doc:"TYPE:ID, or a topic."`
+	Channel string   `json:"channel"`
+	Last    *Reading `json:"last,omitempty"`
+	Unit    string   `json:"unit,omitempty" doc:"If the events name one, as those of the edge agent do."`
+}
+
+// InSource names a device, or a topic.
+type InSource struct {
+	InOrg
+	Device string `query:"device" maxLength:"200" doc:"ID or TYPE:ID; in an organisation without devices, a topic."`
+}
+
+// InReadings names readings.
+type InReadings struct {
+	InSource
+	Channel string    `query:"channel" maxLength:"200"`
+	Since   time.Time `query:"since" doc:"Default: 24 hours before until."`
+	Until   time.Time `query:"until" doc:"Not included. Default: up to the latest reading."`
+}
+
+func (in InReadings) period() (from, to time.Time) {
+	from, to = in.Until.Add(-24*time.Hour), in.Until
+	if to.IsZero() {
+		from, to = time.Now().Add(-24*time.Hour), time.Now().Add(reading.MaxAhead)
+	}
+	if !in.Since.IsZero() {
+		from = in.Since
+	}
+	return from, to
+}
+
+func (s *server) listChannels(ctx context.Context, actor registry.Actor, in *struct {
+	InSource
+	Limit int `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of results."`
+	After int `query:"after" minimum:"0" doc:"The value of next on the page before."`
+}) (*body[list[Channel]], error) {
+	r, err := s.history.Reader(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	all, err := r.Channels(ctx, in.Device)
+	if err != nil {
+		return nil, err
+	}
+	out := &body[list[Channel]]{Body: list[Channel]{Items: []Channel{}}}
+	if all = all[min(in.After, len(all)):]; len(all) > in.Limit {
+		all, out.Body.Next = all[:in.Limit], strconv.Itoa(in.After+in.Limit)
+	}
+	units, err := r.Units(ctx, all...)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range all {
+		x := Channel{Device: c.Source, Channel: c.Channel, Unit: units[c.Name]}
+		if last, err := c.Last(ctx); err != nil {
+			return nil, err
+		} else if last != nil {
+			x.Last = new(readingOf(*last, false))
+		}
+		out.Body.Items = append(out.Body.Items, x)
+	}
+	return out, nil
+}
+
+func (s *server) listReadings(ctx context.Context, actor registry.Actor, in *struct {
+	InReadings
+	Step int64  `query:"step" minimum:"0" maximum:"31622400" doc:"Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves."`
+	Zone string `query:"zone" maxLength:"60" doc:"A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday."`
+}) (*body[list[Reading]], error) {
+	r, err := s.history.Reader(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	c, err := r.Channel(ctx, in.Device, in.Channel)
+	if err != nil {
+		return nil, err
+	}
+	from, to := in.period()
+	points, err := c.Query(ctx, from, to, time.Duration(in.Step)*time.Second, in.Zone)
+	out := &body[list[Reading]]{Body: list[Reading]{Items: make([]Reading, len(points))}}
+	for i, p := range points {
+		out.Body.Items[i] = readingOf(p, in.Step > 0)
+	}
+	return out, err
+}
+
+func (s *server) exportReadings(ctx context.Context, actor registry.Actor, in *struct {
+	InReadings
+	Format string `query:"format" enum:"csv,parquet" default:"csv"`
+}) (*huma.StreamResponse, error) {
+	r, err := s.history.Reader(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	x := history.Export{Channels: make([]history.Channel, 1)}
+	if x.From, x.To = in.period(); in.Channel == "" {
+		x.Channels, err = r.Channels(ctx, in.Device)
+	} else {
+		x.Channels[0], err = r.Channel(ctx, in.Device, in.Channel)
+	}
+	if err != nil {
+		return nil, err
+	}
+	release, err := r.ExportTurn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	write, kind := x.WriteCSV, "text/csv; charset=utf-8"
+	if in.Format == "parquet" {
+		write, kind = x.WriteParquet, "application/vnd.apache.parquet"
+	}
+	return &huma.StreamResponse{Body: func(ctx huma.Context) {
+		defer release()
+		r, w := humago.Unwrap(ctx)
+		out := &rechecked{w: &lasting{w: w, rc: http.NewResponseController(w), kind: kind}, check: func() error {
+			actor, err := s.caller(r)
+			if err == nil {
+				_, err = s.history.Reader(r.Context(), actor, in.org())
+			}
+			return err
+		}}
+		if err := write(r.Context(), out); err != nil {
+			s.log.InfoContext(r.Context(), "export of readings cut short", "request", requestID(r.Context()), "err", err)
+			panic(http.ErrAbortHandler)
+		}
+	}}, nil
+}
+
+// rechecked is a long answer that ends when its caller's credential is revoked.
+type rechecked struct {
+	w     io.Writer
+	check func() error
+	last  time.Time
+}
+
+func (r *rechecked) Write(p []byte) (int, error) {
+	if time.Since(r.last) > time.Second/2 {
+		if err := r.check(); err != nil {
+			return 0, err
+		}
+		r.last = time.Now()
+	}
+	return r.w.Write(p)
+}
+
+func (s *server) deleteReadings(ctx context.Context, actor registry.Actor, in *struct {
+	InSource
+	Channel string `query:"channel" maxLength:"200" doc:"Default: all channels of the device."`
+}) error {
+	return s.history.Delete(ctx, actor, in.org(), in.Device, in.Channel)
+}
+
+// prometheus serves the query API of Prometheus, which has its own form of answers.
+func (s *server) prometheus(w http.ResponseWriter, r *http.Request) {
+	s.authenticate(humago.NewContext(&huma.Operation{}, r, w), func(c huma.Context) {
+		ctx := c.Context()
+		reader, err := s.history.Reader(ctx, actorOf(ctx), auth.OrgID(r.PathValue("org")))
+		if err == nil {
+			err = s.promql.Serve(w, r, reader, r.PathValue("endpoint"))
+		}
+		if err != nil {
+			s.noteDenied(ctx, err)
+			s.problem(ctx, err).write(w)
+		}
+	})
+}

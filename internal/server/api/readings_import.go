@@ -1,0 +1,106 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+)
+
+// ReadingImport is past readings of one channel. Those that exist already stay as they are.
+type ReadingImport struct {
+	Device  string    `json:"device" maxLength:"200"`
+	Channel string    `json:"channel,omitempty" maxLength:"200"`
+	Times   []int64   `json:"times,omitempty" doc:"Milliseconds since 1970. With none, only the device is checked."`
+	Values  []float64 `json:"values,omitempty" doc:"One for each time."`
+	Texts   []string  `json:"texts,omitempty" doc:"None, or one for each time. One that is not empty replaces the value."`
+}
+
+func (s *server) importReadings(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body ReadingImport
+}) error {
+	b := in.Body
+	if len(b.Values) != len(b.Times) || len(b.Texts) > 0 && len(b.Texts) != len(b.Times) {
+		return errs.E(errs.Invalid, "values, and texts if given, must be as many as times")
+	}
+	values := make([]reading.Value, len(b.Times))
+	for i, t := range b.Times {
+		if values[i] = (reading.Value{Channel: b.Channel, Time: t, Number: b.Values[i]}); len(b.Texts) > 0 {
+			values[i].Text = b.Texts[i]
+		}
+	}
+	return s.history.Import(ctx, actor, in.org(), b.Device, values)
+}
+
+const (
+	// importBatches is the route of an import's readings, whose body may have maxImportBatch bytes.
+	importBatches  = "/orgs/{org}/readings/imports/{id}/batches"
+	maxImportBatch = 1 << 20
+)
+
+// ImportScope is what the audit record of an import covers. Its batches must stay within it.
+type ImportScope struct {
+	File     string    `json:"file,omitempty" maxLength:"255" doc:"A name for the audit record."`
+	Devices  []string  `json:"devices,omitempty" maxItems:"500" doc:"IDs, TYPE:ID or topics. None: all that the caller may publish for."`
+	Readings int64     `json:"readings" minimum:"1" doc:"How many readings the batches have in all."`
+	First    time.Time `json:"first" doc:"The time of the earliest reading."`
+	Last     time.Time `json:"last" doc:"The time of the latest reading."`
+}
+
+// StartedImport is an import that takes batches of readings.
+type StartedImport struct {
+	ID      string    `json:"id"`
+	Expires time.Time `json:"expires"`
+}
+
+// ImportBatch is a part of an import's readings.
+type ImportBatch struct {
+	CSV string `json:"csv" minLength:"1" doc:"Up to 25,000 rows of time, device, channel and value, as in an export, without a header. An empty device or channel is that of the row before."`
+}
+
+// ImportOutcomes says what became of the readings of a batch.
+type ImportOutcomes struct {
+	Outcomes []ImportOutcome `json:"outcomes" doc:"In the order of the rows. The counts add up to their number."`
+}
+
+// ImportOutcome is what became of successive readings.
+type ImportOutcome struct {
+	Outcome string `json:"outcome" enum:"stored,already_there,aggregated,crowded,no_channel,over_quota" doc:"All but stored and already_there were left out."`
+	Count   int    `json:"count"`
+}
+
+func (s *server) startImport(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	Body ImportScope
+}) (*body[StartedImport], error) {
+	b := in.Body
+	scope := history.ImportScope{File: b.File, Sources: b.Devices, Readings: b.Readings, First: b.First, Last: b.Last}
+	id, expires, err := s.history.StartImport(ctx, actor, in.org(), scope)
+	if err != nil {
+		return nil, err
+	}
+	return &body[StartedImport]{Body: StartedImport{ID: id, Expires: expires.UTC()}}, nil
+}
+
+func (s *server) importBatch(ctx context.Context, actor registry.Actor, in *struct {
+	InOrg
+	ID   string `path:"id" maxLength:"64"`
+	Body ImportBatch
+}) (*body[ImportOutcomes], error) {
+	outcomes, err := s.history.ImportBatch(ctx, actor, in.org(), in.ID, in.Body.CSV)
+	if err != nil {
+		return nil, err
+	}
+	runs := []ImportOutcome{}
+	for i, outcome := range outcomes {
+		if i == 0 || outcome != outcomes[i-1] {
+			runs = append(runs, ImportOutcome{Outcome: string(outcome)})
+		}
+		runs[len(runs)-1].Count++
+	}
+	return &body[ImportOutcomes]{Body: ImportOutcomes{Outcomes: runs}}, nil
+}

@@ -1,0 +1,58 @@
+package api
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// Role is a named set of permissions.
+type Role struct {
+	Name        string   `json:"name"`
+	Description string   `json:"description,omitempty"`
+	Builtin     bool     `json:"builtin" doc:"Built in, and cannot be changed."`
+	Permissions []string `json:"permissions"`
+}
+
+func role(r registry.Role) Role {
+	return Role{Name: r.Name, Description: r.Description, Builtin: r.Builtin, Permissions: r.Set.Names()}
+}
+
+type InRole struct {
+	InOrg
+	Role string `path:"role" minLength:"1" maxLength:"64" doc:"The role's name."`
+}
+
+func (s *server) listRoles(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Role]], error) {
+	all, err := s.registry.Roles(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", role), nil
+}
+
+// NewRole is what a role consists of.
+type NewRole struct {
+	Description string   `json:"description,omitempty" maxLength:"200"`
+	Permissions []string `json:"permissions" minItems:"1" maxItems:"64" doc:"Permission names. You cannot grant rights that you lack."`
+}
+
+func (s *server) putRole(ctx context.Context, actor registry.Actor, in *struct {
+	InRole
+	Body NewRole
+}) (*body[Role], error) {
+	set, err := rbac.Parse(in.Body.Permissions)
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.registry.PutRole(ctx, actor, registry.Role{Org: in.org(), Name: in.Role, Description: in.Body.Description, Set: set})
+	if err != nil {
+		return nil, err
+	}
+	return &body[Role]{Body: role(r)}, nil
+}
+
+func (s *server) deleteRole(ctx context.Context, actor registry.Actor, in *InRole) error {
+	return s.registry.DeleteRole(ctx, actor, in.org(), in.Role)
+}

@@ -1,0 +1,60 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// SignInApp is an application of an organisation that people sign in to.
+type SignInApp struct {
+	ID          string    `json:"id"`
+	ClientID    string    `json:"client_id" doc:"The OAuth client ID. The client uses PKCE and has no secret."`
+	Name        string    `json:"name"`
+	Redirects   []string  `json:"redirects"`
+	Permissions []string  `json:"permissions"`
+	Disabled    bool      `json:"disabled"`
+	Created     time.Time `json:"created"`
+}
+
+func signInApp(x registry.SignInApp) SignInApp {
+	return SignInApp{ID: x.ID, ClientID: x.ClientID(), Name: x.Name, Redirects: x.Redirects, Permissions: x.Permissions, Disabled: x.Disabled, Created: utc(x.Created)}
+}
+
+func (s *server) listSignInApps(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[SignInApp]], error) {
+	all, err := s.registry.SignInApps(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", signInApp), nil
+}
+
+type InSignInApp struct {
+	InOrg
+	ID string `path:"id" minLength:"1" maxLength:"36" doc:"The application."`
+}
+
+// SignInAppSettings are what such an application is made of beside its id.
+type SignInAppSettings struct {
+	Name        string   `json:"name,omitempty" maxLength:"100" doc:"Shown to the people who approve it; default: its id."`
+	Redirects   []string `json:"redirects" minItems:"1" maxItems:"10" doc:"The exact redirect URIs: https, or http://127.0.0.1 and http://[::1] with any port."`
+	Permissions []string `json:"permissions" minItems:"1" maxItems:"100" doc:"The permissions that it may request."`
+	Disabled    bool     `json:"disabled,omitempty"`
+}
+
+func (s *server) putSignInApp(ctx context.Context, actor registry.Actor, in *struct {
+	InSignInApp
+	Body SignInAppSettings
+}) (*body[SignInApp], error) {
+	b := in.Body
+	x, err := s.registry.PutSignInApp(ctx, actor, registry.SignInApp{Org: in.org(), ID: in.ID, Name: b.Name, Redirects: b.Redirects, Permissions: b.Permissions, Disabled: b.Disabled})
+	if err != nil {
+		return nil, err
+	}
+	return &body[SignInApp]{Body: signInApp(x)}, nil
+}
+
+func (s *server) deleteSignInApp(ctx context.Context, actor registry.Actor, in *InSignInApp) error {
+	return s.registry.DeleteSignInApp(ctx, actor, in.org(), in.ID)
+}

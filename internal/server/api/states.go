@@ -1,0 +1,39 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/device/twin"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// DeviceState is what is known about a device, as one logical interface has it.
+type DeviceState struct {
+	Interface string         `json:"interface" doc:"The id of the logical interface."`
+	Alias     string         `json:"alias,omitempty" doc:"Its other name."`
+	Name      string         `json:"name"`
+	Values    map[string]any `json:"values"`
+	Time      time.Time      `json:"time" doc:"When the last event that feeds it arrived."`
+	Changed   time.Time      `json:"changed" doc:"When it last changed."`
+}
+
+func deviceState(x twin.Seen) DeviceState {
+	return DeviceState{Interface: x.Interface, Alias: x.Alias, Name: x.Name, Values: x.Values, Time: utc(x.Event), Changed: utc(x.Changed)}
+}
+
+func (s *server) listStates(ctx context.Context, actor registry.Actor, in *InDevice) (*body[list[DeviceState]], error) {
+	all, err := s.twin.States(ctx, actor, in.org(), in.Type, in.ID)
+	if err != nil {
+		return nil, err
+	}
+	return newList(all, "", deviceState), nil
+}
+
+func (s *server) resetState(ctx context.Context, actor registry.Actor, in *struct {
+	InDevice
+	Interface string `path:"interface" minLength:"1" maxLength:"36" doc:"The id or alias of a logical interface."`
+}) error {
+	_, err := s.twin.Reset(ctx, actor, in.org(), in.Type, in.ID, in.Interface)
+	return err
+}

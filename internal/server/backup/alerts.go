@@ -1,0 +1,54 @@
+package backup
+
+import (
+	"context"
+	"encoding/hex"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// The alerts about a place. They name neither the place nor another organisation.
+var (
+	filesDamaged   = alert.Alert{Rule: "backup.damaged", Summary: "Files in a place for backups were damaged. The server writes again those that it can."}
+	backupsDamaged = alert.Alert{Rule: "backup.damaged", Summary: "A backup is damaged, and cannot be restored whole."}
+	backupsMissing = alert.Alert{Rule: "backup.damaged", Summary: "Backups have disappeared from a place. The server's log names them."}
+	pruneFailed    = alert.Alert{Rule: "backup.undeleted", Summary: "Old backups cannot be deleted."}
+	pruneLocked    = alert.Alert{Rule: "backup.undeleted", Summary: "Object Lock keeps old backups. They will be deleted when their lock ends."}
+	shredFailed    = alert.Alert{Rule: "backup.undeleted", Summary: "A deleted organisation cannot be erased from the backups yet."}
+)
+
+func overdue(problem string) alert.Alert {
+	return alert.Alert{Rule: "backup.overdue", Summary: problem}
+}
+
+// warn raises an alert in the server's first organisation. That may have members
+// who do not administer the server, so only the log names the place.
+func (s *Service) warn(ctx context.Context, address string, a alert.Alert) {
+	if ctx.Err() != nil {
+		return // the server is stopping, which is the cause
+	}
+	s.Log.Error("backup: "+a.Summary, "place", address)
+	var org auth.OrgID
+	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		return tx.QueryRowContext(ctx, `SELECT org FROM installation`).Scan(&org)
+	})
+	if err == nil {
+		a.Org = org
+		a.Subject = "backup:" + hex.EncodeToString(s.Ring.MAC("backup alert", []byte(address+a.Summary))[:3])
+		err = s.Alerts.Raise(ctx, a)
+	}
+	if err != nil && ctx.Err() == nil {
+		s.Log.Error("backup: cannot raise the alert", "err", err)
+	}
+}
+
+// remind is warn at most once a day. Only Run and its jobs call it.
+func (s *Service) remind(ctx context.Context, address string, a alert.Alert) {
+	if time.Since(s.warned[address+a.Summary]) > remindAfter {
+		s.warned[address+a.Summary] = time.Now()
+		s.warn(ctx, address, a)
+	}
+}

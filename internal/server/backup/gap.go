@@ -1,0 +1,54 @@
+package backup
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Gap is the time between a backup and its restore, which the server has forgotten.
+type Gap struct{ From, To time.Time }
+
+func newGap(backup time.Time) Gap { return Gap{backup, time.Now()} }
+
+func (g Gap) record(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, lost []string) error {
+	const q = `INSERT INTO restore_gap (org, backup_at, restored_at) VALUES ($1, $2, $3)
+		ON CONFLICT (org) DO UPDATE SET backup_at = excluded.backup_at, restored_at = excluded.restored_at`
+	if _, err := tx.ExecContext(ctx, q, org, g.From.UnixMicro(), g.To.UnixMicro()); err != nil {
+		return err
+	}
+	detail := map[string]any{"backup": g.From}
+	if len(lost) > 0 {
+		detail["lost"] = some(lost, "; ")
+	}
+	return a.Record(ctx, tx, org, "org.restore", string(org), detail)
+}
+
+func (s *Service) loadGaps(ctx context.Context) error {
+	return s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		rows, err := tx.QueryContext(ctx, `SELECT org, backup_at, restored_at FROM restore_gap`)
+		if err != nil {
+			return err
+		}
+		defer rows.Close()
+		for rows.Next() {
+			var org auth.OrgID
+			var from, to int64
+			if err := rows.Scan(&org, &from, &to); err != nil {
+				return err
+			}
+			s.gaps.Store(org, Gap{time.UnixMicro(from), time.UnixMicro(to)})
+		}
+		return rows.Err()
+	})
+}
+
+// Gap returns the gap of an organisation's last restore, if it had one.
+func (s *Service) Gap(org auth.OrgID) (Gap, bool) {
+	v, _ := s.gaps.Load(org)
+	g, ok := v.(Gap)
+	return g, ok
+}

@@ -1,0 +1,166 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/server/backup/archive"
+	"github.com/keepmq/keepmq/internal/server/backup/place"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/dump"
+	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
+)
+
+// current lists the tables that a restore into a running server leaves alone: keys,
+// what shuts somebody out, what must happen only once, and what was used.
+var current = []string{"data_key", "ca_org_authority", "lockout", "revoked_token", "support_access", "letter", "kept_answer", "usage_day",
+	"artifact_signer", "artifact_root", "artifact_root_state", "artifact_upload", "artifact_token", "artifact_download", "reading_import"}
+
+// An OrgRestore asks to replace one organisation by its copy in a backup.
+type OrgRestore struct {
+	From      place.Access
+	At        time.Time
+	Keys      map[string]string // from Source.Keys; they are not stored
+	AllowLoss bool              // as in Source
+}
+
+// RestoreOrg starts r.
+func (s *Service) RestoreOrg(ctx context.Context, a registry.Actor, r OrgRestore) (Job, error) {
+	if err := s.Registry.MayTakeKeys(ctx, a); err != nil {
+		return Job{}, err
+	}
+	if len(r.Keys) != 2 {
+		return Job{}, errs.E(errs.Invalid, "keys must hold the key of the installation and of one organisation")
+	}
+	return s.startRestore(func(ctx context.Context) ([]string, error) {
+		p, err := s.OpenPlace(ctx, r.From)
+		if err != nil {
+			return nil, err
+		}
+		defer p.Close()
+		in := archive.Archive{Place: p, Faults: new(archive.Faults)}
+		defer func() {
+			if err := in.MarkFaults(ctx); err != nil {
+				s.Log.Warn("backup: cannot mark the damaged files", "place", r.From.Address, "err", err)
+			}
+		}()
+		b, err := in.At(ctx, r.At)
+		if err != nil {
+			return nil, Advise(ctx, in, b.Time, err)
+		}
+		src, err := openParts(b, r.Keys)
+		if err == nil {
+			err = src.Check(s.Format)
+		}
+		if err != nil {
+			return nil, err
+		}
+		src.AllowLoss, src.single = r.AllowLoss, true
+		if err := s.withScratch(func(file string) error { return s.restoreOrg(ctx, a, src, file) }); err != nil {
+			return nil, Advise(ctx, in, b.Time, err)
+		}
+		if report, lost := src.Report(); lost {
+			err = errs.While("the organisation is restored, but its alert cannot be raised", s.Alerts.RaiseDamage(ctx, report))
+		}
+		return src.Lost(), err
+	})
+}
+
+// restoreOrg fetches and checks everything before it touches running data.
+func (s *Service) restoreOrg(ctx context.Context, a registry.Actor, src *Source, file string) error {
+	org := src.Orgs()[0]
+	p := src.parts[string(org)]
+	if p.about.Installation != s.installation() {
+		return errors.New("the backup is of another server; restore it into a new folder with --data")
+	}
+	state, err := src.LoadState(ctx, file)
+	if err != nil {
+		return err
+	}
+	defer state.Close()
+	spool, err := archive.NewSpool(s.Dir)
+	if err != nil {
+		return err
+	}
+	defer spool.Close()
+	ring, err := keyring.Open(ctx, s.Dir, state) // the server lacks the key if it lacks the organisation
+	if err != nil {
+		return err
+	}
+	sealer, err := ring.Sealer(ctx, org)
+	if err != nil {
+		return err
+	}
+	var messages, history archive.Records
+	keepAs := func(kept *archive.Records) func(archive.Records) error {
+		return func(records archive.Records) (err error) {
+			*kept, err = spool.Keep(records)
+			return err
+		}
+	}
+	if err := src.readMessages(ctx, org, s.scratch(), keepAs(&messages)); err != nil {
+		return err
+	}
+	if err := src.readHistory(ctx, org, sealer, keepAs(&history)); err != nil {
+		return err
+	}
+	defer s.Blobs.Hold()()
+	if err := src.restoreArtifacts(ctx, org, state, sealer, s.Blobs); err != nil { // it only adds files
+		return err
+	}
+	if err := src.checkLosses(); err != nil {
+		return err
+	}
+	ctx, begun := context.WithoutCancel(ctx), false // a graceful stop waits for the end
+	err = s.Replacing(ctx, org, func() error {
+		return s.Engine.Import(ctx, org, messages, func() error {
+			if err := s.replaceRows(ctx, a, src, state); err != nil {
+				return err
+			}
+			begun = true
+			s.Registry.Restored(org)
+			// A backup from an older release has no history of rights.
+			return errors.Join(s.Registry.RecordRights(ctx), s.Series.Import(ctx, org, history))
+		})
+	})
+	if begun {
+		return errs.While("the organisation is only partly restored; fix the cause and restore it again", err)
+	}
+	return err
+}
+
+func (s *Service) replaceRows(ctx context.Context, a registry.Actor, src *Source, from *sqlite.DB) error {
+	org, gap := src.Orgs()[0], newGap(src.Time)
+	all, err := dump.ReadSchema(ctx, from)
+	if err != nil {
+		return err
+	}
+	return s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		var exists, deleted bool
+		const q = `SELECT EXISTS (SELECT 1 FROM org WHERE id = $1), EXISTS (SELECT 1 FROM retired_org WHERE id = $1)`
+		if err := tx.QueryRowContext(ctx, q, org).Scan(&exists, &deleted); err != nil {
+			return err
+		}
+		schema := all
+		if deleted {
+			return archive.ErrDeleted
+		} else if exists {
+			schema = all.Without(current...)
+		}
+		if err := schema.Empty(ctx, tx, string(org)); err != nil {
+			return err
+		}
+		if err := copyRows(ctx, schema, from, tx, org); err != nil {
+			return err
+		}
+		if err := src.quarantineLost(ctx, tx); err != nil {
+			return err
+		}
+		tx.OnCommit(func() { s.gaps.Store(org, gap) })
+		return gap.record(ctx, tx, a, org, src.lostOf(org))
+	})
+}

@@ -1,0 +1,215 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/server/backup/archive"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/dump"
+	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A backup works in short bursts, so that messages rarely wait for a core.
+const (
+	burst = 150 * time.Microsecond
+	rest  = time.Millisecond
+)
+
+func pacer() func() {
+	began := time.Now()
+	return func() {
+		if time.Since(began) > burst {
+			time.Sleep(rest)
+			began = time.Now()
+		}
+	}
+}
+
+// A snapshot is all stores at one moment. The SQL rows are spooled, because a
+// transaction must not stay open for a slow upload.
+type snapshot struct {
+	time     time.Time
+	messages engine.Snapshot
+	history  tsdb.Snapshot
+	spool    *archive.Spool
+	state    map[string]archive.Records
+	about    map[string]about
+}
+
+func (n *snapshot) close() {
+	if n.messages != nil {
+		_ = n.messages.Close()
+	}
+	if n.history != nil {
+		_ = n.history.Close()
+	}
+	if n.spool != nil {
+		_ = n.spool.Close()
+	}
+}
+
+// backUp checks a share of a claimed place, writes one backup there, and applies the retention.
+func (s *Service) backUp(ctx context.Context, a registry.Actor, set *settings, t *target, in archive.Archive) error {
+	survey, unchecked := s.scrub(ctx, t, in)
+	w := &archive.Writer{Archive: in, Ring: s.Ring, Recipient: set.Recipient, Pace: pacer(),
+		Delegated: []string{streamMessages, streamHistory, streamArtifacts},                        // their content is already sealed
+		Copied:    []string{streamState, streamFiles, streamMessagesOutline, streamHistoryOutline}} // the others are of no use without them
+	if err := s.write(ctx, w); err != nil {
+		return err
+	}
+	if token, err := s.owner(ctx, in, false); err != nil {
+		return err
+	} else if !slices.Contains(t.Tokens, token) {
+		return errCopy
+	}
+	x, err := w.Commit(ctx)
+	if err != nil {
+		return err
+	}
+	unchecked = errors.Join(unchecked, s.reportMissing(ctx, t, in, set.Keep, x.Time))
+	// A survey reads every index, and a place that keeps all of them has ever more.
+	survey = survey || !set.Keep.Forever || len(t.Damaged) > 0
+	locked, unpruned := s.prune(ctx, t, in, set.Keep, x.Time, survey)
+	if unpruned != nil {
+		s.remind(ctx, t.Address, pruneFailed)
+	} else if locked > 0 && t.Locked == 0 {
+		s.warn(ctx, t.Address, pruneLocked)
+	}
+	times, err := in.Times(ctx)
+	if err != nil {
+		return err
+	}
+	err = s.note(ctx, a, t.Address, "backup.create", map[string]any{"time": x.Time, "bytes": x.Bytes}, func(t *target) {
+		t.setBackups(times)
+		t.Bytes, t.Written = x.Bytes, w.Written
+		t.Locked, t.PruneError = locked, text(unpruned)
+	})
+	return errors.Join(err, errs.While("the backup is complete, but old ones cannot be deleted", unpruned),
+		errs.While("the backup is complete, but old ones cannot be checked", unchecked))
+}
+
+func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
+	if s.schema == nil {
+		if s.schema, err = s.readSchema(ctx); err != nil {
+			return err
+		}
+	}
+	defer s.Blobs.Hold()()
+	n := &snapshot{state: map[string]archive.Records{}, about: map[string]about{}}
+	defer n.close()
+	if n.spool, err = archive.NewSpool(s.Dir); err != nil {
+		return err
+	}
+	if err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error { return s.snapshot(ctx, tx, n, w.Pace) }); err != nil {
+		return err
+	}
+	w.Time = n.time
+	orgs := slices.DeleteFunc(slices.Sorted(maps.Keys(n.state)), func(part string) bool { return part == archive.Installation })
+	for _, part := range append(orgs, archive.Installation) {
+		a := n.about[part]
+		streams := map[string]archive.Records{streamState: n.state[part]}
+		if org := auth.OrgID(part); part == archive.Installation {
+			streams[streamFiles], a.Digests = readFiles(s.Dir, s.Skip), w.Digests()
+		} else {
+			streams[streamMessages], streams[streamHistory] = n.messages.Export(ctx, org), n.history.Export(org)
+			streams[streamMessagesOutline] = n.messages.Outline(ctx, org)
+			streams[streamHistoryOutline] = s.outlineHistory(ctx, org, streams[streamHistory], w.Pace)
+			streams[streamArtifacts] = s.Blobs.Export(ctx, org)
+		}
+		if err := w.WritePart(ctx, part, a, streams); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) snapshot(ctx context.Context, tx *store.Tx, n *snapshot, pace func()) (err error) {
+	var resume func() bool
+	n.time = time.Now().UTC().Truncate(time.Millisecond)
+	if n.messages, resume, err = s.Engine.Snapshot(); err != nil {
+		return err
+	}
+	orgs, err := store.Column[string](ctx, tx, `SELECT id FROM org`) // the first read fixes what tx sees
+	if err == nil {
+		n.history, err = s.Series.Snapshot()
+	}
+	if inTime := resume(); err != nil {
+		return err
+	} else if !inTime {
+		return errors.New("the database answered too slowly for a consistent backup; try again")
+	}
+	missing, err := s.schema.Count(ctx, tx)
+	if err != nil {
+		return err
+	}
+	for _, org := range append(orgs, "") {
+		part, a := archive.Installation, about{Installation: s.installation(), Format: s.Format, Schema: sqlite.Version(), Parts: len(orgs) + 1, Rows: map[string]int64{}}
+		if org != "" {
+			part = org
+			if err := tx.QueryRowContext(ctx, `SELECT name FROM org WHERE id = $1`, org).Scan(&a.Name); err != nil {
+				return err
+			}
+		}
+		n.about[part] = a
+		n.state[part], err = n.spool.Keep(func(add func(key, value []byte) error) error {
+			return s.schema.Rows(ctx, tx, org)(func(table, row []byte) error {
+				a.Rows[string(table)]++
+				missing[string(table)]--
+				pace()
+				return add(table, row)
+			})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return balanced(missing)
+}
+
+// balanced fails unless two counts of rows cancel out in every table.
+func balanced(difference map[string]int64) error {
+	for table, n := range difference {
+		if n != 0 {
+			return fmt.Errorf("the copy of table %s is off by %d rows", table, n)
+		}
+	}
+	return nil
+}
+
+// readSchema describes the tables. PostgreSQL has those of a new SQLite database.
+func (s *Service) readSchema(ctx context.Context) (schema dump.Schema, err error) {
+	if db, ok := s.DB.(*sqlite.DB); ok {
+		return dump.ReadSchema(ctx, db)
+	}
+	err = s.withScratch(func(file string) error {
+		db, err := sqlite.Open(ctx, file)
+		if err != nil {
+			return err
+		}
+		schema, err = dump.ReadSchema(ctx, db)
+		return errors.Join(err, db.Close())
+	})
+	return schema, err
+}
+
+func (s *Service) scratch() string { return filepath.Join(s.Dir, "scratch.new") }
+
+// withScratch gives use the name for a temporary database.
+func (s *Service) withScratch(use func(file string) error) error {
+	if err := os.Mkdir(s.scratch(), 0o700); err != nil {
+		return err
+	}
+	return errors.Join(use(filepath.Join(s.scratch(), "state.db")), os.RemoveAll(s.scratch()))
+}

@@ -1,0 +1,218 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
+)
+
+const rootYears = 10
+
+func artifactRoot(e *env) *cobra.Command {
+	return group("root", "The TUF root, whose key the server never sees", artifactRootCreate(e), artifactRootShow(e), artifactRootStatus(e), artifactRootRenew(e), artifactRootDelete(e))
+}
+
+func artifactRootCreate(e *env) *cobra.Command {
+	var out string
+	var years int
+	c := &cobra.Command{
+		Use: "create", Short: "Make the root key, and start signing; an owner's first push does it too", Args: args(0, 0),
+		RunE: e.withOrg(func(c orgCall, _ []string) error {
+			if _, err := c.proof(); !errors.Is(err, errUnsigned) {
+				return cmp.Or(err, hint("replace its keys with keepmq artifact root renew", "this organisation has a root"))
+			}
+			return e.createRoot(c, out, years)
+		}),
+	}
+	c.Flags().StringVar(&out, "out", "", "the new file for the root key (default: in the settings folder)")
+	c.Flags().IntVar(&years, "years", rootYears, "how long the root is valid")
+	return c
+}
+
+func (e *env) createRoot(c orgCall, keyFile string, years int) error {
+	base, err := e.trustPath(c.org)
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(base), 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	status, err := c.rootStatus()
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(base + rootSuffix); status.Restored && (err == nil || status.DeviceVersion > 0) {
+		return hint("bring it back with keepmq artifact root renew ROOT-KEY; if the key is lost, run keepmq artifact root delete and then root create",
+			"the server was restored from a backup without the root that devices trust")
+	}
+	if status.Restored {
+		e.note("This server was restored from a backup without a root. Devices that trust one made after that backup need the new root.json.")
+	}
+	return e.addRoot(c, rootChange{version: 1, years: years, newKeyFile: first(keyFile, base+time.Now().Format("-20060102-150405")+".root.key")})
+}
+
+// A rootChange describes the roots that follow the server's newest.
+type rootChange struct {
+	after      int      // the version of the server's newest root
+	lost       []string // the roots after that one, from before a restore
+	version    int      // of the new root
+	years      int
+	keys       []ed25519.PrivateKey // the root key, and earlier ones
+	newKeyFile string               // if set, a new key replaces the root key
+}
+
+// chain returns the lost roots, and new ones up to the new version. Clients take roots one
+// version at a time, so those in between must exist, and be signed with every key that a
+// client may trust.
+func (r rootChange) chain(online ed25519.PublicKey, newKey ed25519.PrivateKey) ([]string, error) {
+	roots := slices.Clone(r.lost)
+	for version := r.after + len(r.lost) + 1; version <= r.version; version++ {
+		keys := r.keys
+		if version == r.version && newKey != nil {
+			keys = append([]ed25519.PrivateKey{newKey}, keys...)
+		}
+		root, err := tuf.NewRoot(int64(version), time.Now().AddDate(r.years, 0, 0), online, keys...)
+		if err != nil {
+			return nil, err
+		}
+		roots = append(roots, root)
+	}
+	return roots, nil
+}
+
+// addRoot signs the roots of a change, and sends them to the server.
+func (e *env) addRoot(c orgCall, change rootChange) error {
+	if change.years < 1 || change.years > 50 {
+		return usage(c.Command, "--years must be 1 to 50")
+	}
+	newKeyFile := change.newKeyFile
+	var online client.ArtifactKey
+	base, err := e.trustPath(c.org)
+	if err == nil {
+		err = c.remote.call(c.Context(), http.MethodPost, c.path+"/artifact-keys", nil, &online)
+	}
+	if err == nil {
+		newKeyFile, err = textfile.Path(newKeyFile)
+	}
+	if err != nil {
+		return err
+	}
+	var newKey ed25519.PrivateKey
+	if newKeyFile != "" {
+		if newKey, err = writeRootKey(newKeyFile); err != nil {
+			return err
+		}
+	}
+	roots, err := change.chain(online.Public, newKey)
+	if err == nil && len(roots) == 1 {
+		err = c.remote.call(c.Context(), http.MethodPost, c.path+"/artifact-roots", client.ArtifactRoot{Root: roots[0]}, nil)
+	} else if err == nil {
+		err = c.remote.call(c.Context(), http.MethodPost, c.path+"/artifact-root-chains", client.ArtifactRootChain{Roots: roots}, nil)
+	}
+	if refused, ok := errors.AsType[*remoteError](err); ok && refused.status == http.StatusUnprocessableEntity && newKeyFile != "" {
+		_ = os.Remove(newKeyFile) // after any other error, the server may have taken the root
+	} else if newKeyFile != "" {
+		e.note("The new root key is %s. Move it off this machine and keep it safe: only keepmq artifact root renew needs it.", newKeyFile)
+	}
+	if err == nil {
+		err = saveFile(base+rootSuffix, []byte(roots[len(roots)-1]))
+	}
+	if err == nil {
+		_, _, err = e.fetchProof(c)
+	}
+	return err
+}
+
+func writeRootKey(name string) (ed25519.PrivateKey, error) {
+	_, key, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		return nil, err
+	}
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, hint("name a new file with --out", "%v", err)
+	}
+	if err = errors.Join(pem.Encode(f, &pem.Block{Type: "PRIVATE KEY", Bytes: der}), f.Sync(), f.Close()); err != nil {
+		return nil, errors.Join(err, os.Remove(name))
+	}
+	return key, nil
+}
+
+func readRootKey(name string) (ed25519.PrivateKey, error) {
+	text, err := textfile.ReadPEM(name)
+	if block, _ := pem.Decode(text); block != nil {
+		parsed, _ := x509.ParsePKCS8PrivateKey(block.Bytes)
+		if key, ok := parsed.(ed25519.PrivateKey); ok {
+			return key, nil
+		}
+	}
+	return nil, cmp.Or(err, fmt.Errorf("%s is not a root key, which must be an Ed25519 private key in PKCS #8", name))
+}
+
+func artifactRootShow(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "show", Short: "Print root.json, for devices to trust", Args: args(0, 0),
+		RunE: e.withOrg(func(c orgCall, _ []string) error {
+			_, v, err := e.fetchProof(c)
+			if err != nil {
+				return err
+			}
+			return e.printJSON([]byte(v.Root))
+		}),
+	}
+}
+
+func artifactRootStatus(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "Show when the root expires, and whether devices are ahead of it", Args: args(0, 0),
+		RunE: e.withOrg(func(c orgCall, _ []string) error {
+			return one(c.Context(), e, c.remote, http.MethodGet, c.path+"/artifact-root-status", nil, func(r client.RootStatus) error {
+				warning := artifact.RootStatus{Version: r.Version, Expires: r.Expires, DeviceVersion: r.DeviceVersion}.Warning(time.Now())
+				if warning == "" && r.Restored {
+					warning = "A backup was restored. If a root was made or renewed after it, run keepmq artifact root renew."
+				}
+				if r.Version == 0 {
+					return e.facts("Root", "none", "Warning", warning)
+				}
+				return e.facts("Root", fmt.Sprint(r.Version), "Expires", day(r.Expires), "Warning", warning)
+			})
+		}),
+	}
+}
+
+func artifactRootDelete(e *env) *cobra.Command {
+	var yes bool
+	c := &cobra.Command{
+		Use: "delete", Short: "Start again after the root key was lost", Args: args(0, 0),
+		RunE: e.withOrg(func(c orgCall, _ []string) error {
+			if err := e.sure(yes, "the root, so that each device must be given a new one"); err != nil {
+				return err
+			}
+			if err := c.remote.call(c.Context(), http.MethodDelete, c.path+"/artifact-roots", nil, nil); err != nil {
+				return err
+			}
+			return e.done("Deleted the root. Make a new one with keepmq artifact root create.")
+		}),
+	}
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	return c
+}

@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"crypto/ed25519"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
+)
+
+// spareRoots is how many versions the first renewal after a restore skips. A device whose
+// lost root has the same version as the server's newest would never ask for another, and
+// the server could not notice it.
+const spareRoots = 3
+
+func artifactRootRenew(e *env) *cobra.Command {
+	var change rootChange
+	var signatures string
+	c := &cobra.Command{
+		Use: "renew ROOT-KEY [EARLIER-KEY...]", Aliases: []string{"rotate"}, Args: args(1, 10),
+		Short: "Extend the root, and replace the server's signing key; after a restore, bring devices back",
+		RunE: e.withOrg(func(c orgCall, a []string) error {
+			for _, name := range a {
+				key, err := readRootKey(name)
+				if err != nil {
+					return err
+				}
+				if !slices.ContainsFunc(change.keys, func(k ed25519.PrivateKey) bool { return k.Equal(key) }) {
+					change.keys = append(change.keys, key)
+				}
+			}
+			return e.renewRoot(c, change, signatures)
+		}),
+	}
+	c.Flags().StringVar(&change.newKeyFile, "out", "", "replace the root key too, and write the new one to this file")
+	c.Flags().IntVar(&change.years, "years", rootYears, "how long the root is valid")
+	c.Flags().StringVar(&signatures, "signatures", "", "a FILE.tuf.json with roots that a restore has lost (default: what push or pull saved)")
+	return c
+}
+
+// renewRoot adds a root whose version is above every one that a device may trust.
+func (e *env) renewRoot(c orgCall, change rootChange, signatures string) error {
+	status, err := c.rootStatus()
+	if err != nil {
+		return err
+	}
+	server, err := c.proof()
+	if err != nil && !errors.Is(err, errUnsigned) {
+		return err
+	}
+	saved, err := e.savedRoots(c, signatures)
+	if err != nil {
+		return err
+	}
+	have := len(server.Roots)
+	suspect := status.Restored || status.DeviceVersion > 0
+	if have == 0 && !suspect && signatures == "" {
+		return errUnsigned
+	}
+	if have > 0 && len(saved) > 0 && saved[0] != server.Roots[0] {
+		if signatures != "" {
+			return hint("to go back to it, run keepmq artifact root delete first", "%s starts with another root than the server's", signatures)
+		}
+		saved = nil // an owner has started again since
+	}
+	if len(saved) > have && slices.Equal(saved[:have], server.Roots) {
+		change.lost = saved[have:]
+	}
+	change.after = have
+	change.version = max(have, len(saved), int(status.DeviceVersion)) + 1
+	if status.Restored {
+		change.version = max(change.version, have+spareRoots+1)
+	}
+	err = e.addRoot(c, change)
+	if refused, ok := errors.AsType[*remoteError](err); ok && refused.status == http.StatusUnprocessableEntity && change.version > have+1 {
+		return hint("if the root key was replaced after the restored backup, name the new key and then the earlier ones, or give --signatures", "%w", err)
+	}
+	if err != nil {
+		return err
+	}
+	return e.reportRenewal(c, change, saved)
+}
+
+// reportRenewal promises no more than is known about the roots that devices trust.
+func (e *env) reportRenewal(c orgCall, change rootChange, saved []string) error {
+	if len(saved) > 0 {
+		now, err := c.proof()
+		if err != nil {
+			return err
+		}
+		if !tuf.Follows(saved[len(saved)-1], now.Roots) {
+			return e.done("Root %d is in use. Devices that trust the lost root %d do not follow it, because their root key did not sign the next one; give them the new root.json.",
+				change.version, len(saved))
+		}
+	}
+	if change.version == change.after+1 {
+		return e.done("Root %d is in use. Devices follow it by themselves.", change.version)
+	}
+	return e.done("Root %d is in use. Devices follow it, also from a root that a restore has lost, if you named that root's key. The alert artifact.root_lost reports any that are further ahead. "+
+		"If you replaced the root key after the backup and have not named the new one, see \"After a restore\" in docs/artifacts.md.",
+		change.version)
+}
+
+// savedRoots returns the roots in a file of signatures, or with "" those that this machine saw last.
+func (e *env) savedRoots(c orgCall, signatures string) ([]string, error) {
+	base, err := e.trustPath(c.org)
+	if err != nil {
+		return nil, err
+	}
+	name := first(signatures, base+proofSuffix)
+	text, err := textfile.ReadText(name)
+	if signatures == "" && errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	var p tuf.Proof
+	if json.Unmarshal(text, &p) != nil || len(p.Roots) == 0 {
+		return nil, fmt.Errorf("%s has no roots; it must be a file of signatures, as keepmq artifact pull writes", name)
+	}
+	return p.Roots, nil
+}
+
+// rootStatus returns the zero status from an older server, which has none.
+func (c orgCall) rootStatus() (status client.RootStatus, err error) {
+	err = c.remote.call(c.Context(), http.MethodGet, c.path+"/artifact-root-status", nil, &status)
+	if refused, ok := errors.AsType[*remoteError](err); ok && refused.status == http.StatusNotFound {
+		err = nil
+	}
+	return status, err
+}

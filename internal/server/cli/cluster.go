@@ -1,0 +1,164 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/node"
+)
+
+// clusterCommands work on a node's machine, through its data folder.
+type clusterCommands struct {
+	*env
+	data, config string
+}
+
+func clusterCommand(e *env) *cobra.Command {
+	x := &clusterCommands{env: e}
+	c := group("cluster", "Run several servers as one, so that a machine can fail", x.init(), x.invite(), x.status(), x.balance(), x.remove(), x.recover())
+	c.PersistentFlags().StringVar(&x.data, "data", "", "data folder (default: the one in the configuration, or else "+serviceData+")")
+	c.PersistentFlags().StringVar(&x.config, "config", "", "configuration file of the server")
+	return c
+}
+
+func (x *clusterCommands) folder() (string, error) {
+	if x.data != "" {
+		return x.data, nil
+	}
+	c, err := config.Load(x.config)
+	if err != nil {
+		return "", mistakes(err)
+	}
+	_, here := os.Stat(c.Data)
+	if _, installed := os.Stat(filepath.Dir(serviceData)); x.config == "" && errors.Is(here, fs.ErrNotExist) && installed == nil {
+		return serviceData, nil
+	}
+	return c.Data, nil
+}
+
+func (x *clusterCommands) connected(run func(ctx context.Context, c *cluster.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		data, err := x.folder()
+		if err != nil {
+			return err
+		}
+		c, err := node.ConnectCluster(cmd.Context(), data)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		return run(cmd.Context(), c, args)
+	}
+}
+
+// answer prints v as JSON, or a line for people.
+func (x *clusterCommands) answer(v map[string]any, format string, a ...any) error {
+	return x.result(v, func() error {
+		_, err := fmt.Fprintf(x.out, format+"\n", a...)
+		return err
+	})
+}
+
+func (x *clusterCommands) init() *cobra.Command {
+	var r node.InitRequest
+	c := &cobra.Command{
+		Use: "init", Short: "Make this server the first node of a cluster", Args: args(0, 0),
+		Long: "Make this server the first node of a cluster, with all its data. A running server restarts by itself, and its\n" +
+			"clients reconnect once. It needs room for a second copy of its database and queues.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			if _, err := config.NodeAddress(r.Address); r.Address != "" && err != nil {
+				return &usageError{message: "--address: " + err.Error()}
+			}
+			if r.Groups < 1 || r.Groups > cluster.MaxGroups {
+				return &usageError{message: fmt.Sprintf("--groups: must be 1 to %d, not %d", cluster.MaxGroups, r.Groups)}
+			}
+			data, err := x.folder()
+			if err != nil {
+				return err
+			}
+			running, err := node.RequestCluster(c.Context(), data, r)
+			if err != nil {
+				return err
+			}
+			text := "This server is node 1 of a new cluster. To add a machine, run: keepmq cluster invite"
+			if !running {
+				text = "The server becomes node 1 of a new cluster when it starts. Start it, then run: keepmq cluster invite"
+			}
+			return x.answer(map[string]any{"running": running}, "%s", text)
+		},
+	}
+	c.Flags().StringVar(&r.Address, "address", "", "host:port at which other nodes reach this one (default: an address of this machine, port "+config.ClusterPort+")")
+	c.Flags().IntVar(&r.Groups, "groups", cluster.DefaultGroups, "number of groups that organisations are spread over; it cannot be changed later")
+	return c
+}
+
+func (x *clusterCommands) invite() *cobra.Command {
+	return &cobra.Command{
+		Use: "invite", Short: "Print the command that adds the next machine", Args: args(0, 0),
+		RunE: x.connected(func(ctx context.Context, c *cluster.Client, _ []string) error {
+			address, code, err := c.Invite(ctx)
+			if err != nil {
+				return err
+			}
+			return x.answer(map[string]any{"address": address, "code": code.Reveal()},
+				"Run this on the next machine within an hour. The code works once, and gives access to all data:\n\n  keepmq serve --join %s --code %s\n", shell(address), code.Reveal())
+		}),
+	}
+}
+
+func (x *clusterCommands) balance() *cobra.Command {
+	return &cobra.Command{
+		Use: "balance", Short: "Spread the groups evenly over the nodes; clients of moved groups reconnect", Args: args(0, 0),
+		RunE: x.connected(func(ctx context.Context, c *cluster.Client, _ []string) error {
+			moved, err := c.Balance(ctx)
+			if err != nil {
+				return err
+			}
+			return x.answer(map[string]any{"moved": moved}, "The cluster is balanced. Groups moved: %d.", moved)
+		}),
+	}
+}
+
+func (x *clusterCommands) remove() *cobra.Command {
+	return &cobra.Command{
+		Use: "remove NODE", Aliases: []string{"delete"}, Short: "Remove a node for good, by its number or address", Args: args(1, 1),
+		RunE: x.connected(func(ctx context.Context, c *cluster.Client, a []string) error {
+			if err := c.Remove(ctx, a[0]); err != nil {
+				return err
+			}
+			return x.answer(map[string]any{"removed": a[0]}, "Node %s has left the cluster. Erase its data folder: it holds the master key.", a[0])
+		}),
+	}
+}
+
+func (x *clusterCommands) recover() *cobra.Command {
+	var sure bool
+	c := &cobra.Command{
+		Use: "recover --others-are-gone", Short: "Continue with this node alone after the majority is lost for good", Args: args(0, 0),
+		Long: "Make this stopped node the only member of its cluster. Use it only when a majority of the nodes is lost for good.\n" +
+			"Messages and revocations that had not reached this node are lost. Never start the other nodes again.",
+		RunE: func(*cobra.Command, []string) error {
+			if !sure {
+				return &usageError{message: "this can lose acknowledged messages; confirm with --others-are-gone", hint: "keepmq cluster recover --help"}
+			}
+			data, err := x.folder()
+			if err == nil {
+				err = node.RecoverCluster(data)
+			}
+			if err != nil {
+				return err
+			}
+			return x.answer(map[string]any{"recovered": true}, "This node is the only member. Start it, check your latest revocations, and invite new nodes.")
+		},
+	}
+	c.Flags().BoolVar(&sure, "others-are-gone", false, "confirm that the other nodes will never run again")
+	return c
+}

@@ -1,0 +1,157 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
+)
+
+// batchBytes keeps a batch below the API's limit on its size.
+const batchBytes = 1_000_000
+
+// sendReadings imports a file under one audit record, and reports what became of it.
+func (e *env) sendReadings(ctx context.Context, r *remote, org, name string, file *readingfile.File) error {
+	var started client.StartedImport
+	if file.Readings > 0 {
+		if err := r.call(ctx, http.MethodPost, org+"/readings/imports", importScope(name, file), &started); err != nil {
+			return err
+		}
+	}
+	progress, clearBar := e.showProgress(ctx, "Importing")
+	report, err := file.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
+		return sendBatches(ctx, r, join(org+"/readings/imports", started.ID, "batches"), rows)
+	}, progress)
+	clearBar()
+	e.noteReport(report)
+	if err != nil {
+		message, advice := explain(err)
+		if advice != "" {
+			advice += "; then "
+		}
+		return hint(advice+"run the import again; it skips readings that are already stored",
+			"stopped after %d of %d readings: %s", report.Readings.Stored+report.Readings.AlreadyThere, file.Readings, message)
+	}
+	var keep recording
+	err = r.call(ctx, http.MethodGet, org+"/recording", nil, &keep) // not everybody who may import may read this
+	if err == nil && report.Readings.Stored > 0 && file.First.Before(time.Now().AddDate(0, 0, -int(keep.Raw))) {
+		e.note("Readings older than %d days become aggregates within an hour. To keep them: keepmq history set --raw-days N", keep.Raw)
+	}
+	if err := e.result(report, func() error { return e.printReport(report) }); err != nil {
+		return err
+	}
+	for _, s := range report.Skipped {
+		if s.Reason == string(reading.NoChannel) || s.Reason == string(reading.OverQuota) {
+			return hint("make room, then run the import again; it skips readings that are already stored", "the history has no room for all readings")
+		}
+	}
+	return nil
+}
+
+// importScope describes a file for its audit record. That names the devices if they fit into a request.
+func importScope(name string, file *readingfile.File) client.ImportScope {
+	scope := client.ImportScope{Readings: file.Readings, First: file.First, Last: file.Last}
+	if name != "-" {
+		scope.File = safetext.Line(filepath.Base(name), 200)
+	}
+	devices := file.Devices()
+	if list, err := json.Marshal(devices); err == nil && len(list) <= importBytes && len(devices) <= previewDevices {
+		scope.Devices = devices
+	}
+	return scope
+}
+
+// sendBatches sends rows in as many requests as they need, and returns their outcomes so far.
+func sendBatches(ctx context.Context, r *remote, path string, rows []reading.Row) ([]reading.Outcome, error) {
+	outcomes := make([]reading.Outcome, 0, len(rows))
+	for len(outcomes) < len(rows) {
+		text, count := reading.FormatBatch(rows[len(outcomes):], batchBytes)
+		var answer client.ImportOutcomes
+		if err := r.call(ctx, http.MethodPost, path, client.ImportBatch{Csv: text}, &answer); err != nil {
+			return outcomes, err
+		}
+		end := len(outcomes) + count
+		for _, run := range answer.Outcomes {
+			for range min(int(run.Count), end-len(outcomes)) {
+				outcomes = append(outcomes, reading.Outcome(run.Outcome))
+			}
+		}
+		if len(outcomes) < end {
+			return outcomes, fmt.Errorf("the server's answer leaves out %d readings", end-len(outcomes))
+		}
+	}
+	return outcomes, nil
+}
+
+// noteReport says what was skipped, renamed or interpreted.
+func (e *env) noteReport(report readingfile.Report) {
+	for _, n := range report.Notes {
+		e.note("%s", n)
+	}
+	for _, s := range report.Skipped {
+		e.note("%s", s)
+	}
+}
+
+func (e *env) printReport(report readingfile.Report) error {
+	if err := e.done("Imported %d readings.", report.Readings.Stored); err != nil {
+		return err
+	}
+	line := func(name string, c readingfile.Counts) []string {
+		cells := []string{name}
+		for _, n := range []int64{c.Total, c.Stored, c.AlreadyThere, c.Skipped} {
+			cells = append(cells, strconv.FormatInt(n, 10))
+		}
+		return cells
+	}
+	return e.table([]string{"", "IN THE FILE", "STORED", "ALREADY THERE", "SKIPPED"}, [][]string{line("Rows", report.Rows), line("Readings", report.Readings)})
+}
+
+// An importPreview is the result of history import --dry-run.
+type importPreview struct {
+	Readings int64                 `json:"readings"`
+	First    time.Time             `json:"first,omitzero"`
+	Last     time.Time             `json:"last,omitzero"`
+	Channels map[string][]string   `json:"channels"`
+	Skipped  []readingfile.Skipped `json:"skipped"`
+	Notes    []readingfile.Note    `json:"notes"`
+}
+
+// previewReadings says what an import would send.
+func (e *env) previewReadings(ctx context.Context, file *readingfile.File) error {
+	progress, clearBar := e.showProgress(ctx, "Reading")
+	report, err := file.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
+		return slices.Repeat([]reading.Outcome{reading.Stored}, len(rows)), nil
+	}, progress)
+	clearBar()
+	if err != nil {
+		return err
+	}
+	e.noteReport(report)
+	p := importPreview{file.Readings, file.First.UTC(), file.Last.UTC(), file.Channels(), report.Skipped, report.Notes}
+	return e.result(p, func() error {
+		if p.Readings == 0 {
+			return e.done("Nothing was imported. The file has no readings to send.")
+		}
+		if err := e.done("Nothing was imported. The file has %d readings from %s to %s.", p.Readings, day(p.First), day(p.Last)); err != nil {
+			return err
+		}
+		var rows [][]string
+		for _, device := range slices.Sorted(maps.Keys(p.Channels)) {
+			for _, channel := range p.Channels[device] {
+				rows = append(rows, []string{device, channel})
+			}
+		}
+		return e.table([]string{"DEVICE", "CHANNEL"}, rows)
+	})
+}

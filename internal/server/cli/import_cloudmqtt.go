@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/integration/mosquitto"
+)
+
+const (
+	cloudMQTT     = "https://api.cloudmqtt.com/api"
+	cloudPage     = 1000 // users that it lists at once
+	maxCloudPages = 1000
+)
+
+func importCloudMQTT(e *env) *cobra.Command {
+	var dry, stdin bool
+	var api, authority string
+	c := &cobra.Command{
+		Use: "cloudmqtt", Short: "Import users and rules through the CloudMQTT API", Args: args(0, 0),
+		Long: "CloudMQTT does not reveal passwords, so each user gets a new one, shown only once.\n" +
+			"Existing users stay unchanged, so you can run it again. It prompts for the instance's API\n" +
+			"key unless $KEEPMQ_CLOUDMQTT_KEY is set.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			key, err := e.secret(stdin, "KEEPMQ_CLOUDMQTT_KEY", "API key of the CloudMQTT instance")
+			if err != nil {
+				return err
+			}
+			from, err := newCloud(api, authority, key)
+			if err != nil {
+				return err
+			}
+			names, rules, err := from.read(c.Context())
+			if err != nil {
+				return err
+			}
+			m, err := e.mover(c.Context(), dry)
+			if err != nil {
+				return err
+			}
+			return m.report(m.take(c.Context(), mosquitto.FromCloud(names, rules)))
+		},
+	}
+	c.Flags().BoolVar(&dry, "dry-run", false, "show the planned changes without making them")
+	c.Flags().BoolVar(&stdin, "api-key-stdin", false, "read the instance's API key from standard input")
+	c.Flags().StringVar(&api, "api", cloudMQTT, "the URL of the instance's API")
+	c.Flags().StringVar(&authority, "authority", "", "PEM file with the CA of that API (default: the system's)")
+	return c
+}
+
+// A cloud is the API of a CloudMQTT instance.
+type cloud struct {
+	base string
+	key  secret.String
+	web  *http.Client
+}
+
+func newCloud(base, authority string, key secret.String) (*cloud, error) {
+	u, err := url.Parse(base)
+	if err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil {
+		return nil, hint("give it as "+cloudMQTT, "the address %q of the API is not valid", base)
+	}
+	t := &tls.Config{MinVersion: tls.VersionTLS12}
+	if authority != "" {
+		b, err := textfile.ReadPEM(authority)
+		if err != nil {
+			return nil, fmt.Errorf("read the authority: %w", err)
+		}
+		t.RootCAs = x509.NewCertPool()
+		if !t.RootCAs.AppendCertsFromPEM(b) {
+			return nil, hint("give a PEM file", "%s has no certificate in it", authority)
+		}
+	}
+	return &cloud{base: strings.TrimRight(base, "/"), key: key, web: &http.Client{
+		Timeout:       answerIn,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // the key is for this address
+		Transport:     &http.Transport{TLSClientConfig: t, Proxy: http.ProxyFromEnvironment},
+	}}, nil
+}
+
+func (c *cloud) get(ctx context.Context, path string, out any) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+path, nil)
+	if err != nil {
+		return fmt.Errorf("make request: %w", err)
+	}
+	req.SetBasicAuth("", c.key.Reveal())
+	res, err := c.web.Do(req)
+	if err != nil {
+		return fmt.Errorf("ask CloudMQTT: %w", err)
+	}
+	defer res.Body.Close()
+	b, err := io.ReadAll(io.LimitReader(res.Body, maxImport))
+	switch {
+	case err != nil:
+		return fmt.Errorf("read CloudMQTT's answer: %w", err)
+	case res.StatusCode == http.StatusUnauthorized:
+		return hint("find it on the instance's Details page", "CloudMQTT does not accept the API key")
+	case res.StatusCode != http.StatusOK:
+		return fmt.Errorf("CloudMQTT answered %s", res.Status)
+	}
+	if err := json.Unmarshal(b, out); err != nil {
+		return fmt.Errorf("CloudMQTT's answer is not understood: %w", err)
+	}
+	return nil
+}
+
+// read returns all users and rules.
+func (c *cloud) read(ctx context.Context) (names []string, rules []mosquitto.CloudRule, err error) {
+	for page := 1; ; page++ {
+		var users []struct{ Username string }
+		if err := c.get(ctx, fmt.Sprintf("/user?limit=%d&page=%d", cloudPage, page), &users); err != nil {
+			return nil, nil, err
+		}
+		for _, u := range users {
+			names = append(names, u.Username)
+		}
+		if len(users) < cloudPage {
+			break
+		}
+		if page == maxCloudPages {
+			return nil, nil, fmt.Errorf("CloudMQTT's list of users does not end")
+		}
+	}
+	var acl struct{ Items []mosquitto.CloudRule }
+	err = c.get(ctx, "/acl", &acl)
+	return names, acl.Items, err
+}
+
+// maxImport bounds an answer of the instance's API.
+const maxImport = 64 << 20

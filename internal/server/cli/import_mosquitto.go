@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"context"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/integration/mosquitto"
+)
+
+func importMosquitto(e *env) *cobra.Command {
+	var dry bool
+	var paths mosquitto.Paths
+	c := &cobra.Command{
+		Use: "mosquitto [mosquitto.conf]", Short: "Import Mosquitto's users, passwords, ACLs and bridges", Args: args(0, 1),
+		Long: "Reads the configuration and the files that it names, or only those that flags name. Users keep their passwords;\n" +
+			"they connect as ORG/NAME. What has no counterpart is listed and left out, as is a user who could do more\nwithout it. Existing users stay unchanged, so you can run it again.",
+		Example: "  keepmq import mosquitto /etc/mosquitto/mosquitto.conf --dry-run\n  keepmq import mosquitto --password-file passwd --acl-file acl --org plants",
+		RunE: func(c *cobra.Command, a []string) error {
+			if len(a) > 0 {
+				paths.Config = a[0]
+			}
+			found, err := mosquitto.Load(disk{}, paths)
+			if err != nil {
+				return hint("nothing was imported; supply what is missing, or name files with --password-file, --acl-file or --dynamic-security", "%w", err)
+			}
+			m, err := e.mover(c.Context(), dry)
+			if err != nil {
+				return err
+			}
+			err = m.take(c.Context(), found)
+			for _, b := range found.Bridges {
+				if err == nil {
+					err = m.bridge(c.Context(), b)
+				}
+			}
+			return m.report(err)
+		},
+	}
+	c.Flags().BoolVar(&dry, "dry-run", false, "list what would be created and the rights of each user, and change nothing")
+	c.Flags().StringVar(&paths.Passwords, "password-file", "", "the password file (default: what the configuration names)")
+	c.Flags().StringVar(&paths.ACL, "acl-file", "", "the ACL file (default: what the configuration names)")
+	c.Flags().StringVar(&paths.Dynamic, "dynamic-security", "", "the JSON file of the dynamic security plugin (default: what the configuration names)")
+	return c
+}
+
+// disk is this machine's files, as a mosquitto.Disk.
+type disk struct{}
+
+func (disk) ReadFile(name string) ([]byte, error) { return textfile.ReadText(name) }
+
+func (disk) ReadDir(name string) ([]fs.DirEntry, error) {
+	name, err := textfile.Path(name)
+	if err != nil {
+		return nil, err
+	}
+	return os.ReadDir(name)
+}
+
+func (m *mover) bridge(ctx context.Context, b mosquitto.Bridge) error {
+	in := map[string]any{"name": b.Name, "address": b.Address, "routes": b.Routes}
+	if b.KeepAlive > 0 {
+		in["keep_alive"] = b.KeepAlive
+	}
+	for key, value := range map[string]string{"client": b.Client, "username": b.Username, "password": b.Password} {
+		if value != "" {
+			in[key] = value
+		}
+	}
+	for key, file := range map[string]string{"authority": b.Authority, "certificate": b.Certificate, "private_key": b.PrivateKey} {
+		if file == "" {
+			continue
+		}
+		text, err := textfile.ReadPEM(file)
+		if err != nil {
+			m.left = append(m.left, "bridge "+b.Name+": "+err.Error())
+			return nil
+		}
+		in[key] = string(text)
+	}
+	became, err := m.make(ctx, "/bridges", b.Name, in, nil)
+	if err == nil && became != "" {
+		m.done = append(m.done, imported{Kind: "bridge", Name: b.Name, Became: became})
+	}
+	return err
+}

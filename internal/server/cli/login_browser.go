@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net/http"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/oauth2"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+)
+
+// loginBrowser has a person approve the sign-in in a browser where they are signed
+// in, be it on another computer (RFC 8628). No password comes near this one.
+func (e *env) loginBrowser(c *cobra.Command, broker string) error {
+	s, err := e.load()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	r, err := e.loginServer(c, s)
+	if err != nil {
+		return err
+	}
+	web := *r.http
+	web.Transport = named{r.http.Transport}
+	ctx := context.WithValue(c.Context(), oauth2.HTTPClient, &web)
+	at := oauth2.Config{ClientID: "keepmq-cli", Endpoint: oauth2.Endpoint{DeviceAuthURL: r.server + "/oauth/device", TokenURL: r.server + "/oauth/token", AuthStyle: oauth2.AuthStyleInParams}}
+	asked, err := at.DeviceAuth(ctx)
+	if err != nil {
+		return oauthRefusal(err)
+	}
+	e.note("Open %s", printable(asked.VerificationURIComplete))
+	e.note("and allow it if the code there is %s", printable(asked.UserCode))
+	token, err := at.DeviceAccessToken(ctx, asked)
+	if err != nil {
+		return oauthRefusal(err)
+	}
+	in := signedIn{Token: token.AccessToken}
+	r.token = secret.New(in.Token)
+	if err := r.call(c.Context(), http.MethodGet, "/me", nil, &in.Me); err != nil {
+		return err
+	}
+	return e.signedIn(c, r, s, in, broker)
+}
+
+// named says what asks: the person who approves it is shown that.
+type named struct{ http.RoundTripper }
+
+func (n named) RoundTrip(req *http.Request) (*http.Response, error) {
+	req = req.Clone(req.Context())
+	req.Header.Set("User-Agent", "keepmq-cli/"+version())
+	return n.RoundTripper.RoundTrip(req)
+}
+
+func oauthRefusal(err error) error {
+	refused := new(oauth2.RetrieveError)
+	if errors.As(err, &refused) && refused.ErrorDescription != "" {
+		return errors.New(printable(refused.ErrorDescription))
+	}
+	return err
+}

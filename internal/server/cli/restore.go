@@ -1,0 +1,199 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/server/backup"
+	"github.com/keepmq/keepmq/internal/server/backup/archive"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/node"
+)
+
+func restoreCommand(e *env) *cobra.Command {
+	var from sourceFlags
+	var data, file string
+	var yes, allowLoss bool
+	c := &cobra.Command{
+		Use: "restore --from PLACE", Short: "Restore a server, or one organisation, from a backup", Args: args(0, 0),
+		Long: "With --data, restore into a new data folder; that needs no server.\n" +
+			"With only --org, replace that organisation in the running server.\n\n" + placeHelp,
+		Example: "  keepmq restore --from /mnt/usb --identity key.txt --data new-data\n  keepmq restore --from /mnt/usb --identity key.txt --org acme --at 2026-05-01",
+		RunE: func(c *cobra.Command, _ []string) error {
+			ctx, oneOrg := c.Context(), c.Flags().Changed("org") // never $KEEPMQ_ORG
+			if from.address == "" || data == "" && !oneOrg {
+				return usage(c, "give --from, and --data for a new server or --org for one organisation of the running server")
+			}
+			if err := from.parse(); err != nil {
+				return err
+			}
+			return from.open(ctx, func(in archive.Archive) error {
+				taken, err := e.readBackup(ctx, &from, in, func(src *backup.Source) (err error) {
+					src.AllowLoss = allowLoss
+					if oneOrg {
+						if err := src.Only(e.org); err != nil {
+							return err
+						}
+					}
+					var lost []string
+					if data == "" {
+						lost, err = e.restoreOrg(ctx, &from, src, yes)
+					} else {
+						err = e.restoreFolder(ctx, src, data, file)
+						lost = src.Lost()
+					}
+					if err != nil {
+						return err
+					}
+					out := map[string]any{"backup": src.Time, "organisations": src.Orgs()}
+					if len(lost) > 0 {
+						out["lost"] = lost
+					}
+					return e.result(out, func() error { return e.restored(src, lost, data, file) })
+				})
+				return backup.Advise(ctx, in, taken, err)
+			})
+		},
+	}
+	from.register(c, "the place with the backups")
+	c.Flags().StringVar(&data, "data", "", "the new data folder")
+	c.Flags().StringVar(&file, "config", "", "configuration file that names an empty PostgreSQL database (default: SQLite)")
+	c.Flags().BoolVar(&allowLoss, "allow-loss", false, "if the backup is damaged, restore what is intact and name the rest")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask before replacing an organisation")
+	return c
+}
+
+func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Source, yes bool) (lost []string, err error) {
+	a, err := from.access()
+	if err == nil && !yes {
+		err = e.confirmed(fmt.Sprintf("Replace organisation %s with its backup of %s? Everything stored since then will be lost.", src.Orgs()[0], day(src.Time)), "nothing was restored")
+	}
+	if err != nil {
+		return nil, err
+	}
+	in := map[string]any{"from": a, "at": src.Time, "keys": src.Keys()}
+	if src.AllowLoss { // an older server refuses the field
+		in["allow_loss"] = true
+	}
+	job, err := e.backupJob(ctx, "/backups/restore", in)
+	if job.Lost != "" {
+		lost = strings.Split(job.Lost, "\n")
+	}
+	return lost, err
+}
+
+func (e *env) restoreFolder(ctx context.Context, src *backup.Source, data, file string) error {
+	c, err := config.Load(file)
+	if c.Data = data; err == nil {
+		err = c.Validate()
+	}
+	if err != nil {
+		return mistakes(err)
+	}
+	return node.Restore(ctx, c, src, logger(e.errw, c.Log))
+}
+
+func (e *env) restored(src *backup.Source, lost []string, data, file string) error {
+	fmt.Fprintf(e.out, "Restored the backup of %s.\nWhat you revoked or removed after that time is back: revoke it again.\n", day(src.Time))
+	if data != "" && src.Rows("artifact") > 0 {
+		fmt.Fprintln(e.out, "If an artifact root was made or renewed after that time, its devices refuse updates until you run: keepmq artifact root renew")
+	}
+	for _, artifact := range src.Borrowed {
+		fmt.Fprintln(e.out, "Taken from another backup:", printable(artifact))
+	}
+	if len(lost) > 0 {
+		fmt.Fprintln(e.out, "This was not restored:")
+	}
+	for _, line := range lost {
+		fmt.Fprintln(e.out, " ", printable(line))
+	}
+	if data == "" {
+		return nil
+	}
+	if len(src.Deleted) > 0 {
+		fmt.Fprintln(e.out, "Left out, because they were deleted:", printable(strings.Join(src.Deleted, ", ")))
+	}
+	if file != "" {
+		data += " --config " + file
+	}
+	resume := "keepmq backup create --take-over"
+	if src.Partial() {
+		resume = "keepmq backup create --to NEW_PLACE"
+		fmt.Fprintln(e.out, "This server lacks some organisations, so it has no places for backups. Add one of them with: keepmq restore --org NAME --at TIME")
+	}
+	return e.facts("Start it", "keepmq serve --data "+data, "Resume backups", resume)
+}
+
+func backupDrill(e *env) *cobra.Command {
+	var from sourceFlags
+	var dir string
+	c := &cobra.Command{
+		Use: "drill", Short: "Restore the last backup to a temporary folder and check it", Args: args(0, 0),
+		Long: "Restore a backup into a temporary folder on this machine, start the copy without a\n" +
+			"network, check it, and delete it. The server records the result.\n\n" + placeHelp,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := from.parse(); err != nil {
+				return err
+			}
+			r, status, err := e.backups(c.Context())
+			places := status.Places
+			if from.address != "" {
+				a, invalid := from.access()
+				if !slices.ContainsFunc(places, func(p client.BackupPlace) bool { return p.Address == a.Address }) {
+					r = nil
+				}
+				places, err = []client.BackupPlace{{Address: a.Address}}, invalid
+			}
+			if err != nil {
+				return err
+			}
+			if len(places) == 0 {
+				return hint("run: keepmq backup create --to PLACE", "there are no backups")
+			}
+			for _, p := range places {
+				from.address = p.Address
+				err = errors.Join(err, from.open(c.Context(), func(in archive.Archive) error { return e.drill(c.Context(), r, &from, in, dir) }))
+			}
+			return err
+		},
+	}
+	from.register(c, "the place to try (default: every place of the server)")
+	c.Flags().StringVar(&dir, "dir", "", "folder with room for the copy (default: the temporary folder)")
+	return c
+}
+
+// drill tries one place, and tells the result to r unless that is nil.
+func (e *env) drill(ctx context.Context, r *remote, from *sourceFlags, in archive.Archive, dir string) error {
+	var found node.DrillReport
+	_, err := e.readBackup(ctx, from, in, func(src *backup.Source) (err error) {
+		found, err = node.Drill(ctx, dir, src)
+		return err
+	})
+	if errors.Is(err, node.ErrNoRoomForDrill) {
+		return err
+	}
+	outcome := map[string]string{"address": from.address}
+	if err != nil {
+		outcome["error"] = fmt.Sprintf("%.900s", err)
+		err = fmt.Errorf("the drill of %s failed: %w", from.address, err)
+	} else {
+		err = e.result(map[string]any{"address": from.address, "found": found}, func() error {
+			return e.facts("Drill passed", from.address, "Backup", day(found.Backup), "Organisations", fmt.Sprint(found.Orgs), "Devices", fmt.Sprint(found.Devices),
+				"Audit entries", fmt.Sprint(found.Audit), "Queued messages", fmt.Sprint(found.Queued), "Retained messages", fmt.Sprint(found.Retained),
+				"Artifact files", fmt.Sprint(found.Files))
+		})
+	}
+	if r == nil {
+		e.note("The result is not recorded: you are not signed in to a server that uses this place.")
+		return err
+	}
+	return errors.Join(err, errs.While("record the result", r.call(ctx, http.MethodPost, "/backups/drills", outcome, nil)))
+}

@@ -1,0 +1,106 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/base/textfile"
+)
+
+// root is every command.
+func root(e *env) *cobra.Command {
+	cmd := group("keepmq", "KeepMQ is a self-hosted MQTT cloud for fleets of devices.")
+	cmd.Example = "  keepmq serve\n  keepmq type create sensor\n  keepmq device create sensor hall-1"
+	subject(cmd, "Getting started", serveCommand(e), welcomeCommand(e), loginCommand(e), consoleCommand(e), edgeCommand(e))
+	subject(cmd, "Devices", deviceCommand(e), typeCommand(e), groupCommand(e), jobCommand(e), firmwareCommand(e), requestCommand(e), bundleCommand(e))
+	subject(cmd, "Updates", artifactCommand(e), rolloutCommand(e))
+	subject(cmd, "Messages", pubCommand(e), subCommand(e), historyCommand(e), queueCommand(e), bridgeCommand(e))
+	subject(cmd, "Client access", appCommand(e), userCommand(e), serviceCommand(e), credentialCommand(e), issuerCommand(e), policyCommand(e), networkCommand(e), lockCommand(e))
+	subject(cmd, "Certificates", certCommand(e), enrolmentCommand(e), authorityCommand(e), caCommand(e), serverCertificateCommand(e))
+	subject(cmd, "Organisations and people", orgCommand(e), memberCommand(e), teamCommand(e), roleCommand(e), limitCommand(e), providerCommand(e), signInAppCommand(e), supportCommand(e))
+	subject(cmd, "Monitoring", alarmCommand(e), alertCommand(e), webhookCommand(e), auditCommand(e), explainCommand(e), incidentCommand(e), traceCommand(e), topCommand(e), monitorCommand(e))
+	subject(cmd, "Server administration", serverCommand(e), clusterCommand(e), backupCommand(e), restoreCommand(e), doctorCommand(e), importCommand(e), letterCommand(e))
+	subject(cmd, "Your account", whoamiCommand(e), meCommand(e), sessionCommand(e), logoutCommand(e))
+	subject(cmd, "Other", versionCommand(e))
+	cmd.SetHelpCommandGroupID("Other")
+	cmd.SetCompletionCommandGroupID("Other")
+	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usage(c, "%v", err) })
+	cmd.PersistentPreRunE = expandFolders
+	f := cmd.PersistentFlags()
+	f.BoolVar(&e.json, "json", false, "print JSON in a stable format for scripts")
+	f.StringVar(&e.org, "org", "", "organisation, by id or name (default: $KEEPMQ_ORG, else the default one)")
+	f.StringVar(&e.server, "server", "", "address of the server, as https://host:port (default: $KEEPMQ_SERVER, else where you are signed in)")
+	f.StringVar(&e.ca, "ca", "", "PEM file with the authorities that signed the server's certificate (default: $KEEPMQ_CA)")
+	f.StringVar(&e.key, "key", "", "act as the application with this API key, instead of the person who is signed in")
+	f.BoolVar(&e.tokenStdin, "token-stdin", false, "read the token of --key from standard input (default: $KEEPMQ_TOKEN)")
+	e.complete(cmd)
+	return cmd
+}
+
+// subject adds commands under one heading of the help text.
+func subject(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, c := range commands {
+		c.GroupID = title
+	}
+	root.AddCommand(commands...)
+}
+
+// expandFolders replaces "~" in the flags that name a folder. Files are expanded where
+// they are opened.
+func expandFolders(c *cobra.Command, _ []string) error {
+	for _, name := range []string{"data", "dir"} {
+		if f := c.Flags().Lookup(name); f != nil && f.Changed {
+			path, err := textfile.Path(f.Value.String())
+			if err != nil {
+				return err
+			}
+			if err := f.Value.Set(path); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// group is a command that only has commands below it.
+func group(use, short string, below ...*cobra.Command) *cobra.Command {
+	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs, SuggestionsMinimumDistance: 2}
+	cmd.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			if like := c.SuggestionsFor(args[0]); len(like) > 0 {
+				return usage(c, "there is no command %q; did you mean %q?", c.CommandPath()+" "+args[0], c.CommandPath()+" "+like[0])
+			}
+			return usage(c, "there is no command %q", c.CommandPath()+" "+args[0])
+		}
+		return c.Help()
+	}
+	cmd.AddCommand(below...)
+	return cmd
+}
+
+// args accepts that many arguments, and says what is missing.
+func args(least, most int) cobra.PositionalArgs {
+	return func(c *cobra.Command, given []string) error {
+		switch {
+		case len(given) < least:
+			return usage(c, "%d of %d arguments given", len(given), least)
+		case len(given) > most:
+			return usage(c, "unexpected argument %q", given[most])
+		}
+		return nil
+	}
+}
+
+// usage is a mistake in how a command was called.
+func usage(c *cobra.Command, format string, a ...any) error {
+	return &usageError{message: fmt.Sprintf(format, a...), hint: "usage: " + c.UseLine() + "; more with --help"}
+}
+
+// alias gives a command a second name.
+func alias(name string, c *cobra.Command) *cobra.Command {
+	c.Aliases = append(c.Aliases, name)
+	return c
+}

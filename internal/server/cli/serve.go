@@ -1,0 +1,245 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/node"
+)
+
+// serveCommand starts the server.
+func serveCommand(e *env) *cobra.Command {
+	var file, join, code string
+	var check, rescue, service bool
+	c := config.Default()
+	cmd := &cobra.Command{
+		Use:   "serve",
+		Short: "Start the server",
+		Long: `Start the server in a data folder, with defaults for everything.
+
+The first start creates the authorities, the keys, the first organisation and
+the first administrator, and prints how to sign in, once. Later starts use
+the existing data. Ctrl-C stops it gracefully.
+
+A configuration file (--config) holds what the flags set, and more; the flags
+win. The keys, with their defaults:
+
+` + config.Describe(),
+		Args: args(0, 0),
+	}
+	f := cmd.Flags()
+	f.StringVar(&file, "config", "", "configuration file (YAML)")
+	f.BoolVar(&check, "check", false, "check the configuration, its database and its PKCS#11 token, then exit")
+	f.BoolVar(&rescue, "rescue", false, "reset the first administrator's password and second factors, and print new links")
+	f.BoolVar(&service, "service", false, "for systemd and containers: print no secrets, and keep them for keepmq welcome")
+	f.StringVar(&c.Data, "data", c.Data, "data folder")
+	f.StringVar(&c.MQTT.Listen, "mqtt", c.MQTT.Listen, "address:port for MQTT, WebSocket and HTTPS messaging")
+	f.StringVar(&c.HTTPS.Listen, "https", c.HTTPS.Listen, "address:port for the console and the API")
+	f.StringSliceVar(&c.Roles, "roles", c.Roles, "what this process does: ca, the certificate authority, and server, everything else, or its parts identity, broker, console, history, backup")
+	f.StringVar(&c.CA.Listen, "ca-listen", c.CA.Listen, "address:port at which the certificate authority answers, with --roles ca")
+	f.BoolVar(&c.Edge.Enabled, "edge", c.Edge.Enabled, "read this machine's own sensors, as a first edge device")
+	f.StringVar(&join, "join", "", "join the cluster at this address; keepmq cluster invite prints it")
+	f.StringVar(&code, "code", "", "the one-time code for --join")
+	f.StringVar(&c.Cluster.Listen, "cluster-listen", "", "address:port for the other nodes of a cluster (default: the port of --cluster-address)")
+	f.StringVar(&c.Cluster.Address, "cluster-address", "", "host:port at which other nodes reach this one (default: an address of this machine, port "+config.ClusterPort+")")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		loaded, err := config.Load(file)
+		if err != nil {
+			return mistakes(err)
+		}
+		for flag, set := range map[string]func(){
+			"data":  func() { loaded.Data = c.Data },
+			"mqtt":  func() { loaded.MQTT.Listen = c.MQTT.Listen },
+			"https": func() { loaded.HTTPS.Listen = c.HTTPS.Listen },
+			"edge":  func() { loaded.Edge.Enabled = c.Edge.Enabled },
+			"roles": func() { loaded.Roles = c.Roles },
+
+			"ca-listen":       func() { loaded.CA.Listen = c.CA.Listen },
+			"cluster-listen":  func() { loaded.Cluster.Listen = c.Cluster.Listen },
+			"cluster-address": func() { loaded.Cluster.Address = c.Cluster.Address },
+		} {
+			if f.Changed(flag) {
+				set()
+			}
+		}
+		if err := loaded.Validate(); err != nil {
+			return mistakes(err)
+		}
+		if check {
+			return checkConfig(cmd.Context(), e, loaded)
+		}
+		if err := joinCluster(cmd.Context(), loaded, join, code); err != nil {
+			return err
+		}
+		if loaded.Storeless() {
+			if rescue {
+				return &usageError{message: "--rescue needs the store", hint: "use it with the identity role"}
+			}
+			return serveRole(cmd.Context(), e, loaded)
+		}
+		if loaded.Only(config.RoleCA) {
+			return serveCA(cmd.Context(), e, loaded)
+		}
+		return serve(cmd.Context(), e, loaded, rescue, service)
+	}
+	return cmd
+}
+
+// checkConfig says that a configuration without mistakes is good, once the
+// database and the token that it names were reached.
+func checkConfig(ctx context.Context, e *env, c config.Config) error {
+	if err := node.CheckPeers(c); err != nil {
+		return err
+	}
+	if c.Storeless() {
+		fmt.Fprintln(e.out, "The configuration is good.")
+		return nil
+	}
+	if err := node.CheckStore(ctx, c); err != nil {
+		return fmt.Errorf("the configuration has no mistakes, but its database cannot be used: %w", err)
+	}
+	if err := node.CheckKeys(ctx, c); err != nil {
+		return fmt.Errorf("the configuration has no mistakes, but the token of the certificate authority cannot be used: %w", err)
+	}
+	warnings, err := node.CheckCertificate(c)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(e.out, "The configuration is good.")
+	for _, w := range warnings {
+		fmt.Fprintf(e.out, "Warning: tls.certificate %s: %s\n", c.TLS.Certificate, w)
+	}
+	if c.Store.Driver == config.Postgres {
+		fmt.Fprintln(e.out, "The database can be reached and used.")
+	}
+	if c.Alerts.Mail.Server == "" {
+		fmt.Fprintln(e.out, "No mail server is set up (alerts.mail): people get no e-mail. Invitations are handed over by hand, and anyone who forgets a password needs a new invitation; the first administrator gets in with: keepmq serve --rescue")
+	}
+	if c.CA.PKCS11.Token != "" {
+		fmt.Fprintln(e.out, "The token of the certificate authority can be used.")
+	}
+	return nil
+}
+
+func serve(ctx context.Context, e *env, c config.Config, rescue, service bool) error {
+	log := logger(e.errw, c.Log)
+	announce := func(r node.Ready) error {
+		if service {
+			announceService(r, log)
+			return nil
+		}
+		return newWelcome(r).print(e)
+	}
+	if err := node.InitIfRequested(ctx, c, log); err != nil {
+		return err
+	}
+	if node.IsMember(c.Data) {
+		m, err := node.OpenMember(ctx, c, version(), log)
+		if err != nil {
+			return err
+		}
+		if service { // at once: systemd must not time out while the other nodes are away
+			notifyReady("A node of a cluster; see keepmq cluster status.", log)
+		}
+		return m.Run(ctx, rescue, announce)
+	}
+	n, err := node.Open(ctx, c, version(), log)
+	if err != nil {
+		return err
+	}
+	if rescue {
+		if err := n.Rescue(ctx); err != nil {
+			return errors.Join(err, n.Close())
+		}
+	}
+	ready := n.Ready()
+	if err := announce(ready); err != nil {
+		return errors.Join(err, n.Close())
+	}
+	if err := n.Run(ctx); !errors.Is(err, node.ErrBecomingCluster) {
+		return err
+	}
+	c.MQTT.Listen, c.HTTPS.Listen = ready.MQTT.String(), ready.HTTPS.String() // the system may have chosen the ports
+	return serve(ctx, e, c, false, service)
+}
+
+// joinCluster carries out --join, if it was given.
+func joinCluster(ctx context.Context, c config.Config, address, code string) error {
+	if address == "" && code == "" {
+		return nil
+	}
+	if address == "" || code == "" {
+		return &usageError{message: "--join and --code go together", hint: "keepmq cluster invite, on a node of the cluster, prints both"}
+	}
+	address, err := config.NodeAddress(address)
+	if err != nil {
+		return &usageError{message: "--join: " + err.Error()}
+	}
+	return node.JoinCluster(ctx, c, address, secret.New(code))
+}
+
+// serveCA runs the certificate authority as a process of its own.
+func serveCA(ctx context.Context, e *env, c config.Config) error {
+	a, err := node.OpenAuthority(ctx, c, logger(e.errw, c.Log))
+	if err != nil {
+		return err
+	}
+	if e.json {
+		err = json.NewEncoder(e.out).Encode(map[string]int{"ca_port": a.Port()})
+	} else {
+		_, err = fmt.Fprintf(e.out, "The certificate authority answers at port %d.\nA server joins it with a code: keepmq ca invite --data %s\n", a.Port(), shell(c.Data))
+	}
+	if err != nil {
+		return errors.Join(err, a.Close())
+	}
+	notifyReady(fmt.Sprintf("Certificate authority on port %d.", a.Port()), logger(e.errw, c.Log))
+	return a.Run(ctx)
+}
+
+// serveRole runs broker, console, history or backup as a process of its own.
+func serveRole(ctx context.Context, e *env, c config.Config) error {
+	log := logger(e.errw, c.Log)
+	r, err := node.OpenRole(ctx, c, log)
+	if err != nil {
+		return err
+	}
+	link, public := r.Ports()
+	ports, status := map[string]int{"link_port": link}, fmt.Sprintf("The %s role waits for identity on port %d.", c.Roles[0], link)
+	if public != 0 {
+		ports[map[string]string{config.RoleBroker: "mqtt_port", config.RoleConsole: "https_port"}[c.Roles[0]]] = public
+		status += fmt.Sprintf(" Clients connect to port %d.", public)
+	}
+	if e.json {
+		err = json.NewEncoder(e.out).Encode(ports)
+	} else {
+		_, err = fmt.Fprintln(e.out, status)
+	}
+	if err != nil {
+		return errors.Join(err, r.Close())
+	}
+	notifyReady(status, log)
+	return r.Run(ctx)
+}
+
+// mistakes is a configuration that cannot be used: every mistake on a line.
+func mistakes(err error) error {
+	lines := strings.ReplaceAll(err.Error(), "\n", "\n  ")
+	return &usageError{message: "the configuration has mistakes:\n  " + lines, hint: "keepmq serve --help lists every key"}
+}
+
+func logger(w io.Writer, c config.Log) *slog.Logger {
+	o := &slog.HandlerOptions{Level: c.Level}
+	if c.Format == "json" {
+		return slog.New(slog.NewJSONHandler(w, o))
+	}
+	return slog.New(slog.NewTextHandler(w, o))
+}

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+)
+
+// A rule is one of a plain MQTT user's.
+type rule struct {
+	Action string `json:"action"`
+	Filter string `json:"filter"`
+	Deny   bool   `json:"deny,omitempty"`
+}
+
+const ruleHelp = `A rule is "allow" or "deny", then "publish", "subscribe", "receive", "write" (publish)
+or "read" (subscribe and receive), then a topic filter, in which %u stands for the
+user's name and %c for the client identifier, if it belongs to the user:
+"allow publish sensors/%u/#". The last matching rule decides, and no match means
+denied. The organisation's rules (keepmq org rules) come before a user's own.`
+
+func userRules(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "rules NAME RULE...", Hidden: true, Short: "Replace the rules of an MQTT user", Long: ruleHelp + "\n\nIn a home, rules name the topics by which older clients know the user's devices, as in \"allow publish light/#\".", Args: cobra.MinimumNArgs(2),
+		Example: `  keepmq user rules anna "allow publish sensors/%u/#" "allow read sensors/#"`,
+		RunE: func(c *cobra.Command, a []string) error {
+			rules, err := parseRules(a[1:])
+			if err != nil {
+				return err
+			}
+			r, org, err := e.inOrg(c.Context())
+			if err != nil {
+				return err
+			}
+			return one(c.Context(), e, r, http.MethodPatch, join(org+"/users", a[0]), map[string]any{"rules": rules}, e.printUser)
+		},
+	}
+}
+
+// parseRules reads rules as people write them.
+func parseRules(lines []string) ([]rule, error) {
+	var rules []rule
+	for _, line := range lines {
+		verdict, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		action, filter, ok := strings.Cut(strings.TrimSpace(rest), " ")
+		if !ok || verdict != "allow" && verdict != "deny" {
+			return nil, errs.E(errs.Invalid, "rule %q: must be allow or deny, publish, subscribe, receive, write or read, and a topic filter", line)
+		}
+		// The server gets "read" as two rules, and would report a bad filter twice.
+		if _, err := topic.ParseFilter(strings.TrimSpace(filter)); err != nil {
+			return nil, errs.E(errs.Invalid, "rule %q: %v", line, err)
+		}
+		actions := []string{action}
+		switch action {
+		case "read":
+			actions = []string{"subscribe", "receive"}
+		case "write":
+			actions = []string{"publish"}
+		}
+		for _, x := range actions {
+			rules = append(rules, rule{Action: x, Filter: strings.TrimSpace(filter), Deny: verdict == "deny"})
+		}
+	}
+	return rules, nil
+}
+
+// ruleLines writes rules as people write them.
+func ruleLines(rules []rule) []string {
+	var lines []string
+	for _, r := range rules {
+		verdict := "allow"
+		if r.Deny {
+			verdict = "deny"
+		}
+		lines = append(lines, verdict+" "+r.Action+" "+r.Filter)
+	}
+	return lines
+}

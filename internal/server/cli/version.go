@@ -1,0 +1,27 @@
+package cli
+
+import (
+	"fmt"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/edge/agent"
+)
+
+func versionCommand(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "version", Short: "Print the version of this program", Args: args(0, 0),
+		RunE: func(*cobra.Command, []string) error {
+			if e.json {
+				_, err := fmt.Fprintf(e.out, "{\n  \"version\": %q,\n  \"go\": %q,\n  \"platform\": %q\n}\n",
+					version(), runtime.Version(), runtime.GOOS+"/"+runtime.GOARCH)
+				return err
+			}
+			_, err := fmt.Fprintf(e.out, "keepmq %s (%s, %s/%s)\n", version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			return err
+		},
+	}
+}
+
+func version() string { return agent.Version() }

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A zoneFlag is a time zone. Unless it is set, it is that of this computer.
+type zoneFlag struct{ zone *time.Location }
+
+func (z *zoneFlag) Type() string { return "zone" }
+
+func (z *zoneFlag) String() string {
+	if z.zone == nil {
+		return ""
+	}
+	return z.zone.String()
+}
+
+func (z *zoneFlag) Set(text string) error {
+	if text == "Local" || text == "" {
+		z.zone = nil
+		return nil
+	}
+	zone, err := tsdb.LoadZone(text)
+	if err != nil {
+		return errors.New("write a time zone such as UTC, Europe/Berlin or +05:30")
+	}
+	z.zone = zone
+	return nil
+}
+
+func (z *zoneFlag) location() *time.Location {
+	if z.zone == nil {
+		return time.Local
+	}
+	return z.zone
+}
+
+// name returns the zone as the server takes it. If this computer's zone has no name that
+// can be found, as on Windows, it is the present offset.
+func (z *zoneFlag) name() string {
+	if z.zone != nil {
+		return z.zone.String()
+	}
+	name, set := os.LookupEnv("TZ")
+	if !set {
+		name, _ = filepath.EvalSymlinks("/etc/localtime")
+	}
+	if _, below, found := strings.Cut(name, "zoneinfo/"); found {
+		name = below
+	}
+	name = strings.TrimPrefix(strings.TrimPrefix(name, ":"), "posix/")
+	if _, err := time.LoadLocation(name); err == nil && name != "" && name != "Local" {
+		return name
+	}
+	return time.Now().Format("-07:00")
+}
+
+// clockTime writes a time with all its decimals. It adds the offset in the hour that the clocks show twice.
+func clockTime(t time.Time) string {
+	const layout = time.DateTime + ".999999999"
+	text := t.Format(layout)
+	if t.Add(time.Hour).Format(layout) == text || t.Add(-time.Hour).Format(layout) == text {
+		return text + t.Format("-07:00")
+	}
+	return text
+}

@@ -1,0 +1,173 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+)
+
+// A ruleForm defines an alarm rule. It is empty for somebody who may not.
+type ruleForm struct {
+	Form     []input
+	Channels []string // to propose
+}
+
+func formNumber(v *float64) string {
+	if v == nil {
+		return ""
+	}
+	return strconv.FormatFloat(*v, 'f', -1, 64)
+}
+
+func formDuration(d time.Duration) string {
+	if d == 0 {
+		return ""
+	}
+	return alarm.FormatDuration(d)
+}
+
+// ruleForm returns the form for a rule, with what was posted in place of its values. A rule without a name is new.
+func (s *server) ruleForm(r *http.Request, actor registry.Actor, f frame, rule alarm.Rule) (x ruleForm, err error) {
+	if !f.MayForAll("alert:write") || !f.MayForAll("event:receive") {
+		return x, nil
+	}
+	reader, err := s.history.Reader(r.Context(), actor, f.Org.ID)
+	if err != nil {
+		return x, optional(err)
+	}
+	// The form works without proposals, so it does not depend on the store of readings.
+	if channels, err := reader.Channels(r.Context(), ""); err == nil {
+		names := map[string]bool{}
+		for _, c := range channels {
+			names[c.Channel] = true
+		}
+		x.Channels = slices.Sorted(maps.Keys(names))
+		x.Channels = x.Channels[:min(len(x.Channels), maxChoices)]
+	}
+	if rule.Name == "" {
+		x.Form = []input{{Name: "name", Label: "Name", Max: 80}}
+	}
+	x.Form = append(x.Form,
+		input{Name: "channel", Label: "Channel", Value: rule.Channel, Hint: "A field of the events, such as celsius", Max: 200, List: "channels"},
+		input{Name: "severity", Label: "Severity", Value: string(rule.Severity), Choices: []choice{{"medium", "Medium"}, {"high", "High"}, {"low", "Low"}}})
+	if reader.Devices {
+		x.Form = append(x.Form,
+			input{Name: "device", Label: "Device", Value: rule.Source, Hint: "Leave empty for all devices", Max: 200, Optional: true},
+			input{Name: "type", Label: "Or device type", Value: rule.Type, Max: 200, Optional: true},
+			input{Name: "group", Label: "Or group", Value: rule.Group, Max: 200, Optional: true})
+	} else {
+		x.Form = append(x.Form, input{Name: "device", Label: "Topic", Value: rule.Source, Hint: "Leave empty for all topics", Max: 200, Optional: true})
+	}
+	var hysteresis *float64
+	if rule.Hysteresis != 0 {
+		hysteresis = &rule.Hysteresis
+	}
+	x.Form = refill(r, append(x.Form,
+		input{Name: "above", Label: "Above", Value: formNumber(rule.Above), Optional: true},
+		input{Name: "below", Label: "Below", Value: formNumber(rule.Below), Hint: "Fill in both for a range", Optional: true},
+		input{Name: "equals", Label: "Or equals", Value: rule.Equals, Hint: "A text such as ON, a number, true or false", Max: 100, Optional: true},
+		input{Name: "rate", Label: "Or change per minute", Value: formNumber(rule.Rate), Optional: true},
+		input{Name: "silent", Label: "Or silent for", Value: formDuration(rule.Silent), Hint: "Such as 15m or 2h", Optional: true},
+		input{Name: "delay", Label: "Delay", Value: formDuration(rule.For), Hint: "How long it must last, such as 10s", Optional: true},
+		input{Name: "hysteresis", Label: "Hysteresis", Value: formNumber(hysteresis), Hint: "How far it must come back to clear", Optional: true},
+	)...)
+	return x, nil
+}
+
+// afterSaving returns the page that follows a saved rule: its own, if there is a warning to read.
+func afterSaving(org auth.OrgID, rule alarm.Rule) string {
+	if rule.Warning != "" {
+		return pageOf("/alarm-rule", org, "name", rule.Name, "done", "saved")
+	}
+	return pageOf("/alarms", org, "done", "saved")
+}
+
+// A rulePage edits an alarm rule.
+type rulePage struct {
+	frame
+	said
+	ruleForm
+	Rule alarm.Rule
+}
+
+// showRule shows a rule. Its name is no part of the path, where dots and slashes have a meaning.
+func (s *server) showRule(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+	p := rulePage{said: what}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	p.Here = "/alarms" // for the navigation
+	p.Nav = p.navigate(true)
+	rules, err := s.alarms.Rules(r.Context(), actor, p.Org.ID)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(rules, func(x alarm.Rule) bool { return x.Name == r.FormValue("name") })
+	if i < 0 {
+		return errs.E(errs.NotFound, "There is no such alarm rule.")
+	}
+	p.Rule = rules[i]
+	if p.ruleForm, err = s.ruleForm(r, actor, p.frame, p.Rule); err != nil {
+		return err
+	}
+	s.render(w, r, p.status(), "alarm_rule.html", p)
+	return nil
+}
+
+func (s *server) changeRule(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	typed, err := postedRule(r)
+	var saved alarm.Rule
+	if err == nil {
+		saved, err = s.alarms.Update(r.Context(), actor, org.ID, r.PostFormValue("name"), func(rule *alarm.Rule) { *rule = typed })
+	}
+	if err != nil {
+		var what said
+		if err := what.refused(err); err != nil {
+			return err
+		}
+		return s.showRule(w, r, actor, what)
+	}
+	http.Redirect(w, r, afterSaving(org.ID, saved), http.StatusSeeOther)
+	return nil
+}
+
+func postedRule(r *http.Request) (alarm.Rule, error) {
+	var bad error
+	text := func(field string) string { return strings.TrimSpace(r.PostFormValue(field)) }
+	number := func(field string) *float64 {
+		v, err := strconv.ParseFloat(text(field), 64)
+		if err == nil {
+			return &v
+		}
+		if text(field) != "" {
+			bad = errs.E(errs.Invalid, "%s must be a number with a decimal point, such as 21.5", field)
+		}
+		return nil
+	}
+	duration := func(field string) time.Duration {
+		d, err := time.ParseDuration(cmp.Or(strings.ReplaceAll(text(field), " ", ""), "0"))
+		if err != nil || d%time.Second != 0 {
+			bad = errs.E(errs.Invalid, "%s must be a time with a unit, such as 10s, 15m or 48h", field)
+		}
+		return d
+	}
+	rule := alarm.Rule{Name: text("name"), Channel: text("channel"), Source: text("device"), Type: text("type"), Group: text("group"),
+		Equals: text("equals"), Severity: alert.Severity(text("severity")),
+		Above: number("above"), Below: number("below"), Rate: number("rate"), Silent: duration("silent"), For: duration("delay"),
+		Hysteresis: *cmp.Or(number("hysteresis"), new(0.0))}
+	return rule, bad
+}

@@ -1,0 +1,132 @@
+package console
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+)
+
+const (
+	alarmsPerPage = 50
+	// maxDeviceAlarms bounds the alarms that a page about devices reads.
+	maxDeviceAlarms = 1000
+	// alarmPages starts the path of one alarm, to which notifications link.
+	alarmPages = "/alarms/"
+)
+
+// An alarmsPage lists alarms and their rules, and creates rules. Or it shows one alarm.
+type alarmsPage struct {
+	frame
+	said
+	ruleForm
+	One    bool   // it shows one alarm
+	Self   string // its address, for refreshing
+	After  string // where its page of the list starts
+	Alarms []alarm.Alarm
+	Pages  pager
+	Rules  []alarm.Rule
+}
+
+func (s *server) alarmsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showAlarms(w, r, actor, alarmsPage{said: newSaid(r)})
+}
+
+func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor registry.Actor, p alarmsPage) (err error) {
+	ctx, after := r.Context(), r.URL.Query().Get("after")
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	var next string
+	p.Alarms, next, err = s.alarms.List(ctx, actor, p.Org.ID, alarm.Filter{Cleared: true}, registry.Page{Limit: alarmsPerPage, After: after})
+	if err != nil {
+		return err
+	}
+	p.Self, p.After = pageOf("/alarms", p.Org.ID, "after", after), after
+	if next != "" {
+		p.Pages.Next = pageOf("/alarms", p.Org.ID, "after", next)
+	}
+	if after != "" {
+		p.Pages.First = pageOf("/alarms", p.Org.ID)
+	}
+	if r.Header.Get("HX-Request") == "" { // a refresh uses only the alarms
+		if p.Rules, err = s.alarms.Rules(ctx, actor, p.Org.ID); err != nil {
+			return err
+		}
+		if p.ruleForm, err = s.ruleForm(r, actor, p.frame, alarm.Rule{}); err != nil {
+			return err
+		}
+	}
+	s.render(w, r, p.status(), "alarms.html", p)
+	return nil
+}
+
+func (s *server) oneAlarm(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+	p := alarmsPage{said: newSaid(r), One: true}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	a, err := s.alarms.Get(r.Context(), actor, p.Org.ID, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	p.Alarms, p.Self = []alarm.Alarm{a}, pageOf(alarmPages+a.ID, p.Org.ID)
+	s.render(w, r, p.status(), "alarms.html", p)
+	return nil
+}
+
+func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	ctx := r.Context()
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	back := pageOf("/alarms", org.ID, "done", "saved")
+	switch r.PostFormValue("do") {
+	case "acknowledge":
+		var a alarm.Alarm
+		a, err = s.alarms.Acknowledge(ctx, actor, org.ID, r.PostFormValue("id"), r.PostFormValue("comment"))
+		if r.PostFormValue("one") != "" {
+			back = pageOf(alarmPages+a.ID, org.ID, "done", "saved")
+		} else if after := r.PostFormValue("after"); after != "" {
+			back = pageOf("/alarms", org.ID, "after", after, "done", "saved")
+		}
+	case "delete":
+		back, err = pageOf("/alarms", org.ID, "done", "deleted"), s.alarms.Delete(ctx, actor, org.ID, r.PostFormValue("rule"))
+	default:
+		var rule alarm.Rule
+		if rule, err = postedRule(r); err == nil {
+			rule, err = s.alarms.Create(ctx, actor, org.ID, rule)
+		}
+		back = afterSaving(org.ID, rule)
+	}
+	if err != nil {
+		var p alarmsPage
+		if err := p.refused(err); err != nil {
+			return err
+		}
+		return s.showAlarms(w, r, actor, p)
+	}
+	http.Redirect(w, r, back, http.StatusSeeOther)
+	return nil
+}
+
+// standingAlarms returns the alarms of devices that have not cleared, by TYPE:ID. It returns
+// none to somebody who may not see them.
+func (s *server) standingAlarms(ctx context.Context, actor registry.Actor, org auth.OrgID, devices ...registry.Device) (map[string][]alarm.Alarm, error) {
+	var f alarm.Filter
+	for _, d := range devices {
+		f.Sources = append(f.Sources, d.Type+":"+d.ID)
+	}
+	bySource := map[string][]alarm.Alarm{}
+	if len(f.Sources) == 0 {
+		return bySource, nil
+	}
+	all, _, err := s.alarms.List(ctx, actor, org, f, registry.Page{Limit: maxDeviceAlarms})
+	for _, a := range all {
+		bySource[a.Source] = append(bySource[a.Source], a)
+	}
+	return bySource, optional(err)
+}

@@ -1,0 +1,232 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+)
+
+const maxShown = 50 // alerts, or deliveries, on one page
+
+// An alertsPage shows what was unusual in an organisation, and what to do about it.
+type alertsPage struct {
+	frame
+	said
+	Tabs   []tab
+	State  string // of the alerts that are shown
+	Alerts []alertRow
+	Pages  pager
+}
+
+// An alertRow is an alert, with the name of the person that it is about.
+type alertRow struct {
+	alert.Alert
+	Whom string
+}
+
+// Badge is how the severity is shown.
+func (x alertRow) Badge() string { return severityBadge(x.Severity()) }
+
+func severityBadge(s alert.Severity) string {
+	return map[alert.Severity]string{alert.High: "bad", alert.Medium: "wait", alert.Low: "off"}[s]
+}
+
+// alertTabs leads through the pages about alerts.
+func alertTabs(org auth.OrgID, here string) []tab {
+	all := []tab{{Words: "Open", Address: alert.Open}, {Words: "Acknowledged", Address: alert.Acknowledged}, {Words: "Resolved", Address: alert.Resolved}}
+	for i, t := range all {
+		all[i].Here = t.Address == here
+		all[i].Address = pageOf("/alerts", org, "show", t.Address)
+	}
+	return all
+}
+
+func (s *server) alertsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showAlerts(w, r, actor, newSaid(r))
+}
+
+func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+	ctx, q := r.Context(), r.URL.Query()
+	p := alertsPage{said: what, State: cmp.Or(q.Get("show"), alert.Open)}
+	if p.frame, err = s.watched(r, actor); err != nil {
+		return err
+	}
+	p.Tabs = alertTabs(p.Org.ID, p.State)
+	all, err := s.alerts.Alerts(ctx, actor, p.Org.ID, p.State, q.Get("after"), maxShown)
+	if err != nil {
+		return err
+	}
+	names := map[string]string{}
+	for _, a := range all {
+		p.Alerts = append(p.Alerts, alertRow{a, s.whom(ctx, actor, p.Org.ID, a.Subject, names)})
+	}
+	if len(all) == maxShown {
+		p.Pages.Next = pageOf("/alerts", p.Org.ID, "show", p.State, "after", all[len(all)-1].ID)
+	}
+	if q.Get("after") != "" {
+		p.Pages.First = pageOf("/alerts", p.Org.ID, "show", p.State)
+	}
+	s.render(w, r, p.status(), "alerts.html", p)
+	return nil
+}
+
+// watched is the frame of a page about alerts.
+func (s *server) watched(r *http.Request, actor registry.Actor) (frame, error) {
+	if s.alerts == nil {
+		return frame{}, errs.E(errs.NotFound, "This server has no alerts.")
+	}
+	return s.frame(r, actor)
+}
+
+// whom returns whom an alert is about, with the name of a person as far as they are a
+// member still. names remembers them.
+func (s *server) whom(ctx context.Context, actor registry.Actor, org auth.OrgID, subject string, names map[string]string) string {
+	id, ok := strings.CutPrefix(subject, "person:")
+	if !ok {
+		return strings.Replace(subject, ":", " ", 1) // device sensor:sensor-1
+	}
+	if _, known := names[id]; !known {
+		names[id] = subject
+		if m, err := s.registry.Member(ctx, actor, org, id); err == nil {
+			names[id] = m.Name
+		}
+	}
+	return names[id]
+}
+
+// changeAlert says how far somebody is with an alert.
+func (s *server) changeAlert(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	f, err := s.watched(r, actor)
+	if err != nil {
+		return err
+	}
+	_, err = s.alerts.SetState(r.Context(), actor, f.Org.ID, r.PostFormValue("id"), r.PostFormValue("state"))
+	if err == nil {
+		http.Redirect(w, r, pageOf("/alerts", f.Org.ID, "show", r.PostFormValue("show")), http.StatusSeeOther)
+		return nil
+	}
+	var what said
+	if err := what.refused(err); err != nil {
+		return err
+	}
+	return s.showAlerts(w, r, actor, what)
+}
+
+// A toldPage shows what is noticed, and who is told of it how.
+type toldPage struct {
+	frame
+	said
+	Mail     bool // the server sends e-mail
+	Rules    []alert.About
+	Told     []alert.Told
+	Mine     *alert.Choice // the person's own; nil: they are no member
+	Often    input
+	Severity input
+	Emails   input
+	Withheld string // permissions whose details those addresses do not get
+	Webhooks []alert.Webhook
+}
+
+// Badge is how a severity is shown.
+func (toldPage) Badge(s alert.Severity) string { return severityBadge(s) }
+
+// Severities and how often, in words.
+var (
+	severityChoices = []choice{{"low", "all alerts"}, {"medium", "medium and high severity"}, {"high", "high severity only"}}
+	oftenChoices    = []choice{{alert.Never, "Never"}, {alert.Now, "Immediately"}, {alert.Daily, "Daily digest"}}
+)
+
+// Words says what somebody chose.
+func (toldPage) Words(c alert.Choice) string {
+	words := severityWords(c.Severity)
+	if words != "" {
+		words += map[string]string{alert.Now: ", at once", alert.Daily: ", once a day"}[c.Often]
+	}
+	return words
+}
+
+// severityWords says which alerts are at least as severe as s.
+func severityWords(s alert.Severity) string {
+	for _, x := range severityChoices {
+		if x.Value == string(s) {
+			return x.Words
+		}
+	}
+	return ""
+}
+
+func (s *server) told(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showTold(w, r, actor, newSaid(r), nil)
+}
+
+// showTold shows who is told; with typed, the addresses that somebody wants instead.
+func (s *server) showTold(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said, typed *string) (err error) {
+	ctx := r.Context()
+	p := toldPage{said: what, Mail: s.registry.SendsMail(), Rules: alert.Rules()}
+	if p.frame, err = s.watched(r, actor); err != nil {
+		return err
+	}
+	org := p.Org.ID
+	emails, err := s.alerts.Emails(ctx, actor, org)
+	if err != nil {
+		return err
+	}
+	p.Emails = input{Name: "emails", Label: "Addresses, one per line", Type: "area", Value: strings.Join(emails.Addresses, "\n"), Optional: true, Max: 6000}
+	p.Withheld = emails.Withheld.String()
+	if typed != nil {
+		p.Emails.Value = *typed
+	}
+	if p.Told, err = s.alerts.Told(ctx, actor, org); err != nil {
+		return err
+	}
+	if p.Webhooks, err = s.alerts.AllWebhooks(ctx, actor, org); err != nil {
+		return err
+	}
+	mine, err := s.alerts.Choices(ctx, actor)
+	if err != nil {
+		return err
+	}
+	for _, c := range mine {
+		if c.Org == org {
+			p.Mine = &c
+			p.Often = input{Name: "often", Label: "By e-mail", Value: c.Often, Choices: oftenChoices}
+			p.Severity = input{Name: "severity", Label: "Of", Value: string(c.Severity), Choices: severityChoices}
+		}
+	}
+	s.render(w, r, p.status(), "told.html", p)
+	return nil
+}
+
+// tell has the person, or addresses of the organisation, told as the form says.
+func (s *server) tell(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	f, err := s.watched(r, actor)
+	if err != nil {
+		return err
+	}
+	var typed *string
+	switch r.PostFormValue("do") {
+	case "me":
+		err = s.alerts.Choose(r.Context(), actor, alert.Choice{Org: f.Org.ID, Severity: alert.Severity(r.PostFormValue("severity")), Often: r.PostFormValue("often")})
+	case "emails":
+		text := r.PostFormValue("emails")
+		typed = &text
+		_, err = s.alerts.SetEmails(r.Context(), actor, f.Org.ID, strings.Fields(text))
+	default:
+		return s.notFound(w, r)
+	}
+	if err == nil {
+		leadTo(w, r, "/alerts/told", f.Org.ID, "saved")
+		return nil
+	}
+	var what said
+	if err := what.refused(err); err != nil {
+		return err
+	}
+	return s.showTold(w, r, actor, what, typed)
+}

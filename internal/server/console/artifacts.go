@@ -1,0 +1,129 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+)
+
+type artifactsPage struct {
+	frame
+	said
+	Artifacts   []artifact.Artifact
+	Uploads     []artifact.Upload
+	Unsigned    bool
+	RootWarning string
+	Tokens      []artifact.DownloadToken
+	Downloads   []artifact.Download
+	Pager       pager
+	TokenForm   []input
+	GatewayForm []input
+	Link        shown // with the token that was just made
+}
+
+func (s *server) showArtifacts(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) error {
+	return s.renderArtifacts(w, r, actor, artifactsPage{said: what})
+}
+
+func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor registry.Actor, p artifactsPage) (err error) {
+	if p.frame, err = s.ofOrg(r, actor); err != nil {
+		return err
+	}
+	ctx, org := r.Context(), p.Org.ID
+	if p.Artifacts, err = s.artifacts.List(ctx, actor, org, ""); err != nil {
+		return err
+	}
+	root, err := s.artifacts.RootStatus(ctx, actor, org)
+	if err != nil {
+		return err
+	}
+	p.RootWarning = root.Warning(time.Now())
+	p.Unsigned = root.Version == 0 && len(p.Artifacts) > 0 && p.RootWarning == ""
+	if p.Uploads, err = s.artifacts.Uploads(ctx, actor, org); err != nil {
+		return err
+	}
+	if p.Tokens, err = s.artifacts.Tokens(ctx, actor, org); err != nil {
+		return err
+	}
+	var next string
+	if p.Downloads, next, err = s.artifacts.Downloads(ctx, actor, org, "", "", registry.Page{Limit: 25, After: r.FormValue("after")}); err != nil {
+		return err
+	}
+	p.Pager = pagerAfter(r, next, pageOf("/artifacts", org))
+	p.TokenForm = refill(r, input{Name: "label", Label: "For whom", Max: 100, Optional: true},
+		input{Name: "names", Label: "Artifacts", Hint: "Such as firmware or pump-*@2.*", Optional: true},
+		input{Name: "downloads", Label: "Downloads", Optional: true}, input{Name: "until", Label: "Last day (UTC)", Type: "date", Optional: true})
+	p.GatewayForm = refill(r, input{Name: "gateway_label", Label: "Purpose", Max: 100, Optional: true},
+		input{Name: "group", Label: "Only for this group", Max: 100, Optional: true}, input{Name: "type", Label: "Only for this device type", Max: 100, Optional: true},
+		input{Name: "gateway_until", Label: "Valid until (UTC)", Type: "date", Optional: true})
+	s.render(w, r, p.status(), "artifacts.html", p)
+	return nil
+}
+
+func (s *server) changeArtifacts(r *http.Request, actor registry.Actor, org auth.OrgID) (err error) {
+	name, version := artifact.Split(posted(r, "artifact"))
+	switch ctx := r.Context(); posted(r, "do") {
+	case "quarantine":
+		_, err = s.artifacts.Quarantine(ctx, actor, org, name, version, posted(r, "reason"))
+	case "release":
+		_, err = s.artifacts.Release(ctx, actor, org, name, version)
+	case "delete":
+		err = s.artifacts.Delete(ctx, actor, org, name, version)
+	case "cancel":
+		err = s.artifacts.CancelUpload(ctx, actor, org, posted(r, "upload"))
+	default:
+		err = s.artifacts.DeleteToken(ctx, actor, org, posted(r, "token"))
+	}
+	return err
+}
+
+// Quarantine returns the button that asks for a reason.
+func (p artifactsPage) Quarantine(x artifact.Artifact) (confirm, error) {
+	c, err := newConfirm("Quarantine", "Its downloads and rollouts stop at once.", "Quarantine it", "/artifacts", "org", p.Org.ID, "do", "quarantine", "artifact", x)
+	c.Inputs = []input{{Name: "reason", Label: "Reason", Max: 200, Optional: true}}
+	return c, err
+}
+
+func postedTerms(r *http.Request) (t artifact.TokenTerms, err error) {
+	t.Label, t.Names = cmp.Or(posted(r, "label"), posted(r, "gateway_label")), posted(r, "names")
+	t.Gateway, t.Group, t.DeviceType = posted(r, "gateway") != "", posted(r, "group"), posted(r, "type")
+	if text := posted(r, "downloads"); text != "" {
+		if t.MaxDownloads, err = strconv.ParseInt(text, 10, 64); err != nil || t.MaxDownloads < 1 {
+			return t, errs.E(errs.Invalid, "downloads must be 1 or more, or empty for no limit")
+		}
+	}
+	if text := cmp.Or(posted(r, "until"), posted(r, "gateway_until")); text != "" {
+		if t.Expires, err = time.Parse(time.DateTime, text+" 23:59:59"); err != nil {
+			return t, errs.E(errs.Invalid, "the last day must be a date such as 2027-06-30")
+		}
+	}
+	return t, nil
+}
+
+func (s *server) createDownloadToken(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	f, err := s.ofOrg(r, actor)
+	if err != nil {
+		return err
+	}
+	var p artifactsPage
+	terms, err := postedTerms(r)
+	if err == nil {
+		_, token, failed := s.artifacts.CreateToken(r.Context(), actor, f.Org.ID, terms)
+		err = failed
+		if err == nil && terms.Gateway {
+			p.Link = shown{"The gateway token is shown only this once", token.Reveal()}
+		} else if err == nil {
+			p.Link = shown{"The link is shown only this once", "https://" + r.Host + "/ota/" + string(f.Org.ID) + "/files/NAME/VERSION?token=" + token.Reveal()}
+		}
+	}
+	if err := p.refused(err); err != nil {
+		return err
+	}
+	return s.renderArtifacts(w, r, actor, p)
+}

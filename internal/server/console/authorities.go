@@ -1,0 +1,90 @@
+package console
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+)
+
+// An authoritiesPage shows whose certificates devices connect with: the server's own
+// authorities, and those that the organisation has brought.
+type authoritiesPage struct {
+	frame
+	said
+	Own    []ca.Standing // for administrators of the installation
+	Theirs []registry.ClientAuthority
+	Form   []input
+	Proof  input
+	Now    time.Time
+}
+
+func (s *server) showAuthorities(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.authorities(w, r, actor, newSaid(r))
+}
+
+func (s *server) authorities(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+	p := authoritiesPage{said: what, Now: time.Now()}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if p.Theirs, err = s.registry.Authorities(r.Context(), actor, p.Org.ID); err != nil {
+		return err
+	}
+	if actor.Admin && s.standings != nil {
+		if p.Own, err = s.standings(r.Context()); err != nil {
+			return err
+		}
+	}
+	const file = "PEM, with the lines BEGIN and END CERTIFICATE."
+	p.Form = []input{
+		{Name: "certificate", Label: "Its certificate", Type: "area", Max: 10_000, Hint: "The CA that directly signs the device certificates. " + file, Value: r.PostFormValue("certificate")},
+		{Name: "name", Label: "Name", Optional: true, Max: 100, Value: r.PostFormValue("name")},
+		{Name: "unchecked", Label: "If the revocation status is unknown", Choices: []choice{{"", "refuse the device"}, {"yes", "accept the device"}}, Value: r.PostFormValue("unchecked")},
+	}
+	p.Proof = input{Name: "proof", Label: "The certificate that it signed", Type: "area", Max: 10_000, Hint: file}
+	s.render(w, r, p.status(), "authorities.html", p)
+	return nil
+}
+
+// changeAuthorities makes one change to the authorities that an organisation has brought.
+func (s *server) changeAuthorities(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	ctx, id := r.Context(), r.PostFormValue("id")
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	done := "saved"
+	switch r.PostFormValue("do") {
+	case "add":
+		x := registry.ClientAuthority{Org: org.ID, Name: strings.TrimSpace(r.PostFormValue("name")), Active: true, Unchecked: r.PostFormValue("unchecked") == "yes"}
+		if x.Certificate, err = ca.ParseOutside([]byte(r.PostFormValue("certificate"))); err == nil {
+			_, err = s.registry.CreateAuthority(ctx, actor, x)
+		}
+		done = "authority"
+	case "prove":
+		proof, wrong := ca.ParseOutside([]byte(r.PostFormValue("proof")))
+		if err = wrong; err == nil {
+			_, err = s.registry.ProveAuthority(ctx, actor, org.ID, id, proof)
+		}
+		done = "proved"
+	case "on", "off":
+		active := r.PostFormValue("do") == "on"
+		_, err = s.registry.UpdateAuthority(ctx, actor, org.ID, id, registry.AuthorityChange{Active: &active})
+	case "delete":
+		done, err = "deleted", s.registry.DeleteAuthority(ctx, actor, org.ID, id)
+	default:
+		return s.notFound(w, r)
+	}
+	if err == nil {
+		leadTo(w, r, "/certificates/authorities", org.ID, done)
+		return nil
+	}
+	var what said
+	if err := what.refused(err); err != nil {
+		return err
+	}
+	return s.authorities(w, r, actor, what)
+}

@@ -1,0 +1,63 @@
+package console
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/server/backup"
+)
+
+// A backupsPage shows the last backup and the last drill of each place.
+type backupsPage struct {
+	frame
+	said
+	backup.Status
+	At time.Time
+}
+
+func (s *server) backupsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showBackups(w, r, actor, newSaid(r))
+}
+
+func (s *server) showBackups(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+	p := backupsPage{said: what, At: time.Now()}
+	if p.Status, err = s.backups.Status(r.Context(), actor); err != nil {
+		return err
+	}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	s.render(w, r, what.status(), "backups.html", p)
+	return nil
+}
+
+func (s *server) setBackupRetention(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	keep, err := postedRetention(r)
+	if err == nil {
+		err = s.backups.SetRetention(r.Context(), actor, keep)
+	}
+	if err == nil {
+		http.Redirect(w, r, "/backups?done=saved", http.StatusSeeOther)
+		return nil
+	}
+	var what said
+	if err := what.refused(err); err != nil {
+		return err
+	}
+	return s.showBackups(w, r, actor, what)
+}
+
+func postedRetention(r *http.Request) (backup.Retention, error) {
+	keep := backup.Retention{Forever: posted(r, "forever") != ""}
+	for name, field := range map[string]*int{"days": &keep.Days, "weeks": &keep.Weeks, "months": &keep.Months} {
+		n, err := strconv.Atoi(posted(r, name))
+		if err != nil || n < 0 || n > 1000 {
+			return keep, errs.E(errs.Invalid, "%s must be a number from 0 to 1000", name)
+		}
+		*field = n
+	}
+	return keep, nil
+}

@@ -1,0 +1,95 @@
+package console
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/integration/bridge"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A bridgesPage shows the bridges of an organisation, and how they are doing.
+type bridgesPage struct {
+	frame
+	said
+	Form    []input
+	Bridges []bridgeRow
+}
+
+type bridgeRow struct {
+	registry.Bridge
+	State bridge.State
+}
+
+func (s *server) bridgesPage(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+	ctx := r.Context()
+	p := bridgesPage{said: what}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	all, err := s.registry.Bridges(ctx, actor, p.Org.ID)
+	if err != nil {
+		return err
+	}
+	for _, b := range all {
+		row := bridgeRow{Bridge: b, State: bridge.State{Status: bridge.Stopped}}
+		if s.bridges != nil {
+			row.State = s.bridges.State(b)
+		}
+		p.Bridges = append(p.Bridges, row)
+	}
+	p.Form = bridgeForm(r)
+	s.render(w, r, p.status(), "bridges.html", p)
+	return nil
+}
+
+func bridgeForm(r *http.Request) []input {
+	return refill(r,
+		input{Name: "name", Label: "Name"},
+		input{Name: "address", Label: "Remote broker", Hint: "HOST:PORT. It must support TLS and MQTT 5."},
+		input{Name: "topics", Label: "Topic filters", Type: "area", Hint: "One per line, such as sensors/#"},
+		input{Name: "direction", Label: "Direction", Choices: []choice{{"out", "To the remote broker"}, {"in", "From the remote broker"}, {"both", "Both ways"}}},
+		input{Name: "qos", Label: "Quality of service", Choices: []choice{{"1", "1: at least once"}, {"0", "0: at most once"}, {"2", "2: exactly once"}}},
+		input{Name: "local", Label: "Local topic prefix", Optional: true},
+		input{Name: "remote", Label: "Remote topic prefix", Optional: true},
+		input{Name: "client", Label: "Client id", Optional: true},
+		input{Name: "username", Label: "User name", Optional: true},
+		input{Name: "password", Label: "Password", Type: "password", Max: 4096, Optional: true},
+		input{Name: "authority", Label: "CA certificate (PEM)", Type: "area", Optional: true, Hint: "Without one, the system's CAs verify the remote broker."},
+		input{Name: "certificate", Label: "Client certificate (PEM)", Type: "area", Optional: true},
+		input{Name: "key", Label: "Client key (PEM)", Type: "area", Optional: true, Secret: true},
+	)
+}
+
+// changeBridge creates, pauses, resumes or deletes a bridge.
+func (s *server) changeBridge(r *http.Request, actor registry.Actor, org auth.OrgID) error {
+	switch do := posted(r, "do"); do {
+	case "enable", "disable":
+		return s.registry.SetBridgeDisabled(r.Context(), actor, org, posted(r, "bridge"), do == "disable")
+	case "delete":
+		return s.registry.DeleteBridge(r.Context(), actor, org, posted(r, "bridge"))
+	}
+	if s.bridges == nil {
+		return errs.E(errs.NotFound, "this server runs no bridges")
+	}
+	qos, err := strconv.ParseUint(posted(r, "qos"), 10, 8)
+	if err != nil {
+		return errs.E(errs.Invalid, "the quality of service must be 0, 1 or 2")
+	}
+	pem := func(name string) string { return string(textfile.PEM([]byte(posted(r, name)))) }
+	b := registry.Bridge{Org: org, Name: posted(r, "name"), Password: secret.New(r.PostFormValue("password")), PrivateKey: secret.New(pem("key"))}
+	b.Address, b.Client, b.Username = posted(r, "address"), posted(r, "client"), posted(r, "username")
+	b.Authority, b.Certificate = pem("authority"), pem("certificate")
+	for line := range strings.Lines(posted(r, "topics")) {
+		if filter := strings.TrimSpace(line); filter != "" {
+			b.Routes = append(b.Routes, registry.BridgeRoute{Direction: posted(r, "direction"), Filter: filter, QoS: byte(qos), Local: posted(r, "local"), Remote: posted(r, "remote")})
+		}
+	}
+	_, err = s.bridges.Create(r.Context(), actor, b)
+	return err
+}

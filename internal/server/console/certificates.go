@@ -1,0 +1,76 @@
+package console
+
+import (
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// A certificatesPage shows how long certificates of devices are good, and which were
+// not renewed in time.
+type certificatesPage struct {
+	frame
+	Types []registry.CertificateStanding
+	Late  []registry.Ending
+	Next  string // the address of the next page
+	Now   time.Time
+	Wrong string // why something was not done
+}
+
+func (s *server) certificates(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showCertificates(w, r, actor, certificatesPage{})
+}
+
+// showCertificates completes p and shows it.
+func (s *server) showCertificates(w http.ResponseWriter, r *http.Request, actor registry.Actor, p certificatesPage) error {
+	ctx := r.Context()
+	var err error
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	p.Now = time.Now()
+	if p.Types, err = s.registry.CertificateStandings(ctx, actor, p.Org.ID); err != nil {
+		return err
+	}
+	var next string
+	late := registry.EndingFilter{Within: 90 * 24 * time.Hour, Late: true}
+	if p.Late, next, err = s.registry.EndingCertificates(ctx, actor, p.Org.ID, late, registry.Page{After: r.URL.Query().Get("after")}); err != nil {
+		return err
+	}
+	if next != "" {
+		p.Next = "/certificates?" + url.Values{"org": {string(p.Org.ID)}, "after": {next}}.Encode()
+	}
+	status := http.StatusOK
+	if p.Wrong != "" {
+		status = http.StatusUnprocessableEntity
+	}
+	s.render(w, r, status, "certificates.html", p)
+	return nil
+}
+
+// setCertificateHours sets how long certificates of a device type are good.
+func (s *server) setCertificateHours(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	hours, err := strconv.Atoi(r.PostFormValue("hours"))
+	if err != nil {
+		err = errs.E(errs.Invalid, "hours must be a number")
+	} else {
+		_, err = s.registry.SetCertificateHours(r.Context(), actor, org.ID, r.PostFormValue("type"), hours)
+	}
+	switch errs.CodeOf(err) {
+	case errs.Invalid, errs.Denied, errs.NotFound:
+		return s.showCertificates(w, r, actor, certificatesPage{Wrong: errs.Message(err)})
+	}
+	if err != nil {
+		return err
+	}
+	http.Redirect(w, r, "/certificates?org="+string(org.ID), http.StatusSeeOther)
+	return nil
+}

@@ -1,0 +1,29 @@
+package console
+
+import (
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// A clusterPage shows the nodes, the groups and their lag.
+type clusterPage struct {
+	frame
+	Cluster health.Cluster
+}
+
+func (s *server) clusterPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+	if err := actor.MayAdminister(); err != nil {
+		return err
+	}
+	var p clusterPage
+	if s.cluster != nil {
+		p.Cluster = s.cluster()
+	}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	s.render(w, r, http.StatusOK, "cluster.html", p)
+	return nil
+}

@@ -1,0 +1,172 @@
+package console
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/lastevent"
+	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// deviceChanges are what can be done with a device on its page. Each returns which part of
+// the page it belongs to, and what is said about it then.
+var deviceChanges = map[string]func(*server, *http.Request, registry.Actor, *devicePage) (show, done string, err error){
+	"disable": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+		return "", "device-disabled", s.registry.SetDeviceDisabled(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, true)
+	},
+	"enable": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+		return "", "device-enabled", s.registry.SetDeviceDisabled(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, false)
+	},
+	"lock":   (*server).lockDevice,
+	"unlock": (*server).unlockDevice,
+	"rotate": (*server).rotateDevice,
+	"enrol":  (*server).enrolDevice,
+	"revoke": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+		return "certificates", "revoked", s.registry.RevokeCertificate(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, r.PostFormValue("serial"))
+	},
+	"restart": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+		return "diagnostics", "asked", s.initiate(r, a, p, mgmt.Reboot)
+	},
+	"reset": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+		return "diagnostics", "asked", s.initiate(r, a, p, mgmt.FactoryReset)
+	},
+	"clear": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+		return "diagnostics", "cleared", s.fleet.Manage.ClearLog(r.Context(), a, p.managed())
+	},
+	"keep": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+		return "", "kept", s.fleet.Latest.Choose(r.Context(), a, p.Org.ID, lastevent.Choice{Kept: true, Days: lastevent.DefaultDays})
+	},
+}
+
+// changeDevice does one thing with a device.
+func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	ctx := r.Context()
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	var p devicePage
+	p.Org = org
+	if p.Device, err = s.registry.Device(ctx, actor, org.ID, r.PostFormValue("type"), r.PostFormValue("id")); err != nil {
+		return err
+	}
+	what := r.PathValue("what")
+	if what == "delete" {
+		if err := s.registry.DeleteDevice(ctx, actor, org.ID, p.Device.Type, p.Device.ID); err != nil {
+			return s.deviceRefused(w, r, actor, p, err)
+		}
+		leadTo(w, r, "/devices", org.ID, "deleted")
+		return nil
+	}
+	change, ok := deviceChanges[what]
+	if !ok {
+		return s.notFound(w, r)
+	}
+	show, done, err := change(s, r, actor, &p)
+	p.Show = show
+	switch {
+	case err != nil:
+		return s.deviceRefused(w, r, actor, p, err)
+	case len(p.New) > 0: // what was made is shown in this answer only
+		return s.showDevice(w, r, actor, p)
+	}
+	http.Redirect(w, r, pageOf("/devices/one", org.ID, "type", p.Device.Type, "id", p.Device.ID, "show", show, "done", done), http.StatusSeeOther)
+	return nil
+}
+
+// deviceRefused shows the page again, with the reason why something was not done.
+func (s *server) deviceRefused(w http.ResponseWriter, r *http.Request, actor registry.Actor, p devicePage, err error) error {
+	if err := p.refused(err); err != nil {
+		return err
+	}
+	return s.showDevice(w, r, actor, p)
+}
+
+// lockTimes are for how long somebody is locked out.
+var lockTimes = []choice{{"1", "an hour"}, {"24", "a day"}, {"168", "a week"}, {"0", "until it is unlocked"}}
+
+// Changes are what the person may do with the device, each of which asks first.
+func (p devicePage) Changes() (all []confirm) {
+	of := [][2]string{{"org", string(p.Org.ID)}, {"type", p.Device.Type}, {"id", p.Device.ID}}
+	add := func(needs string, c confirm) {
+		if p.May(needs) {
+			c.Action, c.Fields = "/devices/one/"+c.Action, of
+			all = append(all, c)
+		}
+	}
+	if p.Device.Disabled {
+		add("device:write", confirm{Ask: "Enable", Text: "It can connect again with its existing token and certificates.", Do: "Enable it", Action: "enable"})
+	} else {
+		add("device:write", confirm{Ask: "Disable", Text: "Its connection ends at once, and it cannot reconnect. It keeps its token and its certificates for when you enable it again.", Do: "Disable it", Action: "disable"})
+	}
+	if p.Lock != nil {
+		add("lock:write", confirm{Ask: "Unlock", Text: "It can connect again.", Do: "Unlock it", Action: "unlock"})
+	} else {
+		add("lock:write", confirm{Ask: "Lock out", Text: "Its connection ends at once, and it cannot reconnect until the lock ends.", Do: "Lock it out", Action: "lock",
+			Inputs: []input{{Name: "reason", Label: "Reason", Hint: "Shown to the device.", Max: 200}, {Name: "hours", Label: "For", Value: "24", Choices: lockTimes}}})
+	}
+	add("device:credential", confirm{Ask: "New token", Text: "The new token is shown once. Connections that use the old one close when it expires.", Do: "Create a new token", Action: "rotate",
+		Inputs: []input{overlapInput}})
+	add("device:write", confirm{Ask: "Delete", Text: "This deletes it with its token, its certificates and its details. This cannot be undone.", Do: "Delete " + p.Device.ID, Action: "delete"})
+	return all
+}
+
+// hours reads one of lockTimes.
+func hours(s string) (time.Duration, error) {
+	n, err := strconv.Atoi(s)
+	if err != nil || n < 0 || n > 24*366 {
+		return 0, errs.E(errs.Invalid, "the time must be 0 to %d hours", 24*366)
+	}
+	return time.Duration(n) * time.Hour, nil
+}
+
+func (s *server) lockDevice(r *http.Request, actor registry.Actor, p *devicePage) (string, string, error) {
+	d, err := hours(r.PostFormValue("hours"))
+	if err != nil {
+		return "", "", err
+	}
+	who := p.Device.Principal()
+	l := registry.Lock{Org: p.Org.ID, Kind: registry.LockPrincipal, Target: who.Kind.String() + ":" + who.ID, Reason: r.PostFormValue("reason")}
+	if d > 0 {
+		l.Expires = time.Now().Add(d)
+	}
+	_, err = s.registry.CreateLock(r.Context(), actor, l)
+	return "", "locked", err
+}
+
+func (s *server) unlockDevice(r *http.Request, actor registry.Actor, p *devicePage) (string, string, error) {
+	locks, err := s.registry.Locks(r.Context(), actor, p.Org.ID)
+	if err != nil {
+		return "", "", err
+	}
+	l := lockOf(locks, p.Device)
+	if l == nil {
+		return "", "unlocked", nil
+	}
+	return "", "unlocked", s.registry.DeleteLock(r.Context(), actor, p.Org.ID, l.ID)
+}
+
+// rotateDevice gives it another token. The old one is good for as long as was chosen.
+func (s *server) rotateDevice(r *http.Request, actor registry.Actor, p *devicePage) (string, string, error) {
+	made, err := s.rotate(r, actor, p.Device.Principal())
+	p.New = made
+	return "", "", err
+}
+
+// enrolDevice makes a token with which the device gets its certificate.
+func (s *server) enrolDevice(r *http.Request, actor registry.Actor, p *devicePage) (string, string, error) {
+	token, err := s.registry.CreateEnrolment(r.Context(), actor, p.Org.ID, p.Device.Type, p.Device.ID, registry.DefaultEnrolment)
+	if err == nil {
+		p.New = []shown{{"Enrolment token, valid once within an hour", token.Reveal()}}
+	}
+	return "certificates", "", err
+}
+
+// initiate asks the device to do something.
+func (s *server) initiate(r *http.Request, actor registry.Actor, p *devicePage, action string) error {
+	_, err := s.fleet.Manage.Initiate(r.Context(), actor, p.Org.ID, mgmt.NewRequest{Action: action, Devices: []registry.DeviceName{p.name()}})
+	return err
+}

@@ -1,0 +1,139 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/edge/hub"
+	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+const edgePerPage = 50
+
+// maxEdgeForm holds a configuration whose every byte is escaped.
+const maxEdgeForm = 4 * plan.MaxSize
+
+const exampleConfiguration = `sources:
+  - name: pump
+    address: modbus://192.168.1.10:502
+    points:
+      - {name: pressure, holding: 0, scale: 0.1, unit: bar}
+`
+
+// An edgePage lists the edge devices, or shows one.
+type edgePage struct {
+	frame
+	said
+	Devices []hub.EdgeDevice
+	Pages   pager
+
+	Device   hub.EdgeDevice
+	Versions []hub.EdgeVersion
+	Texts    []hub.EdgeVersion // the wanted and the running one, if they differ
+	Form     []input
+	Member   edgeMembership
+	Import   edgeImport
+}
+
+func (s *server) edgePage(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+	p := edgePage{said: newSaid(r)}
+	if r.FormValue("device") != "" {
+		return s.showEdgeDevice(w, r, actor, p)
+	}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	var next string
+	if p.Devices, next, err = s.edge.List(r.Context(), actor, p.Org.ID, r.FormValue("after"), edgePerPage); err != nil {
+		return err
+	}
+	p.Pages = pageAfter(r, next)
+	s.render(w, r, p.status(), "edge.html", p)
+	return nil
+}
+
+func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor, p edgePage) (err error) {
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	ctx, org, name := r.Context(), p.Org.ID, r.FormValue("device")
+	p.Device, err = s.edge.Status(ctx, actor, org, name, p.May("event:receive"))
+	if errs.CodeOf(err) == errs.NotFound { // that permission may cover only other devices
+		p.Device, err = s.edge.Status(ctx, actor, org, name, false)
+	}
+	if err == nil {
+		p.Versions, err = s.edge.Versions(ctx, actor, org, name)
+	}
+	if err != nil {
+		return err
+	}
+	if p.Member, err = s.readEdgeMembership(r, actor, org, name); err != nil {
+		return err
+	}
+	edit, _ := strconv.ParseInt(r.FormValue("version"), 10, 32)
+	edit = cmp.Or(edit, p.Device.Wanted)
+	editor := input{Name: "text", Label: "YAML", Type: "area", Value: exampleConfiguration, Hint: "An example. keepmq edge discover writes one for your machines."}
+	for _, v := range p.Versions {
+		compared := p.Device.Wanted != p.Device.Running && (v.Number == p.Device.Wanted || v.Number == p.Device.Running)
+		if !compared && v.Number != edit {
+			continue
+		}
+		if v, err = s.edge.Version(ctx, actor, org, name, v.Number); err != nil {
+			return err
+		}
+		if compared {
+			p.Texts = append(p.Texts, v)
+		}
+		if v.Number == edit {
+			editor.Value, editor.Hint = v.Text, fmt.Sprintf("From version %d.", edit)
+		}
+	}
+	p.Import = newEdgeImport(r, p.Import.Result)
+	if imported := p.Import.Result.Text; imported != "" && len(p.Versions) == 0 {
+		editor.Value, editor.Hint = imported, "From the register map."
+	}
+	editor.Value = cmp.Or(r.PostFormValue("text"), editor.Value)
+	p.Form = []input{editor, {Name: "comment", Label: "Comment", Max: 200, Optional: true, Value: r.PostFormValue("comment")}}
+	s.render(w, r, p.status(), "edge.html", p)
+	return nil
+}
+
+func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	name := r.PostFormValue("device")
+	var p edgePage
+	switch posted(r, "do") {
+	case "variables":
+		var result hub.EdgeVariableResult
+		result, err = s.replaceEdgeVariables(r, actor, org.ID, name)
+		if err == nil && len(result.Unused)+len(result.Stopped) > 0 {
+			p.Done = variablesSaid(result)
+			return s.showEdgeDevice(w, r, actor, p)
+		}
+	case "import":
+		p.Import.Result, err = s.importRegisterMap(r, actor, org.ID, name)
+		if err == nil {
+			p.Done = p.Import.Result.Summary() + " Nothing is sent yet."
+			return s.showEdgeDevice(w, r, actor, p)
+		}
+	case "adopt":
+		_, err = s.edge.Adopt(r.Context(), actor, org.ID, name)
+	default:
+		_, err = s.edge.Configure(r.Context(), actor, org.ID, name, r.PostFormValue("text"), r.PostFormValue("comment"))
+	}
+	if err != nil {
+		if err := p.refused(err); err != nil {
+			return err
+		}
+		return s.showEdgeDevice(w, r, actor, p)
+	}
+	http.Redirect(w, r, pageOf("/edge", org.ID, "device", name, "done", "saved"), http.StatusSeeOther)
+	return nil
+}

@@ -1,0 +1,46 @@
+package console
+
+import (
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/edge/registermap"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// An edgeImport is the form that turns a register map into a source, and its result.
+type edgeImport struct {
+	Open   bool // it was submitted
+	Form   []input
+	Result registermap.Result
+}
+
+// newEdgeImport returns the form, with what was posted to it.
+func newEdgeImport(r *http.Request, result registermap.Result) edgeImport {
+	form := []input{
+		{Name: "csv", Label: "Register map", Type: "area", Hint: "Paste the rows from a spreadsheet or a CSV file, with their titles."},
+		{Name: "address", Label: "Address", Max: 300, Hint: "Such as modbus://192.168.1.10 or /dev/ttyUSB0."},
+		{Name: "source", Label: "Name of the source", Max: 36, Optional: true},
+		{Name: "unit", Label: "Unit ID", Max: 5, Optional: true},
+		{Name: "numbering", Label: "Numbering", Hint: "What the map calls the first holding register.",
+			Choices: []choice{{"", "As the map shows"}, {"0", "0"}, {"1", "1"}, {"40001", "40001"}}},
+		{Name: "table", Label: "Table of rows that name none",
+			Choices: []choice{{"", "holding"}, {"input", "input"}, {"coil", "coil"}, {"discrete", "discrete"}}},
+		{Name: "scale", Label: "Scale", Hint: "What to do with the map's factors.",
+			Choices: []choice{{"", "As the map shows"}, {"multiply", "multiply"}, {"divide", "divide"}, {"power", "power of ten"}}},
+		{Name: "order", Label: "Byte order",
+			Choices: []choice{{"", "ABCD"}, {"CDAB", "CDAB"}, {"BADC", "BADC"}, {"DCBA", "DCBA"}}},
+	}
+	for i := range form {
+		form[i].Value = r.PostFormValue(form[i].Name)
+	}
+	return edgeImport{Open: r.PostFormValue("do") == "import", Form: form, Result: result}
+}
+
+func (s *server) importRegisterMap(r *http.Request, actor registry.Actor, org auth.OrgID, device string) (registermap.Result, error) {
+	options := registermap.Options{
+		Address: posted(r, "address"), Name: posted(r, "source"), Unit: posted(r, "unit"),
+		Numbering: posted(r, "numbering"), Table: posted(r, "table"), Scale: posted(r, "scale"), Order: posted(r, "order"),
+	}
+	return s.edge.ImportRegisterMap(r.Context(), actor, org, device, r.PostFormValue("csv"), options)
+}

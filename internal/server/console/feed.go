@@ -1,0 +1,88 @@
+package console
+
+import (
+	"bytes"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+const (
+	maxPending = 1000     // topics that wait for one browser
+	maxPayload = 16 << 10 // bytes of a message that is looked into
+)
+
+// A feed receives for one browser. It keeps the newest message of each topic
+// until the browser is ready for it, so a slow one misses values in between and
+// costs a bounded amount of memory.
+type feed struct {
+	*engine.Signals
+
+	mu      sync.Mutex          // guards what is below
+	devices *registry.DeviceSet // whose messages the browser may have; nil: all that arrive
+	pending map[string]sample
+	skipped int // messages for which there was no room
+}
+
+type sample struct {
+	payload []byte
+	large   bool
+	at      time.Time
+}
+
+func newFeed() *feed { return &feed{Signals: engine.NewSignals(), pending: map[string]sample{}} }
+
+// Deliver implements engine.Sink.
+func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
+	s := sample{at: time.Now()}
+	switch {
+	case len(m.Payload) > maxPayload:
+		s.large = true
+	case m.From.PublishesAlarms(): // the Alarms page has the details
+		s.payload = bytes.Clone(auth.WithoutAlarmDetails(m.Payload))
+	default:
+		s.payload = append([]byte(nil), m.Payload...)
+	}
+	topic := m.Topic.String()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.admits(topic) {
+		return
+	}
+	if _, ok := f.pending[topic]; !ok && len(f.pending) >= maxPending {
+		f.skipped++
+		return
+	}
+	f.pending[topic] = s
+}
+
+// limit restricts the feed to the messages of devices, and drops those of others that wait.
+func (f *feed) limit(devices registry.DeviceSet) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.devices = &devices
+	maps.DeleteFunc(f.pending, func(topic string, _ sample) bool { return !f.admits(topic) })
+}
+
+// admits reports whether the browser may have a message on topic. f.mu must be held.
+func (f *feed) admits(topic string) bool {
+	if f.devices == nil {
+		return true
+	}
+	typ, id, _ := profile.DeviceIn(topic)
+	return f.devices.Has(typ + ":" + id)
+}
+
+// take returns what waits, oldest first, and how many messages were passed over.
+func (f *feed) take() (waiting map[string]sample, skipped int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	waiting, skipped = f.pending, f.skipped
+	f.pending, f.skipped = map[string]sample{}, 0
+	return waiting, skipped
+}

@@ -1,0 +1,155 @@
+package console
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// A letterPage is a page to which a link in an e-mail leads, or from which one is
+// asked for.
+type letterPage struct {
+	Wrong string
+	Done  bool
+	Mail  bool // the server sends e-mail
+	Code  bool // a second factor is needed
+}
+
+// refused fills in why something was not done, and returns the status for it. What is
+// nobody's fault is returned as it is.
+func (p *letterPage) refused(err error) (int, error) {
+	switch errs.CodeOf(err) {
+	case errs.Invalid, errs.Denied, errs.NotFound, errs.Conflict, errs.Unauthenticated, errs.Exhausted:
+		p.Wrong = errs.Message(err)
+		return http.StatusUnprocessableEntity, nil
+	}
+	return 0, err
+}
+
+func (s *server) forgotten(w http.ResponseWriter, r *http.Request) error {
+	s.render(w, r, http.StatusOK, "forgotten.html", letterPage{Mail: s.registry.SendsMail()})
+	return nil
+}
+
+// askReset has a link sent. What it answers is the same for everybody.
+func (s *server) askReset(w http.ResponseWriter, r *http.Request) error {
+	p, status := letterPage{Mail: s.registry.SendsMail(), Done: true}, http.StatusOK
+	if err := s.registry.ForgotPassword(r.Context(), r.PostFormValue("email"), address(r)); err != nil {
+		p.Done = false
+		if status, err = p.refused(err); err != nil {
+			return err
+		}
+	}
+	s.render(w, r, status, "forgotten.html", p)
+	return nil
+}
+
+// resetAsk shows the form for a new password. It uses nothing up.
+func (s *server) resetAsk(w http.ResponseWriter, r *http.Request) error {
+	var p letterPage
+	status := http.StatusOK
+	factor, err := s.registry.CheckReset(r.Context(), secret.New(r.PathValue("code")))
+	if err != nil {
+		if status, err = p.refused(err); err != nil {
+			return err
+		}
+		s.render(w, r, status, "forgotten.html", letterPage{Mail: s.registry.SendsMail(), Wrong: p.Wrong})
+		return nil
+	}
+	p.Code = factor
+	s.render(w, r, status, "reset.html", p)
+	return nil
+}
+
+func (s *server) reset(w http.ResponseWriter, r *http.Request) error {
+	x := registry.Reset{Link: secret.New(r.PathValue("code")), Password: secret.New(r.PostFormValue("password")), Code: secret.New(r.PostFormValue("code"))}
+	p, status := letterPage{Done: true}, http.StatusOK
+	if err := s.registry.ResetPassword(r.Context(), x, address(r), r.UserAgent()); err != nil {
+		p.Done = false
+		p.Code = x.Code.Reveal() != "" || errors.Is(err, registry.ErrSecondFactor)
+		if status, err = p.refused(err); err != nil {
+			return err
+		}
+	} else {
+		dropCookie(w) // the session of this browser has ended, too
+	}
+	s.render(w, r, status, "reset.html", p)
+	return nil
+}
+
+// disownAsk shows a button: programs follow links before people do.
+func (s *server) disownAsk(w http.ResponseWriter, r *http.Request) error {
+	s.render(w, r, http.StatusOK, "disown.html", letterPage{})
+	return nil
+}
+
+func (s *server) disown(w http.ResponseWriter, r *http.Request) error {
+	p, status := letterPage{Done: true}, http.StatusOK
+	if err := s.registry.Disown(r.Context(), secret.New(r.PathValue("code")), address(r)); err != nil {
+		p.Done = false
+		if status, err = p.refused(err); err != nil {
+			return err
+		}
+	}
+	s.render(w, r, status, "disown.html", p)
+	return nil
+}
+
+// A joinPage shows an invitation to whoever has its code.
+type joinPage struct {
+	registry.Invited
+	Wrong string
+}
+
+func (s *server) joinAsk(w http.ResponseWriter, r *http.Request) error {
+	return s.showInvited(w, r, http.StatusOK, "")
+}
+
+func (s *server) showInvited(w http.ResponseWriter, r *http.Request, status int, wrong string) error {
+	x, err := s.registry.Invited(r.Context(), secret.New(r.PathValue("code")))
+	if err != nil {
+		return badLink(err)
+	}
+	s.render(w, r, status, "join.html", joinPage{x, wrong})
+	return nil
+}
+
+// join accepts an invitation: as who is signed in in this browser, or as somebody new.
+func (s *server) join(w http.ResponseWriter, r *http.Request) error {
+	code := secret.New(r.PathValue("code"))
+	to := "/"
+	var err error
+	if r.PostFormValue("new") != "" {
+		var token secret.String
+		if token, _, err = s.registry.Enter(r.Context(), code, r.PostFormValue("name"), registry.ForConsole, address(r), r.UserAgent()); err == nil {
+			setCookie(w, token)
+			to = "/account" // to set a password
+		}
+	} else {
+		var actor registry.Actor
+		if actor, err = s.session(r); err == nil {
+			_, err = s.registry.Accept(r.Context(), actor, code)
+		} else if errs.CodeOf(err) == errs.Unauthenticated {
+			err = errs.E(errs.Denied, "you are not signed in: sign in first, then open the link again")
+		}
+	}
+	if code := errs.CodeOf(err); err != nil {
+		if code == errs.Invalid || code == errs.Denied || code == errs.Conflict || code == errs.Exhausted {
+			return s.showInvited(w, r, http.StatusUnprocessableEntity, errs.Message(err))
+		}
+		return badLink(err)
+	}
+	http.Redirect(w, r, to, http.StatusSeeOther)
+	return nil
+}
+
+// badLink says that a link is good no more: it has nothing to do with who is signed in.
+func badLink(err error) error {
+	if errs.CodeOf(err) == errs.Unauthenticated {
+		return errs.E(errs.NotFound, "%s", errs.Message(err))
+	}
+	return err
+}

@@ -1,0 +1,124 @@
+package console
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A said is what a page says about the form that was sent last: what was done, or why
+// not. Part "said" shows it.
+type said struct{ Done, Wrong string }
+
+// done is what a page says after a change that led to it. The address names one of
+// these, and so nobody makes a page say anything else.
+var done = map[string]string{
+	"invited":   "The invitation is on its way",
+	"withdrawn": "The invitation is withdrawn: its link stops working",
+	"saved":     "Saved",
+	"suspended": "The member is suspended",
+	"resumed":   "Their access is restored",
+	"removed":   "The member is removed",
+	"deleted":   "Deleted",
+	"sent":      "Sending. Reload the page to see the result",
+	"tried":     "Sending; the result appears below",
+	"needed":    "A second factor is required",
+	"free":      "A second factor is optional",
+
+	"key-disabled": "It is disabled: its connections are closed, and it cannot be used",
+	"key-enabled":  "It is enabled again",
+
+	"device-disabled": "It is disabled: its connection has ended, and it cannot reconnect",
+	"device-enabled":  "It can connect again",
+	"locked":          "It is locked out",
+	"unlocked":        "It can connect again",
+	"revoked":         "The certificate is revoked",
+	"asked":           "The request is sent; its progress appears below",
+	"cleared":         "The diagnostics are cleared",
+	"authority":       "Added. Its devices can connect once you have proved that you hold its key",
+	"proved":          "Verified: its devices can connect",
+	"kept":            "From now on the latest event of each name is kept",
+}
+
+func newSaid(r *http.Request) said { return said{Done: done[r.URL.Query().Get("done")]} }
+
+// refused takes what a person can mend into s. Anything else it returns.
+func (s *said) refused(err error) error {
+	switch errs.CodeOf(err) {
+	case errs.Invalid, errs.Denied, errs.NotFound, errs.Conflict, errs.Exhausted:
+		s.Wrong = errs.Message(err)
+		return nil
+	}
+	return err
+}
+
+// status is that of a page that says s.
+func (s said) status() int {
+	if s.Wrong != "" {
+		return http.StatusUnprocessableEntity
+	}
+	return http.StatusOK
+}
+
+// leadTo sends a browser to a page of org, which says what was done.
+func leadTo(w http.ResponseWriter, r *http.Request, path string, org auth.OrgID, done string) {
+	http.Redirect(w, r, pageOf(path, org, "done", done), http.StatusSeeOther)
+}
+
+// pageOf returns the address of a page of org, with more parameters.
+func pageOf(path string, org auth.OrgID, more ...string) string {
+	q := url.Values{"org": {string(org)}}
+	for i := 0; i+1 < len(more); i += 2 {
+		if more[i+1] != "" {
+			q.Set(more[i], more[i+1])
+		}
+	}
+	return path + "?" + q.Encode()
+}
+
+// A view shows a page together with the outcome of its form.
+type view func(http.ResponseWriter, *http.Request, registry.Actor, said) error
+
+// shows returns the handler that displays a view.
+func shows(v view) func(http.ResponseWriter, *http.Request, registry.Actor) error {
+	return func(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+		return v(w, r, actor, newSaid(r))
+	}
+}
+
+// submits returns the handler for a view's form. It redirects after a change, and shows
+// the view again with the reason after a refusal.
+func (s *server) submits(v view, change func(*http.Request, registry.Actor, auth.OrgID) error) func(http.ResponseWriter, *http.Request, registry.Actor) error {
+	return func(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+		f, err := s.ofOrg(r, actor)
+		if err != nil {
+			return err
+		}
+		if err = change(r, actor, f.Org.ID); err == nil {
+			leadTo(w, r, r.URL.Path, f.Org.ID, "saved")
+			return nil
+		}
+		var what said
+		if err := what.refused(err); err != nil {
+			return err
+		}
+		return v(w, r, actor, what)
+	}
+}
+
+// posted returns a form field without surrounding space.
+func posted(r *http.Request, name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
+
+// refill puts what was posted back into a form, except for secrets.
+func refill(r *http.Request, form ...input) []input {
+	for i, in := range form {
+		if in.Type != "password" && !in.Secret && r.PostForm.Has(in.Name) {
+			form[i].Value = r.PostFormValue(in.Name)
+		}
+	}
+	return form
+}

@@ -1,0 +1,113 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+const maxOrgs = 100 // in the list to choose from
+
+// A frame is what is around the page of somebody who is signed in. The data of such a
+// page embeds it: then the page is shown with the navigation, and defines only its
+// "title" and "main", and "head" if it needs files of its own.
+type frame struct {
+	Person   string // the name of who is signed in
+	Operator bool   // they administer the server
+	Org      registry.Org
+	Orgs     []registry.Org     // to choose from
+	More     bool               // there are more organisations than Orgs has
+	Support  []registry.Support // who of the operator may look into Org now
+	Nav      []navSection
+	Here     string // the path of the page
+
+	may       rbac.Set // in Org, with some devices at least
+	mayForAll rbac.Set // in Org, without a limit to resource groups
+}
+
+// framed is implemented by the data of every page with a frame.
+type framed interface{ around() frame }
+
+func (f frame) around() frame { return f }
+
+// May reports whether the person may do what is named in Org, so that a page offers
+// only what can be done. What is done is checked again by whatever does it.
+func (f frame) May(name string) bool {
+	p, err := rbac.Parse([]string{name})
+	return err == nil && f.may.Covers(p)
+}
+
+// MayForAll is May for what concerns the whole organisation, and so is refused to a
+// person who is limited to resource groups.
+func (f frame) MayForAll(name string) bool {
+	p, err := rbac.Parse([]string{name})
+	return err == nil && f.mayForAll.Covers(p)
+}
+
+// frame returns what is around a page: the organisation is the one that the request
+// names or, if it names none, the oldest of which the person is a member.
+func (s *server) frame(r *http.Request, actor registry.Actor) (frame, error) {
+	ctx := r.Context()
+	me, err := s.registry.Person(ctx, actor, actor.Principal.ID)
+	if err != nil {
+		return frame{}, err
+	}
+	orgs, more, err := s.registry.Orgs(ctx, actor, registry.Page{Limit: maxOrgs})
+	if err != nil {
+		return frame{}, err
+	}
+	f := frame{Person: me.Name, Operator: actor.Admin, Orgs: orgs, More: more != "", Here: r.URL.Path}
+	id := r.FormValue("org")
+	if id != "" {
+		if f.Org, err = s.org(r, actor, id); err != nil {
+			return frame{}, err
+		}
+	} else if f.Org, err = s.firstOrg(ctx, actor, orgs); err != nil {
+		return frame{}, err
+	}
+	if f.Org.ID != "" {
+		if f.may, err = s.registry.Allowed(ctx, actor, f.Org.ID); err != nil {
+			return frame{}, err
+		}
+		if f.mayForAll, err = s.registry.AllowedForAll(ctx, actor, f.Org.ID); err != nil {
+			return frame{}, err
+		}
+		f.Support, err = s.registry.OpenSupport(ctx, actor, f.Org.ID)
+		// Who may not see the organisation can have a page of their own all the same.
+		if err != nil && errs.CodeOf(err) != errs.Denied {
+			return frame{}, err
+		}
+	}
+	f.Nav = f.navigate(id != "")
+	return f, nil
+}
+
+// firstOrg returns the oldest organisation of which the person is a member. An
+// administrator sees all organisations, and looks into their own.
+func (s *server) firstOrg(ctx context.Context, actor registry.Actor, orgs []registry.Org) (registry.Org, error) {
+	mine, err := s.registry.Memberships(ctx, actor)
+	if err != nil {
+		return registry.Org{}, err
+	}
+	own := slices.DeleteFunc(slices.Clone(orgs), func(o registry.Org) bool {
+		return !slices.ContainsFunc(mine, func(m registry.Member) bool { return m.Org == o.ID })
+	})
+	if len(own) == 0 {
+		return registry.Org{}, nil
+	}
+	return slices.MinFunc(own, func(a, b registry.Org) int { return a.Created.Compare(b.Created) }), nil
+}
+
+// org returns the organisation that a request names.
+func (s *server) org(r *http.Request, actor registry.Actor, id string) (registry.Org, error) {
+	org, err := auth.ParseOrgID(id)
+	if err != nil {
+		return registry.Org{}, errs.E(errs.NotFound, "There is no such organisation.")
+	}
+	return s.registry.Org(r.Context(), actor, org)
+}

@@ -1,0 +1,158 @@
+package console
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/device/bulk"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A groupsPage lists the resource groups of an organisation, and makes them.
+type groupsPage struct {
+	frame
+	said
+	Groups []registry.Group
+	Pages  pager
+	Form   []input
+}
+
+func (s *server) groups(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showGroups(w, r, actor, groupsPage{said: newSaid(r)}, registry.Group{})
+}
+
+// showGroups completes p and shows it, with what was typed before.
+func (s *server) showGroups(w http.ResponseWriter, r *http.Request, actor registry.Actor, p groupsPage, typed registry.Group) (err error) {
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	var next string
+	if p.Groups, next, err = s.registry.Groups(r.Context(), actor, p.Org.ID, registry.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}); err != nil {
+		return err
+	}
+	p.Pages = pageAfter(r, next)
+	p.Form = append([]input{{Name: "group", Label: "Short name", Value: typed.ID, Hint: "Letters, digits, dots, underscores and hyphens. You cannot change it later.", Max: 36}}, aboutGroup(typed)...)
+	s.render(w, r, p.status(), "groups.html", p)
+	return nil
+}
+
+// aboutGroup is the fields of what is said about a group.
+func aboutGroup(g registry.Group) []input {
+	return []input{
+		{Name: "name", Label: "Name", Value: g.Name, Max: 100, Optional: true},
+		{Name: "description", Label: "Description", Value: g.Description, Max: 200, Optional: true},
+	}
+}
+
+func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	g := registry.Group{Org: org.ID, ID: r.PostFormValue("group"), Name: r.PostFormValue("name"), Description: r.PostFormValue("description")}
+	if _, err := s.registry.CreateGroup(r.Context(), actor, g); err != nil {
+		var p groupsPage
+		if err := p.refused(err); err != nil {
+			return err
+		}
+		return s.showGroups(w, r, actor, p, g)
+	}
+	http.Redirect(w, r, pageOf("/groups/one", org.ID, "group", g.ID, "done", "saved"), http.StatusSeeOther)
+	return nil
+}
+
+// A groupPage shows one resource group with its devices.
+type groupPage struct {
+	frame
+	said
+	Group   registry.Group
+	Devices []bulk.Row
+	Pages   pager
+	Form    []input
+	Add     input
+	Gateway bool // it is that of a gateway, and follows from what is attached to it
+}
+
+func (s *server) group(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.URL.Query().Get("org"))
+	if err != nil {
+		return err
+	}
+	return s.showGroup(w, r, actor, groupPage{said: newSaid(r)}, org.ID, r.URL.Query().Get("group"))
+}
+
+// showGroup completes p and shows it.
+func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor registry.Actor, p groupPage, org auth.OrgID, id string) (err error) {
+	ctx := r.Context()
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if p.Group, err = s.registry.Group(ctx, actor, org, id); err != nil {
+		return err
+	}
+	var next string
+	if p.Devices, next, err = s.fleet.Find(ctx, actor, org, bulk.Filter{Group: id}, registry.Page{After: r.URL.Query().Get("after")}); err != nil {
+		return err
+	}
+	p.Pages, p.Form = pageAfter(r, next), aboutGroup(p.Group)
+	p.Gateway = auth.CheckName("group", id) != nil // nobody can make one of such a name
+	p.Add = input{Name: "devices", Label: "Add devices", Value: r.PostFormValue("devices"), Type: "area", Max: 12000, Hint: "As type:name, one per line."}
+	s.render(w, r, p.status(), "group.html", p)
+	return nil
+}
+
+// changeGroup does one thing with a resource group.
+func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	ctx := r.Context()
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	id := r.PostFormValue("group")
+	names, err := deviceNames(r.PostFormValue("devices"))
+	if err == nil {
+		switch r.PathValue("what") {
+		case "describe":
+			g, failed := s.registry.Group(ctx, actor, org.ID, id)
+			if err = failed; err == nil {
+				g.Name, g.Description = r.PostFormValue("name"), r.PostFormValue("description")
+				_, err = s.registry.DescribeGroup(ctx, actor, g)
+			}
+		case "add":
+			err = s.registry.ChangeGroupDevices(ctx, actor, org.ID, id, names, nil)
+		case "remove":
+			err = s.registry.ChangeGroupDevices(ctx, actor, org.ID, id, nil, names)
+		case "delete":
+			if err = s.registry.DeleteGroup(ctx, actor, org.ID, id); err == nil {
+				leadTo(w, r, "/groups", org.ID, "deleted")
+				return nil
+			}
+		default:
+			return s.notFound(w, r)
+		}
+	}
+	if err != nil {
+		var p groupPage
+		if err := p.refused(err); err != nil {
+			return err
+		}
+		return s.showGroup(w, r, actor, p, org.ID, id)
+	}
+	http.Redirect(w, r, pageOf("/groups/one", org.ID, "group", id, "done", "saved"), http.StatusSeeOther)
+	return nil
+}
+
+// deviceNames reads devices as type:name.
+func deviceNames(text string) (all []registry.DeviceName, err error) {
+	for word := range strings.FieldsSeq(text) {
+		typ, id, ok := strings.Cut(word, ":")
+		if !ok || auth.CheckName("type", typ) != nil || auth.CheckName("name", id) != nil {
+			return nil, errs.E(errs.Invalid, "%q is not a device: write type:name", safetext.Chars(word, maxText))
+		}
+		all = append(all, registry.DeviceName{Type: typ, ID: id})
+	}
+	return all, nil
+}

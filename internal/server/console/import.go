@@ -1,0 +1,109 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
+)
+
+const (
+	// importPath takes a file of readings as its body, up to history.MaxUpload bytes.
+	importPath = "/dashboards/import"
+	importTime = 3 * time.Minute
+)
+
+// An importAnswer is what assets/import.js shows.
+type importAnswer struct {
+	Summary string   `json:"summary"`
+	Details []string `json:"details"`
+	Failed  bool     `json:"failed"`
+	Field   string   `json:"field,omitempty"` // of the form, in which to answer a question
+}
+
+// importReadings imports the file in the request's body.
+func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	q := r.URL.Query()
+	org, err := s.org(r, actor, q.Get("org"))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), importTime)
+	defer cancel()
+	control := http.NewResponseController(w)
+	_ = control.SetReadDeadline(time.Now().Add(importTime)) // if it fails, the usual one applies
+	_ = control.SetWriteDeadline(time.Now().Add(2 * importTime))
+	upload := history.Upload{
+		Name: q.Get("name"), Content: r.Body,
+		Caller: func() (registry.Actor, error) { return s.session(r) },
+		Options: readingfile.Options{
+			Device: q.Get("device"), DeviceColumn: q.Get("device-column"), TimeColumn: q.Get("time-column"), Sheet: q.Get("sheet"),
+			Dates: q.Get("dates"), Decimal: q.Get("decimal"), RepeatedHour: q.Get("repeated-hour"), Now: time.Now(),
+		},
+	}
+	var report readingfile.Report
+	upload.Options.Zone, err = readingfile.ParseZone(q.Get("zone"))
+	if err != nil {
+		err = errs.E(errs.Invalid, "the time zone must be one such as UTC, Europe/Berlin or +01:00")
+	} else {
+		report, err = s.history.ImportFile(ctx, actor, org.ID, upload)
+	}
+	answer, err := describeImport(report, err)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(answer) // fails only if the browser has gone
+	return nil
+}
+
+// describeImport words the result of an import. It returns an error that a person cannot mend.
+func describeImport(report readingfile.Report, err error) (importAnswer, error) {
+	var question *readingfile.Question
+	var mistakes readingfile.Mistakes
+	var refusal said
+	switch {
+	case err == nil:
+		return describeReport(report), nil
+	case errors.As(err, &question):
+		return importAnswer{Summary: question.Text + " Choose under Options, and import again.", Failed: true, Field: question.Option}, nil
+	case errors.As(err, &mistakes):
+		return importAnswer{Summary: "Nothing was imported. The file has mistakes:", Details: mistakes, Failed: true}, nil
+	case errors.Is(err, context.DeadlineExceeded):
+		refusal.Wrong = "it took too long; use keepmq history import"
+	default:
+		if err := refusal.refused(err); err != nil {
+			return importAnswer{}, err
+		}
+	}
+	summary := "Nothing was imported"
+	if report.Readings.Total > 0 {
+		summary = fmt.Sprintf("The import stopped after %d readings", report.Readings.Stored+report.Readings.AlreadyThere)
+	}
+	return importAnswer{Summary: summary + ": " + strings.TrimSuffix(refusal.Wrong, ".") + ".", Failed: true}, nil
+}
+
+func describeReport(report readingfile.Report) importAnswer {
+	count := func(name string, c readingfile.Counts) string {
+		return fmt.Sprintf("%s: %d in the file, %d stored, %d already there, %d skipped.", name, c.Total, c.Stored, c.AlreadyThere, c.Skipped)
+	}
+	answer := importAnswer{
+		Summary: fmt.Sprintf("Imported %d readings. Reload the page to see them.", report.Readings.Stored),
+		Details: []string{count("Rows", report.Rows), count("Readings", report.Readings)},
+	}
+	for _, n := range report.Notes {
+		answer.Details = append(answer.Details, n.String())
+	}
+	for _, s := range report.Skipped {
+		answer.Details = append(answer.Details, s.String())
+	}
+	return answer
+}

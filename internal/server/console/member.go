@@ -1,0 +1,121 @@
+package console
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A memberPage shows one member, and what they may do.
+type memberPage struct {
+	frame
+	said
+	Member registry.Member
+	Rights rights
+	Until  input
+	Me     bool // it is the person who looks
+	Now    time.Time
+
+	UnlimitedTeams []registry.Team // that give a limited member all devices nevertheless
+}
+
+// Ends reports whether the membership is over.
+func (p memberPage) Ended() bool {
+	return !p.Member.Expires.IsZero() && !p.Member.Expires.After(p.Now)
+}
+
+func (s *server) member(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showMember(w, r, actor, newSaid(r))
+}
+
+func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+	ctx := r.Context()
+	p := memberPage{said: what, Now: time.Now(), Me: actor.Principal.ID == r.PathValue("person")}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if p.Member, err = s.registry.Member(ctx, actor, p.Org.ID, r.PathValue("person")); err != nil {
+		return err
+	}
+	m := p.Member
+	if m.Limited && p.May("member:read") {
+		if p.UnlimitedTeams, err = s.unlimitedTeams(ctx, actor, p.Org.ID, m.Teams); err != nil {
+			return err
+		}
+	}
+	refused := r.PostFormValue("do") == "save" // the form comes back as it was sent
+	if refused {
+		m.Role, m.Limited, m.Groups = given(r)
+	}
+	if p.May("member:write") {
+		if p.Rights, err = s.rightsFor(ctx, actor, p.frame, m.Role, m.Limited, m.Groups); err != nil {
+			return err
+		}
+	}
+	p.Until = input{Name: "until", Label: "Member until the end of", Type: "date", Optional: true, Hint: "At midnight UTC. Leave empty for no expiry."}
+	if refused {
+		p.Until.Value = r.PostFormValue("until")
+	} else if !m.Expires.IsZero() {
+		p.Until.Value = m.Expires.Add(-time.Microsecond).UTC().Format(time.DateOnly)
+	}
+	s.render(w, r, p.status(), "member.html", p)
+	return nil
+}
+
+// changeMember makes one change to one member.
+func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	person, back, done := r.PathValue("person"), "/members/"+r.PathValue("person"), "saved"
+	yes, no := true, false
+	set := func(c registry.MemberChange) error {
+		_, err := s.registry.SetMember(r.Context(), actor, org.ID, person, c)
+		return err
+	}
+	switch r.PostFormValue("do") {
+	case "save":
+		err = s.saveMember(r, set)
+	case "suspend":
+		done, err = "suspended", set(registry.MemberChange{Disabled: &yes})
+	case "resume":
+		done, err = "resumed", set(registry.MemberChange{Disabled: &no})
+	case "remove":
+		err = s.registry.RemoveMember(r.Context(), actor, org.ID, person)
+		back, done = "/members", "removed"
+		if actor.Principal == (auth.Principal{Kind: auth.Person, ID: person}) && err == nil { // who leaves sees it no more
+			http.Redirect(w, r, "/", http.StatusSeeOther)
+			return nil
+		}
+	default:
+		return s.notFound(w, r)
+	}
+	if err == nil {
+		leadTo(w, r, back, org.ID, done)
+		return nil
+	}
+	var what said
+	if err := what.refused(err); err != nil {
+		return err
+	}
+	return s.showMember(w, r, actor, what)
+}
+
+// saveMember changes what a member may do, and until when.
+func (s *server) saveMember(r *http.Request, set func(registry.MemberChange) error) error {
+	role, limited, groups := given(r)
+	c := registry.MemberChange{Role: &role, Limited: &limited, Groups: &groups, Expires: &time.Time{}}
+	if text := r.PostFormValue("until"); text != "" {
+		day, err := time.Parse(time.DateOnly, text)
+		if err != nil {
+			return errs.E(errs.Invalid, "the day must look like 2027-01-31")
+		}
+		end := day.AddDate(0, 0, 1)
+		c.Expires = &end
+	}
+	return set(c)
+}

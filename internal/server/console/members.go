@@ -1,0 +1,183 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// A membersPage shows who belongs to an organisation, and who is invited.
+type membersPage struct {
+	frame
+	said
+	Total       int64
+	Members     []registry.Member
+	Invitations []registry.Invitation
+	Pages       pager
+	Now         time.Time
+	Me          string
+}
+
+func (s *server) members(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showMembers(w, r, actor, newSaid(r))
+}
+
+func (s *server) showMembers(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+	ctx := r.Context()
+	p := membersPage{said: what, Now: time.Now(), Me: actor.Principal.ID}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if p.Total, err = s.registry.CountMembers(ctx, actor, p.Org.ID); err != nil {
+		return err
+	}
+	after := r.URL.Query().Get("after")
+	var next string
+	if p.Members, next, err = s.registry.Members(ctx, actor, p.Org.ID, registry.Page{After: after}); err != nil {
+		return err
+	}
+	if after != "" {
+		p.Pages.First = pageOf("/members", p.Org.ID)
+	}
+	if next != "" {
+		p.Pages.Next = pageOf("/members", p.Org.ID, "after", next)
+	}
+	if p.Invitations, err = s.registry.Invitations(ctx, actor, p.Org.ID); err != nil {
+		return err
+	}
+	slices.Reverse(p.Invitations) // the latest first
+	s.render(w, r, p.status(), "members.html", p)
+	return nil
+}
+
+// An invitePage is the form with which somebody is invited or, once they are, the link
+// to hand over if the server sends no e-mail.
+type invitePage struct {
+	frame
+	said
+	Mail   bool
+	Email  input
+	Days   input
+	Rights rights
+	Teams  []tick
+	Link   *shown
+}
+
+func (s *server) inviteAsk(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showInvite(w, r, actor, invitePage{}, registry.Invitation{Role: "member"})
+}
+
+// showInvite completes p and shows it, with what was typed before.
+func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor registry.Actor, p invitePage, i registry.Invitation) (err error) {
+	ctx := r.Context()
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if !p.May("member:write") {
+		return errs.E(errs.Denied, "Your role does not allow you to invite people.")
+	}
+	p.Mail = s.registry.SendsMail()
+	p.Email = input{Name: "email", Label: "E-mail address", Type: "email", Value: i.Email, Max: 254}
+	p.Days = input{Name: "days", Label: "The invitation is valid for", Value: r.PostFormValue("days"), Choices: []choice{{"7", "a week"}, {"1", "a day"}, {"30", "30 days"}}}
+	if p.Rights, err = s.rightsFor(ctx, actor, p.frame, i.Role, i.Limited, i.Groups); err != nil {
+		return err
+	}
+	teams, err := s.registry.Teams(ctx, actor, p.Org.ID)
+	if err != nil {
+		return err
+	}
+	for _, t := range teams {
+		devices := "all devices"
+		if t.Limited {
+			devices = "some devices"
+		}
+		words := fmt.Sprintf("%s: adds the role %s, with %s", t.ID, roleWords(t.Role), devices)
+		p.Teams = append(p.Teams, tick{"team", t.ID, words, slices.Contains(i.Teams, t.ID)})
+	}
+	s.render(w, r, p.status(), "invite.html", p)
+	return nil
+}
+
+// invite invites somebody. Where the server sends no e-mail, the link is shown this once.
+func (s *server) invite(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	i := registry.Invitation{Org: org.ID, Email: r.PostFormValue("email"), Mailed: s.registry.SendsMail()}
+	i.Role, i.Limited, i.Groups = given(r)
+	i.Teams = r.PostForm["team"]
+	days, err := strconv.Atoi(r.PostFormValue("days"))
+	if err != nil || days < 1 || days > 30 {
+		err = errs.E(errs.Invalid, "an invitation is valid for 1 to 30 days")
+	}
+	if err == nil {
+		err = s.checkTeamsKeepLimit(r.Context(), actor, i)
+	}
+	var code secret.String
+	if err == nil {
+		_, code, err = s.registry.Invite(r.Context(), actor, i, time.Duration(days)*24*time.Hour)
+	}
+	var p invitePage
+	if err != nil {
+		if err := p.refused(err); err != nil {
+			return err
+		}
+		return s.showInvite(w, r, actor, p, i)
+	}
+	if i.Mailed {
+		leadTo(w, r, "/members", org.ID, "invited")
+		return nil
+	}
+	p.Link = &shown{"Give this link to " + i.Email, s.reached().URL + "/join/" + code.Reveal()}
+	return s.showInvite(w, r, actor, p, registry.Invitation{Role: i.Role, Limited: i.Limited, Groups: i.Groups})
+}
+
+// checkTeamsKeepLimit refuses an invitation whose limit to groups one of its teams would undo.
+func (s *server) checkTeamsKeepLimit(ctx context.Context, actor registry.Actor, i registry.Invitation) error {
+	if !i.Limited {
+		return nil
+	}
+	teams, err := s.unlimitedTeams(ctx, actor, i.Org, i.Teams)
+	if err != nil || len(teams) == 0 {
+		return err
+	}
+	return errs.E(errs.Invalid, "the team %s gives access to all devices, whichever groups you tick; "+
+		"clear the team, or add them to it after they have joined", teams[0].ID)
+}
+
+// changeMembers makes one change that concerns no single member.
+func (s *server) changeMembers(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	ctx := r.Context()
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	var done string
+	switch r.PostFormValue("do") {
+	case "withdraw":
+		done, err = "withdrawn", s.registry.Uninvite(ctx, actor, org.ID, r.PostFormValue("id"))
+	case "need":
+		done, err = "needed", s.registry.SetSecondFactor(ctx, actor, org.ID, true)
+	case "free":
+		done, err = "free", s.registry.SetSecondFactor(ctx, actor, org.ID, false)
+	default:
+		return s.notFound(w, r)
+	}
+	if err == nil {
+		leadTo(w, r, "/members", org.ID, done)
+		return nil
+	}
+	var what said
+	if err := what.refused(err); err != nil {
+		return err
+	}
+	return s.showMembers(w, r, actor, what)
+}

@@ -1,0 +1,174 @@
+package console
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// A navRow is one page of an organisation, for whoever has the permission.
+type navRow struct {
+	Words, Path string
+	Needs       rbac.Permission
+	Scope       scope
+}
+
+// A scope says whether a page serves a person who is limited to resource groups.
+type scope uint8
+
+const (
+	wholeOrg scope = iota // it does not
+	anyGroup              // it does
+)
+
+// offers reports whether the person can open the page of a row.
+func (f frame) offers(row navRow) bool {
+	if slices.Contains(lacks[f.Org.Profile], row.Path) {
+		return false
+	}
+	// Free topics belong to no group.
+	freeTopics := row.Needs == rbac.EventReceive && f.Org.Profile != registry.ProfileIoT2
+	if row.Scope == wholeOrg || freeTopics {
+		return f.mayForAll.Has(row.Needs)
+	}
+	return f.may.Has(row.Needs)
+}
+
+// Offers reports whether the navigation leads the person to the page at path, so that
+// other pages link to it only then.
+func (f frame) Offers(path string) bool {
+	for _, section := range navigation {
+		for _, row := range section.Rows {
+			if row.Path == path {
+				return f.offers(row)
+			}
+		}
+	}
+	return false
+}
+
+// lacks lists the pages that a profile has no use for.
+var lacks = map[string][]string{
+	registry.ProfileIoT2:  {"/users", "/users/rules"},
+	registry.ProfilePlain: {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/edge/fleets", "/tunnels"},
+	registry.ProfileHome:  {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/edge/fleets", "/tunnels", "/users/rules"},
+}
+
+// navigation groups an organisation's pages by subject. The sidebar shows the subjects;
+// the pages of the current one are tabs above the content.
+var navigation = []struct {
+	Words string
+	Rows  []navRow
+}{
+	{"Overview", []navRow{{"Overview", "/", rbac.DeviceRead, anyGroup}}},
+	{"Devices", []navRow{
+		{"All devices", "/devices", rbac.DeviceRead, anyGroup},
+		{"Types", "/devices/types", rbac.TypeRead, anyGroup},
+		{"Groups", "/groups", rbac.GroupRead, anyGroup},
+		{"Jobs", "/devices/jobs", rbac.DeviceRead, anyGroup},
+		{"Rollouts", "/rollouts", rbac.DeviceRead, wholeOrg},
+		{"Edge", "/edge", rbac.DeviceRead, anyGroup},
+		{"Edge fleets", "/edge/fleets", rbac.DeviceRead, anyGroup},
+		{"Remote access", "/tunnels", rbac.DeviceRead, anyGroup},
+		{"MQTT users", "/users", rbac.UserRead, anyGroup},
+		{"Shared rules", "/users/rules", rbac.RuleRead, anyGroup},
+		{"Artifacts", "/artifacts", rbac.ArtifactRead, wholeOrg},
+		{"Connect", "/connect", rbac.OrgRead, anyGroup},
+	}},
+	{"Messages", []navRow{
+		{"Live", "/live", rbac.EventReceive, anyGroup},
+		{"Dashboards", "/dashboards", rbac.EventReceive, anyGroup},
+		{"Trace", "/trace", rbac.Trace, wholeOrg},
+		{"Bridges", "/bridges", rbac.BridgeRead, anyGroup},
+	}},
+	{"Alerts", []navRow{
+		{"All alerts", "/alerts", rbac.AlertRead, wholeOrg},
+		{"Alarms", "/alarms", rbac.AlertRead, anyGroup},
+		{"Incidents", "/incidents", rbac.AuditRead, wholeOrg},
+		{"Notifications", "/alerts/told", rbac.AlertRead, wholeOrg},
+		{"Webhooks", "/webhooks", rbac.AlertRead, wholeOrg},
+	}},
+	{"Access", []navRow{
+		{"API keys", "/keys", rbac.ApplicationRead, anyGroup},
+		{"Tokens", "/credentials", rbac.CredentialRead, wholeOrg},
+		{"Certificates", "/certificates", rbac.CredentialRead, wholeOrg},
+		{"Authorities", "/certificates/authorities", rbac.IssuerRead, anyGroup},
+		{"Policies", "/settings/policies", rbac.NetworkRead, wholeOrg},
+		{"Networks", "/settings/networks", rbac.NetworkRead, anyGroup},
+		{"Refusals", "/compliance", rbac.NetworkRead, wholeOrg},
+	}},
+	{"People", []navRow{
+		{"Members", "/members", rbac.MemberRead, anyGroup},
+		{"Teams", "/teams", rbac.MemberRead, anyGroup},
+		{"Roles", "/roles", rbac.RoleRead, anyGroup},
+		{"Single sign-on", "/providers", rbac.IssuerRead, anyGroup},
+	}},
+	{"Organisation", []navRow{
+		{"Settings", "/settings", rbac.OrgRead, anyGroup},
+		{"Usage", "/usage", rbac.LimitRead, wholeOrg},
+		{"Limits", "/limits", rbac.LimitRead, anyGroup},
+		{"Audit log", "/audit", rbac.AuditRead, wholeOrg},
+	}},
+}
+
+// installation lists the pages of the subject "Server", which only administrators see.
+var installation = []navRow{
+	{Words: "Backups", Path: "/backups"},
+	{Words: "Cluster", Path: "/cluster"},
+	{Words: "Server incidents", Path: "/incidents"},
+	{Words: "Server audit log", Path: "/audit"},
+}
+
+// A navSection is one subject, with the pages that a person may see.
+type navSection struct {
+	Words string
+	Links []tab // at least one
+}
+
+// Here reports whether the current page belongs to the subject.
+func (s navSection) Here() bool {
+	return slices.ContainsFunc(s.Links, func(t tab) bool { return t.Here })
+}
+
+// navigate returns the navigation for the current page. named says that the request
+// named an organisation; without one, an administrator gets the server's page.
+func (f frame) navigate(named bool) []navSection {
+	path, admin := f.Here, f.Operator
+	var all []navSection
+	current := listedPage(path)
+	ofServer := admin && !named && slices.ContainsFunc(installation, func(row navRow) bool { return row.Path == cmp.Or(current, path) })
+	for _, section := range navigation {
+		var links []tab
+		for _, row := range section.Rows {
+			if f.offers(row) {
+				links = append(links, tab{row.Words, pageOf(row.Path, f.Org.ID), row.Path == current && !ofServer})
+			}
+		}
+		if len(links) > 0 {
+			all = append(all, navSection{section.Words, links})
+		}
+	}
+	if admin {
+		section := navSection{Words: "Server"}
+		for _, row := range installation {
+			section.Links = append(section.Links, tab{row.Words, row.Path, ofServer && row.Path == cmp.Or(current, path)})
+		}
+		all = append(all, section)
+	}
+	return all
+}
+
+// listedPage returns the closest page of the navigation at or above path.
+func listedPage(path string) (closest string) {
+	for _, section := range navigation {
+		for _, row := range section.Rows {
+			if strings.HasPrefix(path+"/", row.Path+"/") && len(row.Path) > len(closest) {
+				closest = row.Path
+			}
+		}
+	}
+	return closest
+}

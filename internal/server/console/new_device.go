@@ -1,0 +1,150 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// A newDevicePage makes a device or a gateway, and then shows its token this once.
+type newDevicePage struct {
+	frame
+	said
+	Form   []input
+	Types  []choice
+	Device registry.Device // that was made, or is to be
+	Made   []shown
+}
+
+// newDevice asks what device is to be made.
+func (s *server) newDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	q := r.URL.Query()
+	return s.showNewDevice(w, r, actor, newDevicePage{Device: registry.Device{Type: q.Get("type"), Gateway: q.Get("gateway")}})
+}
+
+// makeDevice makes a device, and its type if there is none of that name yet.
+func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	p := newDevicePage{Device: registry.Device{Org: org.ID, Class: r.PostFormValue("class"), Type: r.PostFormValue("type"), ID: r.PostFormValue("id"), Gateway: r.PostFormValue("gateway")}}
+	err = s.typeFor(r.Context(), actor, p.Device)
+	var made registry.Device
+	var token secret.String
+	if err == nil {
+		made, token, err = s.registry.CreateDevice(r.Context(), actor, p.Device)
+	}
+	if err != nil {
+		if err := p.refused(err); err != nil {
+			return err
+		}
+		return s.showNewDevice(w, r, actor, p)
+	}
+	p.Device = made
+	p.Made = []shown{{"Client identifier", presence.ClientOf(made)}, {"User name", "use-token-auth"}, {"Token, as the password: it is shown only once", token.Reveal()}}
+	return s.showNewDevice(w, r, actor, p)
+}
+
+// typeFor sees to it that there is a type for d, and one of its class.
+func (s *server) typeFor(ctx context.Context, actor registry.Actor, d registry.Device) error {
+	t, err := s.registry.DeviceType(ctx, actor, d.Org, d.Type)
+	switch {
+	case errs.CodeOf(err) == errs.NotFound && err != nil:
+		_, err = s.registry.CreateDeviceType(ctx, actor, registry.DeviceType{Org: d.Org, ID: d.Type, Class: d.Class})
+		return err
+	case errs.CodeOf(err) == errs.Denied && err != nil:
+		return nil // who may not see types may make a device of one all the same
+	case err == nil && t.Class != cmp.Or(d.Class, registry.ClassDevice):
+		return errs.E(errs.Invalid, "type %q is one of %s; choose that, or another type", t.ID, map[string]string{registry.ClassDevice: "devices", registry.ClassGateway: "gateways"}[t.Class])
+	}
+	return err
+}
+
+func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor, p newDevicePage) (err error) {
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if !p.MayForAll("device:write") {
+		return errs.E(errs.Denied, "Your role does not allow you to create devices.")
+	}
+	if p.Types, err = s.typeChoices(r, actor, p.frame); err != nil {
+		return err
+	}
+	if p.Device.Type == "" && len(p.Types) == 1 {
+		p.Device.Type = p.Types[0].Value
+	}
+	d := p.Device
+	p.Form = []input{
+		{Name: "id", Label: "Name", Value: d.ID, Hint: "Letters, digits, dots, underscores and hyphens. It is part of each topic, and you cannot change it later.", Max: 36},
+		{Name: "type", Label: "Type", Value: d.Type, Hint: "Groups devices of one kind. It is created if it does not exist.", Max: 36, List: "types"},
+		{Name: "class", Label: "It is a", Value: d.Class, Choices: []choice{{registry.ClassDevice, "Device"}, {registry.ClassGateway, "Gateway, which also acts for other devices"}}},
+		{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name, if it does not connect itself.", Max: 73, Optional: true},
+	}
+	s.render(w, r, p.status(), "new_device.html", p)
+	return nil
+}
+
+// A typesPage shows the device types, and makes them.
+type typesPage struct {
+	frame
+	said
+	Types []registry.DeviceType
+	Form  []input
+	Pages pager
+}
+
+// types lists the device types.
+func (s *server) types(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showTypes(w, r, actor, typesPage{said: newSaid(r)}, registry.DeviceType{})
+}
+
+func (s *server) showTypes(w http.ResponseWriter, r *http.Request, actor registry.Actor, p typesPage, typed registry.DeviceType) (err error) {
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	var next string
+	if p.Types, next, err = s.registry.DeviceTypes(r.Context(), actor, p.Org.ID, registry.TypeFilter{}, registry.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}); err != nil {
+		return err
+	}
+	p.Pages = pageAfter(r, next)
+	p.Form = []input{
+		{Name: "type", Label: "Name", Value: typed.ID, Max: 36},
+		{Name: "class", Label: "It is for", Value: typed.Class, Choices: []choice{{registry.ClassDevice, "Devices"}, {registry.ClassGateway, "Gateways"}}},
+		{Name: "description", Label: "Description", Value: typed.Description, Max: 500, Optional: true},
+	}
+	s.render(w, r, p.status(), "types.html", p)
+	return nil
+}
+
+// changeTypes makes a device type, or deletes one that has no devices.
+func (s *server) changeTypes(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	t := registry.DeviceType{Org: org.ID, ID: r.PostFormValue("type"), Class: r.PostFormValue("class"), Description: r.PostFormValue("description")}
+	switch r.PathValue("what") {
+	case "make":
+		_, err = s.registry.CreateDeviceType(r.Context(), actor, t)
+	case "delete":
+		err = s.registry.DeleteDeviceType(r.Context(), actor, org.ID, t.ID)
+		t = registry.DeviceType{}
+	default:
+		return s.notFound(w, r)
+	}
+	if err != nil {
+		var p typesPage
+		if err := p.refused(err); err != nil {
+			return err
+		}
+		return s.showTypes(w, r, actor, p, t)
+	}
+	leadTo(w, r, "/devices/types", org.ID, "saved")
+	return nil
+}

@@ -1,0 +1,227 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/server/usage"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+)
+
+const (
+	numbersEvery = 2 * time.Second // so often the numbers on the overview change
+	maxTight     = 4               // limits on the overview
+	maxOpen      = 5               // alerts
+)
+
+// A summary is how an organisation does: part of the overview. Each part is there only
+// for who may see it.
+type summary struct {
+	Counted      bool // there are numbers
+	Now          usage.Moment
+	Tight        []share // the limits that are used most
+	Alerts       []alert.Alert
+	MoreAlerts   bool
+	Watched      bool          // there would be alerts
+	OwnAlarms    bool          // the person may see the alarms of some devices, but no alerts
+	Alarms       []alarm.Alarm // those that stand, unless Alerts has them
+	Certificates *registry.CertificateStanding
+}
+
+// A share is how much of a limit is used.
+type share struct {
+	limitRow
+	Percent int64
+}
+
+// optional makes nothing of a refusal: what somebody may not see is left out.
+func optional(err error) error {
+	if err != nil && (errs.CodeOf(err) == errs.Denied || errs.CodeOf(err) == errs.NotFound) {
+		return nil
+	}
+	return err
+}
+
+func (s *server) summary(ctx context.Context, actor registry.Actor, org auth.OrgID) (x summary, err error) {
+	if s.usageLog != nil {
+		x.Now, err = s.usageLog.Present(ctx, actor, org)
+		if x.Counted = err == nil; optional(err) != nil {
+			return x, err
+		}
+	}
+	if x.Tight, err = s.tight(ctx, actor, org); err != nil {
+		return x, err
+	}
+	if s.alerts != nil {
+		x.Alerts, err = s.alerts.Alerts(ctx, actor, org, alert.Open, "", maxOpen+1)
+		if x.Watched = err == nil; optional(err) != nil {
+			return x, err
+		}
+		if x.MoreAlerts = len(x.Alerts) > maxOpen; x.MoreAlerts {
+			x.Alerts = x.Alerts[:maxOpen]
+		}
+	}
+	x.Alarms, _, err = s.alarms.List(ctx, actor, org, alarm.Filter{}, registry.Page{Limit: maxOpen})
+	if optional(err) != nil {
+		return x, err
+	}
+	x.OwnAlarms = !x.Watched && err == nil
+	x.Alarms = slices.DeleteFunc(x.Alarms, func(a alarm.Alarm) bool {
+		return slices.ContainsFunc(x.Alerts, func(shown alert.Alert) bool { return shown.Alarm == a.ID })
+	})
+	all, err := s.registry.CertificateStandings(ctx, actor, org)
+	if err != nil {
+		return x, optional(err)
+	}
+	var sum registry.CertificateStanding
+	for _, c := range all {
+		sum.Good, sum.Late, sum.Ended = sum.Good+c.Good, sum.Late+c.Late, sum.Ended+c.Ended
+	}
+	if sum != (registry.CertificateStanding{}) {
+		x.Certificates = &sum
+	}
+	return x, nil
+}
+
+// tight returns the limits that an organisation is closest to, from 1% upwards.
+func (s *server) tight(ctx context.Context, actor registry.Actor, org auth.OrgID) ([]share, error) {
+	if s.usage == nil {
+		return nil, nil
+	}
+	set, err := s.registry.OrgLimits(ctx, actor, org)
+	if err != nil {
+		return nil, optional(err)
+	}
+	used, err := s.usage(ctx, org, "")
+	if err != nil {
+		return nil, err
+	}
+	holds := set.Effective(s.base)
+	var all []share
+	for _, row := range limitRows(holds, set.Org, used, func(l quota.Limit) bool { _, is := used[l]; return is }) {
+		if most, ok := row.Holds.(int64); ok && most > 0 && 100*row.Used >= most {
+			all = append(all, share{row, min(100*row.Used/most, 100)})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b share) int { return cmp.Compare(b.Percent, a.Percent) })
+	return all[:min(len(all), maxTight)], nil
+}
+
+// A past is what the plots of the overview show: columns, oldest first.
+type past struct {
+	Seconds     float64   `json:"seconds"` // of each part
+	Time        []int64   `json:"time"`    // Unix seconds
+	Connections []int64   `json:"connections"`
+	Received    []float64 `json:"received"` // messages a second
+	Sent        []float64 `json:"sent"`
+	Stored      []int64   `json:"stored"`
+	KeptIn      []float64 `json:"kept_in"` // milliseconds
+}
+
+// numbers returns what an organisation used in the last hour, day or month.
+func (s *server) numbers(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	if s.usageLog == nil {
+		return errs.E(errs.NotFound, "This server does not record usage.")
+	}
+	org, err := s.org(r, actor, r.URL.Query().Get("org"))
+	if err != nil {
+		return err
+	}
+	all, each, err := s.usageLog.Over(r.Context(), actor, org.ID, r.URL.Query().Get("over"))
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	return json.NewEncoder(w).Encode(columns(all, each, time.Now()))
+}
+
+// columns returns what is shown of the parts of a span. The last part is not over yet: a
+// rate is over the whole minutes of it, which is what is written, and without one there is
+// nothing to show of it.
+func columns(all []usage.Point, each time.Duration, now time.Time) past {
+	p := past{Seconds: each.Seconds()}
+	for i, x := range all {
+		seconds := each.Seconds()
+		if i == len(all)-1 {
+			if seconds = min(now.Sub(x.At).Truncate(time.Minute).Seconds(), seconds); seconds <= 0 {
+				break
+			}
+		}
+		p.Time = append(p.Time, x.At.Unix())
+		p.Connections = append(p.Connections, x.Connections)
+		p.Received, p.Sent = append(p.Received, float64(x.In)/seconds), append(p.Sent, float64(x.Out)/seconds)
+		p.Stored, p.KeptIn = append(p.Stored, x.Stored), append(p.KeptIn, float64(x.KeptIn.Microseconds())/1000)
+	}
+	return p
+}
+
+// liveNumbers streams what an organisation uses now as server-sent events.
+func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	token, err := token(r)
+	if err != nil {
+		return err
+	}
+	org, err := s.org(r, actor, r.URL.Query().Get("org"))
+	if err != nil {
+		return err
+	}
+	if s.usageLog == nil {
+		return errs.E(errs.NotFound, "This server does not record usage.")
+	}
+	if _, err := s.usageLog.Present(r.Context(), actor, org.ID); err != nil {
+		return err
+	}
+	if !s.streams.enter(actor.Principal.ID) {
+		return errs.E(errs.Exhausted, "Too many pages with readings are open; close one.")
+	}
+	defer s.streams.leave(actor.Principal.ID)
+	ctx, cancel := context.WithCancelCause(r.Context())
+	out := &stream{w: w, rc: http.NewResponseController(w), writeIn: s.writeIn}
+	var watch sync.WaitGroup
+	defer watch.Wait()
+	defer cancel(nil)
+	may := func(ctx context.Context, actor registry.Actor, org auth.OrgID) error {
+		_, err := s.usageLog.Present(ctx, actor, org)
+		return err
+	}
+	watch.Go(func() { s.watch(ctx, cancel, out, reader{actor, token, address(r), org.ID, may}, nil) })
+	w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
+	w.WriteHeader(http.StatusOK)
+	s.pumpNumbers(ctx, out, actor, org.ID)
+	if why := context.Cause(ctx); errors.Is(why, errSignedOut) || errors.Is(why, errStopping) {
+		_ = out.send("bye", why.Error()) // it ends either way
+	}
+	return nil
+}
+
+// pumpNumbers sends the numbers of an organisation until ctx ends or the browser is gone.
+func (s *server) pumpNumbers(ctx context.Context, out *stream, actor registry.Actor, org auth.OrgID) {
+	next := time.NewTicker(numbersEvery)
+	defer next.Stop()
+	for {
+		m, err := s.usageLog.Present(ctx, actor, org)
+		if err != nil { // the browser comes again, and is told why
+			return
+		}
+		if out.send("now", map[string]any{"at": m.At.Unix(), "connections": m.Connections, "received": m.In, "sent": m.Out, "stored": m.Stored,
+			"half": float64(m.Half.Microseconds()) / 1000, "most": float64(m.Most.Microseconds()) / 1000}) != nil {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-next.C:
+		}
+	}
+}

@@ -1,0 +1,284 @@
+package console
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/bulk"
+	"github.com/keepmq/keepmq/internal/device/lastevent"
+	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/ota/rollout"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+)
+
+// A devicePage shows one device: one part of what is known about it at a time.
+type devicePage struct {
+	frame
+	said
+	bulk.Row
+	Show   string // the part: "" is how it is now
+	Tabs   []tab
+	Client string        // its MQTT client identifier
+	New    []shown       // secrets that were made just now
+	Alarms []alarm.Alarm // those that have not cleared
+
+	// Now
+	Session engine.Stats   // what the broker has for it
+	Lock    *registry.Lock // that locks it out
+	Groups  []string
+	Runs    []rollout.Software
+	Live    bool // the person may see what it sends
+	Kept    bool // the latest events are kept
+	Events  []reading
+	Last    []reading // from the history, if there are no Events
+
+	Certificates []registry.Certificate
+	Asked        *answered // about its rights
+	Usual        []answered
+
+	// History
+	Charts    charts
+	Recording bool
+
+	// Activity
+	Refusals []refusal.Refusal
+	Explains bool // the person may see refusals
+	Records  []auditRow
+
+	// Diagnostics
+	Managed    *mgmt.Managed
+	Log        []mgmt.LogEntry
+	ErrorCodes []mgmt.ErrorCode
+	Location   *mgmt.Location
+	Requests   []mgmt.Asked
+
+	Limits  []limitRow
+	Reached []quota.Event
+}
+
+// deviceParts are the parts of a device's page, in their order, with the permission that each needs.
+var deviceParts = []struct {
+	Name, Words, Needs string
+	load               func(*server, *http.Request, registry.Actor, *devicePage) error
+}{
+	{"", "Now", "device:read", (*server).deviceNow},
+	{"history", "History", "event:receive", (*server).deviceHistory},
+	{"activity", "Activity", "device:read", (*server).deviceActivity},
+	{"certificates", "Certificates", "device:read", (*server).deviceCertificates},
+	{"rights", "Rights", "explain", (*server).deviceRights},
+	{"diagnostics", "Diagnostics", "device:read", (*server).deviceDiagnostics},
+	{"limits", "Limits", "limit:read", (*server).deviceLimits},
+}
+
+// oneDevice shows a device. What names it is no part of the path, where dots have a
+// meaning of their own.
+func (s *server) oneDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showDevice(w, r, actor, devicePage{said: newSaid(r), Show: r.URL.Query().Get("show")})
+}
+
+// showDevice completes p and shows it.
+func (s *server) showDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor, p devicePage) (err error) {
+	ctx := r.Context()
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if p.Device, err = s.registry.Device(ctx, actor, p.Org.ID, r.FormValue("type"), r.FormValue("id")); err != nil {
+		return err
+	}
+	seen, err := s.fleet.Presence.Of(ctx, actor, p.Org.ID, []registry.Device{p.Device})
+	if err != nil {
+		return err
+	}
+	p.Seen, p.Client = seen[p.name()], presence.ClientOf(p.Device)
+	alarms, err := s.standingAlarms(ctx, actor, p.Org.ID, p.Device)
+	if err != nil {
+		return err
+	}
+	p.Alarms = alarms[p.Device.Type+":"+p.Device.ID]
+	known := false
+	for _, part := range deviceParts {
+		if !p.May(part.Needs) {
+			continue
+		}
+		p.Tabs = append(p.Tabs, tab{part.Words, p.at(part.Name), part.Name == p.Show})
+		if part.Name == p.Show {
+			known = true
+			if err := part.load(s, r, actor, &p); err != nil {
+				return err
+			}
+		}
+	}
+	if !known {
+		return errs.E(errs.NotFound, "This section does not exist, or you may not see it.")
+	}
+	s.render(w, r, p.status(), "one_device.html", p)
+	return nil
+}
+
+func (p devicePage) name() registry.DeviceName {
+	return registry.DeviceName{Type: p.Device.Type, ID: p.Device.ID}
+}
+
+func (p devicePage) managed() mgmt.Name {
+	return mgmt.Name{Org: p.Org.ID, Type: p.Device.Type, ID: p.Device.ID}
+}
+
+// at returns the address of a part of the page.
+func (p devicePage) at(show string) string {
+	return pageOf("/devices/one", p.Org.ID, "type", p.Device.Type, "id", p.Device.ID, "show", show)
+}
+
+// deviceNow is whether it is connected, who it is, and what it said last.
+func (s *server) deviceNow(r *http.Request, actor registry.Actor, p *devicePage) (err error) {
+	ctx := r.Context()
+	if p.Groups, err = s.registry.GroupsOf(ctx, actor, p.Device); err != nil {
+		return err
+	}
+	p.Runs, err = s.rollouts.SoftwareOf(ctx, actor, p.Org.ID, p.Device.Type, p.Device.ID)
+	if err != nil {
+		return err
+	}
+	if p.Session, err = s.engine.Stats(ctx, p.Device.Principal()); err != nil {
+		return err
+	}
+	if p.May("lock:read") {
+		locks, err := s.registry.Locks(ctx, actor, p.Org.ID)
+		if err != nil && errs.CodeOf(err) != errs.Denied { // it is for who reaches all devices
+			return err
+		}
+		p.Lock = lockOf(locks, p.Device)
+	}
+	if err := s.registry.MayReceiveFrom(ctx, actor, p.Org.ID, p.name()); err != nil {
+		return nil //nolint:nilerr // then nothing of it is shown
+	}
+	p.Live = true
+	kept, err := s.fleet.Latest.Events(ctx, actor, p.Org.ID, p.Device.Type, p.Device.ID, "")
+	if p.Kept = err == nil; err != nil && errs.CodeOf(err) != errs.NotFound {
+		return err
+	}
+	for _, e := range kept {
+		p.Events = append(p.Events, lastOf(e))
+	}
+	if len(p.Events) == 0 {
+		if p.Last, err = s.lastValues(ctx, actor, p.frame, maxFields, p.Device); err != nil {
+			s.log.ErrorContext(ctx, "read last values", "org", p.Org.ID, "err", err) // the device must stay manageable
+		}
+	}
+	return nil
+}
+
+// lastOf makes a reading of an event that was kept.
+func lastOf(e lastevent.Event) reading {
+	payload := e.Payload
+	if len(payload) > maxPayload {
+		payload = nil
+	}
+	x := read("iot-2/type/"+e.Type+"/id/"+e.Device+"/evt/"+e.Name+"/fmt/"+e.Format, payload, e.Received)
+	if payload == nil && len(e.Payload) > 0 {
+		x.Note = "too large to show"
+	}
+	return x
+}
+
+// lockOf returns the lock that is of d itself.
+func lockOf(all []registry.Lock, d registry.Device) *registry.Lock {
+	for _, l := range all {
+		if who, err := registry.ParseWho(l.Target); l.Kind == registry.LockPrincipal && err == nil && who.ID == d.Type+":"+d.ID &&
+			(who.Kind == auth.Device || who.Kind == auth.Gateway) {
+			return &l
+		}
+	}
+	return nil
+}
+
+// deviceActivity is its connections, what it was refused, and what was done to it.
+func (s *server) deviceActivity(r *http.Request, actor registry.Actor, p *devicePage) (err error) {
+	ctx := r.Context()
+	p.Refusals, err = s.registry.RefusedLately(ctx, actor, p.Org.ID, p.Device.Principal())
+	if p.Explains = err == nil; err != nil && errs.CodeOf(err) != errs.Denied {
+		return err
+	}
+	p.Refusals = p.Refusals[:min(len(p.Refusals), maxEvents)]
+	if s.record == nil || !p.May("audit:read") {
+		return nil
+	}
+	scope, err := s.registry.MayReadAudit(ctx, actor, p.Org.ID)
+	if err != nil {
+		if errs.CodeOf(err) == errs.Denied {
+			return nil
+		}
+		return err
+	}
+	records, _, err := s.record.Search(ctx, scope, audit.Filter{Target: p.Device.Type + ":" + p.Device.ID}, audit.Page{Limit: maxRecords})
+	for _, x := range records {
+		p.Records = append(p.Records, newAuditRow(x))
+	}
+	s.nameRecords(ctx, actor, p.frame, p.Records)
+	return err
+}
+
+func (s *server) deviceCertificates(r *http.Request, actor registry.Actor, p *devicePage) (err error) {
+	p.Certificates, err = s.registry.Certificates(r.Context(), actor, p.Org.ID, p.Device.Type, p.Device.ID)
+	return err
+}
+
+// deviceDiagnostics is what it says about itself, and what it was asked to do.
+func (s *server) deviceDiagnostics(r *http.Request, actor registry.Actor, p *devicePage) error {
+	ctx, name := r.Context(), p.managed()
+	m, err := s.fleet.Manage.Managed(ctx, actor, name)
+	if err == nil {
+		p.Managed = &m
+	} else if errs.CodeOf(err) != errs.NotFound {
+		return err
+	}
+	at, err := s.fleet.Manage.Location(ctx, actor, name)
+	if err == nil {
+		p.Location = &at
+	} else if errs.CodeOf(err) != errs.NotFound {
+		return err
+	}
+	if p.Log, err = s.fleet.Manage.Log(ctx, actor, name); err != nil {
+		return err
+	}
+	p.Log = p.Log[:min(len(p.Log), maxRecords)]
+	if p.ErrorCodes, err = s.fleet.Manage.ErrorCodes(ctx, actor, name); err != nil {
+		return err
+	}
+	p.Requests, err = s.fleet.Manage.Asked(ctx, actor, name, maxRecords)
+	return err
+}
+
+// deviceLimits is what it uses of its limits, and which it reached.
+func (s *server) deviceLimits(r *http.Request, actor registry.Actor, p *devicePage) error {
+	if s.clientUsage == nil || s.limitEvents == nil {
+		return errs.E(errs.NotFound, "This server does not record usage.")
+	}
+	ctx, who := r.Context(), p.Device.Principal()
+	set, err := s.registry.ClientLimits(ctx, actor, who)
+	if err != nil {
+		return err
+	}
+	used, err := s.clientUsage(ctx, who)
+	if err != nil {
+		return err
+	}
+	p.Limits = limitRows(set.Effective(s.base), set.Type.Over(set.Kind), used, quota.Limit.OfClient)
+	p.Reached, err = s.registry.LimitEvents(ctx, actor, who.Org, who, s.limitEvents(who.Org))
+	p.Reached = p.Reached[:min(len(p.Reached), maxEvents)]
+	return err
+}
+
+// Ending reports whether a certificate ends within a day.
+func (p devicePage) Ending(c registry.Certificate) bool { return time.Until(c.NotAfter) < 24*time.Hour }
+
+// Restarts reports whether it can be asked to restart, and to reset itself.
+func (p devicePage) Restarts() bool { return slices.Contains(p.Managed.Supports, mgmt.DeviceActions) }

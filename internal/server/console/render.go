@@ -1,0 +1,142 @@
+package console
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"embed"
+	"encoding/hex"
+	"fmt"
+	"html/template"
+	"mime"
+	"net/http"
+	"path"
+	"strings"
+	"sync"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+)
+
+//go:embed templates/*.html templates/parts/*.html assets/*
+var files embed.FS
+
+// pages are parsed when somebody asks for them: all of them are as large as the rest of a
+// server that has just started, and Go looks through them whenever it collects garbage.
+type pages map[string]func() (*template.Template, error)
+
+// The two templates that a page is put into: with the navigation for whoever is signed
+// in, and without.
+const (
+	framedPage = "frame.html"
+	plainPage  = "plain.html"
+)
+
+// parsePages parses what the pages share, and returns what parses each together with it.
+func parsePages() (pages, error) {
+	all, err := files.ReadDir("templates")
+	if err != nil {
+		return nil, fmt.Errorf("read templates: %w", err)
+	}
+	shared, err := template.New("").Funcs(functions).ParseFS(files, "templates/"+framedPage, "templates/"+plainPage, "templates/parts/*.html")
+	if err != nil {
+		return nil, fmt.Errorf("parse shared templates: %w", err)
+	}
+	out := pages{}
+	for _, f := range all {
+		if f.IsDir() || f.Name() == framedPage || f.Name() == plainPage {
+			continue
+		}
+		out[f.Name()] = sync.OnceValues(func() (*template.Template, error) {
+			t, err := shared.Clone()
+			if err != nil {
+				return nil, err
+			}
+			return t.ParseFS(files, "templates/"+f.Name())
+		})
+	}
+	return out, nil
+}
+
+// render sends a page only when it is whole.
+func (s *server) render(w http.ResponseWriter, r *http.Request, status int, name string, data any) {
+	around := plainPage
+	if _, ok := data.(framed); ok {
+		around = framedPage
+	}
+	var b bytes.Buffer
+	page, err := s.pages[name]()
+	if err == nil {
+		err = page.ExecuteTemplate(&b, around, data)
+	}
+	if err != nil {
+		s.log.ErrorContext(r.Context(), "page failed", "route", r.Pattern, "err", err)
+		http.Error(w, "The server could not make this page; its log says why.", http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = w.Write(b.Bytes())
+}
+
+// An asset is a file that pages refer to.
+type asset struct {
+	content []byte
+	media   string
+	tag     string
+}
+
+func readAssets() (map[string]asset, error) {
+	all, err := files.ReadDir("assets")
+	if err != nil {
+		return nil, fmt.Errorf("read assets: %w", err)
+	}
+	// The machine's own table of media types must not decide whether a browser
+	// accepts a script, so the types are named here.
+	media := map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml", ".txt": "text/plain; charset=utf-8"}
+	out := map[string]asset{}
+	for _, f := range all {
+		content, err := files.ReadFile("assets/" + f.Name())
+		if err != nil {
+			return nil, fmt.Errorf("read asset: %w", err)
+		}
+		m := media[path.Ext(f.Name())]
+		if _, _, err := mime.ParseMediaType(m); err != nil {
+			return nil, fmt.Errorf("asset %s has no media type", f.Name())
+		}
+		sum := sha256.Sum256(content)
+		out[f.Name()] = asset{content, m, `"` + hex.EncodeToString(sum[:16]) + `"`}
+	}
+	return out, nil
+}
+
+// asset sends a file; a browser that has the same one is told so.
+func (s *server) asset(w http.ResponseWriter, r *http.Request) error {
+	a, ok := s.assets[r.PathValue("name")]
+	if !ok {
+		return errs.E(errs.NotFound, "There is no such file.")
+	}
+	h := w.Header()
+	h.Set("Cache-Control", "no-cache")
+	h.Set("ETag", a.tag)
+	if r.Header.Get("If-None-Match") == a.tag {
+		w.WriteHeader(http.StatusNotModified)
+		return nil
+	}
+	h.Set("Content-Type", a.media)
+	_, _ = w.Write(a.content)
+	return nil
+}
+
+// sentence makes a message of ours one.
+func sentence(s string) string {
+	if s == "" {
+		return s
+	}
+	c, n := utf8.DecodeRuneInString(s)
+	s = string(unicode.ToUpper(c)) + s[n:]
+	if !strings.ContainsRune(".!?", rune(s[len(s)-1])) {
+		s += "."
+	}
+	return s
+}

@@ -1,0 +1,113 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A rights is the part of a form that gives rights: a role, and with which devices. Part
+// "rights" shows it.
+type rights struct {
+	Role    input
+	Limited bool   // "All devices" is not ticked
+	Groups  []tick // resource groups; there may be none
+}
+
+// A tick is one of several things to choose: part "ticks".
+type tick struct {
+	Name, Value, Words string
+	On                 bool
+}
+
+// roleWords is what a role is called to people.
+func roleWords(name string) string {
+	b, ok := rbac.Builtin(name)
+	if !ok {
+		return name
+	}
+	if words, _, ok := strings.Cut(b.Description, ":"); ok && strings.HasPrefix(name, "PD_") {
+		return words
+	}
+	return strings.ToUpper(name[:1]) + name[1:]
+}
+
+// rightsFor returns the form for what somebody has, of whom role, limited and groups are.
+// It offers what the person may give; whatever is given is checked again.
+func (s *server) rightsFor(ctx context.Context, actor registry.Actor, f frame, role string, limited bool, groups []string) (x rights, err error) {
+	x.Role = input{Name: "role", Label: "Role", Value: role}
+	all, err := s.registry.Roles(ctx, actor, f.Org.ID)
+	if err != nil && errs.CodeOf(err) != errs.Denied {
+		return x, err
+	}
+	for _, r := range all {
+		if r.Name != role && (!f.may.Covers(r.Set) || strings.HasSuffix(r.Name, "_APP") && !strings.HasSuffix(role, "_APP")) {
+			continue
+		}
+		words := roleWords(r.Name)
+		if about := roleAbout(r); about != "" {
+			words += ": " + about
+		}
+		x.Role.Choices = append(x.Role.Choices, choice{r.Name, words})
+	}
+	x.Limited = limited
+	var known []registry.Group
+	if f.May("group:read") {
+		if known, _, err = s.registry.Groups(ctx, actor, f.Org.ID, registry.Page{Limit: 1000}); err != nil {
+			return x, err
+		}
+	}
+	for _, id := range groups { // what somebody has stays, whether or not it can be seen
+		if !slices.ContainsFunc(known, func(g registry.Group) bool { return g.ID == id }) {
+			known = append(known, registry.Group{ID: id})
+		}
+	}
+	for _, g := range known {
+		x.Groups = append(x.Groups, tick{"group", g.ID, cmp.Or(g.Name, g.ID), slices.Contains(groups, g.ID)})
+	}
+	return x, nil
+}
+
+// roleAbout is what a role is for, without its name.
+func roleAbout(r registry.Role) string {
+	about := r.Description
+	if _, rest, ok := strings.Cut(about, ": "); ok && r.Builtin {
+		about = rest
+	}
+	if about == "" {
+		return ""
+	}
+	return strings.ToLower(about[:1]) + about[1:]
+}
+
+// given reads what a form with rights gives. A ticked group always limits access.
+//
+// A form that offers a choice of devices sends "limited", and only its tick "all" lifts
+// that. So clearing the last group leaves no devices rather than all of them.
+func given(r *http.Request) (role string, limited bool, groups []string) {
+	role = r.PostFormValue("role")
+	groups = r.PostForm["group"]
+	if len(groups) > 0 {
+		return role, true, groups
+	}
+	return role, r.PostFormValue("limited") != "" && r.PostFormValue("all") == "", nil
+}
+
+// unlimitedTeams returns those of the named teams whose role covers all devices.
+func (s *server) unlimitedTeams(ctx context.Context, actor registry.Actor, org auth.OrgID, names []string) ([]registry.Team, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	teams, err := s.registry.Teams(ctx, actor, org)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(teams, func(t registry.Team) bool { return t.Limited || !slices.Contains(names, t.ID) }), nil
+}

@@ -1,0 +1,168 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/ota/rollout"
+)
+
+// rolloutViews are the helpers of both pages.
+type rolloutViews struct{}
+
+var stateColours = map[string]string{
+	rollout.Done: "good", rollout.Healthy: "good", rollout.Current: "good",
+	rollout.Halted: "bad", rollout.RolledBack: "bad", rollout.RollingBack: "bad", rollout.Failed: "bad", rollout.Stuck: "bad",
+	rollout.Cancelled: "off", rollout.Paused: "off", rollout.Waiting: "off", rollout.Skipped: "off", rollout.Reverted: "off",
+}
+
+func stateWords(state string) string {
+	return strings.TrimSuffix(sentence(strings.ReplaceAll(state, "_", " ")), ".")
+}
+
+// Badge returns the part "badge" for the state of a rollout or a device.
+func (rolloutViews) Badge(state string) map[string]string {
+	return map[string]string{"State": cmp.Or(stateColours[state], "wait"), "Words": stateWords(state)}
+}
+
+// Updated counts the devices that run the version without trouble.
+func (rolloutViews) Updated(r rollout.Rollout) int {
+	return r.Devices[rollout.Healthy] + r.Devices[rollout.Current] + r.Devices[rollout.Watching]
+}
+
+// Trouble counts the devices that need a person, as in "2 failed, 1 stuck".
+func (rolloutViews) Trouble(r rollout.Rollout) string {
+	var parts []string
+	for _, state := range []string{rollout.Failed, rollout.Stuck} {
+		if n := r.Devices[state]; n > 0 {
+			parts = append(parts, grouped(n)+" "+state)
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+type rolloutsPage struct {
+	frame
+	said
+	rolloutViews
+	Rollouts []rollout.Rollout
+	Form     []input // nil without an artifact
+}
+
+func (s *server) showRollouts(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+	p := rolloutsPage{said: what}
+	if p.frame, err = s.ofOrg(r, actor); err != nil {
+		return err
+	}
+	if p.Rollouts, err = s.rollouts.List(r.Context(), actor, p.Org.ID, 50); err != nil {
+		return err
+	}
+	all, err := s.artifacts.List(r.Context(), actor, p.Org.ID, "")
+	if err != nil {
+		return err
+	}
+	var versions []choice
+	for _, x := range all {
+		if x.State == artifact.Available {
+			versions = append(versions, choice{x.String(), x.String()})
+		}
+	}
+	if usual := (rollout.Plan{}).WithDefaults(); len(versions) > 0 {
+		p.Form = refill(r, input{Name: "artifact", Label: "Artifact", Choices: versions, Value: r.FormValue("artifact")},
+			input{Name: "groups", Label: "Groups", Hint: "Give groups, a type or both", Optional: true},
+			input{Name: "type", Label: "Device type", Optional: true},
+			input{Name: "phases", Label: "Phases", Value: usual.Phases},
+			input{Name: "soak", Label: "Soak", Hint: "How long devices must stay healthy", Value: usual.Soak},
+			input{Name: "timeout", Label: "Timeout", Hint: "For the download, and again for the installation", Value: usual.Timeout},
+			input{Name: "max_failures", Label: "Tolerated failures", Hint: "Such as 3 or 2%", Value: usual.MaxFailures},
+			input{Name: "on_failure", Label: "Beyond that", Choices: []choice{{"back", "Roll back"}, {"halt", "Halt"}}},
+			input{Name: "window", Label: "Maintenance window", Hint: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
+			input{Name: "fallback", Label: "Fallback version", Hint: "If a device's earlier one is unknown", Optional: true},
+			input{Name: "force", Label: "Devices that had this version before", Choices: []choice{{"no", "Leave them"}, {"yes", "Update them again"}}},
+			input{Name: "confirm", Label: "Consent", Choices: []choice{{"no", "Not needed"}, {"yes", "Each hawkBit device must confirm"}}})
+	}
+	s.render(w, r, p.status(), "rollouts.html", p)
+	return nil
+}
+
+// changeRollouts starts a rollout, or gives one an order.
+func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	f, err := s.ofOrg(r, actor)
+	if err != nil {
+		return err
+	}
+	var x rollout.Rollout
+	again := s.showRollouts
+	if id := posted(r, "id"); id != "" {
+		order, skip := strings.CutSuffix(posted(r, "do"), "-skip")
+		x, err = s.rollouts.Control(r.Context(), actor, f.Org.ID, id, rollout.Control{Do: order, SkipFailed: skip})
+		again = s.showRollout
+	} else {
+		x, err = s.rollouts.Start(r.Context(), actor, f.Org.ID, rollout.Plan{Artifact: posted(r, "artifact"), Type: posted(r, "type"),
+			Groups: strings.Fields(strings.ReplaceAll(posted(r, "groups"), ",", " ")), Phases: posted(r, "phases"), Soak: posted(r, "soak"),
+			MaxFailures: posted(r, "max_failures"), OnFailure: posted(r, "on_failure"), Window: posted(r, "window"), Fallback: posted(r, "fallback"),
+			Timeout: posted(r, "timeout"), Force: posted(r, "force") == "yes", Confirm: posted(r, "confirm") == "yes"})
+	}
+	if err == nil {
+		http.Redirect(w, r, pageOf("/rollouts/one", f.Org.ID, "id", x.ID), http.StatusSeeOther)
+		return nil
+	}
+	var what said
+	if err := what.refused(err); err != nil {
+		return err
+	}
+	return again(w, r, actor, what)
+}
+
+type rolloutPage struct {
+	frame
+	said
+	rolloutViews
+	Rollout rollout.Rollout
+	Targets []rollout.Target
+	Filters []tab
+	Pager   pager
+	Address string
+}
+
+func (s *server) showRollout(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+	p := rolloutPage{said: what}
+	if p.frame, err = s.ofOrg(r, actor); err != nil {
+		return err
+	}
+	id, only, after := r.FormValue("id"), r.FormValue("state"), r.FormValue("after")
+	if p.Rollout, err = s.rollouts.Get(r.Context(), actor, p.Org.ID, id); err != nil {
+		return err
+	}
+	var next string
+	if p.Targets, next, err = s.rollouts.Targets(r.Context(), actor, p.Org.ID, id, only, registry.Page{Limit: 100, After: after}); err != nil {
+		return err
+	}
+	at := func(state, after string) string {
+		return pageOf("/rollouts/one", p.Org.ID, "id", id, "state", state, "after", after)
+	}
+	p.Address, p.Pager = at(only, after), pagerAfter(r, next, at(only, ""))
+	p.Filters = []tab{{"All " + grouped(p.Rollout.Total), at("", ""), only == ""}, {"Problems", at(rollout.Problems, ""), only == rollout.Problems}}
+	for _, state := range rollout.DeviceStates() {
+		if n := p.Rollout.Devices[state]; n > 0 || state == only {
+			p.Filters = append(p.Filters, tab{stateWords(state) + " " + grouped(n), at(state, ""), state == only})
+		}
+	}
+	s.render(w, r, p.status(), "rollout.html", p)
+	return nil
+}
+
+// pagerAfter leads through the list at first with the parameter "after".
+func pagerAfter(r *http.Request, next, first string) (p pager) {
+	if r.FormValue("after") != "" {
+		p.First = first
+	}
+	if next != "" {
+		p.Next = first + "&after=" + url.QueryEscape(next)
+	}
+	return p
+}

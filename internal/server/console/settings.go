@@ -1,0 +1,261 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A settingsPage shows how an organisation works.
+type settingsPage struct {
+	frame
+	said
+	Name     input
+	Mail     bool     // the server sends e-mail
+	Admin    bool     // of the installation
+	Letters  int      // the latest e-mails of the server
+	Problems []string // with them
+}
+
+// ofOrg is the frame of a page that is about one organisation. Of a form that is too large
+// nothing is known: not even which organisation it is about.
+func (s *server) ofOrg(r *http.Request, actor registry.Actor) (frame, error) {
+	if err := r.ParseForm(); err != nil {
+		return frame{}, errs.E(errs.Invalid, "the form is larger than %d bytes, or malformed; use the command line or the API for large input", maxBody)
+	}
+	f, err := s.frame(r, actor)
+	if err == nil && f.Org.ID == "" {
+		err = errs.E(errs.NotFound, "You are not a member of any organisation.")
+	}
+	return f, err
+}
+
+func (s *server) settings(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showSettings(w, r, actor, newSaid(r), "")
+}
+
+// showSettings shows the settings; typed is the name that somebody wants instead.
+func (s *server) showSettings(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said, typed string) (err error) {
+	ctx := r.Context()
+	p := settingsPage{said: what, Mail: s.registry.SendsMail()}
+	if p.frame, err = s.ofOrg(r, actor); err != nil {
+		return err
+	}
+	p.Name = input{Name: "name", Label: "Name", Value: p.Org.Name, Max: 100}
+	if typed != "" {
+		p.Name.Value = typed
+	}
+	if p.Admin = actor.Admin; p.Admin && p.Mail {
+		letters, err := s.registry.Letters(ctx, actor, "", "", 20)
+		if err != nil {
+			return err
+		}
+		p.Letters = len(letters)
+		for _, l := range letters {
+			if l.Error != "" {
+				p.Problems = append(p.Problems, l.To+": "+l.Error)
+			}
+		}
+	}
+	s.render(w, r, p.status(), "settings.html", p)
+	return nil
+}
+
+// changeSettings gives an organisation another name, or sends an administrator a test.
+func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	f, err := s.ofOrg(r, actor)
+	if err != nil {
+		return err
+	}
+	done, name := "saved", strings.TrimSpace(r.PostFormValue("name"))
+	switch {
+	case r.PostFormValue("do") == "mail":
+		done = "sent"
+		_, err = s.registry.TryMail(r.Context(), actor)
+	case name == "":
+		err = errs.E(errs.Invalid, "the name must have 1 to 100 characters")
+	default:
+		_, err = s.registry.UpdateOrg(r.Context(), actor, registry.Org{ID: f.Org.ID, Name: name})
+	}
+	if err == nil {
+		leadTo(w, r, "/settings", f.Org.ID, done)
+		return nil
+	}
+	var what said
+	if err := what.refused(err); err != nil {
+		return err
+	}
+	return s.showSettings(w, r, actor, what, name)
+}
+
+// A networksPage shows from where clients may connect, or what a change would do.
+type networksPage struct {
+	frame
+	said
+	Network   registry.Network // as it is or, with Cut, as somebody wants it
+	Cut       *presence.Cut    // whom the change would disconnect
+	Mode      input
+	Ranges    input
+	Countries input
+}
+
+var networkModes = []choice{{registry.NetworkOff, "from everywhere"}, {registry.NetworkAllow, "only from the listed networks"}, {registry.NetworkDeny, "from everywhere except the listed networks"}}
+
+func (s *server) networks(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showNetworks(w, r, actor, networksPage{said: newSaid(r)})
+}
+
+// showNetworks completes p and shows it. A Network in it is what somebody typed.
+func (s *server) showNetworks(w http.ResponseWriter, r *http.Request, actor registry.Actor, p networksPage) (err error) {
+	if p.frame, err = s.ofOrg(r, actor); err != nil {
+		return err
+	}
+	now, err := s.registry.Network(r.Context(), actor, p.Org.ID)
+	if err != nil {
+		return err
+	}
+	if p.Network.Mode == "" {
+		p.Network = now
+	}
+	p.Mode = input{Name: "mode", Label: "Clients may connect", Value: p.Network.Mode, Choices: networkModes}
+	p.Ranges = input{Name: "ranges", Label: "Addresses and ranges", Type: "area", Value: strings.Join(p.Network.Ranges, "\n"), Optional: true, Hint: "One per line, such as 192.0.2.7, 192.0.2.0/24 or 2001:db8::/32"}
+	p.Countries = input{Name: "countries", Label: "Countries", Value: strings.Join(p.Network.Countries, " "), Optional: true, Max: 1000, Hint: "Two capital letters each, such as SE NO"}
+	s.render(w, r, p.status(), "networks.html", p)
+	return nil
+}
+
+// changeNetworks shows what network rules would do, and sets them when it is asked to.
+func (s *server) changeNetworks(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	f, err := s.ofOrg(r, actor)
+	if err != nil {
+		return err
+	}
+	p := networksPage{Network: registry.Network{Mode: r.PostFormValue("mode"), Ranges: strings.Fields(r.PostFormValue("ranges")), Countries: strings.Fields(r.PostFormValue("countries"))}}
+	err = s.checkListsApply(r.Context(), actor, f.Org.ID, p.Network)
+	if err == nil && r.PostFormValue("do") == "set" {
+		if _, err = s.registry.SetNetwork(r.Context(), actor, f.Org.ID, p.Network); err == nil {
+			leadTo(w, r, "/settings/networks", f.Org.ID, "saved")
+			return nil
+		}
+	} else if err == nil {
+		var cut presence.Cut
+		if cut, err = s.fleet.Presence.CutOff(r.Context(), actor, f.Org.ID, p.Network); err == nil {
+			p.Cut = &cut
+		}
+	}
+	if err != nil {
+		if err := p.refused(err); err != nil {
+			return err
+		}
+	}
+	return s.showNetworks(w, r, actor, p)
+}
+
+// checkListsApply refuses new ranges or countries while clients may connect from
+// everywhere, where they would have no effect. Turning rules off may keep their lists.
+func (s *server) checkListsApply(ctx context.Context, actor registry.Actor, org auth.OrgID, typed registry.Network) error {
+	entries := slices.Concat(typed.Ranges, typed.Countries)
+	if typed.Mode != registry.NetworkOff || len(entries) == 0 {
+		return nil
+	}
+	stored, err := s.registry.Network(ctx, actor, org)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if !slices.Contains(stored.Ranges, entry) && !slices.Contains(stored.Countries, entry) {
+			return errs.E(errs.Invalid, "%.60q has no effect while clients may connect from everywhere; "+
+				"choose whether to allow or to block the listed networks", entry)
+		}
+	}
+	return nil
+}
+
+// A policiesPage shows what devices must present, or what a change would do.
+type policiesPage struct {
+	frame
+	said
+	Default input
+	Types   []policyRow
+	Looked  bool  // it shows what a change would do
+	Without int64 // devices that could not connect
+}
+
+type policyRow struct {
+	registry.Compliance
+	Choice input
+}
+
+var policyChoices = []choice{{registry.PolicyEither, "a token or a certificate"}, {registry.PolicyToken, "a token"}, {registry.PolicyCertificate, "a certificate"}, {registry.PolicyBoth, "a token and a certificate"}}
+
+func (s *server) policies(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showPolicies(w, r, actor, policiesPage{said: newSaid(r)}, registry.Policies{})
+}
+
+// showPolicies completes p and shows it, with the policies as they would be after change.
+func (s *server) showPolicies(w http.ResponseWriter, r *http.Request, actor registry.Actor, p policiesPage, change registry.Policies) (err error) {
+	ctx := r.Context()
+	if p.frame, err = s.ofOrg(r, actor); err != nil {
+		return err
+	}
+	now, err := s.registry.Policies(ctx, actor, p.Org.ID)
+	if err != nil {
+		return err
+	}
+	if change.Default != "" {
+		now.Default = change.Default
+	}
+	p.Default = input{Name: "default", Label: "Devices present", Value: now.Default, Choices: policyChoices}
+	all, err := s.registry.Compliance(ctx, actor, p.Org.ID, change)
+	if err != nil {
+		return err
+	}
+	for _, c := range all {
+		own, changed := change.Types[c.Type]
+		if !changed {
+			own = now.Types[c.Type]
+		}
+		p.Without += c.Without
+		p.Types = append(p.Types, policyRow{c, input{Name: "type." + c.Type, Label: c.Type, Value: own, Choices: append([]choice{{"", "as above"}}, policyChoices...)}})
+	}
+	s.render(w, r, p.status(), "policies.html", p)
+	return nil
+}
+
+// changePolicies shows what policies would do, and sets them when it is asked to.
+func (s *server) changePolicies(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	f, err := s.ofOrg(r, actor)
+	if err != nil {
+		return err
+	}
+	change := registry.Policies{Default: r.PostFormValue("default"), Types: map[string]string{}}
+	for name := range r.PostForm {
+		if typ, ok := strings.CutPrefix(name, "type."); ok {
+			change.Types[typ] = r.PostForm.Get(name)
+		}
+	}
+	p := policiesPage{Looked: true}
+	if r.PostFormValue("do") == "set" {
+		_, err = s.registry.SetPolicies(r.Context(), actor, f.Org.ID, change)
+	} else {
+		_, err = s.registry.Compliance(r.Context(), actor, f.Org.ID, change)
+	}
+	if err != nil {
+		if err := p.refused(err); err != nil {
+			return err
+		}
+		p.Looked = false
+		return s.showPolicies(w, r, actor, p, registry.Policies{})
+	}
+	if r.PostFormValue("do") == "set" {
+		leadTo(w, r, "/settings/policies", f.Org.ID, "saved")
+		return nil
+	}
+	return s.showPolicies(w, r, actor, p, change)
+}

@@ -1,0 +1,241 @@
+package console_test
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"iter"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/cookiejar"
+	"net/http/httptest"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/device/bulk"
+	"github.com/keepmq/keepmq/internal/device/lastevent"
+	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/edge/hub"
+	"github.com/keepmq/keepmq/internal/iam/oidc"
+	"github.com/keepmq/keepmq/internal/iam/oidc/oidctest"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident"
+	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/integration/bridge"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/ota/rollout"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/server/backup"
+	"github.com/keepmq/keepmq/internal/server/console"
+	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/server/usage"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A fixture is a real console over TLS, on a registry in a SQLite file and the
+// embedded engine on disk.
+type fixture struct {
+	watched  chan packettrace.Watch // what traces want to see
+	url      string
+	handler  http.Handler
+	client   *http.Client // follows no redirects and keeps cookies
+	registry *registry.Registry
+	engine   engine.Engine
+	first    registry.BootstrapResult
+	stop     chan struct{}
+	events   *quota.Log
+	presence *presence.Service
+	latest   *lastevent.Service
+	alerts   *alert.Service
+	alarms   *alarm.Service
+	fleet    *bulk.Service
+	db       store.DB
+	record   *audit.Log
+	admin    registry.Actor
+	provider *oidctest.Provider
+	token    string
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
+
+func start(t testing.TB) *fixture { return startWith(t, 10*time.Second) }
+
+// startWith is start with a time for each write to a browser.
+func startWith(t testing.TB, writeIn time.Duration) *fixture {
+	t.Helper()
+	ctx, dir := context.Background(), t.TempDir()
+	log := slog.New(slog.NewTextHandler(io.Discard, nil))
+	db := dbtest.Open(t, dir)
+	ring, err := keyring.Open(ctx, dir, db)
+	must(t, err)
+	authority, err := ca.Open(ctx, db, ring)
+	must(t, err)
+	f := &fixture{stop: make(chan struct{}), events: quota.NewLog(nil)}
+	f.registry = registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	f.first, err = f.registry.Bootstrap(ctx)
+	must(t, err)
+	e, err := embedded.Open(ctx, embedded.Options{Dir: filepath.Join(dir, "messages"), Log: log,
+		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
+	must(t, err)
+	t.Cleanup(func() { must(t, e.Close()) })
+	f.engine = e
+	record, err := audit.Open(ctx, db, ring)
+	must(t, err)
+	f.db, f.record = db, record
+	f.provider = oidctest.New(t)
+	f.alerts = alert.New(alert.Config{DB: db, Ring: ring, Registry: f.registry, Webhooks: webhook.New(webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}, nil), Log: log})
+	f.presence = presence.New(presence.Config{DB: db, Registry: f.registry, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})
+	f.fleet = bulk.New(bulk.Config{DB: db, Registry: f.registry, Presence: f.presence, Log: log,
+		Manage: mgmt.New(mgmt.Config{DB: db, Registry: f.registry, Engine: e, Log: log}), Latest: lastevent.New(lastevent.Config{DB: db, Registry: f.registry, Engine: e, Ring: ring, Log: log})})
+	f.latest = f.fleet.Latest
+	f.watched = make(chan packettrace.Watch, 9)
+	traces := packettrace.New(packettrace.Config{DB: db, Registry: f.registry, Log: log, Observe: func(w packettrace.Watch) func() {
+		f.watched <- w
+		return func() {}
+	}})
+	readings, err := tsdb.Open(tsdb.Options{Dir: filepath.Join(dir, "history"), Log: log,
+		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }})
+	must(t, err)
+	t.Cleanup(func() { must(t, readings.Close()) })
+	past := history.New(history.Config{DB: db, Registry: f.registry, Engine: e, Store: readings, Log: log})
+	f.alarms = alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past, Alerts: f.alerts, Log: log})
+	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
+	must(t, err)
+	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: f.alarms, Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
+		Edge:      hub.New(hub.Config{DB: db, Registry: f.registry}),
+		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Registry: f.registry}),
+		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &exposure.Service{Registry: f.registry, Now: time.Now}}),
+		Bridges:   bridge.New(bridge.Config{Registry: f.registry, Log: log}), // never run, so nothing is dialled
+		Registry:  f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: record, Log: log, Stop: f.stop,
+		UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: log, Synced: func() engine.Tally { return engine.Tally{} },
+			One: func(auth.OrgID) usage.Counters { return usage.Counters{Connections: 4321} }}),
+		Usage: func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error) {
+			return map[quota.Limit]int64{quota.OrgConnections: 12}, nil
+		},
+		ClientUsage: func(_ context.Context, p auth.Principal) (map[quota.Limit]int64, error) {
+			return map[quota.Limit]int64{quota.ClientQueue: 4242}, nil
+		},
+		LimitEvents: func(org auth.OrgID) []quota.Event { return f.events.Events(string(org)) }}, writeIn)
+	must(t, err)
+
+	s := httptest.NewUnstartedServer(h)
+	cert, err := authority.ServerCertificate(ctx, []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1)})
+	must(t, err)
+	s.TLS = &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12}
+	s.Config.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelInfo)
+	s.EnableHTTP2 = true
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	f.url, f.handler = s.URL, h
+	jar, err := cookiejar.New(nil)
+	must(t, err)
+	f.client = &http.Client{
+		Jar:           jar,
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority.Roots(), MinVersion: tls.VersionTLS12}, ForceAttemptHTTP2: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	t.Cleanup(f.client.CloseIdleConnections)
+	return f
+}
+
+// An answer is what came back, read to its end.
+type answer struct {
+	status int
+	header http.Header
+	body   string
+}
+
+// post sends a form.
+func (f *fixture) post(t testing.TB, path string, values url.Values, header ...string) answer {
+	t.Helper()
+	return f.send(t, "POST", path, strings.NewReader(values.Encode()), append([]string{"Content-Type", "application/x-www-form-urlencoded"}, header...)...)
+}
+
+func (f *fixture) do(t testing.TB, method, path string, header ...string) answer {
+	t.Helper()
+	return f.send(t, method, path, nil, header...)
+}
+
+func (f *fixture) send(t testing.TB, method, path string, body io.Reader, header ...string) answer {
+	t.Helper()
+	req, err := http.NewRequest(method, f.url+path, body)
+	must(t, err)
+	if method == "POST" {
+		req.Header.Set("Sec-Fetch-Site", "same-origin")
+	}
+	for i := 0; i+1 < len(header); i += 2 {
+		req.Header.Set(header[i], header[i+1])
+	}
+	res, err := f.client.Do(req)
+	must(t, err)
+	defer res.Body.Close()
+	b, err := io.ReadAll(res.Body)
+	must(t, err)
+	return answer{res.StatusCode, res.Header, string(b)}
+}
+
+func (a answer) is(t testing.TB, status int) answer {
+	t.Helper()
+	if a.status != status {
+		t.Fatalf("got status %d, want %d: %s", a.status, status, a.body)
+	}
+	return a
+}
+
+func (a answer) says(t testing.TB, text string) answer {
+	t.Helper()
+	if !strings.Contains(a.body, text) {
+		t.Fatalf("the page does not say %q: %s", text, a.body)
+	}
+	return a
+}
+
+// signIn uses the first link, and remembers the session for direct questions.
+func (f *fixture) signIn(t testing.TB) {
+	t.Helper()
+	f.do(t, "POST", "/sign-in/"+f.first.ConsoleCode.Reveal()).is(t, http.StatusSeeOther)
+	u, err := url.Parse(f.url)
+	must(t, err)
+	for _, c := range f.client.Jar.Cookies(u) {
+		f.token = c.Value
+	}
+	f.admin = registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: f.first.Administrator.ID}, Admin: true}
+}
+
+// publish sends a message into the engine as a device does through the broker.
+func (f *fixture) publish(t testing.TB, org auth.OrgID, name, payload string) {
+	t.Helper()
+	n, err := topic.ParseName(name)
+	must(t, err)
+	done := make(chan error, 1)
+	f.engine.Publish(context.Background(), &engine.Message{Org: org, Topic: n, Payload: []byte(payload),
+		From: auth.Principal{Org: org, Kind: auth.Device, ID: "sensor:sensor-1"}}, func(err error) { done <- err })
+	must(t, <-done)
+}

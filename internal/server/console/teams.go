@@ -1,0 +1,152 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// A teamsPage shows the teams of an organisation.
+type teamsPage struct {
+	frame
+	said
+	Teams []registry.Team
+}
+
+func (s *server) teams(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+	p := teamsPage{said: newSaid(r)}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if p.Teams, err = s.registry.Teams(r.Context(), actor, p.Org.ID); err != nil {
+		return err
+	}
+	s.render(w, r, http.StatusOK, "teams.html", p)
+	return nil
+}
+
+// A teamPage shows one team and who is of it, or the form for a new one.
+type teamPage struct {
+	frame
+	said
+	New     bool
+	Team    registry.Team
+	Members []registry.Member
+	Others  []choice // who can be taken in
+	Name    input
+	About   input
+	Rights  rights
+}
+
+func (s *server) newTeam(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showTeam(w, r, actor, teamPage{New: true, Team: registry.Team{Role: "member"}})
+}
+
+func (s *server) team(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showTeam(w, r, actor, teamPage{said: newSaid(r)})
+}
+
+// showTeam completes p and shows it. A Team in it is what somebody typed, and wants.
+func (s *server) showTeam(w http.ResponseWriter, r *http.Request, actor registry.Actor, p teamPage) (err error) {
+	ctx := r.Context()
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if !p.New {
+		t, err := s.registry.Team(ctx, actor, p.Org.ID, r.PathValue("team"))
+		if err != nil {
+			return err
+		}
+		if p.Team.ID == "" {
+			p.Team = t
+		}
+		if err := s.whoIsOf(ctx, actor, &p); err != nil {
+			return err
+		}
+	} else if !p.May("member:write") {
+		return errs.E(errs.Denied, "Your role does not allow you to create teams.")
+	}
+	p.Name = input{Name: "name", Label: "Name", Value: p.Team.ID, Max: 36, Hint: "Letters, digits, dots, underscores and hyphens, such as hall-crew"}
+	p.About = input{Name: "description", Label: "What it is for", Value: p.Team.Description, Max: 200, Optional: true}
+	if p.May("member:write") {
+		if p.Rights, err = s.rightsFor(ctx, actor, p.frame, p.Team.Role, p.Team.Limited, p.Team.Groups); err != nil {
+			return err
+		}
+	}
+	s.render(w, r, p.status(), "team.html", p)
+	return nil
+}
+
+// whoIsOf fills in who is of the team of p, and who could be.
+func (s *server) whoIsOf(ctx context.Context, actor registry.Actor, p *teamPage) (err error) {
+	if p.Members, err = s.registry.TeamMembers(ctx, actor, p.Org.ID, p.Team.ID); err != nil || !p.May("member:write") {
+		return err
+	}
+	all, _, err := s.registry.Members(ctx, actor, p.Org.ID, registry.Page{Limit: 1000})
+	for _, m := range all {
+		if !slices.ContainsFunc(p.Members, func(x registry.Member) bool { return x.Person == m.Person }) {
+			words := m.Name
+			if m.Email != "" {
+				words += " (" + m.Email + ")"
+			}
+			p.Others = append(p.Others, choice{m.Person, words})
+		}
+	}
+	return err
+}
+
+// changeTeam makes a team, or one change to one.
+func (s *server) changeTeam(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	ctx := r.Context()
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	p := teamPage{New: r.PathValue("team") == ""}
+	t := registry.Team{Org: org.ID, ID: r.PathValue("team"), Description: r.PostFormValue("description")}
+	if p.New {
+		t.ID = r.PostFormValue("name")
+	}
+	back, done, person := "/teams/named/"+t.ID, "saved", []string{r.PostFormValue("person")}
+	switch r.PostFormValue("do") {
+	case "save":
+		t.Role, t.Limited, t.Groups = given(r)
+		if p.Team = t; p.New {
+			err = s.noTeam(ctx, actor, t)
+		}
+		if err == nil {
+			_, err = s.registry.PutTeam(ctx, actor, t)
+		}
+	case "in":
+		err = s.registry.ChangeTeamMembers(ctx, actor, org.ID, t.ID, person, nil)
+	case "out":
+		err = s.registry.ChangeTeamMembers(ctx, actor, org.ID, t.ID, nil, person)
+	case "delete":
+		back, done, err = "/teams", "deleted", s.registry.DeleteTeam(ctx, actor, org.ID, t.ID)
+	default:
+		return s.notFound(w, r)
+	}
+	if err == nil {
+		leadTo(w, r, back, org.ID, done)
+		return nil
+	}
+	if err := p.refused(err); err != nil {
+		return err
+	}
+	return s.showTeam(w, r, actor, p)
+}
+
+// noTeam refuses a new team that is called as one that there is: it would change that.
+func (s *server) noTeam(ctx context.Context, actor registry.Actor, t registry.Team) error {
+	_, err := s.registry.Team(ctx, actor, t.Org, t.ID)
+	switch {
+	case err == nil:
+		return errs.E(errs.Conflict, "there is a team %q already; choose another name, or change that one", t.ID)
+	case errs.CodeOf(err) == errs.NotFound:
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,67 @@
+package console
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/edge/hub"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+)
+
+// A tunnelsPage lists tunnels, takes the owner's consent, and sets the policy.
+type tunnelsPage struct {
+	frame
+	said
+	Tunnels []hub.Tunnel
+	Form    []input
+}
+
+func (s *server) tunnelsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showTunnels(w, r, actor, tunnelsPage{said: newSaid(r)})
+}
+
+func (s *server) showTunnels(w http.ResponseWriter, r *http.Request, actor registry.Actor, p tunnelsPage) (err error) {
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if p.Tunnels, err = s.edge.Tunnels(r.Context(), actor, p.Org.ID); err != nil {
+		return err
+	}
+	policy, err := s.edge.Policy(r.Context(), actor, p.Org.ID)
+	if err != nil {
+		return err
+	}
+	p.Form = []input{
+		{Name: "consent", Label: "An owner's consent", Value: strconv.FormatBool(policy.Consent), Choices: []choice{{"false", "Not required"}, {"true", "Required for each tunnel"}}},
+		{Name: "max", Label: "Time limit", Hint: "Such as 30m, up to 12h", Value: hub.Tunnel{Seconds: policy.MaxSeconds}.Duration()},
+	}
+	s.render(w, r, p.status(), "tunnels.html", p)
+	return nil
+}
+
+func (s *server) changeTunnels(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	switch r.PostFormValue("do") {
+	case "approve":
+		_, err = s.edge.Approve(r.Context(), actor, org.ID, r.PostFormValue("id"))
+	case "close":
+		err = s.edge.Revoke(r.Context(), actor, org.ID, r.PostFormValue("id"))
+	default:
+		most, _ := time.ParseDuration(strings.ReplaceAll(r.PostFormValue("max"), " ", "")) // SetPolicy refuses 0
+		err = s.edge.SetPolicy(r.Context(), actor, org.ID, hub.TunnelPolicy{Consent: r.PostFormValue("consent") != "false", MaxSeconds: int64(most.Seconds())})
+	}
+	if err != nil {
+		var p tunnelsPage
+		if err := p.refused(err); err != nil {
+			return err
+		}
+		return s.showTunnels(w, r, actor, p)
+	}
+	leadTo(w, r, "/tunnels", org.ID, "saved")
+	return nil
+}

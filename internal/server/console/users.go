@@ -1,0 +1,257 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A userRow is an MQTT user with what is known of its password.
+type userRow struct {
+	registry.User
+	Password registry.Credential // zero: the person may not know
+}
+
+// Standing is whether the user is let in.
+func (u userRow) Standing() badge { return standing(u.Disabled, u.Password) }
+
+// Lines are the user's rules as people write them.
+func (u userRow) Lines() []string { return registry.RuleLines(u.Rules) }
+
+// A usersPage lists the MQTT users of an organisation that may choose their topics.
+type usersPage struct {
+	frame
+	said
+	Find  input
+	Users []userRow
+	More  bool // more are found than are shown
+	Pages pager
+	Empty empty
+}
+
+func (s *server) users(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+	ctx, prefix := r.Context(), strings.TrimSpace(r.URL.Query().Get("name"))
+	p := usersPage{said: newSaid(r), Find: input{Name: "name", Label: "Name begins with", Value: prefix, Type: "search", Max: 64, Optional: true}}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	var all []registry.User
+	if prefix == "" {
+		var next string
+		if all, next, err = s.registry.Users(ctx, actor, p.Org.ID, registry.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}); err != nil {
+			return err
+		}
+		p.Pages = pageAfter(r, next)
+	} else {
+		all, err = s.registry.UsersFrom(ctx, actor, p.Org.ID, prefix, 0, devicesPerPage+1)
+		if err != nil && errs.CodeOf(err) != errs.Invalid { // nobody has a name that none can have
+			return err
+		}
+		if p.More = len(all) > devicesPerPage; p.More {
+			all = all[:devicesPerPage]
+		}
+	}
+	if p.Users, err = s.userRows(ctx, actor, p.frame, all); err != nil {
+		return err
+	}
+	p.Empty = p.nothing(prefix != "")
+	s.render(w, r, p.status(), "users.html", p)
+	return nil
+}
+
+// nothing says why no user is listed.
+func (p usersPage) nothing(asked bool) empty {
+	e := empty{Title: "No MQTT users yet", Text: "Anything that speaks MQTT connects as one, and uses the topics that its rules allow."}
+	switch {
+	case p.Org.Profile == registry.ProfileIoT2:
+		return empty{Title: "This organisation has devices", Text: "MQTT users need an organisation with the plain or home profile.", Action: "Go to the devices", Address: pageOf("/devices", p.Org.ID)}
+	case asked:
+		return empty{Title: "No matching users", Text: "Search by the start of the name.", Action: "Show all", Address: pageOf("/users", p.Org.ID)}
+	case p.May("user:write"):
+		e.Action, e.Address = "Add a user", pageOf("/users/new", p.Org.ID)
+	}
+	return e
+}
+
+// userRows adds to users what is known of their passwords.
+func (s *server) userRows(ctx context.Context, actor registry.Actor, f frame, all []registry.User) ([]userRow, error) {
+	names := make([]string, len(all))
+	for i, u := range all {
+		names[i] = u.Name
+	}
+	passwords, err := s.tokens(ctx, actor, f, auth.User, names)
+	if err != nil {
+		return nil, err
+	}
+	rows := make([]userRow, len(all))
+	for i, u := range all {
+		rows[i] = userRow{u, passwords[u.Name]}
+	}
+	return rows, nil
+}
+
+// userRoles are the roles of users in homes.
+var userRoles = []choice{{"actor", "Actor: sees everything, and sends commands"}, {"provider", "Provider: reports the state of its devices"}, {"bridge", "Bridge: a provider with many devices"}}
+
+const rulesHint = `One per line: allow or deny; publish, subscribe, receive, write (publish) or read (subscribe and receive); and a topic filter, in which %u stands for the user's name. The last matching rule decides, and no match means denied.`
+
+// A userPage shows one MQTT user, or asks for a new one.
+type userPage struct {
+	frame
+	said
+	userRow
+	Typed  []input // its name, and what it may do
+	IDs    input   // the client identifiers of its own
+	New    []shown // the password that was made just now
+	Asked  *answered
+	Tester []input
+}
+
+// typed returns the fields of u, with its rules as they were typed if they were.
+func (p *userPage) typed(u registry.User, rules string) {
+	if p.Org.Profile == registry.ProfileHome {
+		p.Typed = []input{{Name: "role", Label: "Role", Value: u.Role, Choices: userRoles}}
+		return
+	}
+	if rules == "" {
+		rules = strings.Join(registry.RuleLines(u.Rules), "\n")
+	}
+	p.Typed = []input{{Name: "rules", Label: "Rules", Value: rules, Type: "area", Hint: rulesHint, Max: 8000, Optional: true}}
+	p.IDs = input{Name: "clients", Label: "Client identifiers", Value: strings.Join(u.Clients, "\n"), Type: "area", Hint: "One per line. %c stands for them in rules, and no other user has them.", Max: 8000, Optional: true}
+}
+
+func (s *server) newUser(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	return s.showNewUser(w, r, actor, userPage{}, registry.User{}, "allow write home/%u/#\nallow read home/%u/#")
+}
+
+func (s *server) showNewUser(w http.ResponseWriter, r *http.Request, actor registry.Actor, p userPage, u registry.User, rules string) (err error) {
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if !p.May("user:write") {
+		return errs.E(errs.Denied, "Your role does not allow you to create MQTT users.")
+	}
+	p.typed(u, rules)
+	p.Typed = append([]input{{Name: "name", Label: "Name", Value: u.Name, Max: 64}}, p.Typed...)
+	s.render(w, r, p.status(), "new_user.html", p)
+	return nil
+}
+
+func (s *server) makeUser(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	u, text := registry.User{Org: org.ID, Name: r.PostFormValue("name"), Role: r.PostFormValue("role")}, r.PostFormValue("rules")
+	u.Rules, err = registry.ParseRules(text)
+	var p userPage
+	if err == nil {
+		made, password, failed := s.registry.CreateUser(r.Context(), actor, u)
+		if err = failed; err == nil {
+			p.New = []shown{{"User name", string(org.ID) + "/" + made.Name}, {"Password: it is shown only once", password.Reveal()}}
+			return s.showUser(w, r, actor, p, org.ID, made.Name, "")
+		}
+	}
+	if err := p.refused(err); err != nil {
+		return err
+	}
+	return s.showNewUser(w, r, actor, p, u, text)
+}
+
+func (s *server) user(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	org, err := s.org(r, actor, r.URL.Query().Get("org"))
+	if err != nil {
+		return err
+	}
+	return s.showUser(w, r, actor, userPage{said: newSaid(r)}, org.ID, r.URL.Query().Get("name"), "")
+}
+
+// showUser completes p and shows it. rules are those that were typed, and not taken.
+func (s *server) showUser(w http.ResponseWriter, r *http.Request, actor registry.Actor, p userPage, org auth.OrgID, name, rules string) (err error) {
+	ctx := r.Context()
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	u, err := s.registry.User(ctx, actor, org, name)
+	if err != nil {
+		return err
+	}
+	rows, err := s.userRows(ctx, actor, p.frame, []registry.User{u})
+	if err != nil {
+		return err
+	}
+	p.userRow = rows[0]
+	p.typed(u, rules)
+	if p.May("explain") {
+		if p.Asked, err = s.answer(r, actor, u.Principal()); err != nil {
+			return err
+		}
+		p.Tester = askForm(p.Asked)
+	}
+	s.render(w, r, p.status(), "user.html", p)
+	return nil
+}
+
+// Changes are what can be done with the user, each of which asks first.
+func (p userPage) Changes() (all []confirm) {
+	add := func(c confirm) {
+		c.Action, c.Fields = "/users/one/"+c.Action, [][2]string{{"org", string(p.Org.ID)}, {"name", p.Name}}
+		all = append(all, c)
+	}
+	add(confirm{Ask: "New password", Text: "The new password is shown once. Connections that use the old one close when it expires.", Do: "Create a new password", Action: "rotate", Inputs: []input{overlapInput}})
+	if p.Disabled {
+		add(confirm{Ask: "Enable", Text: "It can connect again with its existing password.", Do: "Enable it", Action: "enable"})
+	} else {
+		add(confirm{Ask: "Disable", Text: "Its connections end at once, and it cannot reconnect until you enable it again.", Do: "Disable it", Action: "disable"})
+	}
+	add(confirm{Ask: "Delete", Text: "This deletes it with its password and its rules. This cannot be undone.", Do: "Delete " + p.Name, Action: "delete"})
+	return all
+}
+
+// changeUser does one thing with an MQTT user.
+func (s *server) changeUser(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+	ctx := r.Context()
+	org, err := s.org(r, actor, r.PostFormValue("org"))
+	if err != nil {
+		return err
+	}
+	var p userPage
+	name, done := r.PostFormValue("name"), "saved"
+	switch what := r.PathValue("what"); what {
+	case "rules":
+		var rules []registry.Rule
+		if rules, err = registry.ParseRules(r.PostFormValue("rules")); err == nil {
+			err = s.registry.SetUserRules(ctx, actor, org.ID, name, rules)
+		}
+	case "role":
+		err = s.registry.SetUserRole(ctx, actor, org.ID, name, r.PostFormValue("role"))
+	case "clients":
+		err = s.registry.SetUserClients(ctx, actor, org.ID, name, strings.Fields(r.PostFormValue("clients")))
+	case "rotate":
+		p.New, err = s.rotate(r, actor, auth.Principal{Org: org.ID, Kind: auth.User, ID: name})
+	case "enable", "disable":
+		done = "device-" + what + "d"
+		err = s.registry.SetUserDisabled(ctx, actor, org.ID, name, what == "disable")
+	case "delete":
+		if err = s.registry.DeleteUser(ctx, actor, org.ID, name); err == nil {
+			leadTo(w, r, "/users", org.ID, "deleted")
+			return nil
+		}
+	default:
+		return s.notFound(w, r)
+	}
+	if err != nil {
+		if err := p.refused(err); err != nil {
+			return err
+		}
+	}
+	if err != nil || len(p.New) > 0 {
+		return s.showUser(w, r, actor, p, org.ID, name, r.PostFormValue("rules"))
+	}
+	http.Redirect(w, r, pageOf("/users/one", org.ID, "name", name, "done", done), http.StatusSeeOther)
+	return nil
+}

@@ -1,0 +1,75 @@
+// Package doctor looks at an installation, running or not, and says what would
+// hurt its operator sooner or later, and what to do about it.
+//
+// It changes nothing: it writes one small file into the data folder, to see how
+// long the disk takes, and removes it.
+package doctor
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/node"
+)
+
+// A Grade says how much a finding matters.
+type Grade string
+
+const (
+	Good Grade = "ok"
+	Warn Grade = "warning" // it works, and may not for long, or not for many
+	Bad  Grade = "problem" // something does not work, or is not kept
+)
+
+// A Finding is what was seen in one place.
+type Finding struct {
+	About string `json:"about"`
+	Grade Grade  `json:"grade"`
+	Said  string `json:"said"`
+	Fix   string `json:"fix,omitempty"` // what to do about it; empty: nothing
+}
+
+func good(about, said string) Finding { return Finding{About: about, Grade: Good, Said: said} }
+func warn(about, said, fix string) Finding {
+	return Finding{About: about, Grade: Warn, Said: said, Fix: fix}
+}
+func bad(about, said, fix string) Finding {
+	return Finding{About: about, Grade: Bad, Said: said, Fix: fix}
+}
+
+// Examine looks at the installation that c describes, on the machine where it runs.
+func Examine(ctx context.Context, c config.Config) []Finding {
+	if err := c.Validate(); err != nil {
+		return []Finding{bad("configuration", err.Error(), "correct it; keepmq serve --help lists every key")}
+	}
+	all := []Finding{good("configuration", "has no mistakes")}
+	all = append(all, folder(c.Data)...)
+	all = append(all, storedData(c.Data)...)
+	all = append(all, store(ctx, c)...)
+	all = append(all, cluster(ctx, c.Data)...)
+	all = append(all, machine(c)...)
+	return append(all, ports(ctx, c)...)
+}
+
+// store asks for the database and the token that the configuration names.
+func store(ctx context.Context, c config.Config) (all []Finding) {
+	said := func(about string, err error, fix string) {
+		if err == nil {
+			all = append(all, good(about, "can be reached and used"))
+			return
+		}
+		message := errs.Message(err)
+		if message == "" {
+			message = err.Error()
+		}
+		all = append(all, bad(about, message, fix))
+	}
+	if c.Store.Driver == config.Postgres {
+		said("database", node.CheckStore(ctx, c), "see docs/postgresql.md")
+	}
+	if c.CA.PKCS11.Token != "" {
+		said("signing keys", node.CheckKeys(ctx, c), "see docs/certificate-authority.md")
+	}
+	return all
+}

@@ -1,0 +1,111 @@
+package node
+
+import (
+	"crypto/x509"
+	"fmt"
+	"net/netip"
+
+	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/oidc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
+)
+
+// openAlerts builds what tells people of what is unusual.
+func (n *Node) openAlerts() error {
+	c := n.config.Alerts
+	guard, err := guardOf("alerts.webhook_allow", c.WebhookAllow)
+	if err != nil {
+		return err
+	}
+	roots, err := authorities("alerts.webhook_ca", c.WebhookCA)
+	if err != nil {
+		return err
+	}
+	a := alert.Config{DB: n.db, Ring: n.ring, Registry: n.registry, Webhooks: webhook.New(guard, roots), Recipients: c.Recipients, Server: n.URL, Log: n.log}
+	if n.post != nil {
+		a.Mail = n.post.Mail
+	}
+	n.alerts = alert.New(a)
+	n.limitLog.Watch(func(e quota.Event) {
+		n.alerts.Note(alert.Fact{Kind: alert.LimitReached, Org: auth.OrgID(e.Org), Who: "limit:" + e.Limit.String(), Client: e.Client})
+	})
+	return nil
+}
+
+// openPost builds what sends e-mails, if there is a mail server.
+func (n *Node) openPost() (err error) {
+	m := n.config.Alerts.Mail
+	if m.Server == "" {
+		n.log.Info("no mail server is set up (alerts.mail): people get no e-mail")
+		return nil
+	}
+	x := mail.Config{Server: m.Server, Implicit: m.TLS == "implicit", Username: m.Username, From: m.From}
+	if x.Roots, err = authorities("alerts.mail.ca", m.CA); err != nil {
+		return err
+	}
+	if m.PasswordFile != "" {
+		if x.Password, err = readSecret("alerts.mail.password_file", m.PasswordFile); err != nil {
+			return err
+		}
+	}
+	if m.TokenFile != "" {
+		x.Token = func() (secret.String, error) { return readSecret("alerts.mail.token_file", m.TokenFile) }
+		if _, err := x.Token(); err != nil {
+			return err
+		}
+	}
+	sender, err := mail.New(x)
+	if err != nil {
+		return err
+	}
+	n.post = mailqueue.New(mailqueue.Config{DB: n.db, Ring: n.ring, Mail: sender, Server: n.URL, Log: n.log})
+	return nil
+}
+
+// guardOf returns the guard that lets requests through to ranges, too, which key
+// names.
+func guardOf(key string, ranges []string) (g webhook.Guard, err error) {
+	for i, s := range ranges {
+		p, err := netip.ParsePrefix(s)
+		if err != nil {
+			return g, fmt.Errorf("%s[%d]: %w", key, i, err)
+		}
+		g.Allowed = append(g.Allowed, p)
+	}
+	return g, nil
+}
+
+// signInClient returns what speaks to the sign-in providers of organisations.
+func (n *Node) signInClient() (*oidc.Client, error) {
+	guard, err := guardOf("sign_in.provider_allow", n.config.SignIn.ProviderAllow)
+	if err != nil {
+		return nil, err
+	}
+	roots, err := authorities("sign_in.provider_ca", n.config.SignIn.ProviderCA)
+	if err != nil {
+		return nil, err
+	}
+	return oidc.New(webhook.HTTP(guard, roots)), nil
+}
+
+// authorities reads a PEM file; without one, the system's hold.
+func authorities(key, file string) (*x509.CertPool, error) {
+	if file == "" {
+		return nil, nil
+	}
+	b, err := textfile.ReadPEM(file)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", key, err)
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(b) {
+		return nil, fmt.Errorf("%s: %s has no certificate in it", key, file)
+	}
+	return pool, nil
+}

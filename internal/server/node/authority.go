@@ -1,0 +1,78 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/pki/ca/token"
+	"github.com/keepmq/keepmq/internal/pki/caremote"
+	"github.com/keepmq/keepmq/internal/server/config"
+)
+
+// openAuthority opens the certificate authority: our own, or the copy of one that
+// is another process.
+func (n *Node) openAuthority(ctx context.Context) error {
+	if err := n.pairWithCA(ctx); err != nil {
+		return err
+	}
+	link, copied, err := caremote.Open(ctx, n.db, n.ring, n.log)
+	apart := !n.config.Has(config.RoleCA)
+	switch {
+	case err == nil && apart:
+		n.link, n.ca = link, copied
+		return nil
+	case err == nil:
+		return errors.Join(link.Close(), errs.E(errs.Conflict, "the certificate authority of this data folder runs as a separate process at %s; start with --roles server", link.Address()))
+	case errs.CodeOf(err) != errs.NotFound:
+		return err
+	case apart:
+		return errs.E(errs.Invalid, "this data folder is not paired with a certificate authority; run there: keepmq ca invite, and here: keepmq ca join")
+	}
+	return n.openCA(ctx)
+}
+
+// openCA opens the certificate authority of this process, with its keys where the
+// configuration says. A token that is away is no reason not to start.
+func (n *Node) openCA(ctx context.Context) (err error) {
+	if n.token, err = openToken(n.config.CA); err != nil {
+		return err
+	}
+	var places []ca.Keys
+	switch {
+	case n.config.CA.Keys == config.PKCS11:
+		places = []ca.Keys{n.token}
+	case n.token != nil: // for the keys that are still there
+		places = []ca.Keys{ca.Sealed(n.ring), n.token}
+	}
+	if n.token != nil {
+		if err := n.token.Check(ctx); err != nil {
+			n.log.Error("the token with keys of the certificate authority cannot be used; nothing is signed with them until it can", "err", err)
+		}
+	}
+	n.ca, err = ca.Open(ctx, n.db, n.ring, places...)
+	return err
+}
+
+// openToken returns the token that c names, or nil.
+func openToken(c config.CA) (*token.Token, error) {
+	if c.PKCS11 == (config.Token{}) {
+		return nil, nil
+	}
+	pin, err := readSecret("ca.pkcs11.pin_file", c.PKCS11.PINFile)
+	if err != nil {
+		return nil, err
+	}
+	return token.New(token.Config{Module: c.PKCS11.Module, Label: c.PKCS11.Token, PIN: pin})
+}
+
+// CheckKeys reports whether the token that c names can be used.
+func CheckKeys(ctx context.Context, c config.Config) error {
+	t, err := openToken(c.CA)
+	if err != nil || t == nil {
+		return err
+	}
+	defer t.Close()
+	return t.Check(ctx)
+}

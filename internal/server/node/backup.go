@@ -1,0 +1,71 @@
+package node
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/server/backup"
+	"github.com/keepmq/keepmq/internal/server/backup/place"
+	"github.com/keepmq/keepmq/internal/server/backup/remote"
+	"github.com/keepmq/keepmq/internal/server/config"
+)
+
+// notCopied is what a backup takes from a snapshot, or a restored server makes for itself.
+var notCopied = []string{sqliteFile + "*", messagesFolder, historyFolder, artifactsFolder, auditTailFile, storeMark, welcomeFile, clusterFolder + "*", certificatesFile, peerFilePrefix + "*", "format", "lock", "reserve", "damaged", "edge", "*.new", "lost+found"}
+
+func (n *Node) stores() backup.Stores {
+	return backup.Stores{DB: n.db, Ring: n.ring, Engine: n.engine, Series: n.series, Blobs: n.blobs}
+}
+
+func (n *Node) openBackups(ctx context.Context) (err error) {
+	n.backups, err = backup.Open(ctx, backup.Config{Stores: n.stores(), Registry: n.registry, Alerts: n.alerts, Log: n.log,
+		Dir: n.folder.path, Format: formatVersion, Skip: notCopied, Replacing: n.replacing, OpenPlace: n.openPlace})
+	n.ca.WhenVerified(n.readmit)
+	return err
+}
+
+func (n *Node) openPlace(ctx context.Context, a place.Access) (place.Place, error) {
+	if p := n.peer(config.RoleBackup); p != nil {
+		return remote.Open(ctx, p.Dialer(linkPlace), a)
+	}
+	return place.Open(ctx, a)
+}
+
+func (n *Node) replacing(ctx context.Context, org auth.OrgID, replace func() error) error {
+	return n.history.Paused(ctx, org, func() error {
+		defer n.alarms.Reload(org)
+		defer n.artifacts.Reload(org)
+		defer n.rollouts.Wake()
+		defer n.edges.WakeFleets()
+		return replace()
+	})
+}
+
+// readmit lets a device in whose certificate was renewed after the backup that was restored.
+func (n *Node) readmit(ctx context.Context, org auth.OrgID, cert *x509.Certificate) {
+	// Certificates are backdated, and the old server may have run a little longer.
+	gap, ok := n.backups.Gap(org)
+	if !ok || cert.NotBefore.Before(gap.From.Add(-time.Hour)) || cert.NotBefore.After(gap.To.Add(24*time.Hour)) {
+		return
+	}
+	p, err := ca.PrincipalOf(cert)
+	if err == nil && p.Org == org {
+		err = n.registry.Readmit(ctx, p, cert, gap.From, n.ca.Adopt)
+	}
+	if err != nil {
+		n.log.Warn("cannot accept a certificate from after the restored backup", "org", org, "err", err)
+	}
+}
+
+// lastRestore returns the value of mqtt.RestoredProperty.
+func (n *Node) lastRestore(org auth.OrgID) string {
+	gap, ok := n.backups.Gap(org)
+	if !ok {
+		return "0 0"
+	}
+	return fmt.Sprint(gap.To.UnixMilli(), int64(time.Since(gap.From).Seconds())+1)
+}

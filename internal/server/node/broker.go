@@ -1,0 +1,87 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"iter"
+	"log/slog"
+	"net"
+
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/broker/admission"
+	"github.com/keepmq/keepmq/internal/broker/brokerlink"
+	"github.com/keepmq/keepmq/internal/integration/connevents"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// brokers is what control needs of its own broker, or of all fronts together.
+type brokers interface {
+	brokerUsage
+	Connected(auth.OrgID) []broker.Connect
+	Restart(ctx context.Context, org auth.OrgID, reset bool) error
+	Retell(open func(broker.Connect))
+	Shutdown(context.Context) error
+}
+
+type brokerUsage interface {
+	Usage(auth.OrgID) broker.Usage
+	UsageOf(auth.Principal) broker.ClientUsage
+	Totals(auth.OrgID) broker.Totals
+	AllTotals() iter.Seq2[auth.OrgID, broker.Totals]
+	Carried() iter.Seq2[auth.OrgID, int64]
+	Traffic() iter.Seq2[auth.Principal, int64]
+	Snapshot() broker.Snapshot
+}
+
+// brokerConfig returns the part of a broker's configuration that needs no store.
+func brokerConfig(c config.Config, e engine.Engine, log *slog.Logger) broker.Config {
+	m := c.MQTT
+	return broker.Config{
+		Engine:           e,
+		Log:              log,
+		Limits:           c.Limits,
+		Notice:           connevents.Notice,
+		MaxConnections:   maxConnections(c),
+		ConnectTimeout:   m.ConnectTimeout,
+		QueueTimeout:     m.QueueTimeout,
+		MaxHandshakes:    m.MaxHandshakes,
+		Address:          admission.Address(m.Address),
+		MaxKeepAlive:     m.MaxKeepAlive,
+		MaxSessionExpiry: m.MaxSessionExpiry,
+	}
+}
+
+// openBroker builds the broker or, for a placed node, the hub that fronts link to.
+func (n *Node) openBroker() (err error) {
+	c := brokerConfig(n.config, n.engine, n.log)
+	c.Verifier, c.Guard, c.Registrar, c.Answerer = n.verifier(), guards{n.homes, n.manage}, n.registry, n.registry
+	c.LimitLog, c.Refusals, c.Restored = n.limitLog, n.registry.Refusals, n.lastRestore
+	c.Connected, c.Disconnected, c.Used, c.Gone = n.noteConnect, n.noteDisconnect, n.noteUse, n.monitor.Forget
+	c.Refused, c.Failed, c.Answered = n.noteRefused, n.noteFailed, n.answered()
+	if p := n.placed; p != nil {
+		n.fronts = brokerlink.NewHub(brokerlink.HubConfig{Broker: c, Superseded: n.noteEnd, VerifyClient: n.verifyClient,
+			Warn: n.queues.Warnings.Add, Settings: n.frontSettings, Ring: n.ring, Leading: p.leading, Nearest: p.self})
+		n.broker = n.fronts
+		return nil
+	}
+	c.TLS = func() *tls.Config { return n.tlsConfig(&n.mqttTickets, nil) }
+	n.ownBroker, err = broker.New(c)
+	n.broker = n.ownBroker
+	return err
+}
+
+// serveMQTT starts the parts that take MQTT connections.
+func (n *Node) serveMQTT(ctx context.Context, part func(name string, run func() error)) {
+	serve := func(ln net.Listener) error { n.carry(ctx, ln); return nil }
+	if n.placed == nil {
+		serve = n.ownBroker.Serve
+		part("mqtt", func() error { return serve(n.mqttListener) })
+		part("memory", func() error { giveBack(ctx, n.engine.Pack); return nil })
+	}
+	if n.shared != nil {
+		part("shared port", func() error { n.shared.run(ctx); return nil })
+		part("mqtt on the port of https", func() error { return serve(n.mqttToo) })
+	}
+}

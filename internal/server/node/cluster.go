@@ -1,0 +1,169 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/netpoll"
+	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/cluster/sharded"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// What the leaders of groups offer to other nodes.
+const (
+	serviceFront   = "front" // control group
+	serviceHTTPS   = "https"
+	serviceWelcome = "welcome"
+	serviceEngine  = "engine" // message groups
+	serviceClients = "clients"
+)
+
+// groupCache is the block cache of one message group, in bytes.
+const groupCache = 16 << 20
+
+// A Member is a server that is one node of a cluster. It always runs a front. It runs
+// control while it leads the control group, and an engine for each message group it leads.
+type Member struct {
+	config  config.Config
+	version string
+	log     *slog.Logger
+
+	folder     *folder
+	cluster    *cluster.Cluster
+	engine     *sharded.Engine
+	front      *front
+	poller     *netpoll.Poller // serves clients and trunks alike; nil: this system has none
+	peers, web net.Listener
+	trunks     []*cluster.Trunk // by message group, from 0
+	engines    sync.Map         // group number to *embedded.Engine
+	controlWeb atomic.Pointer[inlet]
+}
+
+// OpenMember opens the cluster node in the data folder that c names, and its three ports.
+func OpenMember(ctx context.Context, c config.Config, version string, log *slog.Logger) (_ *Member, err error) {
+	if err := c.CheckClusterRoles(); err != nil {
+		return nil, err
+	}
+	m := &Member{config: c, version: version, log: log}
+	var undo []func() error
+	defer func() {
+		for i := len(undo) - 1; i >= 0 && err != nil; i-- {
+			_ = undo[i]() // err says what went wrong
+		}
+	}()
+	if m.folder, err = openFolder(c.Data); err != nil {
+		return nil, err
+	}
+	undo = append(undo, m.folder.close)
+	if m.poller, err = netpoll.Open(); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return nil, err
+	}
+	undo = append(undo, func() error { m.poller.Close(); return nil })
+	if err := m.openCluster(); err != nil {
+		return nil, err
+	}
+	undo = append(undo, m.cluster.Close)
+	if want := m.cluster.Store(); c.Store.Driver != want {
+		return nil, errs.E(errs.Invalid, "store.driver: the cluster uses %s; give this node the same store settings as the others", want)
+	}
+	if m.peers, err = socket(ctx, "cluster.listen", peerListen(c, m.cluster.Address()), 0); err != nil {
+		return nil, err
+	}
+	m.peers = tls.NewListener(bound(m.poller.Listen(m.peers), 2*maxHTTPS()+4*cluster.MaxNodes*cluster.MaxGroups), m.cluster.TLS())
+	undo = append(undo, m.peers.Close)
+	if m.web, err = socket(ctx, "https.listen", c.HTTPS.Listen, maxHTTPS()); err != nil {
+		return nil, err
+	}
+	undo = append(undo, m.web.Close)
+	for g := range m.cluster.Groups() {
+		m.trunks = append(m.trunks, m.cluster.Trunk(g+1, serviceClients))
+	}
+	m.engine = sharded.New(len(m.trunks), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, serviceEngine) })
+	undo = append(undo, m.engine.Close)
+	m.front, err = openFront(ctx, c, log, frontConfig{engine: m.engine, engines: m.localEngines, folder: m.folder, poller: m.poller, owner: m.owner, local: m.engine.Local, now: m.cluster.Now,
+		dial: func(ctx context.Context) (net.Conn, error) { return m.cluster.Dial(ctx, cluster.Control, serviceFront) }})
+	return m, err
+}
+
+func (m *Member) openCluster() error {
+	if err := cmp.Or(keyring.CheckMaster(m.folder.path), m.folder.finishInit()); err != nil {
+		return err
+	}
+	master, err := os.ReadFile(m.folder.join(masterFile))
+	if err != nil {
+		return err
+	}
+	m.cluster, err = cluster.Open(cluster.Config{Dir: m.folder.join(clusterFolder), Version: m.version, Log: m.log, Names: machineNames(m.config), Secret: master, Poller: m.poller,
+		Clients: func(group int) int { return m.front.broker.Clients(inGroup(group, len(m.trunks))) },
+		StoreOptions: func(group int) *pebble.Options {
+			if group == cluster.Control {
+				return tsdb.StoreOptions()
+			}
+			return embedded.StoreOptions(groupCache)
+		},
+		Lead: func(ctx context.Context, l *cluster.Leader) error {
+			if l.Group == cluster.Control {
+				return m.leadControl(ctx, l)
+			}
+			return m.leadMessages(ctx, l)
+		}})
+	return err
+}
+
+// Run serves until ctx ends. It then disconnects its clients, hands its groups to other
+// nodes, and closes. It calls ready once, when it first serves clients. With rescue, it
+// first does what Node.Rescue does.
+func (m *Member) Run(ctx context.Context, rescue bool, ready func(Ready) error) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	member, leave := context.WithCancel(context.WithoutCancel(ctx))
+	var parts sync.WaitGroup
+	var failed [3]error
+	parts.Go(func() { failed[0] = m.cluster.Run(member, m.peers); stop() })
+	parts.Go(func() { failed[1] = m.welcome(ctx, rescue, ready); stop() })
+	parts.Go(func() { m.serveWeb(member) })
+	m.log.Info("starting as a cluster node", "node", m.cluster.ID(), "address", m.cluster.Address())
+	failed[2] = m.front.run(ctx)
+	stop()
+	leave()
+	parts.Wait()
+	m.poller.Close()
+	return errors.Join(errors.Join(failed[:]...), m.engine.Close(), m.folder.close())
+}
+
+// owner connects a client to the node that serves its organisation, or returns nil if that is this one.
+func (m *Member) owner(ctx context.Context, org auth.OrgID) (net.Conn, error) {
+	g := sharded.GroupOf(org, len(m.trunks))
+	if leader, err := m.cluster.Await(ctx, g+1); err != nil || leader == m.cluster.ID() {
+		return nil, err
+	}
+	return m.trunks[g].Open(ctx)
+}
+
+func (m *Member) localEngines() (all []engine.Managed) {
+	for _, e := range m.engines.Range {
+		all = append(all, e.(*embedded.Engine))
+	}
+	return all
+}
+
+// inGroup picks the organisations of a group. Message groups are numbered from 1.
+func inGroup(group, groups int) func(auth.OrgID) bool {
+	return func(org auth.OrgID) bool { return sharded.GroupOf(org, groups)+1 == group }
+}

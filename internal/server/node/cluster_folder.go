@@ -1,0 +1,175 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/server/config"
+)
+
+const (
+	masterFile    = "master.key"
+	clusterFolder = "cluster"
+	// clusterEventFile names a change that was made offline and is not in the audit log yet.
+	clusterEventFile = "cluster.event"
+)
+
+// IsMember reports whether a data folder belongs to a node of a cluster.
+func IsMember(data string) bool { return cluster.Exists(filepath.Join(data, clusterFolder)) }
+
+// ConnectCluster connects to the running cluster node of a data folder.
+func ConnectCluster(ctx context.Context, data string) (*cluster.Client, error) {
+	f := &folder{path: data}
+	if err := f.checkMember(); err != nil {
+		return nil, err
+	}
+	return cluster.Connect(ctx, f.join(clusterFolder))
+}
+
+// JoinCluster makes an unused data folder a node of the cluster at address. It does
+// nothing if the folder has joined before, so the same command can start it again.
+func JoinCluster(ctx context.Context, c config.Config, address string, code secret.String) error {
+	if err := c.CheckClusterRoles(); err != nil || IsMember(c.Data) {
+		return err
+	}
+	f, err := openFolder(c.Data)
+	if err != nil {
+		return err
+	}
+	defer f.close()
+	if !f.lacks(sqliteFile) || !f.lacks(storeMark) || !f.lacks(roleMark) || !f.lacks(messagesFolder) || !f.lacks(masterFile) && f.lacks(clusterFolder) {
+		return errs.E(errs.Conflict, "data folder %s belongs to another server; a node joins with an empty folder, so name one with --data", f.path)
+	}
+	own, err := ownAddress(ctx, c, "")
+	if err = cmp.Or(err, CheckStore(ctx, c)); err != nil {
+		return err
+	}
+	return cluster.Join(ctx, f.join(clusterFolder), address, code, newcomer(c, own), func(master []byte) error {
+		return f.write(masterFile, master, 0o600)
+	})
+}
+
+// RecoverCluster makes the stopped node of a data folder the only member of its cluster.
+func RecoverCluster(data string) error {
+	if err := (&folder{path: data}).checkMember(); err != nil {
+		return err
+	}
+	if info, err := os.Stat(filepath.Join(data, masterFile)); err == nil && int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() {
+		return errs.E(errs.Denied, "data folder %s: run this as the server's user, who must own the new files", data)
+	}
+	f, err := openFolder(data)
+	if err != nil {
+		return err
+	}
+	defer f.close()
+	if err := cluster.Recover(f.join(clusterFolder)); err != nil {
+		return err
+	}
+	return f.write(clusterEventFile, []byte("cluster.recover"), 0o600)
+}
+
+func (n *Node) auditClusterEvent(ctx context.Context, node uint64) {
+	action, err := os.ReadFile(n.folder.join(clusterEventFile))
+	if err == nil {
+		err = n.auditCluster(ctx, node, string(action), "cluster")
+	}
+	if err == nil {
+		err = os.Remove(n.folder.join(clusterEventFile))
+	}
+	if err != nil {
+		n.log.Error("cannot record a change of the cluster in the audit log; the next start tries again", "err", err)
+	}
+}
+
+func (f *folder) checkUsed() error {
+	_, err := os.Stat(f.join(masterFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return errs.E(errs.NotFound, "data folder %s: no server has run there; start one with keepmq serve, or give --data", f.path)
+	case errors.Is(err, fs.ErrPermission):
+		return errs.E(errs.Denied, "data folder %s: permission denied; run this with sudo", f.path)
+	}
+	return err
+}
+
+func (f *folder) checkMember() error {
+	switch err := f.checkUsed(); {
+	case err != nil, IsMember(f.path):
+		return err
+	case !f.lacks(initFile):
+		return errs.E(errs.Unavailable, "data folder %s becomes a cluster when its server starts; run: keepmq serve", f.path)
+	}
+	return errs.E(errs.NotFound, "data folder %s belongs to a single server; to make it a cluster, run: keepmq cluster init", f.path)
+}
+
+// inUse reports whether a server holds the folder.
+func (f *folder) inUse() bool {
+	lock, err := os.Open(f.join("lock"))
+	if err != nil {
+		return false
+	}
+	defer lock.Close()
+	return unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil
+}
+
+func newcomer(c config.Config, address string) cluster.Newcomer {
+	return cluster.Newcomer{Address: address, Names: machineNames(c), Store: c.Store.Driver}
+}
+
+// machineNames returns what the server certificate would carry if this machine ran alone.
+func machineNames(c config.Config) []string {
+	names, ips := (&Node{config: c}).names()
+	for _, ip := range ips {
+		names = append(names, ip.String())
+	}
+	return names
+}
+
+// ownAddress returns where other nodes will reach a new one, after checking that its
+// port is free. host is used if the configuration names none.
+func ownAddress(ctx context.Context, c config.Config, host string) (address string, err error) {
+	if c.Cluster.Address != "" {
+		if address, err = config.NodeAddress(c.Cluster.Address); err != nil {
+			return "", err
+		}
+	}
+	ln, err := socket(ctx, "cluster.listen", peerListen(c, address), 0)
+	if err != nil {
+		return "", err
+	}
+	bound := ln.Addr().(*net.TCPAddr)
+	if !bound.IP.IsUnspecified() {
+		host = bound.IP.String()
+	}
+	return cmp.Or(address, net.JoinHostPort(host, strconv.Itoa(bound.Port))), ln.Close()
+}
+
+// peerListen returns where the node with that address listens for the others.
+func peerListen(c config.Config, address string) string {
+	host, port, _ := net.SplitHostPort(address)
+	if !net.ParseIP(host).IsLoopback() {
+		host = ""
+	}
+	return cmp.Or(c.Cluster.Listen, net.JoinHostPort(host, cmp.Or(port, config.ClusterPort)))
+}
+
+// outsideHost returns an address of this machine that others can reach, if it has one.
+func outsideHost() string {
+	local, _ := net.InterfaceAddrs()
+	if ip := reachable(net.IPv4zero, local); ip != nil {
+		return ip.String()
+	}
+	return "127.0.0.1"
+}

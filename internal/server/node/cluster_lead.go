@@ -1,0 +1,120 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
+	"github.com/keepmq/keepmq/internal/cluster/replica"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// replicated is what control gets from the cluster whose control group it leads.
+type replicated struct {
+	replica.ControlWriter
+	status func() health.Cluster
+}
+
+// replicas returns nil unless n is the control of a cluster.
+func (n *Node) replicas() *replicated {
+	if n.placed == nil {
+		return nil
+	}
+	return n.placed.replicas
+}
+
+func (n *Node) clusterStatus() health.Cluster {
+	if r := n.replicas(); r != nil {
+		return r.status()
+	}
+	return health.Cluster{}
+}
+
+func nodeName(id uint64) string { return fmt.Sprint("node-", id) }
+
+// leadControl runs control until ctx ends.
+func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
+	web, names := newInlet(m.web.Addr()), m.cluster.Names()
+	n, err := openControl(ctx, m.config, m.version, m.log, &placement{folder: m.folder, engine: m.engine, https: web, mqttPort: m.front.port,
+		names: m.cluster.Names, leading: l.Valid, self: nodeName(m.cluster.ID()), replicas: &replicated{replica.WriteControl(l.Leader), m.cluster.Status}})
+	if err != nil {
+		return err
+	}
+	if !m.folder.lacks(clusterEventFile) {
+		n.auditClusterEvent(ctx, m.cluster.ID())
+	}
+	l.Audit = n.auditCluster
+	n.https.Handler = whileLeading(l, n.https.Handler)
+	m.controlWeb.Store(web)
+	withdraw := l.Offer(map[string]cluster.Handler{
+		serviceFront:   func(ctx context.Context, from uint64, nc net.Conn) { _ = n.serveFront(ctx, nodeName(from), nc) }, // the front redials
+		serviceHTTPS:   func(ctx context.Context, _ uint64, nc net.Conn) { acceptForwarded(ctx, nc, web) },
+		serviceWelcome: n.serveWelcome,
+	})
+	following, stop := context.WithCancel(ctx)
+	var follow sync.WaitGroup
+	follow.Go(func() { n.followNames(following, names) })
+	n.placed.drained = func() {
+		m.controlWeb.Store(nil)
+		stop()
+		withdraw()
+		follow.Wait()
+	}
+	return n.Run(ctx)
+}
+
+// followNames renews the server certificate when a node joins or changes its names.
+func (n *Node) followNames(ctx context.Context, known []string) {
+	for sleep.For(ctx, 100*time.Millisecond) {
+		if names := n.placed.names(); !slices.Equal(names, known) {
+			known = names
+			if err := n.renewCertificate(ctx); err != nil && ctx.Err() == nil {
+				n.log.Error("cannot add a node's names to the server certificate; retrying within ten minutes", "err", err)
+			}
+		}
+	}
+}
+
+// auditCluster records a change that was asked for on a node's machine.
+func (n *Node) auditCluster(ctx context.Context, from uint64, action, target string) error {
+	return n.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		return audit.Append(ctx, tx, audit.Event{Actor: auth.Principal{Kind: auth.System, ID: nodeName(from)}, Action: action, Target: target})
+	})
+}
+
+// leadMessages runs the engine of a message group until ctx ends.
+func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
+	o, b := m.front.engineOptions(), m.front.broker
+	o.Dir, o.Replica, o.Log = m.folder.path, replica.WriteKV(l.Leader), m.log.With("group", l.Group)
+	o.Now = m.cluster.Now
+	e, err := embedded.Open(ctx, o)
+	if err != nil {
+		return err
+	}
+	m.engine.Set(l.Group-1, e)
+	m.engines.Store(l.Group, e)
+	withdraw := l.Offer(map[string]cluster.Handler{
+		serviceClients: cluster.Trunked(b.ServeHandover),
+		serviceEngine:  func(ctx context.Context, _ uint64, nc net.Conn) { _ = remoteengine.Serve(ctx, nc, e) }, // the caller redials
+	})
+	_ = b.Adopt(ctx, e) // it retries by itself
+	select {
+	case <-ctx.Done():
+	case <-e.Failed():
+	}
+	m.engines.Delete(l.Group)
+	m.engine.Set(l.Group-1, nil)
+	b.Release(inGroup(l.Group, len(m.trunks)), nil)
+	withdraw()
+	return e.Close()
+}

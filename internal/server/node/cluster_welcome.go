@@ -1,0 +1,96 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// getWelcome takes whether to rescue the first administrator.
+const getWelcome rpc.Method[bool, clusterWelcome] = "welcome"
+
+// A clusterWelcome is what only control knows of a node's start.
+type clusterWelcome struct {
+	Org                  auth.OrgID
+	Files                map[string][]byte // the trustFiles
+	Trust                string            // the one that clients need; "": none
+	ConsoleCode, CLICode string            // after a rescue
+}
+
+var trustFiles = []string{"ca.pem", serverCAFile}
+
+func (n *Node) serveWelcome(_ context.Context, _ uint64, nc net.Conn) {
+	var mux rpc.Mux
+	getWelcome.Handle(&mux, func(ctx context.Context, rescue bool) (clusterWelcome, error) {
+		w := clusterWelcome{Org: n.first.Org.ID, Files: map[string][]byte{}}
+		_, w.Trust = filepath.Split(n.TrustFile(n.Host()))
+		for _, name := range trustFiles {
+			w.Files[name], _ = os.ReadFile(n.folder.join(name)) // the second is optional
+		}
+		if !rescue {
+			return w, nil
+		}
+		first, err := n.registry.Rescue(ctx)
+		w.ConsoleCode, w.CLICode = first.ConsoleCode.Reveal(), first.CLICode.Reveal()
+		return w, err
+	})
+	rpc.Open(nc, &mux).Wait()
+}
+
+// welcome calls ready when this node first serves, and then keeps its CA files current.
+func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) error) error {
+	for wait, warned := time.Duration(0), time.Now(); sleep.For(ctx, wait); {
+		w, err := m.fetchWelcome(ctx, rescue)
+		switch wait = time.Minute; {
+		case ready == nil:
+		case err != nil:
+			if wait = 100 * time.Millisecond; time.Since(warned) > 10*time.Second {
+				warned = time.Now()
+				m.log.Warn("waiting for the cluster; see keepmq cluster status", "err", err)
+			}
+		case m.front.linked(ctx) == nil:
+			if err := ready(m.ready(w)); err != nil {
+				return err
+			}
+			ready, rescue = nil, false
+		}
+	}
+	return nil
+}
+
+func (m *Member) fetchWelcome(ctx context.Context, rescue bool) (clusterWelcome, error) {
+	nc, err := m.cluster.Dial(ctx, cluster.Control, serviceWelcome)
+	if err != nil {
+		return clusterWelcome{}, err
+	}
+	link := rpc.Open(nc, nil)
+	defer link.Close()
+	w, err := getWelcome.Call(ctx, link, rescue)
+	for _, name := range trustFiles {
+		if old, _ := os.ReadFile(m.folder.join(name)); err == nil && len(w.Files[name]) > 0 && !bytes.Equal(old, w.Files[name]) {
+			err = m.folder.write(name, w.Files[name], 0o644)
+		}
+	}
+	return w, err
+}
+
+func (m *Member) ready(w clusterWelcome) Ready {
+	r := Ready{Host: m.config.Domain, DeviceHost: m.config.Domain, MQTT: m.front.listener.Addr(), HTTPS: m.web.Addr(),
+		MQTTPort: m.front.port(), HTTPSPort: m.web.Addr().(*net.TCPAddr).Port, CAFile: m.folder.join(trustFiles[0]), Public: w.Trust == "",
+		First: registry.BootstrapResult{Org: registry.Org{ID: w.Org}, ConsoleCode: secret.New(w.ConsoleCode), CLICode: secret.New(w.CLICode)},
+		Node:  m.cluster.ID(), folder: m.folder}
+	if w.Trust == serverCAFile {
+		r.CAFile = m.folder.join(serverCAFile)
+	}
+	return r
+}

@@ -1,0 +1,174 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/netpoll"
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/broker/brokerlink"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/pki/servercert"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+)
+
+// certificatesFile has the front's last server certificates, sealed with the master key.
+// A folder without that key does not get it.
+const certificatesFile = "certificates.sealed"
+
+// A frontConfig says how a front reaches the rest of the server.
+type frontConfig struct {
+	dial    func(context.Context) (net.Conn, error) // reaches serveFront
+	engine  engine.Engine
+	engines func() []engine.Managed // those in this process now; nil: none
+	folder  *folder
+	poller  *netpoll.Poller                                     // as in broker.Config
+	owner   func(context.Context, auth.OrgID) (net.Conn, error) // as in broker.Config
+	now     func() time.Time                                    // as in broker.Config
+	local   func(auth.OrgID) bool                               // as in broker.Config
+}
+
+// A front is the half of the server that has the MQTT port, and no store.
+type front struct {
+	frontConfig
+	log      *slog.Logger
+	room     []byte // see headroom
+	broker   *broker.Broker
+	link     *brokerlink.Front
+	listener net.Listener
+	carried  *inlet // clients that came to control's port
+
+	certificates servercert.Copy
+	tickets      tickets
+	saved        []byte // what certificatesFile holds
+}
+
+// openFront opens the MQTT port. It does not need control. Call run or close afterwards.
+func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontConfig) (_ *front, err error) {
+	f := &front{room: make([]byte, headroom), frontConfig: fc, log: log, carried: newInlet(&net.TCPAddr{})}
+	growsAt()
+	all := func(auth.OrgID) bool { return true }
+	if fc.local == nil {
+		fc.local = all // with nil, the broker would look for wills before it has a link
+	}
+	if f.engines == nil {
+		f.engines = func() []engine.Managed { return nil }
+	}
+	if err := f.loadCertificates(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("cannot read the saved server certificates; waiting for new ones", "err", err)
+	}
+	f.link = brokerlink.NewFront(brokerlink.FrontConfig{Dial: fc.dial, Log: log, Local: fc.local, Configure: f.configure,
+		Picker: packettrace.Picker, Accept: f.carried.give, Resumed: f.adopt,
+		Lapsed: func(why error) { f.broker.Release(all, why) }})
+	b := brokerConfig(c, fc.engine, log)
+	b.TLS, b.Owner, b.Local, b.Now, b.Poller = f.tlsConfig, fc.owner, fc.local, fc.now, fc.poller
+	f.link.Fill(&b, c.Traces.Endpoint != "")
+	if f.broker, err = broker.New(b); err != nil {
+		return nil, err
+	}
+	if f.listener, err = listen(ctx, "mqtt.listen", c.MQTT.Listen, f.broker.TLS(), 0); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func (f *front) port() int { return f.listener.Addr().(*net.TCPAddr).Port }
+
+// close closes a front that has not run.
+func (f *front) close() error { return f.listener.Close() }
+
+// linked waits until the front may serve clients.
+func (f *front) linked(ctx context.Context) error { return f.link.Linked(ctx) }
+
+// tlsConfig presents the last known server certificates.
+func (f *front) tlsConfig() *tls.Config {
+	return serverTLS(&f.tickets, f.certificates.Get, f.link.VerifyClient)
+}
+
+// engineOptions connects an engine in this process to the broker and to control.
+func (f *front) engineOptions() embedded.Options {
+	return embedded.Options{Log: f.log, LimitLog: f.link.LimitLog(), Warn: f.link.Warn, Ended: f.broker.SessionEnded,
+		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return f.link.Sealer(ctx, org) }}
+}
+
+// run serves until ctx ends, then drains. The link stays up until the last client has gone.
+func (f *front) run(ctx context.Context) error {
+	linked, unlink := context.WithCancel(context.WithoutCancel(ctx))
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	defer unlink()
+	parts.Go(func() { f.link.Run(linked, f.broker) })
+	parts.Go(func() { giveBack(linked, f.pack) })
+	failed := make(chan error, 2)
+	for _, ln := range []net.Listener{f.listener, f.carried} {
+		parts.Go(func() { failed <- f.broker.Serve(ln) })
+	}
+	var err error
+	select {
+	case err = <-failed:
+	case <-ctx.Done():
+	}
+	drain, cancel := context.WithTimeout(linked, drainTime)
+	defer cancel()
+	err = errors.Join(err, f.broker.Shutdown(drain))
+	if err := f.link.Flush(drain); err != nil {
+		f.log.Info("the last disconnects and usage were not reported", "err", err)
+	}
+	return err
+}
+
+func (f *front) pack() {
+	for _, e := range f.engines() {
+		e.Pack()
+	}
+}
+
+func (f *front) adopt(ctx context.Context) (err error) {
+	for _, e := range f.engines() {
+		err = errors.Join(err, f.broker.Adopt(ctx, e))
+	}
+	return err
+}
+
+func (f *front) configure(s brokerlink.Settings) error {
+	if len(s.Tickets) > 0 {
+		f.tickets.kept.SetSessionTicketKeys(s.Tickets)
+	}
+	if err := f.certificates.Import(s.Certificates); err != nil {
+		return err
+	}
+	if canSeal := keyring.CheckMaster(f.folder.path) == nil; !canSeal || bytes.Equal(s.Certificates, f.saved) {
+		return nil
+	}
+	sealed, err := keyring.SealOffline(f.folder.path, certificatesFile, s.Certificates)
+	if err == nil {
+		err = f.folder.write(certificatesFile, sealed, 0o600)
+	}
+	if f.saved = s.Certificates; err != nil { // a full disk must not keep clients out
+		f.log.Warn("cannot save the server certificates", "err", err)
+	}
+	return nil
+}
+
+func (f *front) loadCertificates() error {
+	sealed, err := os.ReadFile(f.folder.join(certificatesFile))
+	if err != nil {
+		return err
+	}
+	if f.saved, err = keyring.OpenOffline(f.folder.path, certificatesFile, sealed); err != nil {
+		return err
+	}
+	return f.certificates.Import(f.saved)
+}

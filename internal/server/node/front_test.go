@@ -1,0 +1,197 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+)
+
+// halves is a front and its control, linked within the test's process.
+type halves struct {
+	*testing.T
+	ctx     context.Context
+	control *Node
+	front   *front
+	admin   registry.Actor
+	deposed atomic.Bool              // control grants no lease
+	cutOff  atomic.Bool              // the front cannot dial
+	link    atomic.Pointer[net.Conn] // the latest
+}
+
+func startHalves(t *testing.T) *halves {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	h, c, log := &halves{T: t, ctx: ctx}, config.Default(), slog.New(slog.DiscardHandler)
+	c.MQTT.Listen, c.HTTPS.Listen, c.HTTPS.MQTT, c.Edge.Enabled = "127.0.0.1:0", "127.0.0.1:0", true, false
+	f, err := openFolder(t.TempDir() + "/data")
+	h.must(err)
+	var parts sync.WaitGroup
+	var e struct{ *embedded.Engine }
+	h.front, err = openFront(ctx, c, log, frontConfig{engine: &e, folder: f, engines: func() []engine.Managed { return []engine.Managed{e} },
+		dial: func(context.Context) (net.Conn, error) {
+			if h.cutOff.Load() {
+				return nil, errs.E(errs.Unavailable, "no majority")
+			}
+			near, far := net.Pipe()
+			h.link.Store(&near)
+			parts.Go(func() { _ = h.control.serveFront(ctx, "front", far) })
+			return near, nil
+		}})
+	h.must(err)
+	o := h.front.engineOptions()
+	o.Dir = f.join(messagesFolder)
+	e.Engine, err = embedded.Open(ctx, o)
+	h.must(err)
+	h.control, err = openControl(ctx, c, "test", log, &placement{folder: f, engine: e, mqttPort: h.front.port, leading: func() bool { return !h.deposed.Load() }})
+	h.must(err)
+	h.admin = registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: h.control.first.Administrator.ID}, Admin: true}
+	parts.Go(func() { _ = h.front.run(ctx) })
+	t.Cleanup(func() { parts.Wait(); h.must(errors.Join(e.Close(), f.close())) })
+	_, err = h.front.link.Sealer(ctx, h.control.first.Org.ID)
+	if err != nil || h.front.link.Lease() == nil {
+		t.Errorf("before Run, a front must get keys and no lease: %v", err)
+	}
+	parts.Go(func() { _ = h.control.Run(ctx) })
+	h.must(h.front.linked(ctx))
+	return h
+}
+
+func (h *halves) must(err error) {
+	h.Helper()
+	if err != nil {
+		h.Fatal(err)
+	}
+}
+
+func (h *halves) until(what string, done func() bool) {
+	h.Helper()
+	for !done() {
+		h.must(errs.While(what, h.ctx.Err()))
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+func (h *halves) device(port int) client.Config {
+	first := h.control.first
+	return client.Config{Address: fmt.Sprint("127.0.0.1:", port), TLS: h.control.ownTLS("mqtt"), Username: "use-token-auth", Password: first.DeviceToken,
+		ClientID: fmt.Sprintf("d:%s:%s:%s", first.Org.ID, first.Device.Type, first.Device.ID)}
+}
+
+func (h *halves) dial(c client.Config) *client.Client {
+	h.Helper()
+	x, err := client.Dial(h.ctx, c)
+	h.must(err)
+	h.Cleanup(x.Abort)
+	return x
+}
+
+func (h *halves) awaitPresence(connected bool) {
+	h.Helper()
+	h.until("presence", func() bool {
+		h.must(h.control.presence.Write(h.ctx))
+		s, err := h.control.presence.State(h.ctx, h.admin, h.control.first.Org.ID, h.device(0).ClientID)
+		return err == nil && s.Connected == connected
+	})
+}
+
+func TestFrontReportsToControl(t *testing.T) {
+	t.Parallel()
+	h := startHalves(t)
+	n, ctx, org := h.control, h.ctx, h.control.first.Org.ID
+	traced, err := n.trace.Start(ctx, h.admin, org, packettrace.Choice{Address: "127.0.0.1", Minutes: 1})
+	h.must(err)
+	for _, id := range []string{"d:other1:t:stranger", "d:" + string(org) + ":t:unknown"} {
+		c := h.device(n.MQTTPort())
+		c.ClientID = id
+		if _, err := client.Dial(ctx, c); err == nil {
+			t.Fatal(id, "was let in")
+		}
+	}
+	device := h.dial(h.device(n.HTTPSPort())) // through the link's tunnel
+	h.must(device.Publish(ctx, client.Message{Topic: "iot-2/evt/e/fmt/bin", Payload: make([]byte, 100<<10), QoS: 1}))
+	h.must(device.Publish(ctx, client.Message{Topic: "iotdevice-1/mgmt/manage", Payload: []byte(`{"reqId":"1"}`), QoS: 1}))
+	refused := fmt.Sprint(device.Publish(ctx, client.Message{Topic: "forbidden", QoS: 1}))
+	h.until("the refusal in "+refused, func() bool {
+		return slices.ContainsFunc(n.registry.Refusals.List(string(org)), func(r refusal.Refusal) bool { return strings.Contains(refused, r.ID) })
+	})
+	var events string
+	h.until("the trace", func() bool {
+		r, err := n.trace.Read(ctx, h.admin, org, traced.ID, 0)
+		h.must(err)
+		defer r.Close()
+		events = fmt.Sprint(r.New())
+		return strings.Contains(events, "forbidden")
+	})
+	if strings.Contains(events, "stranger") || !strings.Contains(events, "t:unknown") || strings.Contains(events, "cannot be read") {
+		t.Errorf("trace: %s", events)
+	}
+	for range 2 {
+		if got := n.broker.Totals(org); got.In != 3 || got.Connections != 1 || n.broker.Usage(org).Connections != 1 || n.broker.Snapshot().Connects != 1 {
+			t.Errorf("totals %+v, metrics %+v", got, n.broker.Snapshot())
+		}
+	}
+	c := h.device(0)
+	login := auth.Credentials{ClientID: c.ClientID, HasUsername: true, Username: c.Username, HasPassword: true, Password: c.Password}
+	direct, err := n.registry.Verify(ctx, login)
+	h.must(err)
+	one, _ := h.front.link.Verify(ctx, login)
+	two, _ := h.front.link.Verify(ctx, login)
+	if common := one.Spec().Common; common == nil || common != two.Spec().Common || !slices.Equal(one.Rules(auth.Publish), direct.Rules(auth.Publish)) {
+		t.Error("grants changed on the link, or do not share their rules")
+	}
+	h.awaitPresence(true)
+	h.must(n.broker.Restart(ctx, org, false))
+	h.awaitPresence(false)
+}
+
+func TestFrontNeedsItsLease(t *testing.T) {
+	t.Parallel()
+	h := startHalves(t)
+	n, c := h.control, h.device(h.front.port())
+	device := h.dial(c)
+	ended := func() bool { return device.Err() != nil }
+	h.deposed.Store(true)
+	h.until("the lease lapses", ended)
+	h.deposed.Store(false)
+	h.must(h.front.linked(h.ctx))
+
+	// A revocation between two links takes effect with the second.
+	device = h.dial(c)
+	h.awaitPresence(true)
+	cut := func() { h.cutOff.Store(true); (*h.link.Load()).Close() }
+	cut()
+	h.awaitPresence(false)
+	d := n.first.Device
+	h.must(n.registry.SetDeviceDisabled(h.ctx, h.admin, d.Org, d.Type, d.ID, true))
+	h.cutOff.Store(false)
+	h.until("the revocation", ended)
+
+	cut()
+	h.until("a refusal with the reason", func() bool {
+		_, err := client.Dial(h.ctx, c)
+		return strings.Contains(fmt.Sprint(err), "no majority")
+	})
+	restarted := front{frontConfig: h.front.frontConfig}
+	h.must(restarted.loadCertificates())
+	_, err := restarted.certificates.Get(&tls.ClientHelloInfo{})
+	h.must(err)
+}

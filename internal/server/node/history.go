@@ -1,0 +1,52 @@
+package node
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb/remote"
+)
+
+const historyFolder = "history"
+
+// openHistory opens the store of readings, and builds what records and watches them.
+func (n *Node) openHistory() (err error) {
+	n.series, err = n.openSeries()
+	n.history = history.New(history.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Store: n.series, Alerts: n.alerts, Log: n.log,
+		Quota: n.historyQuota,
+		Observe: func(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) error {
+			return n.alarms.Observe(ctx, org, readings)
+		}})
+	n.alarms = alarm.New(alarm.Config{DB: n.db, Registry: n.registry, History: n.history, Engine: n.engine, Alerts: n.alerts, Log: n.log})
+	return err
+}
+
+func (n *Node) openSeries() (tsdb.Database, error) {
+	if p := n.peer(config.RoleHistory); p != nil {
+		return remote.NewClient(p.Dialer(linkSeries), n.ring, n.historyQuota), nil
+	}
+	f, dir := n.folder, n.folder.join(historyFolder)
+	var replica tsdb.Replica
+	if r := n.replicas(); r != nil {
+		dir, replica = f.path, r.History()
+	}
+	s, err := tsdb.Open(tsdb.Options{Dir: dir, Replica: replica, Log: n.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
+		Quota:  n.historyQuota,
+		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return n.ring.Sealer(ctx, org) }})
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// historyQuota returns the bytes that an organisation's history may take.
+func (n *Node) historyQuota(ctx context.Context, org auth.OrgID) (int64, error) {
+	own, err := n.registry.Limits(ctx, org, "")
+	limits := own.Over(n.config.Limits.Over(quota.Defaults()))
+	return limits.Get(quota.OrgHistoryBytes), err
+}

@@ -1,0 +1,85 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/httpproxy"
+	"github.com/keepmq/keepmq/internal/cluster/rolelink"
+)
+
+// A consoleConn came through the console role.
+type consoleConn struct {
+	net.Conn
+	client net.Addr // nil: it carries the requests of many clients
+	closed context.CancelFunc
+}
+
+func (c *consoleConn) RemoteAddr() net.Addr { return cmp.Or(c.client, c.Conn.RemoteAddr()) }
+
+func (c *consoleConn) Close() error {
+	defer c.closed()
+	return c.Conn.Close()
+}
+
+// offerWeb lets the console role pass on requests and raw connections.
+func (s *satellites) offerWeb(peer *rolelink.Peer) {
+	hand := func(ctx context.Context, to *inlet, nc net.Conn, client net.Addr) {
+		ctx, closed := context.WithCancel(ctx)
+		defer closed()
+		to.give(&consoleConn{nc, client, closed})
+		<-ctx.Done()
+	}
+	peer.Offer(linkWeb, func(ctx context.Context, nc net.Conn) { hand(ctx, s.web, nc, nil) })
+	peer.Offer(linkRaw, func(ctx context.Context, nc net.Conn) {
+		if client, err := httpproxy.ReadAddress(nc); err == nil {
+			hand(ctx, s.raw, nc, client)
+		}
+	})
+}
+
+// fromConsole believes what the console role says about a request's client, on that role's
+// connections only.
+func (n *Node) fromConsole(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var err error
+		if _, passed := r.Context().Value(connKey{}).(*consoleConn); passed {
+			r, err = httpproxy.Restore(r, n.verifyWebClient)
+		}
+		switch {
+		case err == nil:
+			next.ServeHTTP(w, r)
+		case errs.CodeOf(err) == errs.Unauthenticated:
+			http.Error(w, "the client certificate is not trusted", http.StatusUnauthorized)
+		default:
+			http.Error(w, "the client certificate cannot be checked", http.StatusServiceUnavailable)
+		}
+	})
+}
+
+// configureConsole sends the certificates to the console role, if that is linked. If it
+// fails, the link ends, and the next one tries again.
+func (n *Node) configureConsole() {
+	s := n.satellites
+	s.configuring.Lock()
+	defer s.configuring.Unlock()
+	conn := s.console.Load()
+	if conn == nil || conn.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), roleWait)
+	defer cancel()
+	certificates, err := n.certificates.Export()
+	names, noNames := n.ca.ClientNames()
+	if err = errors.Join(err, noNames); err == nil {
+		_, err = configureWeb.Call(ctx, conn, webSettings{certificates, names.Subjects()}) //nolint:staticcheck // deprecated only for the system's pool
+	}
+	if err != nil {
+		n.log.Warn("cannot send the server certificates to the console role", "err", err)
+		conn.Close()
+	}
+}

@@ -1,0 +1,56 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safehttp"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/pki/ca/ocsp"
+)
+
+// fetchLists has the registry fetch the revocation lists of authorities that
+// organisations have brought, and ask their responders, where no harm is done.
+func (n *Node) fetchLists(c *registry.Config) error {
+	guard, err := guardOf("tls.list_allow", n.config.TLS.ListAllow)
+	if err != nil {
+		return err
+	}
+	client := safehttp.New(webhook.HTTP(guard, nil))
+	c.Fetch = client.Get
+	c.Ask = func(ctx context.Context, url string, request []byte) ([]byte, error) {
+		return client.Ask(ctx, url, safehttp.Question{Type: "application/ocsp-request", Body: request}, ocsp.MaxAnswer)
+	}
+	c.ListMissing = func(m registry.MissingList) { n.alerts.NoteMissingList(m) }
+	return nil
+}
+
+// verifyClient lets client certificates through the TLS handshake that one of our
+// authorities has signed, or one that an organisation has brought.
+func (n *Node) verifyClient(s tls.ConnectionState) error {
+	return n.orOutside(s, n.ca.VerifyConnection(s))
+}
+
+// verifyWebClient is verifyClient for the HTTPS port. It also lets a certificate of ours
+// through that has just expired, because it can be renewed there.
+func (n *Node) verifyWebClient(s tls.ConnectionState) error {
+	return n.orOutside(s, n.ca.VerifyRenewal(s))
+}
+
+// orOutside asks the organisations' own authorities if ours refused a certificate with err.
+func (n *Node) orOutside(s tls.ConnectionState, err error) error {
+	if errs.CodeOf(err) != errs.Unauthenticated || len(s.PeerCertificates) == 0 {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	if err := n.registry.VerifyOutside(ctx, s.PeerCertificates[0]); !errors.Is(err, auth.ErrUnknownAuthority) {
+		return err
+	}
+	return err // unknown to our authorities too, or theirs and not good
+}

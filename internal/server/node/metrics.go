@@ -1,0 +1,188 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// codes are the names of errs.Code in metrics.
+var codes = [8]string{"internal", "invalid", "unauthenticated", "denied", "not_found", "conflict", "exhausted", "unavailable"}
+
+var qualities = [3]string{"0", "1", "2"}
+
+// A number is one metric. Its label, if it has one, has few values that are known
+// beforehand: never a device, a client or an organisation.
+type number struct {
+	desc  *prometheus.Desc
+	kind  prometheus.ValueType
+	label []string // values of the label; nil: there is none
+	read  func(moment) []uint64
+}
+
+// A moment is what is counted, read once for each request.
+type moment struct {
+	broker  broker.Snapshot
+	engine  engine.Stats
+	cluster health.Cluster
+	// certificates is nil while they cannot be counted: then there are no numbers.
+	certificates *registry.CertificateTotals
+}
+
+func describe(name, help, label string, kind prometheus.ValueType, values []string, read func(moment) []uint64) number {
+	var labels []string
+	if label != "" {
+		labels = []string{label}
+	}
+	return number{prometheus.NewDesc("keepmq_"+name, help, labels, nil), kind, values, read}
+}
+
+// gauge and counter are numbers without a label, counters one with it.
+func gauge(name, help string, read func(moment) int64) number {
+	return describe(name, help, "", prometheus.GaugeValue, nil, func(m moment) []uint64 { return []uint64{uint64(max(read(m), 0))} })
+}
+
+func counter(name, help string, read func(moment) uint64) number {
+	return describe(name, help, "", prometheus.CounterValue, nil, func(m moment) []uint64 { return []uint64{read(m)} })
+}
+
+func counters(name, help, label string, values []string, read func(moment) []uint64) number {
+	return describe(name, help, label, prometheus.CounterValue, values, read)
+}
+
+// numbers is every metric of our own; docs/monitoring.md says what to do with them.
+var numbers = []number{
+	gauge("connections", "Open TLS connections of the MQTT port.", func(m moment) int64 { return m.broker.Open }),
+	gauge("clients", "MQTT clients that are connected.", func(m moment) int64 { return m.broker.Connected }),
+	gauge("connections_pending", "Connections on their way to CONNECT.", func(m moment) int64 { return m.broker.Door.Pending }),
+	counter("connections_total", "Connections that came.", func(m moment) uint64 { return m.broker.Accepted }),
+	counters("connections_refused_total", "Connections that were closed before CONNECT.", "reason",
+		[]string{"full", "address", "evicted", "timeout", "busy", "handshake", "protocol"}, func(m moment) []uint64 {
+			d := m.broker.Door
+			return []uint64{d.RefusedFull, d.RefusedAddress, d.Evicted, d.QueueTimeout, d.Busy, m.broker.HandshakeFailed, m.broker.NotMQTT}
+		}),
+	counter("connects_total", "Accepted MQTT connections.", func(m moment) uint64 { return m.broker.Connects }),
+	counters("connects_refused_total", "Clients that were refused.", "reason", codes[:], func(m moment) []uint64 { return m.broker.Refused[:] }),
+	counter("takeovers_total", "Connections closed by a session takeover.", func(m moment) uint64 { return m.broker.Takeovers }),
+	counters("messages_received_total", "Messages from clients.", "qos", qualities[:], func(m moment) []uint64 { return m.broker.MessagesIn[:] }),
+	counters("messages_sent_total", "Messages to clients.", "qos", qualities[:], func(m moment) []uint64 { return m.broker.MessagesOut[:] }),
+	counter("received_bytes_total", "Bytes of MQTT from clients.", func(m moment) uint64 { return m.broker.BytesIn }),
+	counter("sent_bytes_total", "Bytes of MQTT to clients.", func(m moment) uint64 { return m.broker.BytesOut }),
+	counters("publishes_refused_total", "Messages that were refused.", "reason", codes[:], func(m moment) []uint64 { return m.broker.PublishRefused[:] }),
+	counter("subscribes_refused_total", "Topic filters that were refused.", func(m moment) uint64 { return m.broker.SubscribeRefused }),
+	counters("messages_dropped_total", "Messages not delivered to a subscriber: QoS 0 to a slow reader, too large, forbidden or expired.", "reason",
+		[]string{"slow", "large", "denied", "expired"}, func(m moment) []uint64 {
+			return []uint64{m.broker.DroppedSlow, m.broker.DroppedLarge, m.broker.DroppedDenied, m.broker.DroppedExpired}
+		}),
+	counter("wills_total", "Wills that were published.", func(m moment) uint64 { return m.broker.Wills }),
+	gauge("sessions", "Sessions, connected or persistent.", func(m moment) int64 { return m.engine.Sessions }),
+	gauge("sessions_persistent", "Persistent sessions.", func(m moment) int64 { return m.engine.Persistent }),
+	gauge("subscriptions", "Subscriptions.", func(m moment) int64 { return m.engine.Subscriptions }),
+	gauge("queued_messages", "Queued messages, counted once per client.", func(m moment) int64 { return m.engine.Queued }),
+	gauge("queued_bytes", "Bytes of these messages.", func(m moment) int64 { return m.engine.QueuedBytes }),
+	gauge("retained_messages", "Retained messages.", func(m moment) int64 { return m.engine.Retained }),
+	gauge("retained_bytes", "Bytes of these messages.", func(m moment) int64 { return m.engine.RetainedBytes }),
+	describe("device_certificates", "Devices by the state of their newest certificate: valid, overdue for renewal, or expired.", "state", prometheus.GaugeValue,
+		[]string{"good", "late", "ended"}, func(m moment) []uint64 {
+			if m.certificates == nil {
+				return nil
+			}
+			c := *m.certificates
+			return []uint64{uint64(c.Good - c.Late), uint64(c.Late), uint64(c.Ended)}
+		}),
+	counters("certificate_renewals_total", "Renewals of devices' certificates.", "result", []string{"done", "refused"}, func(m moment) []uint64 {
+		if m.certificates == nil {
+			return nil
+		}
+		return []uint64{uint64(m.certificates.Renewed), uint64(m.certificates.Refused)}
+	}),
+	gauge("cluster_nodes", "Nodes of the cluster; 0 on a single server.", func(m moment) int64 { return int64(len(m.cluster.Nodes)) }),
+	gauge("cluster_problems", "Problems that keepmq cluster status names.", func(m moment) int64 { return int64(len(m.cluster.Problems)) }),
+	gauge("storage_ok", "1 while messages can be stored; 0 while durable messages are refused.", func(m moment) int64 {
+		if m.engine.Err != nil {
+			return 0
+		}
+		return 1
+	}),
+}
+
+// A counted is what the metrics are read from.
+type counted struct{ n *Node }
+
+func (counted) Describe(c chan<- *prometheus.Desc) {
+	for _, n := range numbers {
+		c <- n.desc
+	}
+}
+
+func (x counted) Collect(c chan<- prometheus.Metric) {
+	stats, err := x.n.engine.Stats(context.Background(), auth.Principal{})
+	if err != nil {
+		stats.Err = err
+	}
+	m := moment{broker: x.n.broker.Snapshot(), engine: stats, cluster: x.n.clusterStatus()}
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	if t, err := x.n.registry.CertificateTotals(ctx); err == nil {
+		m.certificates = &t
+	} else {
+		x.n.log.Error("certificates of devices are not counted", "err", err)
+	}
+	for _, n := range numbers {
+		for i, v := range n.read(m) {
+			var label []string
+			if n.label != nil {
+				label = n.label[i : i+1]
+			}
+			c <- prometheus.MustNewConstMetric(n.desc, n.kind, float64(v), label...)
+		}
+	}
+}
+
+// metrics returns what answers with all that is counted, in the formats of
+// Prometheus, and what counts the requests to a handler.
+func (n *Node) metrics(version string) (answer http.Handler, count func(http.Handler) http.Handler) {
+	all := prometheus.NewRegistry()
+	build := prometheus.NewGauge(prometheus.GaugeOpts{Name: "keepmq_build_info", Help: "1, with the version.", ConstLabels: prometheus.Labels{"version": version}})
+	build.Set(1)
+	ready := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "keepmq_ready", Help: "1 while the server is ready."}, func() float64 {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		if n.ready(ctx) != nil {
+			return 0
+		}
+		return 1
+	})
+	requests := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "keepmq_api_request_duration_seconds", Help: "How long requests to the API took, by method and status.",
+		Buckets: []float64{.001, .005, .02, .1, .5, 2, 10}}, []string{"method", "code"})
+	all.MustRegister(counted{n}, build, ready, requests, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if n.satellites != nil {
+		n.satellites.register(all)
+	}
+	return promhttp.HandlerFor(all, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelError), Timeout: 10 * time.Second}),
+		func(h http.Handler) http.Handler { return promhttp.InstrumentHandlerDuration(requests, h) }
+}
+
+// register adds a gauge for each role that runs in another process.
+func (s *satellites) register(all prometheus.Registerer) {
+	for _, name := range s.watched() {
+		o := prometheus.GaugeOpts{Name: "keepmq_role_up", Help: "1 while the role is linked to identity.", ConstLabels: prometheus.Labels{"role": name}}
+		all.MustRegister(prometheus.NewGaugeFunc(o, func() float64 {
+			if s.isUp(name) {
+				return 1
+			}
+			return 0
+		}))
+	}
+}

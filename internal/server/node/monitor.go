@@ -1,0 +1,78 @@
+package node
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/incident/accesslog"
+	"github.com/keepmq/keepmq/internal/integration/connevents"
+	"github.com/keepmq/keepmq/internal/integration/quickstart"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+)
+
+// openMonitor builds what tells applications who is connected.
+func (n *Node) openMonitor() {
+	n.monitor = connevents.New(connevents.Config{Engine: n.engine, Log: n.log, Port: n.MQTTPort, Exists: n.registry.Exists,
+		Orgs: func(ctx context.Context) ([]auth.OrgID, error) { return n.registry.OrgsWith(ctx, registry.ProfileIoT2) },
+		Has: func(ctx context.Context, org auth.OrgID) (bool, error) {
+			profile, err := n.registry.ProfileOf(ctx, org)
+			return profile == registry.ProfileIoT2, err
+		},
+	})
+}
+
+// verifier returns what knows the clients.
+func (n *Node) verifier() auth.Verifier {
+	if n.config.MQTT.Quickstart {
+		n.log.Warn("anybody can connect to the organisation quickstart (mqtt.quickstart); it reaches no other")
+		return quickstart.Beside(n.registry)
+	}
+	return n.registry
+}
+
+// noteConnect has it looked at that a client connected.
+func (n *Node) noteConnect(c broker.Connect) {
+	if c.Who.Org == quickstart.Org {
+		return // of strangers nothing is remembered
+	}
+	f := alert.Fact{Kind: alert.Connected, Org: c.Who.Org, Who: c.Who.Kind.String() + ":" + c.Who.ID, Client: c.Client, Address: c.Address}
+	if c.Takeover {
+		f.Kind = alert.TakenOver
+	} else {
+		n.presence.Note(presence.Event{Who: c.Who, Client: c.Client, Connected: true, Protocol: c.Protocol.String(), Address: c.Address})
+		n.noteActivity(c, accesslog.Event{Kind: accesslog.Connect})
+		n.monitor.Note(eventOf(connevents.Connected, broker.Disconnect{Connect: c}))
+	}
+	n.alerts.Note(f)
+}
+
+// noteDisconnect remembers that a client is not connected any more.
+func (n *Node) noteDisconnect(d broker.Disconnect) {
+	if d.Who.Org == quickstart.Org {
+		return
+	}
+	e := presence.Event{Who: d.Who, Client: d.Client, Protocol: d.Protocol.String(), Address: d.Address, Cause: string(d.By), Reason: d.Reason}
+	if e.Reason == "" && d.Code.IsError() {
+		e.Reason = d.Code.String()
+	}
+	n.presence.Note(e)
+	n.noteEnd(d)
+	n.monitor.Note(eventOf(connevents.Disconnected, d))
+}
+
+// noteEnd records the end of a connection in the activity log.
+func (n *Node) noteEnd(d broker.Disconnect) {
+	n.noteActivity(d.Connect, accesslog.Event{Kind: accesslog.Disconnect, Sent: d.Read.Messages, Received: d.Written.Messages})
+}
+
+// noteFailed has applications told that a client was refused.
+func (n *Node) noteFailed(d broker.Disconnect) { n.monitor.Note(eventOf(connevents.Failed, d)) }
+
+func eventOf(a connevents.Action, d broker.Disconnect) connevents.Event {
+	return connevents.Event{Action: a, Who: d.Who, Client: d.Client, Address: d.Address, Protocol: d.Protocol, WebSocket: d.WebSocket, Since: d.Since,
+		Credential: d.Credential, Certificate: d.Certificate,
+		Lost: d.By == broker.ByNetwork, Code: d.Code, Reason: d.Reason, Err: d.Err, Read: connevents.Carried(d.Read), Written: connevents.Carried(d.Written)}
+}

@@ -1,0 +1,145 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/server/backup"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/postgres"
+)
+
+// restoreMark is in a data folder while a restore fills it. No server starts there.
+const restoreMark = "restoring"
+
+// Restore fills an empty data folder, and an empty database if c names one. After
+// an error both are still empty.
+func Restore(ctx context.Context, c config.Config, src *backup.Source, log *slog.Logger) error {
+	if err := src.Check(formatVersion); err != nil {
+		return err
+	}
+	f := &folder{path: c.Data}
+	if names, err := f.contents(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return folderError(c.Data, err)
+	} else if len(names) > 0 && !slices.Contains(names, restoreMark) {
+		return errs.E(errs.Conflict, "data folder %s: it is not empty, and a restore overwrites nothing; name a new folder", c.Data)
+	}
+	f, err := openFolder(c.Data)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(f.write(restoreMark, nil, 0o600), f.empty()); err == nil {
+		err = restoreInto(ctx, f, c, src, log)
+	}
+	if err != nil {
+		if failed := f.empty(); failed != nil {
+			return errors.Join(err, failed, f.close())
+		}
+	}
+	return errors.Join(err, syncFolder(f.path), os.Remove(f.join(restoreMark)), syncFolder(f.path), f.close())
+}
+
+// contents lists the folder, except for what holds no data.
+func (f *folder) contents() (names []string, err error) {
+	all, err := os.ReadDir(f.path)
+	for _, e := range all {
+		if !slices.Contains([]string{"lock", "format", "reserve", "lost+found"}, e.Name()) {
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}
+
+func (f *folder) empty() error {
+	names, err := f.contents()
+	for _, name := range names {
+		if name != restoreMark {
+			err = errors.Join(err, os.RemoveAll(f.join(name)))
+		}
+	}
+	return err
+}
+
+func restoreInto(ctx context.Context, f *folder, c config.Config, src *backup.Source, log *slog.Logger) (err error) {
+	var server store.DB
+	file := f.join(sqliteFile)
+	if c.Store.Driver == config.Postgres {
+		if server, err = openEmpty(ctx, c.Store); err != nil {
+			return err
+		}
+		defer server.Close()
+		file = f.join("state.new/" + sqliteFile)
+		defer os.RemoveAll(filepath.Dir(file))
+		if err := errors.Join(os.Mkdir(filepath.Dir(file), 0o700), f.write(storeMark, []byte(config.Postgres+"\n"), 0o600)); err != nil {
+			return err
+		}
+	}
+	if err := src.WriteFiles(ctx, f.path); err != nil {
+		return err
+	}
+	state, err := src.LoadState(ctx, file)
+	if err != nil {
+		return err
+	}
+	n := &Node{config: c, folder: f, db: state, log: log}
+	defer func() {
+		n.folder = nil // the caller closes it
+		err = errors.Join(err, n.Close())
+	}()
+	if n.ring, err = keyring.Open(ctx, f.path, state); err != nil {
+		return err
+	}
+	if err := n.openOwnEngine(ctx, embedded.Options{Dir: f.join(messagesFolder), Log: log, Sealer: n.sealer}); err != nil {
+		return err
+	}
+	if n.series, err = n.openSeries(); err != nil {
+		return err
+	}
+	if err := n.openBlobs(ctx); err != nil {
+		return err
+	}
+	if err := src.Finish(ctx, f.path, n.stores()); err != nil {
+		return err
+	}
+	if report, lost := src.Report(); lost { // the first start raises the alerts
+		if err := f.report(report); err != nil {
+			return err
+		}
+	}
+	if server == nil {
+		return nil
+	}
+	return src.CopyState(ctx, state, server)
+}
+
+// openEmpty opens a PostgreSQL database that no server has used.
+func openEmpty(ctx context.Context, c config.Store) (store.DB, error) {
+	where, err := database(c)
+	if err != nil {
+		return nil, err
+	}
+	db, err := postgres.Open(ctx, where)
+	if err != nil {
+		return nil, err
+	}
+	err = db.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		keys, err := store.Column[int64](ctx, tx, `SELECT 1 FROM data_key LIMIT 1`)
+		if len(keys) > 0 {
+			return errs.E(errs.Conflict, "the database is not empty, and a restore overwrites nothing; create a new one")
+		}
+		return err
+	})
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	return db, nil
+}

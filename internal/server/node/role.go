@@ -1,0 +1,200 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
+	"github.com/keepmq/keepmq/internal/cluster/rolelink"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	backupremote "github.com/keepmq/keepmq/internal/server/backup/remote"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/storage/corruption"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+	seriesremote "github.com/keepmq/keepmq/internal/telemetry/tsdb/remote"
+)
+
+// folderIDFile lets identity notice that a role has lost its data folder.
+const folderIDFile = "id"
+
+// A Role is the process of broker, console, history or backup. It has no database and no
+// master key, and talks to identity only.
+type Role struct {
+	config   config.Config
+	log      *slog.Logger
+	folder   *folder // nil: the role stores nothing
+	identity *rolelink.Peer
+	listener net.Listener
+	status   roleStatus
+	calls    rpc.Mux                     // of linkStatus
+	watcher  atomic.Pointer[rpc.Conn]    // the latest connection to it
+	serve    func(context.Context) error // until the context ends
+	closers  []func() error
+}
+
+// OpenRole opens the data folder and the ports of the role that c names. It does not need
+// identity to be running.
+func OpenRole(ctx context.Context, c config.Config, log *slog.Logger) (_ *Role, err error) {
+	r, name := &Role{config: c, log: log, serve: func(ctx context.Context) error { <-ctx.Done(); return nil }}, c.Roles[0]
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, r.Close())
+		}
+	}()
+	peers, err := openPeers(c, name)
+	if err != nil {
+		return nil, err
+	}
+	r.identity = peers[config.RoleIdentity]
+	r.offerStatus()
+	switch name {
+	case config.RoleBroker:
+		err = r.openData(messagesFolder, func() error { return r.openBroker(ctx) })
+	case config.RoleHistory:
+		err = r.openData(historyFolder, r.openHistory)
+	case config.RoleConsole:
+		err = r.openConsole(ctx)
+	case config.RoleBackup:
+		r.identity.Offer(linkPlace, backupremote.Serve)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if r.listener, err = linkSocket(ctx, c); err != nil {
+		return nil, err
+	}
+	r.closers = append(r.closers, r.listener.Close)
+	return r, nil
+}
+
+// Ports returns the port for identity, and the public one or 0.
+func (r *Role) Ports() (link, public int) {
+	return r.listener.Addr().(*net.TCPAddr).Port, r.status.Port
+}
+
+// Run serves until ctx ends, drains, and closes the role.
+func (r *Role) Run(ctx context.Context) error {
+	linked, unlink := context.WithCancel(context.WithoutCancel(ctx)) // draining needs identity
+	var parts sync.WaitGroup
+	parts.Go(func() { rolelink.Serve(linked, r.listener, r.log, r.identity) })
+	parts.Go(func() {
+		for again := r.config.Only(config.RoleBroker); again; again = sleep.For(linked, tendEvery) {
+			r.folder.reserve.Fill()
+		}
+	})
+	err := r.serve(ctx)
+	unlink()
+	parts.Wait()
+	return errors.Join(err, r.Close())
+}
+
+// Close closes what OpenRole opened. Run does it by itself.
+func (r *Role) Close() (err error) {
+	for _, closer := range slices.Backward(r.closers) {
+		if e := closer(); !errors.Is(e, net.ErrClosed) {
+			err = errors.Join(err, e)
+		}
+	}
+	r.closers = nil
+	return err
+}
+
+// openData opens the data folder, and runs open for the store in dir. An empty store gives the folder a new id.
+func (r *Role) openData(dir string, open func() error) (err error) {
+	if r.folder, err = openFolder(r.config.Data); err != nil {
+		return err
+	}
+	r.closers = append(r.closers, r.folder.close)
+	if err := r.folder.claim(r.config.Roles[0]); err != nil {
+		return err
+	}
+	r.identity.Greet = r.folder.greetIdentity
+	if names, _ := os.ReadDir(r.folder.join(dir)); len(names) == 0 {
+		if err := r.folder.write(folderIDFile, []byte(emptyFolder+rand.Text()+"\n"), 0o600); err != nil {
+			return err
+		}
+	}
+	if r.status.Folder, err = r.folder.readOrCreate(folderIDFile, rand.Text()); err != nil {
+		return err
+	}
+	return open()
+}
+
+// emptyFolder starts the id of a folder that began without data.
+const emptyFolder = "empty-"
+
+func (r *Role) openBroker(ctx context.Context) error {
+	var e struct{ *embedded.Engine } // the front and the engine refer to each other
+	f, err := openFront(ctx, r.config, r.log, frontConfig{dial: r.identity.Dialer(linkFront), engine: &e, folder: r.folder,
+		engines: func() []engine.Managed { return []engine.Managed{e.Engine} }})
+	if err != nil {
+		return err
+	}
+	r.closers = append(r.closers, f.close)
+	o := f.engineOptions()
+	o.Dir, o.Aside, o.Damaged, o.MakeRoom = r.folder.join(messagesFolder), r.folder.join(r.folder.found.Dir), r.folder.report, r.folder.reserve.Release
+	if e.Engine, err = embedded.Open(ctx, o); err != nil {
+		return err
+	}
+	r.closers, r.serve, r.status.Port = append(r.closers, e.Close), f.run, f.port()
+	r.identity.Offer(linkEngine, func(ctx context.Context, nc net.Conn) {
+		r.log.Debug("the engine's link has ended", "err", remoteengine.Serve(ctx, nc, e.Engine))
+	})
+	return nil
+}
+
+func (r *Role) openHistory() error {
+	f, server := r.folder, new(seriesremote.Server)
+	db, err := tsdb.Open(tsdb.Options{Dir: f.join(historyFolder), Log: r.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
+		Sealer: server.Sealer, Quota: server.Quota})
+	if err != nil {
+		return err
+	}
+	r.closers = append(r.closers, db.Close)
+	r.identity.Offer(linkSeries, func(ctx context.Context, nc net.Conn) { server.Serve(ctx, nc, db) })
+	return nil
+}
+
+// offerStatus lets identity watch this process, and raise alerts for damage in its folder.
+func (r *Role) offerStatus() {
+	unannounced := func() ([]corruption.Record, error) {
+		if r.folder == nil {
+			return nil, nil
+		}
+		all, err := corruption.Records(r.folder.path)
+		return slices.DeleteFunc(all, func(x corruption.Record) bool { return x.Announced }), err
+	}
+	getRoleStatus.Handle(&r.calls, func(context.Context, struct{}) (roleStatus, error) {
+		s := r.status
+		records, err := unannounced()
+		for _, x := range records {
+			s.Damage = append(s.Damage, x.Reports...)
+		}
+		return s, err
+	})
+	damageAnnounced.Handle(&r.calls, func(context.Context, struct{}) (struct{}, error) {
+		records, err := unannounced()
+		for _, x := range records {
+			x.Announced = true
+			err = errors.Join(err, r.folder.save(x))
+		}
+		return struct{}{}, err
+	})
+	r.identity.Offer(linkStatus, func(_ context.Context, nc net.Conn) {
+		conn := rpc.Open(nc, &r.calls)
+		r.watcher.Store(conn)
+		r.log.Info("linked to identity", "address", nc.RemoteAddr())
+		conn.Wait()
+		r.log.Info("the link to identity has ended", "err", conn.Err())
+	})
+}

@@ -1,0 +1,105 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/httpproxy"
+	"github.com/keepmq/keepmq/internal/pki/servercert"
+	"github.com/keepmq/keepmq/internal/server/console"
+)
+
+// openConsole opens the public HTTPS port. This process terminates TLS, parses HTTP and
+// serves the assets. Requests that need the store go to identity.
+func (r *Role) openConsole(ctx context.Context) error {
+	handler, err := console.Assets(r.whileLinked(httpproxy.Proxy(r.identity.Dialer(linkWeb), 2*maxHTTPS(), r.log)))
+	if err != nil {
+		return err
+	}
+	ln, err := socket(ctx, "https.listen", r.config.HTTPS.Listen, maxHTTPS())
+	if err != nil {
+		return err
+	}
+	r.closers, r.status.Port = append(r.closers, ln.Close), ln.Addr().(*net.TCPAddr).Port
+	port, server, settings := share(ln), httpsServer(handler, r.log), r.consoleTLS()
+	port.divert = func(h *tls.ClientHelloInfo) bool {
+		return r.config.HTTPS.MQTT && forMQTT(h) || r.config.TLS.ACME.Directory != "" && slices.Equal(h.SupportedProtos, []string{"acme-tls/1"})
+	}
+	r.serve = func(ctx context.Context) error {
+		var parts sync.WaitGroup
+		defer parts.Wait()
+		parts.Go(func() { port.run(ctx) })
+		parts.Go(func() { r.passRaw(ctx, port.mqtt) })
+		parts.Go(func() { _ = server.Serve(tls.NewListener(port.https, settings)) }) // ends only when closed
+		<-ctx.Done()
+		drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		defer cancel()
+		if server.Shutdown(drain) != nil { // event streams do not end by themselves
+			return server.Close()
+		}
+		return nil
+	}
+	return nil
+}
+
+// consoleTLS returns a configuration that follows what identity sends. Identity checks
+// client certificates, with each request.
+func (r *Role) consoleTLS() *tls.Config {
+	var current atomic.Pointer[tls.Config]
+	certificates, keys := new(servercert.Copy), new(tickets)
+	configureWeb.Handle(&r.calls, func(_ context.Context, s webSettings) (struct{}, error) {
+		c := serverTLS(keys, certificates.Get, nil)
+		c.ClientCAs, c.NextProtos = x509.NewCertPool(), []string{"h2", "http/1.1"}
+		for _, name := range s.ClientNames {
+			c.ClientCAs.AddCert(&x509.Certificate{Raw: name, RawSubject: name})
+		}
+		current.Store(c)
+		return struct{}{}, certificates.Import(s.Certificates)
+	})
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return current.Load(), nil }}
+}
+
+// whileLinked ends requests when identity falls silent.
+func (r *Role) whileLinked(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		ctx, cancel := context.WithCancel(request.Context())
+		defer cancel()
+		if conn := r.watcher.Load(); conn != nil {
+			go func() {
+				select {
+				case <-conn.Done():
+					cancel()
+				case <-ctx.Done():
+				}
+			}()
+		}
+		next.ServeHTTP(w, request.WithContext(ctx))
+	})
+}
+
+// passRaw passes the connections of ln to identity, still encrypted, until ctx ends.
+func (r *Role) passRaw(ctx context.Context, ln net.Listener) {
+	defer context.AfterFunc(ctx, func() { ln.Close() })()
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	for dial := r.identity.Dialer(linkRaw); ; {
+		nc, err := ln.Accept()
+		if err != nil {
+			return
+		}
+		clients.Go(func() {
+			defer nc.Close()
+			if onward, err := dial(ctx); err == nil {
+				defer context.AfterFunc(ctx, func() { nc.Close(); onward.Close() })()
+				httpproxy.Pass(nc, onward)
+			}
+		})
+	}
+}

@@ -1,0 +1,152 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"syscall"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/storage/store/postgres"
+	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
+)
+
+const (
+	sqliteFile    = "keepmq.db"
+	storeMark     = "store" // the file that says where the state is, if not in the folder
+	maxSecretFile = 8192
+)
+
+// openStore opens the state where the configuration says it is. The messages and
+// the master key in the data folder belong to one state only, so a folder that
+// has begun with one store does not go on with another.
+func (n *Node) openStore(ctx context.Context) error {
+	c := n.config.Store
+	if n.replicas() != nil {
+		return n.openClusterStore(ctx)
+	}
+	if !n.folder.lacks(clusterFolder + "/0") {
+		return errs.E(errs.Conflict, "data folder %s belongs to a cluster, and cannot be used alone; if its join was interrupted, repeat keepmq serve --join", n.folder.path)
+	}
+	file, other, begun := n.folder.join(sqliteFile), n.folder.join(storeMark), false
+	if c.Driver == config.Postgres {
+		file, other = other, file
+	}
+	switch _, err := os.Stat(other); {
+	case err == nil:
+		return errs.E(errs.Invalid, "data folder %s: its state is not in the store %q; choose the one it began with, or another folder", n.folder.path, c.Driver)
+	case !errors.Is(err, fs.ErrNotExist):
+		return folderError(n.folder.path, err)
+	}
+	if _, err := os.Stat(file); err == nil {
+		begun = true
+	}
+	if c.Driver != config.Postgres {
+		if !begun && n.folder.established() {
+			return errs.E(errs.Unavailable, "data folder %s: the database %s is missing; restore a backup", n.folder.path, sqliteFile)
+		}
+		db, err := sqlite.Open(ctx, file)
+		if err != nil {
+			return err
+		}
+		n.db = db
+		db.UseReserve(n.folder.reserve)
+		return n.folder.reportDatabase(db.Verdict())
+	}
+	if err := n.openPostgres(ctx); err != nil || begun {
+		return err
+	}
+	return n.folder.write(storeMark, []byte(config.Postgres+"\n"), 0o600)
+}
+
+func (n *Node) openClusterStore(ctx context.Context) (err error) {
+	if n.config.Store.Driver == config.Postgres {
+		return n.openPostgres(ctx)
+	}
+	n.db, err = n.replicas().Database(ctx)
+	return err
+}
+
+func (n *Node) openPostgres(ctx context.Context) error {
+	where, err := database(n.config.Store)
+	if err != nil {
+		return err
+	}
+	where.TakeOver = n.replicas() != nil
+	db, err := postgres.Open(ctx, where)
+	if err == nil {
+		n.db, n.lost = db, db.Lost()
+	}
+	return err
+}
+
+// keepStore ends the node when its state was taken by another one.
+func (n *Node) keepStore(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-n.lost:
+		return errs.E(errs.Conflict, "another KeepMQ has taken the database; this one stops, because its caches may be stale")
+	}
+}
+
+// CheckStore reports whether the database that c names can be reached and used.
+func CheckStore(ctx context.Context, c config.Config) error {
+	if c.Store.Driver != config.Postgres {
+		return nil
+	}
+	where, err := database(c.Store)
+	if err != nil {
+		return err
+	}
+	return postgres.Check(ctx, where)
+}
+
+// database reads the URLs that c names.
+func database(c config.Store) (where postgres.Config, err error) {
+	if where.DSN, err = readSecret("store.dsn_file", c.DSNFile); err != nil || c.OwnerDSNFile == "" {
+		return where, err
+	}
+	where.OwnerDSN, err = readSecret("store.owner_dsn_file", c.OwnerDSNFile)
+	return where, err
+}
+
+// readSecret reads a file with a secret, or with a database URL, which holds one.
+// Nobody but its owner may read it.
+func readSecret(key, file string) (secret.String, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return secret.String{}, errs.Wrap(errs.Invalid, err, key+": the file cannot be read")
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return secret.String{}, fmt.Errorf("%s: %w", key, err)
+	}
+	if !info.Mode().IsRegular() {
+		return secret.String{}, errs.E(errs.Invalid, "%s: %s is not a file", key, file)
+	}
+	closed := fs.FileMode(0o077)
+	// Kubernetes mounts secrets as root's, readable by the pod's group.
+	if s, ok := info.Sys().(*syscall.Stat_t); ok && s.Uid == 0 && s.Gid != 0 && int(s.Gid) == os.Getegid() {
+		closed = 0o037
+	}
+	if info.Mode().Perm()&closed != 0 {
+		return secret.String{}, errs.E(errs.Invalid, "%s: others may read or write %s (mode %04o); run: chmod 600 %s", key, file, info.Mode().Perm(), file)
+	}
+	b, err := io.ReadAll(io.LimitReader(f, maxSecretFile+1))
+	if err != nil {
+		return secret.String{}, fmt.Errorf("%s: %w", key, err)
+	}
+	if len(b) == 0 || len(b) > maxSecretFile {
+		return secret.String{}, errs.E(errs.Invalid, "%s: %s must have 1 to %d bytes", key, file, maxSecretFile)
+	}
+	return secret.New(strings.TrimSpace(string(textfile.Text(b)))), nil
+}

@@ -1,0 +1,62 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+)
+
+const welcomeFile = "welcome"
+
+// Ready describes a server that has started.
+type Ready struct {
+	First               registry.BootstrapResult
+	Host, DeviceHost    string   // for people, and for devices
+	MQTT, HTTPS         net.Addr // as bound
+	MQTTPort, HTTPSPort int
+	CAFile              string
+	Public              bool   // the system's authorities vouch for the server
+	Edge                bool   // this machine is an edge device
+	Node                uint64 // its number in a cluster; 0: it runs alone
+
+	folder *folder
+}
+
+// Ready returns how to reach the node.
+func (n *Node) Ready() Ready {
+	trust := n.TrustFile(n.Host())
+	r := Ready{First: n.First(), Host: n.Host(), DeviceHost: n.DeviceHost(), MQTTPort: n.MQTTPort(), HTTPSPort: n.HTTPSPort(),
+		CAFile: cmp.Or(trust, n.CAFile()), Public: trust == "", Edge: n.HasEdge(), folder: n.folder}
+	r.MQTT, r.HTTPS = n.Listening()
+	return r
+}
+
+// KeepWelcome seals the text of a start into the data folder, in place of the previous one.
+func (r Ready) KeepWelcome(text []byte) error {
+	sealed, err := keyring.SealOffline(r.folder.path, welcomeFile, text)
+	if err != nil {
+		return err
+	}
+	return r.folder.write(welcomeFile, sealed, 0o600)
+}
+
+// ReadWelcome returns what KeepWelcome kept in a data folder. The server may be running.
+func ReadWelcome(dir string) ([]byte, error) {
+	sealed, err := os.ReadFile(filepath.Join(dir, welcomeFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, errs.E(errs.NotFound, "data folder %s: no server has started there with --service; start it, or give --data", dir)
+	case errors.Is(err, fs.ErrPermission):
+		return nil, errs.E(errs.Denied, "data folder %s: permission denied; run this with sudo", dir)
+	case err != nil:
+		return nil, err
+	}
+	return keyring.OpenOffline(dir, welcomeFile, sealed)
+}

@@ -1,0 +1,170 @@
+package embedded
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+var _ engine.Queues = (*Engine)(nil)
+
+// rearm is how many percentage points a queue must fall below a warning level
+// before it warns at that level again.
+const rearm = 10
+
+func (s *session) describe() engine.Queue {
+	return engine.Queue{ID: s.number, Session: s.id, Connected: s.holder.Load() != nil, Since: s.closed,
+		Messages: s.cursor.count, Bytes: s.cursor.bytes, MaxMessages: s.most.Load(), MaxBytes: s.mostBytes.Load(),
+		DropOldest: s.dropOldest.Load(), EndWhenFull: s.endWhenFull.Load(), Dropped: s.dropped}
+}
+
+// watchLevel warns of a queue that has passed a warning level.
+func (l *loop) watchLevel(s *session) {
+	if s.warned == 0 && s.cursor.count*2 < s.most.Load() && s.cursor.bytes*2 < s.mostBytes.Load() {
+		return
+	}
+	q := s.describe()
+	if level := levelAt(q.Percent()); level > s.warned {
+		s.warned = level
+		l.e.warn(q, level)
+	}
+	s.warned = min(s.warned, levelAt(q.Percent()+rearm))
+}
+
+func levelAt(percent int64) engine.Warning {
+	switch {
+	case percent >= 90:
+		return engine.AlmostFull
+	case percent >= 50:
+		return engine.HalfFull
+	}
+	return 0
+}
+
+// tellDropped warns of dropped messages, at most once a minute.
+func (l *loop) tellDropped(s *session) {
+	if minute := uint32(l.e.now().Unix() / int64(time.Minute/time.Second)); minute != s.toldDropped {
+		s.toldDropped = minute
+		l.e.warn(s.describe(), engine.Dropping)
+	}
+}
+
+// A task runs a function in the loop, and waits until what it wrote is durable.
+type task struct {
+	waiter
+	fn func(*loop) error
+}
+
+func (t *task) run(l *loop) {
+	if err := t.fn(l); err != nil {
+		t.result <- err
+		return
+	}
+	l.wait(t)
+}
+
+// inOrg runs fn in the loop.
+func (e *Engine) inOrg(ctx context.Context, id auth.OrgID, fn func(*loop, *org) error) error {
+	o, err := e.org(id)
+	if err != nil {
+		return err
+	}
+	t := &task{newWaiter(), func(l *loop) error { return fn(l, o) }}
+	return e.loop.do(ctx, t, t.waiter)
+}
+
+// inQueue runs fn in the loop to delete from the session that has a queue.
+func (e *Engine) inQueue(ctx context.Context, id auth.OrgID, queue uint64, fn func(*loop, *session) error) error {
+	e.deleting.Add(1)
+	defer e.deleting.Add(-1)
+	return e.inOrg(ctx, id, func(l *loop, o *org) error {
+		s := o.numbered[queue]
+		if s == nil {
+			return errs.E(errs.NotFound, "the session of this queue has ended")
+		}
+		if err := l.failed(); err != nil {
+			return err
+		}
+		return fn(l, s)
+	})
+}
+
+// Orgs returns the organisations that have sessions or retained messages.
+func (e *Engine) Orgs() (all []auth.OrgID) {
+	for _, v := range e.orgs.Range {
+		var s engine.Stats
+		o := v.(*org)
+		if o.count(&s); s.Sessions+s.Retained > 0 {
+			all = append(all, o.id)
+		}
+	}
+	return all
+}
+
+// QueueOrgs implements engine.Queues.
+func (e *Engine) QueueOrgs() (all []auth.OrgID) {
+	for _, v := range e.orgs.Range {
+		if o := v.(*org); o.persistent.Load() > 0 {
+			all = append(all, o.id)
+		}
+	}
+	return all
+}
+
+// EachQueue implements engine.Queues.
+func (e *Engine) EachQueue(ctx context.Context, id auth.OrgID, fn func(engine.Queue)) error {
+	return e.inOrg(ctx, id, func(_ *loop, o *org) error {
+		for _, s := range o.numbered {
+			fn(s.describe())
+		}
+		return nil
+	})
+}
+
+// ClearQueue implements engine.Queues.
+func (e *Engine) ClearQueue(ctx context.Context, id auth.OrgID, queue uint64) (int64, error) {
+	var total int64
+	upto := ^engine.Offset(0)
+	for more := true; more; {
+		err := e.inQueue(ctx, id, queue, func(l *loop, s *session) (err error) {
+			var n int64
+			upto = min(upto, s.durable)
+			n, more, err = l.dropOldest(s, upto, func() bool { return false })
+			total += n
+			return err
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return total, nil
+}
+
+// DeleteQueue implements engine.Queues.
+func (e *Engine) DeleteQueue(ctx context.Context, id auth.OrgID, queue uint64) error {
+	return e.inQueue(ctx, id, queue, func(l *loop, s *session) error {
+		if s.holder.Load() != nil {
+			l.dropWill(s.o, s.id)
+		} else if _, ok := s.o.wills[s.id]; ok && e.ended != nil {
+			e.ended(s.id)
+		}
+		l.drop(s)
+		return nil
+	})
+}
+
+// SetDropOldest implements engine.Queues.
+func (e *Engine) SetDropOldest(ctx context.Context, id auth.OrgID, drops func(engine.Queue) bool) error {
+	return e.inOrg(ctx, id, func(l *loop, o *org) error {
+		for _, s := range o.numbered {
+			if drop := drops(s.describe()); s.dropOldest.Swap(drop) != drop {
+				s.endWhenFull.Store(false)
+				l.store(s)
+			}
+		}
+		return nil
+	})
+}

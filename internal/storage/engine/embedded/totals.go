@@ -1,0 +1,152 @@
+package embedded
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// totals are what an organisation has now. The loop writes them, but for what
+// is queued: there, whatever a publisher has reserved room for counts already.
+type totals struct {
+	total, persistent, held, subs atomic.Int64 // sessions, and subscriptions
+	retainedCount, retainedBytes  atomic.Int64 // as stored
+
+	_                   [64]byte // publishers write what follows and read what surrounds it
+	queued, queuedBytes atomic.Int64
+	_                   [64]byte
+}
+
+// reserve makes room for n messages of one size in the queues of an
+// organisation, or tells which of its limits leaves none.
+func (o *org) reserve(n, size int64) error {
+	limits := o.limits.Load()
+	most, mostBytes := limits.Get(quota.OrgQueue), limits.Get(quota.OrgQueueBytes)
+	switch full(&o.queued, &o.queuedBytes, n, n*size, most, mostBytes) {
+	case fullCount:
+		return quota.Exceeded(quota.OrgQueue, most)
+	case fullBytes:
+		return quota.Exceeded(quota.OrgQueueBytes, mostBytes)
+	}
+	return nil
+}
+
+// unreserve gives room back.
+func (o *org) unreserve(n, size int64) {
+	o.queued.Add(-n)
+	o.queuedBytes.Add(-n * size)
+}
+
+// Why there is no room.
+type fullness byte
+
+const (
+	fullNot fullness = iota
+	fullCount
+	fullBytes
+)
+
+// full adds to a count and a number of bytes, unless one would be more than it
+// may be. It looks first: what is too large must not leave too little room for
+// others even for a moment.
+func full(count, bytes *atomic.Int64, n, size, most, mostBytes int64) fullness {
+	if count.Load()+n > most {
+		return fullCount
+	}
+	if bytes.Load()+size > mostBytes {
+		return fullBytes
+	}
+	var f fullness
+	switch c, b := count.Add(n), bytes.Add(size); {
+	case c > most:
+		f = fullCount
+	case b > mostBytes:
+		f = fullBytes
+	default:
+		return fullNot
+	}
+	count.Add(-n)
+	bytes.Add(-size)
+	return f
+}
+
+// Limit sets what an organisation may have.
+func (e *Engine) Limit(id auth.OrgID, l quota.Limits) {
+	if o, err := e.org(id); err == nil {
+		l = l.Over(e.defaults)
+		o.limits.Store(&l)
+	}
+}
+
+// Stats counts what who has now.
+func (e *Engine) Stats(ctx context.Context, who auth.Principal) (engine.Stats, error) {
+	s := engine.Stats{Err: e.Health()}
+	if who.Org != "" {
+		o, ok := e.orgs.Load(who.Org)
+		switch {
+		case !ok:
+		case who.Kind == auth.AnyKind:
+			o.(*org).count(&s)
+		default:
+			op := &counting{waiter: newWaiter(), o: o.(*org), owner: who, stats: s}
+			if err := e.loop.do(ctx, op, op.waiter); err != nil {
+				return engine.Stats{}, err
+			}
+			s = op.stats
+		}
+		return s, nil
+	}
+	e.orgs.Range(func(_, o any) bool {
+		o.(*org).count(&s)
+		return true
+	})
+	return s, nil
+}
+
+// count adds what the organisation has.
+func (o *org) count(s *engine.Stats) {
+	s.Sessions += o.total.Load()
+	s.Persistent += o.persistent.Load()
+	s.Held += o.held.Load()
+	s.Subscriptions += o.subs.Load()
+	s.Queued += o.queued.Load()
+	s.QueuedBytes += o.queuedBytes.Load()
+	s.Retained += o.retainedCount.Load()
+	s.RetainedBytes += o.retainedBytes.Load()
+}
+
+// counting is what Stats does for one owner of sessions.
+type counting struct {
+	waiter
+	o     *org
+	owner auth.Principal
+	stats engine.Stats
+}
+
+func (c *counting) run(*loop) {
+	n := &c.stats
+	for s := c.o.owners[c.owner]; s != nil; s = s.next {
+		subs, queued, bytes := int64(s.subs.len()), s.count.Load(), s.bytes.Load()
+		n.Sessions++
+		if s.persistent {
+			n.Persistent++
+		}
+		if s.holder.Load() != nil {
+			n.Held++
+		}
+		n.Subscriptions += subs
+		n.Queued += queued
+		n.QueuedBytes += bytes
+		n.Most.Subscriptions = max(n.Most.Subscriptions, subs)
+		n.Most.Queued = max(n.Most.Queued, queued)
+		n.Most.QueuedBytes = max(n.Most.QueuedBytes, bytes)
+	}
+	c.result <- nil
+}
+
+// Synced counts how long it took to bring batches to disk, which every message that is
+// kept has waited for at least once before it was acknowledged.
+func (e *Engine) Synced() engine.Tally { return e.synced.Tally() }

@@ -1,0 +1,55 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// Managed is an Engine with everything that a server needs to operate it. Closing it
+// is left to whoever opened it.
+type Managed interface {
+	Engine
+	Queues
+	Backups
+	Upkeep
+}
+
+// Records passes stored records to add, which must not keep the slices.
+type Records = func(add func(key, value []byte) error) error
+
+// Backups copies organisations out of and into an engine.
+type Backups interface {
+	// Snapshot takes a snapshot, and hands out no later message until resume is called.
+	// Meanwhile the caller takes snapshots of whatever stores its place in a queue, so
+	// that none of them is ahead. resume reports whether it came in time.
+	Snapshot() (s Snapshot, resume func() bool, err error)
+
+	// Import replaces an organisation's data with the records of an Export. It
+	// disconnects the organisation's clients and keeps them out until it returns. Once
+	// they are out it calls before; if that fails, nothing is replaced.
+	Import(ctx context.Context, org auth.OrgID, records Records, before func() error) error
+}
+
+// A Snapshot is everything that an engine keeps at one moment.
+type Snapshot interface {
+	// Export returns the records of an organisation, for Import.
+	Export(ctx context.Context, org auth.OrgID) Records
+	// Outline returns the small records of Export: sessions with their subscriptions, cursors
+	// and wills, and the totals. It reads no message.
+	Outline(ctx context.Context, org auth.OrgID) Records
+	// Check decrypts and counts the queued and retained messages of an organisation.
+	Check(ctx context.Context, org auth.OrgID) (queued, retained int64, err error)
+	// Close frees the snapshot.
+	Close() error
+}
+
+// Upkeep is the monitoring and housekeeping of an engine.
+type Upkeep interface {
+	// Health returns nil, or why the engine cannot keep messages now.
+	Health() error
+	// Synced counts how long commits took.
+	Synced() Tally
+	// Pack compacts the memory used in this process. Call it when the server is quiet.
+	Pack()
+}

@@ -1,0 +1,57 @@
+package engine
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A Queue describes the messages that wait in one persistent session.
+type Queue struct {
+	ID        uint64 // never reused
+	Session   SessionID
+	Connected bool
+	Since     time.Time // when the client disconnected; zero while it is connected
+
+	Messages, MaxMessages int64
+	Bytes, MaxBytes       int64
+
+	DropOldest, EndWhenFull bool  // as in Claim
+	Dropped                 int64 // messages dropped because the queue was full
+}
+
+// Percent returns how full the queue is, by the nearer of its two limits.
+func (q Queue) Percent() int64 {
+	return max(q.Messages*100/max(q.MaxMessages, 1), q.Bytes*100/max(q.MaxBytes, 1))
+}
+
+// A Warning says why a queue needs its owner's attention.
+type Warning byte
+
+// The warnings, in rising order.
+const (
+	HalfFull   Warning = iota + 1
+	AlmostFull         // 90%
+	Dropping           // it is full and has dropped messages
+)
+
+// Queues is how the owners of an organisation manage its queues. The functions
+// passed in run inside the engine: they must return at once and not call it.
+type Queues interface {
+	// QueueOrgs returns the organisations that have persistent sessions.
+	QueueOrgs() []auth.OrgID
+
+	// EachQueue calls fn for every persistent session of org.
+	EachQueue(ctx context.Context, org auth.OrgID, fn func(Queue)) error
+
+	// ClearQueue drops the waiting messages and returns how many. Subscriptions
+	// stay, and so do messages whose delivery has to finish.
+	ClearQueue(ctx context.Context, org auth.OrgID, queue uint64) (int64, error)
+
+	// DeleteQueue ends the session with all it holds, and disconnects its client.
+	DeleteQueue(ctx context.Context, org auth.OrgID, queue uint64) error
+
+	// SetDropOldest changes Claim.DropOldest of existing sessions.
+	SetDropOldest(ctx context.Context, org auth.OrgID, drops func(Queue) bool) error
+}

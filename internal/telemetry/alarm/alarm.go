@@ -1,0 +1,178 @@
+// Package alarm watches readings for conditions, and tells people and programs.
+//
+// An alarm is stored in one transaction with its alert, which goes out by e-mail and
+// webhook. So it rings once, also across a restart. Each change of its state is
+// then published over MQTT, at least once.
+package alarm
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+)
+
+// The states of an alarm. The first two stand.
+const (
+	Active       = "active"
+	Acknowledged = "acknowledged"
+	Cleared      = "cleared"
+)
+
+// A Config is what a Service works with. All fields are required.
+type Config struct {
+	DB       store.DB
+	Registry *registry.Registry
+	History  *history.Service
+	Engine   engine.Engine
+	Alerts   *alert.Service
+	Log      *slog.Logger
+}
+
+// A Service is the alarms of all organisations. It is safe for concurrent use.
+type Service struct {
+	Config
+	boards  sync.Map      // auth.OrgID to *board
+	changed chan struct{} // something is to be published
+	resumed atomic.Int64  // when the process last woke from being suspended, in Unix milliseconds
+	stamped atomic.Int64  // the last result of stamp
+
+	// Tests replace these.
+	now      func() time.Time
+	progress func(auth.OrgID) (history.Progress, bool)
+}
+
+// New returns a Service, which needs Run. It attaches itself to c.History and c.Alerts; the
+// caller passes the history's readings to Observe.
+func New(c Config) *Service {
+	s := &Service{Config: c, changed: make(chan struct{}, 1), now: time.Now, progress: c.History.Progress}
+	c.History.SetWatcher(s)
+	c.Alerts.AlarmFollows = s.followAlert
+	return s
+}
+
+// An Alarm is one time that a rule was met by one source. Its JSON is the API's and MQTT's.
+type Alarm struct {
+	ID             string    `json:"id"`
+	Rule           string    `json:"rule" doc:"The name of the rule."`
+	Source         string    `json:"device" doc:"TYPE:ID, or a topic."`
+	Severity       string    `json:"severity" enum:"low,medium,high"`
+	Summary        string    `json:"summary"`
+	State          string    `json:"state" enum:"active,acknowledged,cleared"`
+	Raised         time.Time `json:"raised"`
+	Cleared        time.Time `json:"cleared,omitzero"`
+	Acknowledged   time.Time `json:"acknowledged,omitzero"`
+	AcknowledgedBy string    `json:"acknowledged_by,omitempty"`
+	Comment        string    `json:"comment,omitempty"`
+	Reason         string    `json:"reason,omitempty" doc:"Why it cleared, if no reading cleared it."`
+
+	org       auth.OrgID
+	published string
+	notified  bool // its alert went out by e-mail and webhook
+}
+
+const columns = `org, id, rule, source, severity, summary, state, published, raised_at, cleared_at, notified, acked_at, acked_by, comment, reason`
+
+func queryAlarms(ctx context.Context, tx *store.Tx, query string, args ...any) (all []Alarm, err error) {
+	rows, err := tx.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var a Alarm
+		var raised, cleared, acked int64
+		if err := rows.Scan(&a.org, &a.ID, &a.Rule, &a.Source, &a.Severity, &a.Summary, &a.State, &a.published, &raised, &cleared,
+			&a.notified, &acked, &a.AcknowledgedBy, &a.Comment, &a.Reason); err != nil {
+			return nil, err
+		}
+		a.Raised, a.Cleared, a.Acknowledged = timeOf(raised), timeOf(cleared), timeOf(acked)
+		all = append(all, a)
+	}
+	return all, rows.Err()
+}
+
+func timeOf(micros int64) time.Time {
+	if micros == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(micros).UTC()
+}
+
+func (s *Service) selectAlarms(ctx context.Context, where string, args ...any) (all []Alarm, err error) {
+	err = s.DB.View(ctx, func(tx *store.Tx) error {
+		all, err = queryAlarms(ctx, tx, `SELECT `+columns+` FROM alarm WHERE `+where, args...)
+		return err
+	})
+	return all, err
+}
+
+// Acknowledge notes that somebody has seen an alarm. It stands until its condition ends.
+func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.OrgID, id, comment string) (x Alarm, err error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.AlertWrite)
+	if err != nil {
+		return x, err
+	}
+	if !safetext.IsLine(comment, 500) || !safetext.IsLine(id, 100) {
+		return x, errs.E(errs.Invalid, "the comment must be one line of at most 500 characters, without control characters")
+	}
+	readings, err := s.receivable(ctx, a, org)
+	if err != nil {
+		return x, err
+	}
+	within, args := withinReach(reach, org, strings.ToLower(id), time.Now().UnixMicro(), a.Principal.String(), comment)
+	err = s.DB.Update(ctx, func(tx *store.Tx) error {
+		all, err := queryAlarms(ctx, tx, `UPDATE alarm SET acked_at = $3, acked_by = $4, comment = CASE WHEN $5 = '' THEN comment ELSE $5 END,
+			state = CASE WHEN cleared_at = 0 THEN 'acknowledged' ELSE state END WHERE org = $1 AND id = $2 AND `+within+` RETURNING `+columns, args...)
+		if err != nil {
+			return err
+		}
+		if len(all) == 0 {
+			return noAlarm(id)
+		}
+		x = all[0]
+		if err := s.Alerts.AlarmAcknowledged(ctx, tx, org, x.ID, a.Principal); err != nil {
+			return err
+		}
+		tx.OnCommit(s.wake)
+		return a.Record(ctx, tx, org, "alarm.acknowledge", x.ID, map[string]any{"rule": x.Rule, "comment": comment})
+	})
+	if err != nil {
+		return Alarm{}, err
+	}
+	x.redact(readings)
+	if comment == "" && !s.mayRead(ctx, a, x) {
+		x.Comment = "" // somebody else wrote it
+	}
+	return x, nil
+}
+
+// followAlert acknowledges a standing alarm because its alert was, or takes that back. The
+// caller has checked the permission.
+func (s *Service) followAlert(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, id string, acknowledged bool) error {
+	action, from, to := "alarm.acknowledge", Active, Acknowledged
+	at, by := s.now().UnixMicro(), a.Principal.String()
+	if !acknowledged {
+		action, from, to = "alarm.reopen", Acknowledged, Active
+		at, by = 0, ""
+	}
+	const q = `UPDATE alarm SET state = $4, acked_at = $5, acked_by = $6 WHERE org = $1 AND id = $2 AND state = $3 RETURNING rule`
+	rules, err := store.Column[string](ctx, tx, q, org, id, from, to, at, by)
+	if err != nil || len(rules) == 0 {
+		return err
+	}
+	tx.OnCommit(s.wake)
+	return a.Record(ctx, tx, org, action, id, map[string]any{"rule": rules[0]})
+}

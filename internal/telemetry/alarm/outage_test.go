@@ -1,0 +1,95 @@
+package alarm
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+func TestEngineOutage(t *testing.T) {
+	const org auth.OrgID = "ours00"
+	root := registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
+	db, local := dbtest.Open(t, dir), remotetest.Open(t)
+	ring := must(keyring.Open(ctx, dir, db))
+	must(audit.Open(ctx, db, ring))
+	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
+	must(r.CreateOrg(ctx, root, registry.Org{ID: org, Profile: registry.ProfilePlain}))
+	c := must(local.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User, ID: "u"}}, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
+	must(c.Session.Subscribe(ctx, []engine.Subscription{{Filter: must(topic.ParseFilter("+/alarm")), QoS: 1}}))
+	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }}))
+	t.Cleanup(func() { readings.Close() })
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Log: log})
+
+	// History and alarms have a link each, so that each of them meets the outage.
+	in, events := remotetest.Away(t, local)
+	out, changes := remotetest.Away(t, local)
+	h := history.New(history.Config{DB: db, Registry: r, Engine: events, Store: &lostAnswer{Database: readings}, Alerts: alerts, Log: log})
+	s := New(Config{DB: db, Registry: r, History: h, Engine: changes, Alerts: alerts, Log: log})
+	var seen atomic.Int64
+	h.Observe = func(ctx context.Context, org auth.OrgID, all []tsdb.Reading) error {
+		seen.Add(int64(len(all)))
+		return s.Observe(ctx, org, all)
+	}
+	if _, err := h.Configure(ctx, root, org, history.Change{Enabled: new(true), Topics: []string{"pump"}}); !engine.Away(err) {
+		t.Fatal(err)
+	}
+	must(s.Create(ctx, root, org, Rule{Name: "hot", Channel: "t", Above: new(5.0), Severity: alert.High}))
+	h.Start(ctx)
+	remotetest.Run(t, h.Run)
+	remotetest.Run(t, s.Run)
+	in.Recover(t)
+	in.Await(t, "history subscribes", auth.Principal{Org: org}, func(s engine.Stats) bool { return s.Subscriptions == 2 })
+	for n, payload := range []string{`{"t":1}`, `{"t":9}`} {
+		in.Down()
+		local.Publish(ctx, &engine.Message{Org: org, Topic: must(topic.ParseName("pump")), QoS: 1, Payload: []byte(payload)}, nil)
+		in.Recover(t)
+		remotetest.Soon(t, "each event is recorded once", func() bool { return seen.Load() == int64(n+1) })
+	}
+	out.Recover(t)
+	out.Await(t, "the alarm is published", auth.Principal{Org: org, Kind: auth.User, ID: "u"}, func(s engine.Stats) bool { return s.Queued == 1 })
+}
+
+// lostAnswer is a store in another process whose link breaks just after its first commit.
+type lostAnswer struct {
+	tsdb.Database
+	lost atomic.Bool
+}
+
+func (s *lostAnswer) Append(ctx context.Context, org auth.OrgID, all []tsdb.Reading, at *uint64) ([]tsdb.Outcome, error) {
+	refused, err := s.Database.Append(ctx, org, all, at)
+	if !s.lost.Swap(true) {
+		return nil, errs.E(errs.Unavailable, "the link broke")
+	}
+	return refused, err
+}
+
+func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
+
+type sink struct{ *engine.Signals }
+
+func (sink) Deliver(*engine.Message, engine.Delivery) {}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

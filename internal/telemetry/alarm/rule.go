@@ -1,0 +1,179 @@
+package alarm
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+const maxWait = 366 * 24 * time.Hour
+
+// A Rule is a condition on a channel. It has one of: Above, Below, both (outside a
+// range), Rate, Equals, or Silent. It applies to one Source, Type or Group, or else to every
+// source that has the channel. Its JSON form is stored.
+type Rule struct {
+	Name       string         `json:"name"`
+	Channel    string         `json:"channel"`
+	Source     string         `json:"source,omitempty"`
+	Type       string         `json:"type,omitempty"`
+	Group      string         `json:"group,omitempty"`
+	Equals     string         `json:"equals,omitempty"`
+	Above      *float64       `json:"above,omitempty"`
+	Below      *float64       `json:"below,omitempty"`
+	Rate       *float64       `json:"rate,omitempty"`   // change per minute, up or down
+	Silent     time.Duration  `json:"silent,omitempty"` // without a reading
+	For        time.Duration  `json:"for,omitempty"`    // the condition must hold this long
+	Hysteresis float64        `json:"hysteresis,omitempty"`
+	Severity   alert.Severity `json:"severity"`
+	Created    time.Time      `json:"created"`
+	Changed    time.Time      `json:"changed,omitzero"`
+	// Retired says that the history of Source was deleted, so its silence counts only after a new reading.
+	Retired bool `json:"retired,omitempty"`
+	// Warning says why the rule cannot raise an alarm as things are.
+	Warning string `json:"-"`
+}
+
+// version returns when the rule got its present form.
+func (r Rule) version() time.Time {
+	if r.Changed.IsZero() {
+		return r.Created
+	}
+	return r.Changed
+}
+
+// wait returns how much time must pass for the rule to raise an alarm without a new reading, or 0.
+func (r Rule) wait() time.Duration { return max(r.Silent, r.For) }
+
+// kinds says which kinds of condition the rule has: limits, a rate, a text, silence.
+func (r Rule) kinds() []bool {
+	return []bool{r.Above != nil || r.Below != nil, r.Rate != nil, r.Equals != "", r.Silent != 0}
+}
+
+func count(flags ...bool) (n int) {
+	for _, set := range flags {
+		if set {
+			n++
+		}
+	}
+	return n
+}
+
+func (r Rule) check() error {
+	for _, v := range []*float64{r.Above, r.Below, r.Rate, &r.Hysteresis} {
+		if v == nil {
+			continue
+		}
+		if err := (reading.Value{Channel: r.Channel, Number: *v}).Check(); err != nil {
+			return errs.E(errs.Invalid, "channel and limits: %v", err)
+		}
+	}
+	var problem string
+	switch {
+	case strings.Trim(r.Name, ". ") == "" || !safetext.IsLine(r.Name, 80):
+		problem = "the name must have 1 to 80 characters, without control characters and not only dots"
+	case count(r.kinds()...) != 1:
+		problem = "give one condition: above, below, both for a range, rate, equals, or silent"
+	case count(r.Source != "", r.Type != "", r.Group != "") > 1:
+		problem = "give at most one of device, type and group"
+	case !safetext.IsLine(r.Type, 200) || !safetext.IsLine(r.Group, 200):
+		problem = "the type or group must be one line of at most 200 characters"
+	case len(r.Equals) > reading.MaxText || !safetext.IsLine(r.Equals, reading.MaxText):
+		problem = fmt.Sprintf("equals must be one line of at most %d bytes, as the texts in the history are", reading.MaxText)
+	case r.Equals != "" && r.Hysteresis != 0:
+		problem = "equals takes no hysteresis"
+	case r.Above != nil && r.Below != nil && *r.Below+r.Hysteresis > *r.Above-r.Hysteresis:
+		problem = "below must be less than above, by at least twice the hysteresis"
+	case r.Rate != nil && *r.Rate <= 0:
+		problem = "the rate must be greater than 0; it applies to changes in both directions"
+	case r.Hysteresis < 0 || r.Rate != nil && *r.Rate <= r.Hysteresis:
+		problem = "the hysteresis must not be negative, and a rate must be greater than it"
+	case r.For < 0 || r.For > maxWait || r.Silent != 0 && (r.Silent < time.Second || r.Silent > maxWait):
+		problem = "the delay must be between 0 and 366 days, and silent between 1 second and 366 days"
+	case r.Silent != 0 && (r.For != 0 || r.Hysteresis != 0):
+		problem = "silent takes neither a delay nor a hysteresis"
+	case r.Severity != alert.Low && r.Severity != alert.Medium && r.Severity != alert.High:
+		problem = "the severity must be low, medium or high"
+	default:
+		return nil
+	}
+	return errs.E(errs.Invalid, "%s", problem)
+}
+
+func number(v float64) string { return strconv.FormatFloat(v, 'g', 12, 64) }
+
+// FormatDuration writes a duration as people do, as in 1h or 1m30s.
+func FormatDuration(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
+}
+
+// Condition describes the rule, as in "celsius above 30 for 10s".
+func (r Rule) Condition() string { return r.describe("equals " + safetext.Quote(r.Equals)) }
+
+// PublicCondition is Condition without the text that the rule looks for. Alarms show it
+// also to those who may not see readings.
+func (r Rule) PublicCondition() string { return r.describe("matching the rule") }
+
+func (r Rule) describe(equals string) string {
+	var s string
+	switch {
+	case r.Equals != "":
+		s = equals
+	case r.Silent != 0:
+		s = "silent for " + FormatDuration(r.Silent)
+	case r.Rate != nil:
+		s = "changes by more than " + number(*r.Rate) + " a minute"
+	case r.Above != nil && r.Below != nil:
+		s = fmt.Sprintf("outside %s to %s", number(*r.Below), number(*r.Above))
+	case r.Above != nil:
+		s = "above " + number(*r.Above)
+	default:
+		s = "below " + number(*r.Below)
+	}
+	if r.For > 0 {
+		s += " for " + FormatDuration(r.For)
+	}
+	return r.Channel + " " + s
+}
+
+// Scope says which devices the rule applies to, as in "type fridge".
+func (r Rule) Scope() string {
+	switch {
+	case r.Source != "":
+		return r.Source
+	case r.Type != "":
+		return "type " + r.Type
+	case r.Group != "":
+		return "group " + r.Group
+	}
+	return "all"
+}
+
+// equalsNumber returns the number that Equals stands for, if any. The history stores true and false as 1 and 0.
+func (r Rule) equalsNumber() (value float64, residue int16, ok bool) {
+	switch strings.ToLower(r.Equals) {
+	case "":
+		return 0, 0, false
+	case "true":
+		return 1, 0, true
+	case "false":
+		return 0, 0, true
+	}
+	value, residue, _, err := reading.ParseNumber(r.Equals)
+	return value, residue, err == nil
+}
+
+// matches reports whether x is what Equals names. Letter case and surrounding spaces do not matter.
+func (r Rule) matches(x tsdb.Reading) bool {
+	if x.Text != "" {
+		return strings.EqualFold(strings.TrimSpace(x.Text), r.Equals)
+	}
+	value, residue, ok := r.equalsNumber()
+	return ok && x.Value == value && x.Residue == residue
+}

@@ -1,0 +1,240 @@
+package alarm
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+)
+
+const maxRules = 500 // of an organisation
+
+// Rules returns an organisation's rules by name. A caller who is limited to resource
+// groups gets those that apply to the devices in them. One who may see all readings
+// also gets their warnings.
+func (s *Service) Rules(ctx context.Context, a registry.Actor, org auth.OrgID) ([]Rule, error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.AlertRead)
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.rules(ctx, org)
+	if err != nil {
+		return nil, err
+	}
+	if all, err = s.rulesWithinReach(ctx, a, org, reach, all); err != nil {
+		return nil, err
+	}
+	reader, err := s.History.Reader(ctx, a, org)
+	if errs.CodeOf(err) == errs.Denied {
+		for i := range all {
+			all[i].withholdText()
+		}
+		return all, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if reader.All() == nil {
+		s.warn(ctx, reader, all)
+	}
+	return all, nil
+}
+
+func (s *Service) rules(ctx context.Context, org auth.OrgID) (all []Rule, err error) {
+	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+		texts, err := store.Column[[]byte](ctx, tx, `SELECT definition FROM alarm_rule WHERE org = $1 ORDER BY name`, org)
+		all = make([]Rule, len(texts))
+		for i, text := range texts {
+			err = cmp.Or(err, json.Unmarshal(text, &all[i]))
+		}
+		return err
+	})
+	return all, err
+}
+
+func (s *Service) rule(ctx context.Context, org auth.OrgID, name string) (Rule, error) {
+	all, err := s.rules(ctx, org)
+	if err != nil {
+		return Rule{}, err
+	}
+	i := slices.IndexFunc(all, func(r Rule) bool { return r.Name == name })
+	if i < 0 {
+		return Rule{}, errs.E(errs.NotFound, "alarm rule %s not found; keepmq alarm rules shows them", safetext.Quote(safetext.Chars(name, 80)))
+	}
+	return all[i], nil
+}
+
+// mayDefine checks that a may create and edit rules. Alarms quote readings, so that takes
+// the right to read all of them.
+func (s *Service) mayDefine(ctx context.Context, a registry.Actor, org auth.OrgID) (*history.Reader, error) {
+	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertWrite); err != nil {
+		return nil, err
+	}
+	reader, err := s.History.Reader(ctx, a, org)
+	if err != nil {
+		return nil, err
+	}
+	return reader, reader.All()
+}
+
+// prepare completes and checks a rule. A device, type or group that old names too need not exist any more.
+func (s *Service) prepare(ctx context.Context, reader *history.Reader, r *Rule, old Rule) (err error) {
+	r.Severity, r.Equals = cmp.Or(r.Severity, alert.Medium), strings.TrimSpace(r.Equals)
+	if err := r.check(); err != nil {
+		return err
+	}
+	if r.Source != "" && r.Source != old.Source {
+		r.Source, err = reader.Source(ctx, r.Source)
+		return err
+	}
+	if r.Type == "" && r.Group == "" || r.Type == old.Type && r.Group == old.Group {
+		return nil
+	}
+	if !reader.Devices {
+		return errs.E(errs.Invalid, "this organisation has topics in place of devices, and so no types or groups; name a topic as the device, or none")
+	}
+	problem, err := s.missingScope(ctx, reader.Org(), *r)
+	if err != nil || problem == "" {
+		return err
+	}
+	return errs.E(errs.NotFound, "%s", problem)
+}
+
+// auditDetail leaves out the text that the rule looks for: an auditor may see alarms, but no readings.
+func (r Rule) auditDetail() map[string]any {
+	return map[string]any{"condition": r.PublicCondition(), "hysteresis": number(r.Hysteresis), "device": r.Source, "type": r.Type, "group": r.Group, "severity": string(r.Severity)}
+}
+
+// Create adds a rule, which judges the current values before it returns.
+func (s *Service) Create(ctx context.Context, a registry.Actor, org auth.OrgID, r Rule) (Rule, error) {
+	reader, err := s.mayDefine(ctx, a, org)
+	if err != nil {
+		return r, err
+	}
+	r.Created = s.now().UTC()
+	if err := s.prepare(ctx, reader, &r, Rule{}); err != nil {
+		return r, err
+	}
+	if !reader.Enabled {
+		return r, errs.E(errs.Conflict, "alarms watch the history, which is off in this organisation; run keepmq history enable first")
+	}
+	text, err := json.Marshal(r)
+	if err != nil {
+		return r, err
+	}
+	err = s.changeRules(ctx, org, func(ctx context.Context) error {
+		return s.DB.Update(ctx, func(tx *store.Tx) error {
+			var n int
+			if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM alarm_rule WHERE org = $1`, org).Scan(&n); err != nil {
+				return err
+			}
+			if n >= maxRules {
+				return errs.E(errs.Conflict, "an organisation may have %d alarm rules; one rule can cover a type, a group or all devices", maxRules)
+			}
+			_, err := tx.ExecContext(ctx, `INSERT INTO alarm_rule (org, name, definition) VALUES ($1, $2, $3)`, org, r.Name, string(text))
+			if store.IsUnique(err) {
+				return errs.E(errs.Conflict, "an alarm rule %s exists; change it with keepmq alarm edit, or choose another name", safetext.Quote(r.Name))
+			}
+			if err != nil {
+				return err
+			}
+			return a.Record(ctx, tx, org, "alarm.create", r.Name, r.auditDetail())
+		})
+	})
+	if err != nil {
+		return r, err
+	}
+	return s.withWarning(ctx, reader, r), nil
+}
+
+// Update changes a rule, except for its name. Its alarms stay as long as they meet the new
+// rule, unless it has another channel or another kind of condition: then they all clear.
+func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, name string, edit func(*Rule)) (r Rule, err error) {
+	reader, err := s.mayDefine(ctx, a, org)
+	if err != nil {
+		return r, err
+	}
+	err = s.changeRules(ctx, org, func(ctx context.Context) error {
+		old, err := s.rule(ctx, org, name)
+		if err != nil {
+			return err
+		}
+		r = old
+		edit(&r)
+		if err := s.prepare(ctx, reader, &r, old); err != nil {
+			return err
+		}
+		r.Name, r.Created, r.Changed = old.Name, old.Created, s.now().UTC()
+		r.Retired = old.Retired && r.Source == old.Source && r.Channel == old.Channel
+		text, err := json.Marshal(r)
+		if err != nil {
+			return err
+		}
+		return s.DB.Update(ctx, func(tx *store.Tx) error {
+			if _, err := tx.ExecContext(ctx, `UPDATE alarm_rule SET definition = $3 WHERE org = $1 AND name = $2`, org, name, string(text)); err != nil {
+				return err
+			}
+			if r.Channel != old.Channel || !slices.Equal(r.kinds(), old.kinds()) {
+				if err := s.clear(ctx, tx, org, &old, change{reason: reasonEdited}); err != nil {
+					return err
+				}
+			}
+			detail := r.auditDetail()
+			detail["condition_before"] = old.PublicCondition()
+			return a.Record(ctx, tx, org, "alarm.update", name, detail)
+		})
+	})
+	if err != nil {
+		return r, err
+	}
+	return s.withWarning(ctx, reader, r), nil
+}
+
+// Delete removes a rule, and clears its standing alarms.
+func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, name string) error {
+	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertWrite); err != nil {
+		return err
+	}
+	return s.changeRules(ctx, org, func(ctx context.Context) error {
+		r, err := s.rule(ctx, org, name)
+		if err != nil {
+			return err
+		}
+		return s.DB.Update(ctx, func(tx *store.Tx) error {
+			if _, err := tx.ExecContext(ctx, `DELETE FROM alarm_rule WHERE org = $1 AND name = $2`, org, name); err != nil {
+				return err
+			}
+			if err := s.clear(ctx, tx, org, &r, change{reason: reasonRuleDeleted}); err != nil {
+				return err
+			}
+			return a.Record(ctx, tx, org, "alarm.delete", name, nil)
+		})
+	})
+}
+
+// changeRules runs a change while no reading is judged, and then starts the rules that are new.
+func (s *Service) changeRules(ctx context.Context, org auth.OrgID, change func(context.Context) error) error {
+	b := s.board(org)
+	b.mu.Lock()
+	b.loaded = false
+	err := change(store.ForOrg(ctx, string(org)))
+	b.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	// The change is committed. If the rules cannot start now, the next tick starts them.
+	if err := s.withBoard(ctx, org, func(context.Context, *board) error { return nil }); err != nil {
+		s.Log.Warn("alarms are delayed; will retry", "err", err)
+	}
+	return nil
+}

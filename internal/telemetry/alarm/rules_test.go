@@ -1,0 +1,273 @@
+package alarm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+func TestNewRuleJudgesTheCurrentValue(t *testing.T) {
+	w := newWorld(t, registry.ProfilePlain)
+	w.send("warm", 20)
+	w.load("warm", 50, 5)
+	w.send("cold", 5)
+	w.load("imported", 0, 20)
+	w.pass(60)
+	w.create(Rule{Above: new(8.0)})
+	w.want("warm active")
+	w.create(Rule{Name: "delayed", Above: new(8.0), For: 30 * time.Second})
+	w.pass(1)
+	w.create(Rule{Name: "silent", Source: "cold", Silent: 30 * time.Second})
+	w.pass(1)
+	w.want("warm active", "warm active", "cold active")
+}
+
+// Readings are judged before they are stored. A rule that is made in between sees them too.
+func TestNewRuleDuringABatch(t *testing.T) {
+	w := newWorld(t, registry.ProfilePlain)
+	w.send("cooling", 20)
+	w.send("warming", 5)
+	w.second++
+	batch := append(named("cooling", "celsius", untimed(w.second, 5)), named("warming", "celsius", untimed(w.second, 20))...)
+	w.check(w.Observe(t.Context(), w.org, batch))
+	w.create(Rule{Above: new(8.0)})
+	w.store(batch)
+	w.want("warming active")
+}
+
+func TestEdit(t *testing.T) {
+	w := newWorld(t, registry.ProfileIoT2)
+	w.create(Rule{Above: new(8.0)})
+	w.send("fridge:a", 9)
+	w.send("fridge:b", 20)
+	w.send("pump:c", 7)
+	must(w.Acknowledge(t.Context(), w.admin, w.org, w.alarms()[1].ID, ""))
+	w.edit(func(r *Rule) { r.Above = new(10.0) })
+	w.want("fridge:a cleared", "fridge:b acknowledged")
+	w.edit(func(r *Rule) { r.Above, r.Type = new(6.0), "pump" })
+	w.want("fridge:a cleared", "fridge:b cleared", "pump:c active")
+	w.edit(func(r *Rule) { r.Above, r.Silent = nil, 5*time.Second })
+	w.pass(5)
+	w.want("fridge:a cleared", "fridge:b cleared", "pump:c cleared", "pump:c active")
+	w.edit(func(r *Rule) { r.Silent = time.Hour })
+	for i, want := range []string{reasonEdited, reasonNotCovered, reasonEdited, reasonEdited} {
+		if got := w.alarms()[i].Reason; got != want {
+			t.Errorf("alarm %d cleared because %q, want %q", i, got, want)
+		}
+	}
+
+	var audited []string
+	w.check(w.DB.View(store.ForAll(t.Context()), func(tx *store.Tx) (err error) {
+		audited, err = store.Column[string](t.Context(), tx, `SELECT record FROM audit_event WHERE record LIKE '%alarm.update%' ORDER BY seq`)
+		return err
+	}))
+	if len(audited) != 4 || !strings.Contains(audited[0], "celsius above 8") || !strings.Contains(audited[0], "celsius above 10") {
+		t.Errorf("audit: %s", audited)
+	}
+}
+
+func TestBadRules(t *testing.T) {
+	w := newWorld(t, registry.ProfileIoT2)
+	w.create(Rule{Above: new(8.0)})
+	for want, edit := range map[string]func(*Rule){
+		"give one condition":         func(r *Rule) { r.Equals = "ON" },
+		"at most one of device":      func(r *Rule) { r.Type, r.Source = "pump", "a" },
+		`there is no type "freezer"`: func(r *Rule) { r.Type = "freezer" },
+		`there is no group "hall"`:   func(r *Rule) { r.Group = "hall" },
+		"one line":                   func(r *Rule) { r.Group = "a\x00" },
+		"at most 100 bytes":          func(r *Rule) { r.Above, r.Equals = nil, strings.Repeat("ö", 51) },
+		"takes no hysteresis":        func(r *Rule) { r.Above, r.Equals, r.Hysteresis = nil, "ON", 1 },
+	} {
+		_, err := w.Update(t.Context(), w.admin, w.org, "R", edit)
+		if !strings.Contains(errs.Message(err), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+	if r := must(w.Rules(t.Context(), w.admin, w.org))[0]; r.Condition() != "celsius above 8" || r.Scope() != "all" {
+		t.Errorf("the rule became %+v", r)
+	}
+}
+
+func TestRuleForAGroup(t *testing.T) {
+	w, ctx := newWorld(t, registry.ProfileIoT2), t.Context()
+	w.group("hall", "fridge:a", "pump:c")
+	w.create(Rule{Group: "hall", Above: new(8.0)})
+	w.send("fridge:a", 20)
+	w.send("fridge:b", 20)
+	w.want("fridge:a active")
+	w.check(w.Registry.ChangeGroupDevices(ctx, w.admin, w.org, "hall", names("fridge:b"), names("fridge:a", "pump:c")))
+	w.send("pump:c", 20) // before the board has noticed
+	w.pass(3)
+	w.want("fridge:a cleared", "fridge:b active")
+	w.check(w.Registry.DeleteGroup(ctx, w.admin, w.org, "hall"))
+	w.pass(3)
+	w.send("fridge:a", 21)
+	w.want("fridge:a cleared", "fridge:b cleared")
+	if got := must(w.Rules(ctx, w.admin, w.org))[0].Warning; !strings.Contains(got, `there is no group "hall"`) {
+		t.Errorf("warning: %q", got)
+	}
+	w.edit(func(r *Rule) { r.Severity = alert.High })
+}
+
+func TestWhatOthersSeeOfRules(t *testing.T) {
+	w, ctx := newWorld(t, registry.ProfileIoT2), t.Context()
+	w.group("hall", "fridge:a")
+	w.group("yard", "pump:c")
+	w.group("both", "fridge:a", "pump:c")
+	for _, r := range []Rule{{Name: "all"}, {Name: "fridges", Type: "fridge"}, {Name: "pumps", Type: "pump"}, {Name: "hall", Group: "hall"}, {Name: "yard", Group: "yard"}, {Name: "shared", Group: "both"}} {
+		r.Channel, r.Equals = "state", "door ajar"
+		w.create(r)
+	}
+	w.sendText("fridge:a", "Door Ajar")
+	w.sendText("pump:c", "Door Ajar")
+
+	limited := w.key([]string{"hall"}, rbac.AlertRead, rbac.AlertWrite, rbac.EventReceive, rbac.GroupRead)
+	var got []string
+	for _, r := range must(w.Rules(ctx, limited, w.org)) {
+		got = append(got, r.Name+": "+r.Scope())
+	}
+	if want := []string{"all: all", "fridges: type fridge", "hall: group hall", "shared: group (withheld)"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+	for _, a := range w.alarms() {
+		seen, err := w.Get(ctx, limited, w.org, a.ID)
+		if (err == nil) != (a.Source == "fridge:a") || err == nil && seen.Summary != `state matching the rule; the reading was "Door Ajar".` {
+			t.Errorf("%s: %+v, %v", a.Source, seen, err)
+		}
+	}
+	if _, err := w.Update(ctx, limited, w.org, "hall", func(*Rule) {}); errs.CodeOf(err) != errs.Denied {
+		t.Errorf("a limited account edits: %v", err)
+	}
+
+	blind := w.key(nil, rbac.AlertRead, rbac.AlertWrite)
+	alarms, _, err := w.List(ctx, blind, w.org, Filter{}, registry.Page{Limit: 100})
+	w.check(err)
+	seen := fmt.Sprint(alarms, must(w.Rules(ctx, blind, w.org)), must(w.Alerts.Alerts(ctx, blind, w.org, "", "", 100)))
+	if len(alarms) != 8 || strings.Contains(strings.ToLower(seen), "ajar") {
+		t.Errorf("without event:receive: %s", seen)
+	}
+	if _, err := w.Update(ctx, blind, w.org, "hall", func(*Rule) {}); errs.CodeOf(err) != errs.Denied {
+		t.Errorf("an account without event:receive edits: %v", err)
+	}
+}
+
+// An auditor may read alarms and the audit log, but no readings.
+func TestAuditLogHidesTheTextOfARule(t *testing.T) {
+	w := newWorld(t, registry.ProfilePlain)
+	w.create(Rule{Channel: "state", Equals: "door ajar"})
+	w.edit(func(r *Rule) { r.Equals = "lid ajar" })
+	w.sendText("fridge", "lid ajar")
+	ctx := store.ForOrg(t.Context(), string(w.org))
+	var records []string
+	w.check(w.DB.View(ctx, func(tx *store.Tx) (err error) {
+		records, err = store.Column[string](ctx, tx, `SELECT record FROM audit_event WHERE org = $1`, w.org)
+		return err
+	}))
+	if log := strings.Join(records, "\n"); !strings.Contains(log, "alarm.update") || strings.Contains(log, "ajar") {
+		t.Errorf("the audit log:\n%s", log)
+	}
+}
+
+func TestWarnings(t *testing.T) {
+	w := newWorld(t, registry.ProfileIoT2)
+	w.send("fridge:a", 5)
+	w.sendText("pump:c", "OFF")
+	for i, c := range []struct {
+		rule Rule
+		want string
+	}{
+		{Rule{Channel: "celsius", Above: new(8.0)}, ""},
+		{Rule{Channel: "celcius", Above: new(8.0)}, `no device has sent "celcius"; did you mean "celsius"?`},
+		{Rule{Channel: "celsius", Type: "pump", Above: new(8.0)}, `no device of this type has sent "celsius"; keepmq history list`},
+		{Rule{Channel: "state", Above: new(0.0)}, "holds text"},
+		{Rule{Channel: "state", Equals: "ON"}, ""},
+		{Rule{Channel: "state", Silent: time.Hour}, ""},
+		{Rule{Channel: "celsius", Equals: "ON"}, "holds numbers"},
+		{Rule{Channel: "celsius", Equals: "true"}, ""},
+	} {
+		c.rule.Name = fmt.Sprint(i)
+		if got := w.create(c.rule).Warning; !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: %q, want %q", c.rule.Condition(), got, c.want)
+		}
+	}
+}
+
+func TestOneAcknowledgement(t *testing.T) {
+	w, ctx := newWorld(t, registry.ProfilePlain), t.Context()
+	w.create(Rule{Above: new(8.0)})
+	w.send("fridge", 20)
+	first := func() alert.Alert {
+		return slices.MinFunc(must(w.Alerts.Alerts(ctx, w.admin, w.org, "", "", 10)), byAge)
+	}
+	set := func(state string) { must(w.Alerts.SetState(ctx, w.admin, w.org, first().ID, state)) }
+
+	set(alert.Acknowledged)
+	w.want("fridge acknowledged")
+	set(alert.Open)
+	w.want("fridge active")
+	must(w.Acknowledge(ctx, w.admin, w.org, w.alarms()[0].ID, ""))
+	if a := first(); a.State != alert.Acknowledged || a.ChangedBy != w.alarms()[0].AcknowledgedBy {
+		t.Errorf("%+v", a)
+	}
+	set(alert.Open)
+	set(alert.Resolved)
+	w.want("fridge acknowledged") // only a reading clears it
+
+	// The alert of an earlier alarm neither changes nor swallows the next one.
+	w.send("fridge", 5)
+	set(alert.Open)
+	w.send("fridge", 20)
+	set(alert.Acknowledged)
+	w.want("fridge cleared", "fridge active")
+	if all := must(w.Alerts.Alerts(ctx, w.admin, w.org, alert.Open, "", 10)); len(all) != 1 || all[0].Alarm != w.alarms()[1].ID {
+		t.Errorf("%+v", all)
+	}
+}
+
+func byAge(a, b alert.Alert) int { return strings.Compare(a.ID, b.ID) }
+
+func TestPages(t *testing.T) {
+	w, ctx := newWorld(t, registry.ProfileIoT2), t.Context()
+	w.create(Rule{Above: new(8.0)})
+	for _, value := range []float64{20, 5, 20, 5, 20} {
+		w.send("fridge:a", value)
+		w.send("pump:c", value)
+	}
+	whole, next, err := w.List(ctx, w.admin, w.org, Filter{Cleared: true}, registry.Page{Limit: 6})
+	if err != nil || len(whole) != 6 || next != "" || whole[1].State != Active || whole[2].State != Cleared {
+		t.Fatalf("%+v, %q, %v", whole, next, err)
+	}
+	for limit := 1; limit < 6; limit++ {
+		var paged []Alarm
+		for p := (registry.Page{Limit: limit}); len(paged) < 10; {
+			some, next, err := w.List(ctx, w.admin, w.org, Filter{Cleared: true}, p)
+			w.check(err)
+			paged, p.After = append(paged, some...), next
+			if next == "" {
+				break
+			}
+		}
+		if !slices.Equal(paged, whole) {
+			t.Errorf("%d at a time: %+v", limit, paged)
+		}
+	}
+	for _, name := range []string{"c", "pump:c"} {
+		some, _, err := w.List(ctx, w.admin, w.org, Filter{Sources: []string{name}}, registry.Page{Limit: 6})
+		if err != nil || len(some) != 1 || some[0].Source != "pump:c" {
+			t.Errorf("%s: %+v, %v", name, some, err)
+		}
+	}
+	for _, after := range []string{"x", "2.1.a", "0.x.a", "0.1.\x00"} {
+		if _, _, err := w.List(ctx, w.admin, w.org, Filter{}, registry.Page{Limit: 1, After: after}); errs.CodeOf(err) != errs.Invalid {
+			t.Errorf("after %q: %v", after, err)
+		}
+	}
+}

@@ -1,0 +1,205 @@
+package alarm
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A world is a Service with real stores. The test plays the recorder, and moves the clock.
+type world struct {
+	*Service
+	t     *testing.T
+	org   auth.OrgID
+	admin registry.Actor
+
+	second   float64 // since epoch
+	recorder history.Progress
+	off      bool // the recorder does not run
+	stalled  bool // it runs, but events wait in its queue
+}
+
+// newWorld returns an organisation with history on. With devices, it has fridge:a, fridge:b and pump:c.
+func newWorld(t *testing.T, profile string) *world {
+	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
+	w := &world{t: t, org: "ours00", admin: registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}}
+	db := dbtest.Open(t, dir)
+	ring := must(keyring.Open(ctx, dir, db))
+	must(audit.Open(ctx, db, ring))
+	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
+	must(r.CreateOrg(ctx, w.admin, registry.Org{ID: w.org, Profile: profile}))
+	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }}))
+	t.Cleanup(func() { readings.Close() })
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Log: log})
+	e := remotetest.Open(t)
+	h := history.New(history.Config{DB: db, Registry: r, Engine: e, Store: readings, Alerts: alerts, Log: log})
+	remotetest.Run(t, h.Run)
+	w.start(Config{DB: db, Registry: r, History: h, Engine: e, Alerts: alerts, Log: log})
+	w.configure(history.Change{Enabled: new(true)})
+	if profile == registry.ProfileIoT2 {
+		for _, typ := range []string{"fridge", "pump"} {
+			must(r.CreateDeviceType(ctx, w.admin, registry.DeviceType{Org: w.org, ID: typ}))
+		}
+		for _, d := range names("fridge:a", "fridge:b", "pump:c") {
+			_, _, err := r.CreateDevice(ctx, w.admin, registry.Device{Org: w.org, Type: d.Type, ID: d.ID})
+			w.check(err)
+		}
+	}
+	return w
+}
+
+func names(sources ...string) (all []registry.DeviceName) {
+	for _, source := range sources {
+		typ, id, _ := strings.Cut(source, ":")
+		all = append(all, registry.DeviceName{Type: typ, ID: id})
+	}
+	return all
+}
+
+func (w *world) check(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) millis() int64 { return epoch + int64(w.second*1000) }
+
+func (w *world) start(c Config) {
+	w.Service = New(c)
+	w.now = func() time.Time { return time.UnixMilli(w.millis()) }
+	w.progress = func(auth.OrgID) (history.Progress, bool) { return w.recorder, !w.off }
+	w.recorder = history.Progress{Since: w.millis()}
+}
+
+// restart crashes the server, and starts it again after some seconds.
+func (w *world) restart(after float64) {
+	w.second += after
+	w.start(w.Config)
+	w.check(w.withBoard(w.t.Context(), w.org, w.tick))
+}
+
+func (w *world) configure(c history.Change) {
+	w.off = !must(w.History.Configure(w.t.Context(), w.admin, w.org, c)).Enabled
+	w.recorder = history.Progress{Since: w.millis()}
+}
+
+// pass lets seconds go by, with a tick after each.
+func (w *world) pass(seconds int) {
+	w.t.Helper()
+	for range seconds {
+		w.second++
+		if !w.stalled {
+			w.recorder.Through = w.millis()
+		}
+		w.check(w.withBoard(w.t.Context(), w.org, w.tick))
+	}
+}
+
+func named(source, channel string, events ...event) []tsdb.Reading {
+	all := slices.Concat(events...)
+	for i := range all {
+		all[i].Name = tsdb.Name{Source: source, Channel: channel}
+	}
+	return all
+}
+
+func (w *world) store(readings []tsdb.Reading) {
+	must(w.History.Store.Append(w.t.Context(), w.org, readings, nil))
+	w.Stored(w.org, nil)
+}
+
+// record does what the recorder does with a batch.
+func (w *world) record(readings []tsdb.Reading) {
+	w.t.Helper()
+	w.check(w.Observe(w.t.Context(), w.org, readings))
+	w.store(readings)
+}
+
+// send records a live value of the channel celsius.
+func (w *world) send(source string, value float64) {
+	w.t.Helper()
+	w.second += 0.125
+	w.record(named(source, "celsius", untimed(w.second, value)))
+}
+
+func (w *world) sendText(source, text string) {
+	w.second += 0.125
+	e := untimed(w.second, 0)
+	e[0].Text = text
+	w.record(named(source, "state", e))
+}
+
+// load imports a value of the channel celsius.
+func (w *world) load(source string, second, value float64) {
+	e := at(0, second, value)
+	e[0].Arrived = 0
+	w.store(named(source, "celsius", e))
+}
+
+// create makes a rule, by default "R" on celsius.
+func (w *world) create(r Rule) Rule {
+	w.t.Helper()
+	if r.Name == "" {
+		r.Name = "R"
+	}
+	if r.Channel == "" {
+		r.Channel = "celsius"
+	}
+	r, err := w.Create(w.t.Context(), w.admin, w.org, r)
+	w.check(err)
+	return r
+}
+
+func (w *world) edit(change func(*Rule)) {
+	w.t.Helper()
+	w.second += 0.125
+	_, err := w.Update(w.t.Context(), w.admin, w.org, "R", change)
+	w.check(err)
+}
+
+// alarms returns all alarms, oldest first.
+func (w *world) alarms() []Alarm {
+	return must(w.selectAlarms(store.ForOrg(w.t.Context(), string(w.org)), `org = $1 ORDER BY raised_at`, w.org))
+}
+
+// want checks the source and state of all alarms, oldest first.
+func (w *world) want(states ...string) {
+	w.t.Helper()
+	var got []string
+	for _, a := range w.alarms() {
+		got = append(got, a.Source+" "+a.State)
+	}
+	if !slices.Equal(got, states) {
+		w.t.Fatalf("at second %v the alarms are %q, want %q", w.second, got, states)
+	}
+}
+
+func (w *world) group(id string, sources ...string) {
+	must(w.Registry.CreateGroup(w.t.Context(), w.admin, registry.Group{Org: w.org, ID: id}))
+	w.check(w.Registry.ChangeGroupDevices(w.t.Context(), w.admin, w.org, id, names(sources...), nil))
+}
+
+// key returns an API key with the given permissions, limited to groups if there are any.
+func (w *world) key(groups []string, ps ...rbac.Permission) registry.Actor {
+	app := registry.Application{Org: w.org, Role: rbac.Owner, Permissions: rbac.Of(ps...).Names(), Limited: groups != nil, Groups: groups}
+	app, _, err := w.Registry.CreateApplication(w.t.Context(), w.admin, app)
+	w.check(err)
+	return registry.Actor{Principal: app.Principal()}
+}

@@ -1,0 +1,156 @@
+package history
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A Reader is the part of an organisation's history that one caller may see, for one request.
+type Reader struct {
+	Settings
+	s     *Service
+	org   auth.OrgID
+	reach registry.Reach
+}
+
+// Reader admits whoever may receive the organisation's events, for the devices that right covers.
+func (s *Service) Reader(ctx context.Context, a registry.Actor, org auth.OrgID) (*Reader, error) {
+	return s.reader(ctx, a, org, rbac.EventReceive, rbac.CommandReceive)
+}
+
+// reader requires p. Free topics carry commands too, so there it also requires forTopics.
+func (s *Service) reader(ctx context.Context, a registry.Actor, org auth.OrgID, p, forTopics rbac.Permission) (*Reader, error) {
+	ctx, reach, err := s.Registry.Reach(ctx, a, org, p)
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.readSettings(ctx, org)
+	if err == nil && !all[org].Devices {
+		if err = reach.All(); err == nil {
+			err = s.Registry.MayAlert(ctx, a, org, forTopics)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &Reader{all[org], s, org, reach}, nil
+}
+
+// Org returns the organisation whose history this is.
+func (r *Reader) Org() auth.OrgID { return r.org }
+
+// All refuses a caller whose rights cover only some devices.
+func (r *Reader) All() error { return r.reach.All() }
+
+func (s *Service) mayManage(ctx context.Context, a registry.Actor, org auth.OrgID) error {
+	if err := s.Registry.MayAlert(ctx, a, org, rbac.OrgWrite); err != nil {
+		return err
+	}
+	return s.Registry.MayAlert(ctx, a, org, rbac.EventReceive)
+}
+
+// devices returns the devices within reach that have an ID or, with "", all of them.
+func (r *Reader) devices(ctx context.Context, id string) (all []string, err error) {
+	query, args := `SELECT d.type || ':' || d.id FROM device d WHERE d.org = $1 AND `, []any{r.org}
+	if id != "" {
+		query, args = query+`d.id = $2 AND `, append(args, id)
+	}
+	where, args := r.reach.Where("d", args)
+	err = r.s.DB.View(store.ForOrg(ctx, string(r.org)), func(tx *store.Tx) error {
+		all, err = store.Column[string](ctx, tx, query+where, args...)
+		return err
+	})
+	slices.Sort(all)
+	return all, err
+}
+
+// Source returns the full name of a device, given as ID or TYPE:ID, or checks a topic.
+func (r *Reader) Source(ctx context.Context, name string) (string, error) {
+	if !r.Devices {
+		if _, err := topic.ParseName(name); err != nil || len(name) > reading.MaxName {
+			return "", errs.E(errs.Invalid, "in this organisation, name a topic of at most %d bytes without wildcards, not %.60q", reading.MaxName, name)
+		}
+		return name, nil
+	}
+	missing := errs.E(errs.NotFound, "device %.80q not found; keepmq device list shows the devices", name)
+	id := name[strings.Index(name, ":")+1:]
+	if auth.CheckName("device", id) != nil {
+		return "", missing
+	}
+	switch found, err := r.devices(ctx, id); {
+	case err != nil || slices.Contains(found, name):
+		return name, err
+	case id == name && len(found) == 1:
+		return found[0], nil
+	case id == name && len(found) > 1:
+		return "", errs.E(errs.Invalid, "several devices are called %q; name one with its type, as in %s", name, found[0])
+	}
+	if r.All() == nil { // the history of a deleted device stays
+		if names, err := r.s.Store.Names(ctx, r.org, name); err != nil || len(names) > 0 {
+			return name, err
+		}
+	}
+	return "", missing
+}
+
+// A Channel is a channel that a caller may read.
+type Channel struct {
+	tsdb.Name
+	r *Reader
+}
+
+// Channels returns the sorted channels of a source or, with "", all within reach.
+func (r *Reader) Channels(ctx context.Context, source string) (all []Channel, err error) {
+	var within []string
+	limited := source == "" && r.All() != nil
+	if limited {
+		within, err = r.devices(ctx, "")
+	} else if source != "" {
+		source, err = r.Source(ctx, source)
+	}
+	if err != nil {
+		return nil, err
+	}
+	names, err := r.s.Store.Names(ctx, r.org, source)
+	for _, name := range names {
+		if _, ok := slices.BinarySearch(within, name.Source); ok || !limited {
+			all = append(all, Channel{name, r})
+		}
+	}
+	return all, err
+}
+
+// Channel returns one channel of a source.
+func (r *Reader) Channel(ctx context.Context, source, name string) (Channel, error) {
+	if source == "" {
+		return Channel{}, errs.E(errs.Invalid, "name a device")
+	}
+	all, err := r.Channels(ctx, source)
+	if err != nil {
+		return Channel{}, err
+	}
+	if i := slices.IndexFunc(all, func(c Channel) bool { return c.Channel == name }); i >= 0 {
+		return all[i], nil
+	}
+	remedy := "keepmq history list shows the channels"
+	if !r.Enabled {
+		remedy = "history is off in this organisation: keepmq history enable"
+	}
+	return Channel{}, errs.E(errs.NotFound, "%.80q has no channel %s; %s", source, reading.QuoteChannel(name), remedy)
+}
+
+// Read calls fn with the channel's data, unless it was deleted meanwhile.
+func (c Channel) Read(ctx context.Context, fn func(tsdb.View) error) error {
+	_, err := c.r.s.Store.Read(ctx, c.r.org, c.Name, fn)
+	return err
+}

@@ -1,0 +1,57 @@
+package history
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// SourceChannels names channels of one source that an import would write to.
+type SourceChannels struct {
+	Source   string
+	Channels []string
+}
+
+// SourceCapacity compares the channels that an import needs with a source's limit.
+type SourceCapacity struct {
+	Source    string // its full name
+	New       int    // how many of the named channels do not exist yet
+	Available int    // how many more channels the source may have
+}
+
+// Capacity tells whoever may import how many channels an import would add to each source,
+// and how many more the organisation may have. It stores and reserves nothing.
+func (s *Service) Capacity(
+	ctx context.Context, a registry.Actor, org auth.OrgID, wanted []SourceChannels,
+) (sources []SourceCapacity, available int, err error) {
+	r, err := s.importer(ctx, a, org)
+	if err != nil {
+		return nil, 0, err
+	}
+	names, err := s.Store.Names(ctx, org, "")
+	if err != nil {
+		return nil, 0, err
+	}
+	exists := make(map[tsdb.Name]bool, len(names))
+	used := map[string]int{}
+	for _, name := range names {
+		exists[name] = true
+		used[name.Source]++
+	}
+	for _, w := range wanted {
+		source, err := r.Source(ctx, w.Source)
+		if err != nil {
+			return nil, 0, err
+		}
+		c := SourceCapacity{Source: source, Available: tsdb.MaxPerSource - used[source]}
+		for _, channel := range w.Channels {
+			if !exists[tsdb.Name{Source: source, Channel: channel}] {
+				c.New++
+			}
+		}
+		sources = append(sources, c)
+	}
+	return sources, tsdb.MaxPerOrg - len(names), nil
+}

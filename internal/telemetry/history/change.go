@@ -1,0 +1,41 @@
+package history
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// Delete removes a channel with all its data or, with "", all channels of the source.
+func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, source, channel string) error {
+	if err := s.mayManage(ctx, a, org); err != nil {
+		return err
+	}
+	r, err := s.Reader(ctx, a, org)
+	if err == nil {
+		source, err = r.Source(ctx, source)
+	}
+	if err == nil && channel != "" {
+		_, err = r.Channel(ctx, source, channel)
+	}
+	if err == nil {
+		err = s.audit(ctx, event(a, org, "history.delete", source, map[string]any{"channel": channel}))
+	}
+	if err != nil {
+		return err
+	}
+	name := tsdb.Name{Source: source, Channel: channel}
+	if err := s.deleteUnits(ctx, org, name); err != nil {
+		return err
+	}
+	return s.watcher.Deleting(ctx, org, name, func() error { return s.Store.Delete(ctx, org, name) })
+}
+
+// audit records a change of the readings before it is made: they are in another store.
+func (s *Service) audit(ctx context.Context, e audit.Event) error {
+	return s.DB.Update(store.ForOrg(ctx, string(e.Org)), func(tx *store.Tx) error { return audit.Append(ctx, tx, e) })
+}

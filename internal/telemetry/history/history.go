@@ -1,0 +1,226 @@
+// Package history records the values in an organisation's events, and lets
+// those who may receive the events read them later.
+//
+// It reads events through a persistent session, and acknowledges them after it has
+// stored them together with its place in the queue. So an event with QoS 1 or 2 is
+// recorded exactly once, also across a crash. Package series does the storing.
+package history
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota/fairqueue"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A Config is what a Service works with. All fields are required.
+type Config struct {
+	DB       store.DB
+	Registry *registry.Registry
+	Engine   engine.Engine
+	Store    tsdb.Database
+	Alerts   *alert.Service
+	Log      *slog.Logger
+	// Quota returns the bytes that an organisation may use, as Store has been told.
+	Quota func(context.Context, auth.OrgID) (int64, error)
+	// Observe sees readings from events before they are stored. After an error or
+	// a crash it sees them again.
+	Observe func(context.Context, auth.OrgID, []tsdb.Reading) error
+}
+
+// A Service is the history of all organisations. It is safe for concurrent use.
+type Service struct {
+	Config
+
+	behind  chan struct{} // tells Run that a recorder could not be started
+	exports *fairqueue.Queue
+	uploads fairqueue.Queue // files that are being imported
+
+	watcher  Watcher
+	trackers sync.Map // auth.OrgID to the *tracker of its recorder
+
+	following sync.Mutex // guards the fields below
+	recorders map[auth.OrgID]*recorder
+	stopped   bool
+}
+
+// New returns a Service. Start it before clients connect, then call Run.
+func New(c Config) *Service {
+	return &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{},
+		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}}
+}
+
+// startPatience is how long Start waits for the engine of one organisation.
+const startPatience = time.Second
+
+// Start begins to record for every organisation that wants it. If an engine is away it
+// leaves the rest to Run, so that the server is not held up.
+func (s *Service) Start(ctx context.Context) {
+	s.following.Lock()
+	defer s.following.Unlock()
+	ctx = store.ForAll(ctx)
+	all, err := s.readSettings(ctx, "")
+	s.retryIf(err)
+	for org, set := range all {
+		if s.recorders[org] != nil {
+			continue
+		}
+		within, cancel := context.WithTimeout(ctx, startPatience)
+		r, err := s.startRecorder(within, org, set)
+		cancel()
+		if s.retryIf(err); err == nil {
+			s.recorders[org] = r
+		} else if engine.Away(err) {
+			return
+		}
+	}
+}
+
+// Run flushes and expires readings until ctx ends, then stops recording.
+func (s *Service) Run(ctx context.Context) {
+	defer s.stop()
+	memory, follow, expire := time.NewTicker(time.Second), time.NewTicker(time.Minute), time.NewTimer(10*time.Minute)
+	defer memory.Stop()
+	defer follow.Stop()
+	defer expire.Stop()
+	unflushed, changed := s.Store.Unflushed(), time.Now()
+	var away engine.Outage
+	catchUp := func() {
+		if err := s.reconcile(store.ForAll(ctx), ""); away.Note(err) {
+			s.try(ctx, "start recording", err)
+		}
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-follow.C:
+			catchUp()
+		case <-s.behind:
+			catchUp()
+		case <-away.Retry():
+			catchUp()
+		case <-memory.C:
+			if n := s.Store.Unflushed(); n != unflushed {
+				unflushed, changed = n, time.Now()
+			}
+			// A lull, as after an import, is a cheap time to free memory and the journal's space.
+			if unflushed > tsdb.FlushAt || unflushed > tsdb.FlushAt/8 && time.Since(changed) > 15*time.Second {
+				changed = time.Now()
+				s.try(ctx, "flush readings", s.tend(ctx, false))
+			}
+		case <-expire.C:
+			s.try(ctx, "expire readings", s.tend(ctx, true))
+			expire.Reset(time.Hour)
+		}
+	}
+}
+
+func (s *Service) try(ctx context.Context, what string, err error) {
+	if err != nil && ctx.Err() == nil {
+		s.Log.Warn("history: cannot "+what+"; will retry", "err", err)
+	}
+}
+
+// tend flushes every organisation, and deletes the data of those that are gone.
+func (s *Service) tend(ctx context.Context, expire bool) error {
+	orgs, err := s.Store.Orgs()
+	if err != nil {
+		return err
+	}
+	all, err := s.readSettings(store.ForAll(ctx), "")
+	if err != nil {
+		return err
+	}
+	for _, org := range orgs {
+		switch set, exists := all[org]; {
+		case !exists:
+			err = errors.Join(err, s.Store.Drop(org))
+		case expire:
+			err = errors.Join(err, s.Store.Expire(ctx, org, set.Keep, time.Now()), s.warnIfFilling(ctx, org))
+		default:
+			err = errors.Join(err, s.Store.Flush(ctx, org))
+		}
+	}
+	return err
+}
+
+// Created starts recording for a new organisation.
+func (s *Service) Created(ctx context.Context, org auth.OrgID) {
+	s.try(ctx, "start recording", s.follow(store.ForOrg(ctx, string(org)), org))
+}
+
+// Paused runs fn while nothing is recorded for org.
+func (s *Service) Paused(ctx context.Context, org auth.OrgID, fn func() error) error {
+	defer s.Created(ctx, org)
+	s.following.Lock()
+	defer s.following.Unlock()
+	if r := s.recorders[org]; r != nil {
+		r.stop()
+		delete(s.recorders, org)
+	}
+	return fn()
+}
+
+// follow reconciles one organisation, now or else as soon as possible.
+func (s *Service) follow(ctx context.Context, org auth.OrgID) error {
+	err := s.reconcile(ctx, org)
+	s.retryIf(err)
+	return err
+}
+
+// retryIf has Run reconcile all organisations, and report what fails then, unless err is nil.
+func (s *Service) retryIf(err error) {
+	if err == nil {
+		return
+	}
+	select {
+	case s.behind <- struct{}{}:
+	default:
+	}
+}
+
+// reconcile brings the recorder of one organisation, or with "" of all, in line with the settings.
+func (s *Service) reconcile(ctx context.Context, only auth.OrgID) error {
+	s.following.Lock()
+	defer s.following.Unlock()
+	all, err := s.readSettings(ctx, only)
+	if err != nil || s.stopped {
+		return err
+	}
+	maps.DeleteFunc(s.recorders, func(org auth.OrgID, r *recorder) bool {
+		outdated := (only == "" || only == org) && !r.serves(all[org])
+		if outdated {
+			r.stop()
+		}
+		return outdated
+	})
+	for org, set := range all {
+		if s.recorders[org] == nil {
+			r, failed := s.startRecorder(ctx, org, set)
+			if err = errors.Join(err, failed); failed == nil {
+				s.recorders[org] = r
+			}
+		}
+	}
+	return err
+}
+
+func (s *Service) stop() {
+	s.following.Lock()
+	defer s.following.Unlock()
+	s.stopped = true
+	for _, r := range s.recorders {
+		r.stop()
+	}
+}

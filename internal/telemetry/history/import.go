@@ -1,0 +1,264 @@
+package history
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"database/sql"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// importLifetime is how long after its audit record an import may add readings.
+const importLifetime = 24 * time.Hour
+
+// An ImportScope is what the audit record of an import covers. Its batches must stay within it.
+type ImportScope struct {
+	File        string   // a name for the record
+	Sources     []string // none: all that the caller may publish for
+	Readings    int64
+	First, Last time.Time
+}
+
+// importer admits whoever may publish the organisation's events, for the devices that right covers.
+func (s *Service) importer(ctx context.Context, a registry.Actor, org auth.OrgID) (*Reader, error) {
+	return s.reader(ctx, a, org, rbac.EventPublish, rbac.CommandPublish)
+}
+
+// StartImport writes the one audit record of an import, and returns the ID for its batches.
+// The import is in the database, so any node can continue it, also after a restart.
+func (s *Service) StartImport(ctx context.Context, a registry.Actor, org auth.OrgID, scope ImportScope) (id string, expires time.Time, err error) {
+	r, err := s.importer(ctx, a, org)
+	if err != nil {
+		return "", expires, err
+	}
+	if scope.Readings < 1 || scope.First.UnixMilli() <= 0 || scope.Last.Before(scope.First) {
+		return "", expires, errs.E(errs.Invalid, "an import needs at least one reading, and the times of its first and last, after 1970")
+	}
+	sources := []string{}
+	for _, name := range scope.Sources {
+		source, err := r.Source(ctx, name)
+		if err != nil {
+			return "", expires, err
+		}
+		sources = append(sources, source)
+	}
+	slices.Sort(sources)
+	sources = slices.Compact(sources)
+	list, _ := json.Marshal(sources) // strings always marshal
+	now := time.Now()
+	id, expires = strings.ToLower(rand.Text()), now.Add(importLifetime)
+	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM reading_import WHERE org = $1 AND expires_at <= $2`, org, now.UnixMilli()); err != nil {
+			return err
+		}
+		const insert = `INSERT INTO reading_import (org, id, maker, sources, first_at, last_at, remaining, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
+		_, err := tx.ExecContext(ctx, insert, org, id, a.Principal.String(), string(list),
+			scope.First.UnixMilli(), scope.Last.UnixMilli(), scope.Readings, expires.UnixMilli())
+		if err != nil {
+			return err
+		}
+		return audit.Append(ctx, tx, importEvent(a, org, scope, sources))
+	})
+	return id, expires, err
+}
+
+func importEvent(a registry.Actor, org auth.OrgID, scope ImportScope, sources []string) audit.Event {
+	detail := map[string]any{"readings": scope.Readings, "first": scope.First.UTC(), "last": scope.Last.UTC()}
+	if scope.File != "" {
+		detail["file"] = safetext.Line(scope.File, 200)
+	}
+	target := "any device"
+	switch {
+	case len(sources) == 1:
+		target = sources[0]
+	case len(sources) > 1:
+		target, detail["devices"] = fmt.Sprintf("%d devices", len(sources)), sources
+	}
+	return event(a, org, "history.import", target, detail)
+}
+
+// ImportBatch adds readings in the form of reading.ParseBatch to an import that the caller has
+// started, and returns the outcome of each. The caller's rights are checked anew each time.
+func (s *Service) ImportBatch(ctx context.Context, a registry.Actor, org auth.OrgID, id, batch string) ([]reading.Outcome, error) {
+	r, err := s.importer(ctx, a, org)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := reading.ParseBatch(batch)
+	if err != nil {
+		return nil, errs.E(errs.Invalid, "csv: %v", err)
+	}
+	readings, err := r.resolve(ctx, rows)
+	if err != nil {
+		return nil, err
+	}
+	digest := sha256.Sum256([]byte(batch))
+	// Commit point: from here on, the audit record covers the readings.
+	if err := s.chargeImport(ctx, a, org, id, readings, hex.EncodeToString(digest[:])); err != nil {
+		return nil, err
+	}
+	return s.appendImported(ctx, org, readings)
+}
+
+// resolve checks rows, and gives them the full names of sources that the caller may reach.
+func (r *Reader) resolve(ctx context.Context, rows []reading.Row) ([]tsdb.Reading, error) {
+	sources := map[string]string{}
+	latest := time.Now().Add(reading.MaxAhead).UnixMilli()
+	readings := make([]tsdb.Reading, len(rows))
+	for i, v := range rows {
+		if err := v.Check(); err != nil {
+			return nil, errs.E(errs.Invalid, "reading %d: %v", i+1, err)
+		}
+		if v.Time <= 0 || v.Time > latest {
+			return nil, errs.E(errs.Invalid, "reading %d: its time must be after 1970 and not in the future", i+1)
+		}
+		source, known := sources[v.Device]
+		if !known {
+			var err error
+			source, err = r.Source(ctx, v.Device)
+			if err != nil {
+				return nil, err
+			}
+			sources[v.Device] = source
+		}
+		readings[i] = tsdb.Reading{Name: tsdb.Name{Source: source, Channel: v.Channel},
+			Time: v.Time, Nanos: v.Nanos, Value: v.Number, Residue: v.Residue, Text: v.Text}
+	}
+	return readings, nil
+}
+
+// chargeImport refuses readings that an import's audit record does not cover, and counts the
+// others. The batch that was charged last is free, so that it can be retried.
+func (s *Service) chargeImport(ctx context.Context, a registry.Actor, org auth.OrgID, id string, readings []tsdb.Reading, digest string) error {
+	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+		// One statement reads and counts, so that concurrent batches cannot both take the rest.
+		const charge = `UPDATE reading_import SET remaining = CASE WHEN last_batch = $1 THEN remaining ELSE remaining - $2 END, last_batch = $1
+			WHERE org = $3 AND id = $4 AND maker = $5 AND expires_at > $6 RETURNING sources, first_at, last_at, remaining`
+		var list []byte
+		var first, last, remaining int64
+		row := tx.QueryRowContext(ctx, charge, digest, int64(len(readings)), org, id, a.Principal.String(), time.Now().UnixMilli())
+		err := row.Scan(&list, &first, &last, &remaining)
+		if errors.Is(err, sql.ErrNoRows) {
+			return errs.E(errs.NotFound, "import %.40q not found; it ends after 24 hours, and only its starter can use it. Start another", id)
+		}
+		if err != nil {
+			return err
+		}
+		if remaining < 0 {
+			return errs.E(errs.Conflict, "the batch has %d readings more than the import announced; start another import for them", -remaining)
+		}
+		var sources []string
+		if err := json.Unmarshal(list, &sources); err != nil {
+			return err
+		}
+		for i, r := range readings {
+			if _, announced := slices.BinarySearch(sources, r.Source); !announced && len(sources) > 0 || r.Time < first || r.Time > last {
+				return errs.E(errs.Conflict, "reading %d: the import did not announce its device or its time; start another import for it", i+1)
+			}
+		}
+		return nil
+	})
+}
+
+func (s *Service) appendImported(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) ([]reading.Outcome, error) {
+	stored, err := s.Store.Append(ctx, org, readings, nil)
+	if err != nil {
+		return nil, err
+	}
+	outcomes := make([]reading.Outcome, len(stored))
+	for i, outcome := range stored {
+		switch outcome {
+		case tsdb.Stored, tsdb.Moved:
+			outcomes[i] = reading.Stored
+		case tsdb.Repeated, tsdb.Returned:
+			outcomes[i] = reading.AlreadyThere
+		case tsdb.Aggregated:
+			outcomes[i] = reading.Aggregated
+		case tsdb.Crowded:
+			outcomes[i] = reading.Crowded
+		case tsdb.NoChannel:
+			outcomes[i] = reading.NoChannel
+		case tsdb.OverQuota:
+			outcomes[i] = reading.OverQuota
+		default:
+			return nil, fmt.Errorf("import readings: unknown outcome %d", outcome)
+		}
+	}
+	return outcomes, nil
+}
+
+// Import adds past readings of a source in one step, with an audit record of its own. Readings
+// that are there already stay, so repeating it is harmless. Alarms ignore it.
+func (s *Service) Import(ctx context.Context, a registry.Actor, org auth.OrgID, source string, values []reading.Value) error {
+	r, err := s.importer(ctx, a, org)
+	if err != nil {
+		return err
+	}
+	source, err = r.Source(ctx, source)
+	if err != nil || len(values) == 0 {
+		return err
+	}
+	rows := make([]reading.Row, len(values))
+	for i, v := range values {
+		rows[i] = reading.Row{Device: source, Value: v}
+	}
+	readings, err := r.resolve(ctx, rows)
+	if err != nil {
+		return err
+	}
+	if err := s.audit(ctx, event(a, org, "history.import", source, map[string]any{"readings": len(values)})); err != nil {
+		return err
+	}
+	outcomes, err := s.appendImported(ctx, org, readings)
+	if err != nil {
+		return err
+	}
+	return s.reportLeftOut(ctx, org, readings, outcomes)
+}
+
+// reportLeftOut returns an error if readings were left out. Those that aggregates seem to include
+// raise an alert instead, because a program must be able to repeat its request.
+func (s *Service) reportLeftOut(ctx context.Context, org auth.OrgID, readings []tsdb.Reading, outcomes []reading.Outcome) error {
+	counts := map[reading.Outcome]int{}
+	for _, outcome := range outcomes {
+		counts[outcome]++
+	}
+	describe := func(outcome reading.Outcome) string {
+		i := slices.Index(outcomes, outcome)
+		return fmt.Sprintf("%s: %d of %d imported readings were left out, the first being reading %d: %s",
+			reading.QuoteChannel(readings[i].Channel), counts[outcome], len(readings), i+1, outcome.Reason())
+	}
+	if counts[reading.Aggregated] > 0 {
+		err := s.Alerts.Raise(ctx, alert.Alert{Org: org, Rule: "history.input", Subject: readings[0].Source + " (import)", Summary: describe(reading.Aggregated) + "."})
+		if err != nil {
+			return err
+		}
+	}
+	var failures []string
+	for _, outcome := range []reading.Outcome{reading.NoChannel, reading.OverQuota, reading.Crowded} {
+		if counts[outcome] > 0 {
+			failures = append(failures, describe(outcome))
+		}
+	}
+	if len(failures) > 0 {
+		return errs.E(errs.Conflict, "%s", strings.Join(failures, ". "))
+	}
+	return nil
+}

@@ -1,0 +1,148 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+)
+
+const (
+	maxNotices   = 20 // of an organisation at a time; further sources share one for each kind
+	otherSources = "other sources"
+	wholeHistory = "history" // in place of a source
+	quotaKind    = "quota"
+
+	// An alert is updated with its growing count, at intervals that double.
+	firstUpdate = time.Second
+	lastUpdate  = 5 * time.Minute
+	// remindAfter is when input that is still bad gets another alert.
+	remindAfter = 24 * time.Hour
+)
+
+// notices tells an organisation of bad input. Each kind from each source gets an alert that
+// counts what is left out, for as long as alerts are merged. What follows is counted in a
+// reminder, or in a last alert once the input has been good for as long.
+type notices struct {
+	open map[noticeKey]*notice
+}
+
+type noticeKey struct{ source, kind string }
+
+type notice struct {
+	text  string
+	lost  int       // values left out
+	since time.Time // when lost was 0
+	seen  time.Time // the last occurrence
+
+	raised time.Time // the current alert; zero: there is none yet
+	told   int       // the count in that alert
+	toldAt time.Time
+	next   time.Time // for an update
+	pause  time.Duration
+}
+
+func (n *notices) add(p problem, now time.Time) {
+	key := noticeKey{p.source, p.kind}
+	shared := n.open[key] == nil && len(n.open) >= maxNotices && p.source != wholeHistory
+	if shared {
+		key.source = otherSources
+	}
+	x := n.open[key]
+	if x == nil {
+		if n.open == nil {
+			n.open = map[noticeKey]*notice{}
+		}
+		x = &notice{text: p.Text, since: now}
+		if shared {
+			x.text = fmt.Sprintf("The first was %.40s. %s", p.source, p.Text)
+		}
+		n.open[key] = x
+	}
+	x.lost += p.Lost
+	x.seen = now
+}
+
+// send raises the alerts that are due or, if it is the last time, all with something new.
+// It returns when to call it again, or the zero time.
+func (n *notices) send(raise func(alert.Alert) error, now time.Time, last bool) (again time.Time) {
+	for key, x := range n.open {
+		ends := x.seen.Add(alert.Window)
+		ended := last || !now.Before(ends)
+		reminder := !ended && now.Sub(x.raised) >= remindAfter && !now.Before(x.next)
+		if reminder || x.untold() && (ended || !now.Before(x.due(key, now))) {
+			x.raise(raise, key, now)
+		}
+		due := ends
+		switch {
+		case ended && !x.untold():
+			delete(n.open, key)
+			continue
+		case ended:
+			due = now.Add(firstUpdate) // the alert could not be stored
+		case x.untold() && x.due(key, now).Before(ends):
+			due = x.due(key, now)
+		}
+		if again.IsZero() || due.Before(again) {
+			again = due
+		}
+	}
+	return again
+}
+
+func (x *notice) untold() bool { return x.raised.IsZero() || x.lost > x.told }
+
+// due returns when a count that is untold is to be raised. The history's own problems, such
+// as its quota, do not wait for a reminder.
+func (x *notice) due(key noticeKey, now time.Time) time.Time {
+	updatable := now.Sub(x.raised) < alert.Window
+	if updatable || x.raised.IsZero() || key.source == wholeHistory {
+		return x.next
+	}
+	return x.raised.Add(remindAfter)
+}
+
+// raise updates the notice's alert, or starts another once that takes no more updates.
+func (x *notice) raise(raise func(alert.Alert) error, key noticeKey, now time.Time) {
+	fresh := now.Sub(x.raised) >= alert.Window
+	if fresh && x.told > 0 {
+		x.lost, x.told, x.since = x.lost-x.told, 0, x.toldAt
+	}
+	if raise(x.alert(key)) != nil {
+		x.next = now.Add(firstUpdate)
+		return
+	}
+	if fresh {
+		x.raised, x.pause = now, firstUpdate
+	}
+	x.told, x.toldAt = x.lost, now
+	x.next = now.Add(x.pause)
+	x.pause = min(2*x.pause, lastUpdate)
+}
+
+func (x *notice) alert(key noticeKey) alert.Alert {
+	a := alert.Alert{Rule: "history.input", Subject: key.source + " (" + key.kind + ")", Summary: x.text}
+	if key.kind == quotaKind {
+		a.Rule = "history.full"
+	}
+	if x.lost > 0 {
+		a.Summary = fmt.Sprintf("%d left out since %s. %s", x.lost, x.since.UTC().Format("2 Jan 15:04 UTC"), x.text)
+	}
+	return a
+}
+
+// warnIfFilling raises an alert if an organisation has used nine tenths of its quota.
+func (s *Service) warnIfFilling(ctx context.Context, org auth.OrgID) error {
+	quota, err := s.Quota(ctx, org)
+	if err != nil {
+		return err
+	}
+	used, err := s.Store.Bytes(ctx, org)
+	if err != nil || used < quota/10*9 {
+		return err
+	}
+	summary := fmt.Sprintf("The history takes %d of the %d bytes that the limit org.history_bytes allows.", used, quota)
+	return s.Alerts.Raise(ctx, alert.Alert{Org: org, Rule: "history.filling", Subject: wholeHistory, Summary: summary})
+}

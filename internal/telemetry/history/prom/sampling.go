@@ -1,0 +1,242 @@
+package prom
+
+import (
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// lookback is how far PromQL looks back for the latest sample.
+const lookback = 5 * time.Minute
+
+// A sampling says how a selector's samples are made from the history. Most selectors need
+// one sample for each step of the query, which the stored aggregates give without
+// loading the readings. Lengths and times are in milliseconds.
+type sampling struct {
+	method method
+	value  func(tsdb.Point) float64
+	times  times
+	window int64 // of perWindow, or else of the selector's function
+	period int64 // of the label step; 0: the selector has none
+}
+
+type method int
+
+const (
+	everyReading method = iota // all readings, or with a period, its aggregates as they are stored
+	rateOfAll                  // the same, but some of them will do if there are too many
+	latest                     // the last reading up to each of the times
+	perWindow                  // at each of the times, the aggregate of the window up to it
+	ahead                      // at each of the times, the aggregate of the step that starts there
+	perPeriod                  // the aggregate of each period, at the first of the times in it
+)
+
+// times are those at which a selector is evaluated, less its offset.
+type times struct{ first, last, step int64 }
+
+var aggregates = map[string]func(tsdb.Point) float64{
+	"avg":   tsdb.Point.Mean,
+	"min":   func(p tsdb.Point) float64 { return p.Min },
+	"max":   func(p tsdb.Point) float64 { return p.Max },
+	"sum":   func(p tsdb.Point) float64 { return p.Sum },
+	"count": func(p tsdb.Point) float64 { return float64(p.Count) },
+}
+
+// overTime has the aggregate that each of these functions computes.
+var overTime = map[string]string{
+	"avg_over_time": "avg", "min_over_time": "min", "max_over_time": "max", "sum_over_time": "sum", "count_over_time": "count",
+}
+
+// newSampling chooses the sampling of a selector, of which path has the ancestors.
+// It may rewrite the function around the selector.
+func newSampling(query *parser.EvalStmt, v *parser.VectorSelector, path []parser.Node) (sampling, error) {
+	s, err := samplingOfLabels(v.LabelMatchers)
+	if err != nil {
+		return s, err
+	}
+	var parents []parser.Node // the nearest first
+	for _, node := range path {
+		switch node.(type) {
+		case *parser.SubqueryExpr:
+			return s.orMean(), nil // it has steps of its own
+		case *parser.ParenExpr, *parser.StepInvariantExpr:
+		default:
+			parents = append([]parser.Node{node}, parents...)
+		}
+	}
+	parents = append(parents, nil, nil)
+	s.times = timesOf(query, v)
+	if matrix, ok := parents[0].(*parser.MatrixSelector); ok {
+		call, _ := parents[1].(*parser.Call)
+		s.forRange(matrix, call)
+	} else {
+		s.forSteps(parents)
+	}
+	return s.orMean(), nil
+}
+
+// samplingOfLabels reads the labels of {step="1h", aggregate="max"}.
+func samplingOfLabels(matchers []*labels.Matcher) (s sampling, err error) {
+	for _, m := range matchers {
+		valid := m.Type == labels.MatchEqual
+		switch m.Name {
+		case "step":
+			d, _ := model.ParseDuration(m.Value)
+			s.period = time.Duration(d).Milliseconds()
+			valid = valid && s.period >= 1
+		case "aggregate":
+			s.value = aggregates[m.Value]
+			valid = valid && s.value != nil
+		default:
+			continue
+		}
+		if !valid {
+			return s, errs.E(errs.Invalid, `write step="1h" with any duration, and aggregate="avg" with avg, min, max, sum or count`)
+		}
+	}
+	return s, nil
+}
+
+func (s sampling) orMean() sampling {
+	if s.value == nil {
+		s.value = tsdb.Point.Mean
+	}
+	return s
+}
+
+// timesOf returns the times of a selector outside subqueries. With only one, step is 0.
+func timesOf(query *parser.EvalStmt, v *parser.VectorSelector) times {
+	offset := v.OriginalOffset.Milliseconds()
+	if v.Timestamp != nil {
+		return times{first: *v.Timestamp - offset, last: *v.Timestamp - offset}
+	}
+	t := times{first: query.Start.UnixMilli() - offset, last: query.End.UnixMilli() - offset, step: query.Interval.Milliseconds()}
+	if t.step > 0 {
+		t.last -= (t.last - t.first) % t.step
+	}
+	return t
+}
+
+// forSteps sets the sampling of a selector without a range.
+func (s *sampling) forSteps(parents []parser.Node) {
+	step := s.times.step
+	call, _ := parents[0].(*parser.Call)
+	switch {
+	case s.period > 0 && step == 0:
+	case s.period > 0 && step >= s.period:
+		s.method = ahead
+	case s.period > 0:
+		s.method = perPeriod
+	case s.value != nil && step > 0:
+		s.method, s.window = perWindow, step
+	case step <= lookback.Milliseconds() || call != nil && call.Func.Name == "timestamp":
+		s.method, s.window = latest, lookback.Milliseconds()
+	default: // looking back would miss readings
+		s.method, s.window = perWindow, step
+		s.value = aggregates[extremeFor(parents)]
+	}
+}
+
+// forRange sets the sampling of a selector with a range. call is the function around it, or nil.
+func (s *sampling) forRange(matrix *parser.MatrixSelector, call *parser.Call) {
+	s.window = matrix.Range.Milliseconds()
+	if call == nil || s.period > 0 || s.value != nil || s.window < 1 {
+		return
+	}
+	switch name := call.Func.Name; name {
+	case "last_over_time", "present_over_time", "absent_over_time":
+		s.method = latest
+	case "rate", "increase", "delta", "deriv":
+		s.method = rateOfAll
+	default:
+		if overTime[name] == "" {
+			return
+		}
+		// The engine gets each window's result as its only sample, and passes it on.
+		s.method, s.value = perWindow, aggregates[overTime[name]]
+		matrix.Range = time.Millisecond
+		call.Func = parser.Functions["max_over_time"]
+	}
+}
+
+// query returns the period and the grid to read. The engine asks for samples from one time to before another.
+func (s sampling) query(from, to int64) (int64, int64, tsdb.Grid) {
+	t := s.times
+	step := t.step
+	if step == 0 {
+		step = max(s.window, 1)
+	}
+	switch s.method {
+	case latest:
+		return t.first - s.window + 1, t.last + 1, tsdb.Grid{Step: step, Origin: t.first + 1, Latest: true}
+	case perWindow:
+		// Each window starts and ends at the border of a period.
+		cut := (step - s.window%step) % step
+		return t.first - s.window + 1, t.last + 1, tsdb.Grid{Step: step, Origin: t.first + 1, Cut: cut}
+	case ahead:
+		return t.first, t.last + 1, tsdb.Grid{Step: step, Origin: t.first}
+	case perPeriod:
+		return t.first - step + 1, t.last + 1, tsdb.Grid{Step: s.period}
+	default:
+		if s.period > 0 {
+			return from, to, tsdb.Grid{Step: s.period}
+		}
+		return from, to, tsdb.Grid{Step: 1, Latest: true}
+	}
+}
+
+// samples turns the points of the sampling's query into those for the engine.
+func (s sampling) samples(points []tsdb.Point) []tsdb.Point {
+	t := s.times
+	switch s.method {
+	case perWindow:
+		return windows(points, t, s.window)
+	case perPeriod:
+		for i := range points {
+			if since := points[i].Time - t.first; since > -t.step {
+				points[i].Time = t.first + (since+t.step-1)/t.step*t.step
+			}
+		}
+	default:
+	}
+	return points
+}
+
+// windows returns, at each of the times, the aggregate of the sorted periods that start
+// within the window up to it. It is the two-stack algorithm for sliding windows.
+func windows(periods []tsdb.Point, t times, window int64) (all []tsdb.Point) {
+	var older []tsdb.Point // each is the aggregate from its own time up to newer; the oldest is last
+	var newer tsdb.Point   // the aggregate of periods[moved:next]
+	moved, next := 0, 0
+	for at := t.first; at <= t.last; at += max(t.step, 1) {
+		for ; next < len(periods) && periods[next].Time <= at; next++ {
+			newer = newer.Plus(periods[next])
+		}
+		if moved < next && periods[moved].Time <= at-window {
+			older, newer = older[:0], tsdb.Point{}
+			var sum tsdb.Point
+			for i := next - 1; i >= moved; i-- {
+				sum = periods[i].Plus(sum)
+				older = append(older, sum)
+			}
+			moved = next
+		}
+		for len(older) > 0 && older[len(older)-1].Time <= at-window {
+			older = older[:len(older)-1]
+		}
+		sum := newer
+		if len(older) > 0 {
+			sum = sum.Plus(older[len(older)-1])
+		}
+		if sum.Count > 0 {
+			sum.Time = at
+			all = append(all, sum)
+		}
+	}
+	return all
+}

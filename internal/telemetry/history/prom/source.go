@@ -1,0 +1,176 @@
+package prom
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/storage"
+	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A source is the history as the storage of one query. It keeps the query within its budget.
+type source struct {
+	reader *history.Reader
+	budget budget
+	plan   *plan  // nil if the request only lists channels
+	stop   func() // stops the engine
+
+	channels []history.Channel      // all within reach
+	names    map[string]metricNames // by channel; nil until the channels are listed
+	loaded   int                    // samples
+	memory   float64                // bytes held, apart from the engine's
+	warning  string                 // for the caller, if the answer is not exact
+	failure  error                  // the first that Select met
+}
+
+// charge adds to the memory that the source holds.
+func (s *source) charge(bytes int) error {
+	s.memory += float64(bytes)
+	return s.budget.checkMemory(s.memory)
+}
+
+// check refuses the query if evaluating it over the series loaded so far could exceed the budget.
+func (s *source) check() error { return s.plan.check(s.budget, s.memory) }
+
+// Querier implements storage.Queryable.
+func (s *source) Querier(_, _ int64) (storage.Querier, error) {
+	return querier{storage.NoopQuerier(), s}, nil
+}
+
+// A querier only selects: the engine does not ask for label names or values.
+type querier struct {
+	storage.LabelQuerier
+	s *source
+}
+
+func (q querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints, matchers ...*labels.Matcher) storage.SeriesSet {
+	if q.s.failure != nil {
+		return storage.ErrSeriesSet(q.s.failure)
+	}
+	selected, err := q.s.load(ctx, hints.Start, hints.End+1, matchers)
+	if err == nil {
+		q.s.plan.addSelection(matchers, selected)
+		err = q.s.check()
+	}
+	if err != nil {
+		q.s.failure = err
+		q.s.stop()
+		return storage.ErrSeriesSet(err)
+	}
+	return &seriesSet{rest: selected}
+}
+
+// load returns those series of one selector that have readings.
+func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Matcher) ([]promql.Series, error) {
+	found, err := s.match(ctx, matchers)
+	if err != nil {
+		return nil, err
+	}
+	how := s.plan.samplings[matchers[0]]
+	from, to, grid := how.query(from, to)
+	if how.method == rateOfAll {
+		if grid, err = s.rateGrid(ctx, found, from, to, how); err != nil {
+			return nil, err
+		}
+	}
+	var selected []promql.Series
+	for _, c := range found {
+		points, err := s.read(ctx, c.Channel, from, to, grid)
+		if err != nil {
+			return nil, err
+		}
+		points = how.samples(points)
+		s.loaded += len(points)
+		if err := s.charge(pointBytes * len(points)); err != nil {
+			return nil, err
+		}
+		if len(points) == 0 {
+			continue
+		}
+		floats := make([]promql.FPoint, len(points))
+		for i, p := range points {
+			floats[i] = promql.FPoint{T: p.Time, F: how.value(p)}
+		}
+		selected = append(selected, promql.Series{Metric: c.labels, Floats: floats})
+	}
+	return selected, nil
+}
+
+// samplesPerRate is how many samples a rate's window gets if it cannot have all readings.
+const samplesPerRate = 100
+
+// rateGrid returns the grid for a function such as rate: every reading or, if there are
+// too many for any budget, the last one of each part of its window.
+func (s *source) rateGrid(ctx context.Context, found []labelled, from, to int64, how sampling) (tsdb.Grid, error) {
+	every := tsdb.Grid{Step: 1, Latest: true}
+	if s.budget.readings < largeBudget.readings {
+		return every, nil // the query starts again with the large budget if it has to
+	}
+	var total, most int64
+	for _, c := range found {
+		whole, err := s.read(ctx, c.Channel, from, to, tsdb.Grid{Step: max(to-from, 1), Origin: from})
+		if err != nil {
+			return every, err
+		}
+		for _, p := range whole {
+			total, most = total+p.Count, max(most, p.Count)
+		}
+	}
+	room := int64(maxSamples - s.loaded)
+	if total <= room && most <= int64(s.budget.readings) {
+		return every, nil
+	}
+	each := min(room/int64(len(found)), int64(s.budget.readings)) / 2
+	step := max(how.window/samplesPerRate, (to-from)/max(each, 1), 1)
+	if step > how.window/2 {
+		return every, nil // which is refused
+	}
+	s.warning = fmt.Sprintf("A rate has too many readings, so it uses one every %v and may miss the reset of a counter.",
+		model.Duration(time.Duration(step)*time.Millisecond))
+	return tsdb.Grid{Step: step, Origin: how.times.first + 1, Latest: true}, nil
+}
+
+// read returns the points of one channel, if the budget has room for them.
+func (s *source) read(ctx context.Context, c history.Channel, from, to int64, grid tsdb.Grid) ([]tsdb.Point, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	room := min(maxSamples-s.loaded, s.budget.readings)
+	var points []tsdb.Point
+	err := c.Read(ctx, func(v tsdb.View) (err error) {
+		points, err = v.Aggregate(from, to, grid, room)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(points) > room {
+		return nil, overBudget(`the query needs more than %d readings, or %d of one channel; `+
+			`shorten its range, or use a function of aggregates such as max_over_time`, maxSamples, s.budget.readings)
+	}
+	return points, nil
+}
+
+type seriesSet struct {
+	at   storage.Series
+	rest []promql.Series
+}
+
+func (s *seriesSet) Next() bool {
+	if len(s.rest) == 0 {
+		return false
+	}
+	s.at, s.rest = promql.NewStorageSeries(s.rest[0]), s.rest[1:]
+	return true
+}
+
+func (s *seriesSet) At() storage.Series              { return s.at }
+func (*seriesSet) Err() error                        { return nil }
+func (*seriesSet) Warnings() annotations.Annotations { return nil }

@@ -1,0 +1,49 @@
+package history
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// MaxPoints bounds the answer to one query.
+const MaxPoints = 50_000
+
+// Query returns the readings of a period or, with a step, their aggregates. Steps
+// follow the clocks of a zone, as in tsdb.Grid, or with "" count from 1970 in UTC.
+func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Duration, zone string) (all []tsdb.Point, err error) {
+	if !from.Before(to) || step != 0 && step < time.Millisecond {
+		return nil, errs.E(errs.Invalid, "the period must start before it ends, and a step must be at least 1ms")
+	}
+	add := func(points []tsdb.Point) error {
+		if all = append(all, points...); len(all) > MaxPoints {
+			return errs.E(errs.Invalid, "the answer has more than %d points; choose a larger step or a shorter period, or export the readings", MaxPoints)
+		}
+		return ctx.Err()
+	}
+	err = c.Read(ctx, func(v tsdb.View) error {
+		if step == 0 {
+			return v.Readings(from.UnixMilli(), to.UnixMilli(), add)
+		}
+		points, err := v.Aggregate(from.UnixMilli(), to.UnixMilli(), tsdb.Grid{Step: step.Milliseconds(), Zone: zone}, MaxPoints)
+		if err != nil {
+			return err
+		}
+		return add(points)
+	})
+	return all, err
+}
+
+// Last returns the latest reading, or nil if only aggregates are left.
+func (c Channel) Last(ctx context.Context) (last *tsdb.Point, err error) {
+	err = c.Read(ctx, func(v tsdb.View) error {
+		p, ok, err := v.Last()
+		if ok {
+			last = &p
+		}
+		return err
+	})
+	return last, err
+}

@@ -1,0 +1,100 @@
+package history
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+const (
+	// saveUnitsEvery bounds how often an organisation's events can cause a write to the database.
+	saveUnitsEvery = 2 * time.Second
+	// retryUnitsAfter keeps a database that is away from slowing the recording.
+	retryUnitsAfter = 30 * time.Second
+	saveUnitsWithin = 2 * time.Second
+	unitsPerWrite   = 2000
+)
+
+// pendingUnits are the units that events have named and the database may lack. Those
+// that a crash loses come again, because agents repeat them.
+type pendingUnits struct {
+	byChannel map[tsdb.Name]string
+	next      time.Time // no write before this
+}
+
+// noteUnit remembers the unit of a channel that exists.
+func (r *recorder) noteUnit(name tsdb.Name, unit string) {
+	if len(r.units.byChannel) == 0 {
+		r.units.byChannel = map[tsdb.Name]string{}
+		time.AfterFunc(time.Until(r.units.next), r.Wake)
+	}
+	r.units.byChannel[name] = unit
+}
+
+// saveUnits writes pending units if that is due.
+func (r *recorder) saveUnits(ctx context.Context) {
+	if len(r.units.byChannel) == 0 || time.Now().Before(r.units.next) {
+		return
+	}
+	var some []tsdb.Name
+	for name := range r.units.byChannel {
+		if len(some) < unitsPerWrite {
+			some = append(some, name)
+		}
+	}
+	limited, cancel := context.WithTimeout(ctx, saveUnitsWithin)
+	defer cancel()
+	err := r.s.DB.Update(limited, func(tx *store.Tx) error {
+		const upsert = `INSERT INTO channel_unit (org, source, channel, unit) VALUES ($1, $2, $3, $4)
+			ON CONFLICT (org, source, channel) DO UPDATE SET unit = $4 WHERE channel_unit.unit <> $4`
+		for _, name := range some {
+			if _, err := tx.ExecContext(limited, upsert, r.org, name.Source, name.Channel, r.units.byChannel[name]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	pause := saveUnitsEvery
+	if err != nil {
+		r.s.try(ctx, "store the units of "+string(r.org), err)
+		pause, some = retryUnitsAfter, nil
+	}
+	for _, name := range some {
+		delete(r.units.byChannel, name)
+	}
+	r.units.next = time.Now().Add(pause)
+	if len(r.units.byChannel) > 0 {
+		time.AfterFunc(pause, r.Wake)
+	}
+}
+
+// Units returns the units of those channels that have one.
+func (r *Reader) Units(ctx context.Context, channels ...Channel) (map[tsdb.Name]string, error) {
+	units := map[tsdb.Name]string{}
+	err := r.s.DB.View(store.ForOrg(ctx, string(r.org)), func(tx *store.Tx) error {
+		const query = `SELECT unit FROM channel_unit WHERE org = $1 AND source = $2 AND channel = $3`
+		for _, c := range channels {
+			found, err := store.Column[string](ctx, tx, query, r.org, c.Source, c.Channel)
+			if err != nil {
+				return err
+			}
+			if len(found) > 0 {
+				units[c.Name] = found[0]
+			}
+		}
+		return nil
+	})
+	return units, err
+}
+
+// deleteUnits forgets the unit of a channel or, if its name is empty, those of a source.
+func (s *Service) deleteUnits(ctx context.Context, org auth.OrgID, name tsdb.Name) error {
+	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+		const query = `DELETE FROM channel_unit WHERE org = $1 AND source = $2 AND (channel = $3 OR $3 = '')`
+		_, err := tx.ExecContext(ctx, query, org, name.Source, name.Channel)
+		return err
+	})
+}

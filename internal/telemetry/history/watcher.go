@@ -1,0 +1,146 @@
+package history
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A Watcher is told what happens to the readings that Config.Observe sees.
+type Watcher interface {
+	// Stored follows each successful Observe. After an error the readings may be seen again.
+	Stored(org auth.OrgID, err error)
+	// Deleting wraps the deletion of a channel or, without one, of a source. It must call remove.
+	Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, remove func() error) error
+	// Reconfigured runs in the transaction that turns history on or off, or changes its topics.
+	Reconfigured(ctx context.Context, tx *store.Tx, org auth.OrgID) error
+}
+
+// noWatcher stands in until a Watcher is set.
+type noWatcher struct{}
+
+func (noWatcher) Stored(auth.OrgID, error) {}
+
+func (noWatcher) Deleting(_ context.Context, _ auth.OrgID, _ tsdb.Name, remove func() error) error {
+	return remove()
+}
+
+func (noWatcher) Reconfigured(context.Context, *store.Tx, auth.OrgID) error { return nil }
+
+// SetWatcher sets the one Watcher. Call it before Start.
+func (s *Service) SetWatcher(w Watcher) { s.watcher = w }
+
+// Progress says how far an organisation's recorder has come. Its times are Unix milliseconds.
+type Progress struct {
+	Since   int64 // from then on it has missed no event
+	Through int64 // it has recorded all events that arrived earlier
+}
+
+// A tracker publishes a recorder's Progress. It has a lock of its own, because Observe asks
+// for it while the recorder may be being stopped.
+type tracker struct {
+	polled atomic.Bool
+
+	mu       sync.Mutex // guards the fields below
+	progress Progress
+	wake     func()
+}
+
+// listening notes that the recorder gets every event from now on, but may have missed earlier ones.
+func (r *recorder) listening() {
+	r.tracker.mu.Lock()
+	defer r.tracker.mu.Unlock()
+	r.tracker.progress.Since, r.tracker.wake = time.Now().UnixMilli(), r.Wake
+	r.s.trackers.Store(r.org, &r.tracker)
+}
+
+// recorded notes that all events are recorded that arrived before through.
+func (r *recorder) recorded(through int64) {
+	r.tracker.mu.Lock()
+	defer r.tracker.mu.Unlock()
+	r.tracker.progress.Through = through
+}
+
+// recordedBatch advances the progress while the queue never runs empty.
+func (r *recorder) recordedBatch(readings []tsdb.Reading) {
+	earliest := readings[0].Arrived
+	for _, x := range readings {
+		earliest = min(earliest, x.Arrived)
+	}
+	r.recorded(earliest)
+}
+
+// recordAndTrack is record, and advances the progress if nothing more is waiting.
+func (r *recorder) recordAndTrack(ctx context.Context) (more bool, err error) {
+	started, before := time.Now().UnixMilli(), r.read
+	more, err = r.record(ctx)
+	if more || err != nil || r.session == nil {
+		return more, err
+	}
+	if r.read != before {
+		r.recorded(started)
+		return false, nil
+	}
+	if !r.tracker.polled.Swap(false) {
+		return false, nil
+	}
+	// An empty read is not enough: while the broker's disk stalls, events wait before the queue.
+	stats, statsErr := r.s.Engine.Stats(ctx, owner(r.org))
+	if statsErr == nil && stats.Err != nil {
+		r.listening() // the broker refuses events
+	} else if statsErr == nil && stats.Queued == 0 {
+		r.recorded(started)
+	}
+	return false, nil
+}
+
+// Progress returns how far the recorder of an organisation has come, unless there is none.
+func (s *Service) Progress(org auth.OrgID) (p Progress, running bool) {
+	found, running := s.trackers.Load(org)
+	if !running {
+		return Progress{}, false
+	}
+	t := found.(*tracker)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.progress, true
+}
+
+// Poll has an idle recorder look at its queue, so that its Progress advances. It does not wait.
+func (s *Service) Poll(org auth.OrgID) {
+	if found, running := s.trackers.Load(org); running {
+		t := found.(*tracker)
+		t.polled.Store(true)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.wake()
+	}
+}
+
+// SettingsOf is Settings for other services. It checks no permission.
+func (s *Service) SettingsOf(ctx context.Context, org auth.OrgID) (Settings, error) {
+	all, err := s.readSettings(store.ForOrg(ctx, string(org)), org)
+	return all[org], err
+}
+
+// Covers reports whether a source is recorded while history is on.
+func (s Settings) Covers(source string) bool {
+	if s.Devices || len(s.Topics) == 0 {
+		return true
+	}
+	name, err := topic.ParseName(source)
+	if err != nil {
+		return false
+	}
+	return slices.ContainsFunc(s.Topics, func(text string) bool {
+		filter, err := topic.ParseFilter(text)
+		return err == nil && filter.Match(name)
+	})
+}

@@ -1,0 +1,156 @@
+package reading
+
+import (
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/csvcell"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+)
+
+const (
+	// MaxBatch is how many readings an import may send at once.
+	MaxBatch = 25_000
+	// jsonGrowth is how many bytes JSON adds at most to one byte of a text, as in \u003c.
+	jsonGrowth = 5
+)
+
+// A Row is a past reading of a device or a topic.
+type Row struct {
+	Device string
+	Value
+}
+
+// An Outcome is what became of an imported reading.
+type Outcome string
+
+// The outcomes. All but the first two mean that the reading was left out.
+const (
+	Stored       Outcome = "stored"
+	AlreadyThere Outcome = "already_there"
+	Aggregated   Outcome = "aggregated"
+	Crowded      Outcome = "crowded"
+	NoChannel    Outcome = "no_channel"
+	OverQuota    Outcome = "over_quota"
+)
+
+// Reason says why a reading was left out, and what to do about it.
+func (o Outcome) Reason() string {
+	switch o {
+	case Aggregated:
+		return "only aggregates are left of that period, and they seem to include it already"
+	case Crowded:
+		return "a channel may have 1,024 values at one time; give the readings more exact times"
+	case NoChannel:
+		return "a device may have 2,000 channels, and an organisation 200,000; make room with keepmq history delete"
+	case OverQuota:
+		return "the history has reached the limit org.history_bytes; raise it, or make room with keepmq history delete"
+	}
+	return string(o)
+}
+
+// FormatBatch writes as many rows as fit into a JSON string of size bytes, and returns how
+// many those are. The columns are those of an export: time, device, channel and value. There
+// is no header, and a device or channel is left out if it is that of the row before.
+func FormatBatch(rows []Row, size int) (text string, n int) {
+	var out []byte
+	var previous Row
+	for _, r := range rows[:min(len(rows), MaxBatch)] {
+		start := len(out)
+		out = time.UnixMilli(r.Time).Add(time.Duration(r.Nanos)).UTC().AppendFormat(out, time.RFC3339Nano)
+		out = append(out, ',')
+		texts := len(out)
+		if r.Device != previous.Device {
+			out = appendText(out, r.Device)
+		}
+		out = append(out, ',')
+		if r.Channel != previous.Channel {
+			out = appendText(out, r.Channel)
+		}
+		out = append(out, ',')
+		if r.Text != "" {
+			out = appendText(out, r.Text)
+		}
+		size -= jsonGrowth * (len(out) - texts - len(",,"))
+		if r.Text == "" {
+			out = append(out, FormatNumber(r.Number, r.Residue)...)
+		}
+		out = append(out, '\n')
+		size -= len(out) - start + 1
+		if size < 0 && n > 0 {
+			return string(out[:start]), n
+		}
+		previous = r
+		n++
+	}
+	return string(out), n
+}
+
+func appendText(out []byte, text string) []byte {
+	cell := Escape(text)
+	if !strings.ContainsAny(cell, ",\"\n") {
+		return append(out, cell...)
+	}
+	return append(out, `"`+strings.ReplaceAll(cell, `"`, `""`)+`"`...)
+}
+
+// ParseBatch reads what FormatBatch writes, or the rows of a CSV export without its header.
+func ParseBatch(text string) ([]Row, error) {
+	// Package csv takes dozens of bytes for each cell, so count them first.
+	if commas := strings.Count(text, ","); commas > 8*MaxBatch {
+		return nil, fmt.Errorf("a batch may have %d commas, not %d; send smaller ones", 8*MaxBatch, commas)
+	}
+	lines := csv.NewReader(strings.NewReader(text))
+	lines.FieldsPerRecord, lines.ReuseRecord = 4, true
+	rows := make([]Row, 0, min(strings.Count(text, "\n")+1, MaxBatch))
+	var previous Row
+	for {
+		cells, err := lines.Read()
+		if errors.Is(err, io.EOF) {
+			return rows, nil
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w; each row needs time, device, channel and value", err)
+		}
+		if len(rows) == MaxBatch {
+			return nil, fmt.Errorf("a batch may have %d rows; send smaller ones", MaxBatch)
+		}
+		previous, err = parseRow(cells, previous)
+		if err != nil {
+			return nil, fmt.Errorf("row %d: %w", len(rows)+1, err)
+		}
+		rows = append(rows, previous)
+	}
+}
+
+func parseRow(cells []string, previous Row) (Row, error) {
+	t, err := time.Parse(time.RFC3339, cells[0])
+	if err != nil {
+		return Row{}, fmt.Errorf("%s is not a time such as 2026-03-14T15:09:26Z", safetext.Quote(safetext.Chars(cells[0], 40)))
+	}
+	r := Row{Device: previous.Device, Value: Value{Channel: previous.Channel, Time: t.UnixMilli(), Nanos: int32(t.Nanosecond() % 1e6)}}
+	if cells[1] != "" {
+		r.Device = csvcell.Unescape(cells[1])
+	}
+	if cells[2] != "" {
+		r.Channel = csvcell.Unescape(cells[2])
+	}
+	switch value := cells[3]; {
+	case r.Device == "", value == "":
+		return Row{}, errors.New("the device or the value is missing")
+	case value == "'":
+		r.Text = EmptyText
+	case strings.ContainsAny(value[:1], "+-.0123456789"):
+		r.Number, r.Residue, _, err = ParseNumber(value)
+		if err != nil {
+			return Row{}, fmt.Errorf("%s is not a number; put an apostrophe before a text", safetext.Quote(safetext.Chars(value, 40)))
+		}
+	default:
+		r.Text = csvcell.Unescape(value)
+	}
+	return r, r.Check()
+}

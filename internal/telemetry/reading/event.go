@@ -1,0 +1,325 @@
+// Package reading turns what devices send into readings: JSON, CBOR, SenML, InfluxDB
+// line protocol and bare values. It stores nothing.
+package reading
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/base/safetext"
+)
+
+// Limits of a reading.
+const (
+	MaxName   = 200 // bytes of a channel's name
+	MaxText   = 100 // bytes of a text
+	MaxNumber = 1e100
+	// MaxAhead and MaxBehind bound how far an event's time may be from its arrival.
+	MaxAhead  = 10 * time.Minute
+	MaxBehind = 365 * 24 * time.Hour
+
+	maxValues = 20_000 // of one event
+)
+
+// A Value is one reading of a channel: a text if Text is not empty, else a number.
+type Value struct {
+	Channel string
+	Time    int64 // Unix milliseconds; 0 if the event has no usable time
+	Nanos   int32 // within that millisecond
+	Number  float64
+	Residue int16  // a 64-bit integer is exactly Number+Residue
+	Text    string // EmptyText if it has no characters
+}
+
+// A Message is a payload with what is known about it.
+type Message struct {
+	Name    string // of the event; it names a bare value
+	Format  string // as the topic states it, if it does
+	Payload []byte
+	Arrived time.Time
+	Clock   Clock // from the source's last Event
+}
+
+// An Event is the readings in one message.
+type Event struct {
+	Values   []Value            // in the order of their times
+	Units    map[string]string  // by channel, if the event names any
+	Problems map[string]Problem // by kind
+	Clock    Clock              // for the source's next Message
+
+	name    string
+	arrived time.Time
+}
+
+// A Problem is a way in which a message could not be recorded as it was sent.
+type Problem struct {
+	Text string // what was wrong and what to do; it quotes no values
+	Lost int    // values that were left out; a message that is not understood counts as one
+}
+
+var (
+	decimalComma = regexp.MustCompile(`^ *[-+]?\d+,\d+ *$`)
+	// identifier finds serial and telephone numbers, whose first character matters.
+	identifier = regexp.MustCompile(`^[+0]\d{9,}$`)
+	// numberInText takes an exponent only after a point or with a sign, because 12e3 may be hexadecimal.
+	numberInText = regexp.MustCompile(`^[-+]? *(?:(?:\d+\.\d*|\.\d+)(?:[eE][-+]?\d+)?|\d+(?:[eE][-+]\d+)?|(?i:nan|infinity|inf))$`)
+)
+
+// ParseEvent reads a payload in any format that it knows.
+func ParseEvent(m Message) Event {
+	e := Event{Clock: m.Clock, name: m.Name, arrived: m.Arrived}
+	if !e.parse(m) {
+		e.reportPayload(m.Payload)
+	}
+	arrived := m.Arrived.UnixMilli()
+	slices.SortStableFunc(e.Values, func(a, b Value) int {
+		return cmp.Or(cmp.Compare(cmp.Or(a.Time, arrived), cmp.Or(b.Time, arrived)), cmp.Compare(a.Nanos, b.Nanos))
+	})
+	return e
+}
+
+// reportPayload says that a payload is not understood. It shows too little of it to give a secret away.
+func (e *Event) reportPayload(payload []byte) {
+	var syntax *json.SyntaxError
+	text := textOf(payload)
+	if len(text) > 0 && (text[0] == '{' || text[0] == '[') && errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
+		e.problem("json", 1, `A payload is not valid JSON at byte %d of %d: %.70s. Send one value such as {"celsius":21.5}.`, syntax.Offset, len(text), syntax)
+		return
+	}
+	e.problem("format", 1, `A payload of %d bytes, which begins with %+q, is not understood. `+
+		`Send JSON such as {"celsius":21.5}, a value such as 21.5 or ON, a line of up to 100 bytes, SenML, CBOR or line protocol.`,
+		len(payload), payload[:min(4, len(payload))])
+}
+
+// textOf removes what may surround a text: a byte order mark, blanks, and the NUL that ends a string in C.
+func textOf(payload []byte) []byte {
+	text := bytes.TrimPrefix(payload, []byte("\uFEFF"))
+	return bytes.TrimSpace(bytes.TrimRight(text, "\x00"))
+}
+
+// parse reports whether it knows the payload's format.
+func (e *Event) parse(m Message) bool {
+	if looksLikeCBOR(m.Payload) || strings.Contains(strings.ToLower(m.Format), "cbor") {
+		if v, ok := decodeCBOR(m.Payload); ok {
+			e.addDocument(v, cborLabels)
+			return true
+		}
+	}
+	text := textOf(m.Payload)
+	if len(text) == 0 {
+		return len(bytes.Trim(m.Payload, "\x00")) > 0 // blank, or binary zeros
+	}
+	if v, ok := decodeJSON(text); ok {
+		e.addDocument(v, nil)
+		return true
+	}
+	if !utf8.Valid(text) || bytes.ContainsAny(text[:1], `{["`) {
+		return false
+	}
+	if e.addLineProtocol(text) {
+		return true
+	}
+	if len(text) > MaxText || bytes.ContainsFunc(text, unicode.IsControl) {
+		return false
+	}
+	var v any = string(text)
+	if v == "True" || v == "False" { // as Python prints them
+		v = v == "True"
+	}
+	e.add(e.name, v, time.Time{})
+	return true
+}
+
+func (e *Event) problem(kind string, lost int, format string, a ...any) {
+	if e.Problems == nil {
+		e.Problems = map[string]Problem{}
+	}
+	p := e.Problems[kind]
+	if p.Text == "" {
+		p.Text = fmt.Sprintf(format, a...)
+	}
+	p.Lost += lost
+	e.Problems[kind] = p
+}
+
+// addDocument adds decoded JSON or CBOR. labels is as in senMLRecords.
+func (e *Event) addDocument(v any, labels map[string]string) {
+	list, _ := v.([]any)
+	if records, ok := senMLRecords(list, labels); ok {
+		e.addSenML(records)
+		return
+	}
+	if len(list) == 0 || slices.ContainsFunc(list, lacksTime) {
+		list = []any{v} // not a list of events with their own times
+	}
+	for _, x := range list {
+		e.addEvent(x)
+	}
+}
+
+func (e *Event) addEvent(v any) {
+	fields, ok := v.(map[string]any)
+	if !ok {
+		e.add(e.name, v, time.Time{})
+		return
+	}
+	at, prefix := e.takeTime(fields), ""
+	if inner, ok := fields["d"].(map[string]any); ok && len(fields) == 1 { // Watson's envelope
+		if fields = inner; at.IsZero() {
+			at = e.takeTime(fields)
+		}
+	}
+	if source, _ := fields["source"].(string); source == e.name { // the edge agent, whose sources share field names
+		delete(fields, "source")
+		prefix = e.name
+	}
+	meta, ok := e.takeMeta(fields)
+	if !ok {
+		e.add(prefix, fields, at)
+		return
+	}
+	if prefix != "" {
+		prefix += "."
+	}
+	e.addWithMeta(prefix, fields, at, meta)
+}
+
+// opaque is a value that is neither a number nor a text, such as a CBOR byte string.
+type opaque struct{}
+
+// verbatim is a text that is not empty, and is not to be read as a number.
+type verbatim string
+
+// add adds the values in v. A zero time means that they have none of their own.
+func (e *Event) add(name string, v any, at time.Time) {
+	if len(name) > MaxName || len(e.Values) >= maxValues {
+		if lost := countValues(v); lost > 0 {
+			e.problem("size", lost, "A channel's name may have %d bytes, and an event %d values. Use shorter names, or split the event.", MaxName, maxValues)
+		}
+		return
+	}
+	x := Value{Channel: name}
+	switch v := v.(type) {
+	case map[string]any:
+		if name != "" {
+			name += "."
+		}
+		for _, field := range slices.Sorted(maps.Keys(v)) {
+			e.add(name+field, v[field], at)
+		}
+		return
+	case []any:
+		for i, item := range v {
+			e.add(name+"["+strconv.Itoa(i)+"]", item, at)
+		}
+		return
+	case nil:
+		return
+	case bool:
+		if v {
+			x.Number = 1
+		}
+	case float64:
+		x.Number = v
+	case json.Number:
+		e.setNumber(&x, v)
+	case string:
+		if v == "" {
+			return // like null, it says that there is no value
+		}
+		e.setText(&x, v)
+	case verbatim:
+		x.Text = string(v)
+	default:
+		e.problem("binary", 1, "The channel %s has binary data, which is not recorded. Send a number or a text.", QuoteChannel(name))
+		return
+	}
+	if len(x.Text) > MaxText {
+		e.problem("text", 1, "The channel %s has a text of more than %d bytes. Send a shorter one.", QuoteChannel(name), MaxText)
+		return
+	}
+	if err := x.Check(); err != nil {
+		e.problem("value", 1, "A reading was not recorded: %v. Check the sensor.", err)
+		return
+	}
+	if !at.IsZero() {
+		x.Time, x.Nanos = at.UnixMilli(), int32(at.Nanosecond()%1e6)
+	}
+	e.Values = append(e.Values, x)
+}
+
+func (e *Event) setNumber(x *Value, text json.Number) {
+	var exact bool
+	x.Number, x.Residue, exact, _ = ParseNumber(string(text)) // too large a number is infinite, which Check refuses
+	if !exact && math.Abs(x.Number) <= MaxNumber {
+		e.problem("digits", 0, "The channel %s has a whole number beyond 64 bits, which is rounded to 16 digits. Put it in quotes to keep it as text.", QuoteChannel(x.Channel))
+	}
+}
+
+// setText sets a number if the text is one, however it is padded or signed.
+func (e *Event) setText(x *Value, text string) {
+	if !NumberInText(text) {
+		x.Text = text
+		if decimalComma.MatchString(text) {
+			e.problem("comma", 0, "The channel %s has a comma in its number. It is recorded as text, which plots and alarms ignore. Send a JSON number, as in 21.5.", QuoteChannel(x.Channel))
+		}
+		return
+	}
+	number, residue, exact, err := ParseNumber(strings.ReplaceAll(strings.TrimSpace(text), " ", ""))
+	switch {
+	case err != nil: // "-nan", or too large
+		x.Number = math.NaN()
+	case !exact: // an identifier, such as that of a SIM card
+		x.Text = text
+	default:
+		x.Number, x.Residue = number, residue
+	}
+}
+
+// countValues returns how many values there are in v.
+func countValues(v any) (n int) {
+	switch v := v.(type) {
+	case map[string]any:
+		for _, field := range v {
+			n += countValues(field)
+		}
+	case []any:
+		for _, item := range v {
+			n += countValues(item)
+		}
+	case nil:
+	default:
+		if v != "" {
+			n = 1
+		}
+	}
+	return n
+}
+
+// QuoteChannel returns the name of a channel as it appears in a message.
+func QuoteChannel(name string) string { return safetext.Quote(safetext.Chars(name, 60)) }
+
+// Check reports why v cannot be stored.
+func (v Value) Check() error {
+	switch {
+	case v.Channel == "" || len(v.Channel) > MaxName || !utf8.ValidString(v.Channel) || strings.ContainsFunc(v.Channel, unicode.IsControl):
+		return fmt.Errorf("the channel name %s must have 1 to %d bytes and no control characters", QuoteChannel(v.Channel), MaxName)
+	case len(v.Text) > MaxText:
+		return fmt.Errorf("a text of %s has more than %d bytes", QuoteChannel(v.Channel), MaxText)
+	case math.IsNaN(v.Number) || math.Abs(v.Number) > MaxNumber:
+		return fmt.Errorf("%s is NaN, infinite or beyond ±1e100", QuoteChannel(v.Channel))
+	}
+	return nil
+}

@@ -1,0 +1,228 @@
+package readingfile
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/csvcell"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+)
+
+// A streamKey is what a row says about whose values it has.
+type streamKey struct {
+	sheet  string
+	group  int
+	device string
+	entity string
+	series string
+	tags   string
+	result string
+}
+
+func (k *streamKey) size() int {
+	return len(k.sheet) + len(k.device) + len(k.entity) + len(k.series) + len(k.tags) + len(k.result)
+}
+
+// A stream is the rows with one key.
+type stream struct {
+	streamKey
+	sequence
+	entityIsChannel bool
+	columns         []*streamColumn // in the order of the file
+	byTitle         map[string]*streamColumn
+	earliest        time.Time
+	latest          time.Time
+}
+
+// A streamColumn is the cells of a stream below one title.
+type streamColumn struct {
+	title string
+	at    Place // of the first one
+	contents
+	channel *channel
+}
+
+// A channel is where cells are stored. Several sheets or tables may add to it.
+type channel struct {
+	device, name string
+	contents
+	unit     string
+	hasUnits bool // its units could be brought to one
+	mistake  error
+	last     reading.Value // the reading before, in this pass
+}
+
+// streamOf returns the stream of a row's group, and adds it if it is new.
+func (f *File) streamOf(r *row, group int) *stream {
+	t := r.table
+	key := streamKey{sheet: r.Sheet, group: group, device: r.cell(t.device), entity: r.cell(t.entity), tags: t.tagsOf(r.record), result: r.cell(t.result)}
+	for _, i := range t.series {
+		key.series = joinNames(key.series, csvcell.Unescape(r.cell(i)))
+	}
+	if f.lastStream != nil && f.lastStream.streamKey == key {
+		return f.lastStream
+	}
+	s := f.streamsByKey[key]
+	if s == nil {
+		for _, name := range []*string{&key.device, &key.entity, &key.series, &key.tags, &key.result} {
+			*name = strings.Clone(*name) // so that the row can be freed
+		}
+		s = &stream{streamKey: key, entityIsChannel: t.entityIsChannel}
+		f.streamsByKey[key] = s
+		f.streams = append(f.streams, s)
+	}
+	f.lastStream = s
+	return s
+}
+
+// column returns the column with a title, or nil. It is expected at a position.
+func (s *stream) column(title string, position int) *streamColumn {
+	if position < len(s.columns) && s.columns[position].title == title {
+		return s.columns[position]
+	}
+	return s.byTitle[title]
+}
+
+func (s *stream) addColumn(title string, at Place) *streamColumn {
+	title = strings.Clone(title) // so that the header can be freed
+	c := &streamColumn{title: title, at: at}
+	s.columns = append(s.columns, c)
+	if title == "" && len(s.columns) == 1 {
+		return c // most streams of a long file have no other, and need no map
+	}
+	if s.byTitle == nil {
+		s.byTitle = map[string]*streamColumn{s.columns[0].title: s.columns[0]}
+	}
+	s.byTitle[title] = c
+	return c
+}
+
+func joinNames(a, b string) string {
+	if a == "" || b == "" {
+		return a + b
+	}
+	return a + "." + b
+}
+
+// A namer gives the columns of all streams their devices and channels.
+type namer struct {
+	*File
+	channels        map[[2]string]*channel
+	severalEntities bool
+	severalResults  bool
+}
+
+// nameChannels decides where each column is stored, and in which unit.
+func (f *File) nameChannels() {
+	n := namer{File: f, channels: map[[2]string]*channel{}}
+	for _, s := range f.streams {
+		n.severalEntities = n.severalEntities || s.entity != f.streams[0].entity
+		n.severalResults = n.severalResults || s.result != f.streams[0].result
+	}
+	f.channels, f.namingNotes, f.renamed = nil, notes{}, map[string]bool{}
+	for _, s := range f.streams {
+		for _, c := range s.columns {
+			c.channel = n.channelOf(s, c)
+			c.channel.merge(c.contents)
+		}
+	}
+	for _, c := range f.channels {
+		c.unit, c.hasUnits = c.commonUnit(f.options.Units)
+	}
+}
+
+// checkRenames refuses a new name for something that the file does not have, as it is likely mistyped.
+func (f *File) checkRenames() error {
+	for _, old := range slices.Sorted(maps.Keys(f.options.Rename)) {
+		if !f.renamed[old] {
+			return mistake("--rename: the file has no device, column or channel %s; --dry-run lists its channels", quote(old))
+		}
+	}
+	return nil
+}
+
+func (n *namer) rename(name string) string {
+	other, ok := n.options.Rename[name]
+	if !ok {
+		return name
+	}
+	n.renamed[name] = true
+	return other
+}
+
+func (n *namer) channelOf(s *stream, column *streamColumn) *channel {
+	device, entity := csvcell.Unescape(s.device), s.entity
+	name := joinNames(n.rename(s.series), n.rename(column.title))
+	if n.severalResults {
+		name = joinNames(name, s.result)
+	}
+	name += s.tags
+	if n.sheetsApart && device == "" && entity == "" {
+		name = joinNames(n.rename(s.sheet), name)
+		n.namingNotes.add(column.at, "sheets", "Sheets have the same columns for the same period, so each channel starts with the name of its sheet, as in %s", quote(name))
+	}
+	switch {
+	case device != "":
+		device = n.rename(device)
+	case entity == "":
+		device = n.options.Device
+	case n.options.Device == "":
+		device = n.rename(entity)
+	case n.severalEntities || s.entityIsChannel:
+		device, name = n.options.Device, joinNames(n.rename(entity), name)
+		n.namingNotes.add(column.at, "entities", "The file names entities such as %s. They become channels of %s, such as %s; without --device, each is a device",
+			quote(entity), quote(device), quote(n.rename(name)))
+	default:
+		device = n.options.Device
+		n.namingNotes.add(column.at, "entity", "The readings of %s are stored as those of %s", quote(entity), quote(device))
+	}
+	if name == "" {
+		name = "value"
+	}
+	key := [2]string{device, n.rename(name)}
+	c := n.channels[key]
+	if c == nil {
+		c = &channel{device: key[0], name: key[1]}
+		c.mistake = c.checkNames()
+		n.channels[key] = c
+		n.File.channels = append(n.File.channels, c)
+	}
+	return c
+}
+
+func (c *channel) checkNames() error {
+	if c.device == "" {
+		return errNoDevice
+	}
+	if len(c.device) > reading.MaxName {
+		return fmt.Errorf("the name of the device %s has more than %d bytes; give it another with --rename", quote(c.device), reading.MaxName)
+	}
+	if err := (reading.Value{Channel: c.name}).Check(); err != nil {
+		return fmt.Errorf("%w; give it another with --rename", err)
+	}
+	return nil
+}
+
+// sheetsOverlap reports whether two sheets that name no devices fill a channel for the same
+// period. They are then different sensors, and not successive months of one.
+func (f *File) sheetsOverlap() bool {
+	streams := slices.Clone(f.streams)
+	slices.SortStableFunc(streams, func(a, b *stream) int { return a.earliest.Compare(b.earliest) })
+	before := map[*channel]*stream{}
+	for _, s := range streams {
+		if s.device != "" || s.entity != "" {
+			continue
+		}
+		for _, c := range s.columns {
+			other := before[c.channel]
+			if other != nil && other.sheet != s.sheet && (s.earliest.Before(other.latest) || s.earliest.Equal(other.earliest)) {
+				return true
+			}
+			before[c.channel] = s
+		}
+	}
+	return false
+}

@@ -1,0 +1,287 @@
+// Package readingfile reads files of readings as people have them: CSV from loggers,
+// spreadsheets and other products, xlsx workbooks, and Parquet.
+//
+// It streams a file three times, so its memory depends on the number of channels only. The
+// first pass finds what no single cell can tell, such as the order of dates and the units of
+// a channel. The second looks for mistakes. The third sends the readings, and accounts for
+// every row and every value.
+package readingfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/safetext"
+)
+
+const (
+	// MaxChannelColumns is how many columns with readings a file may have. It equals the
+	// number of channels that a device may have.
+	MaxChannelColumns = 2000
+	// MaxChannels is how many channels a file may have. It equals the limit of an organisation.
+	MaxChannels = 200_000
+
+	maxNameBytes     = 64 << 20        // of all devices and channels
+	maxRepeatedHours = 2 * MaxChannels // of all devices and series
+	maxMistakes      = 20              // that are reported
+)
+
+// Options say what a file cannot say by itself.
+type Options struct {
+	Device       string            // for rows without one
+	DeviceColumn string            // its title, if that is not a usual one
+	TimeColumn   string            // likewise
+	Sheet        string            // the only one to read; "": all that are visible
+	Rename       map[string]string // new names for devices, columns and channels
+	Units        []string          // to which numbers with a related unit are converted
+	Dates        string            // "dmy", "mdy" or "ymd"; "": find out
+	Decimal      string            // "point" or "comma"; "": find out
+	RepeatedHour string            // "first" or "second", where the order of the rows does not tell
+	Zone         *time.Location    // of times without an offset; required
+	Now          time.Time         // required
+	// Untrusted refuses Parquet, whose reader allocates what a file asks for. A server must set it.
+	Untrusted bool
+}
+
+// Validate reports the options that have no valid value.
+func (o *Options) Validate() error {
+	var all []error
+	if o.Dates != "" && !slices.Contains(orderOptions, o.Dates) {
+		all = append(all, errors.New("--dates takes dmy, mdy or ymd"))
+	}
+	if !slices.Contains([]string{"", "point", "comma"}, o.Decimal) {
+		all = append(all, errors.New("--decimal takes point or comma"))
+	}
+	if !slices.Contains([]string{"", "first", "second"}, o.RepeatedHour) {
+		all = append(all, errors.New("--repeated-hour takes first or second"))
+	}
+	for _, symbol := range o.Units {
+		if _, known := units[symbol]; !known {
+			all = append(all, fmt.Errorf("--unit takes a unit such as W, kWh or hPa, not %s", quote(symbol)))
+		}
+	}
+	return errors.Join(all...)
+}
+
+// A Question says that a file can be read in several ways. Its owner has to choose.
+type Question struct {
+	Option  string // "dates", "decimal" or "repeated-hour"
+	Text    string
+	Answers []string
+}
+
+// Error returns the question.
+func (q *Question) Error() string { return q.Text }
+
+// Answer sets the option that a question is about.
+func (o *Options) Answer(q *Question, answer string) {
+	switch q.Option {
+	case "dates":
+		o.Dates = answer
+	case "decimal":
+		o.Decimal = answer
+	default:
+		o.RepeatedHour = answer
+	}
+}
+
+// Mistakes is the error for a file that must be corrected. Each entry names its place and remedy.
+type Mistakes []string
+
+// Error returns one mistake on each line.
+func (m Mistakes) Error() string { return strings.Join(m, "\n") }
+
+func mistake(format string, args ...any) error { return Mistakes{fmt.Sprintf(format, args...)} }
+
+// quote returns a cell or a name as it appears in a message.
+func quote(text string) string { return safetext.Quote(safetext.Chars(text, 60)) }
+
+// A File is a file of readings that has no mistakes. It is not safe for concurrent use.
+type File struct {
+	// Readings is how many readings Send will send. They lie from First to Last.
+	Readings    int64
+	First, Last time.Time
+
+	options  Options
+	source   source
+	date1904 bool
+
+	// What the first pass finds.
+	header         Place // the last one
+	isExport       bool
+	separator      byte // of a CSV file
+	titleNotes     notes
+	order          dateOrder
+	orderAssumed   bool
+	decimalComma   bool
+	streams        []*stream // in the order of the file
+	streamsByKey   map[streamKey]*stream
+	lastStream     *stream
+	sheetsWithRows map[string]bool
+
+	// What the second pass finds.
+	channels    []*channel
+	namingNotes notes
+	renamed     map[string]bool // the keys of Options.Rename that were used
+	sheetsApart bool            // each sheet has its own channels
+	all         sequence
+}
+
+// Check reads a whole file without sending anything. Its error is a *Question, Mistakes, or
+// that of the reader. It calls progress with the share of its work that is done, and stops
+// if that returns an error.
+func Check(file *io.SectionReader, o Options, progress func(float64) error) (*File, error) {
+	if err := o.Validate(); err != nil {
+		return nil, err
+	}
+	f := &File{options: o, streamsByKey: map[streamKey]*stream{}, sheetsWithRows: map[string]bool{}}
+	var err error
+	f.source, err = openSource(file, &f.options)
+	if err != nil {
+		return nil, err
+	}
+	switch source := f.source.(type) {
+	case *workbook:
+		f.date1904 = source.date1904
+	case *csvFile:
+		f.separator = source.separator
+	}
+	if err := f.survey(func(done float64) error { return progress(done / 2) }); err != nil {
+		return nil, err
+	}
+	secondHalf := func(done float64) error { return progress(0.5 + done/2) }
+	if err := f.findMistakes(secondHalf); err != nil {
+		return nil, err
+	}
+	if len(f.sheetsWithRows) > 1 && f.sheetsOverlap() {
+		f.sheetsApart = true
+		if err := f.findMistakes(secondHalf); err != nil {
+			return nil, err
+		}
+	}
+	if err := f.checkRenames(); err != nil {
+		return nil, err
+	}
+	if err := f.askAboutRepeatedHours(); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// Channels returns the sorted names of the channels that Send fills, by device.
+func (f *File) Channels() map[string][]string {
+	all := map[string][]string{}
+	for _, c := range f.channels {
+		if c.last.Channel != "" {
+			all[c.device] = append(all[c.device], c.name)
+		}
+	}
+	for _, names := range all {
+		slices.Sort(names)
+	}
+	return all
+}
+
+// Devices returns the sorted names of the devices that Send has readings for.
+func (f *File) Devices() []string { return slices.Sorted(maps.Keys(f.Channels())) }
+
+// A surveyor makes the first pass.
+type surveyor struct {
+	*File
+	dates     dateSurvey
+	decimal   decimalSurvey
+	columns   int
+	nameBytes int
+}
+
+func (f *File) survey(progress func(float64) error) error {
+	s := surveyor{File: f}
+	if err := f.walk(progress, s.addRow); err != nil {
+		return err
+	}
+	if len(f.sheetsWithRows) == 0 && !f.isExport { // the export of an empty period is no mistake
+		return f.noReadings()
+	}
+	var err error
+	if f.options.Dates != "" {
+		f.order = dateOrder(slices.Index(orderOptions, f.options.Dates))
+	} else {
+		f.order, f.orderAssumed, err = s.dates.decide()
+	}
+	if err != nil {
+		return err
+	}
+	mark := f.options.Decimal
+	if mark == "" {
+		mark, err = s.decimal.decide()
+	}
+	f.decimalComma = mark == "comma"
+	return err
+}
+
+func (f *File) noReadings() error {
+	if f.header == (Place{}) {
+		return noHeader(&f.options)
+	}
+	return mistake("there are no readings below the header in %s", f.header)
+}
+
+func (s *surveyor) addRow(r *row) error {
+	if r.kind != dataRow {
+		return nil
+	}
+	t := r.table
+	if t.device == none && t.entity == none && s.options.Device == "" {
+		return mistake(`%s: there is no column "device"; give --device, or name the column with --device-column`, t.at)
+	}
+	for i := range t.groups {
+		g := &t.groups[i]
+		if !g.hasValues(r.record) {
+			continue
+		}
+		s.sheetsWithRows[r.Sheet] = true
+		s.dates.add(r.times[i].date, r.times[i].cell, s.options.Now)
+		stream := s.streamOf(r, i)
+		for position, c := range g.valuesIn(r.record) {
+			if r.cells[c.index] == "" {
+				continue
+			}
+			column := stream.column(c.title, position)
+			if column == nil {
+				column = stream.addColumn(c.title, r.Place)
+				s.columns++
+				s.nameBytes += stream.size() + len(c.title)
+			}
+			x := parseCell(r.cells[c.index])
+			column.add(x)
+			if x.kind == numberCell && !r.isNumeric(c.index) && !t.decimalPoint {
+				s.decimal.add(x, s.separator)
+			}
+		}
+	}
+	if s.columns > MaxChannels || s.nameBytes > maxNameBytes {
+		return mistake("%s: the file has too many channels: an organisation may have %d, with names of up to 200 bytes; remove channels from the file",
+			r.Place, MaxChannels)
+	}
+	return nil
+}
+
+// findMistakes makes the second pass.
+func (f *File) findMistakes(progress func(float64) error) error {
+	f.nameChannels()
+	f.all = sequence{}
+	for _, s := range f.streams {
+		s.sequence = sequence{}
+	}
+	p := newPass(f, nil)
+	if err := p.run(progress); err != nil {
+		return err
+	}
+	f.Readings, f.First, f.Last = p.sent, p.first, p.last
+	return nil
+}

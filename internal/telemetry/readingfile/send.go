@@ -1,0 +1,198 @@
+package readingfile
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+)
+
+// batchSize is how many readings Send collects before it stores them.
+const batchSize = 20_000
+
+// A Store stores readings, and returns the outcome of each. With an error, it returns the
+// outcomes of those at the start that it has dealt with. Calls do not overlap.
+type Store func([]reading.Row) ([]reading.Outcome, error)
+
+// Send passes the file's readings to store in batches, each sorted by channel. With an error,
+// the report counts what has happened until then.
+func (f *File) Send(store Store, progress func(float64) error) (Report, error) {
+	s := &sender{store: store, newestFirst: f.isNewestFirst()}
+	p := newPass(f, s)
+	s.tally = &p.tally
+	err := p.run(progress)
+	if err == nil {
+		err = s.start(len(s.batch))
+	}
+	if lastErr := s.wait(); err == nil {
+		err = lastErr
+	}
+	if err == nil && p.sent != f.Readings {
+		err = errChanged
+	}
+	report := p.tally.Report
+	report.Skipped = append([]Skipped{}, report.Skipped...)
+	report.Notes = append([]Note{}, slices.Concat(f.sheetNotes(), f.titleNotes.all, f.namingNotes.all, p.tally.notes.all)...)
+	return report, err
+}
+
+// isNewestFirst reports whether the rows of most devices and series go back in time.
+func (f *File) isNewestFirst() bool {
+	balance := 0
+	for _, s := range f.streams {
+		balance += s.back - s.forward
+	}
+	return balance > 0
+}
+
+// sheetNotes names the sheets of a workbook that were not imported.
+func (f *File) sheetNotes() (all []Note) {
+	w, ok := f.source.(*workbook)
+	if !ok {
+		return nil
+	}
+	for _, s := range w.sheets {
+		if !f.sheetsWithRows[s.name] {
+			all = append(all, Note{Message: "The sheet " + quote(s.name) + " has no header with a time, or no readings", Count: 1, Examples: []Place{}})
+		}
+	}
+	for _, name := range w.hidden {
+		all = append(all, Note{Message: "The sheet " + quote(name) + " is hidden; to import it, give --sheet", Count: 1, Examples: []Place{}})
+	}
+	return all
+}
+
+// A sender stores whole rows in batches, and counts the outcomes. One batch is stored while
+// the next one is read.
+type sender struct {
+	store       Store
+	tally       *tally
+	newestFirst bool
+	batch       []pending // being filled
+
+	// While done is not nil, these belong to the goroutine that sends its result there.
+	done    chan error
+	storing []pending
+	rows    []reading.Row
+	order   []int
+}
+
+// A pending is a reading with the row that it comes from.
+type pending struct {
+	reading.Row
+	at      Place
+	row     int
+	outcome reading.Outcome
+}
+
+func (s *sender) add(r *row, x reading.Row) {
+	x.Text = strings.Clone(x.Text) // so that the row can be freed
+	s.batch = append(s.batch, pending{Row: x, at: r.Place, row: r.index})
+}
+
+// endRow stores a full batch. The rows at the last time stay behind, so that values at one
+// time are in one batch, where their order can be reversed.
+func (s *sender) endRow() error {
+	if len(s.batch) < batchSize {
+		return nil
+	}
+	end := len(s.batch)
+	last := s.batch[end-1].Time
+	for end > 0 && (s.batch[end-1].Time == last || s.batch[end-1].row == s.batch[end].row) {
+		end--
+	}
+	if end < batchSize/2 {
+		end = len(s.batch)
+	}
+	return s.start(end)
+}
+
+// start begins to store the first n readings of the batch, once those before them are stored.
+func (s *sender) start(n int) error {
+	if err := s.wait(); err != nil || n == 0 {
+		return err
+	}
+	s.storing, s.batch = s.batch[:n], append(s.storing[:0], s.batch[n:]...)
+	s.done = make(chan error, 1)
+	go func() { s.done <- s.storeSorted() }()
+	return nil
+}
+
+// wait counts the batch that is being stored, if any, when it has its outcomes.
+func (s *sender) wait() error {
+	if s.done == nil {
+		return nil
+	}
+	err := <-s.done
+	s.done = nil
+	s.count()
+	return err
+}
+
+func (s *sender) storeSorted() error {
+	s.order = s.order[:0]
+	for i := range s.storing {
+		s.order = append(s.order, i)
+	}
+	slices.SortFunc(s.order, s.compare)
+	s.rows = s.rows[:0]
+	for _, i := range s.order {
+		s.rows = append(s.rows, s.storing[i].Row)
+	}
+	outcomes, err := s.store(s.rows)
+	if len(outcomes) > len(s.rows) || err == nil && len(outcomes) < len(s.rows) {
+		return fmt.Errorf("the server accounted for %d of %d readings", len(outcomes), len(s.rows))
+	}
+	for i, outcome := range outcomes {
+		s.storing[s.order[i]].outcome = outcome
+	}
+	return err
+}
+
+// compare orders two readings of the batch by channel, and then oldest row first.
+func (s *sender) compare(i, j int) int {
+	a, b := &s.storing[i], &s.storing[j]
+	switch {
+	case a.Device != b.Device:
+		return strings.Compare(a.Device, b.Device)
+	case a.Channel != b.Channel:
+		return strings.Compare(a.Channel, b.Channel)
+	case s.newestFirst:
+		return cmp.Compare(j, i)
+	}
+	return cmp.Compare(i, j)
+}
+
+// count adds the batch's readings and rows to the report. Those without an outcome were not sent.
+func (s *sender) count() {
+	var stored, there, unsent bool
+	for i, x := range s.storing {
+		switch x.outcome {
+		case "":
+			unsent = true
+		case reading.Stored:
+			s.tally.Readings.Stored++
+			stored = true
+		case reading.AlreadyThere:
+			s.tally.Readings.AlreadyThere++
+			s.tally.notes.add(x.at, "already there", "Readings were already there: the history, or an earlier row, has the same value at the same time")
+			there = true
+		default:
+			s.tally.skipReading(&reason{string(x.outcome), x.outcome.Reason()}, x.at)
+		}
+		if i+1 < len(s.storing) && s.storing[i+1].row == x.row {
+			continue
+		}
+		switch {
+		case stored:
+			s.tally.Rows.Stored++
+		case there:
+			s.tally.Rows.AlreadyThere++
+		case !unsent:
+			s.tally.Rows.Skipped++
+		}
+		stored, there, unsent = false, false, false
+	}
+}

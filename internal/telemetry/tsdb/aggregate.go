@@ -1,0 +1,208 @@
+package tsdb
+
+import (
+	"errors"
+	"maps"
+	"slices"
+)
+
+// errEnough ends an aggregation that has more points than its limit.
+var errEnough = errors.New("enough")
+
+// Aggregate returns the numbers from one time to before another, by the periods of a grid.
+// It widens the time to whole periods, and stops early once it has more than limit points.
+//
+// It takes the hourly aggregates, and reads finer data only for hours that a period's border
+// divides. Where that has expired, a stored aggregate counts whole, in one period.
+func (v *view) Aggregate(from, to int64, grid Grid, limit int) ([]Point, error) {
+	cal, err := newCalendar(grid)
+	if err != nil {
+		return nil, err
+	}
+	from, to = clamp(from, to)
+	if from == to {
+		return nil, nil
+	}
+	from, to = clamp(cal.periodOf(from).start, cal.periodOf(to-1).end)
+	a := aggregation{v: v, cal: cal, span: period{from, to}, limit: limit, periods: periodSet{latest: grid.Latest}}
+	if err := a.run(); err != nil && !errors.Is(err, errEnough) {
+		return nil, err
+	}
+	return a.periods.sorted(), nil
+}
+
+// An aggregation is one call of Aggregate.
+type aggregation struct {
+	v       *view
+	cal     *calendar
+	span    period
+	limit   int
+	periods periodSet
+	finer   []bucket // scratch space for one hour
+}
+
+func (a *aggregation) run() error {
+	x := a.v.blocks
+	err := x.each(days, floor(a.span.start, day), a.span.end, func(points []Point) error { return a.add(days, points) })
+	if err != nil {
+		return err
+	}
+	err = x.each(hours, floor(a.span.start, hour), a.span.end, func(points []Point) error {
+		for i := range points {
+			if err := a.addHour(points[i : i+1]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	head := between(a.v.head, a.span.start, a.span.end)
+	if a.cal.Latest {
+		return a.add(raw, head)
+	}
+	return a.v.unflushed(head, func(points []Point) error { return a.add(raw, points) })
+}
+
+// addHour adds the aggregate of one hour or, if a period's border divides it, its finer data.
+func (a *aggregation) addHour(whole []Point) error {
+	start := whole[0].Time
+	if !a.cal.Latest && a.cal.periodOf(start).end >= start+hour {
+		return a.add(hours, whole)
+	}
+	a.finer = a.finer[:0]
+	var found int64
+	for _, t := range [...]tier{minutes, raw} {
+		err := a.v.blocks.each(t, start, start+hour, func(points []Point) error {
+			found += countOf(points)
+			a.finer = a.group(a.finer, t, points)
+			if len(a.finer)/2 > a.limit { // a period may be there once for each tier
+				return errEnough
+			}
+			return a.v.cancelled()
+		})
+		if errors.Is(err, errEnough) {
+			return a.addBuckets(a.finer)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if found < whole[0].Count {
+		return a.add(hours, whole)
+	}
+	return a.addBuckets(a.finer)
+}
+
+func (a *aggregation) add(t tier, points []Point) error {
+	a.finer = a.group(a.finer[:0], t, points)
+	return a.addBuckets(a.finer)
+}
+
+// group appends the numbers among sorted points of a tier, combined by period.
+func (a *aggregation) group(buckets []bucket, t tier, points []Point) []bucket {
+	var middle int64
+	if a.cal.Step >= t.span() || a.cal.Latest {
+		middle = t.span() / 2 // an aggregate belongs to the period that has most of it
+	}
+	for i := range points {
+		p := points[i]
+		p.Time += middle
+		if p.Count == 0 || !a.span.has(p.Time) {
+			continue
+		}
+		start := a.cal.periodOf(p.Time).start
+		if n := len(buckets); n > 0 && buckets[n-1].start == start {
+			a.periods.combine(&buckets[n-1].Point, p)
+		} else {
+			buckets = append(buckets, bucket{start, p})
+		}
+	}
+	return buckets
+}
+
+func (a *aggregation) addBuckets(buckets []bucket) error {
+	for _, b := range buckets {
+		a.periods.add(b)
+	}
+	if a.periods.len() > a.limit {
+		return errEnough
+	}
+	return nil
+}
+
+// A bucket is what is known so far of the period that begins at start.
+type bucket struct {
+	start int64
+	Point
+}
+
+// A periodSet combines buckets by their start. Most come in order, and slices hold those in
+// a third of the memory of a map.
+type periodSet struct {
+	latest  bool // as in Grid
+	starts  []int64
+	ordered []Point
+	late    map[int64]Point // of periods that starts has passed, and does not have
+}
+
+// combine adds q to p.
+func (s *periodSet) combine(p *Point, q Point) {
+	if !s.latest {
+		p.add(q)
+	} else if byTime(*p, q) <= 0 {
+		*p = q
+	}
+}
+
+func (s *periodSet) add(b bucket) {
+	if !s.latest {
+		b.Time, b.Nanos, b.Residue = b.start, 0, 0
+	}
+	if n := len(s.starts); n == 0 || s.starts[n-1] < b.start {
+		s.starts = append(s.starts, b.start)
+		s.ordered = append(s.ordered, b.Point)
+		return
+	}
+	if i, found := slices.BinarySearch(s.starts, b.start); found {
+		s.combine(&s.ordered[i], b.Point)
+		return
+	}
+	if old, ok := s.late[b.start]; ok {
+		s.combine(&old, b.Point)
+		b.Point = old
+	}
+	if s.late == nil {
+		s.late = map[int64]Point{}
+	}
+	s.late[b.start] = b.Point
+}
+
+func (s *periodSet) len() int { return len(s.ordered) + len(s.late) }
+
+func (s *periodSet) sorted() []Point {
+	all := slices.AppendSeq(s.ordered, maps.Values(s.late))
+	slices.SortFunc(all, byTime)
+	return all
+}
+
+// unflushed calls fn with those readings of the head that the blocks do not have.
+func (v *view) unflushed(head []Point, fn func([]Point) error) error {
+	for len(head) > 0 {
+		stored, next, err := v.blocks.load(raw, head[0].instant())
+		if err != nil {
+			return err
+		}
+		n := searchInstant(head, next)
+		fresh := head[:n]
+		if len(stored) > 0 && byTime(stored[len(stored)-1], head[0]) >= 0 {
+			_, fresh = union(stored, fresh, false)
+		}
+		if err := fn(fresh); err != nil {
+			return err
+		}
+		head = head[n:]
+	}
+	return nil
+}

@@ -1,0 +1,280 @@
+package tsdb
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// endOfTime is later than every reading, and leaves the top byte of a key's time for the tier.
+const endOfTime = 1 << 48
+
+// blocks reads and rewrites the blocks of one channel. Within a tier they do not overlap,
+// and all readings at one time are in one block.
+type blocks struct {
+	o       *org
+	it      *pebble.Iterator
+	channel int64
+	grown   int64                 // bytes written, less those deleted
+	cache   [days + 1]cachedBlock // the last one that load returned, by tier
+}
+
+// A cachedBlock is a decoded block with the period whose points belong in it.
+type cachedBlock struct {
+	points   []Point
+	from, to instant
+}
+
+func newBlocks(o *org, it *pebble.Iterator, channel int64) *blocks {
+	return &blocks{o: o, it: it, channel: channel}
+}
+
+// key ends with the block's tier and millisecond, and then its nanoseconds unless they are 0.
+func (x *blocks) key(t tier, at instant) []byte {
+	k := key(x.o.id, keyBlock, x.channel, int64(t)<<56|at.milli)
+	if at.nanos == 0 {
+		return k
+	}
+	return binary.BigEndian.AppendUint32(k, uint32(at.nanos))
+}
+
+// splitBlockKey returns a block's key up to its tier, and the time of its first point.
+func splitBlockKey(id auth.OrgID, k []byte) (prefix []byte, start instant) {
+	at := 2 + len(id) + 1 + 8 // version, length, organisation, kind, channel
+	start.milli = int64(binary.BigEndian.Uint64(k[at:])) & (endOfTime - 1)
+	if nanos := k[at+8:]; len(nanos) == 4 {
+		start.nanos = int32(binary.BigEndian.Uint32(nanos))
+	}
+	return k[:at+1], start
+}
+
+// parseBlockKey returns a block's channel, its tier and the time of its first point.
+func parseBlockKey(id auth.OrgID, k []byte) (channel int64, t tier, start instant) {
+	prefix, start := splitBlockKey(id, k)
+	last := len(prefix) - 1
+	return lastNumber(prefix[:last]), tier(prefix[last]), start
+}
+
+// start returns the time of the first point in the current block.
+func (x *blocks) start() instant {
+	_, start := splitBlockKey(x.o.id, x.it.Key())
+	return start
+}
+
+// size returns the bytes of the current block.
+func (x *blocks) size() int64 { return int64(len(x.it.Key()) + len(x.it.Value())) }
+
+// seek moves to the block where a point at that time belongs, if the tier has any.
+func (x *blocks) seek(t tier, at instant) bool {
+	x.it.SetBounds(x.key(t, instant{}), x.key(t, instant{milli: endOfTime}))
+	return x.it.SeekLT(x.key(t, at.next())) || x.it.Error() == nil && x.it.First()
+}
+
+func (x *blocks) read(t tier) ([]Point, error) {
+	b, err := x.o.sealer.Open(nil, x.it.Value(), x.it.Key())
+	if err != nil {
+		return nil, err
+	}
+	return decodeBlock(t, b)
+}
+
+// load returns the block where a point at that time belongs, and the start of the next one.
+// The caller must not change the points.
+func (x *blocks) load(t tier, at instant) (points []Point, next instant, err error) {
+	if c := x.cache[t]; !at.before(c.from) && at.before(c.to) {
+		return c.points, c.to, nil
+	}
+	c := cachedBlock{to: instant{milli: endOfTime}}
+	if x.seek(t, at) {
+		if start := x.start(); !at.before(start) {
+			c.from = start
+		}
+		if c.points, err = x.read(t); err != nil {
+			return nil, c.to, err
+		}
+		if x.it.Next() {
+			c.to = x.start()
+		}
+	}
+	if err := x.it.Error(); err != nil {
+		return nil, c.to, err
+	}
+	x.cache[t] = c
+	return c.points, c.to, nil
+}
+
+// each calls fn with the points of a tier from one time to before another, block by block.
+// fn may use x, and must not change the points.
+func (x *blocks) each(t tier, from, to int64, fn func([]Point) error) error {
+	for at := (instant{milli: from}); at.milli < min(to, endOfTime); {
+		points, next, err := x.load(t, at)
+		if err != nil {
+			return err
+		}
+		if points = between(points, from, to); len(points) > 0 {
+			if err := fn(points); err != nil {
+				return err
+			}
+		}
+		at = next
+	}
+	return nil
+}
+
+func (x *blocks) write(b *pebble.Batch, t tier, points []Point) {
+	size := blockPoints
+	if t == hours {
+		size /= 8 // the last block is rewritten at every flush
+	}
+	for len(points) > 0 {
+		last := points[min(size, len(points))-1]
+		n := searchInstant(points, last.instant().next())
+		x.grown += x.o.set(b, x.key(t, points[0].instant()), encodeBlock(t, points[:n]))
+		points = points[n:]
+	}
+}
+
+// remove deletes the current block.
+func (x *blocks) remove(b *pebble.Batch) {
+	x.grown -= x.size()
+	_ = b.Delete(x.it.Key(), nil) // fails only on a closed batch
+}
+
+// merge adds sorted points to a tier, and returns those that are new. Aggregates of the
+// same period add up.
+func (x *blocks) merge(b *pebble.Batch, t tier, points []Point) (added []Point, err error) {
+	for len(points) > 0 {
+		var old []Point
+		n := len(points)
+		if x.seek(t, points[0].instant()) {
+			if old, err = x.read(t); err != nil {
+				return nil, err
+			}
+			x.remove(b)
+			if x.it.Next() {
+				n = searchInstant(points, x.start())
+			}
+		}
+		if err := x.it.Error(); err != nil {
+			return nil, err
+		}
+		merged, fresh := union(old, points[:n], t != raw)
+		x.write(b, t, merged)
+		if points = points[n:]; added == nil {
+			added = fresh
+		} else {
+			added = append(added, fresh...)
+		}
+	}
+	return added, nil
+}
+
+// cut removes the points of a tier before a time, and returns them folded by step.
+func (x *blocks) cut(b *pebble.Batch, t tier, before, step int64) (removed []Point, err error) {
+	for ok := x.seek(t, instant{}); ok && x.start().milli < before; ok = x.it.Next() {
+		points, err := x.read(t)
+		if err != nil {
+			return nil, err
+		}
+		n := search(points, before)
+		x.remove(b)
+		x.write(b, t, points[n:])
+		removed = append(removed, fold(points[:n], step)...)
+	}
+	return fold(removed, step), x.it.Error()
+}
+
+// union merges two sorted lists, and returns also the points of more that are new.
+// With add, the lists hold aggregates, and those of one period add up.
+func union(old, more []Point, add bool) (all, fresh []Point) {
+	if len(old) == 0 || len(more) == 0 || byTime(old[len(old)-1], more[0]) < 0 {
+		return append(slices.Clip(old), more...), slices.Clip(more)
+	}
+	all = make([]Point, 0, len(old)+len(more))
+	for len(more) > 0 {
+		at := more[0].instant()
+		earlier := searchInstant(old, at)
+		all = append(all, old[:earlier]...)
+		var had, got []Point
+		had, old = splitAtOneTime(old[earlier:], at)
+		got, more = splitAtOneTime(more, at)
+		if add && len(had) > 0 {
+			sum := had[0]
+			sum.add(got[0])
+			all = append(all, sum)
+			continue
+		}
+		merged, added := unionAtOneTime(had, got)
+		all = append(all, merged...)
+		fresh = append(fresh, added...)
+	}
+	return append(all, old...), fresh
+}
+
+// splitAtOneTime returns the first points, as far as they are at one time, and the rest.
+func splitAtOneTime(points []Point, at instant) (same, rest []Point) {
+	n := 0
+	for n < len(points) && points[n].instant() == at {
+		n++
+	}
+	return points[:n], points[n:]
+}
+
+// unionAtOneTime is union for readings at one time. A value that came again takes its later
+// place, so that the last value is the one that was sent last.
+func unionAtOneTime(old, more []Point) (all, fresh []Point) {
+	if len(old) == 0 {
+		return more, more
+	}
+	if len(more) == 0 {
+		return old, nil
+	}
+	later := make(map[Point]bool, len(more)) // false once old has it too
+	for _, p := range more {
+		later[p] = true
+	}
+	for _, p := range old {
+		if later[p] {
+			later[p] = false
+		} else {
+			all = append(all, p)
+		}
+	}
+	for _, p := range more {
+		if later[p] {
+			fresh = append(fresh, p)
+		}
+	}
+	return append(all, more...), fresh
+}
+
+// pending returns the readings in a head, sorted and without repeats.
+func pending(head []byte, since int64) []Point {
+	points := make([]Point, 0, len(head)/4)
+	increasing := true
+	for d := (decoder{b: head}); len(d.b) > 0; {
+		p := d.reading(since)
+		if n := len(points); n > 0 && byTime(points[n-1], p) >= 0 {
+			increasing = false
+		}
+		points, since = append(points, p), p.Time
+	}
+	if increasing {
+		return points
+	}
+	slices.SortStableFunc(points, byTime)
+	unique := points[:0]
+	for len(points) > 0 {
+		var same []Point
+		same, points = splitAtOneTime(points, points[0].instant())
+		for i, p := range same {
+			if !slices.Contains(same[i+1:], p) {
+				unique = append(unique, p)
+			}
+		}
+	}
+	return unique
+}

@@ -1,0 +1,53 @@
+package tsdb
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A Database is a Store in this process or another. Store documents the methods.
+type Database interface {
+	Upkeep
+	Append(ctx context.Context, id auth.OrgID, readings []Reading, at *uint64) ([]Outcome, error)
+	Position(ctx context.Context, id auth.OrgID) (uint64, error)
+	Bytes(ctx context.Context, id auth.OrgID) (int64, error)
+	Names(ctx context.Context, id auth.OrgID, source string) ([]Name, error)
+	Read(ctx context.Context, id auth.OrgID, name Name, fn func(View) error) (found bool, err error)
+	Delete(ctx context.Context, id auth.OrgID, name Name) error
+	Close() error
+}
+
+// Upkeep is the housekeeping and the backups of a Database.
+type Upkeep interface {
+	Orgs() ([]auth.OrgID, error)
+	Unflushed() int64
+	Flush(ctx context.Context, id auth.OrgID) error
+	Expire(ctx context.Context, id auth.OrgID, keep Retention, now time.Time) error
+	Drop(id auth.OrgID) error
+	Snapshot() (Snapshot, error)
+	Import(ctx context.Context, id auth.OrgID, records Records) error
+}
+
+// Records passes stored records to add, which must not keep the slices.
+type Records = func(add func(key, value []byte) error) error
+
+// A View queries one channel. Its periods include from and exclude to.
+type View interface {
+	// Readings calls fn with the readings of a period, in order, some at a time.
+	Readings(from, to int64, fn func([]Point) error) error
+	// Aggregate returns the numbers of a period by the periods of a grid. It stops once it has more than limit.
+	Aggregate(from, to int64, grid Grid, limit int) ([]Point, error)
+	// Last returns the latest reading, if any is left.
+	Last() (last Point, ok bool, err error)
+	// Live returns the reading that arrived last in an event. Imports do not change it.
+	Live() (last Reading, ok bool, err error)
+}
+
+// A Snapshot is a whole Database at one moment. Close it first.
+type Snapshot interface {
+	// Export returns the records of an organisation, for Import.
+	Export(id auth.OrgID) Records
+	Close() error
+}

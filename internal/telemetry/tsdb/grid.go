@@ -1,0 +1,150 @@
+package tsdb
+
+import (
+	"time"
+	_ "time/tzdata" // a container may have no zone files
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+)
+
+// A Grid divides time into the periods of an Aggregate. Lengths are in milliseconds.
+type Grid struct {
+	Step   int64
+	Origin int64 // a time at which a period starts
+	Cut    int64 // if not 0, each step is two periods, and the first is this long
+	// Zone, as for LoadZone, replaces Origin and Cut. Periods then follow the zone's clocks: days
+	// start at midnight and may have 23 or 25 hours, and weeks start on Monday.
+	Zone string
+	// Latest asks for the last number of each period, at its own time, instead of an aggregate.
+	// Where readings have expired, that is a stored aggregate, in the middle of its time.
+	Latest bool
+}
+
+// firstMonday is 5 January 1970.
+const firstMonday = 4 * day
+
+// A period is a time from start to before end.
+type period struct{ start, end int64 }
+
+func (p period) has(t int64) bool { return p.start <= t && t < p.end }
+
+// A calendar finds the periods of a Grid.
+type calendar struct {
+	Grid
+	zone *time.Location
+	last period // times mostly come in order
+}
+
+func newCalendar(g Grid) (*calendar, error) {
+	if g.Step < 1 || g.Step > endOfTime || g.Cut < 0 || g.Cut >= g.Step {
+		return nil, errs.E(errs.Invalid, "the step must be at least 1ms, and shorter than 8,000 years")
+	}
+	c := &calendar{Grid: g}
+	if g.Zone == "" {
+		return c, nil
+	}
+	zone, err := LoadZone(g.Zone)
+	if err != nil {
+		return nil, err
+	}
+	c.zone, c.Origin = zone, 0
+	if g.Step%(7*day) == 0 {
+		c.Origin = firstMonday
+	}
+	return c, nil
+}
+
+// LoadZone returns the time zone with a name such as Europe/Berlin, or an offset such as +05:30.
+func LoadZone(name string) (*time.Location, error) {
+	if t, err := time.Parse("-07:00", name); err == nil {
+		_, offset := t.Zone()
+		return time.FixedZone(name, offset), nil
+	}
+	zone, err := time.LoadLocation(name)
+	if err != nil || name == "Local" {
+		return nil, errs.E(errs.Invalid, "zone: %.60q is not a time zone such as UTC, Europe/Berlin or +05:30", name)
+	}
+	return zone, nil
+}
+
+// periodOf returns the period that has a time.
+func (c *calendar) periodOf(t int64) period {
+	if c.last.has(t) {
+		return c.last
+	}
+	if c.zone != nil {
+		c.last = period{c.localStart(t), c.localEnd(t)}
+		return c.last
+	}
+	start := c.startAt(t, 0)
+	if t < start+c.Cut {
+		c.last = period{start, start + c.Cut}
+	} else {
+		c.last = period{start + c.Cut, start + c.Step}
+	}
+	return c.last
+}
+
+// startAt returns the start of the step that has t, on a clock that is offset ahead of UTC.
+func (c *calendar) startAt(t, offset int64) int64 {
+	into := (t + offset - c.Origin) % c.Step
+	if into < 0 {
+		into += c.Step
+	}
+	return t - into
+}
+
+// offsetAt returns how far the zone is ahead of UTC at a time, and for how long that holds.
+func (c *calendar) offsetAt(t int64) (offset int64, valid period) {
+	local := time.UnixMilli(t).In(c.zone)
+	_, seconds := local.Zone()
+	from, to := local.ZoneBounds()
+	valid = period{from.UnixMilli(), to.UnixMilli()}
+	if to.IsZero() {
+		valid.end = 4 * endOfTime
+	} else if valid.end <= t { // ZoneBounds is a day early at the end of far leap years
+		valid.end = floor(t, day) + day
+	}
+	if from.IsZero() {
+		valid.start = -4 * endOfTime
+	}
+	return int64(seconds) * 1000, valid
+}
+
+// startsAtChange reports whether a period starts at a time at which the clocks are changed.
+// An hour that the clocks show twice is two periods, but a day is always one.
+func (c *calendar) startsAtChange(t int64) bool {
+	before, _ := c.offsetAt(t - 1)
+	after, _ := c.offsetAt(t)
+	start := c.startAt(t, after)
+	if c.Step <= hour && start == t {
+		return true
+	}
+	return c.startAt(t-1, before)+before != start+after
+}
+
+func (c *calendar) localStart(t int64) int64 {
+	for {
+		offset, valid := c.offsetAt(t)
+		if start := c.startAt(t, offset); start > valid.start {
+			return start
+		}
+		if c.startsAtChange(valid.start) {
+			return valid.start
+		}
+		t = valid.start - 1
+	}
+}
+
+func (c *calendar) localEnd(t int64) int64 {
+	for {
+		offset, valid := c.offsetAt(t)
+		if end := c.startAt(t, offset) + c.Step; end < valid.end {
+			return end
+		}
+		if c.startsAtChange(valid.end) {
+			return valid.end
+		}
+		t = valid.end
+	}
+}

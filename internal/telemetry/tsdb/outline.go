@@ -1,0 +1,126 @@
+package tsdb
+
+import (
+	"bytes"
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A tally counts readings, and knows the period in milliseconds that they are in.
+type tally struct {
+	count    int64
+	from, to int64 // to is excluded
+}
+
+func (t *tally) add(count, from, to int64) {
+	if t.count == 0 {
+		t.from, t.to = from, to
+	}
+	t.count += count
+	t.from, t.to = min(t.from, from), max(t.to, to)
+}
+
+// Outline returns the small records that a Salvage needs to reach the readings of an Export
+// and to name those that are lost. These are the records of the channels, the horizon and the
+// position as they are, the key of each block with its number of points, and for each channel
+// a tally of the readings that are only in the journal.
+//
+// It calls pace for each record of the journal, because it passes none of them on.
+func Outline(org auth.OrgID, sealer Sealer, export Records, pace func()) Records {
+	return func(add func(key, value []byte) error) error {
+		through, unflushed := map[int64]int64{}, map[int64]tally{}
+		var plain []byte
+		err := export(func(k, value []byte) error {
+			// A record that cannot be opened has no readings to lose, and must not stop a backup.
+			var d decoder
+			d.b, d.err = sealer.Open(plain[:0], value, k)
+			plain = d.b
+			switch kind := kindOfKey(k); kind {
+			case keyChannel:
+				through[lastNumber(k)] = d.channel().through
+			case keyJournal4, keyJournal:
+				pace()
+				d.storedEntries(kind, func(e entry) {
+					if last, known := through[e.channel]; known && lastNumber(k) > last {
+						t := unflushed[e.channel]
+						t.add(1, e.point.Time, e.point.Time+1)
+						unflushed[e.channel] = t
+					}
+				})
+				return nil
+			case keyBlock:
+				d.number() // the version
+				return add(k, binary.AppendUvarint(nil, d.number()))
+			}
+			return add(k, value)
+		})
+		if err != nil {
+			return err
+		}
+		for _, id := range slices.Sorted(maps.Keys(unflushed)) {
+			t := unflushed[id]
+			var value []byte
+			for _, n := range [...]int64{t.count, t.from, t.to} {
+				value = binary.AppendVarint(value, n)
+			}
+			if err := add(key(org, keyUnflushed, id), value); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// An outlinedBlock is a block that an Outline lists.
+type outlinedBlock struct {
+	start  instant
+	points int64
+	found  bool // in the Export
+}
+
+// ReadOutline takes the Outline of the Export, before Filter is called. If that fails, the
+// Salvage uses the channels that it got, and can only estimate the loss.
+func (s *Salvage) ReadOutline(outline Records) error {
+	err := outline(func(k, value []byte) error {
+		d := decoder{b: value}
+		switch kindOfKey(k) {
+		case keyChannel:
+			return s.addChannel(k, value)
+		case keyBlock:
+			id, t, start := parseBlockKey(s.org, k)
+			if c := s.channels[id]; c != nil {
+				c.blocks[t] = append(c.blocks[t], outlinedBlock{start: start, points: int64(d.number())})
+			}
+		case keyUnflushed:
+			if c := s.channels[lastNumber(k)]; c != nil {
+				c.unflushed = tally{count: d.signed(), from: d.signed(), to: d.signed()}
+			}
+		case keyHorizon:
+			d.b, d.err = s.sealer.Open(nil, value, k)
+			s.horizon = d.signed()
+			s.others[string(k)] = bytes.Clone(value)
+		default:
+			s.others[string(k)] = bytes.Clone(value)
+		}
+		return d.err
+	})
+	s.outlined = err == nil
+	return err
+}
+
+// blockAt returns the outlined block where a point at that time belongs, or nil.
+func (c *salvagedChannel) blockAt(t tier, at instant) *outlinedBlock {
+	after, _ := slices.BinarySearchFunc(c.blocks[t], at, func(b outlinedBlock, at instant) int {
+		if at.before(b.start) {
+			return 1
+		}
+		return -1
+	})
+	if after == 0 {
+		return nil
+	}
+	return &c.blocks[t][after-1]
+}

@@ -1,0 +1,115 @@
+package tsdb
+
+import (
+	"bytes"
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// Whichever run of an export without an Outline is lost, the rest imports, and the Loss covers each missing reading.
+func TestSalvage(t *testing.T) {
+	s, names := open(t, vfs.NewMem()), []Name{celsius, {"t:d", "volts"}}
+	r := rand.New(rand.NewPCG(1, 1))
+	for round := range int64(8) {
+		var batch []Reading
+		for i := range int64(3000) {
+			batch = append(batch, Reading{Name: names[i%2], Time: someDay + round*day + i*1000, Value: r.Float64()})
+		}
+		_, err := s.Append(t.Context(), "a", batch, nil)
+		must(t, err)
+		if round < 7 {
+			must(t, s.Flush(t.Context(), "a"))
+		}
+	}
+	times := func(s *Store, name Name) map[int64]bool {
+		all := map[int64]bool{}
+		_, err := s.Read(t.Context(), "a", name, func(v View) error {
+			return v.Readings(0, math.MaxInt64, func(points []Point) error {
+				for _, p := range points {
+					all[p.Time] = true
+				}
+				return nil
+			})
+		})
+		must(t, err)
+		return all
+	}
+	snapshot, err := s.Snapshot()
+	must(t, err)
+	defer snapshot.Close()
+	var export [][2][]byte
+	must(t, snapshot.Export("a")(func(k, v []byte) error {
+		export = append(export, [2][]byte{bytes.Clone(k), bytes.Clone(v)})
+		return nil
+	}))
+	bounded := 0
+	for first := range export {
+		end := first + 1 + r.IntN(3)
+		salvage, restored := NewSalvage("a", s.orgs["a"].sealer), open(t, vfs.NewMem())
+		must(t, restored.Import(t.Context(), "a", salvage.Filter(func(add func(k, v []byte) error) error {
+			for i, record := range export {
+				if i == first {
+					salvage.Gap()
+				}
+				if i < first || i >= end {
+					must(t, add(record[0], record[1]))
+				}
+			}
+			return nil
+		})))
+		must(t, restored.Flush(t.Context(), "a"))
+		checkSalvagedBytes(t, restored)
+		loss, gone := salvage.Loss(), 0
+		for _, name := range names {
+			left := times(restored, name)
+			if len(left) == 0 {
+				gone++
+				continue
+			}
+			var period *Period
+			for _, c := range loss.Channels {
+				if c.Name == name {
+					period = c.Readings
+				}
+			}
+			if period != nil && !period.From.IsZero() && !period.To.IsZero() {
+				bounded++
+			}
+			for at := range times(s, name) {
+				recent := loss.Recent && at >= someDay+7*day
+				named := period != nil && at >= period.From.UnixMilli() && (period.To.IsZero() || at < period.To.UnixMilli())
+				if !left[at] && !recent && !named {
+					t.Fatalf("without records %d to %d, %v at %d is lost, but not in %+v", first, end, name, at, loss)
+				}
+			}
+		}
+		if gone != loss.Unnamed {
+			t.Errorf("without records %d to %d, %d channels are gone: %+v", first, end, gone, loss)
+		}
+	}
+	if bounded == 0 {
+		t.Error("no loss was narrowed down to a period")
+	}
+}
+
+// checkSalvagedBytes compares the count for the quota with the blocks that are left.
+func checkSalvagedBytes(t *testing.T, s *Store) {
+	t.Helper()
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: key("a", keyBlock), UpperBound: key("a", keyEnd)})
+	must(t, err)
+	var difference int64
+	for it.First(); it.Valid(); it.Next() {
+		difference -= int64(len(it.Key()) + len(it.Value()))
+	}
+	must(t, it.Close())
+	for _, c := range s.orgs["a"].sources[celsius.Source] {
+		difference += c.bytes
+	}
+	if difference != 0 {
+		t.Errorf("the count is off by %d bytes", difference)
+	}
+}

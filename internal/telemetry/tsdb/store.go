@@ -1,0 +1,235 @@
+package tsdb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/corruption"
+	"github.com/keepmq/keepmq/internal/storage/dbrepair"
+	"github.com/keepmq/keepmq/internal/storage/pebblefs"
+)
+
+// leastFree is the disk space below which no readings are added. The message store
+// stops earlier, so what it has acknowledged still fits.
+const leastFree = 64 << 20
+
+// A Sealer encrypts with the key of one organisation.
+type Sealer interface {
+	Seal(dst, plaintext, additional []byte) []byte
+	Open(dst, sealed, additional []byte) ([]byte, error)
+}
+
+// Options say where a Store keeps its data. All but FS, Quota and Replica are required.
+type Options struct {
+	Dir     string
+	FS      vfs.FS // nil: the disk
+	Sealer  func(context.Context, auth.OrgID) (Sealer, error)
+	Quota   func(context.Context, auth.OrgID) (int64, error) // the bytes that an organisation may use; nil: any
+	Log     *slog.Logger
+	Aside   string                        // the folder that damaged files are moved to
+	Damaged func(corruption.Report) error // is told of each during Open
+	Replica Replica                       // if not nil, it is used instead of a store in Dir
+}
+
+// A Replica is a store that a cluster replicates and this node leads.
+type Replica interface {
+	DB() *pebble.DB
+	// Commit writes a batch once a majority of nodes has it on disk.
+	Commit(*pebble.Batch) error
+}
+
+// A Store holds the history of all organisations. It is safe for concurrent use.
+type Store struct {
+	options   Options
+	db        *pebble.DB
+	witness   *dbrepair.Witness
+	unflushed atomic.Int64 // bytes of all journals
+
+	life context.Context // ends when the store fails
+	stop context.CancelCauseFunc
+
+	writing sync.Mutex // one commit at a time
+	users   sync.WaitGroup
+
+	mu     sync.Mutex // guards the fields below
+	orgs   map[auth.OrgID]*org
+	closed bool
+}
+
+// Open checks, repairs and opens the store in o.Dir, or creates it. The caller
+// makes sure that no other process has it open.
+func Open(o Options) (*Store, error) {
+	if o.FS == nil {
+		o.FS = vfs.Default
+	}
+	if o.Quota == nil {
+		o.Quota = func(context.Context, auth.OrgID) (int64, error) { return math.MaxInt64, nil }
+	}
+	s := &Store{options: o, orgs: map[auth.OrgID]*org{}}
+	s.life, s.stop = context.WithCancelCause(context.Background())
+	if o.Replica != nil {
+		s.db = o.Replica.DB()
+		return s, nil
+	}
+	guard := pebblefs.New(o.FS, s.fail, func() bool { return false })
+	s.witness = dbrepair.NewWitness(guard, o.Dir, orgOfKey)
+	options := StoreOptions()
+	options.FS, options.Logger = s.witness, logger{s}
+	err := repair(o)
+	if err == nil {
+		s.db, err = pebble.Open(o.Dir, options)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open history in %s: %w; if it is damaged, restore a backup or move this folder away", o.Dir, err)
+	}
+	guard.Arm()
+	return s, nil
+}
+
+// StoreOptions returns the settings of a store of readings.
+func StoreOptions() *pebble.Options {
+	options := &pebble.Options{FormatMajorVersion: pebble.FormatWALSyncChunks, MemTableSize: 8 << 20, MemTableStopWritesThreshold: 4,
+		CacheSize: 16 << 20, FlushDelayDeleteRange: time.Second}
+	// A flush rewrites the last block of every channel. Small upper levels free the old copies soon.
+	options.L0CompactionThreshold, options.LBaseMaxBytes = 2, 8<<20
+	options.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone }) // values are sealed
+	return options
+}
+
+// repair needs no pass over the data afterwards: every record stands by itself.
+func repair(o Options) error {
+	plan, err := dbrepair.Inspect(o.FS, o.Dir)
+	if err != nil {
+		return err
+	}
+	if err := plan.Repair(o.Aside); err != nil || len(plan.Findings) == 0 {
+		return err
+	}
+	for _, f := range plan.Findings {
+		r := corruption.Report{File: o.FS.PathJoin(o.FS.PathBase(o.Dir), f.File), Problem: f.Problem, To: f.To}
+		orgs := f.Owners
+		if n := len(f.Keys); n > 0 && string(orgOfKey(f.Keys[0].First)) == string(orgOfKey(f.Keys[n-1].Last)) {
+			orgs = []string{string(orgOfKey(f.Keys[0].First))}
+		}
+		for _, org := range orgs {
+			r.Losses = append(r.Losses, corruption.Loss{Org: org, What: "readings of the history"})
+		}
+		if f.Lost && orgs == nil {
+			r.Losses = []corruption.Loss{{What: "possibly readings of the history"}}
+		}
+		if err := o.Damaged(r); err != nil {
+			return err
+		}
+	}
+	return plan.Done()
+}
+
+func (s *Store) fail(cause error) {
+	s.options.Log.Error("the history store has failed; check the disk, then restart. Events wait in their queue meanwhile", "err", cause)
+	s.stop(errs.Wrap(errs.Unavailable, cause, "the history store has failed; the server must be restarted"))
+}
+
+// await runs fn, unless the store fails: then Pebble may never return.
+func (s *Store) await(fn func() error) error {
+	done := make(chan error, 1)
+	if s.life.Err() == nil {
+		go func() { done <- fn() }()
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-s.life.Done():
+		return context.Cause(s.life)
+	}
+}
+
+func (s *Store) commit(b *pebble.Batch, o *pebble.WriteOptions) error {
+	if b.Empty() {
+		return nil
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if r := s.options.Replica; r != nil {
+		return errors.Join(r.Commit(b), b.Close())
+	}
+	return s.await(func() error {
+		if err := errors.Join(s.witness.Commit(s.db, b, o), b.Close()); err != nil {
+			s.fail(err)
+		}
+		return context.Cause(s.life)
+	})
+}
+
+func (s *Store) needRoom() error {
+	if u, err := s.options.FS.GetDiskUsage(s.options.Dir); err == nil && u.AvailBytes < leastFree {
+		return errs.E(errs.Unavailable, "the disk of the history is almost full; free some space")
+	}
+	return nil
+}
+
+// Close waits for running calls and closes the store.
+func (s *Store) Close() error {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	return s.await(func() error {
+		s.users.Wait()
+		if s.options.Replica != nil {
+			return nil
+		}
+		return errors.Join(s.db.Close(), s.witness.Close())
+	})
+}
+
+// CopyTo copies the store to the new folder dir, with hard links.
+func (s *Store) CopyTo(dir string) error {
+	return errors.Join(s.db.Flush(), s.db.Checkpoint(dir))
+}
+
+// Orgs returns the organisations that have data.
+func (s *Store) Orgs() (all []auth.OrgID, err error) {
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyVersion}})
+	if err != nil {
+		return nil, err
+	}
+	for ok := it.First(); ok; {
+		id := auth.OrgID(orgOfKey(it.Key()))
+		all, ok = append(all, id), it.SeekGE(key(id, keyEnd))
+	}
+	return all, it.Close()
+}
+
+// Drop deletes everything of an organisation that no longer exists.
+func (s *Store) Drop(id auth.OrgID) error {
+	s.mu.Lock()
+	o := s.orgs[id]
+	delete(s.orgs, id)
+	s.mu.Unlock()
+	if o != nil {
+		s.unflushed.Add(-o.unflushed.Swap(0))
+	}
+	b := s.db.NewBatch()
+	return errors.Join(b.DeleteRange(key(id, 0), key(id, keyEnd), nil), s.commit(b, pebble.Sync))
+}
+
+// logger fails the store where Pebble would end the process.
+type logger struct{ s *Store }
+
+func (logger) Infof(string, ...any)             {}
+func (l logger) Fatalf(format string, a ...any) { l.s.fail(fmt.Errorf(format, a...)) }
+func (l logger) Errorf(format string, a ...any) {
+	if l.s.needRoom() == nil { // on a full disk Pebble retries without pause
+		l.s.options.Log.Warn("history store: " + fmt.Sprintf(format, a...))
+	}
+}
