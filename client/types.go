@@ -2231,6 +2231,7 @@ type PlantSource struct {
 	Certificate  string `json:"certificate,omitzero"` // The file in the agent's folder with the certificate and key that the machine trusts.
 	Name         string `json:"name"`
 	PasswordFile string `json:"password_file,omitzero"` // In the agent's folder.
+	Thumbprint   string `json:"thumbprint,omitzero"`    // The SHA-1 of that certificate, as the agent last reported it. A thief can change the report.
 	Username     string `json:"username,omitzero"`
 	Version      int64  `json:"version"` // The last version of the configuration that has it.
 }

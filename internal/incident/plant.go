@@ -33,7 +33,11 @@ func (s *Service) plantSteps(ctx context.Context, x Incident, m Measures) (all [
 			add("Keep %s off the network of %s, which it read without a login", credential, p.Address)
 		}
 		if p.Certificate != "" {
-			add("Remove the certificate of %s from those that %s trusts: its key is in %s", credential, p.Address, p.Certificate)
+			known := `"KeepMQ edge agent"`
+			if p.Thumbprint != "" {
+				known += ", last reported with the thumbprint " + p.Thumbprint
+			}
+			add("Remove the certificate of %s (%s) from those that %s trusts: its key is in %s", credential, known, p.Address, p.Certificate)
 		}
 	}
 	return all

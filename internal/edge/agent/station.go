@@ -6,6 +6,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/sha1"
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
@@ -136,7 +137,17 @@ func (s *station) watchHost(all []sources.Source) (watched []sources.Source) {
 func (s *station) state() link.State {
 	x := *s.supervisor.state.Load()
 	x.Agent, x.Allow, x.Problems, x.Gaps = s.version, s.allowed, s.supervisor.problems(), s.gaps.list()
+	x.Thumbprint = s.thumbprint()
 	return x
+}
+
+// thumbprint returns the SHA-1 of the agent's OPC UA certificate, or "" while it has none.
+func (s *station) thumbprint() string {
+	der, err := readFile(s.device.home, "opcua.der", maxPEM)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%X", sha1.Sum(der))
 }
 
 func (s *station) report() link.Report {

@@ -23,6 +23,10 @@ func (s *Service) PlantSources(ctx context.Context, org auth.OrgID, typ, id stri
 	if err != nil || len(versions) == 0 {
 		return nil, errs.While("read edge configurations", err)
 	}
+	last, err := s.stored(store.ForOrg(ctx, string(org)), d)
+	if err != nil {
+		return nil, err
+	}
 	release, err := s.parsing.Take(ctx, org)
 	if err != nil {
 		return nil, err
@@ -39,6 +43,9 @@ func (s *Service) PlantSources(ctx context.Context, org auth.OrgID, typ, id stri
 			if !seen[p] {
 				seen[p] = true
 				p.Version = v.Number
+				if p.Certificate != "" {
+					p.Thumbprint = last.state.Thumbprint
+				}
 				all = append(all, p)
 			}
 		}

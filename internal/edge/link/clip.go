@@ -8,7 +8,7 @@ import (
 
 // Clip bounds and cleans a report, which the server cannot trust.
 func (r *Report) Clip() {
-	texts := []*string{&r.Agent, &r.Uplink.Error}
+	texts := []*string{&r.Agent, &r.Thumbprint, &r.Uplink.Error}
 	for _, v := range []*Version{&r.Running, &r.Trying, &r.Failed} {
 		v.Text, texts = "", append(texts, &v.ID)
 	}

@@ -51,15 +51,16 @@ type Version struct {
 // State is the part of an agent's report that rarely changes, which the server stores.
 // It holds no readings.
 type State struct {
-	Agent    string        `json:"agent"`
-	Running  Version       `json:"running,omitzero"`
-	Trying   Version       `json:"trying,omitzero"`
-	Passed   bool          `json:"passed,omitempty"` // the trial needs only the server's confirmation
-	Failed   Version       `json:"failed,omitzero"`
-	Reason   string        `json:"reason,omitempty"` // why it failed
-	Allow    []string      `json:"allow,omitempty"`
-	Problems []EdgeProblem `json:"problems,omitempty"`
-	Gaps     []EdgeGap     `json:"gaps,omitempty"`
+	Agent      string        `json:"agent"`
+	Running    Version       `json:"running,omitzero"`
+	Trying     Version       `json:"trying,omitzero"`
+	Passed     bool          `json:"passed,omitempty"` // the trial needs only the server's confirmation
+	Failed     Version       `json:"failed,omitzero"`
+	Reason     string        `json:"reason,omitempty"` // why it failed
+	Allow      []string      `json:"allow,omitempty"`
+	Thumbprint string        `json:"thumbprint,omitempty"` // SHA-1 of its OPC UA certificate, by which PLCs list it
+	Problems   []EdgeProblem `json:"problems,omitempty"`
+	Gaps       []EdgeGap     `json:"gaps,omitempty"`
 }
 
 // Limits of the lists in a State.

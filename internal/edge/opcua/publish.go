@@ -13,6 +13,8 @@ const (
 	publishRequests = 3
 	// maxChanges is how many changes one message may hold.
 	maxChanges = 50_000
+
+	overflowAdvice = "unless the connection was down, raise interval"
 )
 
 // A message is a NotificationMessage. One without notifications is a keep-alive, and has
@@ -135,7 +137,20 @@ func (w *watcher) published(ctx context.Context, answer response) error {
 	if w.subscription == nil || more {
 		return nil
 	}
+	w.endPublication()
 	return w.release(ctx, answer.arrived)
+}
+
+// endPublication warns of each queue that was full, because some servers drop changes from
+// one without setting the overflow bit. A queue that one publication always fills says nothing.
+func (w *watcher) endPublication() {
+	for _, p := range w.subscription.points {
+		x := p.item
+		if x.delivered >= x.queue && x.queue > 2*w.subscription.samplesPerPublication(x.sampling) {
+			w.warnOf(p, "the server's queue overflowed or was full, so changes may be missing; "+overflowAdvice)
+		}
+		x.delivered = 0
+	}
 }
 
 // republish asks for the messages before a number that have not arrived, as happens when a
@@ -208,6 +223,7 @@ func (w *watcher) deliver(ctx context.Context, m message, arrived time.Time) err
 		if p == nil {
 			continue
 		}
+		p.item.delivered++
 		// Without timestamps, the changes of an item are taken to be its latest samples.
 		estimate := earlier(published, arrived).Add(-time.Duration(later[c.handle]) * p.item.sampling)
 		if err := w.changed(ctx, p, c.value.detached(), arrived, estimate); err != nil {
@@ -227,7 +243,7 @@ func (w *watcher) deliver(ctx context.Context, m message, arrived time.Time) err
 func (w *watcher) changed(ctx context.Context, p *point, v dataValue, arrived, estimate time.Time) error {
 	const overflow = 0x0480 // the bits InfoType and Overflow
 	if v.status&overflow == overflow {
-		w.warnOf(p, "the server's queue overflowed, so changes are missing; raise interval")
+		w.warnOf(p, "the server's queue overflowed, so changes are missing; "+overflowAdvice)
 	} else if code(v.status) == ua.StatusGoodOverload {
 		w.warnOf(p, "the server is overloaded and samples less often, so changes may be missing; raise interval")
 	}

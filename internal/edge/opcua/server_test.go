@@ -71,6 +71,14 @@ func TestAsyncua(t *testing.T) {
 	p.do(t, "set", "Step", list{1, 2, 3, 2, 1, 4})
 	r.changes(0, 0, 1, 2, 3, 2, 1, 4)
 
+	// asyncua drops changes from a full queue without saying so.
+	var burst list
+	for i := range 2 * mostQueue {
+		burst = append(burst, float64(100+i))
+	}
+	p.do(t, "set", "Step", burst)
+	r.complains(0, "was full, so changes may be missing")
+
 	p.do(t, "set", "Curve", []list{{5}})
 	r.values(5, 3)
 	if got := printed(r.where(func(s plan.Sample) bool { return s.Point == 5 })); got != "[0]=1 [1]=2 [0]=5 [1]=<nil>" {

@@ -14,7 +14,7 @@ const (
 	keepAliveEvery = time.Second
 	// queueBudget is how many values the server is asked to queue for all points together.
 	// Each point gets between leastQueue and mostQueue of them.
-	queueBudget, leastQueue, mostQueue = 20_000, 10, 100
+	queueBudget, leastQueue, mostQueue = 20_000, 10, 1000
 )
 
 // A subscription is the server's side of the monitored points.
@@ -35,6 +35,8 @@ type subscription struct {
 type item struct {
 	id, handle uint32
 	sampling   time.Duration // as the server revised it
+	queue      uint32        // likewise
+	delivered  uint32        // changes in the present publication, which may take several messages
 }
 
 // resumed forgets the requests on the old channel.
@@ -169,7 +171,7 @@ func (w *watcher) createItems(ctx context.Context, points []*point) error {
 		status := r.status()
 		x := &item{id: r.uint32(), handle: request.ItemsToCreate[i].RequestedParameters.ClientHandle}
 		x.sampling = max(r.milliseconds(), w.source.Interval)
-		granted := max(r.uint32(), 1)
+		x.queue = max(r.uint32(), 1)
 		r.extension() // the result of a filter
 		if r.err != nil {
 			return r.err
@@ -178,7 +180,7 @@ func (w *watcher) createItems(ctx context.Context, points []*point) error {
 			continue
 		}
 		p.item, s.points[x.handle] = x, p
-		if granted < s.samplesPerPublication(x.sampling) {
+		if x.queue < s.samplesPerPublication(x.sampling) {
 			lossy = append(lossy, p) // polling sees more than this queue would keep
 			continue
 		}

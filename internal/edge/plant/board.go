@@ -135,6 +135,9 @@ func (b *board) take(u *update, x plan.Sample) {
 	}
 	if c != &p.own {
 		p.own.fault.set("", u.now)
+		if p.own.value == nil { // an array is no longer empty
+			p.own.at = time.Time{}
+		}
 	}
 	c.answered = c.answered || x.Fault == ""
 	if x.Unrecorded {

@@ -65,6 +65,9 @@ func (d *draft) add(s plan.Source, found []plan.Finding) {
 			fmt.Fprintf(&d.text, "    %s: %q\n", key[0], key[1])
 		}
 	}
+	if s.Protocol == plan.OPCUA {
+		d.text.WriteString("    interval: 1s  # how often the server samples; faster changes need less, down to 100ms\n")
+	}
 	d.text.WriteString("    points:\n")
 	if found[0].Idle { // a source needs one point, even if all its registers are 0
 		one := found[0]

@@ -130,11 +130,11 @@ func (c *converter) chooseNumbering() error {
 		return nil
 	}
 	first := all[0]
-	choices := fmt.Sprintf("0 if it is sent as %d, or 1 if it is sent as %d", first.number, first.number-1)
+	choices := fmt.Sprintf("With 0, the agent reads address %d; with 1, address %d", first.number, first.number-1)
 	if table, register, ok := first.modicon(); ok && first.digits >= 5 {
-		choices = fmt.Sprintf("40001 if it is %v %d, %s", table, register, choices)
+		choices += fmt.Sprintf("; with 40001, as most manuals count, %v %d", table, register)
 	}
-	return errs.E(errs.Invalid, "the file does not show how it counts; for its address %d, set numbering to %s", first.number, choices)
+	return errs.E(errs.Invalid, "choose a numbering, because the file does not show how it counts. Its first register is %d. %s", first.number, choices)
 }
 
 // chooseScaling needs the option if the factors may be powers of ten, as a 2 beside a -1 is,

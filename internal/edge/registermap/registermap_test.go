@@ -146,8 +146,8 @@ func TestRefusals(t *testing.T) {
 		options Options
 		want    string
 	}{
-		{"Address,Name\n30775,W\n", Options{}, "set numbering to 40001 if it is input 774, 0 if it is sent as 30775, or 1 if it is sent as 30774"},
-		{"Address,Name\n3000,A\n", Options{}, "set numbering to 0 if it is sent as 3000"},
+		{"Address,Name\n30775,W\n", Options{}, "With 0, the agent reads address 30775; with 1, address 30774; with 40001, as most manuals count, input 774"},
+		{"Address,Name\n3000,A\n", Options{}, "choose a numbering"},
 		{"Address,Offset,Name\n40001,0,a\n40002,1,b\n", Options{Numbering: "40001"}, `"Value offset"`},
 		{"Address,Name,Scale\n0,a,2\n1,b,-1\n", Options{}, "line 3 has the factor -1; set scale to power"},
 		{"Address,Name,Scalefactor\n0,a,10\n1,b,100\n2,c,0.1\n", Options{}, "set scale to divide if"},

@@ -1,7 +1,9 @@
 package template
 
 import (
+	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -73,6 +75,9 @@ func (t *Template) Fill(d Device) ([]string, error) {
 	if missing := t.Missing(d); len(missing) > 0 {
 		return nil, errs.E(errs.Invalid, "it has no value for %s", strings.Join(missing, ", "))
 	}
+	if err := t.checkCase(d); err != nil {
+		return nil, err
+	}
 	fills := make([]string, len(t.slots))
 	size := 0
 	for i, s := range t.slots {
@@ -90,6 +95,22 @@ func (t *Template) Fill(d Device) ([]string, error) {
 		}
 	}
 	return fills, nil
+}
+
+// checkCase refuses a device that would get the default of "unit" although it has a value
+// for "Unit", as a spreadsheet's title easily makes it.
+func (t *Template) checkCase(d Device) error {
+	for _, name := range t.names {
+		if _, has := d.Values[name]; has {
+			continue
+		}
+		for _, other := range slices.Sorted(maps.Keys(d.Values)) {
+			if strings.EqualFold(other, name) && !slices.Contains(t.names, other) {
+				return errs.E(errs.Invalid, "it has the variable %s, and the template uses %s; spell them alike", other, name)
+			}
+		}
+	}
+	return nil
 }
 
 // quote writes text for a slot. Numbers stay without quotes, so that they can be numbers.

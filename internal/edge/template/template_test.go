@@ -188,3 +188,14 @@ func FuzzSheet(f *testing.F) {
 		}
 	})
 }
+
+func TestVariableInAnotherCaseIsRefused(t *testing.T) {
+	template, err := Parse("variables:\n  order: in-order\nbacklog: ${order}\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = template.Render(Device{Values: map[string]string{"Order": "live-first"}})
+	if err == nil || !strings.Contains(err.Error(), "it has the variable Order, and the template uses order") {
+		t.Error(err)
+	}
+}

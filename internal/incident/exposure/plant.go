@@ -15,6 +15,7 @@ type PlantSource struct {
 	Username     string `json:"username,omitempty"`
 	PasswordFile string `json:"password_file,omitempty" doc:"In the agent's folder."`
 	Certificate  string `json:"certificate,omitempty" doc:"The file in the agent's folder with the certificate and key that the machine trusts."`
+	Thumbprint   string `json:"thumbprint,omitempty" doc:"The SHA-1 of that certificate, as the agent last reported it. A thief can change the report."`
 	Version      int64  `json:"version" doc:"The last version of the configuration that has it."`
 }
 

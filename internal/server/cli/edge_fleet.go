@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -160,12 +161,20 @@ func (e *env) fleetFacts(f client.EdgeFleet) error {
 		"Soak", f.Settings.Soak, "Window", f.Settings.Window, "Waits for", waits)
 }
 
+// restartTime is how long a command that waits gives a server to come back.
+const restartTime = time.Minute
+
 // awaitFleet returns a fleet, with wait only once it waits for nothing.
 func awaitFleet(ctx context.Context, r *remote, path string, wait bool) (client.EdgeFleet, error) {
+	var answered time.Time
 	for {
 		var f client.EdgeFleet
 		err := r.call(ctx, http.MethodGet, path, nil, &f)
-		if err != nil || !wait || f.WaitsFor == "" {
+		if err == nil {
+			answered = time.Now()
+		}
+		restarting := errors.As(err, new(*url.Error)) && time.Since(answered) < restartTime
+		if !restarting && (err != nil || !wait || f.WaitsFor == "") {
 			return f, err
 		}
 		if !sleep.For(ctx, time.Second) {

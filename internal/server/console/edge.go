@@ -92,11 +92,12 @@ func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor re
 			editor.Value, editor.Hint = v.Text, fmt.Sprintf("From version %d.", edit)
 		}
 	}
-	p.Import = newEdgeImport(r, p.Import.Result)
-	if imported := p.Import.Result.Text; imported != "" && len(p.Versions) == 0 {
-		editor.Value, editor.Hint = imported, "From the register map."
-	}
 	editor.Value = cmp.Or(r.PostFormValue("text"), editor.Value)
+	p.Import = newEdgeImport(r, p.Import.Result)
+	if joined, ok := withSource(editor.Value, p.Import.Result.Text); ok {
+		editor.Value, editor.Hint = joined, "With the source from the register map."
+		p.Import.Result.Text = ""
+	}
 	p.Form = []input{editor, {Name: "comment", Label: "Comment", Max: 200, Optional: true, Value: r.PostFormValue("comment")}}
 	s.render(w, r, p.status(), "edge.html", p)
 	return nil
@@ -120,7 +121,7 @@ func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor reg
 	case "import":
 		p.Import.Result, err = s.importRegisterMap(r, actor, org.ID, name)
 		if err == nil {
-			p.Done = p.Import.Result.Summary() + " Nothing is sent yet."
+			p.Done = p.Import.Result.Summary() + " Check the new source below, and send the version."
 			return s.showEdgeDevice(w, r, actor, p)
 		}
 	case "adopt":

@@ -2,7 +2,9 @@ package console
 
 import (
 	"net/http"
+	"strings"
 
+	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/edge/registermap"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -43,4 +45,20 @@ func (s *server) importRegisterMap(r *http.Request, actor registry.Actor, org au
 		Numbering: posted(r, "numbering"), Table: posted(r, "table"), Scale: posted(r, "scale"), Order: posted(r, "order"),
 	}
 	return s.edge.ImportRegisterMap(r.Context(), actor, org, device, r.PostFormValue("csv"), options)
+}
+
+// withSource returns the editor's text with an imported source after its others. It fails
+// if that gives no valid configuration, as when the name is taken or the indents differ.
+func withSource(text, imported string) (joined string, ok bool) {
+	notes, source, ok := strings.Cut(imported, "sources:\n")
+	if !ok {
+		return "", false
+	}
+	text = strings.TrimSpace(plan.Clean(text))
+	if text == strings.TrimSpace(exampleConfiguration) || text == "sources: []" {
+		return imported, true
+	}
+	joined = text + "\n" + notes + source
+	_, err := plan.Parse(joined)
+	return joined, err == nil
 }

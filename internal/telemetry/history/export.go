@@ -90,7 +90,7 @@ func (r *Reader) ExportTurn(ctx context.Context) (release func(), err error) {
 func (x Export) WriteParquet(ctx context.Context, w io.Writer) error {
 	out := parquet.NewGenericWriter[parquetRow](w, parquet.Compression(&parquet.Snappy), parquet.MaxRowsPerRowGroup(parquetGroupRows))
 	err := x.each(ctx, func(name tsdb.Name, p tsdb.Point) error {
-		row := parquetRow{Time: p.Time, Device: name.Source, Channel: name.Channel, Text: reading.PlainText(p.Text), Nanos: p.Nanos}
+		row := parquetRow{Time: p.Time, Device: name.Source, Channel: name.Channel, Text: p.Text, Nanos: p.Nanos}
 		if p.Text == "" {
 			row.Value = &p.Sum
 		}

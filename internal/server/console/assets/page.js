@@ -20,6 +20,11 @@ for (const button of document.querySelectorAll("[data-copy]")) {
   });
 }
 
+// A form takes along what has been typed into another one, so that its answer can keep it.
+document.addEventListener("submit", (e) => {
+  for (const input of e.target.querySelectorAll("[data-from]")) input.value = document.querySelector(input.dataset.from).value;
+});
+
 // "All devices" and the groups exclude each other. Without this script, a ticked group wins.
 document.addEventListener("change", (e) => {
   const scope = e.target.closest("fieldset.scope");
