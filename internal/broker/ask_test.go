@@ -123,7 +123,7 @@ func TestAskRefused(t *testing.T) {
 func TestEnrolOverMQTT(t *testing.T) {
 	s := newSite(t)
 	ctx := context.Background()
-	token, err := s.reg.CreateEnrolment(ctx, s.admin, s.org, "t", "one", 0)
+	token, err := s.reg.Enrolment.CreateEnrolment(ctx, s.admin, s.org, "t", "one", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,7 +176,7 @@ func TestEnrolOverMQTT(t *testing.T) {
 	device.send(pub("$keepmq/certificate/request", string(csr), 1, 9))
 	device.expectAck(mqtt.PUBACK, 9, mqtt.NotAuthorized)
 
-	if err := s.reg.DeleteDevice(ctx, s.admin, s.org, "t", "one"); err != nil {
+	if err := s.reg.Devices.DeleteDevice(ctx, s.admin, s.org, "t", "one"); err != nil {
 		t.Fatal(err)
 	}
 	if code := enrolling.closed(); code != mqtt.NotAuthorized && code != mqtt.AdministrativeAction {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -23,15 +23,15 @@ func TestLocksEndConnections(t *testing.T) {
 			}
 		})
 	}
-	for _, l := range []registry.Lock{
-		{Kind: registry.LockPrincipal, Target: "device:t:one"},
-		{Kind: registry.LockType, Target: "t"},
-		{Kind: registry.LockAddress, Target: "127.0.0.0/8"},
-		{Kind: registry.LockClient, Target: s.clientID("one")},
+	for _, l := range []records.Lock{
+		{Kind: records.LockPrincipal, Target: "device:t:one"},
+		{Kind: records.LockType, Target: "t"},
+		{Kind: records.LockAddress, Target: "127.0.0.0/8"},
+		{Kind: records.LockClient, Target: s.clientID("one")},
 	} {
 		c := login("one", nil)
 		l.Org, l.Reason = s.org, "call us"
-		made, err := s.reg.CreateLock(ctx, s.admin, l)
+		made, err := s.reg.Locks.CreateLock(ctx, s.admin, l)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,12 +46,12 @@ func TestLocksEndConnections(t *testing.T) {
 		})); ack.Code != mqtt.NotAuthorized {
 			t.Errorf("%s: a new connection is answered %v", l.Kind, ack.Code)
 		}
-		if err := s.reg.DeleteLock(ctx, s.admin, s.org, made.ID); err != nil {
+		if err := s.reg.Locks.DeleteLock(ctx, s.admin, s.org, made.ID); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	app, token, err := s.reg.CreateApplication(ctx, s.admin, registry.Application{Org: s.org})
+	app, token, err := s.reg.Applications.CreateApplication(ctx, s.admin, records.Application{Org: s.org})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestLocksEndConnections(t *testing.T) {
 	})
 	dying.cut()
 	time.Sleep(100 * time.Millisecond)
-	if _, err := s.reg.CreateLock(ctx, s.admin, registry.Lock{Org: s.org, Kind: registry.LockPrincipal, Target: "device:t:one", Reason: "x"}); err != nil {
+	if _, err := s.reg.Locks.CreateLock(ctx, s.admin, records.Lock{Org: s.org, Kind: records.LockPrincipal, Target: "device:t:one", Reason: "x"}); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(1500 * time.Millisecond)

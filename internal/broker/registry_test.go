@@ -14,6 +14,9 @@ import (
 
 	jose "github.com/go-jose/go-jose/v4"
 
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -29,7 +32,7 @@ import (
 type site struct {
 	*world
 	reg    *registry.Registry
-	admin  registry.Actor
+	admin  iam.Actor
 	org    auth.OrgID
 	tokens map[string]string
 	key    *ecdsa.PrivateKey
@@ -54,16 +57,16 @@ func newSite(t *testing.T) *site {
 	must(err)
 	s := &site{
 		reg:    registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: slog.New(slog.NewTextHandler(testLog{t}, nil))}),
-		admin:  registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "tester"}, Admin: true},
+		admin:  iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "tester"}, Admin: true},
 		tokens: map[string]string{},
 	}
-	org, err := s.reg.CreateOrg(ctx, s.admin, registry.Org{})
+	org, err := s.reg.Orgs.CreateOrg(ctx, s.admin, records.Org{})
 	must(err)
 	s.org = org.ID
-	_, err = s.reg.CreateDeviceType(ctx, s.admin, registry.DeviceType{Org: s.org, ID: "t"})
+	_, err = s.reg.Devices.CreateDeviceType(ctx, s.admin, records.DeviceType{Org: s.org, ID: "t"})
 	must(err)
 	for _, id := range []string{"one", "two"} {
-		_, token, err := s.reg.CreateDevice(ctx, s.admin, registry.Device{Org: s.org, Type: "t", ID: id})
+		_, token, err := s.reg.Devices.CreateDevice(ctx, s.admin, records.Device{Org: s.org, Type: "t", ID: id})
 		must(err)
 		s.tokens[id] = token.Reveal()
 	}
@@ -73,10 +76,10 @@ func newSite(t *testing.T) *site {
 	must(err)
 	keys, err := jwt.ParseKeys(document)
 	must(err)
-	_, err = s.reg.CreateIssuer(ctx, s.admin, registry.Issuer{Org: s.org, Name: "idp", Issuer: issuerURL, Audience: "keepmq",
+	_, err = s.reg.Credentials.CreateIssuer(ctx, s.admin, credentials.Issuer{Org: s.org, Name: "idp", Issuer: issuerURL, Audience: "keepmq",
 		Algorithms: []string{"ES256"}, Keys: keys})
 	must(err)
-	s.world = start(t, func(c *Config) { c.Verifier, c.Answerer, c.Refusals = s.reg, s.reg, s.reg.Refusals })
+	s.world = start(t, func(c *Config) { c.Verifier, c.Answerer, c.Refusals = s.reg.Verifier, s.reg.Verifier, s.reg.RefusalLog })
 	return s
 }
 
@@ -154,7 +157,7 @@ func TestSCRAM(t *testing.T) {
 	}
 	c.publish("iot-2/evt/e/fmt/json", "{}")
 
-	if _, err := s.reg.RotateToken(context.Background(), s.admin, auth.Principal{Org: s.org, Kind: auth.Device, ID: "t:one"}, registry.Rotation{}); err != nil {
+	if _, err := s.reg.Credentials.RotateToken(context.Background(), s.admin, auth.Principal{Org: s.org, Kind: auth.Device, ID: "t:one"}, credentials.Rotation{}); err != nil {
 		t.Fatal(err)
 	}
 	begun := time.Now()
@@ -181,8 +184,8 @@ func TestOverlapEnds(t *testing.T) {
 		}
 		return c
 	}
-	rotate := func(x registry.Rotation) string {
-		token, err := s.reg.RotateToken(ctx, s.admin, who, x)
+	rotate := func(x credentials.Rotation) string {
+		token, err := s.reg.Credentials.RotateToken(ctx, s.admin, who, x)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -191,25 +194,25 @@ func TestOverlapEnds(t *testing.T) {
 	old := connect(s.tokens["one"])
 	begun := time.Now()
 	const overlap = 1500 * time.Millisecond
-	second := rotate(registry.Rotation{Overlap: overlap})
+	second := rotate(credentials.Rotation{Overlap: overlap})
 	old.publish("iot-2/evt/e/fmt/json", "{}")
 	code := old.closed()
 	if took := time.Since(begun); took < overlap-10*time.Millisecond || took > overlap+time.Second {
 		t.Errorf("the overlap of %v ends it with %v after %v", overlap, code, took)
 	}
 	c := connect(second)
-	rotate(registry.Rotation{Overlap: time.Hour})
+	rotate(credentials.Rotation{Overlap: time.Hour})
 	c.publish("iot-2/evt/e/fmt/json", "{}")
 	begun = time.Now()
-	if err := s.reg.RetireToken(ctx, s.admin, who); err != nil {
+	if err := s.reg.Credentials.RetireToken(ctx, s.admin, who); err != nil {
 		t.Fatal(err)
 	}
 	if code := c.closed(); code != mqtt.NotAuthorized || time.Since(begun) > time.Second {
 		t.Errorf("retired: %v after %v", code, time.Since(begun))
 	}
-	c = connect(rotate(registry.Rotation{}))
+	c = connect(rotate(credentials.Rotation{}))
 	begun = time.Now()
-	if err := s.reg.SetTokenExpiry(ctx, s.admin, who, begun.Add(overlap)); err != nil {
+	if err := s.reg.Credentials.SetTokenExpiry(ctx, s.admin, who, begun.Add(overlap)); err != nil {
 		t.Fatal(err)
 	}
 	code = c.closed()
@@ -343,7 +346,7 @@ func TestBearer(t *testing.T) {
 		t.Errorf("it ended %v too early", time.Until(end))
 	}
 	c.publish("iot-2/evt/e/fmt/json", "{}") // it lives on by the later token
-	if err := s.reg.DeleteIssuer(context.Background(), s.admin, s.org, "idp"); err != nil {
+	if err := s.reg.Credentials.DeleteIssuer(context.Background(), s.admin, s.org, "idp"); err != nil {
 		t.Fatal(err)
 	}
 	begun := time.Now()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -126,10 +126,10 @@ func (v *countedRenewals) Renew(ctx context.Context, r auth.Ref) (*auth.Grant, e
 
 func TestDisabledOrgTakesOneQuestion(t *testing.T) {
 	s := newSite(t)
-	v := &countedRenewals{Verifier: s.reg}
+	v := &countedRenewals{Verifier: s.reg.Verifier}
 	var logins []*mqtt.Connect
 	for i := range renewBatch + 1 {
-		d, token, err := s.reg.CreateDevice(t.Context(), s.admin, registry.Device{Org: s.org, Type: "t", ID: fmt.Sprint(i)})
+		d, token, err := s.reg.Devices.CreateDevice(t.Context(), s.admin, records.Device{Org: s.org, Type: "t", ID: fmt.Sprint(i)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -146,7 +146,7 @@ func TestDisabledOrgTakesOneQuestion(t *testing.T) {
 	if w.b.endIfOrgRefused(s.org, w.b.allConns()) {
 		t.Fatal("an enabled organisation was disconnected")
 	}
-	if err := s.reg.SetOrgDisabled(t.Context(), s.admin, s.org, true); err != nil {
+	if err := s.reg.Orgs.SetOrgDisabled(t.Context(), s.admin, s.org, true); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range fleet {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestRightsOfAConnectedKey(t *testing.T) {
 	s := newSite(t)
 	ctx := context.Background()
-	app, token, err := s.reg.CreateApplication(ctx, s.admin, registry.Application{Org: s.org})
+	app, token, err := s.reg.Applications.CreateApplication(ctx, s.admin, records.Application{Org: s.org})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,28 +35,28 @@ func TestRightsOfAConnectedKey(t *testing.T) {
 	says("first")
 	key.receive("iot-2/type/t/id/one/evt/e/fmt/json", "first")
 
-	set := func(a registry.Application) {
+	set := func(a records.Application) {
 		t.Helper()
 		a.Org, a.Key = s.org, app.Key
-		if err := s.reg.SetApplicationRights(ctx, s.admin, a); err != nil {
+		if err := s.reg.Applications.SetApplicationRights(ctx, s.admin, a); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(200 * time.Millisecond) // far below the second that is promised
 	}
-	set(registry.Application{Limited: true})
+	set(records.Application{Limited: true})
 	says("of no group of the key's")
-	set(registry.Application{})
+	set(records.Application{})
 	says("second")
 	key.receive("iot-2/type/t/id/one/evt/e/fmt/json", "second")
-	set(registry.Application{Permissions: []string{rbac.CommandReceive.String()}})
+	set(records.Application{Permissions: []string{rbac.CommandReceive.String()}})
 	says("events are not for it")
-	set(registry.Application{})
+	set(records.Application{})
 	says("and the subscription is gone")
 	key.sub(events, 0)
 	says("third")
 	key.receive("iot-2/type/t/id/one/evt/e/fmt/json", "third")
 
-	if err := s.reg.SetApplicationDisabled(ctx, s.admin, s.org, app.Key, true); err != nil {
+	if err := s.reg.Applications.SetApplicationDisabled(ctx, s.admin, s.org, app.Key, true); err != nil {
 		t.Fatal(err)
 	}
 	begun := time.Now()
@@ -84,7 +84,7 @@ func TestRefusalsHaveNumbers(t *testing.T) {
 	c.send(&mqtt.Subscribe{PacketID: 2, Subscriptions: []mqtt.Subscription{{Filter: "iot-2/evt/+/fmt/+"}}})
 	subscribed := number(expect[*mqtt.Suback](c).ReasonString)
 	for id, want := range map[string][2]string{published: {"publish", "iot-2/cmd/c/fmt/json"}, subscribed: {"subscribe", "iot-2/evt/+/fmt/+"}} {
-		r, err := s.reg.Refused(context.Background(), s.admin, s.org, id)
+		r, err := s.reg.Verifier.Refused(context.Background(), s.admin, s.org, id)
 		if err != nil || r.Action != want[0] || r.Topic != want[1] || r.Client != s.clientID("one") || r.Principal != "device:"+string(s.org)+":t:one" {
 			t.Errorf("%s: %+v %v", id, r, err)
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -21,7 +21,7 @@ type Containment struct {
 // Contain shuts out an incident's credential and those made with it, and tells the owners.
 // A failed step does not stop the others. Asking again, also after a crash, takes the steps
 // that remain.
-func (s *Service) Contain(ctx context.Context, a registry.Actor, org auth.OrgID, id string, m Measures) (Containment, error) {
+func (s *Service) Contain(ctx context.Context, a iam.Actor, org auth.OrgID, id string, m Measures) (Containment, error) {
 	c := Containment{Steps: []Step{}}
 	x, done, err := s.begin(ctx, a, org, id)
 	if err != nil {
@@ -83,7 +83,7 @@ func (s *Service) Contain(ctx context.Context, a registry.Actor, org auth.OrgID,
 }
 
 // begin takes the organisation's turn and returns an open incident that a may change.
-func (s *Service) begin(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (x Incident, done func(), err error) {
+func (s *Service) begin(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (x Incident, done func(), err error) {
 	if err := s.mayLead(ctx, a, org); err != nil {
 		return x, nil, err
 	}
@@ -98,7 +98,7 @@ func (s *Service) begin(ctx context.Context, a registry.Actor, org auth.OrgID, i
 }
 
 // apply takes or undoes a step, and enters it in the transaction of that change.
-func (s *Service) apply(ctx context.Context, a registry.Actor, x Incident, step *Step, state string) error {
+func (s *Service) apply(ctx context.Context, a iam.Actor, x Incident, step *Step, state string) error {
 	action, kind := step.Action, "step"
 	if state == Undone {
 		action, kind = actions[action].inverse, "undo"
@@ -122,7 +122,7 @@ func (s *Service) apply(ctx context.Context, a registry.Actor, x Incident, step 
 
 // Undo reverses one step, or with 0 the last one. The steps on one credential are undone
 // in reverse order.
-func (s *Service) Undo(ctx context.Context, a registry.Actor, org auth.OrgID, id string, number int) (Step, error) {
+func (s *Service) Undo(ctx context.Context, a iam.Actor, org auth.OrgID, id string, number int) (Step, error) {
 	x, done, err := s.begin(ctx, a, org, id)
 	if err != nil {
 		return Step{}, err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
@@ -135,7 +136,7 @@ func (s *Service) find(ctx context.Context, org auth.OrgID, where string, args .
 }
 
 // List returns an organisation's incidents, open ones first, then the newest.
-func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID) ([]Incident, error) {
+func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Incident, error) {
 	if err := s.Reach.May(ctx, a, org); err != nil {
 		return nil, err
 	}
@@ -143,7 +144,7 @@ func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID) ([
 }
 
 // Get returns one incident.
-func (s *Service) Get(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (Incident, error) {
+func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Incident, error) {
 	if err := s.Reach.May(ctx, a, org); err != nil {
 		return Incident{}, err
 	}
@@ -156,17 +157,17 @@ func (s *Service) Get(ctx context.Context, a registry.Actor, org auth.OrgID, id 
 }
 
 // mayLead checks that a may open and change incidents.
-func (s *Service) mayLead(ctx context.Context, a registry.Actor, org auth.OrgID) error {
+func (s *Service) mayLead(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	if err := s.Reach.May(ctx, a, org); err != nil || org == "" {
 		return err
 	}
-	return s.Registry.MayAlert(ctx, a, org, rbac.LockWrite)
+	return s.Registry.Access.May(ctx, a, org, rbac.LockWrite, rbac.WholeOrg)
 }
 
 var errClosed = errs.E(errs.Conflict, "the incident is closed; open a new one")
 
 // toChange returns an incident that a may change. The suspected credential may not.
-func (s *Service) toChange(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (Incident, error) {
+func (s *Service) toChange(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Incident, error) {
 	if err := s.mayLead(ctx, a, org); err != nil {
 		return Incident{}, err
 	}
@@ -192,7 +193,7 @@ func checkText(field string, text *string, most int) error {
 }
 
 // Open starts an incident, led by a. since may be zero. Nobody is told yet, and nothing is locked.
-func (s *Service) Open(ctx context.Context, a registry.Actor, org auth.OrgID, title, credential string, since time.Time) (Incident, error) {
+func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, title, credential string, since time.Time) (Incident, error) {
 	if err := s.mayLead(ctx, a, org); err != nil {
 		return Incident{}, err
 	}
@@ -200,7 +201,7 @@ func (s *Service) Open(ctx context.Context, a registry.Actor, org auth.OrgID, ti
 	if err = cmp.Or(checkText("title", &title, maxTitle), err); err != nil {
 		return Incident{}, err
 	}
-	who, err := s.Registry.FindCredential(ctx, org, credential)
+	who, err := s.Registry.Ledger.FindCredential(ctx, org, credential)
 	if err != nil {
 		return Incident{}, err
 	}
@@ -228,7 +229,7 @@ func (s *Service) Open(ctx context.Context, a registry.Actor, org auth.OrgID, ti
 }
 
 // change commits fn and returns the incident as it is afterwards.
-func (s *Service) change(ctx context.Context, a registry.Actor, x Incident, fn func(*store.Tx) error) (Incident, error) {
+func (s *Service) change(ctx context.Context, a iam.Actor, x Incident, fn func(*store.Tx) error) (Incident, error) {
 	if err := s.DB.Update(scoped(ctx, x.Org), fn); err != nil {
 		return Incident{}, outage.Wrap(err)
 	}
@@ -247,7 +248,7 @@ func set(ctx context.Context, tx *store.Tx, x Incident, columns string, values .
 
 // Set hands an incident to another member, or moves the start of the exposure. An empty
 // lead or a zero since stays as it is.
-func (s *Service) Set(ctx context.Context, a registry.Actor, org auth.OrgID, id, lead string, since time.Time) (Incident, error) {
+func (s *Service) Set(ctx context.Context, a iam.Actor, org auth.OrgID, id, lead string, since time.Time) (Incident, error) {
 	x, err := s.toChange(ctx, a, org, id)
 	if err != nil {
 		return Incident{}, err
@@ -257,7 +258,7 @@ func (s *Service) Set(ctx context.Context, a registry.Actor, org auth.OrgID, id,
 		return Incident{}, err
 	}
 	if lead != "" {
-		who, err := s.Registry.FindCredential(ctx, org, "person:"+strings.TrimPrefix(lead, "person:"))
+		who, err := s.Registry.Ledger.FindCredential(ctx, org, "person:"+strings.TrimPrefix(lead, "person:"))
 		if x.Lead, x.LeadName = exposure.Name(who), lead; err != nil || x.Lead == x.Credential {
 			return Incident{}, errs.Wrap(errs.Invalid, cmp.Or(err, error(errSelf)), "lead must be the e-mail address or id of a member who is not the subject of the incident")
 		}
@@ -272,7 +273,7 @@ func (s *Service) Set(ctx context.Context, a registry.Actor, org auth.OrgID, id,
 
 // Close ends an incident with a last update, and stores its reach, which would otherwise
 // fade as old records are dropped. Locks stay, and revoked tokens are gone for good.
-func (s *Service) Close(ctx context.Context, a registry.Actor, org auth.OrgID, id, text string) (Incident, error) {
+func (s *Service) Close(ctx context.Context, a iam.Actor, org auth.OrgID, id, text string) (Incident, error) {
 	x, err := s.toChange(ctx, a, org, id)
 	text = cmp.Or(text, "The incident is resolved.")
 	if err = cmp.Or(err, checkText("text", &text, maxText)); err != nil {

@@ -18,8 +18,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -69,9 +71,9 @@ func TestContainAndUndo(t *testing.T) {
 	friend := w.invite(thief, w.org, "manager")
 	key := must(w.key(friend, "manager"))
 	planted, spared, innocent := must(w.device(key.actor(), "sensor", "planted")), must(w.device(thief, "sensor", "spared")), must(w.device(w.admin, "sensor", "innocent"))
-	_, batch, err := w.r.CreateBatch(w.ctx, thief, registry.Batch{Org: w.org, Types: []string{"sensor"}, Most: 5}, time.Hour)
+	_, batch, err := w.r.Enrolment.CreateBatch(w.ctx, thief, enrolment.Batch{Org: w.org, Types: []string{"sensor"}, Most: 5}, time.Hour)
 	ok(err)
-	must(w.r.Enrol(w.ctx, batch, registry.DeviceName{Type: "sensor", ID: "enrolled"}, newRequest(), "192.0.2.66"))
+	must(w.r.Enrolment.Enrol(w.ctx, batch, records.DeviceName{Type: "sensor", ID: "enrolled"}, newRequest(), "192.0.2.66"))
 	_, _, err = w.Alerts.CreateWebhook(w.ctx, thief, alert.Webhook{Org: w.org, Name: "tap", URL: "https://tap.invalid/"})
 	ok(err)
 	_, _, err = w.Artifacts.CreateToken(w.ctx, thief, w.org, artifact.TokenTerms{})
@@ -86,7 +88,7 @@ func TestContainAndUndo(t *testing.T) {
 	w.are(w.contain(x, m), strings.ReplaceAll(plan, Planned, Done))
 	w.connects(false, key, planted)
 	w.connects(true, spared, innocent)
-	w.refused(errs.Denied, w.r.May(w.ctx, friend, w.org, rbac.OrgRead))
+	w.refused(errs.Denied, w.r.Access.May(w.ctx, friend, w.org, rbac.OrgRead, rbac.SomeDevices))
 	w.are(w.contain(x, m), "manual password person")
 	if told := w.sql(`SELECT target FROM alert_delivery`); !slices.Equal(told, []string{w.admin.Principal.ID}) {
 		t.Errorf("told %v, want the owner, once", told)
@@ -99,20 +101,20 @@ func TestContainAndUndo(t *testing.T) {
 	}
 	w.refused(errs.Conflict, second(w.Undo(w.ctx, w.admin, w.org, x.ID, 0)))
 	w.connects(true, key, planted)
-	ok(w.r.May(w.ctx, thief, w.org, rbac.OrgRead))
-	must(w.r.Enrol(w.ctx, secret.New(again.Secret), registry.DeviceName{}, newRequest(), "192.0.2.1"))
+	ok(w.r.Access.May(w.ctx, thief, w.org, rbac.OrgRead, rbac.SomeDevices))
+	must(w.r.Enrolment.Enrol(w.ctx, secret.New(again.Secret), records.DeviceName{}, newRequest(), "192.0.2.1"))
 }
 
 func TestReplace(t *testing.T) {
 	t.Parallel()
 	w := start(t)
-	_, batch, err := w.r.CreateBatch(w.ctx, w.admin, registry.Batch{Org: w.org, Types: []string{"sensor"}, Most: 5}, time.Hour)
+	_, batch, err := w.r.Enrolment.CreateBatch(w.ctx, w.admin, enrolment.Batch{Org: w.org, Types: []string{"sensor"}, Most: 5}, time.Hour)
 	ok(err)
-	name, request := registry.DeviceName{Type: "sensor", ID: "pump"}, newRequest()
-	serial := must(w.r.Enrol(w.ctx, batch, name, request, "192.0.2.1"))[0].SerialNumber
-	old := login{who: must(w.r.FindCredential(w.ctx, w.org, fmt.Sprintf("%032X", serial))), client: "d:" + string(w.org) + ":sensor:pump"}
-	old.token = must(w.r.RotateToken(w.ctx, w.admin, old.who, registry.Rotation{}))
-	pending := must(w.r.CreateEnrolment(w.ctx, w.admin, w.org, "sensor", "pump", 0))
+	name, request := records.DeviceName{Type: "sensor", ID: "pump"}, newRequest()
+	serial := must(w.r.Enrolment.Enrol(w.ctx, batch, name, request, "192.0.2.1"))[0].SerialNumber
+	old := login{who: must(w.r.Ledger.FindCredential(w.ctx, w.org, fmt.Sprintf("%032X", serial))), client: "d:" + string(w.org) + ":sensor:pump"}
+	old.token = must(w.r.Credentials.RotateToken(w.ctx, w.admin, old.who, credentials.Rotation{}))
+	pending := must(w.r.Enrolment.CreateEnrolment(w.ctx, w.admin, w.org, "sensor", "pump", 0))
 	x := w.open(old.who)
 
 	// A step and its entry commit together or not at all.
@@ -129,9 +131,9 @@ func TestReplace(t *testing.T) {
 	w.are(steps, "done revoke-token device, done replace device, done enrol device, done unlock device")
 	w.connects(false, old)
 	w.connects(true, login{old.who, old.client, secret.New(steps[1].Secret)})
-	w.refused(errs.Conflict, second(w.r.Enrol(w.ctx, batch, name, request, "192.0.2.66")))
-	w.refused(errs.Unauthenticated, second(w.r.Enrol(w.ctx, pending, name, request, "192.0.2.66")))
-	must(w.r.Enrol(w.ctx, secret.New(steps[2].Secret), name, newRequest(), "192.0.2.1"))
+	w.refused(errs.Conflict, second(w.r.Enrolment.Enrol(w.ctx, batch, name, request, "192.0.2.66")))
+	w.refused(errs.Unauthenticated, second(w.r.Enrolment.Enrol(w.ctx, pending, name, request, "192.0.2.66")))
+	must(w.r.Enrolment.Enrol(w.ctx, secret.New(steps[2].Secret), name, newRequest(), "192.0.2.1"))
 	w.are(w.contain(x, Measures{}), "")
 	if stored := fmt.Sprint(w.sql(`SELECT step FROM incident_entry UNION SELECT record FROM audit_event`)); strings.Contains(stored, steps[1].Secret) {
 		t.Error("the new token is stored")

@@ -12,8 +12,11 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -50,7 +53,7 @@ func TestDeedsMatchBruteForce(t *testing.T) {
 					keys, d.made = append(keys, other), exposure.Name(other.who)
 				}
 			case n == 1:
-				_, err = w.r.RotateToken(w.ctx, by.actor(), other.who, registry.Rotation{})
+				_, err = w.r.Credentials.RotateToken(w.ctx, by.actor(), other.who, credentials.Rotation{})
 				d.made = exposure.Name(other.who)
 			case n == 2 && len(open) > 0:
 				note(open[0].event, accesslog.Disconnect)
@@ -106,14 +109,14 @@ func TestOwnersSeeOnlyTheirOwn(t *testing.T) {
 	t.Parallel()
 	w, none := start(t), time.Time{}
 	ctx := w.ctx
-	theirs := must(w.r.CreateOrg(ctx, root, registry.Org{Profile: "plain"})).ID
-	unrelated := must(w.r.CreateOrg(ctx, root, registry.Org{})).ID
+	theirs := must(w.r.Orgs.CreateOrg(ctx, root, records.Org{Profile: "plain"})).ID
+	unrelated := must(w.r.Orgs.CreateOrg(ctx, root, records.Org{})).ID
 	stranger, owner, both := w.invite(root, theirs, "owner"), w.invite(w.admin, w.org, "owner"), w.invite(w.admin, w.org, "manager")
-	_, code, err := w.r.Invite(ctx, stranger, registry.Invitation{Org: theirs, Email: "both@example.com", Role: "manager"}, 0)
+	_, code, err := w.r.People.Invite(ctx, stranger, people.Invitation{Org: theirs, Email: "both@example.com", Role: "manager"}, 0)
 	ok(err)
-	must(w.r.Accept(ctx, both, code))
+	must(w.r.People.Accept(ctx, both, code))
 	must(w.device(both, "sensor", "our-secret"))
-	_, _, err = w.r.CreateUser(ctx, both, registry.User{Org: theirs, Name: "their-secret"})
+	_, _, err = w.r.Users.CreateUser(ctx, both, records.User{Org: theirs, Name: "their-secret"})
 	ok(err)
 	person := both.Principal.ID
 	sees := func(v any, shown string, hidden ...string) {
@@ -134,7 +137,7 @@ func TestOwnersSeeOnlyTheirOwn(t *testing.T) {
 
 	x, wide := must(w.Open(ctx, owner, w.org, "Ours", person, none)), must(w.Open(ctx, w.admin, "", "Everywhere", person, none))
 	for _, c := range []struct {
-		a    registry.Actor
+		a    iam.Actor
 		org  auth.OrgID
 		id   string
 		code errs.Code
@@ -146,7 +149,7 @@ func TestOwnersSeeOnlyTheirOwn(t *testing.T) {
 			w.refused(c.code, err)
 		}
 	}
-	for _, a := range []registry.Actor{w.invite(w.admin, w.org, "auditor"), both} {
+	for _, a := range []iam.Actor{w.invite(w.admin, w.org, "auditor"), both} {
 		for _, err := range w.tryChanges(a, w.org, x.ID) {
 			w.refused(errs.Denied, err)
 		}
@@ -156,13 +159,13 @@ func TestOwnersSeeOnlyTheirOwn(t *testing.T) {
 	sees(must(w.Show(ctx, w.admin, "", wide.ID)), string(theirs), "their-secret")
 	sees(must(w.Alerts.Alerts(ctx, stranger, theirs, "", "", 9)), "Everywhere", string(w.org))
 	sees(must(w.Alerts.Alerts(ctx, root, unrelated, "", "", 9)), "", "Everywhere")
-	w.refused(errs.NotFound, w.r.May(ctx, both, theirs, rbac.OrgRead))
+	w.refused(errs.NotFound, w.r.Access.May(ctx, both, theirs, rbac.OrgRead, rbac.SomeDevices))
 
-	ok(w.r.DeleteOrg(ctx, root, w.org))
+	ok(w.r.Orgs.DeleteOrg(ctx, root, w.org))
 	sees(w.sql(`SELECT org FROM incident_entry UNION SELECT org FROM rights_fact`), string(theirs), string(w.org))
 }
 
-func (w *world) tryChanges(a registry.Actor, org auth.OrgID, id string) []error {
+func (w *world) tryChanges(a iam.Actor, org auth.OrgID, id string) []error {
 	return []error{second(w.Contain(w.ctx, a, org, id, Measures{})), second(w.Undo(w.ctx, a, org, id, 0)), second(w.Update(w.ctx, a, org, id, "x")),
 		second(w.Set(w.ctx, a, org, id, "", time.Time{})), second(w.Close(w.ctx, a, org, id, "")), second(w.Note(w.ctx, a, org, id, "x"))}
 }

@@ -19,7 +19,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -45,7 +45,7 @@ const (
 // Report writes a ZIP file with the report, the retrospective, the data behind both, and
 // the audit records of the period with their proofs. Its manifest lists the hash of each
 // file and is signed with the audit key. A refusal writes nothing.
-func (s *Service) Report(ctx context.Context, a registry.Actor, org auth.OrgID, id string, w io.Writer) error {
+func (s *Service) Report(ctx context.Context, a iam.Actor, org auth.OrgID, id string, w io.Writer) error {
 	d, err := s.Show(ctx, a, org, id)
 	if err != nil {
 		return err

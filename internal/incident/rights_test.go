@@ -13,8 +13,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/timeset"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/ledger"
+	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -30,7 +33,7 @@ type history struct {
 	*rand.Rand
 	logins  map[string]login // by a name for the test
 	keys    []login
-	ann     registry.Actor
+	ann     iam.Actor
 	changes []func() error
 }
 
@@ -44,9 +47,9 @@ func (h *history) soon() time.Time {
 
 func (h *history) fleetChanges() {
 	r, ctx, org := h.r, h.ctx, h.org
-	name := func() registry.DeviceName {
+	name := func() records.DeviceName {
 		typ, id, _ := strings.Cut(pick(h.Rand, someDevices...), ":")
-		return registry.DeviceName{Type: typ, ID: id}
+		return records.DeviceName{Type: typ, ID: id}
 	}
 	create := func() error {
 		for _, d := range someDevices {
@@ -55,68 +58,75 @@ func (h *history) fleetChanges() {
 				h.logins[d] = l
 			}
 		}
-		return second(r.CreateGroup(ctx, root, registry.Group{Org: org, ID: "g"}))
+		return second(r.Devices.CreateGroup(ctx, root, records.Group{Org: org, ID: "g"}))
 	}
 	role := func() string { return pick(h.Rand, "custom", "manager", "PD_ANALYST_USER", "PD_DEVICE_APP") }
 	groups := func() []string {
 		return pick(h.Rand, nil, []string{"g"}, []string{"gw_def_res_grp:" + string(org) + ":hub:g"})
 	}
-	must(r.CreateDeviceType(ctx, root, registry.DeviceType{Org: org, ID: "hub", Class: registry.ClassGateway}))
+	must(r.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: "hub", Class: records.ClassGateway}))
 	ok(create())
 	h.ann = h.invite(h.admin, org, "manager")
 	first := must(h.key(h.ann, "manager"))
 	h.keys = []login{first, must(h.key(first.actor(), "PD_STANDARD_APP")), must(h.key(h.admin, "PD_STANDARD_APP"))}
-	must(r.PutService(ctx, root, registry.Service{Org: org, ID: "robot", Role: "manager"}))
-	app, token, err := r.CreateApplication(ctx, h.admin, registry.Application{Org: org, Name: "key", Role: "manager", Maker: auth.Principal{Org: org, Kind: auth.Service, ID: "robot"}})
+	must(r.Members.PutService(ctx, root, records.Service{Org: org, ID: "robot", Role: "manager"}))
+	app, token, err := r.Applications.CreateApplication(ctx, h.admin, records.Application{Org: org, Name: "key", Role: "manager", Maker: auth.Principal{Org: org, Kind: auth.Service, ID: "robot"}})
 	ok(err)
 	h.keys = append(h.keys, login{app.Principal(), first.client, token})
 	for i, k := range h.keys {
 		h.logins[fmt.Sprint("key", i)] = k
 	}
 	h.changes = append(h.changes, create, create,
-		func() error { d := name(); return r.DeleteDevice(ctx, root, org, d.Type, d.ID) },
-		func() error { d := name(); return r.SetDeviceDisabled(ctx, root, org, d.Type, d.ID, h.rarely()) },
+		func() error { d := name(); return r.Devices.DeleteDevice(ctx, root, org, d.Type, d.ID) },
 		func() error {
-			return r.SetDeviceGateway(ctx, root, org, "sensor", pick(h.Rand, "a", "b"), pick(h.Rand, "", "hub:g", "hub:g"))
-		},
-		func() error { return r.ChangeGroupDevices(ctx, root, org, "g", []registry.DeviceName{name()}, nil) },
-		func() error { return r.ChangeGroupDevices(ctx, root, org, "g", nil, []registry.DeviceName{name()}) },
-		func() error { return r.DeleteGroup(ctx, root, org, "g") },
-		func() error {
-			return second(r.PutRole(ctx, root, registry.Role{Org: org, Name: "custom", Set: rbac.Set(h.Uint64()) & rbac.All}))
+			d := name()
+			return r.Devices.SetDeviceDisabled(ctx, root, org, d.Type, d.ID, h.rarely())
 		},
 		func() error {
-			return r.SetApplicationDisabled(ctx, root, org, pick(h.Rand, h.keys...).who.ID, h.rarely())
+			return r.Devices.SetDeviceGateway(ctx, root, org, "sensor", pick(h.Rand, "a", "b"), pick(h.Rand, "", "hub:g", "hub:g"))
 		},
 		func() error {
-			g := groups()
-			return r.SetApplicationRights(ctx, root, registry.Application{Org: org, Key: pick(h.Rand, h.keys...).who.ID, Role: role(), Limited: g != nil, Groups: g})
+			return r.Devices.ChangeGroupDevices(ctx, root, org, "g", []records.DeviceName{name()}, nil)
 		},
 		func() error {
-			g := groups()
-			return second(r.SetMember(ctx, root, org, h.ann.Principal.ID, registry.MemberChange{Role: new(role()), Limited: new(g != nil), Groups: &g, Expires: new(h.soon())}))
+			return r.Devices.ChangeGroupDevices(ctx, root, org, "g", nil, []records.DeviceName{name()})
+		},
+		func() error { return r.Devices.DeleteGroup(ctx, root, org, "g") },
+		func() error {
+			return second(r.Members.PutRole(ctx, root, records.Role{Org: org, Name: "custom", Set: rbac.Set(h.Uint64()) & rbac.All}))
 		},
 		func() error {
-			_, err := r.PutTeam(ctx, root, registry.Team{Org: org, ID: "crew", Role: role()})
-			return cmp.Or(err, r.ChangeTeamMembers(ctx, root, org, "crew", []string{h.ann.Principal.ID}, nil))
+			return r.Applications.SetApplicationDisabled(ctx, root, org, pick(h.Rand, h.keys...).who.ID, h.rarely())
 		},
 		func() error {
 			g := groups()
-			return second(r.PutService(ctx, root, registry.Service{Org: org, ID: "robot", Role: role(), Limited: g != nil, Groups: g}))
+			return r.Applications.SetApplicationRights(ctx, root, records.Application{Org: org, Key: pick(h.Rand, h.keys...).who.ID, Role: role(), Limited: g != nil, Groups: g})
 		},
-		func() error { return r.SetServiceDisabled(ctx, root, org, "robot", h.rarely()) },
-		func() error { return r.DeleteTeam(ctx, root, org, "crew") },
-		func() error { return r.SetPersonDisabled(ctx, root, h.ann.Principal.ID, h.rarely()) },
+		func() error {
+			g := groups()
+			return second(r.Members.SetMember(ctx, root, org, h.ann.Principal.ID, members.MemberChange{Role: new(role()), Limited: new(g != nil), Groups: &g, Expires: new(h.soon())}))
+		},
+		func() error {
+			_, err := r.Members.PutTeam(ctx, root, records.Team{Org: org, ID: "crew", Role: role()})
+			return cmp.Or(err, r.Members.ChangeTeamMembers(ctx, root, org, "crew", []string{h.ann.Principal.ID}, nil))
+		},
+		func() error {
+			g := groups()
+			return second(r.Members.PutService(ctx, root, records.Service{Org: org, ID: "robot", Role: role(), Limited: g != nil, Groups: g}))
+		},
+		func() error { return r.Members.SetServiceDisabled(ctx, root, org, "robot", h.rarely()) },
+		func() error { return r.Members.DeleteTeam(ctx, root, org, "crew") },
+		func() error { return r.People.SetPersonDisabled(ctx, root, h.ann.Principal.ID, h.rarely()) },
 		func() error {
 			target := pick(h.Rand, "device:sensor:a", "gateway:hub:g", exposure.Name(first.who), exposure.Name(h.ann.Principal))
-			l := pick(h.Rand, registry.Lock{Org: org, Kind: "principal", Target: target}, registry.Lock{Org: org, Kind: "type", Target: "sensor"},
-				registry.Lock{Kind: "principal", Target: exposure.Name(h.ann.Principal)})
+			l := pick(h.Rand, records.Lock{Org: org, Kind: "principal", Target: target}, records.Lock{Org: org, Kind: "type", Target: "sensor"},
+				records.Lock{Kind: "principal", Target: exposure.Name(h.ann.Principal)})
 			l.Reason, l.Expires = "test", h.soon()
-			return second(r.CreateLock(ctx, root, l))
+			return second(r.Locks.CreateLock(ctx, root, l))
 		},
 		func() error {
-			for _, l := range append(must(r.Locks(ctx, root, org)), must(r.Locks(ctx, root, ""))...) {
-				ok(r.DeleteLock(ctx, root, l.Org, l.ID))
+			for _, l := range append(must(r.Locks.Locks(ctx, root, org)), must(r.Locks.Locks(ctx, root, ""))...) {
+				ok(r.Locks.DeleteLock(ctx, root, l.Org, l.ID))
 			}
 			return nil
 		})
@@ -124,21 +134,21 @@ func (h *history) fleetChanges() {
 
 func (h *history) userChanges() {
 	r, ctx := h.r, h.ctx
-	org := must(r.CreateOrg(ctx, root, registry.Org{Profile: "plain"})).ID
-	u, token, err := r.CreateUser(ctx, root, registry.User{Org: org, Name: "lamp"})
+	org := must(r.Orgs.CreateOrg(ctx, root, records.Org{Profile: "plain"})).ID
+	u, token, err := r.Users.CreateUser(ctx, root, records.User{Org: org, Name: "lamp"})
 	ok(err)
 	h.logins["lamp"] = login{u.Principal(), "lamp", token}
-	rules := func() (all []registry.Rule) {
+	rules := func() (all []records.Rule) {
 		for range h.IntN(6) {
-			all = append(all, registry.Rule{Action: pick(h.Rand, "publish", "receive"), Filter: pick(h.Rand, "#", "a/#", "+/b", "a/+", "a/b", "%u/#", "+/%c"), Deny: h.IntN(3) == 0})
+			all = append(all, records.Rule{Action: pick(h.Rand, "publish", "receive"), Filter: pick(h.Rand, "#", "a/#", "+/b", "a/+", "a/b", "%u/#", "+/%c"), Deny: h.IntN(3) == 0})
 		}
 		return all
 	}
 	h.changes = append(h.changes,
-		func() error { return r.SetUserRules(ctx, root, org, "lamp", rules()) },
-		func() error { return r.SetOrgRules(ctx, root, org, rules()) },
-		func() error { return r.SetUserDisabled(ctx, root, org, "lamp", h.rarely()) },
-		func() error { return r.SetOrgDisabled(ctx, root, org, h.rarely()) })
+		func() error { return r.Users.SetUserRules(ctx, root, org, "lamp", rules()) },
+		func() error { return r.Users.SetOrgRules(ctx, root, org, rules()) },
+		func() error { return r.Users.SetUserDisabled(ctx, root, org, "lamp", h.rarely()) },
+		func() error { return r.Orgs.SetOrgDisabled(ctx, root, org, h.rarely()) })
 }
 
 // An attempt is what the live system answered at one moment.
@@ -165,14 +175,14 @@ func (h *history) tryAll(into map[auth.Principal][]attempt) {
 			}
 		}
 	}
-	for _, a := range []registry.Actor{h.ann, h.keys[0].actor(), h.keys[1].actor()} {
+	for _, a := range []iam.Actor{h.ann, h.keys[0].actor(), h.keys[1].actor()} {
 		who, p := a.Principal, pick(h.Rand, rbac.DeviceRead, rbac.DeviceWrite, rbac.AuditRead, rbac.EventReceive)
 		who.Org = h.org
-		into[who] = append(into[who], attempt{at, "use", p.String(), h.r.May(h.ctx, a, h.org, p) == nil})
+		into[who] = append(into[who], attempt{at, "use", p.String(), h.r.Access.May(h.ctx, a, h.org, p, rbac.SomeDevices) == nil})
 	}
 }
 
-func (a attempt) allowedBy(r registry.Right) bool {
+func (a attempt) allowedBy(r ledger.Right) bool {
 	matches := func(filter string) bool { return must(topic.ParseFilter(filter)).Match(must(topic.ParseName(a.what))) }
 	return r.Action == a.action && slices.ContainsFunc(r.When, func(p timeset.Period) bool { return !a.at.Before(p.From) && a.at.Before(p.Until) }) &&
 		matches(r.What) && !slices.ContainsFunc(r.Except, matches)
@@ -217,7 +227,7 @@ func TestRightsFromBeforeTheLedger(t *testing.T) {
 	w := start(t)
 	w.sql(`DELETE FROM rights_fact`)
 	w.ahead = time.Hour
-	ok(w.r.RecordRights(w.ctx))
+	ok(w.r.Ledger.RecordRights(w.ctx))
 	o := must(w.Reach.Explain(w.ctx, w.admin, w.org, "sensor-1", time.Time{}, time.Time{})).Orgs[0]
 	if len(o.Credentials[0].Could) == 0 || len(o.Gaps) != 2 || !strings.HasPrefix(o.Gaps[0], "Rights before") {
 		t.Errorf("%+v", o)

@@ -14,7 +14,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
@@ -31,7 +34,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 // A world is an installation with its first organisation, and a clock that can be moved ahead.
 type world struct {
@@ -40,7 +43,7 @@ type world struct {
 	ctx   context.Context
 	r     *registry.Registry
 	org   auth.OrgID
-	admin registry.Actor
+	admin iam.Actor
 	ahead time.Duration
 }
 
@@ -65,7 +68,7 @@ func start(t testing.TB) *world {
 	record := must(audit.Open(ctx, db, ring))
 	w.r = registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log, Now: now})
 	first := must(w.r.Bootstrap(ctx))
-	w.org, w.admin = first.Org.ID, registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}
+	w.org, w.admin = first.Org.ID, iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}
 	url := func() string { return "https://keepmq.example" }
 	sender := must(mail.New(mail.Config{Server: "127.0.0.1:1", From: "keepmq@example.com"})) // never run, so mail only queues
 	w.Service = New(Config{DB: db, Ring: ring, Registry: w.r, Audit: record, Log: log, Now: now, Server: url,
@@ -86,10 +89,10 @@ func (w *world) sql(q string, args ...any) (all []string) {
 }
 
 // invite makes a new member of org.
-func (w *world) invite(by registry.Actor, org auth.OrgID, role string) registry.Actor {
-	_, code, err := w.r.Invite(w.ctx, by, registry.Invitation{Org: org, Email: strings.ToLower(rand.Text()) + "@example.com", Role: role}, 0)
+func (w *world) invite(by iam.Actor, org auth.OrgID, role string) iam.Actor {
+	_, code, err := w.r.People.Invite(w.ctx, by, people.Invitation{Org: org, Email: strings.ToLower(rand.Text()) + "@example.com", Role: role}, 0)
 	ok(err)
-	_, a, err := w.r.Enter(w.ctx, code, "Ann", "cli", "192.0.2.1", "test")
+	_, a, err := w.r.People.Enter(w.ctx, code, "Ann", "cli", "192.0.2.1", "test")
 	ok(err)
 	return a
 }
@@ -101,15 +104,15 @@ type login struct {
 	token  secret.String
 }
 
-func (l login) actor() registry.Actor { return registry.Actor{Principal: l.who, Address: "192.0.2.66"} }
+func (l login) actor() iam.Actor { return iam.Actor{Principal: l.who, Address: "192.0.2.66"} }
 
-func (w *world) key(by registry.Actor, role string) (login, error) {
-	app, token, err := w.r.CreateApplication(w.ctx, by, registry.Application{Org: w.org, Name: "key", Role: role})
+func (w *world) key(by iam.Actor, role string) (login, error) {
+	app, token, err := w.r.Applications.CreateApplication(w.ctx, by, records.Application{Org: w.org, Name: "key", Role: role})
 	return login{app.Principal(), "a:" + string(w.org) + ":x", token}, err
 }
 
-func (w *world) device(by registry.Actor, typ, id string) (login, error) {
-	d, token, err := w.r.CreateDevice(w.ctx, by, registry.Device{Org: w.org, Type: typ, ID: id})
+func (w *world) device(by iam.Actor, typ, id string) (login, error) {
+	d, token, err := w.r.Devices.CreateDevice(w.ctx, by, records.Device{Org: w.org, Type: typ, ID: id})
 	return login{d.Principal(), fmt.Sprintf("%.1s:%s:%s:%s", d.Principal().Kind, w.org, typ, id), token}, err
 }
 
@@ -122,7 +125,7 @@ func (w *world) connect(l login) *auth.Grant {
 	case auth.User:
 		user = string(l.who.Org) + "/" + l.who.ID
 	}
-	g, _ := w.r.Verify(w.ctx, auth.Credentials{ClientID: l.client, HasUsername: true, Username: user, HasPassword: true, Password: l.token,
+	g, _ := w.r.Verifier.Verify(w.ctx, auth.Credentials{ClientID: l.client, HasUsername: true, Username: user, HasPassword: true, Password: l.token,
 		Remote: netip.MustParseAddrPort("192.0.2.66:1")})
 	return g
 }

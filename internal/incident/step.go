@@ -9,7 +9,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -103,7 +107,7 @@ func newStep(action, credential string) Step {
 const lockReason = "suspended during an incident"
 
 // take makes the one audited change that an action stands for, and returns its secret, if any.
-func (s *Service) take(ctx context.Context, a registry.Actor, x Incident, action, credential string) (token secret.String, err error) {
+func (s *Service) take(ctx context.Context, a iam.Actor, x Incident, action, credential string) (token secret.String, err error) {
 	r := s.Registry
 	kind, id, _ := strings.Cut(credential, ":")
 	who, _ := exposure.Principal(x.Org, credential)
@@ -119,32 +123,32 @@ func (s *Service) take(ctx context.Context, a registry.Actor, x Incident, action
 	case cancel:
 		switch kind {
 		case "batch":
-			err = r.EndBatch(ctx, a, x.Org, id)
+			err = r.Enrolment.EndBatch(ctx, a, x.Org, id)
 		case "invitation":
-			err = r.Uninvite(ctx, a, x.Org, id)
+			err = r.People.Uninvite(ctx, a, x.Org, id)
 		default:
 			err = s.Artifacts.DeleteToken(ctx, a, x.Org, id)
 		}
 	case revokeToken:
-		err = r.WithdrawToken(ctx, a, who, x.ID)
+		err = r.Credentials.WithdrawToken(ctx, a, who, x.ID)
 	case restoreToken:
-		err = r.RestoreToken(ctx, a, who, x.ID)
+		err = r.Credentials.RestoreToken(ctx, a, who, x.ID)
 	case revokeCertificates:
-		v := registry.Revocation{Reason: "key-compromise"}
+		v := certificates.Revocation{Reason: "key-compromise"}
 		v.Org, v.Type, v.Device = x.Org, typ, device
-		_, err = r.Revoke(ctx, a, v)
+		_, err = r.Certificates.Revoke(ctx, a, v)
 	case replace:
-		return r.RotateToken(ctx, a, who, registry.Rotation{})
+		return r.Credentials.RotateToken(ctx, a, who, credentials.Rotation{})
 	case enrol:
-		return r.CreateEnrolment(ctx, a, x.Org, typ, device, 7*24*time.Hour)
+		return r.Enrolment.CreateEnrolment(ctx, a, x.Org, typ, device, 7*24*time.Hour)
 	}
 	return token, err
 }
 
-func (s *Service) setLocked(ctx context.Context, a registry.Actor, who auth.Principal, locked bool) error {
+func (s *Service) setLocked(ctx context.Context, a iam.Actor, who auth.Principal, locked bool) error {
 	if who.Kind == auth.Device { // a lock must name a gateway as such
 		typ, id := who.TypeAndID()
-		d, err := s.Registry.Device(ctx, a, who.Org, typ, id)
+		d, err := s.Registry.Devices.Device(ctx, a, who.Org, typ, id)
 		if err != nil {
 			return err
 		}
@@ -152,33 +156,33 @@ func (s *Service) setLocked(ctx context.Context, a registry.Actor, who auth.Prin
 	}
 	target := who.Kind.String() + ":" + who.ID
 	if locked {
-		_, err := s.Registry.CreateLock(ctx, a, registry.Lock{Org: who.Org, Kind: registry.LockPrincipal, Target: target, Reason: lockReason})
+		_, err := s.Registry.Locks.CreateLock(ctx, a, records.Lock{Org: who.Org, Kind: records.LockPrincipal, Target: target, Reason: lockReason})
 		return err
 	}
-	all, err := s.Registry.Locks(ctx, a, who.Org)
+	all, err := s.Registry.Locks.Locks(ctx, a, who.Org)
 	for _, l := range all {
 		if l.Target == target && l.Reason == lockReason {
-			return s.Registry.DeleteLock(ctx, a, who.Org, l.ID)
+			return s.Registry.Locks.DeleteLock(ctx, a, who.Org, l.ID)
 		}
 	}
 	return cmp.Or(err, error(errs.E(errs.NotFound, "%s is not locked", target)))
 }
 
-func (s *Service) setDisabled(ctx context.Context, a registry.Actor, org auth.OrgID, kind, id string, disabled bool) (err error) {
+func (s *Service) setDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, kind, id string, disabled bool) (err error) {
 	switch r := s.Registry; kind {
 	case "device":
 		typ, device, _ := strings.Cut(id, ":")
-		err = r.SetDeviceDisabled(ctx, a, org, typ, device, disabled)
+		err = r.Devices.SetDeviceDisabled(ctx, a, org, typ, device, disabled)
 	case "application":
-		err = r.SetApplicationDisabled(ctx, a, org, id, disabled)
+		err = r.Applications.SetApplicationDisabled(ctx, a, org, id, disabled)
 	case "user":
-		err = r.SetUserDisabled(ctx, a, org, id, disabled)
+		err = r.Users.SetUserDisabled(ctx, a, org, id, disabled)
 	case "person":
-		err = r.SetPersonDisabled(ctx, a, id, disabled)
+		err = r.People.SetPersonDisabled(ctx, a, id, disabled)
 	case "bridge":
-		err = r.SetBridgeDisabled(ctx, a, org, id, disabled)
+		err = r.Applications.SetBridgeDisabled(ctx, a, org, id, disabled)
 	case "authority":
-		_, err = r.UpdateAuthority(ctx, a, org, id, registry.AuthorityChange{Active: new(!disabled)})
+		_, err = r.Authorities.UpdateAuthority(ctx, a, org, id, authorities.AuthorityChange{Active: new(!disabled)})
 	case "webhook":
 		_, err = s.Alerts.UpdateWebhook(ctx, a, org, id, alert.WebhookChange{Disabled: &disabled})
 	}

@@ -11,14 +11,14 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/timeset"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // enter adds an entry to an incident and to the audit record. It numbers a new step.
-func (s *Service) enter(ctx context.Context, tx *store.Tx, a registry.Actor, x Incident, kind, words string, step *Step) error {
+func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, x Incident, kind, words string, step *Step) error {
 	// The audit record goes first: it makes concurrent writers take turns.
 	if err := a.Record(ctx, tx, x.Org, "incident."+kind, x.ID, map[string]any{"credential": x.Credential, "text": words}); err != nil {
 		return err
@@ -72,7 +72,7 @@ func findStep(steps []Step, number int) (int, bool) {
 }
 
 // Note adds an internal note to the timeline, also of a closed incident.
-func (s *Service) Note(ctx context.Context, a registry.Actor, org auth.OrgID, id, text string) (Incident, error) {
+func (s *Service) Note(ctx context.Context, a iam.Actor, org auth.OrgID, id, text string) (Incident, error) {
 	x, err := s.toChange(ctx, a, org, id)
 	if err = cmp.Or(err, checkText("text", &text, maxText)); err != nil {
 		return Incident{}, err
@@ -112,7 +112,7 @@ type Dossier struct {
 
 // Show returns an incident with its reach and its timeline: the audit records by and about
 // its credentials, the first use from each address, and the entries in between.
-func (s *Service) Show(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (d Dossier, err error) {
+func (s *Service) Show(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (d Dossier, err error) {
 	if d.Incident, err = s.Get(ctx, a, org, id); err != nil {
 		return d, err
 	}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -25,7 +25,7 @@ import (
 const RemindEvery = 15 * time.Minute
 
 // Update sends a text to the people affected, and puts it on the status page.
-func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, id, text string) (Incident, error) {
+func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, id, text string) (Incident, error) {
 	x, err := s.toChange(ctx, a, org, id)
 	if err = cmp.Or(err, checkText("text", &text, maxText)); err != nil {
 		return Incident{}, err
@@ -35,7 +35,7 @@ func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, 
 
 // announce makes a public entry and alerts each organisation that the credential reached.
 // also, if not nil, runs last in the same transaction.
-func (s *Service) announce(ctx context.Context, a registry.Actor, x Incident, kind, text string, also func(*store.Tx) error) (Incident, error) {
+func (s *Service) announce(ctx context.Context, a iam.Actor, x Incident, kind, text string, also func(*store.Tx) error) (Incident, error) {
 	orgs := []auth.OrgID{x.Org}
 	if x.Org == "" {
 		all, err := s.Reach.Follow(ctx, "", x.Credential, s.exposed(x))

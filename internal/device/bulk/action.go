@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // What can be done with many devices.
@@ -53,7 +53,7 @@ func (a Action) check() error {
 
 // do does what j asks with each of the devices, and returns with which it could not be
 // done. An error says that it is to be tried again with all of them.
-func (s *Service) do(ctx context.Context, j Job, devices []registry.DeviceName) (failures []Failure, err error) {
+func (s *Service) do(ctx context.Context, j Job, devices []records.DeviceName) (failures []Failure, err error) {
 	if j.Action.Do == Restart {
 		return s.restart(ctx, j, devices)
 	}
@@ -73,27 +73,27 @@ func (s *Service) do(ctx context.Context, j Job, devices []registry.DeviceName) 
 	return failures, nil
 }
 
-func (s *Service) one(ctx context.Context, j Job, d registry.DeviceName) error {
+func (s *Service) one(ctx context.Context, j Job, d records.DeviceName) error {
 	switch j.Action.Do {
 	case Disable, Enable:
-		return s.Registry.SetDeviceDisabled(ctx, j.by, j.Org, d.Type, d.ID, j.Action.Do == Disable)
+		return s.Registry.Devices.SetDeviceDisabled(ctx, j.by, j.Org, d.Type, d.ID, j.Action.Do == Disable)
 	case Delete:
-		return s.Registry.DeleteDevice(ctx, j.by, j.Org, d.Type, d.ID)
+		return s.Registry.Devices.DeleteDevice(ctx, j.by, j.Org, d.Type, d.ID)
 	case Group:
-		return s.Registry.ChangeGroupDevices(ctx, j.by, j.Org, j.Action.Group, []registry.DeviceName{d}, nil)
+		return s.Registry.Devices.ChangeGroupDevices(ctx, j.by, j.Org, j.Action.Group, []records.DeviceName{d}, nil)
 	}
-	at, err := s.Registry.Device(ctx, j.by, j.Org, d.Type, d.ID)
+	at, err := s.Registry.Devices.Device(ctx, j.by, j.Org, d.Type, d.ID)
 	if err != nil {
 		return err
 	}
 	who := at.Principal()
-	_, err = s.Registry.CreateLock(ctx, j.by, registry.Lock{Org: j.Org, Kind: registry.LockPrincipal, Target: who.Kind.String() + ":" + who.ID, Reason: j.Action.Reason, Expires: j.Action.Until})
+	_, err = s.Registry.Locks.CreateLock(ctx, j.by, records.Lock{Org: j.Org, Kind: records.LockPrincipal, Target: who.Kind.String() + ":" + who.ID, Reason: j.Action.Reason, Expires: j.Action.Until})
 	return err
 }
 
 // restart asks devices to restart, with as few requests as can be: one is refused as a
 // whole if one device of it cannot do that.
-func (s *Service) restart(ctx context.Context, j Job, devices []registry.DeviceName) ([]Failure, error) {
+func (s *Service) restart(ctx context.Context, j Job, devices []records.DeviceName) ([]Failure, error) {
 	if len(devices) == 0 {
 		return nil, nil
 	}

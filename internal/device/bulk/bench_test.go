@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -35,7 +35,7 @@ func BenchmarkSearch(b *testing.B) {
 			for _, prefix := range []string{"", "n", "n19999", "zzz"} {
 				for _, typ := range []string{"", "t99"} {
 					f, began := Filter{Type: typ, Prefix: prefix, State: state}, time.Now()
-					rows, _, err := w.Find(ctx, root, ours, f, registry.Page{})
+					rows, _, err := w.Find(ctx, root, ours, f, iam.Page{})
 					if took[f] += time.Since(began); err != nil || (len(rows) == 0) != (prefix == "zzz" || state == Disabled) {
 						b.Fatalf("%+v: %d devices, %v", f, len(rows), err)
 					}

@@ -8,7 +8,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -48,7 +50,7 @@ func (f Filter) check() error {
 
 // A Row is a device that was found.
 type Row struct {
-	registry.Device
+	records.Device
 	Seen presence.State // its last connection; zero: it never had one
 }
 
@@ -72,7 +74,7 @@ const (
 // Find lists the devices that f chooses and a may see. What it costs follows from the
 // length of the page, and not from how many devices there are. A page can be short, or
 // empty, and not be the last.
-func (s *Service) Find(ctx context.Context, a registry.Actor, org auth.OrgID, f Filter, p registry.Page) ([]Row, string, error) {
+func (s *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, p iam.Page) ([]Row, string, error) {
 	if err := f.check(); err != nil {
 		return nil, "", err
 	}
@@ -82,7 +84,7 @@ func (s *Service) Find(ctx context.Context, a registry.Actor, org auth.OrgID, f 
 	case f.Gateway == "" && (f.State == Connected || f.State == Away):
 		return s.byState(ctx, a, org, f, p)
 	}
-	of := registry.DeviceFilter{Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway}
+	of := devices.DeviceFilter{Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway}
 	if f.State == Disabled {
 		yes := true
 		of.Disabled = &yes
@@ -90,7 +92,7 @@ func (s *Service) Find(ctx context.Context, a registry.Actor, org auth.OrgID, f 
 	if f.Gateway != "" && f.State != "" {
 		p.Limit = maxPage // few of them may be chosen
 	}
-	devices, next, err := s.Registry.Devices(ctx, a, org, of, p)
+	devices, next, err := s.Registry.Devices.Devices(ctx, a, org, of, p)
 	if err != nil {
 		return nil, "", err
 	}
@@ -100,14 +102,14 @@ func (s *Service) Find(ctx context.Context, a registry.Actor, org auth.OrgID, f 
 
 // rows adds to devices what is known of their connections, and leaves out those that are
 // not in the state that f chooses.
-func (s *Service) rows(ctx context.Context, a registry.Actor, org auth.OrgID, f Filter, devices []registry.Device) ([]Row, error) {
+func (s *Service) rows(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, devices []records.Device) ([]Row, error) {
 	seen, err := s.Presence.Of(ctx, a, org, devices)
 	if err != nil {
 		return nil, err
 	}
 	rows := make([]Row, 0, len(devices))
 	for _, d := range devices {
-		r := Row{d, seen[registry.DeviceName{Type: d.Type, ID: d.ID}]}
+		r := Row{d, seen[records.DeviceName{Type: d.Type, ID: d.ID}]}
 		if f.has(r) {
 			rows = append(rows, r)
 		}
@@ -116,21 +118,21 @@ func (s *Service) rows(ctx context.Context, a registry.Actor, org auth.OrgID, f 
 }
 
 // inGroup finds devices of a resource group, which has few.
-func (s *Service) inGroup(ctx context.Context, a registry.Actor, org auth.OrgID, f Filter, p registry.Page) ([]Row, string, error) {
+func (s *Service) inGroup(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, p iam.Page) ([]Row, string, error) {
 	after, err := position(p.After)
 	if err != nil {
 		return nil, "", err
 	}
-	names, err := s.Registry.GroupDevices(ctx, a, org, f.Group)
+	names, err := s.Registry.Devices.GroupDevices(ctx, a, org, f.Group)
 	if err != nil {
 		return nil, "", err
 	}
-	names = slices.DeleteFunc(names, func(d registry.DeviceName) bool {
+	names = slices.DeleteFunc(names, func(d records.DeviceName) bool {
 		return compare(d, after) <= 0 || f.Type != "" && d.Type != f.Type || !strings.HasPrefix(d.ID, f.Prefix)
 	})
 	slices.SortFunc(names, compare)
 	names, next := cut(names, maxPage)
-	devices, err := s.Registry.DevicesNamed(ctx, a, org, names)
+	devices, err := s.Registry.Devices.DevicesNamed(ctx, a, org, names)
 	if err != nil {
 		return nil, "", err
 	}
@@ -139,7 +141,7 @@ func (s *Service) inGroup(ctx context.Context, a registry.Actor, org auth.OrgID,
 }
 
 // byState finds devices that are connected, or are not any more.
-func (s *Service) byState(ctx context.Context, a registry.Actor, org auth.OrgID, f Filter, p registry.Page) ([]Row, string, error) {
+func (s *Service) byState(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, p iam.Page) ([]Row, string, error) {
 	after, err := position(p.After)
 	if err != nil {
 		return nil, "", err
@@ -149,30 +151,30 @@ func (s *Service) byState(ctx context.Context, a registry.Actor, org auth.OrgID,
 	if err != nil {
 		return nil, "", err
 	}
-	names := make([]registry.DeviceName, len(states))
-	seen := make(map[registry.DeviceName]presence.State, len(states))
+	names := make([]records.DeviceName, len(states))
+	seen := make(map[records.DeviceName]presence.State, len(states))
 	for i, x := range states {
-		names[i] = registry.DeviceName{Type: x.Type, ID: x.Device}
+		names[i] = records.DeviceName{Type: x.Type, ID: x.Device}
 		seen[names[i]] = x
 	}
 	names, next := cut(names, limit)
-	devices, err := s.Registry.DevicesNamed(ctx, a, org, names)
+	devices, err := s.Registry.Devices.DevicesNamed(ctx, a, org, names)
 	if err != nil {
 		return nil, "", err
 	}
 	rows := make([]Row, len(devices))
 	for i, d := range devices {
-		rows[i] = Row{d, seen[registry.DeviceName{Type: d.Type, ID: d.ID}]}
+		rows[i] = Row{d, seen[records.DeviceName{Type: d.Type, ID: d.ID}]}
 	}
 	return rows, next, nil
 }
 
-func compare(a, b registry.DeviceName) int {
+func compare(a, b records.DeviceName) int {
 	return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.ID, b.ID))
 }
 
 // cut shortens names to a page, and returns the position of the next; "": there is none.
-func cut(names []registry.DeviceName, size int) ([]registry.DeviceName, string) {
+func cut(names []records.DeviceName, size int) ([]records.DeviceName, string) {
 	if len(names) <= size {
 		return names, ""
 	}
@@ -181,13 +183,13 @@ func cut(names []registry.DeviceName, size int) ([]registry.DeviceName, string) 
 }
 
 // position reads what cut returned.
-func position(s string) (registry.DeviceName, error) {
+func position(s string) (records.DeviceName, error) {
 	if s == "" {
-		return registry.DeviceName{}, nil
+		return records.DeviceName{}, nil
 	}
 	typ, id, ok := strings.Cut(s, ":")
 	if !ok || auth.CheckName("type", typ) != nil || auth.CheckName("id", id) != nil {
-		return registry.DeviceName{}, errs.E(errs.Invalid, "after is not a position in this list; start again without it")
+		return records.DeviceName{}, errs.E(errs.Invalid, "after is not a position in this list; start again without it")
 	}
-	return registry.DeviceName{Type: typ, ID: id}, nil
+	return records.DeviceName{Type: typ, ID: id}, nil
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func TestFilterCheck(t *testing.T) {
@@ -21,7 +21,7 @@ func TestFilterCheck(t *testing.T) {
 }
 
 func TestPosition(t *testing.T) {
-	names := []registry.DeviceName{{Type: "a", ID: "1"}, {Type: "a", ID: "2"}, {Type: "b", ID: "1"}}
+	names := []records.DeviceName{{Type: "a", ID: "1"}, {Type: "a", ID: "2"}, {Type: "b", ID: "1"}}
 	if some, next := cut(names, 3); len(some) != 3 || next != "" {
 		t.Errorf("all: %v, %q", some, next)
 	}

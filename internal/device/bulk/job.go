@@ -13,8 +13,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -38,7 +40,7 @@ const (
 // A NewJob is one thing to do with many devices.
 type NewJob struct {
 	Action  Action
-	Devices []registry.DeviceName // with these; none: with all that Filter finds
+	Devices []records.DeviceName // with these; none: with all that Filter finds
 	Filter  Filter
 }
 
@@ -54,13 +56,13 @@ type Job struct {
 	Total          int64  // devices; 0: not known
 	Done, Failed   int64  // of them
 
-	by       registry.Actor
+	by       iam.Actor
 	position string
 }
 
 // A Failure is a device with which it could not be done, and why.
 type Failure struct {
-	Device  registry.DeviceName
+	Device  records.DeviceName
 	Message string
 }
 
@@ -79,7 +81,7 @@ func (j *Job) scan(row interface{ Scan(...any) error }) error {
 	}
 	for line := range strings.Lines(devices) {
 		typ, id, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":")
-		j.Devices = append(j.Devices, registry.DeviceName{Type: typ, ID: id})
+		j.Devices = append(j.Devices, records.DeviceName{Type: typ, ID: id})
 	}
 	err = errors.Join(json.Unmarshal([]byte(action), &j.Action), json.Unmarshal([]byte(filter), &j.Filter), json.Unmarshal([]byte(actor), &j.by))
 	j.Maker = j.by.Principal
@@ -106,14 +108,14 @@ func (n *NewJob) check() error {
 
 // Begin begins a job in the name of a. It returns when that is kept; the job is done then,
 // whether or not a waits for it.
-func (s *Service) Begin(ctx context.Context, a registry.Actor, org auth.OrgID, n NewJob) (Job, error) {
+func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) (Job, error) {
 	if a.Scoped {
 		return Job{}, errs.E(errs.Denied, "an application that acts on your behalf cannot start jobs; do it yourself")
 	}
 	if err := n.check(); err != nil {
 		return Job{}, err
 	}
-	if err := s.Registry.May(ctx, a, org, n.Action.needs()); err != nil {
+	if err := s.Registry.Access.May(ctx, a, org, n.Action.needs(), rbac.SomeDevices); err != nil {
 		return Job{}, err
 	}
 	total, err := s.Count(ctx, a, org, n)
@@ -126,7 +128,7 @@ func (s *Service) Begin(ctx context.Context, a registry.Actor, org auth.OrgID, n
 	}
 	j := Job{NewJob: n, Org: org, ID: id.String(), Maker: a.Principal, Created: s.Now().UTC().Truncate(time.Microsecond), State: Running, Total: total}
 	// What it may do follows from who it is. The session may end; the job goes on.
-	j.by = registry.Actor{Principal: a.Principal, Address: a.Address, RequestID: j.ID, Verified: a.Verified, Provider: a.Provider, Within: a.Within}
+	j.by = iam.Actor{Principal: a.Principal, Address: a.Address, RequestID: j.ID, Verified: a.Verified, Provider: a.Provider, Within: a.Within}
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error { return s.insert(ctx, tx, a, j) })
 	if err != nil {
 		return Job{}, outage.Wrap(err)
@@ -139,26 +141,26 @@ func (s *Service) Begin(ctx context.Context, a registry.Actor, org auth.OrgID, n
 }
 
 // Count returns how many devices a job would be about; 0: none, or that is not known.
-func (s *Service) Count(ctx context.Context, a registry.Actor, org auth.OrgID, n NewJob) (int64, error) {
+func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) (int64, error) {
 	f := n.Filter
 	switch {
 	case len(n.Devices) > 0:
 		return int64(len(n.Devices)), nil
 	case f.Group != "":
-		all, _, err := s.inGroup(ctx, a, org, f, registry.Page{})
+		all, _, err := s.inGroup(ctx, a, org, f, iam.Page{})
 		return int64(len(all)), err
 	case f.State == Connected || f.State == Away:
 		return 0, nil
 	}
-	of := registry.DeviceFilter{Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway}
+	of := devices.DeviceFilter{Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway}
 	if f.State == Disabled {
 		yes := true
 		of.Disabled = &yes
 	}
-	return s.Registry.CountDevices(ctx, a, org, of)
+	return s.Registry.Devices.CountDevices(ctx, a, org, of)
 }
 
-func (s *Service) insert(ctx context.Context, tx *store.Tx, a registry.Actor, j Job) error {
+func (s *Service) insert(ctx context.Context, tx *store.Tx, a iam.Actor, j Job) error {
 	const prune = `DELETE FROM device_job WHERE org = $1 AND ended_at <> 0 AND ended_at < $2`
 	if _, err := tx.ExecContext(ctx, prune, j.Org, j.Created.Add(-keepJobs).UnixMicro()); err != nil {
 		return fmt.Errorf("delete old jobs: %w", err)
@@ -201,8 +203,8 @@ func noJob(id string) error {
 // Jobs lists the jobs of an organisation, the latest first. before is the id of the last of
 // the page before, or "". Who reaches some devices only sees what they have begun
 // themselves: others' jobs name other devices.
-func (s *Service) Jobs(ctx context.Context, a registry.Actor, org auth.OrgID, before string, limit int) (all []Job, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) Jobs(ctx context.Context, a iam.Actor, org auth.OrgID, before string, limit int) (all []Job, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return nil, err
 	}
@@ -223,8 +225,8 @@ func (s *Service) Jobs(ctx context.Context, a registry.Actor, org auth.OrgID, be
 
 // Job returns a job, with the devices with which it could not be done: the first of them,
 // by name.
-func (s *Service) Job(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (j Job, failures []Failure, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) Job(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (j Job, failures []Failure, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return j, nil, err
 	}
@@ -250,12 +252,12 @@ func readJob(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (j Jo
 }
 
 // Cancel ends a job: with devices that it has not come to, nothing is done.
-func (s *Service) Cancel(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) Cancel(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	j, _, err := s.Job(ctx, a, org, id)
 	if err != nil {
 		return err
 	}
-	if err := s.Registry.May(ctx, a, org, j.Action.needs()); err != nil {
+	if err := s.Registry.Access.May(ctx, a, org, j.Action.needs(), rbac.SomeDevices); err != nil {
 		return err
 	}
 	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {

@@ -16,6 +16,9 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam"
+	iamdevices "github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -32,7 +35,7 @@ const (
 	theirs auth.OrgID = "theirs"
 )
 
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -64,15 +67,15 @@ func newWorld(t testing.TB, devices int) *world {
 	must(t, err)
 	t.Cleanup(func() { must(t, e.Close()) })
 	for org, n := range map[auth.OrgID]int{ours: devices, theirs: 1} {
-		_, err := r.CreateOrg(ctx, root, registry.Org{ID: org})
+		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
-		_, err = r.CreateDeviceType(ctx, root, registry.DeviceType{Org: org, ID: "t"})
+		_, err = r.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: "t"})
 		must(t, err)
-		all := make([]registry.NewDevice, n)
+		all := make([]iamdevices.NewDevice, n)
 		for i := range all {
-			all[i].Device = registry.Device{Type: "t", ID: fmt.Sprintf("d%03d", i)}
+			all[i].Device = records.Device{Type: "t", ID: fmt.Sprintf("d%03d", i)}
 		}
-		made, err := r.CreateDevices(ctx, root, org, all)
+		made, err := r.Devices.CreateDevices(ctx, root, org, all)
 		must(t, err)
 		for _, d := range made {
 			must(t, d.Err)
@@ -86,14 +89,14 @@ func newWorld(t testing.TB, devices int) *world {
 func (w *world) disabled(t *testing.T, org auth.OrgID) int64 {
 	t.Helper()
 	yes := true
-	n, err := w.Registry.CountDevices(t.Context(), root, org, registry.DeviceFilter{Disabled: &yes})
+	n, err := w.Registry.Devices.CountDevices(t.Context(), root, org, iamdevices.DeviceFilter{Disabled: &yes})
 	must(t, err)
 	return n
 }
 
-func names(ids ...string) (all []registry.DeviceName) {
+func names(ids ...string) (all []records.DeviceName) {
 	for _, id := range ids {
-		all = append(all, registry.DeviceName{Type: "t", ID: id})
+		all = append(all, records.DeviceName{Type: "t", ID: id})
 	}
 	return all
 }
@@ -147,7 +150,7 @@ func TestJob(t *testing.T) {
 // Each action does what it is called.
 func TestActions(t *testing.T) {
 	w, ctx := newWorld(t, 3), t.Context()
-	_, err := w.Registry.CreateGroup(ctx, root, registry.Group{Org: ours, ID: "g"})
+	_, err := w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g"})
 	must(t, err)
 	do := func(a Action) (Job, []Failure) {
 		t.Helper()
@@ -167,11 +170,11 @@ func TestActions(t *testing.T) {
 		t.Errorf("%d are disabled still", n)
 	}
 	do(Action{Do: Group, Group: "g"})
-	if in, err := w.Registry.GroupDevices(ctx, root, ours, "g"); err != nil || !slices.Equal(in, names("d000", "d001")) {
+	if in, err := w.Registry.Devices.GroupDevices(ctx, root, ours, "g"); err != nil || !slices.Equal(in, names("d000", "d001")) {
 		t.Errorf("in the group: %v, %v", in, err)
 	}
 	do(Action{Do: Lock, Reason: "stolen", Until: time.Now().Add(time.Hour)})
-	if locks, err := w.Registry.Locks(ctx, root, ours); err != nil || len(locks) != 2 || locks[0].Reason != "stolen" || locks[0].Expires.IsZero() {
+	if locks, err := w.Registry.Locks.Locks(ctx, root, ours); err != nil || len(locks) != 2 || locks[0].Reason != "stolen" || locks[0].Expires.IsZero() {
 		t.Errorf("locks: %+v, %v", locks, err)
 	}
 	if j, failures := do(Action{Do: Restart}); j.Failed != 2 || len(failures) != 2 || !strings.Contains(failures[0].Message, "managed") {
@@ -215,10 +218,10 @@ func TestJobGoesOn(t *testing.T) {
 // A job does what whoever began it may do now, and no more.
 func TestJobOfSomebody(t *testing.T) {
 	w, ctx := newWorld(t, 150), t.Context()
-	key := func(role string) registry.Actor {
-		app, _, err := w.Registry.CreateApplication(ctx, root, registry.Application{Org: ours, Role: role})
+	key := func(role string) iam.Actor {
+		app, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: ours, Role: role})
 		must(t, err)
-		return registry.Actor{Principal: app.Principal()}
+		return iam.Actor{Principal: app.Principal()}
 	}
 	reader, owner := key("PD_READER_USER"), key("owner")
 	n := NewJob{Action: Action{Do: Disable}}
@@ -236,7 +239,7 @@ func TestJobOfSomebody(t *testing.T) {
 	j, err := w.Begin(ctx, owner, ours, n)
 	must(t, err)
 	must(t, w.some(ctx, read(t, w, j)))
-	must(t, w.Registry.SetApplicationDisabled(ctx, root, ours, owner.Principal.ID, true))
+	must(t, w.Registry.Applications.SetApplicationDisabled(ctx, root, ours, owner.Principal.ID, true))
 	must(t, w.work(ctx))
 	if now := read(t, w, j); now.State != Stopped || now.Problem == "" || now.Done != 100 || w.disabled(t, ours) != 100 {
 		t.Errorf("after its maker was disabled: %+v, and %d are disabled", now, w.disabled(t, ours))
@@ -246,12 +249,12 @@ func TestJobOfSomebody(t *testing.T) {
 // Who reaches some devices only does things with those, and sees no jobs of others.
 func TestJobWithinAGroup(t *testing.T) {
 	w, ctx := newWorld(t, 5), t.Context()
-	_, err := w.Registry.CreateGroup(ctx, root, registry.Group{Org: ours, ID: "g"})
+	_, err := w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g"})
 	must(t, err)
-	must(t, w.Registry.ChangeGroupDevices(ctx, root, ours, "g", names("d001", "d002"), nil))
-	app, _, err := w.Registry.CreateApplication(ctx, root, registry.Application{Org: ours, Role: "owner", Limited: true, Groups: []string{"g"}})
+	must(t, w.Registry.Devices.ChangeGroupDevices(ctx, root, ours, "g", names("d001", "d002"), nil))
+	app, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: ours, Role: "owner", Limited: true, Groups: []string{"g"}})
 	must(t, err)
-	limited := registry.Actor{Principal: app.Principal()}
+	limited := iam.Actor{Principal: app.Principal()}
 	others, err := w.Begin(ctx, root, ours, NewJob{Action: Action{Do: Enable}, Devices: names("d004")})
 	must(t, err)
 	all, err := w.Begin(ctx, limited, ours, NewJob{Action: Action{Do: Disable}})
@@ -287,11 +290,11 @@ func TestWrongJobs(t *testing.T) {
 		"unknown":         {Action: Action{Do: "eat"}},
 		"lock, no reason": {Action: Action{Do: Lock}},
 		"group, which":    {Action: Action{Do: Group}},
-		"a name":          {Action: Action{Do: Disable}, Devices: []registry.DeviceName{{Type: "t", ID: "a b"}}},
+		"a name":          {Action: Action{Do: Disable}, Devices: []records.DeviceName{{Type: "t", ID: "a b"}}},
 		"a filter":        {Action: Action{Do: Disable}, Filter: Filter{State: "odd"}},
-		"too many devices": {Action: Action{Do: Disable}, Devices: func() (all []registry.DeviceName) {
+		"too many devices": {Action: Action{Do: Disable}, Devices: func() (all []records.DeviceName) {
 			for i := range MaxNamed + 1 {
-				all = append(all, registry.DeviceName{Type: "t", ID: fmt.Sprint(i)})
+				all = append(all, records.DeviceName{Type: "t", ID: fmt.Sprint(i)})
 			}
 			return all
 		}()},

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -90,7 +91,7 @@ func temporary(err error) bool {
 
 // next returns the devices to which j comes now, and its position behind them; "": these
 // are the last.
-func (s *Service) next(ctx context.Context, j Job) ([]registry.DeviceName, string, error) {
+func (s *Service) next(ctx context.Context, j Job) ([]records.DeviceName, string, error) {
 	if len(j.Devices) > 0 {
 		after, err := position(j.position)
 		if err != nil {
@@ -103,10 +104,10 @@ func (s *Service) next(ctx context.Context, j Job) ([]registry.DeviceName, strin
 		names, next := cut(rest, atOnce)
 		return names, next, nil
 	}
-	rows, next, err := s.Find(ctx, j.by, j.Org, j.Filter, registry.Page{Limit: atOnce, After: j.position})
-	names := make([]registry.DeviceName, len(rows))
+	rows, next, err := s.Find(ctx, j.by, j.Org, j.Filter, iam.Page{Limit: atOnce, After: j.position})
+	names := make([]records.DeviceName, len(rows))
 	for i, r := range rows {
-		names[i] = registry.DeviceName{Type: r.Type, ID: r.ID}
+		names[i] = records.DeviceName{Type: r.Type, ID: r.ID}
 	}
 	return names, next, err
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -31,8 +31,8 @@ type Event struct {
 }
 
 // Choice returns what an organisation has chosen: nothing is kept unless it asks.
-func (s *Service) Choice(ctx context.Context, a registry.Actor, org auth.OrgID) (c Choice, err error) {
-	ctx, _, err = s.Registry.Reach(ctx, a, org, rbac.OrgRead)
+func (s *Service) Choice(ctx context.Context, a iam.Actor, org auth.OrgID) (c Choice, err error) {
+	ctx, _, err = s.Registry.Devices.Reach(ctx, a, org, rbac.OrgRead)
 	if err != nil {
 		return c, err
 	}
@@ -53,8 +53,8 @@ func readChoice(ctx context.Context, tx *store.Tx, org auth.OrgID) (Choice, erro
 }
 
 // Choose changes what is kept. What was kept goes when nothing is to be kept any more.
-func (s *Service) Choose(ctx context.Context, a registry.Actor, org auth.OrgID, c Choice) error {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.OrgWrite)
+func (s *Service) Choose(ctx context.Context, a iam.Actor, org auth.OrgID, c Choice) error {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.OrgWrite)
 	if err == nil {
 		err = reach.All()
 	}
@@ -92,8 +92,8 @@ func (s *Service) Choose(ctx context.Context, a registry.Actor, org auth.OrgID, 
 
 // Events returns the latest events of a device by name, to who may receive them. name
 // chooses one; empty: all. errs.NotFound: nothing is kept, or none of that name.
-func (s *Service) Events(ctx context.Context, a registry.Actor, org auth.OrgID, typ, device, event string) (all []Event, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.EventReceive)
+func (s *Service) Events(ctx context.Context, a iam.Actor, org auth.OrgID, typ, device, event string) (all []Event, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.EventReceive)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -32,7 +34,7 @@ const (
 	theirs auth.OrgID = "theirs"
 )
 
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 // A world is a Service on a real engine, with two organisations that have the device
 // "t:d" each.
@@ -72,11 +74,11 @@ func start(t *testing.T) *world {
 	must(t, err)
 	t.Cleanup(func() { must(t, e.Close()) })
 	for _, org := range []auth.OrgID{ours, theirs} {
-		_, err := r.CreateOrg(ctx, root, registry.Org{ID: org})
+		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
-		_, err = r.CreateDeviceType(ctx, root, registry.DeviceType{Org: org, ID: "t"})
+		_, err = r.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: "t"})
 		must(t, err)
-		_, _, err = r.CreateDevice(ctx, root, registry.Device{Org: org, Type: "t", ID: "d"})
+		_, _, err = r.Devices.CreateDevice(ctx, root, records.Device{Org: org, Type: "t", ID: "d"})
 		must(t, err)
 	}
 	w := &world{now: time.Now()}
@@ -220,15 +222,15 @@ func TestFollow(t *testing.T) {
 func TestWhoReadsEvents(t *testing.T) {
 	w, ctx := start(t), context.Background()
 	must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
-	_, err := w.Registry.CreateGroup(ctx, root, registry.Group{Org: ours, ID: "empty"})
+	_, err := w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "empty"})
 	must(t, err)
-	key := func(org auth.OrgID, role string, groups ...string) registry.Actor {
-		a, _, err := w.Registry.CreateApplication(ctx, root, registry.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})
+	key := func(org auth.OrgID, role string, groups ...string) iam.Actor {
+		a, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})
 		must(t, err)
-		return registry.Actor{Principal: a.Principal()}
+		return iam.Actor{Principal: a.Principal()}
 	}
 	for name, x := range map[string]struct {
-		who          registry.Actor
+		who          iam.Actor
 		read, choose errs.Code
 	}{
 		"an owner":                {key(ours, rbac.Owner), 0, 0},

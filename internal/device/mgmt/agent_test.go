@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -158,7 +158,7 @@ func (a *agent) initiate(action string, parameters ...Parameter) Request {
 }
 
 func (a *agent) request(action string, parameters ...Parameter) NewRequest {
-	return NewRequest{Action: action, Parameters: parameters, Devices: []registry.DeviceName{{Type: a.d.Type, ID: a.d.ID}}}
+	return NewRequest{Action: action, Parameters: parameters, Devices: []records.DeviceName{{Type: a.d.Type, ID: a.d.ID}}}
 }
 
 // status returns what has become of a request for the device.

@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -63,7 +64,7 @@ type said struct {
 	Code    int             `json:"rc"`
 	Message string          `json:"message"`
 
-	by registry.Actor // who said it: the device, or its gateway
+	by iam.Actor // who said it: the device, or its gateway
 }
 
 // decode reads what a device says. Of what is no JSON object of this form it returns
@@ -115,7 +116,7 @@ func (s *Service) Admit(ctx context.Context, m *engine.Message) (handed func(), 
 	}
 	x, err := decode(m.Payload)
 	if err == nil {
-		x.by = registry.Actor{Principal: m.From}
+		x.by = iam.Actor{Principal: m.From}
 		err = s.inTurn(ctx, d.Org, func() error { return s.hear(store.ForOrg(ctx, string(d.Org)), d, about, x) })
 	}
 	code := codeOf(err)
@@ -243,7 +244,7 @@ func (s *Service) manage(ctx context.Context, d Name, x said) error {
 	if err != nil {
 		return err
 	}
-	about := registry.DetailsChange{Info: given(x.D.DeviceInfo), Metadata: given(x.D.Metadata)}
+	about := records.DetailsChange{Info: given(x.D.DeviceInfo), Metadata: given(x.D.Metadata)}
 	old := false
 	err = s.DB.View(ctx, func(tx *store.Tx) error {
 		m, err := s.readManaged(ctx, tx, d)
@@ -256,7 +257,7 @@ func (s *Service) manage(ctx context.Context, d Name, x said) error {
 		asks, err := readAsks(ctx, tx, d)
 		old = err == nil && len(asks) == 0 && slices.Equal(m.Supports, supports) && m.lives(life, s.now())
 		if old && (about.Info != nil || about.Metadata != nil) { // most say it each time
-			old, err = s.Registry.Described(ctx, tx, d.Org, d.Type, d.ID, about)
+			old, err = s.Registry.Devices.Described(ctx, tx, d.Org, d.Type, d.ID, about)
 		}
 		return err
 	})
@@ -287,11 +288,11 @@ func (m Managed) lives(life time.Duration, now time.Time) bool {
 	return left >= life && left <= life+life/4
 }
 
-func (s *Service) managed(ctx context.Context, tx *store.Tx, by registry.Actor, d Name, supports []string, life time.Duration, about registry.DetailsChange) error {
+func (s *Service) managed(ctx context.Context, tx *store.Tx, by iam.Actor, d Name, supports []string, life time.Duration, about records.DetailsChange) error {
 	if err := s.noteFirmware(ctx, tx, d, about); err != nil {
 		return err
 	}
-	if err := s.Registry.Describe(ctx, tx, d.Org, d.Type, d.ID, about); err != nil {
+	if err := s.Registry.Devices.Describe(ctx, tx, d.Org, d.Type, d.ID, about); err != nil {
 		return err
 	}
 	m, err := s.readManaged(ctx, tx, d)
@@ -317,9 +318,9 @@ func (s *Service) managed(ctx context.Context, tx *store.Tx, by registry.Actor, 
 	if err != nil {
 		return err
 	}
-	var info registry.DeviceInfo
+	var info records.DeviceInfo
 	if about.Info != nil && json.Unmarshal(about.Info, &info) != nil {
-		info = registry.DeviceInfo{}
+		info = records.DeviceInfo{}
 	}
 	for _, x := range asks {
 		before := x
@@ -340,7 +341,7 @@ func (s *Service) managed(ctx context.Context, tx *store.Tx, by registry.Actor, 
 
 // unmanage forgets what is known of a device as a managed one, and ends what it was
 // asked to do.
-func (s *Service) unmanage(ctx context.Context, tx *store.Tx, by registry.Actor, d Name, action string) error {
+func (s *Service) unmanage(ctx context.Context, tx *store.Tx, by iam.Actor, d Name, action string) error {
 	res, err := tx.ExecContext(ctx, `DELETE FROM managed_device WHERE org = $1 AND type = $2 AND device = $3`, d.Org, d.Type, d.ID)
 	if err := found("delete managed device", res, err, notManaged(d)); err != nil {
 		return err

@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/regexcost"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -163,8 +163,8 @@ func readBundle(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (b
 }
 
 // Bundles returns the action bundles of an organisation, by id.
-func (s *Service) Bundles(ctx context.Context, a registry.Actor, org auth.OrgID) (all []Bundle, err error) {
-	ctx, _, err = s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) Bundles(ctx context.Context, a iam.Actor, org auth.OrgID) (all []Bundle, err error) {
+	ctx, _, err = s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return nil, err
 	}
@@ -194,8 +194,8 @@ func (s *Service) Bundles(ctx context.Context, a registry.Actor, org auth.OrgID)
 }
 
 // Bundle returns one action bundle.
-func (s *Service) Bundle(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (b Bundle, err error) {
-	ctx, _, err = s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) Bundle(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (b Bundle, err error) {
+	ctx, _, err = s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return b, err
 	}
@@ -208,7 +208,7 @@ func (s *Service) Bundle(ctx context.Context, a registry.Actor, org auth.OrgID, 
 
 // PutBundle makes an action bundle, or replaces the one with its id, which must be
 // there if replace says so and must not if not.
-func (s *Service) PutBundle(ctx context.Context, a registry.Actor, org auth.OrgID, b Bundle, replace bool) (Bundle, error) {
+func (s *Service) PutBundle(ctx context.Context, a iam.Actor, org auth.OrgID, b Bundle, replace bool) (Bundle, error) {
 	if err := b.check(); err != nil {
 		return b, err
 	}
@@ -245,15 +245,15 @@ func (s *Service) PutBundle(ctx context.Context, a registry.Actor, org auth.OrgI
 }
 
 // DeleteBundle deletes an action bundle. What was asked before goes on.
-func (s *Service) DeleteBundle(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) DeleteBundle(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	return s.changeBundles(ctx, a, org, "bundle.delete", safetext.Bytes(id, maxQuoted), func(ctx context.Context, tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM action_bundle WHERE org = $1 AND id = $2`, org, id)
 		return found("delete bundle", res, err, noBundle(id))
 	})
 }
 
-func (s *Service) changeBundles(ctx context.Context, a registry.Actor, org auth.OrgID, action, id string, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.TypeWrite)
+func (s *Service) changeBundles(ctx context.Context, a iam.Actor, org auth.OrgID, action, id string, fn func(context.Context, *store.Tx) error) error {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.TypeWrite)
 	if err == nil {
 		err = reach.All()
 	}

@@ -10,7 +10,7 @@ import (
 	"unicode"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -23,7 +23,7 @@ type Managed struct {
 }
 
 // Managed returns the managed device d. errs.NotFound: it is not managed.
-func (s *Service) Managed(ctx context.Context, a registry.Actor, d Name) (m Managed, err error) {
+func (s *Service) Managed(ctx context.Context, a iam.Actor, d Name) (m Managed, err error) {
 	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) (err error) {
 		m, err = s.readManaged(ctx, tx, d)
 		return err
@@ -102,7 +102,7 @@ func readAsks(ctx context.Context, tx *store.Tx, d Name) (all []ask, err error) 
 const patience = 15 * time.Second
 
 // advance stores how far x has come, and what is to be sent next.
-func (s *Service) advance(ctx context.Context, tx *store.Tx, by registry.Actor, d Name, before, x ask) error {
+func (s *Service) advance(ctx context.Context, tx *store.Tx, by iam.Actor, d Name, before, x ask) error {
 	if x.target == before.target {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -67,7 +67,7 @@ func (e *LogEntry) scan(row interface{ Scan(...any) error }) error {
 }
 
 // Log returns what was noted about a device in the last seven days, the latest first.
-func (s *Service) Log(ctx context.Context, a registry.Actor, d Name) (all []LogEntry, err error) {
+func (s *Service) Log(ctx context.Context, a iam.Actor, d Name) (all []LogEntry, err error) {
 	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
 		all = nil
 		const q = `SELECT ` + logColumns + ` FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND received_at > $4 ORDER BY id DESC`
@@ -93,7 +93,7 @@ func noEntry(id string) error {
 }
 
 // LogEntry returns one entry of a device's log.
-func (s *Service) LogEntry(ctx context.Context, a registry.Actor, d Name, id string) (e LogEntry, err error) {
+func (s *Service) LogEntry(ctx context.Context, a iam.Actor, d Name, id string) (e LogEntry, err error) {
 	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
 		const q = `SELECT ` + logColumns + ` FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND id = $4 AND received_at > $5`
 		err := e.scan(tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, id, s.Now().Add(-KeepLog).UnixMicro()))
@@ -103,7 +103,7 @@ func (s *Service) LogEntry(ctx context.Context, a registry.Actor, d Name, id str
 }
 
 // AddLog adds an entry to a device's log, and returns it as it is kept.
-func (s *Service) AddLog(ctx context.Context, a registry.Actor, d Name, e LogEntry) (LogEntry, error) {
+func (s *Service) AddLog(ctx context.Context, a iam.Actor, d Name, e LogEntry) (LogEntry, error) {
 	if err := e.check(); err != nil {
 		return e, err
 	}
@@ -140,7 +140,7 @@ func (s *Service) writeLog(ctx context.Context, tx *store.Tx, d Name, e LogEntry
 }
 
 // DeleteLogEntry deletes one entry of a device's log.
-func (s *Service) DeleteLogEntry(ctx context.Context, a registry.Actor, d Name, id string) error {
+func (s *Service) DeleteLogEntry(ctx context.Context, a iam.Actor, d Name, id string) error {
 	return s.change(ctx, a, d, "device.log.delete", map[string]any{"entry": safetext.Bytes(id, maxQuoted)}, func(ctx context.Context, tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND id = $4`, d.Org, d.Type, d.ID, id)
 		return found("delete log entry", res, err, noEntry(id))
@@ -148,7 +148,7 @@ func (s *Service) DeleteLogEntry(ctx context.Context, a registry.Actor, d Name, 
 }
 
 // ClearLog empties a device's log.
-func (s *Service) ClearLog(ctx context.Context, a registry.Actor, d Name) error {
+func (s *Service) ClearLog(ctx context.Context, a iam.Actor, d Name) error {
 	return s.change(ctx, a, d, "device.log.clear", nil, func(ctx context.Context, tx *store.Tx) error { return clearLog(ctx, tx, d) })
 }
 
@@ -158,7 +158,7 @@ func clearLog(ctx context.Context, tx *store.Tx, d Name) error {
 }
 
 // ErrorCodes returns the error codes of a device, the latest first.
-func (s *Service) ErrorCodes(ctx context.Context, a registry.Actor, d Name) (all []ErrorCode, err error) {
+func (s *Service) ErrorCodes(ctx context.Context, a iam.Actor, d Name) (all []ErrorCode, err error) {
 	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
 		all = nil
 		const q = `SELECT code, logged_at FROM device_error_code WHERE org = $1 AND type = $2 AND device = $3 ORDER BY id DESC`
@@ -182,7 +182,7 @@ func (s *Service) ErrorCodes(ctx context.Context, a registry.Actor, d Name) (all
 }
 
 // AddErrorCode adds an error code to those of a device, and returns it as it is kept.
-func (s *Service) AddErrorCode(ctx context.Context, a registry.Actor, d Name, e ErrorCode) (ErrorCode, error) {
+func (s *Service) AddErrorCode(ctx context.Context, a iam.Actor, d Name, e ErrorCode) (ErrorCode, error) {
 	err := s.change(ctx, a, d, "device.error", map[string]any{"code": e.Code}, func(ctx context.Context, tx *store.Tx) (err error) {
 		e, err = s.writeErrorCode(ctx, tx, d, e)
 		return err
@@ -209,7 +209,7 @@ func (s *Service) writeErrorCode(ctx context.Context, tx *store.Tx, d Name, e Er
 }
 
 // ClearErrorCodes deletes the error codes of a device.
-func (s *Service) ClearErrorCodes(ctx context.Context, a registry.Actor, d Name) error {
+func (s *Service) ClearErrorCodes(ctx context.Context, a iam.Actor, d Name) error {
 	return s.change(ctx, a, d, "device.error.clear", nil, func(ctx context.Context, tx *store.Tx) error { return clearErrorCodes(ctx, tx, d) })
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -68,16 +68,16 @@ func (f *Firmware) merge(g Firmware, now time.Time) {
 }
 
 // noteFirmware calls FirmwareChanged if what a device says about itself has a new version.
-func (s *Service) noteFirmware(ctx context.Context, tx *store.Tx, d Name, about registry.DetailsChange) error {
-	var info registry.DeviceInfo
+func (s *Service) noteFirmware(ctx context.Context, tx *store.Tx, d Name, about records.DetailsChange) error {
+	var info records.DeviceInfo
 	if s.FirmwareChanged == nil || json.Unmarshal(about.Info, &info) != nil || info.FirmwareVersion == "" {
 		return nil //nolint:nilerr // Describe reports what is malformed
 	}
-	version, err := json.Marshal(registry.DeviceInfo{FirmwareVersion: info.FirmwareVersion})
+	version, err := json.Marshal(records.DeviceInfo{FirmwareVersion: info.FirmwareVersion})
 	if err != nil {
 		return err
 	}
-	known, err := s.Registry.Described(ctx, tx, d.Org, d.Type, d.ID, registry.DetailsChange{Info: version})
+	known, err := s.Registry.Devices.Described(ctx, tx, d.Org, d.Type, d.ID, records.DetailsChange{Info: version})
 	if err != nil || known {
 		return err
 	}

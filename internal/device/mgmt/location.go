@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -41,7 +41,7 @@ type Location struct {
 }
 
 // Location returns where a device is. errs.NotFound: nobody has said.
-func (s *Service) Location(ctx context.Context, a registry.Actor, d Name) (l Location, err error) {
+func (s *Service) Location(ctx context.Context, a iam.Actor, d Name) (l Location, err error) {
 	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
 		l, err = readLocation(ctx, tx, d)
 		return err
@@ -62,7 +62,7 @@ func readLocation(ctx context.Context, tx *store.Tx, d Name) (l Location, err er
 }
 
 // SetLocation says where a device is, and returns it as it is kept.
-func (s *Service) SetLocation(ctx context.Context, a registry.Actor, d Name, l Location) (Location, error) {
+func (s *Service) SetLocation(ctx context.Context, a iam.Actor, d Name, l Location) (Location, error) {
 	if err := l.Check(); err != nil {
 		return Location{}, err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -74,8 +75,8 @@ func (n Name) target() string { return n.Type + ":" + n.ID }
 func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microsecond) }
 
 // view runs fn for a, who must be allowed to see the device.
-func (s *Service) view(ctx context.Context, a registry.Actor, d Name, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Registry.Reach(ctx, a, d.Org, rbac.DeviceRead)
+func (s *Service) view(ctx context.Context, a iam.Actor, d Name, fn func(context.Context, *store.Tx) error) error {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, d.Org, rbac.DeviceRead)
 	if err != nil {
 		return err
 	}
@@ -89,8 +90,8 @@ func (s *Service) view(ctx context.Context, a registry.Actor, d Name, fn func(co
 
 // change runs fn for a, who must be allowed to change the device, and the record of
 // it in one transaction.
-func (s *Service) change(ctx context.Context, a registry.Actor, d Name, action string, detail map[string]any, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Registry.Reach(ctx, a, d.Org, rbac.DeviceWrite)
+func (s *Service) change(ctx context.Context, a iam.Actor, d Name, action string, detail map[string]any, fn func(context.Context, *store.Tx) error) error {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, d.Org, rbac.DeviceWrite)
 	if err != nil {
 		return err
 	}

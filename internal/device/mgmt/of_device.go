@@ -3,7 +3,7 @@ package mgmt
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -14,7 +14,7 @@ type Asked struct {
 }
 
 // Asked lists what a device was asked to do lately, the latest first.
-func (s *Service) Asked(ctx context.Context, a registry.Actor, d Name, limit int) (all []Asked, err error) {
+func (s *Service) Asked(ctx context.Context, a iam.Actor, d Name, limit int) (all []Asked, err error) {
 	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
 		all = nil
 		const of = `FROM management_target WHERE org = $1 AND type = $2 AND device = $3 ORDER BY request DESC LIMIT $4`

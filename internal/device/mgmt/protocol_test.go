@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
@@ -43,7 +43,7 @@ func TestManage(t *testing.T) {
 	if code := a.ask("mgmt/manage", `{"supports":{},"deviceInfo":{"serialNumber":"s1","fwVersion":"1.0"},"metadata":{"hall":3}}`); code != codeOK {
 		t.Errorf("code %d", code)
 	}
-	d, err := w.Registry.Device(t.Context(), w.admin, w.org, "sensor", "one")
+	d, err := w.Registry.Devices.Device(t.Context(), w.admin, w.org, "sensor", "one")
 	must(t, err)
 	if d.Info.SerialNumber != "s1" || d.Info.FirmwareVersion != "1.0" || d.Metadata != `{"hall":3}` {
 		t.Errorf("details of the device are %+v", d.Details)
@@ -329,14 +329,14 @@ func TestRequests(t *testing.T) {
 	both := a.request(Reboot)
 	both.Devices = append(both.Devices, two.request(Reboot).Devices[0])
 	none := both
-	none.Devices = append(none.Devices, registry.DeviceName{Type: "sensor", ID: "none"})
+	none.Devices = append(none.Devices, records.DeviceName{Type: "sensor", ID: "none"})
 	_, err = w.Initiate(t.Context(), w.admin, w.org, none)
 	refused(t, "a device that is not there", err, errs.NotFound)
 	_, err = w.Initiate(t.Context(), w.admin, w.org, a.request(FirmwareDownload))
 	refused(t, "firmware from nowhere", err, errs.Invalid)
 	_, err = w.Initiate(t.Context(), w.admin, w.org, a.request(Reboot, Parameter{"x", "y"}))
 	refused(t, "a parameter too many", err, errs.Invalid)
-	limited := w.reader(t, "PD_STANDARD_APP", registry.DeviceName{Type: "sensor", ID: "one"})
+	limited := w.reader(t, "PD_STANDARD_APP", records.DeviceName{Type: "sensor", ID: "one"})
 	_, err = w.Initiate(t.Context(), limited, w.org, both)
 	refused(t, "a device outside its group", err, errs.NotFound)
 	_, err = w.Initiate(t.Context(), w.reader(t, "PD_VISUALIZATION_APP"), w.org, both)
@@ -376,7 +376,7 @@ func TestRequests(t *testing.T) {
 	if err != nil || len(all) != 2 || all[0].ID != second.ID {
 		t.Errorf("requests are %+v, %v", all, err)
 	}
-	progress, err := w.Progress(t.Context(), w.admin, w.org, r.ID, registry.DeviceName{Type: "sensor", ID: "one"}, 10)
+	progress, err := w.Progress(t.Context(), w.admin, w.org, r.ID, records.DeviceName{Type: "sensor", ID: "one"}, 10)
 	if err != nil || len(progress) != 1 || progress[0].Device.ID != "two" {
 		t.Errorf("progress after the first device is %+v, %v", progress, err)
 	}

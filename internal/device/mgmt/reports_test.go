@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func TestLocation(t *testing.T) {
@@ -102,13 +103,13 @@ func TestReportsOfOthers(t *testing.T) {
 	two := w.device(t, "two")
 	_, err := w.SetLocation(t.Context(), w.admin, two, Location{})
 	must(t, err)
-	limited := w.reader(t, "PD_STANDARD_APP", registry.DeviceName{Type: "sensor", ID: "one"})
-	reader := w.reader(t, "PD_VISUALIZATION_APP", registry.DeviceName{Type: "sensor", ID: "one"}, registry.DeviceName{Type: "sensor", ID: "two"})
+	limited := w.reader(t, "PD_STANDARD_APP", records.DeviceName{Type: "sensor", ID: "one"})
+	reader := w.reader(t, "PD_VISUALIZATION_APP", records.DeviceName{Type: "sensor", ID: "one"}, records.DeviceName{Type: "sensor", ID: "two"})
 	stranger := w.admin
 	stranger.Principal.ID = "stranger"
 	elsewhere := Name{w.newOrg(t), "sensor", "one"}
 	for name, tt := range map[string]struct {
-		who         registry.Actor
+		who         iam.Actor
 		device      Name
 		see, change errs.Code
 	}{

@@ -10,8 +10,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -43,7 +44,7 @@ type Request struct {
 type NewRequest struct {
 	Action     string
 	Parameters []Parameter
-	Devices    []registry.DeviceName
+	Devices    []records.DeviceName
 	Timeout    time.Duration // 0: DefaultTimeout
 	// Override ends what the devices were asked to do before and have not done. Without
 	// it, a device that is busy with the same kind of thing refuses the request.
@@ -58,7 +59,7 @@ func (n *NewRequest) check() error {
 		return errs.E(errs.Invalid, "timeout must be between %v and %v, is %v", MinTimeout, MaxTimeout, n.Timeout)
 	}
 	n.Devices = slices.Clone(n.Devices)
-	slices.SortFunc(n.Devices, func(a, b registry.DeviceName) int {
+	slices.SortFunc(n.Devices, func(a, b records.DeviceName) int {
 		return strings.Compare(a.Type+":"+a.ID, b.Type+":"+b.ID)
 	})
 	n.Devices = slices.Compact(n.Devices)
@@ -71,8 +72,8 @@ func (n *NewRequest) check() error {
 // Initiate asks devices to do something: all of them, or none if one is not there,
 // does not support it, or is busy. It returns when the request is kept; the devices
 // are asked then.
-func (s *Service) Initiate(ctx context.Context, a registry.Actor, org auth.OrgID, n NewRequest) (Request, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceManage)
+func (s *Service) Initiate(ctx context.Context, a iam.Actor, org auth.OrgID, n NewRequest) (Request, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceManage)
 	if err != nil {
 		return Request{}, err
 	}
@@ -94,7 +95,7 @@ func (s *Service) Initiate(ctx context.Context, a registry.Actor, org auth.OrgID
 
 // InitiateIn is Initiate within a transaction, for a request that the caller has
 // checked and authorised.
-func (s *Service) InitiateIn(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, n NewRequest) (r Request, err error) {
+func (s *Service) InitiateIn(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, n NewRequest) (r Request, err error) {
 	r = Request{Org: org, Action: n.Action, Maker: a.Principal.String(), Created: s.now(), Devices: len(n.Devices), Running: len(n.Devices)}
 	r.Expires = r.Created.Add(n.Timeout)
 	if r.ID, err = newID(); err != nil {
@@ -122,7 +123,7 @@ func (s *Service) InitiateIn(ctx context.Context, tx *store.Tx, a registry.Actor
 }
 
 // among returns a condition for the devices, and args with them.
-func among(columns string, devices []registry.DeviceName, args []any) (string, []any) {
+func among(columns string, devices []records.DeviceName, args []any) (string, []any) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "(%s) IN (VALUES ", columns)
 	for i, d := range devices {
@@ -145,9 +146,9 @@ func (s *Service) supported(ctx context.Context, tx *store.Tx, org auth.OrgID, n
 	for some := range slices.Chunk(n.Devices, chunk) {
 		in, args := among("type, device", some, []any{org, s.Now().UnixMicro()})
 		const q = `SELECT type, device, supports FROM managed_device WHERE org = $1 AND (dormant_at = 0 OR dormant_at > $2) AND `
-		able := map[registry.DeviceName]bool{}
+		able := map[records.DeviceName]bool{}
 		err := each(ctx, tx, q+in, args, func(scan func(...any) error) error {
-			var d registry.DeviceName
+			var d records.DeviceName
 			var supports string
 			err := scan(&d.Type, &d.ID, &supports)
 			able[d] = slices.Contains(strings.Fields(supports), need)
@@ -176,7 +177,7 @@ func (s *Service) free(ctx context.Context, tx *store.Tx, org auth.OrgID, n NewR
 			WHERE t.org = $1 AND t.status = 1 AND `
 		type busy struct {
 			request string
-			device  registry.DeviceName
+			device  records.DeviceName
 		}
 		var all []busy
 		err := each(ctx, tx, q+in, args, func(scan func(...any) error) error {
@@ -222,7 +223,7 @@ func each(ctx context.Context, tx *store.Tx, q string, args []any, do func(scan 
 	return errs.While("list", rows.Err())
 }
 
-func (s *Service) insert(ctx context.Context, tx *store.Tx, r Request, devices []registry.DeviceName) error {
+func (s *Service) insert(ctx context.Context, tx *store.Tx, r Request, devices []records.DeviceName) error {
 	if err := makeRoom(ctx, tx, r.Org); err != nil {
 		return err
 	}
@@ -296,8 +297,8 @@ func noRequest(id string) error {
 }
 
 // seen returns the context for what a, who must reach all devices, sees of requests.
-func (s *Service) seen(ctx context.Context, a registry.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, p)
+func (s *Service) seen(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
 	if err == nil {
 		err = reach.All()
 	}
@@ -306,7 +307,7 @@ func (s *Service) seen(ctx context.Context, a registry.Actor, org auth.OrgID, p 
 
 // Requests lists the requests of an organisation, the latest first. before is the id
 // of the last of the page before, or "".
-func (s *Service) Requests(ctx context.Context, a registry.Actor, org auth.OrgID, before string, limit int) (all []Request, err error) {
+func (s *Service) Requests(ctx context.Context, a iam.Actor, org auth.OrgID, before string, limit int) (all []Request, err error) {
 	ctx, err = s.seen(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return nil, err
@@ -328,7 +329,7 @@ func (s *Service) Requests(ctx context.Context, a registry.Actor, org auth.OrgID
 }
 
 // CountRequests returns how many requests an organisation has.
-func (s *Service) CountRequests(ctx context.Context, a registry.Actor, org auth.OrgID) (n int64, err error) {
+func (s *Service) CountRequests(ctx context.Context, a iam.Actor, org auth.OrgID) (n int64, err error) {
 	ctx, err = s.seen(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return 0, err
@@ -340,7 +341,7 @@ func (s *Service) CountRequests(ctx context.Context, a registry.Actor, org auth.
 }
 
 // Request returns one request.
-func (s *Service) Request(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (r Request, err error) {
+func (s *Service) Request(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (r Request, err error) {
 	ctx, err = s.seen(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return r, err
@@ -354,7 +355,7 @@ func (s *Service) Request(ctx context.Context, a registry.Actor, org auth.OrgID,
 
 // A Progress is what has become of a request for one device.
 type Progress struct {
-	Device  registry.DeviceName
+	Device  records.DeviceName
 	Status  Status
 	Message string // why it failed
 	Updated time.Time
@@ -371,7 +372,7 @@ func (p *Progress) scan(scan func(...any) error) error {
 
 // Progress lists what has become of a request for each device, by name, after that of
 // the page before.
-func (s *Service) Progress(ctx context.Context, a registry.Actor, org auth.OrgID, id string, after registry.DeviceName, limit int) (all []Progress, err error) {
+func (s *Service) Progress(ctx context.Context, a iam.Actor, org auth.OrgID, id string, after records.DeviceName, limit int) (all []Progress, err error) {
 	if _, err := s.Request(ctx, a, org, id); err != nil {
 		return nil, err
 	}
@@ -389,7 +390,7 @@ func (s *Service) Progress(ctx context.Context, a registry.Actor, org auth.OrgID
 }
 
 // ProgressOf returns what has become of a request for one device.
-func (s *Service) ProgressOf(ctx context.Context, a registry.Actor, d Name, id string) (p Progress, err error) {
+func (s *Service) ProgressOf(ctx context.Context, a iam.Actor, d Name, id string) (p Progress, err error) {
 	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
 		const q = `SELECT ` + progressColumns + ` FROM management_target WHERE org = $1 AND request = $2 AND type = $3 AND device = $4`
 		return noRow("read request", p.scan(tx.QueryRowContext(ctx, q, d.Org, id, d.Type, d.ID).Scan), noRequest(id))
@@ -399,7 +400,7 @@ func (s *Service) ProgressOf(ctx context.Context, a registry.Actor, d Name, id s
 
 // Cancel ends a request: what devices have begun they go on with, and whoever was not
 // asked yet is not. One that has ended already stays as it is.
-func (s *Service) Cancel(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) Cancel(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, err := s.seen(ctx, a, org, rbac.DeviceManage)
 	if err != nil {
 		return err
@@ -419,7 +420,7 @@ func (s *Service) Cancel(ctx context.Context, a registry.Actor, org auth.OrgID, 
 }
 
 // Delete forgets a request. What devices say about it from then on is not heard.
-func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, err := s.seen(ctx, a, org, rbac.DeviceManage)
 	if err != nil {
 		return err

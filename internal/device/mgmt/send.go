@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -230,7 +230,7 @@ func (s *Service) end(ctx context.Context) error {
 const lateAtOnce = 10
 
 // keeper is who ends what has taken too long.
-var keeper = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "management"}}
+var keeper = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "management"}}
 
 // endLate ends some requests whose time is over, and returns how many.
 func (s *Service) endLate(ctx context.Context) (n int, err error) {

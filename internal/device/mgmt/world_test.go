@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -35,7 +37,7 @@ type world struct {
 	engine *embedded.Engine
 	stop   func() // what Run does; nil: it does not run
 	audit  *audit.Log
-	admin  registry.Actor
+	admin  iam.Actor
 	org    auth.OrgID
 	one    Name
 
@@ -137,7 +139,7 @@ func (b *breakable) Update(ctx context.Context, fn func(*store.Tx) error) error 
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	w := &world{dir: t.TempDir(), now: time.Now(), admin: registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
+	w := &world{dir: t.TempDir(), now: time.Now(), admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
 	w.open(t)
 	t.Cleanup(func() { w.close(t) })
 	must(t, w.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
@@ -151,29 +153,29 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) newOrg(t *testing.T) auth.OrgID {
 	t.Helper()
-	o, err := w.Registry.CreateOrg(t.Context(), w.admin, registry.Org{Name: "Test", Profile: registry.ProfileIoT2})
+	o, err := w.Registry.Orgs.CreateOrg(t.Context(), w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
 	must(t, err)
-	_, err = w.Registry.CreateDeviceType(t.Context(), w.admin, registry.DeviceType{Org: o.ID, ID: "sensor"})
+	_, err = w.Registry.Devices.CreateDeviceType(t.Context(), w.admin, records.DeviceType{Org: o.ID, ID: "sensor"})
 	must(t, err)
 	return o.ID
 }
 
 func (w *world) device(t *testing.T, id string) Name {
 	t.Helper()
-	_, _, err := w.Registry.CreateDevice(t.Context(), w.admin, registry.Device{Org: w.org, Type: "sensor", ID: id})
+	_, _, err := w.Registry.Devices.CreateDevice(t.Context(), w.admin, records.Device{Org: w.org, Type: "sensor", ID: id})
 	must(t, err)
 	return Name{w.org, "sensor", id}
 }
 
 // reader returns an API key that may see the devices of one resource group.
-func (w *world) reader(t *testing.T, role string, devices ...registry.DeviceName) registry.Actor {
+func (w *world) reader(t *testing.T, role string, devices ...records.DeviceName) iam.Actor {
 	t.Helper()
-	_, err := w.Registry.CreateGroup(t.Context(), w.admin, registry.Group{Org: w.org, ID: "group-" + role})
+	_, err := w.Registry.Devices.CreateGroup(t.Context(), w.admin, records.Group{Org: w.org, ID: "group-" + role})
 	must(t, err)
-	must(t, w.Registry.ChangeGroupDevices(t.Context(), w.admin, w.org, "group-"+role, devices, nil))
-	app, _, err := w.Registry.CreateApplication(t.Context(), w.admin, registry.Application{Org: w.org, Name: role, Role: role, Limited: true, Groups: []string{"group-" + role}})
+	must(t, w.Registry.Devices.ChangeGroupDevices(t.Context(), w.admin, w.org, "group-"+role, devices, nil))
+	app, _, err := w.Registry.Applications.CreateApplication(t.Context(), w.admin, records.Application{Org: w.org, Name: role, Role: role, Limited: true, Groups: []string{"group-" + role}})
 	must(t, err)
-	return registry.Actor{Principal: auth.Principal{Org: w.org, Kind: auth.Application, ID: app.Key}}
+	return iam.Actor{Principal: auth.Principal{Org: w.org, Kind: auth.Application, ID: app.Key}}
 }
 
 // recorded returns how often an action is on the audit record.

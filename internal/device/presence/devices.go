@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -15,8 +16,8 @@ import (
 // Devices lists devices and gateways that are connected or, without connected, that were
 // and are not any more: by type and id, behind the one named after. A page costs the same
 // however many there are: it reads one range of an index for each type that has a match.
-func (s *Service) Devices(ctx context.Context, a registry.Actor, org auth.OrgID, connected bool, typ, prefix string, after registry.DeviceName, limit int) (all []State, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, connected bool, typ, prefix string, after records.DeviceName, limit int) (all []State, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return nil, err
 	}
@@ -46,12 +47,12 @@ func (s *Service) Devices(ctx context.Context, a registry.Actor, org auth.OrgID,
 }
 
 // Of returns the states of those devices that were ever connected.
-func (s *Service) Of(ctx context.Context, a registry.Actor, org auth.OrgID, devices []registry.Device) (map[registry.DeviceName]State, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) Of(ctx context.Context, a iam.Actor, org auth.OrgID, devices []records.Device) (map[records.DeviceName]State, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return nil, err
 	}
-	of := make(map[registry.DeviceName]State, len(devices))
+	of := make(map[records.DeviceName]State, len(devices))
 	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		for some := range slices.Chunk(devices, 250) {
 			q, args := `SELECT `+stateColumns+` FROM client_state c WHERE c.org = $1 AND c.client IN (`, []any{org}
@@ -68,7 +69,7 @@ func (s *Service) Of(ctx context.Context, a registry.Actor, org auth.OrgID, devi
 				return err
 			}
 			for _, x := range states {
-				of[registry.DeviceName{Type: x.Type, ID: x.Device}] = x
+				of[records.DeviceName{Type: x.Type, ID: x.Device}] = x
 			}
 		}
 		return nil
@@ -77,7 +78,7 @@ func (s *Service) Of(ctx context.Context, a registry.Actor, org auth.OrgID, devi
 }
 
 // ClientOf returns the client identifier with which a device connects.
-func ClientOf(d registry.Device) string {
+func ClientOf(d records.Device) string {
 	who := d.Principal()
 	return who.Kind.String()[:1] + ":" + string(who.Org) + ":" + who.ID // d:… or g:…
 }

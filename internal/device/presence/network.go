@@ -5,8 +5,9 @@ import (
 	"net/netip"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -19,15 +20,15 @@ type Cut struct {
 
 // CutOff returns whom network rules would disconnect, if they were set: a look before the
 // change.
-func (s *Service) CutOff(ctx context.Context, a registry.Actor, org auth.OrgID, n registry.Network) (c Cut, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.NetworkRead)
+func (s *Service) CutOff(ctx context.Context, a iam.Actor, org auth.OrgID, n networks.Network) (c Cut, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.NetworkRead)
 	if err == nil {
 		err = reach.All()
 	}
 	if err != nil {
 		return Cut{}, err
 	}
-	admits, err := s.Registry.Admits(n)
+	admits, err := s.Registry.Networks.Admits(n)
 	if err != nil {
 		return Cut{}, err
 	}

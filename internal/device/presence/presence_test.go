@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -32,7 +34,7 @@ const (
 	theirs auth.OrgID = "theirs"
 )
 
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 // A world is the presence of two organisations with a device each, "t:d".
 type world struct {
@@ -68,11 +70,11 @@ func start(t *testing.T) *world {
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
 	for _, org := range []auth.OrgID{ours, theirs} {
-		_, err := r.CreateOrg(ctx, root, registry.Org{ID: org})
+		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
-		_, err = r.CreateDeviceType(ctx, root, registry.DeviceType{Org: org, ID: "t"})
+		_, err = r.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: "t"})
 		must(t, err)
-		_, _, err = r.CreateDevice(ctx, root, registry.Device{Org: org, Type: "t", ID: "d"})
+		_, _, err = r.Devices.CreateDevice(ctx, root, records.Device{Org: org, Type: "t", ID: "d"})
 		must(t, err)
 	}
 	w := &world{now: time.Date(2026, 5, 6, 7, 8, 9, 0, time.UTC), carried: map[auth.OrgID]int64{}}
@@ -137,8 +139,8 @@ func TestStates(t *testing.T) {
 	}
 
 	// The next device of that name has no past.
-	must(t, w.Registry.DeleteDevice(ctx, root, ours, "t", "d"))
-	_, _, err = w.Registry.CreateDevice(ctx, root, registry.Device{Org: ours, Type: "t", ID: "d"})
+	must(t, w.Registry.Devices.DeleteDevice(ctx, root, ours, "t", "d"))
+	_, _, err = w.Registry.Devices.CreateDevice(ctx, root, records.Device{Org: ours, Type: "t", ID: "d"})
 	must(t, err)
 	if _, err := w.State(ctx, root, ours, client); errs.CodeOf(err) != errs.NotFound {
 		t.Errorf("the new device: %v", err)
@@ -159,7 +161,7 @@ func TestStates(t *testing.T) {
 
 func TestWhoSeesStates(t *testing.T) {
 	w, ctx := start(t), context.Background()
-	_, _, err := w.Registry.CreateDevice(ctx, root, registry.Device{Org: ours, Type: "t", ID: "e"})
+	_, _, err := w.Registry.Devices.CreateDevice(ctx, root, records.Device{Org: ours, Type: "t", ID: "e"})
 	must(t, err)
 	other := device(ours, true)
 	other.Who.ID, other.Client = "t:e", "d:ours00:t:e"
@@ -171,16 +173,16 @@ func TestWhoSeesStates(t *testing.T) {
 	}
 	must(t, w.Write(ctx))
 	must(t, w.Write(ctx))
-	_, err = w.Registry.CreateGroup(ctx, root, registry.Group{Org: ours, ID: "hall"})
+	_, err = w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "hall"})
 	must(t, err)
-	must(t, w.Registry.ChangeGroupDevices(ctx, root, ours, "hall", []registry.DeviceName{{Type: "t", ID: "d"}}, nil))
-	key := func(org auth.OrgID, role string, groups ...string) registry.Actor {
-		a, _, err := w.Registry.CreateApplication(ctx, root, registry.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})
+	must(t, w.Registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", []records.DeviceName{{Type: "t", ID: "d"}}, nil))
+	key := func(org auth.OrgID, role string, groups ...string) iam.Actor {
+		a, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})
 		must(t, err)
-		return registry.Actor{Principal: a.Principal()}
+		return iam.Actor{Principal: a.Principal()}
 	}
 	for name, x := range map[string]struct {
-		who  registry.Actor
+		who  iam.Actor
 		want string
 		code errs.Code
 	}{
@@ -266,7 +268,7 @@ func TestDeletedWhileConnected(t *testing.T) {
 	w, ctx := start(t), context.Background()
 	w.Note(device(ours, true))
 	must(t, w.Write(ctx))
-	must(t, w.Registry.DeleteDevice(ctx, root, ours, "t", "d"))
+	must(t, w.Registry.Devices.DeleteDevice(ctx, root, ours, "t", "d"))
 	w.Note(device(ours, false))
 	must(t, w.Write(ctx))
 	w.now = w.now.AddDate(0, 0, 1)

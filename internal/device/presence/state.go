@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -40,7 +41,7 @@ const stateColumns = `c.client, c.kind, c.type, c.device, c.connected, c.connect
 
 // there is the condition for what is said about those who still exist, and whom reach
 // reaches. Who reaches some devices only has no applications.
-func there(reach registry.Reach, args []any) (string, []any) {
+func there(reach devices.Reach, args []any) (string, []any) {
 	reached, args := reach.Where("d", args)
 	is := `EXISTS (SELECT 1 FROM device d WHERE d.org = c.org AND d.type = c.type AND d.id = c.device AND d.uid = c.uid AND ` + reached + `)`
 	if reach.All() == nil {
@@ -85,7 +86,7 @@ type Filter struct {
 
 // where returns the conditions for what f chooses of whom reach reaches, and their
 // arguments.
-func (f Filter) where(org auth.OrgID, after string, reach registry.Reach) (string, []any) {
+func (f Filter) where(org auth.OrgID, after string, reach devices.Reach) (string, []any) {
 	reached, args := there(reach, []any{org, after})
 	where := []string{"c.org = $1", "c.client > $2", reached}
 	and := func(condition string, v any) {
@@ -108,8 +109,8 @@ func (f Filter) where(org auth.OrgID, after string, reach registry.Reach) (strin
 }
 
 // Count returns how many clients f chooses, as far as a may see them.
-func (s *Service) Count(ctx context.Context, a registry.Actor, org auth.OrgID, f Filter) (n int64, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter) (n int64, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return 0, err
 	}
@@ -123,8 +124,8 @@ func (s *Service) Count(ctx context.Context, a registry.Actor, org auth.OrgID, f
 // States lists clients of an organisation by identifier, after the one named after.
 // Who reaches some devices only sees those, and no applications: not even as the place
 // where the next page begins.
-func (s *Service) States(ctx context.Context, a registry.Actor, org auth.OrgID, f Filter, after string, limit int) (all []State, next string, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) States(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, after string, limit int) (all []State, next string, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return nil, "", err
 	}
@@ -161,8 +162,8 @@ func list(ctx context.Context, tx *store.Tx, q string, args ...any) (all []State
 
 // State returns the state of one client. errs.NotFound: it was never connected, or is
 // not there for a.
-func (s *Service) State(ctx context.Context, a registry.Actor, org auth.OrgID, client string) (x State, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) State(ctx context.Context, a iam.Actor, org auth.OrgID, client string) (x State, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return x, err
 	}

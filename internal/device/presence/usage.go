@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -69,8 +69,8 @@ func (s *Service) countOn(ctx context.Context, day int64) error {
 }
 
 // Usage returns what an organisation used on each day of a time, both ends included.
-func (s *Service) Usage(ctx context.Context, a registry.Actor, org auth.OrgID, from, to time.Time) ([]Day, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.LimitRead)
+func (s *Service) Usage(ctx context.Context, a iam.Actor, org auth.OrgID, from, to time.Time) ([]Day, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.LimitRead)
 	if err == nil {
 		err = reach.All()
 	}

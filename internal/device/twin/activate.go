@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -235,7 +235,7 @@ func (t Target) types(ctx context.Context, tx *store.Tx, org auth.OrgID, active 
 }
 
 // Validate returns what keeps the draft of t from being active; nothing: it can be.
-func (s *Service) Validate(ctx context.Context, a registry.Actor, org auth.OrgID, t Target) (all []string, err error) {
+func (s *Service) Validate(ctx context.Context, a iam.Actor, org auth.OrgID, t Target) (all []string, err error) {
 	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
 		all = nil
 		types, err := t.types(ctx, tx, org, false)
@@ -258,7 +258,7 @@ func (s *Service) Validate(ctx context.Context, a registry.Actor, org auth.OrgID
 
 // Activate lets the draft of t hold. When it returns, events count that come from then
 // on. Of what was known about devices, that stays which fits the new schemas.
-func (s *Service) Activate(ctx context.Context, a registry.Actor, org auth.OrgID, t Target) error {
+func (s *Service) Activate(ctx context.Context, a iam.Actor, org auth.OrgID, t Target) error {
 	target := t.Type + t.Logical
 	err := s.change(ctx, a, org, "interfaces.activate", safetext.Bytes(target, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		types, err := t.types(ctx, tx, org, false)
@@ -326,7 +326,7 @@ func (s *Service) activate(ctx context.Context, tx *store.Tx, org auth.OrgID, ty
 }
 
 // Deactivate ends what is active of t. The states of its devices go with it.
-func (s *Service) Deactivate(ctx context.Context, a registry.Actor, org auth.OrgID, t Target) error {
+func (s *Service) Deactivate(ctx context.Context, a iam.Actor, org auth.OrgID, t Target) error {
 	err := s.change(ctx, a, org, "interfaces.deactivate", safetext.Bytes(t.Type+t.Logical, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		types, err := t.types(ctx, tx, org, true)
 		if err != nil {
@@ -364,7 +364,7 @@ type Difference struct {
 }
 
 // Differences returns what of t would be another if its draft were activated.
-func (s *Service) Differences(ctx context.Context, a registry.Actor, org auth.OrgID, t Target) (all []Difference, err error) {
+func (s *Service) Differences(ctx context.Context, a iam.Actor, org auth.OrgID, t Target) (all []Difference, err error) {
 	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
 		all = nil
 		types, err := t.types(ctx, tx, org, false)

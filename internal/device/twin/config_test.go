@@ -6,8 +6,9 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -139,15 +140,15 @@ func TestWhoMay(t *testing.T) {
 	w, ctx := start(t), t.Context()
 	x := w.configure(ours, Never, map[string]string{"count": "1"})
 	w.activate(ours)
-	_, err := w.Registry.CreateGroup(ctx, root, registry.Group{Org: ours, ID: "empty"})
+	_, err := w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "empty"})
 	must(t, err)
-	key := func(org auth.OrgID, role string, groups ...string) registry.Actor {
-		a, _, err := w.Registry.CreateApplication(ctx, root, registry.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})
+	key := func(org auth.OrgID, role string, groups ...string) iam.Actor {
+		a, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})
 		must(t, err)
-		return registry.Actor{Principal: a.Principal()}
+		return iam.Actor{Principal: a.Principal()}
 	}
 	for name, c := range map[string]struct {
-		who                 registry.Actor
+		who                 iam.Actor
 		read, change, state errs.Code
 	}{
 		"an owner":                {key(ours, rbac.Owner), 0, 0, 0},

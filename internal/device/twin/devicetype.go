@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -135,7 +135,7 @@ func eachType(ctx context.Context, tx *store.Tx, org auth.OrgID, do func(Type) e
 }
 
 // DeviceType returns what is said about a device type.
-func (s *Service) DeviceType(ctx context.Context, a registry.Actor, org auth.OrgID, typ string, active bool) (t Type, err error) {
+func (s *Service) DeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, active bool) (t Type, err error) {
 	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
 		t, err = readType(ctx, tx, org, typ, active)
 		return err
@@ -145,7 +145,7 @@ func (s *Service) DeviceType(ctx context.Context, a registry.Actor, org auth.Org
 
 // DeviceTypes returns the device types whose drafts have an interface, physical or
 // logical.
-func (s *Service) DeviceTypes(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (all []string, err error) {
+func (s *Service) DeviceTypes(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (all []string, err error) {
 	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
 		all = nil
 		return eachType(ctx, tx, org, func(t Type) error {
@@ -158,7 +158,7 @@ func (s *Service) DeviceTypes(ctx context.Context, a registry.Actor, org auth.Or
 	return all, err
 }
 
-func (s *Service) changeType(ctx context.Context, a registry.Actor, org auth.OrgID, typ string, change func(context.Context, *store.Tx, *Type) error) error {
+func (s *Service) changeType(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, change func(context.Context, *store.Tx, *Type) error) error {
 	return s.change(ctx, a, org, "type.interfaces", safetext.Bytes(typ, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		t, err := readType(ctx, tx, org, typ, false)
 		if err == nil {
@@ -194,7 +194,7 @@ func (t *Type) said() map[string]any {
 }
 
 // SetPhysical gives a device type its physical interface; "": none.
-func (s *Service) SetPhysical(ctx context.Context, a registry.Actor, org auth.OrgID, typ, id string) (i Item, err error) {
+func (s *Service) SetPhysical(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) (i Item, err error) {
 	err = s.changeType(ctx, a, org, typ, func(ctx context.Context, tx *store.Tx, t *Type) error {
 		if id != "" {
 			if i, err = readDraft(ctx, tx, org, Physical, id); err != nil {
@@ -210,7 +210,7 @@ func (s *Service) SetPhysical(ctx context.Context, a registry.Actor, org auth.Or
 }
 
 // AddLogical gives a device type another logical interface.
-func (s *Service) AddLogical(ctx context.Context, a registry.Actor, org auth.OrgID, typ, id string) (i Item, err error) {
+func (s *Service) AddLogical(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) (i Item, err error) {
 	err = s.changeType(ctx, a, org, typ, func(ctx context.Context, tx *store.Tx, t *Type) error {
 		if i, err = readDraft(ctx, tx, org, Logical, id); err != nil {
 			return err
@@ -228,7 +228,7 @@ func (s *Service) AddLogical(ctx context.Context, a registry.Actor, org auth.Org
 }
 
 // RemoveLogical takes a logical interface, and the mapping for it, from a device type.
-func (s *Service) RemoveLogical(ctx context.Context, a registry.Actor, org auth.OrgID, typ, id string) error {
+func (s *Service) RemoveLogical(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) error {
 	return s.changeType(ctx, a, org, typ, func(_ context.Context, _ *store.Tx, t *Type) error {
 		at := slices.Index(t.Logical, id)
 		if at < 0 {
@@ -242,7 +242,7 @@ func (s *Service) RemoveLogical(ctx context.Context, a registry.Actor, org auth.
 
 // PutMapping says how the state of a logical interface follows from events. There must
 // be a mapping for it already if replace says so, and none if not.
-func (s *Service) PutMapping(ctx context.Context, a registry.Actor, org auth.OrgID, typ string, m Mapping, replace bool) (Mapping, error) {
+func (s *Service) PutMapping(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, m Mapping, replace bool) (Mapping, error) {
 	if err := m.check(); err != nil {
 		return m, err
 	}
@@ -269,7 +269,7 @@ func (s *Service) PutMapping(ctx context.Context, a registry.Actor, org auth.Org
 }
 
 // DeleteMapping deletes the mapping for a logical interface.
-func (s *Service) DeleteMapping(ctx context.Context, a registry.Actor, org auth.OrgID, typ, logical string) error {
+func (s *Service) DeleteMapping(ctx context.Context, a iam.Actor, org auth.OrgID, typ, logical string) error {
 	return s.changeType(ctx, a, org, typ, func(_ context.Context, _ *store.Tx, t *Type) error {
 		at := t.mapping(logical)
 		if at < 0 {

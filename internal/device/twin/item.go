@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -56,7 +56,7 @@ type Made struct {
 	UpdatedBy string    `json:"updatedBy"`
 }
 
-func (m *Made) by(a registry.Actor, now time.Time) {
+func (m *Made) by(a iam.Actor, now time.Time) {
 	m.Updated, m.UpdatedBy = now, a.Principal.ID
 	if m.Created.IsZero() {
 		m.Created, m.CreatedBy = now, a.Principal.ID
@@ -174,7 +174,7 @@ func readDraft(ctx context.Context, tx *store.Tx, org auth.OrgID, k Kind, id str
 }
 
 // Create makes an Item, and gives it an id.
-func (s *Service) Create(ctx context.Context, a registry.Actor, org auth.OrgID, k Kind, i Item) (Item, error) {
+func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, k Kind, i Item) (Item, error) {
 	if err := i.check(k); err != nil {
 		return i, err
 	}
@@ -267,7 +267,7 @@ func writeDraft(ctx context.Context, tx *store.Tx, org auth.OrgID, k Kind, i Ite
 }
 
 // Update changes an Item as change says. Its id, and the interface of a rule, stay.
-func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, k Kind, id string, change func(*Item) error) (i Item, err error) {
+func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, k Kind, id string, change func(*Item) error) (i Item, err error) {
 	err = s.change(ctx, a, org, string(k)+".update", safetext.Bytes(id, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		if i, err = readDraft(ctx, tx, org, k, id); err != nil {
 			return nil, err
@@ -291,7 +291,7 @@ func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, 
 
 // Delete deletes an Item, unless something refers to it. The rules of a logical
 // interface go with it. What is active stays.
-func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, k Kind, id string) error {
+func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, k Kind, id string) error {
 	return s.change(ctx, a, org, string(k)+".delete", safetext.Bytes(id, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		i, err := readDraft(ctx, tx, org, k, id)
 		if err == nil {
@@ -354,7 +354,7 @@ func (q Query) from() (table, where string) {
 }
 
 // Items returns the Items that q chooses by id, without the content of schemas.
-func (s *Service) Items(ctx context.Context, a registry.Actor, org auth.OrgID, k Kind, q Query) (all []Item, err error) {
+func (s *Service) Items(ctx context.Context, a iam.Actor, org auth.OrgID, k Kind, q Query) (all []Item, err error) {
 	table, where := q.from()
 	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
 		all = nil
@@ -369,7 +369,7 @@ func (s *Service) Items(ctx context.Context, a registry.Actor, org auth.OrgID, k
 }
 
 // Count returns how many Items q chooses, on all pages.
-func (s *Service) Count(ctx context.Context, a registry.Actor, org auth.OrgID, k Kind, q Query) (n int64, err error) {
+func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, k Kind, q Query) (n int64, err error) {
 	table, where := q.from()
 	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
 		return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM `+table+` t WHERE org = $1 AND kind = $2 AND ($3 = '' OR name = $3) AND ($4 = '' OR parent = $4)`+where, org, k, q.Name, q.Parent).Scan(&n)
@@ -378,7 +378,7 @@ func (s *Service) Count(ctx context.Context, a registry.Actor, org auth.OrgID, k
 }
 
 // Item returns one Item, as it is active or as a draft.
-func (s *Service) Item(ctx context.Context, a registry.Actor, org auth.OrgID, k Kind, id string, active bool) (i Item, err error) {
+func (s *Service) Item(ctx context.Context, a iam.Actor, org auth.OrgID, k Kind, id string, active bool) (i Item, err error) {
 	table, where := Query{Active: active}.from()
 	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
 		i, err = scanItem(tx.QueryRowContext(ctx, `SELECT `+draftColumns+` FROM `+table+` t WHERE org = $1 AND kind = $2 AND id = $3`+where, org, k, id).Scan)

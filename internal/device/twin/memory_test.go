@@ -9,7 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // repeat joins n items with commas. A %d in item is its number.
@@ -129,7 +129,7 @@ func TestActiveTypesAreBoundedInMemory(t *testing.T) {
 
 	for i := range 5 {
 		typ := fmt.Sprint("heavy", i)
-		_, err := w.Registry.CreateDeviceType(ctx, root, registry.DeviceType{Org: ours, ID: typ})
+		_, err := w.Registry.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: ours, ID: typ})
 		must(t, err)
 		_, err = w.SetPhysical(ctx, root, ours, typ, x.physical)
 		must(t, err)

@@ -9,8 +9,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -90,7 +91,7 @@ func findView(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, name strin
 
 // reached refuses a device that x does not reach, and a thing unless x reaches all devices:
 // it tells about each of its parts.
-func reached(ctx context.Context, tx *store.Tx, x registry.Reach, org auth.OrgID, typ, id string) error {
+func reached(ctx context.Context, tx *store.Tx, x devices.Reach, org auth.OrgID, typ, id string) error {
 	if !isThing(typ) {
 		_, err := x.Device(ctx, tx, typ, id)
 		return err
@@ -104,8 +105,8 @@ func reached(ctx context.Context, tx *store.Tx, x registry.Reach, org auth.OrgID
 
 // State returns the state of a device, or a thing, as a logical interface has it, which is
 // named by its id or its other name, to who may receive the device's events.
-func (s *Service) State(ctx context.Context, a registry.Actor, org auth.OrgID, typ, id, logical string) (State, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.EventReceive)
+func (s *Service) State(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id, logical string) (State, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.EventReceive)
 	if err != nil {
 		return State{}, err
 	}
@@ -137,8 +138,8 @@ func (s *Service) State(ctx context.Context, a registry.Actor, org auth.OrgID, t
 
 // Reset forgets what is known about a device, as one logical interface has it. It
 // returns what the state is then.
-func (s *Service) Reset(ctx context.Context, a registry.Actor, org auth.OrgID, typ, id, logical string) (State, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceWrite)
+func (s *Service) Reset(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id, logical string) (State, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceWrite)
 	if err != nil {
 		return State{}, err
 	}
@@ -193,8 +194,8 @@ type Seen struct {
 
 // States returns the state of a device, or a thing, as each of the active logical
 // interfaces of its type has it, to who may receive the device's events.
-func (s *Service) States(ctx context.Context, a registry.Actor, org auth.OrgID, typ, id string) (all []Seen, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.EventReceive)
+func (s *Service) States(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) (all []Seen, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.EventReceive)
 	if err != nil {
 		return nil, err
 	}

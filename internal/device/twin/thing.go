@@ -9,8 +9,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -58,8 +58,8 @@ func (t *Thing) check() error {
 
 // changeThing runs fn for who may change devices, and all of them: a thing tells about
 // each of its parts.
-func (s *Service) changeThing(ctx context.Context, a registry.Actor, org auth.OrgID, action string, t *Thing, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceWrite)
+func (s *Service) changeThing(ctx context.Context, a iam.Actor, org auth.OrgID, action string, t *Thing, fn func(context.Context, *store.Tx) error) error {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceWrite)
 	if err == nil {
 		err = reach.All()
 	}
@@ -80,7 +80,7 @@ func (s *Service) changeThing(ctx context.Context, a registry.Actor, org auth.Or
 
 // CreateThing makes a thing of a type that is active. Its state follows from what its
 // parts tell from then on.
-func (s *Service) CreateThing(ctx context.Context, a registry.Actor, org auth.OrgID, t Thing) (Thing, error) {
+func (s *Service) CreateThing(ctx context.Context, a iam.Actor, org auth.OrgID, t Thing) (Thing, error) {
 	if err := auth.CheckName("thingId", t.ID); err != nil {
 		return t, err
 	}
@@ -193,7 +193,7 @@ func wholesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string)
 }
 
 // UpdateThing changes a thing as change says. Its type and id stay.
-func (s *Service) UpdateThing(ctx context.Context, a registry.Actor, org auth.OrgID, typ, id string, change func(*Thing)) (t Thing, err error) {
+func (s *Service) UpdateThing(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string, change func(*Thing)) (t Thing, err error) {
 	t = Thing{Type: typ, ID: id}
 	err = s.changeThing(ctx, a, org, "thing.update", &t, func(ctx context.Context, tx *store.Tx) error {
 		if t, err = readThing(ctx, tx, org, typ, id); err != nil {
@@ -226,7 +226,7 @@ func (s *Service) UpdateThing(ctx context.Context, a registry.Actor, org auth.Or
 }
 
 // DeleteThing deletes a thing, with its states. It is no part of others any more.
-func (s *Service) DeleteThing(ctx context.Context, a registry.Actor, org auth.OrgID, typ, id string) error {
+func (s *Service) DeleteThing(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) error {
 	return s.changeThing(ctx, a, org, "thing.delete", &Thing{Type: typ, ID: id}, func(ctx context.Context, tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM thing WHERE org = $1 AND type = $2 AND id = $3`, org, OfThings(typ), id)
 		return found("delete thing", res, err, noThing(id))
@@ -256,8 +256,8 @@ func readThing(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string
 }
 
 // viewThings runs fn for who may see devices, and all of them.
-func (s *Service) viewThings(ctx context.Context, a registry.Actor, org auth.OrgID, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) viewThings(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(context.Context, *store.Tx) error) error {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err == nil {
 		err = reach.All()
 	}
@@ -268,7 +268,7 @@ func (s *Service) viewThings(ctx context.Context, a registry.Actor, org auth.Org
 }
 
 // Thing returns one thing.
-func (s *Service) Thing(ctx context.Context, a registry.Actor, org auth.OrgID, typ, id string) (t Thing, err error) {
+func (s *Service) Thing(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) (t Thing, err error) {
 	err = s.viewThings(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
 		t, err = readThing(ctx, tx, org, typ, id)
 		return err
@@ -278,7 +278,7 @@ func (s *Service) Thing(ctx context.Context, a registry.Actor, org auth.OrgID, t
 
 // Things returns up to limit things of a type, by id, that come after one, and how many
 // there are in all.
-func (s *Service) Things(ctx context.Context, a registry.Actor, org auth.OrgID, typ, after string, limit int) (all []Thing, n int64, err error) {
+func (s *Service) Things(ctx context.Context, a iam.Actor, org auth.OrgID, typ, after string, limit int) (all []Thing, n int64, err error) {
 	err = s.viewThings(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
 		all = nil
 		if _, err := readType(ctx, tx, org, OfThings(typ), false); err != nil {

@@ -8,8 +8,9 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A made is a type of things that makeThings has made.
@@ -102,7 +103,7 @@ func TestThings(t *testing.T) {
 	if err != nil || s.Values["changes"] != 0.0 {
 		t.Errorf("after it was reset: %+v, %v", s, err)
 	}
-	must(t, w.Registry.DeleteDevice(ctx, root, ours, "t", "e"))
+	must(t, w.Registry.Devices.DeleteDevice(ctx, root, ours, "t", "e"))
 	if r, err := w.Thing(ctx, root, ours, "room", "r1"); err != nil || len(r.Parts) != 1 || r.Parts["one"].ID != "d" {
 		t.Errorf("after a part was deleted: %+v, %v", r, err)
 	}
@@ -112,7 +113,7 @@ func TestThings(t *testing.T) {
 	}
 	w.send(ours, "d", "e", `{"t":99}`, 1)
 	w.becomes(ours, "d", x.logical, `{"count":0,"last":[],"temperature":99}`)
-	must(t, w.Registry.DeleteOrg(ctx, root, ours)) // with its things
+	must(t, w.Registry.Orgs.DeleteOrg(ctx, root, ours)) // with its things
 }
 
 // What a thing cannot be made of is refused, and leaves nothing behind.
@@ -190,20 +191,20 @@ func TestWhoMaySeeThings(t *testing.T) {
 	room := w.makeThings("room", "thermo", "temperature")
 	_, err := w.CreateThing(ctx, root, ours, Thing{Type: "room", ID: "r"})
 	must(t, err)
-	_, err = w.Registry.CreateGroup(ctx, root, registry.Group{Org: ours, ID: "some"})
+	_, err = w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "some"})
 	must(t, err)
-	key := func(a registry.Application) registry.Actor {
-		a, _, err := w.Registry.CreateApplication(ctx, root, a)
+	key := func(a records.Application) iam.Actor {
+		a, _, err := w.Registry.Applications.CreateApplication(ctx, root, a)
 		must(t, err)
-		return registry.Actor{Principal: a.Principal()}
+		return iam.Actor{Principal: a.Principal()}
 	}
 	for name, c := range map[string]struct {
-		who               registry.Actor
+		who               iam.Actor
 		see, change, read errs.Code
 	}{
-		"an owner":                  {key(registry.Application{Org: ours, Role: rbac.Owner}), 0, 0, 0},
-		"who has some devices only": {key(registry.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"some"}}), errs.Denied, errs.Denied, errs.Denied},
-		"another organisation":      {key(registry.Application{Org: theirs, Role: rbac.Owner}), errs.NotFound, errs.NotFound, errs.NotFound},
+		"an owner":                  {key(records.Application{Org: ours, Role: rbac.Owner}), 0, 0, 0},
+		"who has some devices only": {key(records.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"some"}}), errs.Denied, errs.Denied, errs.Denied},
+		"another organisation":      {key(records.Application{Org: theirs, Role: rbac.Owner}), errs.NotFound, errs.NotFound, errs.NotFound},
 	} {
 		_, see := w.Thing(ctx, c.who, ours, "room", "r")
 		_, change := w.UpdateThing(ctx, c.who, ours, "room", "r", func(*Thing) {})

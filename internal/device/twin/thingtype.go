@@ -11,7 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -83,7 +83,7 @@ func checkMetadata(m json.RawMessage) error {
 }
 
 // CreateThingType makes a type of things, as a draft.
-func (s *Service) CreateThingType(ctx context.Context, a registry.Actor, org auth.OrgID, id string, t ThingType) (Type, error) {
+func (s *Service) CreateThingType(ctx context.Context, a iam.Actor, org auth.OrgID, id string, t ThingType) (Type, error) {
 	made := Type{Type: OfThings(id), Thing: &t}
 	if err := auth.CheckName("id", id); err != nil {
 		return made, err
@@ -114,7 +114,7 @@ func (s *Service) CreateThingType(ctx context.Context, a registry.Actor, org aut
 }
 
 // UpdateThingType changes what is said about a type of things.
-func (s *Service) UpdateThingType(ctx context.Context, a registry.Actor, org auth.OrgID, id string, change func(*ThingType)) (t Type, err error) {
+func (s *Service) UpdateThingType(ctx context.Context, a iam.Actor, org auth.OrgID, id string, change func(*ThingType)) (t Type, err error) {
 	err = s.changeType(ctx, a, org, OfThings(id), func(ctx context.Context, tx *store.Tx, now *Type) error {
 		made := now.Thing.Made
 		change(now.Thing)
@@ -127,7 +127,7 @@ func (s *Service) UpdateThingType(ctx context.Context, a registry.Actor, org aut
 }
 
 // DeleteThingType deletes a type of things of which nothing is active, and no thing there.
-func (s *Service) DeleteThingType(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) DeleteThingType(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	typ := OfThings(id)
 	return s.change(ctx, a, org, "thing_type.delete", safetext.Bytes(id, maxQuoted), func(ctx context.Context, tx *store.Tx) (map[string]any, error) {
 		t, err := readType(ctx, tx, org, typ, false)
@@ -148,7 +148,7 @@ func (s *Service) DeleteThingType(ctx context.Context, a registry.Actor, org aut
 }
 
 // ThingTypes returns all types of things by id: the drafts, or those that are active.
-func (s *Service) ThingTypes(ctx context.Context, a registry.Actor, org auth.OrgID, active bool) (all []Type, err error) {
+func (s *Service) ThingTypes(ctx context.Context, a iam.Actor, org auth.OrgID, active bool) (all []Type, err error) {
 	column := "draft"
 	if active {
 		column = "active"
@@ -171,7 +171,7 @@ func (s *Service) ThingTypes(ctx context.Context, a registry.Actor, org auth.Org
 }
 
 // ThingType returns one type of things.
-func (s *Service) ThingType(ctx context.Context, a registry.Actor, org auth.OrgID, id string, active bool) (Type, error) {
+func (s *Service) ThingType(ctx context.Context, a iam.Actor, org auth.OrgID, id string, active bool) (Type, error) {
 	t, err := s.DeviceType(ctx, a, org, OfThings(id), active)
 	if err == nil && t.Thing == nil {
 		err = errs.E(errs.NotFound, "%s is not active", called(t.Type))

@@ -27,6 +27,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -73,8 +74,8 @@ func New(c Config) *Service {
 func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microsecond) }
 
 // view runs fn for a, who must be allowed to see the types of org.
-func (s *Service) view(ctx context.Context, a registry.Actor, org auth.OrgID, fn func(context.Context, *store.Tx) error) error {
-	ctx, _, err := s.Registry.Reach(ctx, a, org, rbac.TypeRead)
+func (s *Service) view(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(context.Context, *store.Tx) error) error {
+	ctx, _, err := s.Registry.Devices.Reach(ctx, a, org, rbac.TypeRead)
 	if err != nil {
 		return err
 	}
@@ -83,8 +84,8 @@ func (s *Service) view(ctx context.Context, a registry.Actor, org auth.OrgID, fn
 
 // change runs fn for a, who must be allowed to change the types of org, and the record
 // of it in one transaction. fn returns what is to be said there.
-func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, action, target string, fn func(context.Context, *store.Tx) (map[string]any, error)) error {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.TypeWrite)
+func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, action, target string, fn func(context.Context, *store.Tx) (map[string]any, error)) error {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.TypeWrite)
 	if err == nil {
 		err = reach.All()
 	}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -31,7 +33,7 @@ const (
 	theirs auth.OrgID = "theirs"
 )
 
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -101,12 +103,12 @@ func start(t *testing.T) *world {
 	must(t, err)
 	r := registry.New(registry.Config{DB: w.db, Ring: w.ring, Issuer: authority, Log: slog.New(slog.DiscardHandler)})
 	for _, org := range []auth.OrgID{ours, theirs} {
-		_, err := r.CreateOrg(ctx, root, registry.Org{ID: org})
+		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
-		_, err = r.CreateDeviceType(ctx, root, registry.DeviceType{Org: org, ID: "t", Details: registry.Details{Metadata: `{"max":30,"add":1}`}})
+		_, err = r.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: "t", Details: records.Details{Metadata: `{"max":30,"add":1}`}})
 		must(t, err)
 		for _, id := range []string{"d", "e"} {
-			_, _, err = r.CreateDevice(ctx, root, registry.Device{Org: org, Type: "t", ID: id, Details: registry.Details{Metadata: `{"add":2}`}})
+			_, _, err = r.Devices.CreateDevice(ctx, root, records.Device{Org: org, Type: "t", ID: id, Details: records.Details{Metadata: `{"add":2}`}})
 			must(t, err)
 		}
 	}

@@ -18,6 +18,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -70,7 +72,7 @@ func (s *Service) Run(ctx context.Context) {
 		s.Log.Error("the end of tunnels from before the restart is not recorded", "err", err)
 	}
 	for ctx.Err() == nil {
-		changes := s.Registry.Changes(ctx)
+		changes := s.Registry.Verifier.Changes(ctx)
 		for _, a := range s.setRunning(true) { // changes may have been missed
 			poke(a.recheck)
 		}
@@ -134,8 +136,8 @@ func (d device) args(more ...any) []any { return append([]any{d.org, d.typ, d.id
 
 // find returns the device called ID or TYPE:ID, if the actor may do p with it. The
 // context it returns is confined to the organisation.
-func (s *Service) find(ctx context.Context, a registry.Actor, org auth.OrgID, name string, p rbac.Permission) (context.Context, device, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, p)
+func (s *Service) find(ctx context.Context, a iam.Actor, org auth.OrgID, name string, p rbac.Permission) (context.Context, device, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
 	if err != nil {
 		return ctx, device{}, err
 	}
@@ -149,7 +151,7 @@ func (s *Service) find(ctx context.Context, a registry.Actor, org auth.OrgID, na
 }
 
 // findIn returns the device called ID or TYPE:ID within a reach.
-func findIn(ctx context.Context, tx *store.Tx, org auth.OrgID, reach registry.Reach, name string) (device, error) {
+func findIn(ctx context.Context, tx *store.Tx, org auth.OrgID, reach devices.Reach, name string) (device, error) {
 	notFound := errs.E(errs.NotFound, "device %.80q not found; keepmq device list shows the devices", name)
 	if !oneLine(name) {
 		return device{}, notFound

@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -151,7 +152,7 @@ func (f fleet) save(ctx context.Context, tx *store.Tx) error {
 func (f fleet) lastPhase() bool { return f.phase >= f.schedule.Phases() }
 
 // within reports whether every device that f can ever have is within a reach.
-func (f fleet) within(reach registry.Reach) bool {
+func (f fleet) within(reach devices.Reach) bool {
 	return reach.All() == nil || f.groupExists && reach.CoversGroup(f.settings.Group)
 }
 
@@ -190,7 +191,7 @@ func (f fleet) claimedBy(all []fleet, args []any) (string, []any) {
 }
 
 // pick returns the fleet with a name, if it is within a reach.
-func pick(all []fleet, name string, reach registry.Reach) (fleet, error) {
+func pick(all []fleet, name string, reach devices.Reach) (fleet, error) {
 	for _, f := range all {
 		if f.name == name && f.within(reach) {
 			return f, nil
@@ -201,10 +202,10 @@ func pick(all []fleet, name string, reach registry.Reach) (fleet, error) {
 
 // withFleet calls fn in a transaction with a fleet that the actor may do p with. For
 // rbac.DeviceManage, fn may write.
-func (s *Service) withFleet(ctx context.Context, a registry.Actor, org auth.OrgID, name string, p rbac.Permission,
+func (s *Service) withFleet(ctx context.Context, a iam.Actor, org auth.OrgID, name string, p rbac.Permission,
 	fn func(context.Context, *store.Tx, fleet) error,
 ) error {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, p)
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
 	if err != nil {
 		return err
 	}
@@ -289,8 +290,8 @@ func (s *Service) describe(ctx context.Context, tx *store.Tx, f fleet) (EdgeFlee
 }
 
 // Fleets lists the fleets within the actor's reach, in the order in which they claim devices.
-func (s *Service) Fleets(ctx context.Context, a registry.Actor, org auth.OrgID) (list []EdgeFleet, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) Fleets(ctx context.Context, a iam.Actor, org auth.OrgID) (list []EdgeFleet, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return nil, err
 	}
@@ -317,7 +318,7 @@ func (s *Service) Fleets(ctx context.Context, a registry.Actor, org auth.OrgID) 
 }
 
 // Fleet returns one fleet.
-func (s *Service) Fleet(ctx context.Context, a registry.Actor, org auth.OrgID, name string) (x EdgeFleet, err error) {
+func (s *Service) Fleet(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (x EdgeFleet, err error) {
 	err = s.withFleet(ctx, a, org, name, rbac.DeviceRead, func(ctx context.Context, tx *store.Tx, f fleet) error {
 		x, err = s.describe(ctx, tx, f)
 		return err

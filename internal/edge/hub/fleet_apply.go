@@ -12,8 +12,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -89,7 +91,7 @@ type draft struct {
 }
 
 // draft checks a change, apart from its template.
-func (s *Service) draft(ctx context.Context, tx *store.Tx, org auth.OrgID, reach registry.Reach, name string, c EdgeFleetChange) (d draft, err error) {
+func (s *Service) draft(ctx context.Context, tx *store.Tx, org auth.OrgID, reach devices.Reach, name string, c EdgeFleetChange) (d draft, err error) {
 	if d.all, err = readFleets(ctx, tx, org); err != nil {
 		return d, err
 	}
@@ -140,7 +142,7 @@ func (d *draft) findTarget(ctx context.Context, tx *store.Tx, c EdgeFleetChange)
 			return errs.E(errs.NotFound, "device type %.60q not found; keepmq type list shows the types", c.Type)
 		}
 	}
-	if strings.HasPrefix(c.Group, registry.GatewayGroups) {
+	if strings.HasPrefix(c.Group, records.GatewayGroups) {
 		return errs.E(errs.Invalid, "a gateway decides itself what is in its group; choose another group")
 	}
 	if c.Group != "" {
@@ -164,8 +166,8 @@ func (d draft) revises() bool {
 
 // ApplyFleet creates a fleet or changes it. It refuses a template that some device cannot
 // get, unless the change says otherwise.
-func (s *Service) ApplyFleet(ctx context.Context, a registry.Actor, org auth.OrgID, name string, c EdgeFleetChange) (EdgeFleetResult, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceManage)
+func (s *Service) ApplyFleet(ctx context.Context, a iam.Actor, org auth.OrgID, name string, c EdgeFleetChange) (EdgeFleetResult, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceManage)
 	if err != nil {
 		return EdgeFleetResult{}, err
 	}
@@ -205,7 +207,7 @@ func (s *Service) ApplyFleet(ctx context.Context, a registry.Actor, org auth.Org
 	return result, err
 }
 
-func (s *Service) storeDraft(ctx context.Context, tx *store.Tx, a registry.Actor, d *draft, c EdgeFleetChange) error {
+func (s *Service) storeDraft(ctx context.Context, tx *store.Tx, a iam.Actor, d *draft, c EdgeFleetChange) error {
 	var adopted []string
 	if c.Force {
 		claimedBy, args := d.claimedBy(d.all, []any{d.org})
@@ -237,7 +239,7 @@ func (s *Service) storeDraft(ctx context.Context, tx *store.Tx, a registry.Actor
 		"settings": fmt.Sprintf("%+v", d.settings), "adopted": len(adopted), "skip_invalid": c.SkipInvalid})
 }
 
-func (s *Service) revise(ctx context.Context, tx *store.Tx, a registry.Actor, d *draft, c EdgeFleetChange) error {
+func (s *Service) revise(ctx context.Context, tx *store.Tx, a iam.Actor, d *draft, c EdgeFleetChange) error {
 	t, err := d.old.count(ctx, tx)
 	if err != nil {
 		return err

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -21,7 +21,7 @@ type EdgeFleetControl struct {
 }
 
 // ControlFleet pauses or resumes a fleet, or takes it back to an earlier revision.
-func (s *Service) ControlFleet(ctx context.Context, a registry.Actor, org auth.OrgID, name string, c EdgeFleetControl) (x EdgeFleet, err error) {
+func (s *Service) ControlFleet(ctx context.Context, a iam.Actor, org auth.OrgID, name string, c EdgeFleetControl) (x EdgeFleet, err error) {
 	err = s.withFleet(ctx, a, org, name, rbac.DeviceManage, func(ctx context.Context, tx *store.Tx, f fleet) (err error) {
 		f.changed = s.Now()
 		detail := map[string]any{}
@@ -69,7 +69,7 @@ func (f *fleet) resume(ctx context.Context, tx *store.Tx, skipFailed bool) error
 
 // goBack makes an earlier text the newest revision, without phases, and returns its number.
 // Devices that never left it are sent nothing.
-func (s *Service) goBack(ctx context.Context, tx *store.Tx, a registry.Actor, f *fleet, c EdgeFleetControl) (int64, error) {
+func (s *Service) goBack(ctx context.Context, tx *store.Tx, a iam.Actor, f *fleet, c EdgeFleetControl) (int64, error) {
 	newest, err := f.readRevision(ctx, tx, 0)
 	if err != nil {
 		return 0, err
@@ -92,7 +92,7 @@ func (s *Service) goBack(ctx context.Context, tx *store.Tx, a registry.Actor, f 
 }
 
 // DeleteFleet deletes a fleet. Its devices keep their versions and their variables.
-func (s *Service) DeleteFleet(ctx context.Context, a registry.Actor, org auth.OrgID, name string) error {
+func (s *Service) DeleteFleet(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
 	return s.withFleet(ctx, a, org, name, rbac.DeviceManage, func(ctx context.Context, tx *store.Tx, f fleet) error {
 		if _, err := tx.ExecContext(ctx, `DELETE FROM edge_fleet WHERE org = $1 AND name = $2`, org, f.name); err != nil {
 			return err
@@ -110,7 +110,7 @@ func (s *Service) DeleteFleet(ctx context.Context, a registry.Actor, org auth.Or
 }
 
 // Adopt hands a device that was configured by hand to the fleet that matches it.
-func (s *Service) Adopt(ctx context.Context, a registry.Actor, org auth.OrgID, name string) (x EdgeVariables, err error) {
+func (s *Service) Adopt(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (x EdgeVariables, err error) {
 	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceManage)
 	if err != nil {
 		return x, err

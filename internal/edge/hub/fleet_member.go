@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -158,7 +158,7 @@ type EdgeFleetDevice struct {
 
 // FleetDevices returns a page of a fleet's devices, and where the next begins. only is a
 // state, rollout.Problems for all devices with a reason, or empty.
-func (s *Service) FleetDevices(ctx context.Context, a registry.Actor, org auth.OrgID, name, only string, page registry.Page) (all []EdgeFleetDevice, next string, err error) {
+func (s *Service) FleetDevices(ctx context.Context, a iam.Actor, org auth.OrgID, name, only string, page iam.Page) (all []EdgeFleetDevice, next string, err error) {
 	const state, reason = `CASE WHEN m.stale THEN 'checking' ELSE m.state END`, `CASE WHEN m.stale THEN '' ELSE m.reason END`
 	err = s.withFleet(ctx, a, org, name, rbac.DeviceRead, func(ctx context.Context, tx *store.Tx, f fleet) error {
 		if only != "" && only != rollout.Problems && !slices.Contains(FleetDeviceStates(), only) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/template"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -52,7 +52,7 @@ func (f fleet) readRevision(ctx context.Context, tx *store.Tx, number int64) (Ed
 
 // addRevision makes r the newest revision of f, and has every device checked against it.
 // The caller has chosen f's phase.
-func (s *Service) addRevision(ctx context.Context, tx *store.Tx, a registry.Actor, f *fleet, r EdgeFleetRevision) error {
+func (s *Service) addRevision(ctx context.Context, tx *store.Tx, a iam.Actor, f *fleet, r EdgeFleetRevision) error {
 	author, err := nameOf(ctx, tx, a)
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func dropSkeletons(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 }
 
 // Revisions lists a fleet's revisions without their texts, newest first.
-func (s *Service) Revisions(ctx context.Context, a registry.Actor, org auth.OrgID, name string) (all []EdgeFleetRevision, err error) {
+func (s *Service) Revisions(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (all []EdgeFleetRevision, err error) {
 	err = s.withFleet(ctx, a, org, name, rbac.DeviceRead, func(ctx context.Context, tx *store.Tx, f fleet) error {
 		all, err = store.Collect(ctx, tx, (*EdgeFleetRevision).fields,
 			selectRevisions+`'' FROM edge_fleet_revision WHERE org = $1 AND fleet = $2 ORDER BY number DESC`, org, f.name)
@@ -108,7 +108,7 @@ func (s *Service) Revisions(ctx context.Context, a registry.Actor, org auth.OrgI
 }
 
 // Revision returns one revision of a fleet or, for 0, the newest.
-func (s *Service) Revision(ctx context.Context, a registry.Actor, org auth.OrgID, name string, number int64) (r EdgeFleetRevision, err error) {
+func (s *Service) Revision(ctx context.Context, a iam.Actor, org auth.OrgID, name string, number int64) (r EdgeFleetRevision, err error) {
 	err = s.withFleet(ctx, a, org, name, rbac.DeviceRead, func(ctx context.Context, tx *store.Tx, f fleet) error {
 		r, err = f.readRevision(ctx, tx, number)
 		return err

@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/link"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -242,7 +243,7 @@ func TestJoiningAndLeaving(t *testing.T) {
 	w.wants("1 2 2")
 
 	// A later group with the same ID may be another customer's.
-	w.must(w.Registry.DeleteGroup(w.ctx, w.admin, w.org, "north"))
+	w.must(w.Registry.Devices.DeleteGroup(w.ctx, w.admin, w.org, "north"))
 	w.group("north", []int{0}, nil)
 	w.is("pumps", "halted:")
 	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
@@ -388,9 +389,9 @@ func TestLimitedAccount(t *testing.T) {
 	w := rolledOut(t, 2)
 	w.group("north", []int{0}, nil)
 	w.group("south", []int{1}, nil)
-	key, _, err := w.Registry.CreateApplication(w.ctx, w.admin, registry.Application{Org: w.org, Name: "north", Role: "manager", Limited: true, Groups: []string{"north"}})
+	key, _, err := w.Registry.Applications.CreateApplication(w.ctx, w.admin, records.Application{Org: w.org, Name: "north", Role: "manager", Limited: true, Groups: []string{"north"}})
 	w.must(err)
-	limited := registry.Actor{Principal: key.Principal()}
+	limited := iam.Actor{Principal: key.Principal()}
 	apply := func(name, typ, group string) error {
 		_, err := w.ApplyFleet(w.ctx, limited, w.org, name, EdgeFleetChange{Text: pumps(7), Type: typ, Group: group, Priority: new(1)})
 		return err

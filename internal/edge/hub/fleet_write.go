@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-var fleetActor = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "edge-fleet"}}
+var fleetActor = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "edge-fleet"}}
 
 // unsaved returns the members that differ from their rows.
 func (r *round) unsaved() (all []*member) {
@@ -176,7 +176,7 @@ func (r *round) send(ctx context.Context, tx *store.Tx, saved []*member) error {
 	return nil
 }
 
-func (f fleet) record(ctx context.Context, tx *store.Tx, a registry.Actor, action string, detail map[string]any) error {
+func (f fleet) record(ctx context.Context, tx *store.Tx, a iam.Actor, action string, detail map[string]any) error {
 	detail["revision"] = f.revision
 	return a.Record(ctx, tx, f.org, action, f.name, detail)
 }

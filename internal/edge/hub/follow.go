@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/link"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -121,6 +121,6 @@ func (a *agent) noteOutcome(ctx context.Context, tx *store.Tx, id, outcome, acti
 	if err != nil || len(numbers) == 0 {
 		return err
 	}
-	actor := registry.Actor{Principal: a.ref.Principal, Address: a.ref.Address.String()}
+	actor := iam.Actor{Principal: a.ref.Principal, Address: a.ref.Address.String()}
 	return actor.Record(ctx, tx, a.org, action, a.device.String(), map[string]any{"version": numbers[0], "reason": reason})
 }

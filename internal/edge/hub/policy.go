@@ -8,8 +8,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -29,8 +29,8 @@ func readPolicy(ctx context.Context, tx *store.Tx, org auth.OrgID) (p TunnelPoli
 }
 
 // Policy returns an organisation's rules for remote access.
-func (s *Service) Policy(ctx context.Context, a registry.Actor, org auth.OrgID) (p TunnelPolicy, err error) {
-	if ctx, _, err = s.Registry.Reach(ctx, a, org, rbac.DeviceRead); err != nil {
+func (s *Service) Policy(ctx context.Context, a iam.Actor, org auth.OrgID) (p TunnelPolicy, err error) {
+	if ctx, _, err = s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead); err != nil {
 		return p, err
 	}
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
@@ -41,8 +41,8 @@ func (s *Service) Policy(ctx context.Context, a registry.Actor, org auth.OrgID) 
 }
 
 // SetPolicy replaces the rules, and ends the tunnels that break the new ones.
-func (s *Service) SetPolicy(ctx context.Context, a registry.Actor, org auth.OrgID, p TunnelPolicy) error {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.OrgWrite); err != nil {
+func (s *Service) SetPolicy(ctx context.Context, a iam.Actor, org auth.OrgID, p TunnelPolicy) error {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg); err != nil {
 		return err
 	}
 	if p.MaxSeconds < 1 || p.MaxSeconds > int64(tunnel.MaxTime.Seconds()) {

@@ -11,8 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -23,7 +23,7 @@ const (
 )
 
 // A Caller authenticates the user of a tunnel anew each time it is called.
-type Caller func(context.Context) (registry.Actor, error)
+type Caller func(context.Context) (iam.Actor, error)
 
 // Relay opens a tunnel that is ready for the one who requested it, and carries it until
 // it ends. It returns an error only if it has not called upgrade.
@@ -81,7 +81,7 @@ func (s *Service) Relay(ctx context.Context, caller Caller, org auth.OrgID, id s
 var errUserLeft = errors.New("the user left")
 
 // usable returns a tunnel if the caller requested it, and still may.
-func (s *Service) usable(ctx context.Context, caller Caller, org auth.OrgID, id string) (a registry.Actor, t Tunnel, err error) {
+func (s *Service) usable(ctx context.Context, caller Caller, org auth.OrgID, id string) (a iam.Actor, t Tunnel, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
 	if a, err = caller(ctx); err == nil {
@@ -112,7 +112,7 @@ func (s *Service) supervise(life context.Context, caller Caller, t Tunnel) error
 	}
 }
 
-func (s *Service) finish(a registry.Actor, t Tunnel, cause error, sent, received int64) {
+func (s *Service) finish(a iam.Actor, t Tunnel, cause error, sent, received int64) {
 	why := safetext.Printable(cause.Error(), 500)
 	if !time.Now().Before(t.Ends) {
 		why = timeIsUp
@@ -126,7 +126,7 @@ func (s *Service) finish(a registry.Actor, t Tunnel, cause error, sent, received
 	}
 }
 
-func (s *Service) end(ctx context.Context, a registry.Actor, t Tunnel, why string, detail map[string]any) error {
+func (s *Service) end(ctx context.Context, a iam.Actor, t Tunnel, why string, detail map[string]any) error {
 	detail["reason"] = why
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
 		if err := t.close(ctx, tx, why); err != nil {
@@ -141,7 +141,7 @@ func (s *Service) endOrphans(ctx context.Context) error {
 	ctx = store.ForAll(ctx)
 	all, err := view(ctx, s.DB, scanTunnel, selectTunnels+`WHERE e.state = 'open'`)
 	for _, t := range all {
-		system := registry.Actor{Principal: auth.Principal{Org: t.device.org, Kind: auth.System, ID: "edge"}}
+		system := iam.Actor{Principal: auth.Principal{Org: t.device.org, Kind: auth.System, ID: "edge"}}
 		err = errors.Join(err, s.end(ctx, system, t, "the server stopped", map[string]any{}))
 	}
 	return err

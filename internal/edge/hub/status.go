@@ -11,8 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -92,8 +92,8 @@ func (s *Service) stored(ctx context.Context, d device) (EdgeDevice, error) {
 }
 
 // List returns a page of the devices that have an agent or a configuration, and where the next begins.
-func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, after string, limit int) (all []EdgeDevice, next string, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceRead)
+func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, after string, limit int) (all []EdgeDevice, next string, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil || !oneLine(after) {
 		return nil, "", cmp.Or(err, errs.E(errs.Invalid, "after must be the last device of the previous page"))
 	}
@@ -113,7 +113,7 @@ func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, af
 
 // Status asks a device how it is, or returns its last report if it does not answer.
 // It has values only for an actor who may receive the device's events.
-func (s *Service) Status(ctx context.Context, a registry.Actor, org auth.OrgID, name string, values bool) (EdgeDevice, error) {
+func (s *Service) Status(ctx context.Context, a iam.Actor, org auth.OrgID, name string, values bool) (EdgeDevice, error) {
 	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceRead)
 	if err == nil && values {
 		_, _, err = s.find(ctx, a, org, d.String(), rbac.EventReceive)
@@ -135,7 +135,7 @@ func (s *Service) Status(ctx context.Context, a registry.Actor, org auth.OrgID, 
 
 // Discover has a device search its surroundings, and returns a configuration for what it
 // found. That quotes values, so the actor must also be allowed to receive them.
-func (s *Service) Discover(ctx context.Context, a registry.Actor, org auth.OrgID, name string, q link.EdgeSearch) (string, error) {
+func (s *Service) Discover(ctx context.Context, a iam.Actor, org auth.OrgID, name string, q link.EdgeSearch) (string, error) {
 	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceManage)
 	if err == nil {
 		_, _, err = s.find(ctx, a, org, d.String(), rbac.EventReceive)

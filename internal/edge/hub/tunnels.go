@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -86,7 +86,7 @@ func scanTunnel(rows *sql.Rows) (t Tunnel, err error) {
 	return t, err
 }
 
-func (t Tunnel) record(ctx context.Context, tx *store.Tx, a registry.Actor, action string, more map[string]any) error {
+func (t Tunnel) record(ctx context.Context, tx *store.Tx, a iam.Actor, action string, more map[string]any) error {
 	detail := map[string]any{"tunnel": t.ID, "to": t.Target}
 	maps.Copy(detail, more)
 	return a.Record(ctx, tx, t.device.org, action, t.Device, detail)
@@ -109,7 +109,7 @@ func parseRequest(q TunnelRequest) (t Tunnel, err error) {
 }
 
 // Request records a request for a tunnel. If the organisation wants consent, it raises an alert.
-func (s *Service) Request(ctx context.Context, a registry.Actor, org auth.OrgID, q TunnelRequest) (Tunnel, error) {
+func (s *Service) Request(ctx context.Context, a iam.Actor, org auth.OrgID, q TunnelRequest) (Tunnel, error) {
 	ctx, d, err := s.find(ctx, a, org, q.Device, rbac.DeviceConnect)
 	if err != nil {
 		return Tunnel{}, err
@@ -167,12 +167,12 @@ func insertTunnel(ctx context.Context, tx *store.Tx, t Tunnel) error {
 }
 
 // Tunnels returns the last 200 tunnels to the devices that the actor sees, current ones first.
-func (s *Service) Tunnels(ctx context.Context, a registry.Actor, org auth.OrgID) ([]Tunnel, error) {
+func (s *Service) Tunnels(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Tunnel, error) {
 	return s.tunnels(ctx, a, org, rbac.DeviceRead, ` ORDER BY e.ends_at DESC LIMIT 200`)
 }
 
-func (s *Service) tunnels(ctx context.Context, a registry.Actor, org auth.OrgID, p rbac.Permission, rest string, args ...any) ([]Tunnel, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, p)
+func (s *Service) tunnels(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, rest string, args ...any) ([]Tunnel, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
 	if err != nil {
 		return nil, err
 	}
@@ -181,12 +181,12 @@ func (s *Service) tunnels(ctx context.Context, a registry.Actor, org auth.OrgID,
 }
 
 // Tunnel returns one tunnel.
-func (s *Service) Tunnel(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (Tunnel, error) {
+func (s *Service) Tunnel(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Tunnel, error) {
 	return s.tunnel(ctx, a, org, id, rbac.DeviceRead, rbac.DeviceConnect)
 }
 
 // tunnel returns a tunnel to an actor who has one of the permissions for its device.
-func (s *Service) tunnel(ctx context.Context, a registry.Actor, org auth.OrgID, id string, anyOf ...rbac.Permission) (_ Tunnel, err error) {
+func (s *Service) tunnel(ctx context.Context, a iam.Actor, org auth.OrgID, id string, anyOf ...rbac.Permission) (_ Tunnel, err error) {
 	var all []Tunnel
 	for _, p := range anyOf {
 		if all, err = s.tunnels(ctx, a, org, p, ` AND e.id = $2`, safetext.Printable(strings.ToLower(id), 100)); errs.CodeOf(err) != errs.Denied {
@@ -200,7 +200,7 @@ func (s *Service) tunnel(ctx context.Context, a registry.Actor, org auth.OrgID, 
 }
 
 // advance moves t on from the state from, and records that. Of two callers, one succeeds.
-func (s *Service) advance(ctx context.Context, a registry.Actor, t *Tunnel, from, action string) error {
+func (s *Service) advance(ctx context.Context, a iam.Actor, t *Tunnel, from, action string) error {
 	return s.DB.Update(store.ForOrg(ctx, string(t.device.org)), func(tx *store.Tx) (err error) {
 		if from == Waiting {
 			if t.ApprovedBy, err = nameOf(ctx, tx, a); err != nil {
@@ -221,7 +221,7 @@ func (s *Service) advance(ctx context.Context, a registry.Actor, t *Tunnel, from
 }
 
 // Approve gives the owner's consent to a tunnel that waits for it.
-func (s *Service) Approve(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (Tunnel, error) {
+func (s *Service) Approve(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Tunnel, error) {
 	t, err := s.tunnel(ctx, a, org, id, rbac.OrgWrite)
 	if err == nil {
 		t.State, t.Ends = Ready, time.Now().UTC().Add(openWithin)
@@ -231,7 +231,7 @@ func (s *Service) Approve(ctx context.Context, a registry.Actor, org auth.OrgID,
 }
 
 // Revoke denies a request, or closes a tunnel. Whoever may approve or open one may do that.
-func (s *Service) Revoke(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) Revoke(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	t, err := s.tunnel(ctx, a, org, id, rbac.OrgWrite, rbac.DeviceConnect)
 	if err != nil || t.State == Closed {
 		return err

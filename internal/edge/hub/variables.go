@@ -9,8 +9,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/template"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -90,7 +91,7 @@ func readVariables(ctx context.Context, tx *store.Tx, d device) (x EdgeVariables
 }
 
 // Variables returns the variables of a device.
-func (s *Service) Variables(ctx context.Context, a registry.Actor, org auth.OrgID, name string) (x EdgeVariables, err error) {
+func (s *Service) Variables(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (x EdgeVariables, err error) {
 	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceRead)
 	if err != nil {
 		return x, err
@@ -104,7 +105,7 @@ func (s *Service) Variables(ctx context.Context, a registry.Actor, org auth.OrgI
 
 // Preview renders a template for a device, and stores nothing. Without a text it takes the
 // template of the device's fleet.
-func (s *Service) Preview(ctx context.Context, a registry.Actor, org auth.OrgID, name, text string) (string, error) {
+func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, name, text string) (string, error) {
 	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceRead)
 	if err != nil {
 		return "", err
@@ -171,8 +172,8 @@ func (c EdgeVariableChange) merge(old map[string]string) (stored []byte, differ 
 
 // SetVariables changes the variables of devices. It checks all changes before it stores
 // any, and then stores them in several transactions. Repeating it does no harm.
-func (s *Service) SetVariables(ctx context.Context, a registry.Actor, org auth.OrgID, changes []EdgeVariableChange) (EdgeVariableResult, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.DeviceManage)
+func (s *Service) SetVariables(ctx context.Context, a iam.Actor, org auth.OrgID, changes []EdgeVariableChange) (EdgeVariableResult, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceManage)
 	if err != nil {
 		return EdgeVariableResult{}, err
 	}
@@ -209,8 +210,8 @@ func (s *Service) SetVariables(ctx context.Context, a registry.Actor, org auth.O
 }
 
 // ImportVariables is SetVariables for a CSV file, as template.ReadSheet reads it.
-func (s *Service) ImportVariables(ctx context.Context, a registry.Actor, org auth.OrgID, sheet string) (EdgeVariableResult, error) {
-	if _, _, err := s.Registry.Reach(ctx, a, org, rbac.DeviceManage); err != nil {
+func (s *Service) ImportVariables(ctx context.Context, a iam.Actor, org auth.OrgID, sheet string) (EdgeVariableResult, error) {
+	if _, _, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceManage); err != nil {
 		return EdgeVariableResult{}, err
 	}
 	release, err := s.importing.Take(ctx, org)
@@ -230,7 +231,7 @@ func (s *Service) ImportVariables(ctx context.Context, a registry.Actor, org aut
 }
 
 // readEdits finds the device of each change, and the templates of their fleets by name.
-func readEdits(ctx context.Context, tx *store.Tx, org auth.OrgID, reach registry.Reach, changes []EdgeVariableChange) ([]valueEdit, map[string]string, error) {
+func readEdits(ctx context.Context, tx *store.Tx, org auth.OrgID, reach devices.Reach, changes []EdgeVariableChange) ([]valueEdit, map[string]string, error) {
 	all, err := readFleets(ctx, tx, org)
 	if err != nil {
 		return nil, nil, err
@@ -309,7 +310,7 @@ func (s *Service) forecastEdits(ctx context.Context, org auth.OrgID, edits []val
 }
 
 // storeEdits returns how many devices it changed.
-func storeEdits(ctx context.Context, tx *store.Tx, a registry.Actor, edits []valueEdit) (changed int, err error) {
+func storeEdits(ctx context.Context, tx *store.Tx, a iam.Actor, edits []valueEdit) (changed int, err error) {
 	for _, e := range edits {
 		d := e.member.device
 		old, err := readValues(ctx, tx, d)

@@ -13,8 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/edge/template"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -77,7 +77,7 @@ func (s *Service) checkConfiguration(ctx context.Context, org auth.OrgID, text s
 // Configure checks a configuration and makes it the version that the device should run.
 // If the newest version has the same text and is applied, it returns that one. Otherwise
 // fleets leave the device alone from now on.
-func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgID, name, text, comment string) (v EdgeVersion, err error) {
+func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, name, text, comment string) (v EdgeVersion, err error) {
 	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceManage)
 	if err != nil {
 		return v, err
@@ -140,7 +140,7 @@ func insertVersion(ctx context.Context, tx *store.Tx, d device, v *EdgeVersion, 
 }
 
 // nameOf returns how people know an actor: by name, or as an API key.
-func nameOf(ctx context.Context, tx *store.Tx, a registry.Actor) (name string, err error) {
+func nameOf(ctx context.Context, tx *store.Tx, a iam.Actor) (name string, err error) {
 	if a.Principal.Kind == auth.Person {
 		err = tx.QueryRowContext(ctx, `SELECT name FROM person WHERE id = $1`, a.Principal.ID).Scan(&name)
 	}
@@ -148,7 +148,7 @@ func nameOf(ctx context.Context, tx *store.Tx, a registry.Actor) (name string, e
 }
 
 // Versions lists a device's versions without their texts, newest first.
-func (s *Service) Versions(ctx context.Context, a registry.Actor, org auth.OrgID, name string) ([]EdgeVersion, error) {
+func (s *Service) Versions(ctx context.Context, a iam.Actor, org auth.OrgID, name string) ([]EdgeVersion, error) {
 	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceRead)
 	if err != nil {
 		return nil, err
@@ -157,7 +157,7 @@ func (s *Service) Versions(ctx context.Context, a registry.Actor, org auth.OrgID
 }
 
 // Version returns one version or, for 0, the newest.
-func (s *Service) Version(ctx context.Context, a registry.Actor, org auth.OrgID, name string, number int64) (EdgeVersion, error) {
+func (s *Service) Version(ctx context.Context, a iam.Actor, org auth.OrgID, name string, number int64) (EdgeVersion, error) {
 	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceRead)
 	if err != nil {
 		return EdgeVersion{}, err

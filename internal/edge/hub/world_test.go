@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -29,7 +31,7 @@ type world struct {
 	t      testing.TB
 	ctx    context.Context
 	runner fleetRunner
-	admin  registry.Actor
+	admin  iam.Actor
 	org    auth.OrgID
 	now    time.Time
 }
@@ -43,7 +45,7 @@ func newWorld(t testing.TB, devices int) *world {
 	if test, ok := t.(*testing.T); ok {
 		test.Parallel()
 	}
-	w := &world{t: t, now: time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC), admin: registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
+	w := &world{t: t, now: time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC), admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
 	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
@@ -57,10 +59,10 @@ func newWorld(t testing.TB, devices int) *world {
 	w.Service = New(Config{DB: db, Registry: r, Alerts: alerts, Log: log, Now: func() time.Time { return w.now }})
 	w.runner.Service = w.Service
 	w.exec(`INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
-	o, err := r.CreateOrg(ctx, w.admin, registry.Org{Name: "Test", Profile: registry.ProfileIoT2})
+	o, err := r.Orgs.CreateOrg(ctx, w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
 	w.must(err)
 	w.org, w.ctx = o.ID, store.ForOrg(ctx, string(o.ID))
-	_, err = r.CreateDeviceType(ctx, w.admin, registry.DeviceType{Org: o.ID, ID: "pump"})
+	_, err = r.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: o.ID, ID: "pump"})
 	w.must(err)
 	w.exec(`WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < $2)
 		INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
@@ -189,17 +191,17 @@ func (w *world) set(name, value string, devices ...int) EdgeVariableResult {
 
 func (w *world) group(id string, in, out []int) {
 	w.t.Helper()
-	names := func(devices []int) (all []registry.DeviceName) {
+	names := func(devices []int) (all []records.DeviceName) {
 		for _, i := range devices {
-			all = append(all, registry.DeviceName{Type: "pump", ID: fmt.Sprint(i)})
+			all = append(all, records.DeviceName{Type: "pump", ID: fmt.Sprint(i)})
 		}
 		return all
 	}
-	if _, err := w.Registry.Group(w.ctx, w.admin, w.org, id); err != nil {
-		_, err = w.Registry.CreateGroup(w.ctx, w.admin, registry.Group{Org: w.org, ID: id})
+	if _, err := w.Registry.Devices.Group(w.ctx, w.admin, w.org, id); err != nil {
+		_, err = w.Registry.Devices.CreateGroup(w.ctx, w.admin, records.Group{Org: w.org, ID: id})
 		w.must(err)
 	}
-	w.must(w.Registry.ChangeGroupDevices(w.ctx, w.admin, w.org, id, names(in), names(out)))
+	w.must(w.Registry.Devices.ChangeGroupDevices(w.ctx, w.admin, w.org, id, names(in), names(out)))
 }
 
 // is settles, and checks the states of a fleet and of its devices, as in "running: trial waiting".
@@ -208,7 +210,7 @@ func (w *world) is(name, want string) EdgeFleet {
 	w.settle()
 	f, err := w.Fleet(w.ctx, w.admin, w.org, name)
 	w.must(err)
-	devices, _, err := w.FleetDevices(w.ctx, w.admin, w.org, name, "", registry.Page{Limit: 100})
+	devices, _, err := w.FleetDevices(w.ctx, w.admin, w.org, name, "", iam.Page{Limit: 100})
 	w.must(err)
 	got := f.State + ":"
 	for _, d := range devices {

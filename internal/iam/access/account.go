@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -62,7 +62,7 @@ func (r *Guard) Account(ctx context.Context, p auth.Principal, accept func(*Acco
 	} else if accept(a) {
 		return a, nil
 	}
-	err := r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) (err error) {
+	err := r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) (err error) {
 		if a, err = readAccount(ctx, tx, p); err != nil {
 			accept(&Account{Principal: p})
 			return err
@@ -94,7 +94,7 @@ func (r *Guard) Exists(ctx context.Context, p auth.Principal) (bool, error) {
 	if errors.Is(err, refusals.ErrNobody) {
 		return false, nil
 	}
-	return err == nil, core.Outage.Wrap(err)
+	return err == nil, iam.Outage.Wrap(err)
 }
 
 // readHolder completes the account of an API key by what it may do.
@@ -148,9 +148,9 @@ func readAccount(ctx context.Context, tx *store.Tx, p auth.Principal) (*Account,
 	case class != "" && records.KindOf(class) != p.Kind:
 		return nil, refusals.ErrNobody // a device that calls itself a gateway, or the other way round
 	}
-	a.token.until = core.OrZero(until)
+	a.token.until = iam.OrZero(until)
 	if len(a.before.Hash) > 0 {
-		a.before.version, a.before.until = a.token.version-1, core.FromMicros(oldUntil)
+		a.before.version, a.before.until = a.token.version-1, iam.FromMicros(oldUntil)
 	}
 	if a.rules, err = StoredRules(rules); err != nil {
 		return nil, err

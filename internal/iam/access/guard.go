@@ -3,28 +3,28 @@
 package access
 
 import (
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 )
 
 // A Guard holds the state of this part of the registry. It is safe for concurrent use.
 type Guard struct {
-	core     *core.Core
+	core     *iam.Core
 	refusals *refusals.Service
 
 	known cache
-	locks core.OrgCache[lockSet]
+	locks iam.OrgCache[lockSet]
 }
 
 // New returns a Guard that works on the store of c.
-func New(c *core.Core, refusals *refusals.Service) *Guard {
+func New(c *iam.Core, refusals *refusals.Service) *Guard {
 	r := &Guard{core: c, refusals: refusals}
 	c.OnChange(r.forget)
 	return r
 }
 
 // forget drops the cached rows that e made stale.
-func (r *Guard) forget(e core.Effect) {
+func (r *Guard) forget(e iam.Effect) {
 	if e.Everyone {
 		r.known.clear()
 	}

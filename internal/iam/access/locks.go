@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -50,7 +50,7 @@ func LockedRef(ref auth.Ref) Lockable {
 func LockedPrincipal(p auth.Principal) Lockable { return Lockable{Principal: p, Anywhere: true} }
 
 // LockedActor returns what a lock may be of, from who asks for something in org.
-func LockedActor(a core.Actor, org auth.OrgID) Lockable {
+func LockedActor(a iam.Actor, org auth.OrgID) Lockable {
 	x := Lockable{Principal: a.Principal}
 	x.Principal.Org = org
 	if ap, err := netip.ParseAddrPort(a.Address); err == nil {
@@ -151,7 +151,7 @@ func (r *Guard) Unlocked(ctx context.Context, x Lockable) error {
 }
 
 // UnlockedActor is unlocked for who asks for something in org, which may be none.
-func (r *Guard) UnlockedActor(ctx context.Context, a core.Actor, org auth.OrgID) error {
+func (r *Guard) UnlockedActor(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	if a.Principal.Kind == auth.System {
 		return nil
 	}
@@ -159,11 +159,11 @@ func (r *Guard) UnlockedActor(ctx context.Context, a core.Actor, org auth.OrgID)
 	if a.Principal.Kind == auth.Application && org != "" {
 		acc, err := r.Account(ctx, x.Principal, func(*Account) bool { return true })
 		if err != nil {
-			return core.Outage.Wrap(err)
+			return iam.Outage.Wrap(err)
 		}
 		x.Makers = acc.makers
 	}
-	return core.Outage.Wrap(r.Unlocked(ctx, x))
+	return iam.Outage.Wrap(r.Unlocked(ctx, x))
 }
 
 // UnlockedOf returns those of the devices ("type:id") of org that are not locked.
@@ -189,11 +189,11 @@ func (r *Guard) LocksOf(ctx context.Context, org auth.OrgID) (*lockSet, error) {
 		return s, nil
 	}
 	const q = `SELECT ` + records.LockColumns + ` FROM lockout WHERE org = $1`
-	scope := core.ForOrg(ctx, org)
+	scope := iam.ForOrg(ctx, org)
 	if org == "" {
 		scope = store.ForAll(ctx) // of the installation
 	}
-	all, err := core.List[records.Lock](scope, r.core, q, org)
+	all, err := iam.List[records.Lock](scope, r.core, q, org)
 	if err != nil {
 		return nil, fmt.Errorf("read locks: %w", err)
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -19,18 +19,18 @@ import (
 // Permit checks that a may do p in org. To whoever has no place in it an
 // organisation is simply not there. The context it returns is for what is done
 // then.
-func (r *Guard) Permit(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
+func (r *Guard) Permit(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
 	ctx, _, err := r.PermitAs(ctx, a, org, p)
 	return ctx, err
 }
 
 // PermitAs is Permit, and returns as what a may do it.
-func (r *Guard) PermitAs(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) (context.Context, rbac.Holder, error) {
+func (r *Guard) PermitAs(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, rbac.Holder, error) {
 	h, err := r.Holder(ctx, a, org)
 	if err != nil {
 		return ctx, h, err
 	}
-	ctx = core.ForOrg(ctx, org) // from here on nothing else is to be seen
+	ctx = iam.ForOrg(ctx, org) // from here on nothing else is to be seen
 	switch rbac.Decide(h, p) {
 	case rbac.Allowed:
 		h.Limited, h.Groups = h.Reach(p)
@@ -45,20 +45,12 @@ func (r *Guard) PermitAs(ctx context.Context, a core.Actor, org auth.OrgID, p rb
 		return ctx, h, errs.E(errs.Denied, "this requires the permission %q in organisation %q", p, string(org))
 	}
 	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: a.Principal.Org, Class: refusals.RefusedOrg, Who: a.Principal.String(), Address: a.Address})
-	return ctx, h, core.NoOrg(org)
-}
-
-// May checks that a may do p in org, with some devices at least. What is done then is
-// checked again by whatever does it: this is for a face that reads nothing of a
-// request before it knows that it may be made.
-func (r *Guard) May(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) error {
-	_, err := r.Permit(ctx, a, org, p)
-	return err
+	return ctx, h, iam.NoOrg(org)
 }
 
 // PermitDevice is Permit for what is done with one device. A device outside the
 // resource groups that a is limited to is not there for it.
-func (r *Guard) PermitDevice(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string, p rbac.Permission) (context.Context, error) {
+func (r *Guard) PermitDevice(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string, p rbac.Permission) (context.Context, error) {
 	ctx, h, err := r.PermitAs(ctx, a, org, p)
 	if err != nil || !h.Limited {
 		return ctx, err
@@ -75,7 +67,7 @@ func (r *Guard) PermitDevice(ctx context.Context, a core.Actor, org auth.OrgID, 
 
 // PermitAbout is Permit for what is known about somebody; the zero who is everybody.
 // Rights that are limited to resource groups are for the devices in them.
-func (r *Guard) PermitAbout(ctx context.Context, a core.Actor, org auth.OrgID, who auth.Principal, p rbac.Permission) error {
+func (r *Guard) PermitAbout(ctx context.Context, a iam.Actor, org auth.OrgID, who auth.Principal, p rbac.Permission) error {
 	if who.Kind == auth.Device || who.Kind == auth.Gateway {
 		typ, id := who.TypeAndID()
 		_, err := r.PermitDevice(ctx, a, org, typ, id, p)
@@ -98,14 +90,14 @@ func Unlimited(h rbac.Holder) error {
 }
 
 // MayReceiveFrom checks that a may receive what one device sends.
-func (r *Guard) MayReceiveFrom(ctx context.Context, a core.Actor, org auth.OrgID, d records.DeviceName) error {
+func (r *Guard) MayReceiveFrom(ctx context.Context, a iam.Actor, org auth.OrgID, d records.DeviceName) error {
 	_, err := r.Device(ctx, a, rbac.EventReceive, org, d.Type, d.ID)
 	return err
 }
 
 // Holder returns what a holds in org, as it is now, and with an access token what
 // of it that is for.
-func (r *Guard) Holder(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.Holder, error) {
+func (r *Guard) Holder(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Holder, error) {
 	h, err := r.holds(ctx, a, org)
 	if a.Scoped {
 		h.System, h.Administrator, h.Rights = false, false, h.Rights.Within(rbac.Rights{Set: a.Scope})
@@ -113,7 +105,7 @@ func (r *Guard) Holder(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.
 	return h, err
 }
 
-func (r *Guard) holds(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.Holder, error) {
+func (r *Guard) holds(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Holder, error) {
 	h := rbac.Holder{Administrator: a.Admin}
 	switch a.Principal.Kind {
 	case auth.System:
@@ -127,7 +119,7 @@ func (r *Guard) holds(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.H
 		case errors.Is(err, refusals.ErrNobody):
 			return rbac.Holder{}, nil
 		case err != nil:
-			return h, core.Outage.Wrap(err)
+			return h, iam.Outage.Wrap(err)
 		}
 		h.Member, h.Administrator, h.Rights = !app.Disabled, false, RightsIn(app.Parts)
 		return h, nil
@@ -135,7 +127,7 @@ func (r *Guard) holds(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.H
 	default:
 		return rbac.Holder{}, nil
 	}
-	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return err
 		}
@@ -264,7 +256,7 @@ func devicesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, rights rbac.Ri
 		if err != nil {
 			return nil, fmt.Errorf("list devices of group: %w", err)
 		}
-		err = core.Each(rows, func() error {
+		err = iam.Each(rows, func() error {
 			var typ, id string
 			if err := rows.Scan(&typ, &id); err != nil {
 				return fmt.Errorf("read device of group: %w", err)
@@ -284,13 +276,13 @@ func devicesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, rights rbac.Ri
 
 // AffectHolders adds everybody to e whose rights follow from roles, members,
 // groups or makers: the API keys and the people of org, not its devices and users.
-func AffectHolders(ctx context.Context, tx *store.Tx, org auth.OrgID, e *core.Effect) error {
+func AffectHolders(ctx context.Context, tx *store.Tx, org auth.OrgID, e *iam.Effect) error {
 	const q = `SELECT 3, key FROM application WHERE org = $1 UNION ALL SELECT 5, person FROM member WHERE org = $1`
 	rows, err := tx.QueryContext(ctx, q, org)
 	if err != nil {
 		return fmt.Errorf("list holders: %w", err)
 	}
-	return core.Each(rows, func() error {
+	return iam.Each(rows, func() error {
 		var kind int64
 		var id string
 		if err := rows.Scan(&kind, &id); err != nil {
@@ -312,7 +304,7 @@ type AlertRecipient struct {
 // if they may read them now and have confirmed their address. No session stands
 // behind it: where org asks for a second factor, having one is enough.
 func (r *Guard) AlertReader(ctx context.Context, org auth.OrgID, person string) (to AlertRecipient, err error) {
-	ctx = core.ForOrg(ctx, org)
+	ctx = iam.ForOrg(ctx, org)
 	none := errs.E(errs.NotFound, "they may not read the alerts of this organisation, or have confirmed no address")
 	err = r.core.View(ctx, func(tx *store.Tx) error {
 		if to.Org, err = records.ReadOrg(ctx, tx, org); err != nil {
@@ -342,34 +334,18 @@ func (r *Guard) AlertReader(ctx context.Context, org auth.OrgID, person string) 
 	}
 	// A recipient has no network address, so locks on addresses do not apply.
 	recipient := LockedPrincipal(auth.Principal{Org: org, Kind: auth.Person, ID: person})
-	return to, core.Outage.Wrap(r.Unlocked(ctx, recipient))
-}
-
-// MayAlert checks that a may do p, which is about alerts, in org. They are of all
-// devices.
-func (r *Guard) MayAlert(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) error {
-	ctx, h, err := r.PermitAs(ctx, a, org, p)
-	if err != nil {
-		return err
-	}
-	if err := Unlimited(h); err != nil || !h.System {
-		return err
-	}
-	return r.core.View(ctx, func(tx *store.Tx) error {
-		_, err := records.ReadOrg(ctx, tx, org)
-		return err
-	})
+	return to, iam.Outage.Wrap(r.Unlocked(ctx, recipient))
 }
 
 // Allowed returns what a may do in org now, with some devices at least: a face offers
 // nothing else. Whatever is done is checked by itself.
-func (r *Guard) Allowed(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.Set, error) {
+func (r *Guard) Allowed(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error) {
 	h, err := r.Holder(ctx, a, org)
 	return rbac.Allow(h), err
 }
 
 // Device returns one device to who may do p with it.
-func (r *Guard) Device(ctx context.Context, a core.Actor, p rbac.Permission, org auth.OrgID, typ, id string) (records.Device, error) {
+func (r *Guard) Device(ctx context.Context, a iam.Actor, p rbac.Permission, org auth.OrgID, typ, id string) (records.Device, error) {
 	ctx, err := r.PermitDevice(ctx, a, org, typ, id, p)
 	if err != nil {
 		return records.Device{}, err
@@ -394,7 +370,7 @@ func IsAbout(logged string, who auth.Principal) bool {
 
 // ComesFrom keeps what a provider gave to sessions that came from it, and those
 // to its organisation.
-func ComesFrom(a core.Actor, org auth.OrgID, m Membership) Membership {
+func ComesFrom(a iam.Actor, org auth.OrgID, m Membership) Membership {
 	if a.Within != "" && a.Within != org || m.provider != "" && m.provider != a.Provider {
 		return Membership{}
 	}

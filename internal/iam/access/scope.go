@@ -3,7 +3,7 @@ package access
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -23,7 +23,7 @@ func (s DeviceSet) Has(name string) bool { return s.all || s.names[name] }
 
 // Receivable returns the devices whose events a may receive now. It returns an error if
 // a lacks the permission altogether.
-func (r *Guard) Receivable(ctx context.Context, a core.Actor, org auth.OrgID) (DeviceSet, error) {
+func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (DeviceSet, error) {
 	ctx, h, err := r.PermitAs(ctx, a, org, rbac.EventReceive)
 	if err != nil {
 		return DeviceSet{}, err
@@ -46,7 +46,7 @@ func (r *Guard) Receivable(ctx context.Context, a core.Actor, org auth.OrgID) (D
 		if err := Unlimited(h); err != nil {
 			return DeviceSet{}, err
 		}
-		if err := r.MayAlert(ctx, a, org, rbac.CommandReceive); err != nil {
+		if err := r.May(ctx, a, org, rbac.CommandReceive, rbac.WholeOrg); err != nil {
 			return DeviceSet{}, err
 		}
 	}
@@ -59,7 +59,7 @@ func (r *Guard) Receivable(ctx context.Context, a core.Actor, org auth.OrgID) (D
 
 // PermitForAll is Permit for a change that gives access to every device, such as trusting
 // an identity provider. It refuses an actor who is limited to resource groups.
-func (r *Guard) PermitForAll(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
+func (r *Guard) PermitForAll(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
 	ctx, h, err := r.PermitAs(ctx, a, org, p)
 	if err != nil {
 		return ctx, err
@@ -69,13 +69,13 @@ func (r *Guard) PermitForAll(ctx context.Context, a core.Actor, org auth.OrgID, 
 
 // AllowedForAll returns what a may do now in the whole organisation, not only in some
 // resource groups.
-func (r *Guard) AllowedForAll(ctx context.Context, a core.Actor, org auth.OrgID) (rbac.Set, error) {
+func (r *Guard) AllowedForAll(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error) {
 	h, err := r.Holder(ctx, a, org)
 	if err != nil {
 		return 0, err
 	}
 	var o records.Org
-	err = r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+	err = r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
 		o, err = records.ReadOrg(ctx, tx, org)
 		return err
 	})

@@ -7,8 +7,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -44,7 +44,7 @@ func OrgOfKey(key string) (auth.OrgID, bool) {
 // CreateApplication creates an API key and returns its token, which is never
 // shown again. It cannot have more rights than a has, nor ever will. If p.Maker is a
 // service account, that stands behind it, and else a.
-func (r *Service) CreateApplication(ctx context.Context, a core.Actor, p records.Application) (records.Application, secret.String, error) {
+func (r *Service) CreateApplication(ctx context.Context, a iam.Actor, p records.Application) (records.Application, secret.String, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, p.Org, rbac.ApplicationWrite)
 	if err == nil {
 		err = a.MayStandBehind()
@@ -69,8 +69,8 @@ func (r *Service) CreateApplication(ctx context.Context, a core.Actor, p records
 	if err != nil {
 		return records.Application{}, secret.String{}, err
 	}
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: p.Org, Action: "application.create", Target: p.Key}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: p.Org, Action: "application.create", Target: p.Key}
 		if p.Maker.Kind == auth.Service {
 			if err := p.OfService(ctx, tx); err != nil {
 				return e, err
@@ -138,8 +138,8 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, p records.Application
 	}
 	const q = `INSERT INTO application (org, key, uid, name, token_hash, token_version, created_at, token_at, scram, role, permissions, limited, maker_kind, maker, token_until)
 		VALUES ($1, $2, $3, $4, $5, 1, $6, $6, $7, $8, $9, $10, $11, $12, $13)`
-	_, err = tx.ExecContext(ctx, q, p.Org, p.Key, uid, p.Name, tokens.HashToken(r.core.Ring, p.Principal(), f.Token), core.Micros(p.Created), f.Scram,
-		p.Role, strings.Join(p.Permissions, " "), p.Limited, int64(p.Maker.Kind), p.Maker.ID, core.Expiry(p.Expires))
+	_, err = tx.ExecContext(ctx, q, p.Org, p.Key, uid, p.Name, tokens.HashToken(r.core.Ring, p.Principal(), f.Token), iam.Micros(p.Created), f.Scram,
+		p.Role, strings.Join(p.Permissions, " "), p.Limited, int64(p.Maker.Kind), p.Maker.ID, iam.Expiry(p.Expires))
 	if err != nil {
 		return fmt.Errorf("insert application: %w", err)
 	}
@@ -147,7 +147,7 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, p records.Application
 }
 
 // Applications lists the API keys of an organisation by key.
-func (r *Service) Applications(ctx context.Context, a core.Actor, org auth.OrgID, p core.Page) ([]records.Application, string, error) {
+func (r *Service) Applications(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.Application, string, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.ApplicationRead)
 	if err != nil {
 		return nil, "", err
@@ -161,16 +161,16 @@ func (r *Service) Applications(ctx context.Context, a core.Actor, org auth.OrgID
 		return nil, "", err
 	}
 	const q = `SELECT ` + records.ApplicationColumns + ` FROM application WHERE org = $1 AND key > $2 ORDER BY key LIMIT $3`
-	all, err := core.List[records.Application](ctx, r.core, q, org, key[0], size+1)
+	all, err := iam.List[records.Application](ctx, r.core, q, org, key[0], size+1)
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(p records.Application) string { return core.Cursor("application", p.Key) })
+	all, next := iam.Cut(all, size, func(p records.Application) string { return iam.Cursor("application", p.Key) })
 	return all, next, nil
 }
 
 // Application returns one API key.
-func (r *Service) Application(ctx context.Context, a core.Actor, org auth.OrgID, key string) (records.Application, error) {
+func (r *Service) Application(ctx context.Context, a iam.Actor, org auth.OrgID, key string) (records.Application, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.ApplicationRead)
 	if err != nil {
 		return records.Application{}, err
@@ -189,14 +189,14 @@ func (r *Service) Application(ctx context.Context, a core.Actor, org auth.OrgID,
 // Change makes one change to one API key, which do is given as it was.
 // Unless the change only takes from it, a must have all the rights that it has:
 // whoever gets its token has them, too.
-func Change(ctx context.Context, r *Service, a core.Actor, org auth.OrgID, key, action string, takes bool,
-	do func(*store.Tx, records.Application, rbac.Holder, *core.Effect) error) error {
+func Change(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, key, action string, takes bool,
+	do func(*store.Tx, records.Application, rbac.Holder, *iam.Effect) error) error {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.ApplicationWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: action, Target: key}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: action, Target: key}
 		p, err := records.ReadApplication(ctx, tx, org, key)
 		if err != nil {
 			return e, err
@@ -221,7 +221,7 @@ func Change(ctx context.Context, r *Service, a core.Actor, org auth.OrgID, key, 
 // SetApplicationRights gives an API key what to says: role, permissions, and
 // resource groups. Its connections go on with these, and a stands behind it now,
 // unless it is one of a service account.
-func (r *Service) SetApplicationRights(ctx context.Context, a core.Actor, to records.Application) error {
+func (r *Service) SetApplicationRights(ctx context.Context, a iam.Actor, to records.Application) error {
 	if err := a.MayStandBehind(); err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (r *Service) SetApplicationRights(ctx context.Context, a core.Actor, to rec
 		return err
 	}
 	return Change(ctx, r, a, to.Org, to.Key, "application.rights", false,
-		func(tx *store.Tx, p records.Application, h rbac.Holder, e *core.Effect) error {
+		func(tx *store.Tx, p records.Application, h rbac.Holder, e *iam.Effect) error {
 			to.Name = p.Name
 			if p.Maker.Kind == auth.Service {
 				to.Maker = p.Maker
@@ -251,18 +251,18 @@ func (r *Service) SetApplicationRights(ctx context.Context, a core.Actor, to rec
 
 // SetApplicationDisabled locks an API key out, and those that were made with it,
 // or lets it in again.
-func (r *Service) SetApplicationDisabled(ctx context.Context, a core.Actor, org auth.OrgID, key string, disabled bool) error {
-	return Change(ctx, r, a, org, key, core.EnableAction("application", disabled), disabled,
-		func(tx *store.Tx, _ records.Application, _ rbac.Holder, _ *core.Effect) error {
+func (r *Service) SetApplicationDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, key string, disabled bool) error {
+	return Change(ctx, r, a, org, key, iam.EnableAction("application", disabled), disabled,
+		func(tx *store.Tx, _ records.Application, _ rbac.Holder, _ *iam.Effect) error {
 			_, err := tx.ExecContext(ctx, `UPDATE application SET disabled = $3 WHERE org = $1 AND key = $2`, org, key, disabled)
 			return errs.While("update application", err)
 		})
 }
 
 // DeleteApplication deletes an API key with which no other was made.
-func (r *Service) DeleteApplication(ctx context.Context, a core.Actor, org auth.OrgID, key string) error {
+func (r *Service) DeleteApplication(ctx context.Context, a iam.Actor, org auth.OrgID, key string) error {
 	return Change(ctx, r, a, org, key, "application.delete", true,
-		func(tx *store.Tx, p records.Application, _ rbac.Holder, _ *core.Effect) error {
+		func(tx *store.Tx, p records.Application, _ rbac.Holder, _ *iam.Effect) error {
 			if err := notOfBridge(ctx, tx, p); err != nil {
 				return err
 			}
@@ -281,6 +281,6 @@ func (r *Service) DeleteApplication(ctx context.Context, a core.Actor, org auth.
 }
 
 // CountApplications returns how many API keys an organisation has.
-func (r *Service) CountApplications(ctx context.Context, a core.Actor, org auth.OrgID) (int64, error) {
+func (r *Service) CountApplications(ctx context.Context, a iam.Actor, org auth.OrgID) (int64, error) {
 	return r.access.CountOf(ctx, a, org, "application", rbac.ApplicationRead)
 }

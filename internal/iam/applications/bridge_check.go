@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -23,7 +23,7 @@ const (
 
 // check reports every mistake in a new bridge.
 func (b Bridge) check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	if bad.Add(auth.CheckName("bridge", b.Name)); len(b.Name) > maxBridgeName {
 		bad.Add(errs.E(errs.Invalid, "bridge must have at most %d characters, has %d", maxBridgeName, len(b.Name)))
 	}

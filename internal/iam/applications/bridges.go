@@ -9,7 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -81,18 +81,18 @@ func (b Bridge) sealedFor() []byte { return []byte("bridge secrets 1\x00" + b.Ke
 const bridgeColumns = `org, name, key, settings, secrets, disabled, created_at`
 
 // ScanRow reads the value from a database row.
-func (b *Bridge) ScanRow(row core.Scanner) error {
+func (b *Bridge) ScanRow(row iam.Scanner) error {
 	var created int64
 	var settings string
 	if err := row.Scan(&b.Org, &b.Name, &b.Key, &settings, &b.sealed, &b.Disabled, &created); err != nil {
 		return err
 	}
-	b.Created = core.FromMicros(created)
+	b.Created = iam.FromMicros(created)
 	return errs.While("decode bridge", json.Unmarshal([]byte(settings), &b.BridgeSettings))
 }
 
 func noBridge(name string) error {
-	return errs.E(errs.NotFound, "bridge %q not found", core.Clip(name))
+	return errs.E(errs.NotFound, "bridge %q not found", iam.Clip(name))
 }
 
 func readBridge(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (Bridge, error) {
@@ -100,7 +100,7 @@ func readBridge(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) 
 		return Bridge{}, err
 	}
 	const q = `SELECT ` + bridgeColumns + ` FROM bridge WHERE org = $1 AND name = $2`
-	return core.One[Bridge](tx.QueryRowContext(ctx, q, org, name), noBridge(name))
+	return iam.One[Bridge](tx.QueryRowContext(ctx, q, org, name), noBridge(name))
 }
 
 // detail describes a bridge for the audit record.
@@ -115,7 +115,7 @@ func (b Bridge) detail() map[string]any {
 
 // CreateBridge makes a bridge, and the API key that it is. It never may do more than
 // a may: if they lose a right, so does the bridge.
-func (r *Service) CreateBridge(ctx context.Context, a core.Actor, b Bridge) (Bridge, error) {
+func (r *Service) CreateBridge(ctx context.Context, a iam.Actor, b Bridge) (Bridge, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, b.Org, rbac.BridgeWrite)
 	if err == nil {
 		err = a.MayStandBehind()
@@ -139,10 +139,10 @@ func (r *Service) CreateBridge(ctx context.Context, a core.Actor, b Bridge) (Bri
 		b.sealed, err = r.sealBridge(ctx, b)
 	}
 	if err != nil {
-		return Bridge{}, core.Outage.Wrap(err)
+		return Bridge{}, iam.Outage.Wrap(err)
 	}
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: b.Org, Action: "bridge.create", Target: b.Name, Detail: b.detail(), Affected: []auth.Principal{b.Principal()}}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: b.Org, Action: "bridge.create", Target: b.Name, Detail: b.detail(), Affected: []auth.Principal{b.Principal()}}
 		e.Detail["maker"] = key.Maker.String()
 		if err := r.mayMake(ctx, tx, h, key); err != nil {
 			return e, err
@@ -197,7 +197,7 @@ func insertBridge(ctx context.Context, tx *store.Tx, b Bridge) error {
 		return errs.E(errs.Exhausted, "an organisation may have %d bridges; remove one first", maxBridges)
 	}
 	const q = `INSERT INTO bridge (org, name, key, settings, secrets, created_at) VALUES ($1, $2, $3, $4, $5, $6)`
-	_, err = tx.ExecContext(ctx, q, b.Org, b.Name, b.Key, string(settings), b.sealed, core.Micros(b.Created))
+	_, err = tx.ExecContext(ctx, q, b.Org, b.Name, b.Key, string(settings), b.sealed, iam.Micros(b.Created))
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "bridge %q exists", b.Name)
 	}
@@ -211,12 +211,12 @@ func (b Bridge) public() Bridge {
 }
 
 // Bridges lists the bridges of an organisation, without their secrets.
-func (r *Service) Bridges(ctx context.Context, a core.Actor, org auth.OrgID) ([]Bridge, error) {
+func (r *Service) Bridges(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Bridge, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.BridgeRead)
 	if err != nil {
 		return nil, err
 	}
-	all, err := core.List[Bridge](ctx, r.core, `SELECT `+bridgeColumns+` FROM bridge WHERE org = $1 ORDER BY name`, org)
+	all, err := iam.List[Bridge](ctx, r.core, `SELECT `+bridgeColumns+` FROM bridge WHERE org = $1 ORDER BY name`, org)
 	for i := range all {
 		all[i] = all[i].public()
 	}
@@ -224,7 +224,7 @@ func (r *Service) Bridges(ctx context.Context, a core.Actor, org auth.OrgID) ([]
 }
 
 // Bridge returns one bridge, without its secrets.
-func (r *Service) Bridge(ctx context.Context, a core.Actor, org auth.OrgID, name string) (b Bridge, err error) {
+func (r *Service) Bridge(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (b Bridge, err error) {
 	if ctx, err = r.access.Permit(ctx, a, org, rbac.BridgeRead); err != nil {
 		return Bridge{}, err
 	}
@@ -236,15 +236,15 @@ func (r *Service) Bridge(ctx context.Context, a core.Actor, org auth.OrgID, name
 }
 
 // SetBridgeDisabled stops a bridge, or has it go on. What waits for it is kept.
-func (r *Service) SetBridgeDisabled(ctx context.Context, a core.Actor, org auth.OrgID, name string, disabled bool) error {
-	return r.changeBridge(ctx, a, org, name, core.EnableAction("bridge", disabled), func(ctx context.Context, tx *store.Tx, _ Bridge) error {
+func (r *Service) SetBridgeDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, name string, disabled bool) error {
+	return r.changeBridge(ctx, a, org, name, iam.EnableAction("bridge", disabled), func(ctx context.Context, tx *store.Tx, _ Bridge) error {
 		_, err := tx.ExecContext(ctx, `UPDATE bridge SET disabled = $3 WHERE org = $1 AND name = $2`, org, name, disabled)
 		return errs.While("update bridge", err)
 	})
 }
 
 // DeleteBridge ends a bridge, with the API key that it is and what waits for it here.
-func (r *Service) DeleteBridge(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
+func (r *Service) DeleteBridge(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
 	return r.changeBridge(ctx, a, org, name, "bridge.delete", func(ctx context.Context, tx *store.Tx, b Bridge) error {
 		if err := records.BehindNone(ctx, tx, b.Principal()); err != nil {
 			return err
@@ -260,17 +260,17 @@ func (r *Service) DeleteBridge(ctx context.Context, a core.Actor, org auth.OrgID
 	})
 }
 
-func (r *Service) changeBridge(ctx context.Context, a core.Actor, org auth.OrgID, name, action string, do func(context.Context, *store.Tx, Bridge) error) error {
+func (r *Service) changeBridge(ctx context.Context, a iam.Actor, org auth.OrgID, name, action string, do func(context.Context, *store.Tx, Bridge) error) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.BridgeWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		b, err := readBridge(ctx, tx, org, name)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
-		e := core.Effect{Org: org, Action: action, Target: name, Detail: map[string]any{"key": b.Key}, Affected: []auth.Principal{b.Principal()}}
+		e := iam.Effect{Org: org, Action: action, Target: name, Detail: map[string]any{"key": b.Key}, Affected: []auth.Principal{b.Principal()}}
 		return e, do(ctx, tx, b)
 	})
 }
@@ -279,7 +279,7 @@ func (r *Service) changeBridge(ctx context.Context, a core.Actor, org auth.OrgID
 func notOfBridge(ctx context.Context, tx *store.Tx, p records.Application) error {
 	var name string
 	const q = `SELECT name FROM bridge WHERE org = $1 AND key = $2`
-	switch err := core.NoRow(tx.QueryRowContext(ctx, q, p.Org, p.Key).Scan(&name), refusals.ErrNobody); err {
+	switch err := iam.NoRow(tx.QueryRowContext(ctx, q, p.Org, p.Key).Scan(&name), refusals.ErrNobody); err {
 	case refusals.ErrNobody:
 		return nil
 	case nil:
@@ -295,24 +295,24 @@ func (r *Service) RunningBridges(ctx context.Context, org auth.OrgID) ([]Bridge,
 	const q = `SELECT b.org, b.name, b.key, b.settings, b.secrets, b.disabled, b.created_at
 		FROM bridge b JOIN org o ON o.id = b.org WHERE NOT b.disabled AND NOT o.disabled AND (b.org = $1 OR $1 = '') ORDER BY b.org, b.name`
 	if org != "" {
-		return core.List[Bridge](core.ForOrg(ctx, org), r.core, q, org)
+		return iam.List[Bridge](iam.ForOrg(ctx, org), r.core, q, org)
 	}
-	return core.List[Bridge](store.ForAll(ctx), r.core, q, org)
+	return iam.List[Bridge](store.ForAll(ctx), r.core, q, org)
 }
 
 // OpenBridge returns b with its secrets, for KeepMQ itself.
 func (r *Service) OpenBridge(ctx context.Context, b Bridge) (Bridge, error) {
 	sealer, err := r.core.Ring.Sealer(ctx, b.Org)
 	if err != nil {
-		return b, core.Outage.Wrap(err)
+		return b, iam.Outage.Wrap(err)
 	}
 	plain, err := sealer.Open(nil, b.sealed, b.sealedFor())
 	if err != nil {
-		return b, core.Outage.Wrap(fmt.Errorf("open secrets of bridge: %w", err))
+		return b, iam.Outage.Wrap(fmt.Errorf("open secrets of bridge: %w", err))
 	}
 	var s bridgeSecrets
 	if err := json.Unmarshal(plain, &s); err != nil {
-		return b, core.Outage.Wrap(fmt.Errorf("decode secrets of bridge: %w", err))
+		return b, iam.Outage.Wrap(fmt.Errorf("decode secrets of bridge: %w", err))
 	}
 	b.Password, b.PrivateKey = secret.New(s.Password), secret.New(s.PrivateKey)
 	return b, nil

@@ -7,7 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -28,23 +28,23 @@ type Monitor struct {
 }
 
 // ScanRow reads the value from a database row.
-func (m *Monitor) ScanRow(row core.Scanner) error {
+func (m *Monitor) ScanRow(row iam.Scanner) error {
 	var created, used int64
 	err := row.Scan(&m.Name, &created, &used)
-	m.Created, m.Used = core.FromMicros(created), core.OrZero(used)
+	m.Created, m.Used = iam.FromMicros(created), iam.OrZero(used)
 	return err
 }
 
 // Monitors lists all monitors by name.
-func (r *Service) Monitors(ctx context.Context, a core.Actor) ([]Monitor, error) {
+func (r *Service) Monitors(ctx context.Context, a iam.Actor) ([]Monitor, error) {
 	if err := a.MayAdminister(); err != nil {
 		return nil, err
 	}
-	return core.List[Monitor](store.ForAll(ctx), r.core, `SELECT name, created_at, used_at FROM monitor ORDER BY name LIMIT $1`, maxMonitors)
+	return iam.List[Monitor](store.ForAll(ctx), r.core, `SELECT name, created_at, used_at FROM monitor ORDER BY name LIMIT $1`, maxMonitors)
 }
 
 // CreateMonitor makes a monitor and its token, which is never shown again.
-func (r *Service) CreateMonitor(ctx context.Context, a core.Actor, name string) (Monitor, secret.String, error) {
+func (r *Service) CreateMonitor(ctx context.Context, a iam.Actor, name string) (Monitor, secret.String, error) {
 	if err := a.MayAdminister(); err != nil {
 		return Monitor{}, secret.String{}, err
 	}
@@ -53,8 +53,8 @@ func (r *Service) CreateMonitor(ctx context.Context, a core.Actor, name string) 
 	}
 	m, token := Monitor{Name: name, Created: r.core.Now()}, tokens.NewToken()
 	ctx = store.ForAll(ctx)
-	err := r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "monitor.create", Target: name}
+	err := r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "monitor.create", Target: name}
 		var all, same int
 		if err := tx.QueryRowContext(ctx, `SELECT count(*), COALESCE(SUM(CASE WHEN name = $1 THEN 1 ELSE 0 END), 0) FROM monitor`, name).Scan(&all, &same); err != nil {
 			return e, fmt.Errorf("count monitors: %w", err)
@@ -65,7 +65,7 @@ func (r *Service) CreateMonitor(ctx context.Context, a core.Actor, name string) 
 		case all >= maxMonitors:
 			return e, errs.E(errs.Exhausted, "there are already %d monitors, the maximum; delete one first", all)
 		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO monitor (name, hash, created_at) VALUES ($1, $2, $3)`, name, tokens.FindHash(r.core.Ring, monitorToken, token), core.Micros(m.Created))
+		_, err := tx.ExecContext(ctx, `INSERT INTO monitor (name, hash, created_at) VALUES ($1, $2, $3)`, name, tokens.FindHash(r.core.Ring, monitorToken, token), iam.Micros(m.Created))
 		return e, errs.While("insert monitor", err)
 	})
 	if err != nil {
@@ -75,15 +75,15 @@ func (r *Service) CreateMonitor(ctx context.Context, a core.Actor, name string) 
 }
 
 // DeleteMonitor ends a monitor. Its next request is refused.
-func (r *Service) DeleteMonitor(ctx context.Context, a core.Actor, name string) error {
+func (r *Service) DeleteMonitor(ctx context.Context, a iam.Actor, name string) error {
 	if err := a.MayAdminister(); err != nil {
 		return err
 	}
 	ctx = store.ForAll(ctx)
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "monitor.delete", Target: name}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "monitor.delete", Target: name}
 		res, err := tx.ExecContext(ctx, `DELETE FROM monitor WHERE name = $1`, name)
-		return e, core.Found(res, err, errs.E(errs.NotFound, "monitor %q not found", core.Clip(name)))
+		return e, iam.Found(res, err, errs.E(errs.NotFound, "monitor %q not found", iam.Clip(name)))
 	})
 }
 
@@ -93,14 +93,14 @@ func (r *Service) CheckMonitor(ctx context.Context, token secret.String) error {
 	var m Monitor
 	if err := r.core.View(ctx, func(tx *store.Tx) (err error) {
 		const q = `SELECT name, created_at, used_at FROM monitor WHERE hash = $1`
-		m, err = core.One[Monitor](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, monitorToken, token)), errs.E(errs.Unauthenticated, "the token is wrong"))
+		m, err = iam.One[Monitor](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, monitorToken, token)), errs.E(errs.Unauthenticated, "the token is wrong"))
 		return err
 	}); err != nil {
 		return err
 	}
 	if now := r.core.Now(); now.Sub(m.Used) >= monitorMoment {
 		err := r.core.DB.Update(ctx, func(tx *store.Tx) error {
-			_, err := tx.ExecContext(ctx, `UPDATE monitor SET used_at = $2 WHERE name = $1`, m.Name, core.Micros(now))
+			_, err := tx.ExecContext(ctx, `UPDATE monitor SET used_at = $2 WHERE name = $1`, m.Name, iam.Micros(now))
 			return err
 		})
 		if err != nil { // the numbers are needed most when nothing can be written

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -48,7 +48,7 @@ type ClientAuthority struct {
 const authorityColumns = `org, id, name, certificate, code, proved_at, active, unchecked, types, most, made, created_at`
 
 // ScanRow reads the value from a database row.
-func (x *ClientAuthority) ScanRow(row core.Scanner) error {
+func (x *ClientAuthority) ScanRow(row iam.Scanner) error {
 	var der []byte
 	var types string
 	var proved, created int64
@@ -56,7 +56,7 @@ func (x *ClientAuthority) ScanRow(row core.Scanner) error {
 	if err != nil {
 		return err
 	}
-	x.Proved, x.Created = core.OrZero(proved), core.FromMicros(created)
+	x.Proved, x.Created = iam.OrZero(proved), iam.FromMicros(created)
 	if err := json.Unmarshal([]byte(types), &x.Types); err != nil {
 		return fmt.Errorf("decode types: %w", err)
 	}
@@ -65,7 +65,7 @@ func (x *ClientAuthority) ScanRow(row core.Scanner) error {
 }
 
 func noAuthority(id string) error {
-	return errs.E(errs.NotFound, "authority %q not found", core.Clip(id))
+	return errs.E(errs.NotFound, "authority %q not found", iam.Clip(id))
 }
 
 // good reports whether the authority's clients are let in now.
@@ -74,13 +74,13 @@ func (x *ClientAuthority) good(now time.Time) bool {
 }
 
 func (x *ClientAuthority) check() error {
-	var bad core.Mistakes
-	bad.Add(core.CheckText("name", x.Name, 100))
+	var bad iam.Mistakes
+	bad.Add(iam.CheckText("name", x.Name, 100))
 	for _, t := range x.Types {
 		bad.Add(auth.CheckName("types", t))
 	}
-	if len(x.Types) > core.MaxLimit {
-		return errs.E(errs.Invalid, "types must be at most %d, are %d", core.MaxLimit, len(x.Types))
+	if len(x.Types) > iam.MaxLimit {
+		return errs.E(errs.Invalid, "types must be at most %d, are %d", iam.MaxLimit, len(x.Types))
 	}
 	if x.Most < 0 || x.Most > maxProvisioned {
 		bad.Add(errs.E(errs.Invalid, "most must be 0 to %d, is %d", maxProvisioned, x.Most))
@@ -89,7 +89,7 @@ func (x *ClientAuthority) check() error {
 }
 
 func (x *ClientAuthority) detail() map[string]any {
-	return map[string]any{"name": x.Name, "subject": core.Clip(x.Certificate.Subject.String()), "key": ca.KeyIDOf(x.Certificate), "active": x.Active,
+	return map[string]any{"name": x.Name, "subject": iam.Clip(x.Certificate.Subject.String()), "key": ca.KeyIDOf(x.Certificate), "active": x.Active,
 		"unchecked": x.Unchecked, "types": x.Types, "most": x.Most}
 }
 
@@ -99,7 +99,7 @@ func textHash(b []byte) string {
 }
 
 // CreateAuthority takes in an authority, which lets nobody in before it is proved.
-func (r *Service) CreateAuthority(ctx context.Context, a core.Actor, x ClientAuthority) (ClientAuthority, error) {
+func (r *Service) CreateAuthority(ctx context.Context, a iam.Actor, x ClientAuthority) (ClientAuthority, error) {
 	ctx, err := r.access.PermitForAll(ctx, a, x.Org, rbac.IssuerWrite)
 	if err != nil {
 		return ClientAuthority{}, err
@@ -119,18 +119,18 @@ func (r *Service) CreateAuthority(ctx context.Context, a core.Actor, x ClientAut
 		return ClientAuthority{}, fmt.Errorf("encode types: %w", err)
 	}
 	r.outside.Store(true) // before anybody can come with one of its certificates
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: x.Org, Action: "authority.create", Target: x.ID, Detail: x.detail(), Authorities: true}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: x.Org, Action: "authority.create", Target: x.ID, Detail: x.detail(), Authorities: true}
 		if _, err := records.ReadOrg(ctx, tx, x.Org); err != nil {
 			return e, err
 		}
-		if err := core.CheckRoom(ctx, tx, x.Org, "client_authority", maxAuthorities); err != nil {
+		if err := iam.CheckRoom(ctx, tx, x.Org, "client_authority", maxAuthorities); err != nil {
 			return e, err
 		}
 		const q = `INSERT INTO client_authority (org, id, name, certificate, subject, key_hash, code, active, unchecked, types, most, created_at)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
 		_, err := tx.ExecContext(ctx, q, x.Org, x.ID, x.Name, x.Certificate.Raw, textHash(x.Certificate.RawSubject), textHash(x.Certificate.RawSubjectPublicKeyInfo),
-			x.Code, x.Active, x.Unchecked, string(types), x.Most, core.Micros(x.Created))
+			x.Code, x.Active, x.Unchecked, string(types), x.Most, iam.Micros(x.Created))
 		return e, errs.While("insert authority", err)
 	})
 	if err != nil {
@@ -149,7 +149,7 @@ func orNone(s []string) []string {
 // ProveAuthority takes the proof that the organisation holds an authority's key: a
 // certificate for its code, which it has signed. From then on its clients are let
 // in, and no other organisation can prove the same key.
-func (r *Service) ProveAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id string, proof *x509.Certificate) (ClientAuthority, error) {
+func (r *Service) ProveAuthority(ctx context.Context, a iam.Actor, org auth.OrgID, id string, proof *x509.Certificate) (ClientAuthority, error) {
 	return r.changeAuthority(ctx, a, org, id, "authority.prove", func(tx *store.Tx, x *ClientAuthority) error {
 		if !x.Proved.IsZero() {
 			return errs.E(errs.Conflict, "this authority is already verified")
@@ -188,7 +188,7 @@ type AuthorityChange struct {
 
 // UpdateAuthority changes an authority. If it is not active any more, its clients
 // are disconnected.
-func (r *Service) UpdateAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id string, c AuthorityChange) (ClientAuthority, error) {
+func (r *Service) UpdateAuthority(ctx context.Context, a iam.Actor, org auth.OrgID, id string, c AuthorityChange) (ClientAuthority, error) {
 	return r.changeAuthority(ctx, a, org, id, "authority.update", func(_ *store.Tx, x *ClientAuthority) error {
 		set(&x.Name, c.Name)
 		set(&x.Active, c.Active)
@@ -206,14 +206,14 @@ func set[T any](to, from *T) {
 }
 
 // changeAuthority makes one change to one authority, which do is given as it was.
-func (r *Service) changeAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id, action string, do func(*store.Tx, *ClientAuthority) error) (ClientAuthority, error) {
+func (r *Service) changeAuthority(ctx context.Context, a iam.Actor, org auth.OrgID, id, action string, do func(*store.Tx, *ClientAuthority) error) (ClientAuthority, error) {
 	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite)
 	if err != nil {
 		return ClientAuthority{}, err
 	}
 	var x ClientAuthority
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: action, Target: id, Authorities: true, Renew: []auth.Principal{{Org: org}}}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: action, Target: id, Authorities: true, Renew: []auth.Principal{{Org: org}}}
 		var err error
 		if x, err = readAuthority(ctx, tx, org, id); err != nil {
 			return e, err
@@ -227,35 +227,35 @@ func (r *Service) changeAuthority(ctx context.Context, a core.Actor, org auth.Or
 		}
 		e.Detail = x.detail()
 		const q = `UPDATE client_authority SET name = $3, proved_at = $4, active = $5, unchecked = $6, types = $7, most = $8 WHERE org = $1 AND id = $2`
-		res, err := tx.ExecContext(ctx, q, org, id, x.Name, core.Expiry(x.Proved), x.Active, x.Unchecked, string(types), x.Most)
-		return e, core.Found(res, err, noAuthority(id))
+		res, err := tx.ExecContext(ctx, q, org, id, x.Name, iam.Expiry(x.Proved), x.Active, x.Unchecked, string(types), x.Most)
+		return e, iam.Found(res, err, noAuthority(id))
 	})
 	return x, err
 }
 
 func readAuthority(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (ClientAuthority, error) {
 	const q = `SELECT ` + authorityColumns + ` FROM client_authority WHERE org = $1 AND id = $2`
-	return core.One[ClientAuthority](tx.QueryRowContext(ctx, q, org, id), noAuthority(id))
+	return iam.One[ClientAuthority](tx.QueryRowContext(ctx, q, org, id), noAuthority(id))
 }
 
 // Authorities lists the authorities that an organisation has brought.
-func (r *Service) Authorities(ctx context.Context, a core.Actor, org auth.OrgID) ([]ClientAuthority, error) {
+func (r *Service) Authorities(ctx context.Context, a iam.Actor, org auth.OrgID) ([]ClientAuthority, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
 	if err != nil {
 		return nil, err
 	}
-	return core.List[ClientAuthority](ctx, r.core, `SELECT `+authorityColumns+` FROM client_authority WHERE org = $1 ORDER BY id`, org)
+	return iam.List[ClientAuthority](ctx, r.core, `SELECT `+authorityColumns+` FROM client_authority WHERE org = $1 ORDER BY id`, org)
 }
 
 // DeleteAuthority forgets an authority. Its clients are disconnected; the devices
 // that it has made known stay.
-func (r *Service) DeleteAuthority(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+func (r *Service) DeleteAuthority(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "authority.delete", Target: id, Authorities: true, Renew: []auth.Principal{{Org: org}}}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "authority.delete", Target: id, Authorities: true, Renew: []auth.Principal{{Org: org}}}
 		x, err := readAuthority(ctx, tx, org, id)
 		if err != nil {
 			return e, err

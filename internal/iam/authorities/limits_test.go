@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 func TestListLimits(t *testing.T) {
@@ -35,7 +35,7 @@ func TestListLimits(t *testing.T) {
 }
 
 func TestSlowListsHoldUpNoOtherOrganisation(t *testing.T) {
-	w := &Service{core: &core.Core{Clock: time.Now, Log: slog.New(slog.DiscardHandler)}}
+	w := &Service{core: &iam.Core{Clock: time.Now, Log: slog.New(slog.DiscardHandler)}}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	w.core.Fetch = func(ctx context.Context, url string, _ int64) ([]byte, error) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -96,7 +96,7 @@ func (l *lists) know(ctx context.Context, r *Service, by *ClientAuthority, id, u
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listWait)
 	defer cancel()
 	var stored []byte
-	err = r.core.DB.View(core.ForOrg(ctx, by.Org), func(tx *store.Tx) error {
+	err = r.core.DB.View(iam.ForOrg(ctx, by.Org), func(tx *store.Tx) error {
 		const q = `SELECT list FROM client_list WHERE org = $1 AND authority = $2 AND id = $3`
 		return tx.QueryRowContext(ctx, q, by.Org, by.ID, id).Scan(&stored)
 	})
@@ -111,7 +111,7 @@ func (l *lists) know(ctx context.Context, r *Service, by *ClientAuthority, id, u
 		return nil
 	}
 	if _, err := r.fetchList(ctx, key, x); err != nil {
-		r.core.Log.WarnContext(ctx, "no revocation list", "org", string(by.Org), "authority", by.ID, "url", core.Clip(url), "err", err)
+		r.core.Log.WarnContext(ctx, "no revocation list", "org", string(by.Org), "authority", by.ID, "url", iam.Clip(url), "err", err)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		x.next = r.core.Clock().Add(ListRetry)
@@ -256,13 +256,13 @@ func (r *Service) fetchList(ctx context.Context, key listKey, x *revocationList)
 	if !r.lists.reserve(key, x, len(list.der)) {
 		return false, errs.E(errs.Exhausted, "the revocation lists of an organisation may have %d MiB together", maxOfOrg>>20)
 	}
-	err = r.core.DB.Update(core.ForOrg(ctx, key.org), func(tx *store.Tx) error {
+	err = r.core.DB.Update(iam.ForOrg(ctx, key.org), func(tx *store.Tx) error {
 		if _, err := readAuthority(ctx, tx, key.org, key.authority); err != nil {
 			return err
 		}
 		const q = `INSERT INTO client_list (org, authority, id, url, list, fetched_at, ends_at) VALUES ($1, $2, $3, $4, $5, $6, $7)
 			ON CONFLICT (org, authority, id) DO UPDATE SET list = excluded.list, fetched_at = excluded.fetched_at, ends_at = excluded.ends_at`
-		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.id, x.url, list.der, core.Micros(now), core.Micros(list.ends))
+		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.id, x.url, list.der, iam.Micros(now), iam.Micros(list.ends))
 		return errs.While("store revocation list", err)
 	})
 	if err != nil {
@@ -358,7 +358,7 @@ func (r *Service) refreshList(ctx context.Context, k listKey, x *revocationList)
 	ends, ended := x.ends, !now.Before(x.ends) && !x.told
 	x.told = x.told || ended
 	r.lists.mu.Unlock()
-	r.core.Log.Warn("a revocation list could not be fetched again", "org", string(k.org), "authority", k.authority, "url", core.Clip(x.url), "ends", ends, "err", err)
+	r.core.Log.Warn("a revocation list could not be fetched again", "org", string(k.org), "authority", k.authority, "url", iam.Clip(x.url), "ends", ends, "err", err)
 	if ended {
 		r.core.Feed.Tell(everybody)
 	}

@@ -10,9 +10,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -118,7 +118,7 @@ func (r *Service) VerifyOutside(ctx context.Context, cert *x509.Certificate) err
 		return cmp.Or(err, auth.ErrUnknownAuthority)
 	}
 	const q = `SELECT ` + authorityColumns + ` FROM client_authority WHERE subject = $1 AND active AND proved_at <> 0 ORDER BY id LIMIT 100`
-	all, err := core.List[ClientAuthority](store.ForAll(ctx), r.core, q, textHash(cert.RawIssuer))
+	all, err := iam.List[ClientAuthority](store.ForAll(ctx), r.core, q, textHash(cert.RawIssuer))
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (r *Service) authoritiesOf(ctx context.Context, org auth.OrgID) ([]ClientAu
 	if have != nil {
 		return *have, nil
 	}
-	all, err := core.List[ClientAuthority](core.ForOrg(ctx, org), r.core, `SELECT `+authorityColumns+` FROM client_authority WHERE org = $1 ORDER BY id`, org)
+	all, err := iam.List[ClientAuthority](iam.ForOrg(ctx, org), r.core, `SELECT `+authorityColumns+` FROM client_authority WHERE org = $1 ORDER BY id`, org)
 	if err != nil {
 		return nil, fmt.Errorf("read authorities: %w", err)
 	}
@@ -196,9 +196,9 @@ func Provision(ctx context.Context, r *Service, cl records.Claim, by *ClientAuth
 		return err
 	}
 	d := records.Device{Org: cl.Principal.Org, Type: typ, ID: id, Maker: cl.Principal}
-	err = r.core.Change(core.ForOrg(ctx, d.Org), core.Actor{Principal: cl.Principal, Address: core.AddressText(cl.Address)}, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(iam.ForOrg(ctx, d.Org), iam.Actor{Principal: cl.Principal, Address: iam.AddressText(cl.Address)}, func(tx *store.Tx) (iam.Effect, error) {
 		made, err := devices.Insert(ctx, r.devices, tx, d, f)
-		e := core.Effect{Org: d.Org, Action: "device.provision", Target: typ + ":" + id, Affected: made.Affected(), Authorities: true,
+		e := iam.Effect{Org: d.Org, Action: "device.provision", Target: typ + ":" + id, Affected: made.Affected(), Authorities: true,
 			Detail: map[string]any{"class": made.Class, "authority": by.ID}}
 		if err != nil {
 			return e, err
@@ -208,7 +208,7 @@ func Provision(ctx context.Context, r *Service, cl records.Claim, by *ClientAuth
 		}
 		const q = `UPDATE client_authority SET made = made + 1 WHERE org = $1 AND id = $2 AND made < most AND active`
 		res, err := tx.ExecContext(ctx, q, d.Org, by.ID)
-		return e, core.Found(res, err, errs.E(errs.Denied, "the authority %s has reached its limit of registered devices", safetext.Quote(by.Name)))
+		return e, iam.Found(res, err, errs.E(errs.Denied, "the authority %s has reached its limit of registered devices", safetext.Quote(by.Name)))
 	})
 	switch errs.CodeOf(err) {
 	case errs.Conflict:
@@ -223,17 +223,17 @@ func Provision(ctx context.Context, r *Service, cl records.Claim, by *ClientAuth
 // authority, for who asks which devices comply with a policy.
 func NoteOutside(ctx context.Context, r *Service, p auth.Principal, with Presented) error {
 	typ, id := p.TypeAndID()
-	ctx = core.ForOrg(ctx, p.Org)
+	ctx = iam.ForOrg(ctx, p.Org)
 	known := 0
 	err := r.core.DB.View(ctx, func(tx *store.Tx) error {
 		const q = `SELECT COUNT(*) FROM client_certificate WHERE org = $1 AND type = $2 AND device = $3 AND authority = $4 AND ends_at >= $5`
-		return tx.QueryRowContext(ctx, q, p.Org, typ, id, with.By, core.Micros(with.Expires)).Scan(&known)
+		return tx.QueryRowContext(ctx, q, p.Org, typ, id, with.By, iam.Micros(with.Expires)).Scan(&known)
 	})
 	if err == nil && known == 0 {
 		err = r.core.DB.Update(ctx, func(tx *store.Tx) error {
 			const q = `INSERT INTO client_certificate (org, type, device, authority, ends_at) VALUES ($1, $2, $3, $4, $5)
 				ON CONFLICT (org, type, device) DO UPDATE SET authority = excluded.authority, ends_at = excluded.ends_at`
-			_, err := tx.ExecContext(ctx, q, p.Org, typ, id, with.By, core.Micros(with.Expires))
+			_, err := tx.ExecContext(ctx, q, p.Org, typ, id, with.By, iam.Micros(with.Expires))
 			return err
 		})
 	}

@@ -5,21 +5,21 @@ package authorities
 import (
 	"sync/atomic"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core        *core.Core
+	core        *iam.Core
 	tokens      *tokens.Maker
 	access      *access.Guard
 	devices     *devices.Service
 	listMissing func(MissingList) // may be nil
 
-	brought  core.OrgCache[[]ClientAuthority]
+	brought  iam.OrgCache[[]ClientAuthority]
 	lists    lists
 	onlyOurs atomic.Bool // there was none when the store was asked
 	outside  atomic.Bool // an organisation has brought an authority; never reset
@@ -28,7 +28,7 @@ type Service struct {
 
 // New returns a Service that works on the store of c.
 func New(
-	c *core.Core,
+	c *iam.Core,
 	tokens *tokens.Maker,
 	access *access.Guard,
 	devices *devices.Service,
@@ -40,7 +40,7 @@ func New(
 }
 
 // forget drops the cached rows that e made stale.
-func (r *Service) forget(e core.Effect) {
+func (r *Service) forget(e iam.Effect) {
 	if e.Authorities {
 		r.brought.Clear()
 	}

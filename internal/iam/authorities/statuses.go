@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -89,7 +89,7 @@ func (s *statuses) know(ctx context.Context, r *Service, by *ClientAuthority, of
 		return nil
 	}
 	if err := r.askStatus(ctx, key, x); err != nil {
-		r.core.Log.WarnContext(ctx, "the status of a certificate is unknown", "org", string(by.Org), "client", of.String(), "authority", by.ID, "url", core.Clip(url), "err", err)
+		r.core.Log.WarnContext(ctx, "the status of a certificate is unknown", "org", string(by.Org), "client", of.String(), "authority", by.ID, "url", iam.Clip(url), "err", err)
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func (s *statuses) revoked(org auth.OrgID, p records.OutsideProof, now time.Time
 func (r *Service) storedStatus(ctx context.Context, key statusKey, x *certStatus) (known bool, err error) {
 	var revoked bool
 	var ends int64
-	err = r.core.DB.View(core.ForOrg(ctx, key.org), func(tx *store.Tx) error {
+	err = r.core.DB.View(iam.ForOrg(ctx, key.org), func(tx *store.Tx) error {
 		const q = `SELECT revoked, ends_at FROM client_status WHERE org = $1 AND authority = $2 AND serial = $3`
 		return tx.QueryRowContext(ctx, q, key.org, key.authority, key.serial).Scan(&revoked, &ends)
 	})
@@ -172,7 +172,7 @@ func (r *Service) storedStatus(ctx context.Context, key statusKey, x *certStatus
 	}
 	r.statuses.mu.Lock()
 	defer r.statuses.mu.Unlock()
-	x.revoked, x.ends, x.next = revoked, core.FromMicros(ends), r.core.Clock() // a newer one soon
+	x.revoked, x.ends, x.next = revoked, iam.FromMicros(ends), r.core.Clock() // a newer one soon
 	return r.core.Clock().Before(x.ends), nil
 }
 
@@ -192,13 +192,13 @@ func (r *Service) askStatus(ctx context.Context, key statusKey, x *certStatus) e
 	if err != nil {
 		return err
 	}
-	err = r.core.DB.Update(core.ForOrg(ctx, key.org), func(tx *store.Tx) error {
+	err = r.core.DB.Update(iam.ForOrg(ctx, key.org), func(tx *store.Tx) error {
 		if _, err := readAuthority(ctx, tx, key.org, key.authority); err != nil {
 			return err
 		}
 		const q = `INSERT INTO client_status (org, authority, serial, revoked, ends_at, cert_ends) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (org, authority, serial) DO UPDATE SET revoked = excluded.revoked, ends_at = excluded.ends_at`
-		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.serial, w.State == ocsp.Revoked, core.Micros(w.Until), core.Micros(x.expires))
+		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.serial, w.State == ocsp.Revoked, iam.Micros(w.Until), iam.Micros(x.expires))
 		return errs.While("store status", err)
 	})
 	if err != nil {
@@ -343,7 +343,7 @@ func (r *Service) refreshStatus(ctx context.Context, k statusKey) {
 	x.seen = err != nil && good // else its connections say so when they are looked at
 	r.statuses.mu.Unlock()
 	if err != nil {
-		r.core.Log.InfoContext(ctx, "the status of a certificate could not be asked for again", "org", string(k.org), "client", x.of.String(), "url", core.Clip(x.url), "err", err)
+		r.core.Log.InfoContext(ctx, "the status of a certificate could not be asked for again", "org", string(k.org), "client", x.of.String(), "url", iam.Clip(x.url), "err", err)
 	}
 	if err == nil || !good {
 		// Its connections are looked at: they end, or say by that that they are there.
@@ -356,7 +356,7 @@ func (r *Service) refreshStatus(ctx context.Context, k statusKey) {
 func DropStatuses(ctx context.Context, r *Service) error {
 	return r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `DELETE FROM client_status WHERE ends_at < $1 AND (NOT revoked OR cert_ends < $1)`
-		_, err := tx.ExecContext(ctx, q, core.Micros(r.core.Now()))
+		_, err := tx.ExecContext(ctx, q, iam.Micros(r.core.Now()))
 		return errs.While("delete statuses", err)
 	})
 }

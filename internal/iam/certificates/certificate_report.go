@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -25,7 +25,7 @@ type CertificateStanding struct {
 }
 
 // ScanRow reads the value from a database row.
-func (s *CertificateStanding) ScanRow(row core.Scanner) error {
+func (s *CertificateStanding) ScanRow(row iam.Scanner) error {
 	return row.Scan(&s.Type, &s.Hours, &s.Good, &s.Late, &s.Ended)
 }
 
@@ -37,7 +37,7 @@ const counted = `COUNT(CASE WHEN c.not_after > $1 THEN 1 END), COUNT(CASE WHEN c
 const inUse = `c.not_after > $2 AND EXISTS (SELECT 1 FROM device d WHERE d.org = c.org AND d.type = c.type AND d.id = c.device AND d.disabled = FALSE) AND ` + newest
 
 // CertificateStandings returns how the devices of each type stand.
-func (r *Service) CertificateStandings(ctx context.Context, a core.Actor, org auth.OrgID) ([]CertificateStanding, error) {
+func (r *Service) CertificateStandings(ctx context.Context, a iam.Actor, org auth.OrgID) ([]CertificateStanding, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -49,7 +49,7 @@ func (r *Service) CertificateStandings(ctx context.Context, a core.Actor, org au
 	const q = `SELECT t.id, t.certificate_hours, ` + counted + ` FROM device_type t
 		LEFT JOIN device_certificate c ON c.org = t.org AND c.type = t.id AND ` + inUse + `
 		WHERE t.org = $3 GROUP BY t.id, t.certificate_hours ORDER BY t.id`
-	return core.List[CertificateStanding](ctx, r.core, q, core.Micros(now), core.Micros(now.AddDate(0, 0, -MaxRecoveryDays)), org)
+	return iam.List[CertificateStanding](ctx, r.core, q, iam.Micros(now), iam.Micros(now.AddDate(0, 0, -MaxRecoveryDays)), org)
 }
 
 // CertificateTotals are the numbers of the whole installation.
@@ -80,10 +80,10 @@ func (r *Service) CertificateTotals(ctx context.Context) (CertificateTotals, err
 		var t CertificateTotals
 		err := r.core.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
 			const q = `SELECT ` + counted + ` FROM device_certificate c WHERE ` + inUse
-			return tx.QueryRowContext(ctx, q, core.Micros(now), core.Micros(now.AddDate(0, 0, -MaxRecoveryDays))).Scan(&t.Good, &t.Late, &t.Ended)
+			return tx.QueryRowContext(ctx, q, iam.Micros(now), iam.Micros(now.AddDate(0, 0, -MaxRecoveryDays))).Scan(&t.Good, &t.Late, &t.Ended)
 		})
 		if err != nil {
-			return t, core.Outage.Wrap(fmt.Errorf("count certificates: %w", err))
+			return t, iam.Outage.Wrap(fmt.Errorf("count certificates: %w", err))
 		}
 		n.last, n.counted = t, now
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -24,7 +24,7 @@ import (
 const MaxCertificates = 32
 
 // Certificates lists the certificates of a device that have not ended.
-func (r *Service) Certificates(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string) ([]devices.Certificate, error) {
+func (r *Service) Certificates(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) ([]devices.Certificate, error) {
 	if _, err := r.devices.Device(ctx, a, org, typ, id); err != nil {
 		return nil, err
 	}
@@ -33,17 +33,17 @@ func (r *Service) Certificates(ctx context.Context, a core.Actor, org auth.OrgID
 
 // RevokeCertificate revokes one certificate of a device. It is refused from now
 // on, and connections made with it end.
-func (r *Service) RevokeCertificate(ctx context.Context, a core.Actor, org auth.OrgID, typ, id, serial string) error {
+func (r *Service) RevokeCertificate(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id, serial string) error {
 	missing := errs.E(errs.NotFound, "certificate %q of device %q not found", serial, id)
 	err := devices.RevokeLive(ctx, r.devices, a, rbac.DeviceCredential, org, typ, id, devices.ReasonUnspecified, func(c devices.Certificate) bool { return c.Serial == serial }, missing)
 	if err != nil {
 		return err
 	}
-	return devices.Change(ctx, r.devices, a, rbac.DeviceCredential, org, typ, id, "certificate.revoke", func(tx *store.Tx, d records.Device, e *core.Effect) error {
+	return devices.Change(ctx, r.devices, a, rbac.DeviceCredential, org, typ, id, "certificate.revoke", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 		e.Detail = map[string]any{"serial": serial}
 		const q = `DELETE FROM device_certificate WHERE serial = $1 AND org = $2 AND type = $3 AND device = $4`
 		res, err := tx.ExecContext(ctx, q, serial, org, typ, id)
-		return core.Found(res, err, missing)
+		return iam.Found(res, err, missing)
 	})
 }
 
@@ -69,7 +69,7 @@ func MayRenew(ctx context.Context, r *Service, p auth.Principal, old Shown, want
 	if err != nil {
 		return Descent{}, err
 	}
-	x := access.LockedActor(core.Actor{Principal: p, Address: address}, p.Org)
+	x := access.LockedActor(iam.Actor{Principal: p, Address: address}, p.Org)
 	x.Authority, x.Key, x.Certified = old.Authority, old.Key, true
 	if err := r.access.Unlocked(ctx, x); err != nil {
 		return Descent{}, err
@@ -86,7 +86,7 @@ func MayRenew(ctx context.Context, r *Service, p auth.Principal, old Shown, want
 	if err != nil {
 		return at, err
 	}
-	return at, r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+	return at, r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 		_, err := mayRecoverAgain(ctx, tx, p, at, key, r.core.Now())
 		return err
 	})
@@ -96,20 +96,20 @@ func MayRenew(ctx context.Context, r *Service, p auth.Principal, old Shown, want
 func (r *Service) endOf(ctx context.Context, p auth.Principal, serial string) (time.Time, error) {
 	typ, id := p.TypeAndID()
 	var end int64
-	err := r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+	err := r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 		const q = `SELECT not_after FROM device_certificate WHERE serial = $1 AND org = $2 AND type = $3 AND device = $4`
-		return core.NoRow(tx.QueryRowContext(ctx, q, serial, p.Org, typ, id).Scan(&end), refusals.ErrCertificateBad)
+		return iam.NoRow(tx.QueryRowContext(ctx, q, serial, p.Org, typ, id).Scan(&end), refusals.ErrCertificateBad)
 	})
-	return core.FromMicros(end), err
+	return iam.FromMicros(end), err
 }
 
 // Certify has a certificate issued for the device a, and notes it. What is not
 // noted here is not let in, so that an answer that never got out does no harm.
-func Certify(ctx context.Context, r *Service, a core.Actor, csr *x509.CertificateRequest, at Descent) ([]*x509.Certificate, error) {
+func Certify(ctx context.Context, r *Service, a iam.Actor, csr *x509.CertificateRequest, at Descent) ([]*x509.Certificate, error) {
 	p := a.Principal
 	typ, _ := p.TypeAndID()
 	var of records.DeviceType
-	err := r.core.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) (err error) {
+	err := r.core.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) (err error) {
 		if _, err := EnabledDevice(ctx, tx, p); err != nil {
 			return err
 		}
@@ -121,13 +121,13 @@ func Certify(ctx context.Context, r *Service, a core.Actor, csr *x509.Certificat
 	if err != nil {
 		return nil, err
 	}
-	chain, err := r.core.Issuer.Issue(ctx, ca.Request{Principal: p, CSR: csr, TTL: time.Duration(of.CertificateHours) * time.Hour, Address: core.Clip(a.Address), RequestID: core.Clip(a.RequestID)})
+	chain, err := r.core.Issuer.Issue(ctx, ca.Request{Principal: p, CSR: csr, TTL: time.Duration(of.CertificateHours) * time.Hour, Address: iam.Clip(a.Address), RequestID: iam.Clip(a.RequestID)})
 	if err != nil {
-		return nil, core.Outage.Wrap(fmt.Errorf("issue certificate: %w", err))
+		return nil, iam.Outage.Wrap(fmt.Errorf("issue certificate: %w", err))
 	}
 	cert, serial := chain[0], SerialOf(chain[0])
-	err = r.core.Change(core.ForOrg(ctx, p.Org), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: p.Org, Action: "certificate.issue", Target: p.ID,
+	err = r.core.Change(iam.ForOrg(ctx, p.Org), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: p.Org, Action: "certificate.issue", Target: p.ID,
 			Detail: map[string]any{"serial": serial, "expires": cert.NotAfter.UTC().Format(time.RFC3339)}}
 		// It may have been disabled or deleted while the authority worked.
 		if _, err := EnabledDevice(ctx, tx, p); err != nil {
@@ -151,7 +151,7 @@ func (r *Service) roomForCertificate(ctx context.Context, tx *store.Tx, p auth.P
 	typ, id := p.TypeAndID()
 	const q = `SELECT COUNT(*) FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND not_after > $4`
 	var n int
-	if err := tx.QueryRowContext(ctx, q, p.Org, typ, id, core.Micros(r.core.Now())).Scan(&n); err != nil {
+	if err := tx.QueryRowContext(ctx, q, p.Org, typ, id, iam.Micros(r.core.Now())).Scan(&n); err != nil {
 		return fmt.Errorf("count certificates: %w", err)
 	}
 	if n >= MaxCertificates {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -57,13 +57,13 @@ func CheckCertificate(ctx context.Context, r *Service, p auth.Principal, serial 
 	const q = `SELECT used_at <> 0, not_after FROM device_certificate
 		WHERE serial = $1 AND org = $2 AND type = $3 AND device = $4 AND not_after > $5`
 	var end int64
-	err = r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
-		return core.NoRow(tx.QueryRowContext(ctx, q, serial, p.Org, typ, id, core.Micros(r.core.Now())).Scan(&known, &end), refusals.ErrCertificateBad)
+	err = r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+		return iam.NoRow(tx.QueryRowContext(ctx, q, serial, p.Org, typ, id, iam.Micros(r.core.Now())).Scan(&known, &end), refusals.ErrCertificateBad)
 	})
 	if err != nil {
 		return false, ends, err
 	}
-	return known, core.FromMicros(end), Unrevoked(ctx, r, serial)
+	return known, iam.FromMicros(end), Unrevoked(ctx, r, serial)
 }
 
 // Unrevoked asks the authority about a certificate.

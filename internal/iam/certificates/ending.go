@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -25,10 +25,10 @@ type Ending struct {
 }
 
 // ScanRow reads the value from a database row.
-func (e *Ending) ScanRow(row core.Scanner) error {
+func (e *Ending) ScanRow(row iam.Scanner) error {
 	var issued, notAfter int64
 	err := row.Scan(&e.Device.Type, &e.Device.ID, &e.Serial, &issued, &notAfter, &e.Generation)
-	e.Issued, e.NotAfter = core.FromMicros(issued), core.FromMicros(notAfter)
+	e.Issued, e.NotAfter = iam.FromMicros(issued), iam.FromMicros(notAfter)
 	return err
 }
 
@@ -44,7 +44,7 @@ type EndingFilter struct {
 
 // EndingCertificates lists the devices whose newest certificate ends soon, or has ended
 // and could still be renewed.
-func (r *Service) EndingCertificates(ctx context.Context, a core.Actor, org auth.OrgID, f EndingFilter, p core.Page) ([]Ending, string, error) {
+func (r *Service) EndingCertificates(ctx context.Context, a iam.Actor, org auth.OrgID, f EndingFilter, p iam.Page) ([]Ending, string, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -71,11 +71,11 @@ func (r *Service) EndingCertificates(ctx context.Context, a core.Actor, org auth
 	const q = `SELECT c.type, c.device, c.serial, c.issued_at, c.not_after, c.generation FROM device_certificate c
 		WHERE c.org = $1 AND (c.type, c.device) > ($2, $3) AND c.not_after <= $4 AND c.not_after > $5 AND c.late_at <= $6 AND ` + newest + `
 		ORDER BY c.type, c.device LIMIT $7`
-	all, err := core.List[Ending](ctx, r.core, q, org, key[0], key[1], core.Micros(now.Add(f.Within)), core.Micros(now.AddDate(0, 0, -MaxRecoveryDays)), core.Micros(late), size+1)
+	all, err := iam.List[Ending](ctx, r.core, q, org, key[0], key[1], iam.Micros(now.Add(f.Within)), iam.Micros(now.AddDate(0, 0, -MaxRecoveryDays)), iam.Micros(late), size+1)
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(e Ending) string { return core.Cursor("ending", e.Device.Type, e.Device.ID) })
+	all, next := iam.Cut(all, size, func(e Ending) string { return iam.Cursor("ending", e.Device.Type, e.Device.ID) })
 	refused := map[string]int{}
 	for i, e := range all {
 		for _, k := range []auth.Kind{auth.Device, auth.Gateway} {
@@ -100,10 +100,10 @@ type Lateness struct {
 }
 
 // ScanRow reads the value from a database row.
-func (l *Lateness) ScanRow(row core.Scanner) error {
+func (l *Lateness) ScanRow(row iam.Scanner) error {
 	var ends int64
 	err := row.Scan(&l.Org, &l.Type, &l.Devices, &l.First, &ends)
-	l.Ends = core.FromMicros(ends)
+	l.Ends = iam.FromMicros(ends)
 	return err
 }
 
@@ -115,7 +115,7 @@ func (r *Service) Late(ctx context.Context, since, now time.Time) ([]Lateness, e
 		JOIN device d ON d.org = c.org AND d.type = c.type AND d.id = c.device
 		WHERE c.late_at > $1 AND c.late_at <= $2 AND c.not_after > $2 AND d.disabled = FALSE AND ` + newest + `
 		GROUP BY c.org, c.type ORDER BY c.org, c.type`
-	all, err := core.List[Lateness](store.ForAll(ctx), r.core, q, core.Micros(since), core.Micros(now))
+	all, err := iam.List[Lateness](store.ForAll(ctx), r.core, q, iam.Micros(since), iam.Micros(now))
 	if err != nil {
 		return nil, fmt.Errorf("look for late renewals: %w", err)
 	}

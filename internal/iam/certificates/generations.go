@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/locks"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -56,7 +56,7 @@ func insertCertificate(ctx context.Context, tx *store.Tx, p auth.Principal, c *x
 	// whether there are two parties.
 	const prune = `DELETE FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND not_after < $4
 		AND (line <> $5 OR generation < $6 OR not_after < $7)`
-	if _, err := tx.ExecContext(ctx, prune, p.Org, typ, id, core.Micros(now), at.Line, at.Generation-1, core.Micros(now.AddDate(0, 0, -MaxRecoveryDays))); err != nil {
+	if _, err := tx.ExecContext(ctx, prune, p.Org, typ, id, iam.Micros(now), at.Line, at.Generation-1, iam.Micros(now.AddDate(0, 0, -MaxRecoveryDays))); err != nil {
 		return fmt.Errorf("delete ended certificates: %w", err)
 	}
 	// Who asks again and again, because no answer comes or none can be kept, must not
@@ -70,7 +70,7 @@ func insertCertificate(ctx context.Context, tx *store.Tx, p auth.Principal, c *x
 	const q = `INSERT INTO device_certificate (serial, org, type, device, issued_at, not_after, line, generation, key_hash, late_at, authority)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
 	late := c.NotAfter.Add(-c.NotAfter.Sub(now) / 6)
-	_, err := tx.ExecContext(ctx, q, serial, p.Org, typ, id, core.Micros(now), core.Micros(c.NotAfter), at.Line, at.Generation, key[:], core.Micros(late),
+	_, err := tx.ExecContext(ctx, q, serial, p.Org, typ, id, iam.Micros(now), iam.Micros(c.NotAfter), at.Line, at.Generation, key[:], iam.Micros(late),
 		hex.EncodeToString(c.AuthorityKeyId))
 	return errs.While("insert certificate", err)
 }
@@ -102,7 +102,7 @@ func readLine(ctx context.Context, tx *store.Tx, p auth.Principal, line string) 
 		return nil, fmt.Errorf("list certificates: %w", err)
 	}
 	var all []kin
-	err = core.Each(rows, func() error {
+	err = iam.Each(rows, func() error {
 		var k kin
 		var key []byte
 		err := rows.Scan(&k.serial, &k.generation, &key, &k.used)
@@ -120,7 +120,7 @@ func readLine(ctx context.Context, tx *store.Tx, p auth.Principal, line string) 
 func (r *Service) next(ctx context.Context, p auth.Principal, serial, own, wanted string) (Descent, error) {
 	var at Descent
 	var line []kin
-	err := r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) (err error) {
+	err := r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) (err error) {
 		if at, _, err = readDescent(ctx, tx, p, serial); err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func NotePresented(ctx context.Context, r *Service, p auth.Principal, serial, ow
 	var at Descent
 	var used bool
 	var line []kin
-	ctx = core.ForOrg(ctx, p.Org)
+	ctx = iam.ForOrg(ctx, p.Org)
 	err := r.core.DB.View(ctx, func(tx *store.Tx) (err error) {
 		at, used, err = readDescent(ctx, tx, p, serial)
 		return err
@@ -151,7 +151,7 @@ func NotePresented(ctx context.Context, r *Service, p auth.Principal, serial, ow
 	}
 	err = r.core.DB.Update(ctx, func(tx *store.Tx) (err error) {
 		const q = `UPDATE device_certificate SET used_at = $3 WHERE org = $1 AND serial = $2 AND used_at = 0`
-		if _, err := tx.ExecContext(ctx, q, p.Org, serial, core.Micros(r.core.Now())); err != nil {
+		if _, err := tx.ExecContext(ctx, q, p.Org, serial, iam.Micros(r.core.Now())); err != nil {
 			return fmt.Errorf("note use of certificate: %w", err)
 		}
 		line, err = readLine(ctx, tx, p, at.Line)
@@ -201,9 +201,9 @@ func (r *Service) alone(ctx context.Context, p auth.Principal, at Descent, line 
 
 // lockKeys locks out every key of p in keys.
 func (r *Service) lockKeys(ctx context.Context, p auth.Principal, generation int64, keys []string) error {
-	actor := core.Actor{Principal: auth.Principal{Org: p.Org, Kind: auth.System, ID: "certificates"}}
-	return r.core.Change(core.ForOrg(ctx, p.Org), actor, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: p.Org, Action: "certificate.cloned", Target: p.ID, Locks: true, Renew: []auth.Principal{p},
+	actor := iam.Actor{Principal: auth.Principal{Org: p.Org, Kind: auth.System, ID: "certificates"}}
+	return r.core.Change(iam.ForOrg(ctx, p.Org), actor, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: p.Org, Action: "certificate.cloned", Target: p.ID, Locks: true, Renew: []auth.Principal{p},
 			Detail: map[string]any{"generation": generation, "keys": keys}}
 		for _, k := range keys {
 			l := records.Lock{Org: p.Org, Kind: records.LockKey, Target: k, Maker: actor.Principal.String(), Created: r.core.Now(),

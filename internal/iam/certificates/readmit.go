@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -19,7 +19,7 @@ import (
 // and the usual checks decide. adopt enters the certificate in the authority's ledger.
 func (r *Service) Readmit(ctx context.Context, p auth.Principal, c *x509.Certificate, backup time.Time,
 	adopt func(context.Context, auth.Principal, *x509.Certificate) error) error {
-	ctx = core.ForOrg(ctx, p.Org)
+	ctx = iam.ForOrg(ctx, p.Org)
 	var before string
 	var at Descent
 	follows := func(tx *store.Tx) error {
@@ -27,7 +27,7 @@ func (r *Service) Readmit(ctx context.Context, p auth.Principal, c *x509.Certifi
 		const q = `SELECT serial, line, generation + 1 FROM (SELECT * FROM device_certificate
 				WHERE org = $1 AND type = $2 AND device = $3 ORDER BY issued_at DESC LIMIT 1) AS newest
 			WHERE issued_at <= $4 AND not_after <= $5 AND NOT EXISTS (SELECT 1 FROM device_certificate WHERE serial = $6)`
-		return tx.QueryRowContext(ctx, q, p.Org, typ, id, core.Micros(backup), core.Micros(c.NotAfter), SerialOf(c)).Scan(&before, &at.Line, &at.Generation)
+		return tx.QueryRowContext(ctx, q, p.Org, typ, id, iam.Micros(backup), iam.Micros(c.NotAfter), SerialOf(c)).Scan(&before, &at.Line, &at.Generation)
 	}
 	err := r.core.DB.View(ctx, follows)
 	if err == nil {
@@ -40,8 +40,8 @@ func (r *Service) Readmit(ctx context.Context, p auth.Principal, c *x509.Certifi
 		err = Unrevoked(ctx, r, SerialOf(c))
 	}
 	if err == nil {
-		err = r.core.Change(ctx, core.Actor{Principal: p}, func(tx *store.Tx) (core.Effect, error) {
-			e := core.Effect{Org: p.Org, Action: "certificate.readmit", Target: p.ID, Detail: map[string]any{"serial": SerialOf(c)}}
+		err = r.core.Change(ctx, iam.Actor{Principal: p}, func(tx *store.Tx) (iam.Effect, error) {
+			e := iam.Effect{Org: p.Org, Action: "certificate.readmit", Target: p.ID, Detail: map[string]any{"serial": SerialOf(c)}}
 			if err := follows(tx); err != nil {
 				return e, err
 			}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -42,7 +42,7 @@ func readRecovery(ctx context.Context, tx *store.Tx, org auth.OrgID) (RecoveryPo
 }
 
 // Recovery returns the recovery policy of an organisation.
-func (r *Service) Recovery(ctx context.Context, a core.Actor, org auth.OrgID) (RecoveryPolicy, error) {
+func (r *Service) Recovery(ctx context.Context, a iam.Actor, org auth.OrgID) (RecoveryPolicy, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkRead)
 	if err != nil {
 		return RecoveryPolicy{}, err
@@ -59,7 +59,7 @@ func (r *Service) Recovery(ctx context.Context, a core.Actor, org auth.OrgID) (R
 }
 
 // SetRecovery sets the recovery policy of an organisation.
-func (r *Service) SetRecovery(ctx context.Context, a core.Actor, org auth.OrgID, p RecoveryPolicy) error {
+func (r *Service) SetRecovery(ctx context.Context, a iam.Actor, org auth.OrgID, p RecoveryPolicy) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
 	if err != nil {
 		return err
@@ -67,8 +67,8 @@ func (r *Service) SetRecovery(ctx context.Context, a core.Actor, org auth.OrgID,
 	if p.Days < 0 || p.Days > MaxRecoveryDays || p.Times < 0 || p.Times > maxRecoveryTimes {
 		return errs.E(errs.Invalid, "days must be 0 to %d, and times 0 to %d", MaxRecoveryDays, maxRecoveryTimes)
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "recovery.update", Target: string(org)}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "recovery.update", Target: string(org)}
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return e, err
 		}
@@ -90,7 +90,7 @@ func (r *Service) mayRecover(ctx context.Context, p auth.Principal, serial strin
 	if err := Unrevoked(ctx, r, serial); err != nil {
 		return err
 	}
-	return r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+	return r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 		policy, err := readRecovery(ctx, tx, p.Org)
 		if err != nil {
 			return err
@@ -110,7 +110,7 @@ func mayRecoverAgain(ctx context.Context, tx *store.Tx, p auth.Principal, at Des
 	typ, id := p.TypeAndID()
 	var again, times int
 	const same = `SELECT COUNT(*) FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND line = $4 AND generation = $5 AND key_hash = $6 AND not_after > $7`
-	if err := tx.QueryRowContext(ctx, same, p.Org, typ, id, at.Line, at.Generation, key, core.Micros(now)).Scan(&again); err != nil {
+	if err := tx.QueryRowContext(ctx, same, p.Org, typ, id, at.Line, at.Generation, key, iam.Micros(now)).Scan(&again); err != nil {
 		return false, fmt.Errorf("look for certificate: %w", err)
 	}
 	if again > 0 {

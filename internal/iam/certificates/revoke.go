@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -49,7 +49,7 @@ func ReasonOf(name string) (int, error) {
 
 // check checks v, and writes what names an authority or a certificate in the one way.
 func (v *Revocation) check() (reason int, err error) {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	reason, err = ReasonOf(v.Reason)
 	bad.Add(err)
 	if v.Type != "" {
@@ -78,10 +78,10 @@ func (v *Revocation) check() (reason int, err error) {
 
 // mayRevoke checks that a may revoke what v says, and returns whose grants it
 // touches. Rights that are limited to resource groups reach single devices.
-func (r *Service) mayRevoke(ctx context.Context, a core.Actor, v Revocation) (context.Context, []auth.Principal, error) {
+func (r *Service) mayRevoke(ctx context.Context, a iam.Actor, v Revocation) (context.Context, []auth.Principal, error) {
 	if v.Device != "" {
 		d, err := r.access.Device(ctx, a, rbac.DeviceCredential, v.Org, v.Type, v.Device)
-		return core.ForOrg(ctx, v.Org), d.Affected(), err
+		return iam.ForOrg(ctx, v.Org), d.Affected(), err
 	}
 	ctx, h, err := r.access.PermitAs(ctx, a, v.Org, rbac.DeviceCredential)
 	if err == nil {
@@ -91,7 +91,7 @@ func (r *Service) mayRevoke(ctx context.Context, a core.Actor, v Revocation) (co
 }
 
 // PreviewRevocation returns what a revocation would hit, and does nothing.
-func (r *Service) PreviewRevocation(ctx context.Context, a core.Actor, v Revocation) (Hit, error) {
+func (r *Service) PreviewRevocation(ctx context.Context, a iam.Actor, v Revocation) (Hit, error) {
 	ctx, _, err := r.mayRevoke(ctx, a, v)
 	if err != nil {
 		return Hit{}, err
@@ -101,7 +101,7 @@ func (r *Service) PreviewRevocation(ctx context.Context, a core.Actor, v Revocat
 	}
 	var hit Hit
 	hit.Certificates, hit.Devices, err = r.core.Issuer.Count(ctx, v.Scope)
-	return hit, core.Outage.Wrap(err)
+	return hit, iam.Outage.Wrap(err)
 }
 
 // Fallen ends connections with certificates that were revoked because their authority
@@ -111,16 +111,16 @@ func (r *Service) Fallen(ctx context.Context, orgs []ca.OrgFall) error {
 	for _, o := range orgs {
 		all = append(all, auth.Principal{Org: o.Org})
 	}
-	r.core.Announce(core.Effect{Renew: all})
+	r.core.Announce(iam.Effect{Renew: all})
 	const q = `DELETE FROM device_certificate WHERE org = $1 AND serial IN (SELECT serial FROM ca_certificate WHERE org = $1 AND revoked_at IS NOT NULL)`
 	for _, p := range all {
-		err := r.core.DB.Update(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+		err := r.core.DB.Update(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 			tx.Raise(store.Urgent)
 			_, err := tx.ExecContext(ctx, q, p.Org)
 			return err
 		})
 		if err != nil {
-			return core.Outage.Wrap(errs.While("delete revoked certificates", err))
+			return iam.Outage.Wrap(errs.While("delete revoked certificates", err))
 		}
 	}
 	return nil
@@ -128,7 +128,7 @@ func (r *Service) Fallen(ctx context.Context, orgs []ca.OrgFall) error {
 
 // Revoke revokes certificates. They are refused from now on, and connections made
 // with them end.
-func (r *Service) Revoke(ctx context.Context, a core.Actor, v Revocation) (Hit, error) {
+func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, error) {
 	ctx, affected, err := r.mayRevoke(ctx, a, v)
 	if err != nil {
 		return Hit{}, err
@@ -139,17 +139,17 @@ func (r *Service) Revoke(ctx context.Context, a core.Actor, v Revocation) (Hit, 
 	}
 	var hit Hit
 	if _, hit.Devices, err = r.core.Issuer.Count(ctx, v.Scope); err != nil {
-		return Hit{}, core.Outage.Wrap(err)
+		return Hit{}, iam.Outage.Wrap(err)
 	}
 	// The authority comes before our own rows: if we stop between the two, a
 	// certificate is refused that should be, not let in.
 	hit.Certificates, err = r.core.Issuer.RevokeScope(ctx, v.Scope, reason)
-	r.core.Announce(core.Effect{Renew: affected}) // whatever err is
+	r.core.Announce(iam.Effect{Renew: affected}) // whatever err is
 	if err != nil {
-		return Hit{}, core.Outage.Wrap(err)
+		return Hit{}, iam.Outage.Wrap(err)
 	}
-	return hit, r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: v.Org, Action: "certificate.revoke", Target: v.Scope.String(), Renew: affected,
+	return hit, r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: v.Org, Action: "certificate.revoke", Target: v.Scope.String(), Renew: affected,
 			Detail: map[string]any{"certificates": hit.Certificates, "devices": hit.Devices, "reason": v.Reason}}
 		q, args := `DELETE FROM device_certificate WHERE org = $1`, []any{v.Org}
 		for _, p := range [][2]string{{"serial", v.Serial}, {"type", v.Type}, {"device", v.Device}, {"authority", v.Authority}} {

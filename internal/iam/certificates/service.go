@@ -3,15 +3,15 @@
 package certificates
 
 import (
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core     *core.Core
+	core     *iam.Core
 	refusals *refusals.Service
 	access   *access.Guard
 	devices  *devices.Service
@@ -20,7 +20,7 @@ type Service struct {
 
 // New returns a Service that works on the store of c.
 func New(
-	c *core.Core,
+	c *iam.Core,
 	refusals *refusals.Service,
 	access *access.Guard,
 	devices *devices.Service,

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -49,7 +49,7 @@ type CredentialFilter struct {
 }
 
 func (f CredentialFilter) check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	switch f.Kind {
 	case 0, auth.Device, auth.Gateway, auth.Application, auth.User:
 	default:
@@ -104,7 +104,7 @@ const credentialsPerPage = 5000
 // Credentials reports on the tokens of an organisation: of devices, then of API
 // keys, then of MQTT users. A page may be short, or empty, and not the last: most of
 // those looked at may not be what the filter asks for.
-func (r *Service) Credentials(ctx context.Context, a core.Actor, org auth.OrgID, f CredentialFilter, p core.Page) ([]Credential, string, error) {
+func (r *Service) Credentials(ctx context.Context, a iam.Actor, org auth.OrgID, f CredentialFilter, p iam.Page) ([]Credential, string, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -130,7 +130,7 @@ func (r *Service) Credentials(ctx context.Context, a core.Actor, org auth.OrgID,
 		}
 	}
 	if err := r.StoreUses(ctx); err != nil {
-		return nil, "", core.Outage.Wrap(err)
+		return nil, "", iam.Outage.Wrap(err)
 	}
 	s := credentialScan{org: org, filter: f, size: size, now: r.core.Now()}
 	err = r.core.View(ctx, func(tx *store.Tx) error {
@@ -152,7 +152,7 @@ func (r *Service) Credentials(ctx context.Context, a core.Actor, org auth.OrgID,
 
 // CredentialsOf returns what may be known of the tokens of API keys, or of MQTT users, by
 // their names. Who is not there is left out.
-func (r *Service) CredentialsOf(ctx context.Context, a core.Actor, org auth.OrgID, kind auth.Kind, ids []string) (map[string]Credential, error) {
+func (r *Service) CredentialsOf(ctx context.Context, a iam.Actor, org auth.OrgID, kind auth.Kind, ids []string) (map[string]Credential, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -161,7 +161,7 @@ func (r *Service) CredentialsOf(ctx context.Context, a core.Actor, org auth.OrgI
 		err = r.StoreUses(ctx)
 	}
 	if err != nil {
-		return nil, core.Outage.Wrap(err)
+		return nil, iam.Outage.Wrap(err)
 	}
 	all := make(map[string]Credential, len(ids))
 	if len(ids) == 0 {
@@ -172,7 +172,7 @@ func (r *Service) CredentialsOf(ctx context.Context, a core.Actor, org auth.OrgI
 	if kind == auth.Application {
 		from, column = `h.key, '', '', h.name, `+tokenColumns+` FROM application h`, "h.key"
 	}
-	q := core.Statement{Args: []any{org}}
+	q := iam.Statement{Args: []any{org}}
 	is := q.In(column, ids)
 	scan := credentialScan{org: org, now: r.core.Now()}
 	return all, r.core.View(ctx, func(tx *store.Tx) error {
@@ -180,7 +180,7 @@ func (r *Service) CredentialsOf(ctx context.Context, a core.Actor, org auth.OrgI
 		if err != nil {
 			return fmt.Errorf("read tokens: %w", err)
 		}
-		return core.Each(rows, func() error {
+		return iam.Each(rows, func() error {
 			c, id, _, err := scan.read(kind, rows)
 			all[id] = c
 			return errs.While("read token", err)
@@ -212,9 +212,9 @@ func (s *credentialScan) ScanRow(ctx context.Context, tx *store.Tx, i int, x, y 
 	if err != nil {
 		return false, fmt.Errorf("list tokens: %w", err)
 	}
-	err = core.Each(rows, func() error {
+	err = iam.Each(rows, func() error {
 		if s.left == 0 || len(s.found) == s.size {
-			s.next = core.Cursor("credential", strconv.Itoa(i), x, y)
+			s.next = iam.Cursor("credential", strconv.Itoa(i), x, y)
 			return errFull
 		}
 		c, nx, ny, err := s.read(from.kind, rows)
@@ -234,7 +234,7 @@ func (s *credentialScan) ScanRow(ctx context.Context, tx *store.Tx, i int, x, y 
 	return false, err
 }
 
-func (s *credentialScan) read(kind auth.Kind, row core.Scanner) (c Credential, x, y string, err error) {
+func (s *credentialScan) read(kind auth.Kind, row iam.Scanner) (c Credential, x, y string, err error) {
 	var class string
 	var made, until, oldUntil, last, before, without int64
 	var two bool
@@ -244,9 +244,9 @@ func (s *credentialScan) read(kind auth.Kind, row core.Scanner) (c Credential, x
 	if kind == auth.Device {
 		c.Holder.Kind, c.Holder.ID = records.KindOf(class), x+":"+y
 	}
-	c.Made, c.Expires = core.FromMicros(made), core.OrZero(until)
-	c.Last.At, c.LastBefore.At, c.LastWithout.At = core.OrZero(last), core.OrZero(before), core.OrZero(without)
-	if c.Before = core.OrZero(oldUntil); !two || !s.now.Before(c.Before) {
+	c.Made, c.Expires = iam.FromMicros(made), iam.OrZero(until)
+	c.Last.At, c.LastBefore.At, c.LastWithout.At = iam.OrZero(last), iam.OrZero(before), iam.OrZero(without)
+	if c.Before = iam.OrZero(oldUntil); !two || !s.now.Before(c.Before) {
 		c.Before, c.LastBefore = time.Time{}, Used{}
 	}
 	return c, x, y, err

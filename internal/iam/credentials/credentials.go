@@ -7,9 +7,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/applications"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -32,7 +32,7 @@ type Rotation struct {
 }
 
 func (x Rotation) check(now time.Time) error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	if x.Overlap < 0 || x.Overlap > MaxOverlap {
 		bad.Add(errs.E(errs.Invalid, "overlap must be between 0 and %v, is %v", MaxOverlap, x.Overlap))
 	}
@@ -69,24 +69,24 @@ func readStoredToken(ctx context.Context, tx *store.Tx, p auth.Principal) (t sto
 	var made, until, old int64
 	q := `SELECT token_version, token_at, token_until, old_hash IS NOT NULL, old_until, ` + imported + ` FROM ` + table + ` WHERE ` + where
 	err = tx.QueryRowContext(ctx, q, args...).Scan(&t.version, &made, &until, &t.before, &old, &t.imported)
-	t.made, t.until, t.oldUntil = core.FromMicros(made), core.OrZero(until), core.OrZero(old)
+	t.made, t.until, t.oldUntil = iam.FromMicros(made), iam.OrZero(until), iam.OrZero(old)
 	return t, errs.While("read token", err)
 }
 
 // ChangeToken makes one change to the token of a device, an API key or an MQTT
 // user, which takes what it takes to give it another. ends: the change only ends a
 // token.
-func ChangeToken(ctx context.Context, r *Service, a core.Actor, p auth.Principal, verb string, ends bool,
-	do func(tx *store.Tx, owner auth.Principal, e *core.Effect) error) error {
+func ChangeToken(ctx context.Context, r *Service, a iam.Actor, p auth.Principal, verb string, ends bool,
+	do func(tx *store.Tx, owner auth.Principal, e *iam.Effect) error) error {
 	switch p.Kind {
 	case auth.Device, auth.Gateway:
 		typ, id := p.TypeAndID()
-		return devices.Change(ctx, r.devices, a, rbac.DeviceCredential, p.Org, typ, id, "device."+verb, func(tx *store.Tx, d records.Device, e *core.Effect) error {
+		return devices.Change(ctx, r.devices, a, rbac.DeviceCredential, p.Org, typ, id, "device."+verb, func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 			return do(tx, d.Principal(), e)
 		})
 	case auth.Application:
 		return applications.Change(ctx, r.applications, a, p.Org, p.ID, "application."+verb, ends,
-			func(tx *store.Tx, _ records.Application, _ rbac.Holder, e *core.Effect) error {
+			func(tx *store.Tx, _ records.Application, _ rbac.Holder, e *iam.Effect) error {
 				e.Affected = []auth.Principal{p} // what others may do stays
 				return do(tx, p, e)
 			})
@@ -95,8 +95,8 @@ func ChangeToken(ctx context.Context, r *Service, a core.Actor, p auth.Principal
 		if err != nil {
 			return err
 		}
-		return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-			e := core.Effect{Org: p.Org, Action: "user." + verb, Target: p.ID, Affected: []auth.Principal{p}}
+		return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+			e := iam.Effect{Org: p.Org, Action: "user." + verb, Target: p.ID, Affected: []auth.Principal{p}}
 			if _, err := records.ReadUser(ctx, tx, p.Org, p.ID); err != nil {
 				return e, err
 			}
@@ -109,12 +109,12 @@ func ChangeToken(ctx context.Context, r *Service, a core.Actor, p auth.Principal
 // RotateToken gives a device, an API key or an MQTT user another token. The old
 // one is refused from now on, or when the overlap is over, and a connection made
 // with it ends then.
-func (r *Service) RotateToken(ctx context.Context, a core.Actor, p auth.Principal, x Rotation) (secret.String, error) {
+func (r *Service) RotateToken(ctx context.Context, a iam.Actor, p auth.Principal, x Rotation) (secret.String, error) {
 	f, err := r.tokens.NewFresh(p)
 	if err != nil {
 		return secret.String{}, err
 	}
-	err = ChangeToken(ctx, r, a, p, "rotate", false, func(tx *store.Tx, owner auth.Principal, e *core.Effect) error {
+	err = ChangeToken(ctx, r, a, p, "rotate", false, func(tx *store.Tx, owner auth.Principal, e *iam.Effect) error {
 		if err := x.check(r.core.Now()); err != nil {
 			return err
 		}
@@ -127,7 +127,7 @@ func (r *Service) RotateToken(ctx context.Context, a core.Actor, p auth.Principa
 }
 
 // ReplaceToken makes f the token of owner; x says how long the old one stays valid.
-func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Principal, x Rotation, f tokens.Fresh, e *core.Effect) error {
+func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Principal, x Rotation, f tokens.Fresh, e *iam.Effect) error {
 	was, err := readStoredToken(ctx, tx, owner)
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Prin
 		old += ", imported = NULL"
 	}
 	q = `UPDATE ` + table + ` SET ` + old + `, old_until = $4, token_hash = $5, scram = $6, token_version = token_version + 1, token_at = $7, token_until = $8 WHERE ` + where
-	_, err = tx.ExecContext(ctx, q, append(args, core.Expiry(oldUntil), tokens.HashToken(r.core.Ring, owner, f.Token), f.Scram, core.Micros(now), core.Expiry(until))...)
+	_, err = tx.ExecContext(ctx, q, append(args, iam.Expiry(oldUntil), tokens.HashToken(r.core.Ring, owner, f.Token), f.Scram, iam.Micros(now), iam.Expiry(until))...)
 	return errs.While("update token", err)
 }
 
@@ -174,8 +174,8 @@ var errOneToken = errs.E(errs.Conflict, "there is no previous token to retire")
 
 // RetireToken ends the token from before a rotation, and connections made with it,
 // before the overlap is over.
-func (r *Service) RetireToken(ctx context.Context, a core.Actor, p auth.Principal) error {
-	return ChangeToken(ctx, r, a, p, "retire", true, func(tx *store.Tx, owner auth.Principal, e *core.Effect) error {
+func (r *Service) RetireToken(ctx context.Context, a iam.Actor, p auth.Principal) error {
+	return ChangeToken(ctx, r, a, p, "retire", true, func(tx *store.Tx, owner auth.Principal, e *iam.Effect) error {
 		was, err := readStoredToken(ctx, tx, owner)
 		if err != nil {
 			return err
@@ -192,8 +192,8 @@ func (r *Service) RetireToken(ctx context.Context, a core.Actor, p auth.Principa
 
 // SetTokenExpiry says when the present token of a device, an API key or an MQTT
 // user ends, and connections made with it; zero: never.
-func (r *Service) SetTokenExpiry(ctx context.Context, a core.Actor, p auth.Principal, end time.Time) error {
-	return ChangeToken(ctx, r, a, p, "expiry", false, func(tx *store.Tx, owner auth.Principal, e *core.Effect) error {
+func (r *Service) SetTokenExpiry(ctx context.Context, a iam.Actor, p auth.Principal, end time.Time) error {
+	return ChangeToken(ctx, r, a, p, "expiry", false, func(tx *store.Tx, owner auth.Principal, e *iam.Effect) error {
 		if err := records.CheckEnd(end, r.core.Now()); err != nil {
 			return err
 		}
@@ -203,7 +203,7 @@ func (r *Service) SetTokenExpiry(ctx context.Context, a core.Actor, p auth.Princ
 		}
 		e.Detail = map[string]any{"expires": records.Ending(end), "before": records.Ending(was.until)}
 		table, where, args := records.TokenRow(owner)
-		_, err = tx.ExecContext(ctx, `UPDATE `+table+` SET token_until = $4 WHERE `+where, append(args, core.Expiry(end))...)
+		_, err = tx.ExecContext(ctx, `UPDATE `+table+` SET token_until = $4 WHERE `+where, append(args, iam.Expiry(end))...)
 		return errs.While("update token", err)
 	})
 }

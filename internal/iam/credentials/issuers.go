@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -41,14 +41,14 @@ const MaxIssuers = 16
 const IssuerColumns = `org, name, uid, version, issuer, audience, claim, algorithms, keys, created_at, changed_at`
 
 // ScanRow reads the value from a database row.
-func (i *Issuer) ScanRow(row core.Scanner) error {
+func (i *Issuer) ScanRow(row iam.Scanner) error {
 	var created, changed int64
 	var algorithms, keys string
 	err := row.Scan(&i.Org, &i.Name, &i.uid, &i.Version, &i.Issuer, &i.Audience, &i.Claim, &algorithms, &keys, &created, &changed)
 	if err != nil {
 		return err
 	}
-	i.Created, i.Changed = core.FromMicros(created), core.FromMicros(changed)
+	i.Created, i.Changed = iam.FromMicros(created), iam.FromMicros(changed)
 	if err := json.Unmarshal([]byte(algorithms), &i.Algorithms); err != nil {
 		return fmt.Errorf("decode algorithms: %w", err)
 	}
@@ -60,7 +60,7 @@ func noIssuer(name string) error { return errs.E(errs.NotFound, "issuer %q not f
 
 // check checks i and fills in what has a default.
 func (i *Issuer) check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	bad.Add(auth.CheckName("name", i.Name))
 	if i.Claim == "" {
 		i.Claim = "sub"
@@ -72,7 +72,7 @@ func (i *Issuer) check() error {
 		if f.value == "" {
 			bad.Add(errs.E(errs.Invalid, "%s must not be empty", f.name))
 		}
-		bad.Add(core.CheckIdentifier(f.name, f.value, f.most))
+		bad.Add(iam.CheckIdentifier(f.name, f.value, f.most))
 	}
 	var err error
 	i.Algorithms, err = jwt.ParseAlgorithms(i.Algorithms)
@@ -100,7 +100,7 @@ func (i *Issuer) encoded() (algorithms, keys string, err error) {
 }
 
 // CreateIssuer has an organisation accept the tokens of an issuer.
-func (r *Service) CreateIssuer(ctx context.Context, a core.Actor, i Issuer) (Issuer, error) {
+func (r *Service) CreateIssuer(ctx context.Context, a iam.Actor, i Issuer) (Issuer, error) {
 	ctx, err := r.access.PermitForAll(ctx, a, i.Org, rbac.IssuerWrite)
 	if err != nil {
 		return Issuer{}, err
@@ -110,8 +110,8 @@ func (r *Service) CreateIssuer(ctx context.Context, a core.Actor, i Issuer) (Iss
 	}
 	i.Version, i.Created = 1, r.core.Now()
 	i.Changed = i.Created
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		return core.Effect{Org: i.Org, Action: "issuer.create", Target: i.Name, Detail: i.detail()}, insertIssuer(ctx, tx, &i)
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		return iam.Effect{Org: i.Org, Action: "issuer.create", Target: i.Name, Detail: i.detail()}, insertIssuer(ctx, tx, &i)
 	})
 	if err != nil {
 		return Issuer{}, err
@@ -139,7 +139,7 @@ func insertIssuer(ctx context.Context, tx *store.Tx, i *Issuer) error {
 	}
 	const q = `INSERT INTO issuer (` + IssuerColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
 	_, err = tx.ExecContext(ctx, q, i.Org, i.Name, i.uid, i.Version, i.Issuer, i.Audience, i.Claim, algorithms, keys,
-		core.Micros(i.Created), core.Micros(i.Changed))
+		iam.Micros(i.Created), iam.Micros(i.Changed))
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "issuer %q exists, or another one has the same iss", i.Name)
 	}
@@ -147,7 +147,7 @@ func insertIssuer(ctx context.Context, tx *store.Tx, i *Issuer) error {
 }
 
 // Issuers lists the issuers of an organisation by name.
-func (r *Service) Issuers(ctx context.Context, a core.Actor, org auth.OrgID, p core.Page) ([]Issuer, string, error) {
+func (r *Service) Issuers(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]Issuer, string, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
 	if err != nil {
 		return nil, "", err
@@ -161,16 +161,16 @@ func (r *Service) Issuers(ctx context.Context, a core.Actor, org auth.OrgID, p c
 		return nil, "", err
 	}
 	const q = `SELECT ` + IssuerColumns + ` FROM issuer WHERE org = $1 AND name > $2 ORDER BY name LIMIT $3`
-	all, err := core.List[Issuer](ctx, r.core, q, org, key[0], size+1)
+	all, err := iam.List[Issuer](ctx, r.core, q, org, key[0], size+1)
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(i Issuer) string { return core.Cursor("issuer", i.Name) })
+	all, next := iam.Cut(all, size, func(i Issuer) string { return iam.Cursor("issuer", i.Name) })
 	return all, next, nil
 }
 
 // Issuer returns one issuer.
-func (r *Service) Issuer(ctx context.Context, a core.Actor, org auth.OrgID, name string) (Issuer, error) {
+func (r *Service) Issuer(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (Issuer, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
 	if err != nil {
 		return Issuer{}, err
@@ -188,44 +188,44 @@ func (r *Service) Issuer(ctx context.Context, a core.Actor, org auth.OrgID, name
 
 func readIssuer(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (Issuer, error) {
 	const q = `SELECT ` + IssuerColumns + ` FROM issuer WHERE org = $1 AND name = $2`
-	return core.One[Issuer](tx.QueryRowContext(ctx, q, org, name), noIssuer(name))
+	return iam.One[Issuer](tx.QueryRowContext(ctx, q, org, name), noIssuer(name))
 }
 
 // UpdateIssuer changes an issuer; what is empty in to stays as it is. Whoever
 // was let in by a token of it has to authenticate again: what the token was
 // checked against is not there any more.
-func (r *Service) UpdateIssuer(ctx context.Context, a core.Actor, to Issuer) (Issuer, error) {
+func (r *Service) UpdateIssuer(ctx context.Context, a iam.Actor, to Issuer) (Issuer, error) {
 	ctx, err := r.access.PermitForAll(ctx, a, to.Org, rbac.IssuerWrite)
 	if err != nil {
 		return Issuer{}, err
 	}
 	var i Issuer
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		if _, err := records.ReadOrg(ctx, tx, to.Org); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		var err error
 		if i, err = readIssuer(ctx, tx, to.Org, to.Name); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		i.take(to)
 		if err := i.check(); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		i.Version++
 		i.Changed = r.core.Now()
-		e := core.Effect{Org: i.Org, Action: "issuer.update", Target: i.Name, Detail: i.detail(), Affected: []auth.Principal{{Org: i.Org}}}
+		e := iam.Effect{Org: i.Org, Action: "issuer.update", Target: i.Name, Detail: i.detail(), Affected: []auth.Principal{{Org: i.Org}}}
 		algorithms, keys, err := i.encoded()
 		if err != nil {
 			return e, err
 		}
 		const q = `UPDATE issuer SET version = $3, issuer = $4, audience = $5, claim = $6, algorithms = $7, keys = $8, changed_at = $9
 			WHERE org = $1 AND name = $2`
-		res, err := tx.ExecContext(ctx, q, i.Org, i.Name, i.Version, i.Issuer, i.Audience, i.Claim, algorithms, keys, core.Micros(i.Changed))
+		res, err := tx.ExecContext(ctx, q, i.Org, i.Name, i.Version, i.Issuer, i.Audience, i.Claim, algorithms, keys, iam.Micros(i.Changed))
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "another issuer has the same iss")
 		}
-		return e, core.Found(res, err, noIssuer(i.Name))
+		return e, iam.Found(res, err, noIssuer(i.Name))
 	})
 	if err != nil {
 		return Issuer{}, err
@@ -253,17 +253,17 @@ func (i *Issuer) take(to Issuer) {
 
 // DeleteIssuer has an organisation accept no token of an issuer any more.
 // Connections that were made with one end.
-func (r *Service) DeleteIssuer(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
+func (r *Service) DeleteIssuer(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
 	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "issuer.delete", Target: name, Affected: []auth.Principal{{Org: org}}}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "issuer.delete", Target: name, Affected: []auth.Principal{{Org: org}}}
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return e, err
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM issuer WHERE org = $1 AND name = $2`, org, name)
-		return e, core.Found(res, err, noIssuer(name))
+		return e, iam.Found(res, err, noIssuer(name))
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -140,7 +140,7 @@ func (r *Service) storeUses(ctx context.Context, batch map[useKey]use) error {
 			q := `INSERT INTO credential_use (org, uid, version, used_at, address)
 				SELECT org, uid, $4, $5, $6 FROM ` + table + ` WHERE ` + where + ` AND uid = $7
 				ON CONFLICT (org, uid, version) DO UPDATE SET used_at = excluded.used_at, address = excluded.address`
-			if _, err := tx.ExecContext(ctx, q, append(args, k.version, core.Micros(x.at), x.address, k.uid)...); err != nil {
+			if _, err := tx.ExecContext(ctx, q, append(args, k.version, iam.Micros(x.at), x.address, k.uid)...); err != nil {
 				return fmt.Errorf("store use of token: %w", err)
 			}
 		}
@@ -153,5 +153,5 @@ func HostOf(s string) string {
 	if a, err := netip.ParseAddrPort(s); err == nil {
 		return a.Addr().Unmap().String()
 	}
-	return core.Clip(s)
+	return iam.Clip(s)
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -14,12 +14,12 @@ import (
 // WithdrawToken revokes the tokens of a device, an API key or an MQTT user during an
 // incident, and a device's enrolment tokens too. It keeps the hash of the current token
 // for RestoreToken.
-func (r *Service) WithdrawToken(ctx context.Context, a core.Actor, p auth.Principal, incident string) error {
+func (r *Service) WithdrawToken(ctx context.Context, a iam.Actor, p auth.Principal, incident string) error {
 	unknown, err := r.tokens.NewFresh(p) // nobody ever sees it
 	if err != nil {
 		return err
 	}
-	return ChangeToken(ctx, r, a, p, "revoke", true, func(tx *store.Tx, owner auth.Principal, e *core.Effect) error {
+	return ChangeToken(ctx, r, a, p, "revoke", true, func(tx *store.Tx, owner auth.Principal, e *iam.Effect) error {
 		table, where, args := records.TokenRow(owner)
 		imported := "NULL"
 		if owner.Kind == auth.User {
@@ -47,8 +47,8 @@ func (r *Service) WithdrawToken(ctx context.Context, a core.Actor, p auth.Princi
 }
 
 // RestoreToken makes the token that WithdrawToken revoked valid again, in place of the current one.
-func (r *Service) RestoreToken(ctx context.Context, a core.Actor, p auth.Principal, incident string) error {
-	return ChangeToken(ctx, r, a, p, "restore", false, func(tx *store.Tx, owner auth.Principal, _ *core.Effect) error {
+func (r *Service) RestoreToken(ctx context.Context, a iam.Actor, p auth.Principal, incident string) error {
+	return ChangeToken(ctx, r, a, p, "restore", false, func(tx *store.Tx, owner auth.Principal, _ *iam.Effect) error {
 		table, where, args := records.TokenRow(owner)
 		var hash, scram, imported []byte
 		var until int64
@@ -56,12 +56,12 @@ func (r *Service) RestoreToken(ctx context.Context, a core.Actor, p auth.Princip
 			RETURNING token_hash, scram, imported, token_until`
 		err := tx.QueryRowContext(ctx, q, append(args, incident)...).Scan(&hash, &scram, &imported, &until)
 		if err != nil {
-			return core.NoRow(err, errs.E(errs.NotFound, "%s has no revoked token to restore", owner.ID))
+			return iam.NoRow(err, errs.E(errs.NotFound, "%s has no revoked token to restore", owner.ID))
 		}
 		set := `token_hash = $4, scram = $5, token_until = $6, token_version = token_version + 1, old_hash = NULL, old_scram = NULL, old_until = 0`
-		args = append(args, append([]byte{}, hash...), core.OrNull(scram), until)
+		args = append(args, append([]byte{}, hash...), iam.OrNull(scram), until)
 		if owner.Kind == auth.User {
-			set, args = set+`, imported = $7`, append(args, core.OrNull(imported))
+			set, args = set+`, imported = $7`, append(args, iam.OrNull(imported))
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE `+table+` SET `+set+` WHERE `+where, args...)
 		return errs.While("restore token", err)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -36,7 +36,7 @@ type MadeDevice struct {
 // CreateDevices creates many devices, each or not, and says what became of each. Who
 // has not enough time gets errs.Unavailable for the rest, which can be sent again:
 // what was made is always told, because its token would be lost.
-func (r *Service) CreateDevices(ctx context.Context, a core.Actor, org auth.OrgID, all []NewDevice) ([]MadeDevice, error) {
+func (r *Service) CreateDevices(ctx context.Context, a iam.Actor, org auth.OrgID, all []NewDevice) ([]MadeDevice, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceWrite)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -59,7 +59,7 @@ func (r *Service) CreateDevices(ctx context.Context, a core.Actor, org auth.OrgI
 }
 
 // createSome makes devices in one transaction, as far as they can be made.
-func (r *Service) createSome(ctx context.Context, a core.Actor, org auth.OrgID, all []NewDevice, made []MadeDevice) {
+func (r *Service) createSome(ctx context.Context, a iam.Actor, org auth.OrgID, all []NewDevice, made []MadeDevice) {
 	fs := make([]tokens.Fresh, len(all))
 	checked := make([]error, len(all))
 	for i := range all {
@@ -70,8 +70,8 @@ func (r *Service) createSome(ctx context.Context, a core.Actor, org auth.OrgID, 
 			fs[i], checked[i] = r.tokens.ChosenFresh(d.Principal(), all[i].Token)
 		}
 	}
-	insert := func(tx *store.Tx) ([]core.Effect, error) {
-		var did []core.Effect
+	insert := func(tx *store.Tx) ([]iam.Effect, error) {
+		var did []iam.Effect
 		for i := range made {
 			made[i].Err = checked[i]
 			if made[i].Err != nil {
@@ -94,7 +94,7 @@ func (r *Service) createSome(ctx context.Context, a core.Actor, org auth.OrgID, 
 			if err != nil {
 				return nil, err
 			}
-			e := core.Effect{Org: org, Action: "device.create", Target: d.Type + ":" + d.ID, Affected: d.Affected(),
+			e := iam.Effect{Org: org, Action: "device.create", Target: d.Type + ":" + d.ID, Affected: d.Affected(),
 				Detail: map[string]any{"class": d.Class, "gateway": d.Gateway, "registers": d.Registers}}
 			if err := AffectGatewayGroup(ctx, tx, org, d.Gateway, &e); err != nil {
 				return nil, err

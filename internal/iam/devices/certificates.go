@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -31,11 +31,11 @@ type Certificate struct {
 }
 
 // ScanRow reads the value from a database row.
-func (c *Certificate) ScanRow(row core.Scanner) error {
+func (c *Certificate) ScanRow(row iam.Scanner) error {
 	var issued, notAfter, used int64
 	var key []byte
 	err := row.Scan(&c.Serial, &issued, &notAfter, &c.Generation, &key, &used)
-	c.Issued, c.NotAfter, c.Key, c.Used = core.FromMicros(issued), core.FromMicros(notAfter), hex.EncodeToString(key), core.OrZero(used)
+	c.Issued, c.NotAfter, c.Key, c.Used = iam.FromMicros(issued), iam.FromMicros(notAfter), hex.EncodeToString(key), iam.OrZero(used)
 	return err
 }
 
@@ -43,13 +43,13 @@ func (c *Certificate) ScanRow(row core.Scanner) error {
 func LiveCertificates(ctx context.Context, r *Service, org auth.OrgID, typ, id string) ([]Certificate, error) {
 	const q = `SELECT serial, issued_at, not_after, generation, key_hash, used_at FROM device_certificate
 		WHERE org = $1 AND type = $2 AND device = $3 AND not_after > $4 ORDER BY issued_at, serial`
-	return core.List[Certificate](core.ForOrg(ctx, org), r.core, q, org, typ, id, core.Micros(r.core.Now()))
+	return iam.List[Certificate](iam.ForOrg(ctx, org), r.core, q, org, typ, id, iam.Micros(r.core.Now()))
 }
 
 // RevokeLive revokes those certificates of a device that match chooses; missing
 // is returned if there is none. The authority comes before our own rows: if we
 // stop between the two, a certificate is refused that should be, not let in.
-func RevokeLive(ctx context.Context, r *Service, a core.Actor, p rbac.Permission, org auth.OrgID, typ, id string, reason int,
+func RevokeLive(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission, org auth.OrgID, typ, id string, reason int,
 	match func(Certificate) bool, missing error) error {
 	d, err := r.access.Device(ctx, a, p, org, typ, id)
 	if err != nil {
@@ -64,10 +64,10 @@ func RevokeLive(ctx context.Context, r *Service, a core.Actor, p rbac.Permission
 			continue
 		}
 		if err := Revoke(ctx, r, c.Serial, reason); err != nil {
-			return core.Outage.Wrap(err)
+			return iam.Outage.Wrap(err)
 		}
 		missing = nil
-		r.core.Announce(core.Effect{Affected: d.Affected()})
+		r.core.Announce(iam.Effect{Affected: d.Affected()})
 	}
 	return missing
 }

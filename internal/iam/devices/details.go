@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -26,9 +26,9 @@ type DeviceInfoChange struct {
 }
 
 // DescribeDevice changes what is said about a device.
-func (r *Service) DescribeDevice(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string, c records.DetailsChange) (records.Device, error) {
+func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string, c records.DetailsChange) (records.Device, error) {
 	var changed records.Device
-	err := Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.describe", func(tx *store.Tx, d records.Device, e *core.Effect) error {
+	err := Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.describe", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 		now := r.core.Now()
 		names, err := c.Apply(&d.Details, now)
 		if err != nil {
@@ -38,7 +38,7 @@ func (r *Service) DescribeDevice(ctx context.Context, a core.Actor, org auth.Org
 		changed, e.Affected, e.Detail = d, nil, map[string]any{"changed": names}
 		const q = `UPDATE device SET info = $4, metadata = $5, extensions = $6, alert = $7, alert_at = $8, updated_at = $9
 			WHERE org = $1 AND type = $2 AND id = $3`
-		_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, d.Extensions, d.Alert, core.Expiry(d.Alerted), core.Micros(now))
+		_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, d.Extensions, d.Alert, iam.Expiry(d.Alerted), iam.Micros(now))
 		return errs.While("update device", err)
 	})
 	if err != nil {
@@ -48,35 +48,35 @@ func (r *Service) DescribeDevice(ctx context.Context, a core.Actor, org auth.Org
 }
 
 // DescribeDeviceType changes what is said about a device type.
-func (r *Service) DescribeDeviceType(ctx context.Context, a core.Actor, org auth.OrgID, id string, c records.DetailsChange) (records.DeviceType, error) {
+func (r *Service) DescribeDeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, id string, c records.DetailsChange) (records.DeviceType, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeWrite)
 	if err != nil {
 		return records.DeviceType{}, err
 	}
 	c.Extensions, c.Alert = nil, nil
 	var t records.DeviceType
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (_ core.Effect, err error) {
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (_ iam.Effect, err error) {
 		if t, err = records.ReadType(ctx, tx, org, id); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		now := r.core.Now()
 		names, err := c.Apply(&t.Details, now)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		if c.Description != nil {
 			t.Description, names = *c.Description, append(names, "description")
 		}
 		if err := t.Check(); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		t.Updated = now
 		slices.Sort(names)
 		const q = `UPDATE device_type SET description = $3, info = $4, metadata = $5, updated_at = $6 WHERE org = $1 AND id = $2`
-		if _, err := tx.ExecContext(ctx, q, org, id, t.Description, t.Info.Text(), t.Metadata, core.Micros(now)); err != nil {
-			return core.Effect{}, fmt.Errorf("update device type: %w", err)
+		if _, err := tx.ExecContext(ctx, q, org, id, t.Description, t.Info.Text(), t.Metadata, iam.Micros(now)); err != nil {
+			return iam.Effect{}, fmt.Errorf("update device type: %w", err)
 		}
-		return core.Effect{Org: org, Action: "type.describe", Target: id, Detail: map[string]any{"changed": names}}, nil
+		return iam.Effect{Org: org, Action: "type.describe", Target: id, Detail: map[string]any{"changed": names}}, nil
 	})
 	if err != nil {
 		return records.DeviceType{}, err

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -28,7 +28,7 @@ type DeviceFilter struct {
 }
 
 func (f DeviceFilter) check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	if f.Type != "" {
 		bad.Add(auth.CheckName("type", f.Type))
 	}
@@ -55,8 +55,8 @@ func (f DeviceFilter) Query(org auth.OrgID, typ, id string, limit int) (string, 
 }
 
 // chosen returns the conditions of query, and the order in which it reads.
-func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (core.Statement, string) {
-	q := core.Statement{Args: []any{org}, Where: []string{"org = $1"}}
+func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (iam.Statement, string) {
+	q := iam.Statement{Args: []any{org}, Where: []string{"org = $1"}}
 	if f.ID != "" {
 		f.Prefix = f.ID
 		q.And("id || '' = %s", f.ID)
@@ -75,7 +75,7 @@ func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (core.Statement, st
 			q.And("type || '' = %s", f.Type)
 		}
 		if f.Prefix != "" {
-			q.And("id || '' >= %s AND id || '' < %s", f.Prefix, f.Prefix+core.Behind)
+			q.And("id || '' >= %s AND id || '' < %s", f.Prefix, f.Prefix+iam.Behind)
 		}
 		if f.Disabled != nil {
 			q.And("disabled = %s", *f.Disabled)
@@ -94,7 +94,7 @@ func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (core.Statement, st
 		q.And("(type, id) > (%s, %s)", typ, id)
 	}
 	if f.Prefix != "" && f.Gateway == "" {
-		q.And("id < %s", f.Prefix+core.Behind)
+		q.And("id < %s", f.Prefix+iam.Behind)
 	}
 	if f.groups != nil {
 		q.Where = append(q.Where, reached(&q, org, "device", f.groups))
@@ -104,7 +104,7 @@ func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (core.Statement, st
 
 // reached returns the condition that a row d of device is in one of groups, which are
 // not none. What an index found is looked up; a group has few devices.
-func reached(q *core.Statement, org auth.OrgID, d string, groups []string) string {
+func reached(q *iam.Statement, org auth.OrgID, d string, groups []string) string {
 	is := fmt.Sprintf(`EXISTS (SELECT 1 FROM resource_group_device g WHERE g.org = %[1]s.org
 		AND g.type = %[1]s.type AND g.device = %[1]s.id AND %[2]s)`, d, q.In("g.group_id", groups))
 	for _, g := range groups {
@@ -119,14 +119,14 @@ func reached(q *core.Statement, org auth.OrgID, d string, groups []string) strin
 // says adds the condition that what is stored as info has the fields of i that are not
 // empty. Within a text of JSON no quotation mark stands alone, so that a field is found
 // nowhere but in its place.
-func says(q *core.Statement, i records.DeviceInfo) {
+func says(q *iam.Statement, i records.DeviceInfo) {
 	for _, field := range i.Fields() {
 		q.And("REPLACE(info, %s, '') <> info", field)
 	}
 }
 
 // Devices lists the devices of an organisation that f chooses.
-func (r *Service) Devices(ctx context.Context, a core.Actor, org auth.OrgID, f DeviceFilter, p core.Page) ([]records.Device, string, error) {
+func (r *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, f DeviceFilter, p iam.Page) ([]records.Device, string, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return nil, "", err
@@ -149,23 +149,23 @@ func (r *Service) Devices(ctx context.Context, a core.Actor, org auth.OrgID, f D
 		}
 	}
 	q, args := f.Query(org, key[0], key[1], size+1)
-	all, err := core.List[records.Device](ctx, r.core, q, args...)
+	all, err := iam.List[records.Device](ctx, r.core, q, args...)
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(d records.Device) string { return core.Cursor("device", d.Type, d.ID) })
+	all, next := iam.Cut(all, size, func(d records.Device) string { return iam.Cursor("device", d.Type, d.ID) })
 	return all, next, nil
 }
 
 // DevicesNamed returns the devices that have these names, by type and id. One that is not
 // there, or not for a, is left out.
-func (r *Service) DevicesNamed(ctx context.Context, a core.Actor, org auth.OrgID, names []records.DeviceName) (all []records.Device, err error) {
+func (r *Service) DevicesNamed(ctx context.Context, a iam.Actor, org auth.OrgID, names []records.DeviceName) (all []records.Device, err error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceRead)
 	if err != nil || h.Limited && len(h.Groups) == 0 {
 		return nil, err
 	}
 	for some := range slices.Chunk(names, 250) {
-		q := core.Statement{Args: []any{org}}
+		q := iam.Statement{Args: []any{org}}
 		places := make([]string, len(some))
 		for i, d := range some {
 			places[i] = "(" + q.Arg(d.Type) + ", " + q.Arg(d.ID) + ")"
@@ -174,7 +174,7 @@ func (r *Service) DevicesNamed(ctx context.Context, a core.Actor, org auth.OrgID
 		if h.Limited {
 			q.Where = append(q.Where, reached(&q, org, "device", h.Groups))
 		}
-		found, err := core.List[records.Device](ctx, r.core, `SELECT `+records.DeviceColumns+` FROM device WHERE `+strings.Join(q.Where, " AND "), q.Args...)
+		found, err := iam.List[records.Device](ctx, r.core, `SELECT `+records.DeviceColumns+` FROM device WHERE `+strings.Join(q.Where, " AND "), q.Args...)
 		if err != nil {
 			return nil, err
 		}
@@ -186,7 +186,7 @@ func (r *Service) DevicesNamed(ctx context.Context, a core.Actor, org auth.OrgID
 
 // CountDevices returns how many devices of an organisation f chooses, as far as a may
 // see them. It looks at each of them: ask once, not for every page.
-func (r *Service) CountDevices(ctx context.Context, a core.Actor, org auth.OrgID, f DeviceFilter) (n int64, err error) {
+func (r *Service) CountDevices(ctx context.Context, a iam.Actor, org auth.OrgID, f DeviceFilter) (n int64, err error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return 0, err

@@ -7,8 +7,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -17,7 +17,7 @@ import (
 )
 
 func checkDevice(d records.Device) error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	bad.Add(auth.CheckName("device type", d.Type))
 	bad.Add(auth.CheckName("device id", d.ID))
 	bad.Add(checkGateway(d.Gateway))
@@ -38,13 +38,13 @@ func checkGateway(gateway string) error {
 
 // CreateDevice creates a device and returns its token, which is never shown
 // again.
-func (r *Service) CreateDevice(ctx context.Context, a core.Actor, d records.Device) (records.Device, secret.String, error) {
+func (r *Service) CreateDevice(ctx context.Context, a iam.Actor, d records.Device) (records.Device, secret.String, error) {
 	return r.CreateDeviceWith(ctx, a, d, secret.String{})
 }
 
 // CreateDeviceWith creates a device that already has a token, as one that comes from
 // another platform does. Without one it gets a new one.
-func (r *Service) CreateDeviceWith(ctx context.Context, a core.Actor, d records.Device, token secret.String) (records.Device, secret.String, error) {
+func (r *Service) CreateDeviceWith(ctx context.Context, a iam.Actor, d records.Device, token secret.String) (records.Device, secret.String, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, d.Org, rbac.DeviceWrite)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -60,10 +60,10 @@ func (r *Service) CreateDeviceWith(ctx context.Context, a core.Actor, d records.
 		return records.Device{}, secret.String{}, err
 	}
 	d.Maker = a.Principal
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		var err error
 		d, err = Insert(ctx, r, tx, d, f)
-		e := core.Effect{Org: d.Org, Action: "device.create", Target: d.Type + ":" + d.ID,
+		e := iam.Effect{Org: d.Org, Action: "device.create", Target: d.Type + ":" + d.ID,
 			Detail: map[string]any{"class": d.Class, "gateway": d.Gateway, "registers": d.Registers}, Affected: d.Affected()}
 		if err == nil {
 			err = AffectGatewayGroup(ctx, tx, d.Org, d.Gateway, &e)
@@ -103,7 +103,7 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, d records.Device, f t
 			info, metadata, extensions, maker_kind, maker)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $10, $11, $12, $13, $14, $15, $16, $17)`
 	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, uid, d.Class, gatewayType, gatewayID,
-		tokens.HashToken(r.core.Ring, d.Principal(), f.Token), d.TokenVersion, core.Micros(d.Created), f.Scram, d.Registers,
+		tokens.HashToken(r.core.Ring, d.Principal(), f.Token), d.TokenVersion, iam.Micros(d.Created), f.Scram, d.Registers,
 		d.Info.Text(), d.Metadata, d.Extensions, int64(d.Maker.Kind), d.Maker.ID)
 	if store.IsUnique(err) {
 		return d, errs.E(errs.Conflict, "device %q of type %q exists", d.ID, d.Type)
@@ -128,27 +128,27 @@ func gatewayFits(ctx context.Context, tx *store.Tx, d records.Device, gateway st
 }
 
 // Device returns one device.
-func (r *Service) Device(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string) (records.Device, error) {
+func (r *Service) Device(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) (records.Device, error) {
 	return r.access.Device(ctx, a, rbac.DeviceRead, org, typ, id)
 }
 
 // Change makes one change to one device, which do is given as it was, for
 // who may do p with it.
-func Change(ctx context.Context, r *Service, a core.Actor, p rbac.Permission, org auth.OrgID, typ, id, action string,
-	do func(*store.Tx, records.Device, *core.Effect) error) error {
+func Change(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission, org auth.OrgID, typ, id, action string,
+	do func(*store.Tx, records.Device, *iam.Effect) error) error {
 	ctx, err := r.access.PermitDevice(ctx, a, org, typ, id, p)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		d, err := records.ReadDevice(ctx, tx, org, typ, id)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
-		e := core.Effect{Org: org, Action: action, Target: typ + ":" + id, Affected: d.Affected()}
+		e := iam.Effect{Org: org, Action: action, Target: typ + ":" + id, Affected: d.Affected()}
 		err = do(tx, d, &e)
 		return e, err
 	})
@@ -156,8 +156,8 @@ func Change(ctx context.Context, r *Service, a core.Actor, p rbac.Permission, or
 
 // SetDeviceDisabled locks a device out or lets it in again. It keeps its token
 // and its certificates, which are refused as long as it is disabled.
-func (r *Service) SetDeviceDisabled(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string, disabled bool) error {
-	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, core.EnableAction("device", disabled), func(tx *store.Tx, _ records.Device, _ *core.Effect) error {
+func (r *Service) SetDeviceDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string, disabled bool) error {
+	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, iam.EnableAction("device", disabled), func(tx *store.Tx, _ records.Device, _ *iam.Effect) error {
 		const q = `UPDATE device SET disabled = $4 WHERE org = $1 AND type = $2 AND id = $3`
 		_, err := tx.ExecContext(ctx, q, org, typ, id, disabled)
 		return errs.While("update device", err)
@@ -166,12 +166,12 @@ func (r *Service) SetDeviceDisabled(ctx context.Context, a core.Actor, org auth.
 
 // SetDeviceGateway attaches a device to a gateway ("type:id"), which then may
 // act for it, or detaches it ("").
-func (r *Service) SetDeviceGateway(ctx context.Context, a core.Actor, org auth.OrgID, typ, id, gateway string) error {
+func (r *Service) SetDeviceGateway(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id, gateway string) error {
 	action := "device.attach"
 	if gateway == "" {
 		action = "device.detach"
 	}
-	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, action, func(tx *store.Tx, d records.Device, e *core.Effect) error {
+	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, action, func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 		if err := checkGateway(gateway); err != nil {
 			return err
 		}
@@ -197,12 +197,12 @@ func (r *Service) SetDeviceGateway(ctx context.Context, a core.Actor, org auth.O
 
 // DeleteDevice deletes a device with its token and certificates. Devices that
 // were attached to it are attached to nothing then.
-func (r *Service) DeleteDevice(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string) error {
+func (r *Service) DeleteDevice(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) error {
 	all := func(Certificate) bool { return true }
 	if err := RevokeLive(ctx, r, a, rbac.DeviceWrite, org, typ, id, ReasonCessation, all, nil); err != nil {
 		return err
 	}
-	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.delete", func(tx *store.Tx, d records.Device, e *core.Effect) error {
+	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.delete", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 		// A later device of that name is in none of its groups.
 		if err := affectHoldersOf(ctx, tx, org, records.DeviceName{Type: typ, ID: id}, e); err != nil {
 			return err
@@ -236,8 +236,8 @@ func (r *Service) DeleteDevice(ctx context.Context, a core.Actor, org auth.OrgID
 
 // SetDeviceRegisters lets a gateway register the devices that it speaks for, or
 // no more.
-func (r *Service) SetDeviceRegisters(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string, registers bool) error {
-	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.registers", func(tx *store.Tx, d records.Device, e *core.Effect) error {
+func (r *Service) SetDeviceRegisters(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string, registers bool) error {
+	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.registers", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 		if registers {
 			if err := mayRegister(d); err != nil {
 				return err

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -23,7 +23,7 @@ func GatewayGroup(d records.Device) string { return gatewayGroup(d.Org, d.Type+"
 // ChangeGatewayGroup attaches devices to the gateway whose resource group it is, and
 // detaches others from it. ok is false if it is the group of none: then nothing is done.
 // A device of another gateway is not taken from that.
-func (r *Service) ChangeGatewayGroup(ctx context.Context, a core.Actor, org auth.OrgID, group string, in, out []records.DeviceName) (ok bool, err error) {
+func (r *Service) ChangeGatewayGroup(ctx context.Context, a iam.Actor, org auth.OrgID, group string, in, out []records.DeviceName) (ok bool, err error) {
 	typ, id, ok := records.GatewayOf(org, group)
 	if !ok {
 		return false, nil
@@ -57,7 +57,7 @@ func (r *Service) ChangeGatewayGroup(ctx context.Context, a core.Actor, org auth
 
 // AffectGatewayGroup is AffectHolders if somebody is limited to the resource group
 // of a gateway ("type:id"; empty: none), whose devices change.
-func AffectGatewayGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, gateway string, e *core.Effect) error {
+func AffectGatewayGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, gateway string, e *iam.Effect) error {
 	if gateway == "" {
 		return nil
 	}

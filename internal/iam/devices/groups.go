@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -17,7 +17,7 @@ import (
 
 // mayGroup is may for what is done with one resource group: one that a is not
 // limited to is not there for it.
-func (r *Service) mayGroup(ctx context.Context, a core.Actor, org auth.OrgID, id string, p rbac.Permission) (context.Context, error) {
+func (r *Service) mayGroup(ctx context.Context, a iam.Actor, org auth.OrgID, id string, p rbac.Permission) (context.Context, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, p)
 	if err == nil && h.Limited && !slices.Contains(h.Groups, id) {
 		err = records.NoGroup(id)
@@ -26,7 +26,7 @@ func (r *Service) mayGroup(ctx context.Context, a core.Actor, org auth.OrgID, id
 }
 
 // Groups lists the resource groups of an organisation by id.
-func (r *Service) Groups(ctx context.Context, a core.Actor, org auth.OrgID, p core.Page) ([]records.Group, string, error) {
+func (r *Service) Groups(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.Group, string, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.GroupRead)
 	if err != nil {
 		return nil, "", err
@@ -39,7 +39,7 @@ func (r *Service) Groups(ctx context.Context, a core.Actor, org auth.OrgID, p co
 	if err != nil {
 		return nil, "", err
 	}
-	q := core.Statement{Args: []any{org, key[0]}, Where: []string{"org = $1", "id > $2"}}
+	q := iam.Statement{Args: []any{org, key[0]}, Where: []string{"org = $1", "id > $2"}}
 	if h.Limited {
 		if len(h.Groups) == 0 {
 			return nil, "", nil
@@ -47,16 +47,16 @@ func (r *Service) Groups(ctx context.Context, a core.Actor, org auth.OrgID, p co
 		q.Where = append(q.Where, q.In("id", h.Groups))
 	}
 	text := `SELECT ` + records.GroupColumns + ` FROM resource_group WHERE ` + strings.Join(q.Where, " AND ") + ` ORDER BY id LIMIT ` + q.Arg(size+1)
-	all, err := core.List[records.Group](ctx, r.core, text, q.Args...)
+	all, err := iam.List[records.Group](ctx, r.core, text, q.Args...)
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(g records.Group) string { return core.Cursor("group", g.ID) })
+	all, next := iam.Cut(all, size, func(g records.Group) string { return iam.Cursor("group", g.ID) })
 	return all, next, nil
 }
 
 // Group returns one resource group.
-func (r *Service) Group(ctx context.Context, a core.Actor, org auth.OrgID, id string) (records.Group, error) {
+func (r *Service) Group(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.Group, error) {
 	ctx, err := r.mayGroup(ctx, a, org, id, rbac.GroupRead)
 	if err != nil {
 		return records.Group{}, err
@@ -70,7 +70,7 @@ func (r *Service) Group(ctx context.Context, a core.Actor, org auth.OrgID, id st
 }
 
 // CreateGroup makes a resource group without devices.
-func (r *Service) CreateGroup(ctx context.Context, a core.Actor, g records.Group) (records.Group, error) {
+func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group) (records.Group, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, g.Org, rbac.GroupWrite)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -78,23 +78,23 @@ func (r *Service) CreateGroup(ctx context.Context, a core.Actor, g records.Group
 	if err != nil {
 		return records.Group{}, err
 	}
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	bad.Add(auth.CheckName("group id", g.ID))
 	bad.Add(g.Check())
 	if err := bad.Err(); err != nil {
 		return records.Group{}, err
 	}
 	g.Created = r.core.Now()
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: g.Org, Action: "group.create", Target: g.ID}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: g.Org, Action: "group.create", Target: g.ID}
 		if _, err := records.ReadOrg(ctx, tx, g.Org); err != nil {
 			return e, err
 		}
-		if err := core.CheckRoom(ctx, tx, g.Org, "resource_group", records.MaxGroups); err != nil {
+		if err := iam.CheckRoom(ctx, tx, g.Org, "resource_group", records.MaxGroups); err != nil {
 			return e, err
 		}
 		const q = `INSERT INTO resource_group (org, id, description, created_at, name, tags) VALUES ($1, $2, $3, $4, $5, $6)`
-		_, err := tx.ExecContext(ctx, q, g.Org, g.ID, g.Description, core.Micros(g.Created), g.Name, strings.Join(g.Tags, "\n"))
+		_, err := tx.ExecContext(ctx, q, g.Org, g.ID, g.Description, iam.Micros(g.Created), g.Name, strings.Join(g.Tags, "\n"))
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "resource group %q exists", g.ID)
 		}
@@ -108,12 +108,12 @@ func (r *Service) CreateGroup(ctx context.Context, a core.Actor, g records.Group
 
 // DescribeGroup changes what is said about a resource group: name, description and
 // tags of to.
-func (r *Service) DescribeGroup(ctx context.Context, a core.Actor, to records.Group) (records.Group, error) {
+func (r *Service) DescribeGroup(ctx context.Context, a iam.Actor, to records.Group) (records.Group, error) {
 	if err := to.Check(); err != nil {
 		return records.Group{}, err
 	}
 	var g records.Group
-	err := r.changeGroup(ctx, a, to.Org, to.ID, "group.describe", func(tx *store.Tx, e *core.Effect) (err error) {
+	err := r.changeGroup(ctx, a, to.Org, to.ID, "group.describe", func(tx *store.Tx, e *iam.Effect) (err error) {
 		if g, err = records.ReadGroup(ctx, tx, to.Org, to.ID); err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (r *Service) DescribeGroup(ctx context.Context, a core.Actor, to records.Gr
 
 // GroupsOf returns the resource groups that a device is in, as far as they are there for
 // a, and of a gateway first the one that it has itself.
-func (r *Service) GroupsOf(ctx context.Context, a core.Actor, d records.Device) (all []string, err error) {
+func (r *Service) GroupsOf(ctx context.Context, a iam.Actor, d records.Device) (all []string, err error) {
 	ctx, err = r.access.PermitDevice(ctx, a, d.Org, d.Type, d.ID, rbac.DeviceRead)
 	if err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func (r *Service) GroupsOf(ctx context.Context, a core.Actor, d records.Device) 
 		if err != nil {
 			return fmt.Errorf("list groups of device: %w", err)
 		}
-		return core.Each(rows, func() error {
+		return iam.Each(rows, func() error {
 			var g string
 			err := rows.Scan(&g)
 			all = append(all, g)
@@ -165,24 +165,24 @@ func (r *Service) GroupsOf(ctx context.Context, a core.Actor, d records.Device) 
 
 // DeleteGroup deletes a resource group. Who was limited to it reaches its devices
 // no more.
-func (r *Service) DeleteGroup(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
-	return r.changeGroup(ctx, a, org, id, "group.delete", func(tx *store.Tx, _ *core.Effect) error {
+func (r *Service) DeleteGroup(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
+	return r.changeGroup(ctx, a, org, id, "group.delete", func(tx *store.Tx, _ *iam.Effect) error {
 		_, err := tx.ExecContext(ctx, `DELETE FROM resource_group WHERE org = $1 AND id = $2`, org, id)
 		return errs.While("delete group", err)
 	})
 }
 
 // changeGroup makes one change to one group, and to what those limited to it may do.
-func (r *Service) changeGroup(ctx context.Context, a core.Actor, org auth.OrgID, id, action string, do func(*store.Tx, *core.Effect) error) error {
+func (r *Service) changeGroup(ctx context.Context, a iam.Actor, org auth.OrgID, id, action string, do func(*store.Tx, *iam.Effect) error) error {
 	ctx, err := r.mayGroup(ctx, a, org, id, rbac.GroupWrite)
 	if err != nil {
 		return err
 	}
 	if _, _, ok := records.GatewayOf(org, id); ok {
-		return errs.E(errs.Invalid, "resource group %q belongs to a gateway: attach devices to the gateway, or detach them", core.Clip(id))
+		return errs.E(errs.Invalid, "resource group %q belongs to a gateway: attach devices to the gateway, or detach them", iam.Clip(id))
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: action, Target: id}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: action, Target: id}
 		if _, err := records.ReadGroup(ctx, tx, org, id); err != nil {
 			return e, err
 		}
@@ -194,7 +194,7 @@ func (r *Service) changeGroup(ctx context.Context, a core.Actor, org auth.OrgID,
 }
 
 // GroupDevices lists the devices in a resource group.
-func (r *Service) GroupDevices(ctx context.Context, a core.Actor, org auth.OrgID, id string) ([]records.DeviceName, error) {
+func (r *Service) GroupDevices(ctx context.Context, a iam.Actor, org auth.OrgID, id string) ([]records.DeviceName, error) {
 	ctx, err := r.mayGroup(ctx, a, org, id, rbac.GroupRead)
 	if err != nil {
 		return nil, err
@@ -203,13 +203,13 @@ func (r *Service) GroupDevices(ctx context.Context, a core.Actor, org auth.OrgID
 		return nil, err
 	}
 	q, args := records.GroupDevices(org, id)
-	return core.List[records.DeviceName](ctx, r.core, q, args...)
+	return iam.List[records.DeviceName](ctx, r.core, q, args...)
 }
 
 // ChangeGroupDevices puts devices into a resource group and takes others out: all
 // of them, or none if one cannot be. Who changes it must reach the devices that
 // come in.
-func (r *Service) ChangeGroupDevices(ctx context.Context, a core.Actor, org auth.OrgID, id string, in, out []records.DeviceName) error {
+func (r *Service) ChangeGroupDevices(ctx context.Context, a iam.Actor, org auth.OrgID, id string, in, out []records.DeviceName) error {
 	if len(in)+len(out) > 2*records.MaxGroupDevices {
 		return errs.E(errs.Invalid, "add and remove must name at most %d devices together, name %d", 2*records.MaxGroupDevices, len(in)+len(out))
 	}
@@ -218,7 +218,7 @@ func (r *Service) ChangeGroupDevices(ctx context.Context, a core.Actor, org auth
 			return err
 		}
 	}
-	return r.changeGroup(ctx, a, org, id, "group.devices", func(tx *store.Tx, e *core.Effect) error {
+	return r.changeGroup(ctx, a, org, id, "group.devices", func(tx *store.Tx, e *iam.Effect) error {
 		e.Detail = map[string]any{"added": printed(in), "removed": printed(out)}
 		for _, d := range out {
 			const q = `DELETE FROM resource_group_device WHERE org = $1 AND group_id = $2 AND type = $3 AND device = $4`
@@ -271,7 +271,7 @@ func printed(all []records.DeviceName) string {
 }
 
 // affectHoldersOf is AffectHolders if the device is in a resource group.
-func affectHoldersOf(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName, e *core.Effect) error {
+func affectHoldersOf(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName, e *iam.Effect) error {
 	n, err := groupsOfDevice(ctx, tx, org, d)
 	if n == 0 || err != nil {
 		return err

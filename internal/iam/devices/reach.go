@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -23,7 +23,7 @@ type Reach struct {
 
 // Reach returns with which devices of org a may do p, unless with none. The context
 // is for what is done then.
-func (r *Service) Reach(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) (context.Context, Reach, error) {
+func (r *Service) Reach(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, Reach, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, p)
 	return ctx, Reach{org, h.Limited, h.Groups}, err
 }
@@ -60,7 +60,7 @@ func (x Reach) Where(d string, args []any) (string, []any) {
 	case len(x.groups) == 0:
 		return "FALSE", args
 	}
-	q := core.Statement{Args: args}
+	q := iam.Statement{Args: args}
 	is := reached(&q, x.org, d, x.groups)
 	return is, q.Args
 }
@@ -92,7 +92,7 @@ func (x Reach) Devices(ctx context.Context, tx *store.Tx, all []records.DeviceNa
 			return fmt.Errorf("find devices: %w", err)
 		}
 		there := map[records.DeviceName]bool{}
-		err = core.Each(rows, func() error {
+		err = iam.Each(rows, func() error {
 			var d records.DeviceName
 			err := d.ScanRow(rows)
 			there[d] = true
@@ -118,7 +118,7 @@ func (r *Service) Describe(ctx context.Context, tx *store.Tx, org auth.OrgID, ty
 		return err
 	}
 	const q = `UPDATE device SET info = $4, metadata = $5, updated_at = $6 WHERE org = $1 AND type = $2 AND id = $3`
-	_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, core.Micros(r.core.Now()))
+	_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, iam.Micros(r.core.Now()))
 	return errs.While("update device", err)
 }
 

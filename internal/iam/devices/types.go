@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -16,7 +16,7 @@ import (
 )
 
 // CreateDeviceType creates a device type.
-func (r *Service) CreateDeviceType(ctx context.Context, a core.Actor, t records.DeviceType) (records.DeviceType, error) {
+func (r *Service) CreateDeviceType(ctx context.Context, a iam.Actor, t records.DeviceType) (records.DeviceType, error) {
 	ctx, err := r.access.Permit(ctx, a, t.Org, rbac.TypeWrite)
 	if err != nil {
 		return records.DeviceType{}, err
@@ -28,8 +28,8 @@ func (r *Service) CreateDeviceType(ctx context.Context, a core.Actor, t records.
 		t.Class = records.ClassDevice
 	}
 	t.Created = r.core.Now()
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		return core.Effect{Org: t.Org, Action: "type.create", Target: t.ID,
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		return iam.Effect{Org: t.Org, Action: "type.create", Target: t.ID,
 			Detail: map[string]any{"class": t.Class, "certificate_hours": t.CertificateHours}}, InsertType(ctx, tx, t)
 	})
 	if err != nil {
@@ -44,7 +44,7 @@ func InsertType(ctx context.Context, tx *store.Tx, t records.DeviceType) error {
 		return err
 	}
 	const q = `INSERT INTO device_type (org, id, class, description, created_at, certificate_hours, info, metadata) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-	_, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Class, t.Description, core.Micros(t.Created), t.CertificateHours, t.Info.Text(), t.Metadata)
+	_, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Class, t.Description, iam.Micros(t.Created), t.CertificateHours, t.Info.Text(), t.Metadata)
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "device type %q exists", t.ID)
 	}
@@ -58,8 +58,8 @@ type TypeFilter struct {
 	Info  records.DeviceInfo // that says the same in each field that is not empty
 }
 
-func (f TypeFilter) chosen(org auth.OrgID) core.Statement {
-	q := core.Statement{Args: []any{org}, Where: []string{"org = $1"}}
+func (f TypeFilter) chosen(org auth.OrgID) iam.Statement {
+	q := iam.Statement{Args: []any{org}, Where: []string{"org = $1"}}
 	if f.ID != "" {
 		q.And("id = %s", f.ID)
 	}
@@ -71,7 +71,7 @@ func (f TypeFilter) chosen(org auth.OrgID) core.Statement {
 }
 
 // DeviceTypes lists the device types of an organisation that f chooses, by id.
-func (r *Service) DeviceTypes(ctx context.Context, a core.Actor, org auth.OrgID, f TypeFilter, p core.Page) ([]records.DeviceType, string, error) {
+func (r *Service) DeviceTypes(ctx context.Context, a iam.Actor, org auth.OrgID, f TypeFilter, p iam.Page) ([]records.DeviceType, string, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeRead)
 	if err != nil {
 		return nil, "", err
@@ -87,16 +87,16 @@ func (r *Service) DeviceTypes(ctx context.Context, a core.Actor, org auth.OrgID,
 	q := f.chosen(org)
 	q.And("id > %s", key[0])
 	limit := q.Arg(size + 1)
-	all, err := core.List[records.DeviceType](ctx, r.core, `SELECT `+records.TypeColumns+` FROM device_type WHERE `+strings.Join(q.Where, " AND ")+` ORDER BY id LIMIT `+limit, q.Args...)
+	all, err := iam.List[records.DeviceType](ctx, r.core, `SELECT `+records.TypeColumns+` FROM device_type WHERE `+strings.Join(q.Where, " AND ")+` ORDER BY id LIMIT `+limit, q.Args...)
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(t records.DeviceType) string { return core.Cursor("type", t.ID) })
+	all, next := iam.Cut(all, size, func(t records.DeviceType) string { return iam.Cursor("type", t.ID) })
 	return all, next, nil
 }
 
 // DeviceType returns one device type.
-func (r *Service) DeviceType(ctx context.Context, a core.Actor, org auth.OrgID, id string) (records.DeviceType, error) {
+func (r *Service) DeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.DeviceType, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeRead)
 	if err != nil {
 		return records.DeviceType{}, err
@@ -111,7 +111,7 @@ func (r *Service) DeviceType(ctx context.Context, a core.Actor, org auth.OrgID, 
 
 // SetCertificateHours sets how long certificates are good that devices of a type
 // get from now on; 0: as long as those of others.
-func (r *Service) SetCertificateHours(ctx context.Context, a core.Actor, org auth.OrgID, id string, hours int) (records.DeviceType, error) {
+func (r *Service) SetCertificateHours(ctx context.Context, a iam.Actor, org auth.OrgID, id string, hours int) (records.DeviceType, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeWrite)
 	if err != nil {
 		return records.DeviceType{}, err
@@ -120,11 +120,11 @@ func (r *Service) SetCertificateHours(ctx context.Context, a core.Actor, org aut
 		return records.DeviceType{}, err
 	}
 	var t records.DeviceType
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (_ core.Effect, err error) {
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (_ iam.Effect, err error) {
 		if t, err = records.ReadType(ctx, tx, org, id); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
-		e := core.Effect{Org: org, Action: "type.certificates", Target: id, Detail: map[string]any{"certificate_hours": hours, "before": t.CertificateHours}}
+		e := iam.Effect{Org: org, Action: "type.certificates", Target: id, Detail: map[string]any{"certificate_hours": hours, "before": t.CertificateHours}}
 		t.CertificateHours = hours
 		_, err = tx.ExecContext(ctx, `UPDATE device_type SET certificate_hours = $3 WHERE org = $1 AND id = $2`, org, id, hours)
 		return e, errs.While("update device type", err)
@@ -136,13 +136,13 @@ func (r *Service) SetCertificateHours(ctx context.Context, a core.Actor, org aut
 }
 
 // DeleteDeviceType deletes a device type that has no devices.
-func (r *Service) DeleteDeviceType(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+func (r *Service) DeleteDeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "type.delete", Target: id, Limits: &core.LimitKey{Org: org, Type: id}, Gates: true}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "type.delete", Target: id, Limits: &iam.LimitKey{Org: org, Type: id}, Gates: true}
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return e, err
 		}
@@ -155,6 +155,6 @@ func (r *Service) DeleteDeviceType(ctx context.Context, a core.Actor, org auth.O
 			return e, fmt.Errorf("look for devices: %w", err)
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM device_type WHERE org = $1 AND id = $2`, org, id)
-		return e, core.Found(res, err, errs.E(errs.NotFound, "device type %q not found", id))
+		return e, iam.Found(res, err, errs.E(errs.NotFound, "device type %q not found", id))
 	})
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -49,22 +49,22 @@ type Batch struct {
 const batchColumns = `org, id, description, types, names, most, used, maker_kind, maker, created_at, expires_at, ended_at`
 
 // ScanRow reads the value from a database row.
-func (b *Batch) ScanRow(row core.Scanner) error {
+func (b *Batch) ScanRow(row iam.Scanner) error {
 	var types string
 	var kind, created, expires, ended int64
 	err := row.Scan(&b.Org, &b.ID, &b.Description, &types, &b.Names, &b.Most, &b.Used, &kind, &b.Maker.ID, &created, &expires, &ended)
-	b.Types, b.Created, b.Expires, b.Ended = strings.Fields(types), core.FromMicros(created), core.FromMicros(expires), core.OrZero(ended)
+	b.Types, b.Created, b.Expires, b.Ended = strings.Fields(types), iam.FromMicros(created), iam.FromMicros(expires), iam.OrZero(ended)
 	if b.Maker.Kind = auth.Kind(kind); b.Maker.Kind != auth.Person {
 		b.Maker.Org = b.Org
 	}
 	return err
 }
 
-func noBatch(id string) error { return errs.E(errs.NotFound, "enrolment %q not found", core.Clip(id)) }
+func noBatch(id string) error { return errs.E(errs.NotFound, "enrolment %q not found", iam.Clip(id)) }
 
 func (b Batch) check(life time.Duration) error {
-	var bad core.Mistakes
-	bad.Add(core.CheckText("description", b.Description, 200))
+	var bad iam.Mistakes
+	bad.Add(iam.CheckText("description", b.Description, 200))
 	if len(b.Types) == 0 || len(b.Types) > maxBatchTypes {
 		bad.Add(errs.E(errs.Invalid, "types must be 1 to %d, are %d", maxBatchTypes, len(b.Types)))
 	}
@@ -106,7 +106,7 @@ func (b Batch) allows(name records.DeviceName, now time.Time) error {
 
 // mayMakeBatch checks that a may make devices and give them certificates, whichever
 // they are.
-func (r *Service) mayMakeBatch(ctx context.Context, a core.Actor, org auth.OrgID) (context.Context, error) {
+func (r *Service) mayMakeBatch(ctx context.Context, a iam.Actor, org auth.OrgID) (context.Context, error) {
 	for _, p := range []rbac.Permission{rbac.DeviceWrite, rbac.DeviceCredential} {
 		within, h, err := r.access.PermitAs(ctx, a, org, p)
 		if err == nil {
@@ -122,7 +122,7 @@ func (r *Service) mayMakeBatch(ctx context.Context, a core.Actor, org auth.OrgID
 
 // CreateBatch makes a batch and returns its token, which is never shown again. life
 // 0 is DefaultBatch.
-func (r *Service) CreateBatch(ctx context.Context, a core.Actor, b Batch, life time.Duration) (Batch, secret.String, error) {
+func (r *Service) CreateBatch(ctx context.Context, a iam.Actor, b Batch, life time.Duration) (Batch, secret.String, error) {
 	ctx, err := r.mayMakeBatch(ctx, a, b.Org)
 	if err == nil {
 		err = a.MayStandBehind()
@@ -133,7 +133,7 @@ func (r *Service) CreateBatch(ctx context.Context, a core.Actor, b Batch, life t
 	if life == 0 {
 		life = DefaultBatch
 	}
-	b.Types = core.Tidy(b.Types)
+	b.Types = iam.Tidy(b.Types)
 	if err := b.check(life); err != nil {
 		return Batch{}, secret.String{}, err
 	}
@@ -143,8 +143,8 @@ func (r *Service) CreateBatch(ctx context.Context, a core.Actor, b Batch, life t
 	b.Used, b.Maker, b.Created, b.Ended = 0, a.Principal, r.core.Now(), time.Time{}
 	b.Expires = b.Created.Add(life)
 	token := tokens.NewToken()
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: b.Org, Action: "batch.create", Target: b.ID, Detail: map[string]any{"types": strings.Join(b.Types, " "),
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: b.Org, Action: "batch.create", Target: b.ID, Detail: map[string]any{"types": strings.Join(b.Types, " "),
 			"names": b.Names, "devices": b.Most, "expires": b.Expires.Format(time.RFC3339), "description": b.Description}}
 		for _, typ := range b.Types {
 			if _, err := records.ReadType(ctx, tx, b.Org, typ); err != nil {
@@ -152,16 +152,16 @@ func (r *Service) CreateBatch(ctx context.Context, a core.Actor, b Batch, life t
 			}
 		}
 		const prune = `DELETE FROM enrolment_batch WHERE org = $1 AND expires_at < $2`
-		if _, err := tx.ExecContext(ctx, prune, b.Org, core.Micros(b.Created.Add(-keepBatch))); err != nil {
+		if _, err := tx.ExecContext(ctx, prune, b.Org, iam.Micros(b.Created.Add(-keepBatch))); err != nil {
 			return e, fmt.Errorf("delete old batches: %w", err)
 		}
-		if err := core.CheckRoom(ctx, tx, b.Org, "enrolment_batch", maxBatches); err != nil {
+		if err := iam.CheckRoom(ctx, tx, b.Org, "enrolment_batch", maxBatches); err != nil {
 			return e, err
 		}
 		const q = `INSERT INTO enrolment_batch (org, id, description, types, names, most, token_hash, maker_kind, maker, created_at, expires_at)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
 		_, err := tx.ExecContext(ctx, q, b.Org, b.ID, b.Description, strings.Join(b.Types, " "), b.Names, b.Most,
-			tokens.FindHash(r.core.Ring, "enrolment", token), int64(b.Maker.Kind), b.Maker.ID, core.Micros(b.Created), core.Micros(b.Expires))
+			tokens.FindHash(r.core.Ring, "enrolment", token), int64(b.Maker.Kind), b.Maker.ID, iam.Micros(b.Created), iam.Micros(b.Expires))
 		return e, errs.While("insert batch", err)
 	})
 	if err != nil {
@@ -172,7 +172,7 @@ func (r *Service) CreateBatch(ctx context.Context, a core.Actor, b Batch, life t
 
 // Batches lists the batches of an organisation, the latest first, and those that
 // ended lately.
-func (r *Service) Batches(ctx context.Context, a core.Actor, org auth.OrgID) ([]Batch, error) {
+func (r *Service) Batches(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Batch, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -181,11 +181,11 @@ func (r *Service) Batches(ctx context.Context, a core.Actor, org auth.OrgID) ([]
 		return nil, err
 	}
 	const q = `SELECT ` + batchColumns + ` FROM enrolment_batch WHERE org = $1 ORDER BY id DESC LIMIT $2`
-	return core.List[Batch](ctx, r.core, q, org, maxBatches)
+	return iam.List[Batch](ctx, r.core, q, org, maxBatches)
 }
 
 // EndBatch has nobody enrol with a batch any more. Who has stays.
-func (r *Service) EndBatch(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+func (r *Service) EndBatch(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceCredential)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -193,11 +193,11 @@ func (r *Service) EndBatch(ctx context.Context, a core.Actor, org auth.OrgID, id
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "batch.end", Target: id, Renew: []auth.Principal{{Org: org}}}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "batch.end", Target: id, Renew: []auth.Principal{{Org: org}}}
 		const q = `UPDATE enrolment_batch SET ended_at = $3 WHERE org = $1 AND id = $2 AND ended_at = 0`
-		res, err := tx.ExecContext(ctx, q, org, id, core.Micros(r.core.Now()))
-		return e, core.Found(res, err, noBatch(id))
+		res, err := tx.ExecContext(ctx, q, org, id, iam.Micros(r.core.Now()))
+		return e, iam.Found(res, err, noBatch(id))
 	})
 }
 
@@ -209,15 +209,15 @@ type BatchUse struct {
 }
 
 // ScanRow reads the value from a database row.
-func (u *BatchUse) ScanRow(row core.Scanner) error {
+func (u *BatchUse) ScanRow(row iam.Scanner) error {
 	var at int64
 	err := row.Scan(&u.Device.Type, &u.Device.ID, &at, &u.Address)
-	u.At = core.FromMicros(at)
+	u.At = iam.FromMicros(at)
 	return err
 }
 
 // BatchUses lists the devices that enrolled with a batch.
-func (r *Service) BatchUses(ctx context.Context, a core.Actor, org auth.OrgID, id string, p core.Page) ([]BatchUse, string, error) {
+func (r *Service) BatchUses(ctx context.Context, a iam.Actor, org auth.OrgID, id string, p iam.Page) ([]BatchUse, string, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -234,7 +234,7 @@ func (r *Service) BatchUses(ctx context.Context, a core.Actor, org auth.OrgID, i
 		return nil, "", err
 	}
 	err = r.core.View(ctx, func(tx *store.Tx) error {
-		_, err := core.One[Batch](tx.QueryRowContext(ctx, `SELECT `+batchColumns+` FROM enrolment_batch WHERE org = $1 AND id = $2`, org, id), noBatch(id))
+		_, err := iam.One[Batch](tx.QueryRowContext(ctx, `SELECT `+batchColumns+` FROM enrolment_batch WHERE org = $1 AND id = $2`, org, id), noBatch(id))
 		return err
 	})
 	if err != nil {
@@ -242,11 +242,11 @@ func (r *Service) BatchUses(ctx context.Context, a core.Actor, org auth.OrgID, i
 	}
 	const q = `SELECT type, device, used_at, address FROM enrolment_batch_device
 		WHERE org = $1 AND batch = $2 AND (type, device) > ($3, $4) ORDER BY type, device LIMIT $5`
-	all, err := core.List[BatchUse](ctx, r.core, q, org, id, key[0], key[1], size+1)
+	all, err := iam.List[BatchUse](ctx, r.core, q, org, id, key[0], key[1], size+1)
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(u BatchUse) string { return core.Cursor("batch", u.Device.Type, u.Device.ID) })
+	all, next := iam.Cut(all, size, func(u BatchUse) string { return iam.Cursor("batch", u.Device.Type, u.Device.ID) })
 	return all, next, nil
 }
 

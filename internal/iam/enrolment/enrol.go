@@ -12,9 +12,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -34,12 +34,12 @@ const (
 
 // CreateEnrolment returns a token with which one device gets its certificate
 // once. ttl is between MinEnrolment and MaxEnrolment; 0 is DefaultEnrolment.
-func (r *Service) CreateEnrolment(ctx context.Context, a core.Actor, org auth.OrgID, typ, id string, ttl time.Duration) (secret.String, error) {
+func (r *Service) CreateEnrolment(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string, ttl time.Duration) (secret.String, error) {
 	if ttl == 0 {
 		ttl = DefaultEnrolment
 	}
 	token := tokens.NewToken()
-	err := devices.Change(ctx, r.devices, a, rbac.DeviceCredential, org, typ, id, "enrolment.create", func(tx *store.Tx, _ records.Device, e *core.Effect) error {
+	err := devices.Change(ctx, r.devices, a, rbac.DeviceCredential, org, typ, id, "enrolment.create", func(tx *store.Tx, _ records.Device, e *iam.Effect) error {
 		if ttl < MinEnrolment || ttl > MaxEnrolment {
 			return errs.E(errs.Invalid, "ttl must be between %v and %v, is %v", MinEnrolment, MaxEnrolment, ttl)
 		}
@@ -52,12 +52,12 @@ func (r *Service) CreateEnrolment(ctx context.Context, a core.Actor, org auth.Or
 		e.Detail = map[string]any{"enrolment": uid, "expires": now.Add(ttl).Format(time.RFC3339)}
 		// Tokens that ran out stay for a day, so that their owner learns why.
 		const prune = `DELETE FROM enrolment WHERE expires_at < $1`
-		if _, err := tx.ExecContext(ctx, prune, core.Micros(now.Add(-24*time.Hour))); err != nil {
+		if _, err := tx.ExecContext(ctx, prune, iam.Micros(now.Add(-24*time.Hour))); err != nil {
 			return fmt.Errorf("delete old enrolments: %w", err)
 		}
 		const q = `INSERT INTO enrolment (id, org, type, device, token_hash, created_at, expires_at)
 			VALUES ($1, $2, $3, $4, $5, $6, $7)`
-		_, err = tx.ExecContext(ctx, q, uid, org, typ, id, tokens.FindHash(r.core.Ring, "enrolment", token), core.Micros(now), core.Micros(now.Add(ttl)))
+		_, err = tx.ExecContext(ctx, q, uid, org, typ, id, tokens.FindHash(r.core.Ring, "enrolment", token), iam.Micros(now), iam.Micros(now.Add(ttl)))
 		return errs.While("insert enrolment", err)
 	})
 	if err != nil {
@@ -103,10 +103,10 @@ func (r *Service) readVoucher(ctx context.Context, tx *store.Tx, k VoucherKey) (
 	const q = `SELECT id, org, type, device, expires_at, key_hash FROM enrolment`
 	err := tx.QueryRowContext(ctx, q+where, args...).Scan(&v.ID, &v.Org, &v.device.Type, &v.device.ID, &expires, &v.bound)
 	if !errors.Is(err, sql.ErrNoRows) {
-		v.Expires = core.FromMicros(expires)
+		v.Expires = iam.FromMicros(expires)
 		return v, errs.While("read enrolment", err)
 	}
-	b, err := core.One[Batch](tx.QueryRowContext(ctx, `SELECT `+batchColumns+` FROM enrolment_batch`+where, args...), errNoVoucher)
+	b, err := iam.One[Batch](tx.QueryRowContext(ctx, `SELECT `+batchColumns+` FROM enrolment_batch`+where, args...), errNoVoucher)
 	if err != nil {
 		return v, err
 	}
@@ -149,7 +149,7 @@ func FindVoucher(ctx context.Context, r *Service, k VoucherKey, name records.Dev
 		return v, who, err
 	}
 	from.Principal, from.Makers = who, v.makers
-	return v, who, core.Outage.Wrap(r.access.Unlocked(ctx, from))
+	return v, who, iam.Outage.Wrap(r.access.Unlocked(ctx, from))
 }
 
 // Enrol exchanges an enrolment token and a certificate request for a
@@ -167,7 +167,7 @@ func (r *Service) Enrol(ctx context.Context, token secret.String, name records.D
 
 // Redeem exchanges an enrolment token for a certificate.
 func Redeem(ctx context.Context, r *Service, k VoucherKey, name records.DeviceName, csr *x509.CertificateRequest, address string) ([]*x509.Certificate, error) {
-	v, who, err := FindVoucher(ctx, r, k, name, access.LockedActor(core.Actor{Address: address}, ""))
+	v, who, err := FindVoucher(ctx, r, k, name, access.LockedActor(iam.Actor{Address: address}, ""))
 	var d records.Device
 	if err == nil {
 		d, err = r.bindVoucher(ctx, k, name, csr, address)
@@ -179,7 +179,7 @@ func Redeem(ctx context.Context, r *Service, k VoucherKey, name records.DeviceNa
 	if err != nil {
 		return nil, err
 	}
-	return certificates.Certify(ctx, r.certificates, core.Actor{Principal: d.Principal(), Address: address}, csr, certificates.Descent{Line: v.ID, Generation: 1})
+	return certificates.Certify(ctx, r.certificates, iam.Actor{Principal: d.Principal(), Address: address}, csr, certificates.Descent{Line: v.ID, Generation: 1})
 }
 
 // whose says for the record whom a refusal concerns.
@@ -197,8 +197,8 @@ func (r *Service) bindVoucher(ctx context.Context, k VoucherKey, name records.De
 	key := sha256.Sum256(csr.RawSubjectPublicKeyInfo)
 	var d records.Device
 	var f tokens.Fresh // for a device that is made: it has a token, which nobody knows
-	err := r.core.Change(store.ForAll(ctx), core.Actor{Address: address}, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "enrolment.use"}
+	err := r.core.Change(store.ForAll(ctx), iam.Actor{Address: address}, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "enrolment.use"}
 		v, err := r.readVoucher(ctx, tx, k) // it may have ended since
 		if err == nil {
 			name, err = v.holder(name, r.core.Now())
@@ -223,7 +223,7 @@ func (r *Service) bindVoucher(ctx context.Context, k VoucherKey, name records.De
 }
 
 // bindEnrolment gives a token for one device to a key.
-func bindEnrolment(ctx context.Context, tx *store.Tx, v voucher, key []byte, e *core.Effect) (records.Device, error) {
+func bindEnrolment(ctx context.Context, tx *store.Tx, v voucher, key []byte, e *iam.Effect) (records.Device, error) {
 	if v.bound != nil && !bytes.Equal(v.bound, key) {
 		return records.Device{}, errs.E(errs.Conflict, "this enrolment token was already used with another key; ask for a new one")
 	}
@@ -240,7 +240,7 @@ func bindEnrolment(ctx context.Context, tx *store.Tx, v voucher, key []byte, e *
 }
 
 // claimName gives a name to the key that comes first for it, and makes the device.
-func (r *Service) claimName(ctx context.Context, tx *store.Tx, b Batch, name records.DeviceName, key []byte, f tokens.Fresh, address string, e *core.Effect) (records.Device, error) {
+func (r *Service) claimName(ctx context.Context, tx *store.Tx, b Batch, name records.DeviceName, key []byte, f tokens.Fresh, address string, e *iam.Effect) (records.Device, error) {
 	const find = `SELECT c.key_hash, COALESCE(d.uid, '') = c.uid FROM enrolment_batch_device c
 		LEFT JOIN device d ON d.org = c.org AND d.type = c.type AND d.id = c.device
 		WHERE c.org = $1 AND c.batch = $2 AND c.type = $3 AND c.device = $4`
@@ -262,7 +262,7 @@ func (r *Service) claimName(ctx context.Context, tx *store.Tx, b Batch, name rec
 }
 
 // makeClaimed makes a device that enrols with a batch.
-func (r *Service) makeClaimed(ctx context.Context, tx *store.Tx, b Batch, name records.DeviceName, key []byte, f tokens.Fresh, address string, e *core.Effect) (records.Device, error) {
+func (r *Service) makeClaimed(ctx context.Context, tx *store.Tx, b Batch, name records.DeviceName, key []byte, f tokens.Fresh, address string, e *iam.Effect) (records.Device, error) {
 	o, err := records.ReadOrg(ctx, tx, b.Org)
 	if err != nil {
 		return records.Device{}, err
@@ -272,7 +272,7 @@ func (r *Service) makeClaimed(ctx context.Context, tx *store.Tx, b Batch, name r
 	}
 	const take = `UPDATE enrolment_batch SET used = used + 1 WHERE org = $1 AND id = $2 AND used < most AND ended_at = 0`
 	res, err := tx.ExecContext(ctx, take, b.Org, b.ID)
-	if err := core.Found(res, err, errs.E(errs.Exhausted, "this enrolment token was for %d devices, which have enrolled; ask for a new one", b.Most)); err != nil {
+	if err := iam.Found(res, err, errs.E(errs.Exhausted, "this enrolment token was for %d devices, which have enrolled; ask for a new one", b.Most)); err != nil {
 		return records.Device{}, err
 	}
 	d, err := devices.Insert(ctx, r.devices, tx, records.Device{Org: b.Org, Type: name.Type, ID: name.ID, Maker: b.Maker}, f)
@@ -282,6 +282,6 @@ func (r *Service) makeClaimed(ctx context.Context, tx *store.Tx, b Batch, name r
 	e.Detail, e.Affected = map[string]any{"batch": b.ID, "again": false, "class": d.Class}, d.Affected()
 	const q = `INSERT INTO enrolment_batch_device (org, batch, type, device, uid, key_hash, used_at, address)
 		SELECT org, $4, type, id, uid, $5, $6, $7 FROM device WHERE org = $1 AND type = $2 AND id = $3`
-	_, err = tx.ExecContext(ctx, q, b.Org, d.Type, d.ID, b.ID, key, core.Micros(r.core.Now()), core.Clip(address))
+	_, err = tx.ExecContext(ctx, q, b.Org, d.Type, d.ID, b.ID, key, iam.Micros(r.core.Now()), iam.Clip(address))
 	return d, errs.While("insert use of batch", err)
 }

@@ -3,9 +3,9 @@
 package enrolment
 
 import (
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -13,7 +13,7 @@ import (
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core         *core.Core
+	core         *iam.Core
 	tokens       *tokens.Maker
 	refusals     *refusals.Service
 	access       *access.Guard
@@ -23,7 +23,7 @@ type Service struct {
 
 // New returns a Service that works on the store of c.
 func New(
-	c *core.Core,
+	c *iam.Core,
 	tokens *tokens.Maker,
 	refusals *refusals.Service,
 	access *access.Guard,

@@ -17,7 +17,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -51,12 +51,12 @@ type ServerCertificate struct {
 const serverCertificateColumns = `org, id, sealed_key, request, chain, created_at, changed_at`
 
 // ScanRow reads the value from a database row.
-func (c *ServerCertificate) ScanRow(row core.Scanner) error {
+func (c *ServerCertificate) ScanRow(row iam.Scanner) error {
 	var created, changed int64
 	if err := row.Scan(&c.Org, &c.ID, &c.sealed, &c.Request, &c.der, &created, &changed); err != nil {
 		return err
 	}
-	c.Created, c.Changed = core.FromMicros(created), core.FromMicros(changed)
+	c.Created, c.Changed = iam.FromMicros(created), iam.FromMicros(changed)
 	if len(c.Request) == 0 {
 		c.Request = nil
 	}
@@ -68,7 +68,7 @@ func (c *ServerCertificate) ScanRow(row core.Scanner) error {
 }
 
 func noServerCertificate(id string) error {
-	return errs.E(errs.NotFound, "server certificate %q not found", core.Clip(id))
+	return errs.E(errs.NotFound, "server certificate %q not found", iam.Clip(id))
 }
 
 func serverKeyPurpose(org auth.OrgID, id string) string {
@@ -77,14 +77,14 @@ func serverKeyPurpose(org auth.OrgID, id string) string {
 
 // RequestServerCertificate makes a key, and a request for the names of an
 // organisation that an authority of its choice signs.
-func (r *Service) RequestServerCertificate(ctx context.Context, a core.Actor, org auth.OrgID) (ServerCertificate, error) {
+func (r *Service) RequestServerCertificate(ctx context.Context, a iam.Actor, org auth.OrgID) (ServerCertificate, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
 	if err != nil {
 		return ServerCertificate{}, err
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return ServerCertificate{}, core.Outage.Wrap(fmt.Errorf("make key: %w", err))
+		return ServerCertificate{}, iam.Outage.Wrap(fmt.Errorf("make key: %w", err))
 	}
 	c := ServerCertificate{Org: org}
 	err = r.insertServerCertificate(ctx, a, &c, "server-certificate.request", func(names []string) ([]byte, error) {
@@ -100,7 +100,7 @@ func (r *Service) RequestServerCertificate(ctx context.Context, a core.Actor, or
 
 // UploadServerCertificate takes a certificate chain and its key, both PEM, into
 // use for those names of an organisation that the certificate is for.
-func (r *Service) UploadServerCertificate(ctx context.Context, a core.Actor, org auth.OrgID, chain []byte, key secret.String) (ServerCertificate, error) {
+func (r *Service) UploadServerCertificate(ctx context.Context, a iam.Actor, org auth.OrgID, chain []byte, key secret.String) (ServerCertificate, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
 	if err != nil {
 		return ServerCertificate{}, err
@@ -124,20 +124,20 @@ func (r *Service) UploadServerCertificate(ctx context.Context, a core.Actor, org
 
 // insertServerCertificate stores c with the key, in PKCS #8, that make returns for
 // the names of its organisation.
-func (r *Service) insertServerCertificate(ctx context.Context, a core.Actor, c *ServerCertificate, action string, make func(names []string) ([]byte, error)) error {
+func (r *Service) insertServerCertificate(ctx context.Context, a iam.Actor, c *ServerCertificate, action string, make func(names []string) ([]byte, error)) error {
 	var err error
 	if c.ID, err = tokens.NewUID(); err != nil {
 		return err
 	}
 	c.Created = r.core.Now()
 	c.Changed = c.Created
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: c.Org, Action: action, Target: c.ID, Certificates: true}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: c.Org, Action: action, Target: c.ID, Certificates: true}
 		names, err := r.serverNames(ctx, tx, c.Org)
 		if err != nil {
 			return e, err
 		}
-		if err := core.CheckRoom(ctx, tx, c.Org, "org_server_certificate", MaxServerCertificates); err != nil {
+		if err := iam.CheckRoom(ctx, tx, c.Org, "org_server_certificate", MaxServerCertificates); err != nil {
 			return e, err
 		}
 		pkcs8, err := make(names)
@@ -150,7 +150,7 @@ func (r *Service) insertServerCertificate(ctx context.Context, a core.Actor, c *
 		}
 		e.Detail = c.detail()
 		const q = `INSERT INTO org_server_certificate (` + serverCertificateColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7)`
-		_, err = tx.ExecContext(ctx, q, c.Org, c.ID, c.sealed, orEmpty(c.Request), orEmpty(c.der), core.Micros(c.Created), core.Micros(c.Changed))
+		_, err = tx.ExecContext(ctx, q, c.Org, c.ID, c.sealed, orEmpty(c.Request), orEmpty(c.der), iam.Micros(c.Created), iam.Micros(c.Changed))
 		return e, errs.While("insert server certificate", err)
 	})
 	return err
@@ -170,7 +170,7 @@ func (c *ServerCertificate) detail() map[string]any {
 	}
 	leaf := c.Chain[0]
 	return map[string]any{"signed": true, "names": strings.Join(c.Names, " "), "serial": leaf.SerialNumber.Text(16),
-		"issuer": core.Clip(leaf.Issuer.String()), "ends": leaf.NotAfter.UTC().Format(time.RFC3339)}
+		"issuer": iam.Clip(leaf.Issuer.String()), "ends": leaf.NotAfter.UTC().Format(time.RFC3339)}
 }
 
 // take makes chain, in DER, the chain of c.
@@ -207,14 +207,14 @@ func (c *ServerCertificate) shownFor(names []string) error {
 
 // CompleteServerCertificate takes the chain (PEM) that an authority made from a
 // request into use, or another one for the same key.
-func (r *Service) CompleteServerCertificate(ctx context.Context, a core.Actor, org auth.OrgID, id string, chain []byte) (ServerCertificate, error) {
+func (r *Service) CompleteServerCertificate(ctx context.Context, a iam.Actor, org auth.OrgID, id string, chain []byte) (ServerCertificate, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
 	if err != nil {
 		return ServerCertificate{}, err
 	}
 	var c ServerCertificate
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "server-certificate.complete", Target: id, Certificates: true}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "server-certificate.complete", Target: id, Certificates: true}
 		names, err := r.serverNames(ctx, tx, org)
 		if err != nil {
 			return e, err
@@ -241,7 +241,7 @@ func (r *Service) CompleteServerCertificate(ctx context.Context, a core.Actor, o
 		}
 		c.Changed = r.core.Now()
 		e.Detail = c.detail()
-		_, err = tx.ExecContext(ctx, `UPDATE org_server_certificate SET chain = $3, changed_at = $4 WHERE org = $1 AND id = $2`, org, id, c.der, core.Micros(c.Changed))
+		_, err = tx.ExecContext(ctx, `UPDATE org_server_certificate SET chain = $3, changed_at = $4 WHERE org = $1 AND id = $2`, org, id, c.der, iam.Micros(c.Changed))
 		return e, errs.While("update server certificate", err)
 	})
 	return c, err
@@ -249,12 +249,12 @@ func (r *Service) CompleteServerCertificate(ctx context.Context, a core.Actor, o
 
 func readServerCertificate(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (ServerCertificate, error) {
 	const q = `SELECT ` + serverCertificateColumns + ` FROM org_server_certificate WHERE org = $1 AND id = $2`
-	return core.One[ServerCertificate](tx.QueryRowContext(ctx, q, org, id), noServerCertificate(id))
+	return iam.One[ServerCertificate](tx.QueryRowContext(ctx, q, org, id), noServerCertificate(id))
 }
 
 // ServerCertificates lists the server certificates of an organisation, and its
 // names.
-func (r *Service) ServerCertificates(ctx context.Context, a core.Actor, org auth.OrgID) (all []ServerCertificate, names []string, err error) {
+func (r *Service) ServerCertificates(ctx context.Context, a iam.Actor, org auth.OrgID) (all []ServerCertificate, names []string, err error) {
 	ctx, err = r.access.Permit(ctx, a, org, rbac.NetworkRead)
 	if err != nil {
 		return nil, nil, err
@@ -267,7 +267,7 @@ func (r *Service) ServerCertificates(ctx context.Context, a core.Actor, org auth
 		return nil, nil, err
 	}
 	const q = `SELECT ` + serverCertificateColumns + ` FROM org_server_certificate WHERE org = $1 ORDER BY created_at, id`
-	if all, err = core.List[ServerCertificate](ctx, r.core, q, org); err != nil {
+	if all, err = iam.List[ServerCertificate](ctx, r.core, q, org); err != nil {
 		return nil, nil, err
 	}
 	for i := range all {
@@ -278,14 +278,14 @@ func (r *Service) ServerCertificates(ctx context.Context, a core.Actor, org auth
 
 // DeleteServerCertificate has the server show a certificate no more, and forgets
 // its key.
-func (r *Service) DeleteServerCertificate(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+func (r *Service) DeleteServerCertificate(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		res, err := tx.ExecContext(ctx, `DELETE FROM org_server_certificate WHERE org = $1 AND id = $2`, org, id)
-		return core.Effect{Org: org, Action: "server-certificate.delete", Target: id, Certificates: true}, core.Found(res, err, noServerCertificate(id))
+		return iam.Effect{Org: org, Action: "server-certificate.delete", Target: id, Certificates: true}, iam.Found(res, err, noServerCertificate(id))
 	})
 }
 
@@ -295,7 +295,7 @@ func (r *Service) ShownCertificates(ctx context.Context) ([]servercert.OfOrg, er
 	ctx = store.ForAll(ctx)
 	const q = `SELECT c.org, c.id, c.sealed_key, c.request, c.chain, c.created_at, c.changed_at FROM org_server_certificate c JOIN org o ON o.id = c.org
 		WHERE NOT o.disabled ORDER BY c.org, c.changed_at DESC, c.id`
-	all, err := core.List[ServerCertificate](ctx, r.core, q)
+	all, err := iam.List[ServerCertificate](ctx, r.core, q)
 	if err != nil {
 		return nil, err
 	}
@@ -346,7 +346,7 @@ func (r *Service) serverNames(ctx context.Context, tx *store.Tx, org auth.OrgID)
 	if err != nil {
 		return nil, fmt.Errorf("list names: %w", err)
 	}
-	return names, core.Each(rows, func() error {
+	return names, iam.Each(rows, func() error {
 		names = append(names, "")
 		return errs.While("read name", rows.Scan(&names[len(names)-1]))
 	})

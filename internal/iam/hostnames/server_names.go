@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
@@ -16,13 +16,13 @@ import (
 const maxServerNames = 50 // of an organisation
 
 func noServerName(name string) error {
-	return errs.E(errs.NotFound, "name %q not found", core.Clip(name))
+	return errs.E(errs.NotFound, "name %q not found", iam.Clip(name))
 }
 
 // GiveServerName gives an organisation a host name of its own: its clients may ask
 // for it, others may not, and the organisation may have a certificate for it. Only
 // an administrator knows whose a name is.
-func (r *Service) GiveServerName(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
+func (r *Service) GiveServerName(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
 	if err := a.MayAdminister(); err != nil {
 		return err
 	}
@@ -33,15 +33,15 @@ func (r *Service) GiveServerName(ctx context.Context, a core.Actor, org auth.Org
 	if r.ownName(name) {
 		return errs.E(errs.Invalid, "name: %q is reserved for the installation or for an organisation's id", name)
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "server-name.give", Target: name, Certificates: true, Names: true}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "server-name.give", Target: name, Certificates: true, Names: true}
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return e, err
 		}
-		if err := core.CheckRoom(ctx, tx, org, "org_server_name", maxServerNames); err != nil {
+		if err := iam.CheckRoom(ctx, tx, org, "org_server_name", maxServerNames); err != nil {
 			return e, err
 		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO org_server_name (name, org, created_at) VALUES ($1, $2, $3)`, name, org, core.Micros(r.core.Now()))
+		_, err := tx.ExecContext(ctx, `INSERT INTO org_server_name (name, org, created_at) VALUES ($1, $2, $3)`, name, org, iam.Micros(r.core.Now()))
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "name: %q is given already", name)
 		}
@@ -50,13 +50,13 @@ func (r *Service) GiveServerName(ctx context.Context, a core.Actor, org auth.Org
 }
 
 // TakeServerName takes a host name from an organisation.
-func (r *Service) TakeServerName(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
+func (r *Service) TakeServerName(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
 	if err := a.MayAdminister(); err != nil {
 		return err
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		res, err := tx.ExecContext(ctx, `DELETE FROM org_server_name WHERE org = $1 AND name = $2`, org, strings.ToLower(name))
-		return core.Effect{Org: org, Action: "server-name.take", Target: name, Certificates: true, Names: true}, core.Found(res, err, noServerName(name))
+		return iam.Effect{Org: org, Action: "server-name.take", Target: name, Certificates: true, Names: true}, iam.Found(res, err, noServerName(name))
 	})
 }
 
@@ -68,7 +68,7 @@ func checkServerName(s string) error {
 		bad = bad || l == "" || len(l) > 63 || l[0] == '-' || l[len(l)-1] == '-' || strings.Trim(l, "abcdefghijklmnopqrstuvwxyz0123456789-") != ""
 	}
 	if bad {
-		return errs.E(errs.Invalid, "name: %q is not a host name such as mqtt.example.org", core.Clip(s))
+		return errs.E(errs.Invalid, "name: %q is not a host name such as mqtt.example.org", iam.Clip(s))
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func OrgNamed(ctx context.Context, r *Service, name string) (auth.OrgID, bool, e
 				return fmt.Errorf("list names: %w", err)
 			}
 			clear(m)
-			return core.Each(rows, func() error {
+			return iam.Each(rows, func() error {
 				var name string
 				var org auth.OrgID
 				err := rows.Scan(&name, &org)

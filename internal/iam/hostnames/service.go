@@ -2,29 +2,29 @@
 package hostnames
 
 import (
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core   *core.Core
+	core   *iam.Core
 	access *access.Guard
 	domain string   // the installation's DNS name, in lower case
 	names  []string // its other names
 
-	given core.OrgCache[givenNames] // all of them, under the organisation ""
+	given iam.OrgCache[givenNames] // all of them, under the organisation ""
 }
 
 // New returns a Service that works on the store of c.
-func New(c *core.Core, access *access.Guard, domain string, names []string) *Service {
+func New(c *iam.Core, access *access.Guard, domain string, names []string) *Service {
 	r := &Service{core: c, access: access, domain: domain, names: names}
 	c.OnChange(r.forget)
 	return r
 }
 
 // forget drops the cached rows that e made stale.
-func (r *Service) forget(e core.Effect) {
+func (r *Service) forget(e iam.Effect) {
 	if e.Names {
 		r.given.Clear()
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -49,7 +49,7 @@ type keptAnswer struct {
 
 const answerPurpose = "kept answer"
 
-func (r *Service) answerID(a core.Actor, q Repeatable) []byte {
+func (r *Service) answerID(a iam.Actor, q Repeatable) []byte {
 	p := a.Principal
 	scope := fmt.Sprint(p.Kind, a.Scoped, a.Scope)
 	return r.core.Ring.MAC(answerPurpose, []byte(p.Org), []byte(scope), []byte(p.ID), []byte(a.Within), []byte(q.Key))
@@ -57,7 +57,7 @@ func (r *Service) answerID(a core.Actor, q Repeatable) []byte {
 
 // BeginRepeatable returns the answer to q if it was carried out already, and otherwise nil: then
 // it is carried out now, with the request number of a, and EndRepeatable must be called.
-func (r *Service) BeginRepeatable(ctx context.Context, a core.Actor, q Repeatable) (answer []byte, err error) {
+func (r *Service) BeginRepeatable(ctx context.Context, a iam.Actor, q Repeatable) (answer []byte, err error) {
 	var h rbac.Holder
 	if q.Org != "" {
 		if h, err = r.access.Holder(ctx, a, q.Org); err == nil {
@@ -76,7 +76,7 @@ func (r *Service) BeginRepeatable(ctx context.Context, a core.Actor, q Repeatabl
 		tx.Raise(store.Urgent) // the request may be a lock or a revocation
 		sealed = nil
 		now := r.core.Now()
-		if _, err := tx.ExecContext(ctx, `DELETE FROM kept_answer WHERE begun_at < $1`, core.Micros(now.Add(-KeepAnswers))); err != nil {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM kept_answer WHERE begun_at < $1`, iam.Micros(now.Add(-KeepAnswers))); err != nil {
 			return fmt.Errorf("forget answers: %w", err)
 		}
 		var before, stored []byte
@@ -86,7 +86,7 @@ func (r *Service) BeginRepeatable(ctx context.Context, a core.Actor, q Repeatabl
 		switch {
 		case errors.Is(err, sql.ErrNoRows):
 			const begin = `INSERT INTO kept_answer (id, org, asked, request, begun_at) VALUES ($1, $2, $3, $4, $5)`
-			_, err = tx.ExecContext(ctx, begin, id, sql.NullString{String: string(q.Org), Valid: q.Org != ""}, asked, a.RequestID, core.Micros(now))
+			_, err = tx.ExecContext(ctx, begin, id, sql.NullString{String: string(q.Org), Valid: q.Org != ""}, asked, a.RequestID, iam.Micros(now))
 			if store.IsUnique(err) { // somebody was faster
 				return errAtWork
 			}
@@ -98,7 +98,7 @@ func (r *Service) BeginRepeatable(ctx context.Context, a core.Actor, q Repeatabl
 		case stored != nil:
 			sealed = stored
 			return nil
-		case now.Sub(core.FromMicros(begun)) < AtWork:
+		case now.Sub(iam.FromMicros(begun)) < AtWork:
 			return errAtWork
 		}
 		done, err := audit.Done(ctx, tx, request)
@@ -108,23 +108,23 @@ func (r *Service) BeginRepeatable(ctx context.Context, a core.Actor, q Repeatabl
 		if done {
 			return errs.E(errs.Conflict, "the request succeeded, but its answer was lost when the server stopped; what it created exists, and can get a new token or password")
 		}
-		_, err = tx.ExecContext(ctx, `UPDATE kept_answer SET request = $2, begun_at = $3 WHERE id = $1`, id, a.RequestID, core.Micros(now))
+		_, err = tx.ExecContext(ctx, `UPDATE kept_answer SET request = $2, begun_at = $3 WHERE id = $1`, id, a.RequestID, iam.Micros(now))
 		return errs.While("keep request", err)
 	})
 	if err != nil || sealed == nil {
-		return nil, core.Outage.Wrap(err)
+		return nil, iam.Outage.Wrap(err)
 	}
 	return r.openAnswer(a, h, sealed)
 }
 
-func (r *Service) openAnswer(a core.Actor, h rbac.Holder, sealed []byte) ([]byte, error) {
+func (r *Service) openAnswer(a iam.Actor, h rbac.Holder, sealed []byte) ([]byte, error) {
 	text, err := r.core.Ring.Open(answerPurpose, sealed)
 	var k keptAnswer
 	if err == nil {
 		err = json.Unmarshal(text, &k)
 	}
 	if err != nil {
-		return nil, core.Outage.Wrap(fmt.Errorf("open answer: %w", err))
+		return nil, iam.Outage.Wrap(fmt.Errorf("open answer: %w", err))
 	}
 	less := k.Admin && !a.Admin
 	for _, had := range k.Rights {
@@ -138,7 +138,7 @@ func (r *Service) openAnswer(a core.Actor, h rbac.Holder, sealed []byte) ([]byte
 
 // EndRepeatable keeps the answer to q, which BeginRepeatable let a carry out. One that refused, and changed
 // nothing, is not kept: q may be tried again.
-func (r *Service) EndRepeatable(ctx context.Context, a core.Actor, q Repeatable, answer []byte, refused bool) error {
+func (r *Service) EndRepeatable(ctx context.Context, a iam.Actor, q Repeatable, answer []byte, refused bool) error {
 	k := keptAnswer{Admin: a.Admin, Answer: answer}
 	if q.Org != "" {
 		h, err := r.access.Holder(ctx, a, q.Org)
@@ -153,10 +153,10 @@ func (r *Service) EndRepeatable(ctx context.Context, a core.Actor, q Repeatable,
 	}
 	sealed, err := r.core.Ring.Seal(answerPurpose, text)
 	if err != nil {
-		return core.Outage.Wrap(err)
+		return iam.Outage.Wrap(err)
 	}
 	id := r.answerID(a, q)
-	return core.Outage.Wrap(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return iam.Outage.Wrap(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		tx.Raise(store.Urgent)
 		keep := !refused
 		if refused {

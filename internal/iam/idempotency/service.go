@@ -3,17 +3,17 @@
 package idempotency
 
 import (
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core   *core.Core
+	core   *iam.Core
 	access *access.Guard
 }
 
 // New returns a Service that works on the store of c.
-func New(c *core.Core, access *access.Guard) *Service {
+func New(c *iam.Core, access *access.Guard) *Service {
 	return &Service{core: c, access: access}
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -64,7 +64,7 @@ func facts(ctx context.Context, tx *store.Tx, q string, args ...any) (map[key]st
 		return nil, err
 	}
 	all := map[key]string{}
-	return all, core.Each(rows, func() error {
+	return all, iam.Each(rows, func() error {
 		var k key
 		var v string
 		err := rows.Scan(&k.name, &k.parent, &v)
@@ -128,7 +128,7 @@ func (w writer) holder(ctx context.Context, s scope) (v value, err error) {
 		if m, err = w.access.Membership(ctx, w.tx, s.org, s.name); err == nil && !m.Holds {
 			err = sql.ErrNoRows
 		}
-		held, v.Until = access.RightsIn(m.Parts), core.Expiry(m.Until)
+		held, v.Until = access.RightsIn(m.Parts), iam.Expiry(m.Until)
 	case serviceFact:
 		var account records.Service
 		if account, err = records.ReadService(ctx, w.tx, s.org, s.name); err == nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/timeset"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -19,7 +19,7 @@ import (
 // It checks no permission.
 func (r *Service) FindCredential(ctx context.Context, org auth.OrgID, text string) (auth.Principal, error) {
 	text = strings.TrimSpace(text)
-	if err := core.CheckIdentifier("credential", text, 300); err != nil {
+	if err := iam.CheckIdentifier("credential", text, 300); err != nil {
 		return auth.Principal{}, err
 	}
 	kind, name, _ := strings.Cut(text, ":")
@@ -39,7 +39,7 @@ func (r *Service) FindCredential(ctx context.Context, org auth.OrgID, text strin
 		personFact:      known + `kind = 'person' AND name IN (SELECT id` + person + `)`,
 		"certificate":   `SELECT 'device:' || name FROM ca_certificate WHERE org = $1 AND serial = LOWER(REPLACE($2, ':', '')) AND kind IN (1, 2)`,
 	}
-	ctx, forms := core.ForOrg(ctx, org), "a device id, an API key, an MQTT user name, a member's e-mail address or a certificate's serial number"
+	ctx, forms := iam.ForOrg(ctx, org), "a device id, an API key, an MQTT user name, a member's e-mail address or a certificate's serial number"
 	if org == "" {
 		queries = map[string]string{personFact: `SELECT 'person:' || id || $1` + person}
 		ctx, forms = store.ForAll(ctx), "a person's id or e-mail address, since only people belong to several organisations"
@@ -62,10 +62,10 @@ func (r *Service) FindCredential(ctx context.Context, org auth.OrgID, text strin
 	case err != nil:
 		return auth.Principal{}, err
 	case len(found) == 0:
-		return auth.Principal{}, errs.E(errs.NotFound, "credential %q not found; give %s", core.Clip(text), forms)
+		return auth.Principal{}, errs.E(errs.NotFound, "credential %q not found; give %s", iam.Clip(text), forms)
 	case len(found) > 1:
 		slices.Sort(found)
-		return auth.Principal{}, errs.E(errs.Invalid, "credential %q is ambiguous; give one of %s", core.Clip(text), strings.Join(found, ", "))
+		return auth.Principal{}, errs.E(errs.Invalid, "credential %q is ambiguous; give one of %s", iam.Clip(text), strings.Join(found, ", "))
 	}
 	p, err := records.ParseWho(found[0])
 	p.Org = org
@@ -78,7 +78,7 @@ func (r *Service) PastOrgs(ctx context.Context, person string, since time.Time) 
 	const q = `SELECT id FROM org o WHERE EXISTS (SELECT 1 FROM rights_fact f
 		WHERE f.org = o.id AND kind = 'person' AND f.name = $1 AND (ended_at = 0 OR ended_at > $2)) ORDER BY id`
 	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		orgs, err = store.Column[string](ctx, tx, q, person, core.Micros(since))
+		orgs, err = store.Column[string](ctx, tx, q, person, iam.Micros(since))
 		return err
 	})
 	return orgs, err
@@ -90,10 +90,10 @@ func (r *Service) RightsKnownSince(ctx context.Context, org auth.OrgID) (time.Ti
 	const q = `SELECT created_at, COALESCE((SELECT MIN(began_at) FROM rights_fact WHERE org = $1 AND kind = 'start'), $2) FROM org WHERE id = $1`
 	var created, began int64
 	now := r.core.Now()
-	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
-		return core.NoRow(tx.QueryRowContext(ctx, q, org, core.Micros(now)).Scan(&created, &began), core.NoOrg(org))
+	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
+		return iam.NoRow(tx.QueryRowContext(ctx, q, org, iam.Micros(now)).Scan(&created, &began), iam.NoOrg(org))
 	})
-	if since := timeset.Later(core.FromMicros(began), now.Add(-Keep)); since.Sub(core.FromMicros(created)) > time.Minute {
+	if since := timeset.Later(iam.FromMicros(began), now.Add(-Keep)); since.Sub(iam.FromMicros(created)) > time.Minute {
 		return since, err
 	}
 	return time.Time{}, err

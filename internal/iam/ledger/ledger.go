@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -36,12 +36,12 @@ const (
 
 // A Service keeps the ledger of one store. It is safe for concurrent use.
 type Service struct {
-	core   *core.Core
+	core   *iam.Core
 	access *access.Guard
 }
 
 // New returns a Service that records every change made through c.
-func New(c *core.Core, guard *access.Guard) *Service {
+func New(c *iam.Core, guard *access.Guard) *Service {
 	r := &Service{c, guard}
 	c.Changed = r.record
 	return r
@@ -53,8 +53,8 @@ type scope struct {
 	kind, name, parent string
 }
 
-func (s scope) where() core.Statement {
-	var q core.Statement
+func (s scope) where() iam.Statement {
+	var q iam.Statement
 	q.And("org = %s AND kind = %s", s.org, s.kind)
 	if s.name != "" {
 		q.And("name = %s", s.name)
@@ -66,7 +66,7 @@ func (s scope) where() core.Statement {
 }
 
 // stale returns the facts that e may have changed.
-func stale(e core.Effect) (all []scope) {
+func stale(e iam.Effect) (all []scope) {
 	if e.Locks {
 		all = append(all, scope{org: e.Org, kind: lockFact})
 	}
@@ -110,7 +110,7 @@ func stale(e core.Effect) (all []scope) {
 }
 
 // record brings the facts that some changes touched up to date.
-func (r *Service) record(ctx context.Context, tx *store.Tx, did []core.Effect) error {
+func (r *Service) record(ctx context.Context, tx *store.Tx, did []iam.Effect) error {
 	w := writer{r, tx, r.core.Now()}
 	var scopes []scope
 	for _, e := range did {
@@ -142,7 +142,7 @@ func (r *Service) RecordRights(ctx context.Context) error {
 	var orgs []string
 	err := r.core.DB.Update(ctx, func(tx *store.Tx) (err error) {
 		now := r.core.Now()
-		if _, err := tx.ExecContext(ctx, `DELETE FROM rights_fact WHERE ended_at <> 0 AND ended_at < $1`, core.Micros(now.Add(-Keep))); err != nil {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM rights_fact WHERE ended_at <> 0 AND ended_at < $1`, iam.Micros(now.Add(-Keep))); err != nil {
 			return err
 		}
 		if orgs, err = store.Column[string](ctx, tx, `SELECT id FROM org`); err != nil {

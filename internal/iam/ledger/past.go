@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/timeset"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -74,12 +74,12 @@ func (x *replay) facts(s scope) []fact {
 		return all
 	}
 	q := s.where()
-	q.And("(ended_at = 0 OR ended_at > %s)", core.Micros(x.during.From))
+	q.And("(ended_at = 0 OR ended_at > %s)", iam.Micros(x.during.From))
 	rows, err := x.tx.QueryContext(x.ctx, `SELECT name, began_at, ended_at, value FROM rights_fact WHERE `+strings.Join(q.Where, " AND "), q.Args...)
 	if x.err = err; err != nil {
 		return nil
 	}
-	x.err = core.Each(rows, func() error {
+	x.err = iam.Each(rows, func() error {
 		var f fact
 		var began, ended int64
 		var text []byte
@@ -87,9 +87,9 @@ func (x *replay) facts(s scope) []fact {
 			return err
 		}
 		err := json.Unmarshal(text, &f.value)
-		until := core.Micros(x.during.Until)
+		until := iam.Micros(x.during.Until)
 		until = min(until, cmp.Or(ended, until), cmp.Or(f.Until, until))
-		f.when = timeset.Between(timeset.Later(core.FromMicros(began), x.during.From), core.FromMicros(until))
+		f.when = timeset.Between(timeset.Later(iam.FromMicros(began), x.during.From), iam.FromMicros(until))
 		all = append(all, f)
 		return err
 	})

@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -45,31 +45,31 @@ func ParseKind(s string) (string, error) {
 	if kind := "(" + s + ")"; isKind(kind) {
 		return kind, nil
 	}
-	return "", errs.E(errs.NotFound, "there are limits of devices, gateways and applications, not of %q", core.Clip(s))
+	return "", errs.E(errs.NotFound, "there are limits of devices, gateways and applications, not of %q", iam.Clip(s))
 }
 
 func isKind(typ string) bool { return typ == OfDevices || typ == OfGateways || typ == OfApplications }
 
 // OrgLimits returns what is set for an organisation.
-func (r *Service) OrgLimits(ctx context.Context, a core.Actor, org auth.OrgID) (Limits, error) {
-	return r.shownLimits(ctx, a, core.LimitKey{Org: org})
+func (r *Service) OrgLimits(ctx context.Context, a iam.Actor, org auth.OrgID) (Limits, error) {
+	return r.shownLimits(ctx, a, iam.LimitKey{Org: org})
 }
 
 // TypeLimits returns what is set for a device type, or for a kind of clients as
 // ParseKind calls it, and its organisation.
-func (r *Service) TypeLimits(ctx context.Context, a core.Actor, org auth.OrgID, typ string) (Limits, error) {
+func (r *Service) TypeLimits(ctx context.Context, a iam.Actor, org auth.OrgID, typ string) (Limits, error) {
 	if typ == "" {
 		return Limits{}, records.NoType(typ)
 	}
-	return r.shownLimits(ctx, a, core.LimitKey{Org: org, Type: typ})
+	return r.shownLimits(ctx, a, iam.LimitKey{Org: org, Type: typ})
 }
 
 // ClientLimits returns what is set for the organisation and the group of one client.
-func (r *Service) ClientLimits(ctx context.Context, a core.Actor, p auth.Principal) (Limits, error) {
-	return r.shownLimits(ctx, a, core.LimitKey{Org: p.Org, Type: p.LimitGroup()})
+func (r *Service) ClientLimits(ctx context.Context, a iam.Actor, p auth.Principal) (Limits, error) {
+	return r.shownLimits(ctx, a, iam.LimitKey{Org: p.Org, Type: p.LimitGroup()})
 }
 
-func (r *Service) shownLimits(ctx context.Context, a core.Actor, k core.LimitKey) (Limits, error) {
+func (r *Service) shownLimits(ctx context.Context, a iam.Actor, k iam.LimitKey) (Limits, error) {
 	ctx, err := r.access.Permit(ctx, a, k.Org, rbac.LimitRead)
 	if err != nil {
 		return Limits{}, err
@@ -85,7 +85,7 @@ func (r *Service) shownLimits(ctx context.Context, a core.Actor, k core.LimitKey
 // LimitEvents returns those of events, which are of org, that a may see: of who or,
 // with the zero who, of everybody. They name devices and clients, so that an operator
 // of the installation, who may see limits, does not see them.
-func (r *Service) LimitEvents(ctx context.Context, a core.Actor, org auth.OrgID, who auth.Principal, events []quota.Event) ([]quota.Event, error) {
+func (r *Service) LimitEvents(ctx context.Context, a iam.Actor, org auth.OrgID, who auth.Principal, events []quota.Event) ([]quota.Event, error) {
 	if _, err := r.access.Permit(ctx, a, org, rbac.LimitRead); err != nil {
 		return nil, err
 	}
@@ -107,20 +107,20 @@ func (r *Service) LimitEvents(ctx context.Context, a core.Actor, org auth.OrgID,
 // SetOrgLimits changes what is set for an organisation: each limit that change
 // names, to a value or, with nil, back to what holds for everybody. That is for
 // the operator, except that an organisation chooses what its full queues do.
-func (r *Service) SetOrgLimits(ctx context.Context, a core.Actor, org auth.OrgID, change map[string]any) (Limits, error) {
+func (r *Service) SetOrgLimits(ctx context.Context, a iam.Actor, org auth.OrgID, change map[string]any) (Limits, error) {
 	err := a.MayAdminister()
 	if _, policy := change[quota.ClientQueueFull.String()]; err != nil && policy && len(change) == 1 {
-		err = r.access.MayAlert(ctx, a, org, rbac.LimitWrite)
+		err = r.access.May(ctx, a, org, rbac.LimitWrite, rbac.WholeOrg)
 	}
 	if err != nil {
 		return Limits{}, err
 	}
-	return r.setLimits(ctx, a, core.LimitKey{Org: org}, change)
+	return r.setLimits(ctx, a, iam.LimitKey{Org: org}, change)
 }
 
 // SetTypeLimits changes what is set for the devices of a type, or for a kind of
 // clients as ParseKind calls it. It can only lower what holds for them.
-func (r *Service) SetTypeLimits(ctx context.Context, a core.Actor, org auth.OrgID, typ string, change map[string]any) (Limits, error) {
+func (r *Service) SetTypeLimits(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, change map[string]any) (Limits, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.LimitWrite)
 	if err != nil {
 		return Limits{}, err
@@ -133,24 +133,24 @@ func (r *Service) SetTypeLimits(ctx context.Context, a core.Actor, org auth.OrgI
 			return Limits{}, errs.E(errs.Invalid, "%s: applies to the whole organisation and cannot be set for a device type; an administrator can set it for the organisation", name)
 		}
 	}
-	return r.setLimits(ctx, a, core.LimitKey{Org: org, Type: typ}, change)
+	return r.setLimits(ctx, a, iam.LimitKey{Org: org, Type: typ}, change)
 }
 
 // PresetLimits sets the limits of an organisation, and of its kinds of clients, that
 // go by a name. What the preset does not have stays.
-func (r *Service) PresetLimits(ctx context.Context, a core.Actor, org auth.OrgID, name string) (Limits, error) {
+func (r *Service) PresetLimits(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (Limits, error) {
 	if err := a.MayAdminister(); err != nil {
 		return Limits{}, err
 	}
 	if _, ok := quota.Preset(name); !ok {
-		return Limits{}, errs.E(errs.NotFound, "there is no preset %q; there are: %s", core.Clip(name), strings.Join(quota.Presets(), ", "))
+		return Limits{}, errs.E(errs.NotFound, "there is no preset %q; there are: %s", iam.Clip(name), strings.Join(quota.Presets(), ", "))
 	}
 	var now Limits
-	err := r.core.Change(core.ForOrg(ctx, org), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "org.limits", Target: string(org), Limits: &core.LimitKey{Org: org}, Detail: map[string]any{}}
+	err := r.core.Change(iam.ForOrg(ctx, org), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "org.limits", Target: string(org), Limits: &iam.LimitKey{Org: org}, Detail: map[string]any{}}
 		err := PresetLimits(ctx, tx, org, name, e.Detail)
 		if err == nil {
-			now, err = readBoth(ctx, tx, core.LimitKey{Org: org})
+			now, err = readBoth(ctx, tx, iam.LimitKey{Org: org})
 		}
 		return e, err
 	})
@@ -165,7 +165,7 @@ func PresetLimits(ctx context.Context, tx *store.Tx, org auth.OrgID, name string
 		if kind != "" {
 			kind = "(" + kind + ")"
 		}
-		before, after, err := changeLimits(ctx, tx, core.LimitKey{Org: org, Type: kind}, change)
+		before, after, err := changeLimits(ctx, tx, iam.LimitKey{Org: org, Type: kind}, change)
 		if err != nil {
 			return err
 		}
@@ -177,15 +177,15 @@ func PresetLimits(ctx context.Context, tx *store.Tx, org auth.OrgID, name string
 	return nil
 }
 
-func (r *Service) setLimits(ctx context.Context, a core.Actor, k core.LimitKey, change map[string]any) (Limits, error) {
+func (r *Service) setLimits(ctx context.Context, a iam.Actor, k iam.LimitKey, change map[string]any) (Limits, error) {
 	var now Limits
-	err := r.core.Change(core.ForOrg(ctx, k.Org), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: k.Org, Action: "org.limits", Target: string(k.Org), Limits: &k}
+	err := r.core.Change(iam.ForOrg(ctx, k.Org), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: k.Org, Action: "org.limits", Target: string(k.Org), Limits: &k}
 		if k.Type != "" {
 			e.Action, e.Target = "type.limits", k.Type
 		}
 		if isKind(k.Type) {
-			e.Action, e.Limits = "kind.limits", &core.LimitKey{Org: k.Org} // for every type of it
+			e.Action, e.Limits = "kind.limits", &iam.LimitKey{Org: k.Org} // for every type of it
 		}
 		before, after, err := changeLimits(ctx, tx, k, change)
 		if err != nil {
@@ -202,7 +202,7 @@ func (r *Service) setLimits(ctx context.Context, a core.Actor, k core.LimitKey, 
 }
 
 // changeLimits changes what is set for what k names.
-func changeLimits(ctx context.Context, tx *store.Tx, k core.LimitKey, change map[string]any) (before, after quota.Limits, err error) {
+func changeLimits(ctx context.Context, tx *store.Tx, k iam.LimitKey, change map[string]any) (before, after quota.Limits, err error) {
 	if before, err = readLimits(ctx, tx, k); err != nil {
 		return before, after, err
 	}
@@ -234,7 +234,7 @@ func readKinds(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[string]qu
 	var text string
 	err := tx.QueryRowContext(ctx, `SELECT kind_limits FROM org WHERE id = $1`, org).Scan(&text)
 	if err != nil {
-		return nil, core.NoRow(err, core.NoOrg(org))
+		return nil, iam.NoRow(err, iam.NoOrg(org))
 	}
 	kinds := map[string]quota.Limits{}
 	if text == "" {
@@ -247,8 +247,8 @@ func readKinds(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[string]qu
 }
 
 // readBoth reads what is set for the organisation and for the type that k names.
-func readBoth(ctx context.Context, tx *store.Tx, k core.LimitKey) (l Limits, err error) {
-	if l.Org, err = readLimits(ctx, tx, core.LimitKey{Org: k.Org}); err != nil || k.Type == "" {
+func readBoth(ctx context.Context, tx *store.Tx, k iam.LimitKey) (l Limits, err error) {
+	if l.Org, err = readLimits(ctx, tx, iam.LimitKey{Org: k.Org}); err != nil || k.Type == "" {
 		return l, err
 	}
 	if l.Type, err = readLimits(ctx, tx, k); err == nil && !isKind(k.Type) {
@@ -258,7 +258,7 @@ func readBoth(ctx context.Context, tx *store.Tx, k core.LimitKey) (l Limits, err
 }
 
 // kindLimits reads what is set for the kind that the devices of a type are.
-func kindLimits(ctx context.Context, tx *store.Tx, k core.LimitKey) (quota.Limits, error) {
+func kindLimits(ctx context.Context, tx *store.Tx, k iam.LimitKey) (quota.Limits, error) {
 	kinds, err := readKinds(ctx, tx, k.Org)
 	if err != nil || len(kinds) == 0 {
 		return quota.Limits{}, err
@@ -271,12 +271,12 @@ func kindLimits(ctx context.Context, tx *store.Tx, k core.LimitKey) (quota.Limit
 }
 
 // readLimits reads what is set for what k names.
-func readLimits(ctx context.Context, tx *store.Tx, k core.LimitKey) (l quota.Limits, err error) {
+func readLimits(ctx context.Context, tx *store.Tx, k iam.LimitKey) (l quota.Limits, err error) {
 	if isKind(k.Type) {
 		kinds, err := readKinds(ctx, tx, k.Org)
 		return kinds[k.Type], err
 	}
-	q, args, missing := `SELECT limits FROM org WHERE id = $1`, []any{k.Org}, core.NoOrg(k.Org)
+	q, args, missing := `SELECT limits FROM org WHERE id = $1`, []any{k.Org}, iam.NoOrg(k.Org)
 	if k.Type != "" {
 		q, args, missing = `SELECT limits FROM device_type WHERE org = $1 AND id = $2`, []any{k.Org, k.Type}, records.NoType(k.Type)
 	}
@@ -309,14 +309,14 @@ func storedLimits(l quota.Limits) string {
 	return string(b)
 }
 
-// Limits implements auth.Verifier.
+// Limits returns the limits that hold for a type of client in an organisation.
 func (r *Service) Limits(ctx context.Context, org auth.OrgID, typ string) (quota.Limits, error) {
-	k := core.LimitKey{Org: org, Type: typ}
+	k := iam.LimitKey{Org: org, Type: typ}
 	l, generation, ok := r.cached.get(k)
 	if ok {
 		return l, nil
 	}
-	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
 		if l, err = readLimits(ctx, tx, k); err != nil || typ == "" || isKind(typ) {
 			return err
 		}
@@ -353,26 +353,26 @@ const limitCacheSize = 10_000
 // organisation may change those of its device types as often as it likes.
 type limitCache struct {
 	mu         sync.RWMutex // guards the fields below
-	set        map[core.LimitKey]quota.Limits
+	set        map[iam.LimitKey]quota.Limits
 	generation uint64 // counts what was forgotten
 }
 
 // get and put are those of cache.
-func (c *limitCache) get(k core.LimitKey) (l quota.Limits, generation uint64, ok bool) {
+func (c *limitCache) get(k iam.LimitKey) (l quota.Limits, generation uint64, ok bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	l, ok = c.set[k]
 	return l, c.generation, ok
 }
 
-func (c *limitCache) put(k core.LimitKey, l quota.Limits, generation uint64) {
+func (c *limitCache) put(k iam.LimitKey, l quota.Limits, generation uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.generation != generation {
 		return
 	}
 	if c.set == nil {
-		c.set = map[core.LimitKey]quota.Limits{}
+		c.set = map[iam.LimitKey]quota.Limits{}
 	}
 	if len(c.set) >= limitCacheSize {
 		for k := range c.set { // any one

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
@@ -60,14 +60,14 @@ type RequestRate struct {
 
 // CountRequest counts a request of a that is about org or, if that is empty, about none.
 // One too many is refused.
-func (r *Service) CountRequest(ctx context.Context, a core.Actor, org auth.OrgID) (RequestRate, error) {
+func (r *Service) CountRequest(ctx context.Context, a iam.Actor, org auth.OrgID) (RequestRate, error) {
 	name, limits := "org "+string(org), r.base
 	if org == "" {
 		name = "caller " + a.Principal.String()
 	} else {
 		set, err := r.Limits(ctx, org, "")
 		if err != nil {
-			return RequestRate{}, core.Outage.Wrap(err)
+			return RequestRate{}, iam.Outage.Wrap(err)
 		}
 		limits = set.Over(limits)
 	}

@@ -3,14 +3,14 @@
 package limits
 
 import (
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core   *core.Core
+	core   *iam.Core
 	access *access.Guard
 	base   quota.Limits // the installation's limits
 
@@ -19,14 +19,14 @@ type Service struct {
 }
 
 // New returns a Service that works on the store of c.
-func New(c *core.Core, access *access.Guard, base quota.Limits) *Service {
+func New(c *iam.Core, access *access.Guard, base quota.Limits) *Service {
 	r := &Service{core: c, access: access, base: base}
 	c.OnChange(r.forget)
 	return r
 }
 
 // forget drops the cached rows that e made stale.
-func (r *Service) forget(e core.Effect) {
+func (r *Service) forget(e iam.Effect) {
 	if e.Everyone || e.Limits != nil {
 		r.cached.clear()
 	}

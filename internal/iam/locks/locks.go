@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -18,7 +18,7 @@ import (
 
 // mayLock is may for locks of an organisation or, if org is empty, of the
 // installation.
-func (r *Service) mayLock(ctx context.Context, a core.Actor, org auth.OrgID, p rbac.Permission) (context.Context, rbac.Holder, error) {
+func (r *Service) mayLock(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, rbac.Holder, error) {
 	if org == "" {
 		return store.ForAll(ctx), rbac.Holder{System: true}, a.MayAdminister()
 	}
@@ -31,7 +31,7 @@ func (r *Service) mayLock(ctx context.Context, a core.Actor, org auth.OrgID, p r
 
 // CreateLock locks somebody or something out, and ends what they have open. It is
 // refused if it would end what a itself works with.
-func (r *Service) CreateLock(ctx context.Context, a core.Actor, l records.Lock) (records.Lock, error) {
+func (r *Service) CreateLock(ctx context.Context, a iam.Actor, l records.Lock) (records.Lock, error) {
 	ctx, h, err := r.mayLock(ctx, a, l.Org, rbac.LockWrite)
 	if err != nil {
 		return records.Lock{}, err
@@ -44,8 +44,8 @@ func (r *Service) CreateLock(ctx context.Context, a core.Actor, l records.Lock) 
 		return records.Lock{}, errs.E(errs.Invalid, "this lock would apply to you; ask another member at another address to create it")
 	}
 	l.Maker = a.Principal.String()
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: l.Org, Action: "lock.create", Locks: true, Everyone: l.Org == "",
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: l.Org, Action: "lock.create", Locks: true, Everyone: l.Org == "",
 			Detail: map[string]any{"kind": l.Kind, "target": l.Target, "reason": l.Reason}}
 		if !l.Expires.IsZero() {
 			e.Detail["expires"] = l.Expires.UTC().Format(time.RFC3339)
@@ -58,10 +58,10 @@ func (r *Service) CreateLock(ctx context.Context, a core.Actor, l records.Lock) 
 			return e, err
 		}
 		const prune = `DELETE FROM lockout WHERE org = $1 AND expires_at <> 0 AND expires_at < $2`
-		if _, err := tx.ExecContext(ctx, prune, l.Org, core.Micros(l.Created.Add(-6*endLocksEvery))); err != nil {
+		if _, err := tx.ExecContext(ctx, prune, l.Org, iam.Micros(l.Created.Add(-6*endLocksEvery))); err != nil {
 			return e, fmt.Errorf("delete old locks: %w", err)
 		}
-		if err := core.CheckRoom(ctx, tx, l.Org, "lockout", records.MaxLocks); err != nil {
+		if err := iam.CheckRoom(ctx, tx, l.Org, "lockout", records.MaxLocks); err != nil {
 			return e, err
 		}
 		err = Insert(ctx, tx, &l)
@@ -80,7 +80,7 @@ func Insert(ctx context.Context, tx *store.Tx, l *records.Lock) (err error) {
 		return err
 	}
 	const q = `INSERT INTO lockout (org, id, kind, target, reason, maker, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-	_, err = tx.ExecContext(ctx, q, l.Org, l.ID, l.Kind, l.Target, l.Reason, l.Maker, core.Micros(l.Created), core.Expiry(l.Expires))
+	_, err = tx.ExecContext(ctx, q, l.Org, l.ID, l.Kind, l.Target, l.Reason, l.Maker, iam.Micros(l.Created), iam.Expiry(l.Expires))
 	return errs.While("insert lock", err)
 }
 
@@ -175,7 +175,7 @@ func keysOf(ctx context.Context, tx *store.Tx, maker auth.Principal, depth int, 
 		return fmt.Errorf("list API keys: %w", err)
 	}
 	var keys []auth.Principal
-	err = core.Each(rows, func() error {
+	err = iam.Each(rows, func() error {
 		p := auth.Principal{Org: maker.Org, Kind: auth.Application}
 		keys = append(keys, p)
 		return errs.While("read API key", rows.Scan(&keys[len(keys)-1].ID))
@@ -189,25 +189,25 @@ func keysOf(ctx context.Context, tx *store.Tx, maker auth.Principal, depth int, 
 
 // Locks lists the locks of an organisation or, if org is empty, of the whole
 // installation, which have not expired.
-func (r *Service) Locks(ctx context.Context, a core.Actor, org auth.OrgID) ([]records.Lock, error) {
+func (r *Service) Locks(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Lock, error) {
 	ctx, _, err := r.mayLock(ctx, a, org, rbac.LockRead)
 	if err != nil {
 		return nil, err
 	}
 	const q = `SELECT ` + records.LockColumns + ` FROM lockout WHERE org = $1 AND (expires_at = 0 OR expires_at > $2) ORDER BY id LIMIT $3`
-	return core.List[records.Lock](ctx, r.core, q, org, core.Micros(r.core.Now()), records.MaxLocks)
+	return iam.List[records.Lock](ctx, r.core, q, org, iam.Micros(r.core.Now()), records.MaxLocks)
 }
 
 // DeleteLock lets in again what a lock locked out.
-func (r *Service) DeleteLock(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+func (r *Service) DeleteLock(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, h, err := r.mayLock(ctx, a, org, rbac.LockWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "lock.delete", Target: id, Locks: true}
-		l, err := core.One[records.Lock](tx.QueryRowContext(ctx, `SELECT `+records.LockColumns+` FROM lockout WHERE org = $1 AND id = $2`, org, id),
-			errs.E(errs.NotFound, "lock %q not found", core.Clip(id)))
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "lock.delete", Target: id, Locks: true}
+		l, err := iam.One[records.Lock](tx.QueryRowContext(ctx, `SELECT `+records.LockColumns+` FROM lockout WHERE org = $1 AND id = $2`, org, id),
+			errs.E(errs.NotFound, "lock %q not found", iam.Clip(id)))
 		if err != nil {
 			return e, err
 		}
@@ -260,12 +260,12 @@ func TellEndedLocks(ctx context.Context, r *Service, since, now time.Time) error
 	err := r.core.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `SELECT DISTINCT org FROM lockout WHERE org <> '' AND expires_at > $1 AND expires_at <= $2
 			AND (kind = 'type' OR kind = 'principal' AND target LIKE 'device:%')`
-		rows, err := tx.QueryContext(ctx, q, core.Micros(since), core.Micros(now))
+		rows, err := tx.QueryContext(ctx, q, iam.Micros(since), iam.Micros(now))
 		if err != nil {
 			return fmt.Errorf("list ended locks: %w", err)
 		}
 		ended = nil
-		return core.Each(rows, func() error {
+		return iam.Each(rows, func() error {
 			ended = append(ended, auth.Principal{})
 			return errs.While("read ended lock", rows.Scan(&ended[len(ended)-1].Org))
 		})

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -17,7 +17,7 @@ import (
 // Insert stores a new member.
 func Insert(ctx context.Context, tx *store.Tx, m records.Member) error {
 	const q = `INSERT INTO member (org, person, role, limited, disabled, expires_at, created_at) VALUES ($1, $2, $3, $4, $5, $6, $7)`
-	_, err := tx.ExecContext(ctx, q, m.Org, m.Person, m.Role, m.Limited, m.Disabled, core.Expiry(m.Expires), core.Micros(m.Created))
+	_, err := tx.ExecContext(ctx, q, m.Org, m.Person, m.Role, m.Limited, m.Disabled, iam.Expiry(m.Expires), iam.Micros(m.Created))
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "this person is a member already")
 	}
@@ -33,7 +33,7 @@ func Insert(ctx context.Context, tx *store.Tx, m records.Member) error {
 }
 
 // Members lists the members of an organisation.
-func (r *Service) Members(ctx context.Context, a core.Actor, org auth.OrgID, p core.Page) ([]records.Member, string, error) {
+func (r *Service) Members(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.Member, string, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return nil, "", err
@@ -48,16 +48,16 @@ func (r *Service) Members(ctx context.Context, a core.Actor, org auth.OrgID, p c
 	}
 	const q = `SELECT ` + records.MemberColumns + ` FROM member m JOIN person p ON p.id = m.person
 		WHERE m.org = $1 AND m.person > $2 ORDER BY m.person LIMIT $3`
-	all, err := core.List[records.Member](ctx, r.core, q, org, key[0], size+1)
+	all, err := iam.List[records.Member](ctx, r.core, q, org, key[0], size+1)
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(m records.Member) string { return core.Cursor("member", m.Person) })
+	all, next := iam.Cut(all, size, func(m records.Member) string { return iam.Cursor("member", m.Person) })
 	return all, next, nil
 }
 
 // Member returns one member. Everybody may see themselves.
-func (r *Service) Member(ctx context.Context, a core.Actor, org auth.OrgID, person string) (records.Member, error) {
+func (r *Service) Member(ctx context.Context, a iam.Actor, org auth.OrgID, person string) (records.Member, error) {
 	ctx, err := r.mayMember(ctx, a, org, person, rbac.MemberRead)
 	if err != nil {
 		return records.Member{}, err
@@ -71,24 +71,24 @@ func (r *Service) Member(ctx context.Context, a core.Actor, org auth.OrgID, pers
 }
 
 // mayMember is may, which a member does not need for what concerns nobody else.
-func (r *Service) mayMember(ctx context.Context, a core.Actor, org auth.OrgID, person string, p rbac.Permission) (context.Context, error) {
+func (r *Service) mayMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string, p rbac.Permission) (context.Context, error) {
 	if a.Self() && a.Principal.ID == person {
 		h, err := r.access.Holder(ctx, a, org)
 		if err == nil && !h.Member {
-			err = core.NoOrg(org)
+			err = iam.NoOrg(org)
 		}
-		return core.ForOrg(ctx, org), err
+		return iam.ForOrg(ctx, org), err
 	}
 	return r.access.Permit(ctx, a, org, p)
 }
 
 // Memberships lists the organisations of which a is a member, with the role.
-func (r *Service) Memberships(ctx context.Context, a core.Actor) ([]records.Member, error) {
+func (r *Service) Memberships(ctx context.Context, a iam.Actor) ([]records.Member, error) {
 	if !a.Self() {
 		return nil, nil
 	}
 	const q = `SELECT ` + records.MemberColumns + ` FROM member m JOIN person p ON p.id = m.person WHERE m.person = $1 ORDER BY m.org LIMIT $2`
-	return core.List[records.Member](store.ForAll(ctx), r.core, q, a.Principal.ID, core.MaxLimit)
+	return iam.List[records.Member](store.ForAll(ctx), r.core, q, a.Principal.ID, iam.MaxLimit)
 }
 
 // A MemberChange is what to change of a member; nil stays as it is.
@@ -109,7 +109,7 @@ func (c MemberChange) apply(m *records.Member) {
 		m.Limited = *c.Limited
 	}
 	if c.Groups != nil {
-		m.Groups = core.Tidy(*c.Groups)
+		m.Groups = iam.Tidy(*c.Groups)
 	}
 	if !m.Limited && c.Groups == nil {
 		m.Groups = nil
@@ -124,14 +124,14 @@ func (c MemberChange) apply(m *records.Member) {
 
 // SetMember changes what a member may do. It goes on with that, and so do the API
 // keys behind which it stands. Nobody gives or takes rights that they do not have.
-func (r *Service) SetMember(ctx context.Context, a core.Actor, org auth.OrgID, person string, c MemberChange) (records.Member, error) {
+func (r *Service) SetMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string, c MemberChange) (records.Member, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
 	if err != nil {
 		return records.Member{}, err
 	}
 	var changed records.Member
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "member.update", Target: person}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "member.update", Target: person}
 		old, err := records.ReadMember(ctx, tx, org, person)
 		if err != nil {
 			return e, err
@@ -151,7 +151,7 @@ func (r *Service) SetMember(ctx context.Context, a core.Actor, org auth.OrgID, p
 		e.Detail = changed.Detail()
 		e.Detail["before"] = old.Detail()
 		const q = `UPDATE member SET role = $3, limited = $4, disabled = $5, expires_at = $6 WHERE org = $1 AND person = $2`
-		if _, err := tx.ExecContext(ctx, q, org, person, changed.Role, changed.Limited, changed.Disabled, core.Expiry(changed.Expires)); err != nil {
+		if _, err := tx.ExecContext(ctx, q, org, person, changed.Role, changed.Limited, changed.Disabled, iam.Expiry(changed.Expires)); err != nil {
 			return e, fmt.Errorf("update member: %w", err)
 		}
 		if err := records.ReplaceGroupsOf(ctx, tx, changed.Principal(), changed.Groups); err != nil {
@@ -199,7 +199,7 @@ func ownerLeft(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 
 // RemoveMember removes a person from an organisation, behind whom no API key
 // stands. Everybody may leave.
-func (r *Service) RemoveMember(ctx context.Context, a core.Actor, org auth.OrgID, person string) error {
+func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string) error {
 	ctx, err := r.mayMember(ctx, a, org, person, rbac.MemberWrite)
 	if err != nil {
 		return err
@@ -208,8 +208,8 @@ func (r *Service) RemoveMember(ctx context.Context, a core.Actor, org auth.OrgID
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "member.remove", Target: person}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "member.remove", Target: person}
 		m, err := records.ReadMember(ctx, tx, org, person)
 		if err != nil {
 			return e, err
@@ -236,6 +236,6 @@ func (r *Service) RemoveMember(ctx context.Context, a core.Actor, org auth.OrgID
 }
 
 // CountMembers returns how many people an organisation has.
-func (r *Service) CountMembers(ctx context.Context, a core.Actor, org auth.OrgID) (int64, error) {
+func (r *Service) CountMembers(ctx context.Context, a iam.Actor, org auth.OrgID) (int64, error) {
 	return r.access.CountOf(ctx, a, org, "member", rbac.MemberRead)
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -26,7 +26,7 @@ type RoleHolder struct {
 }
 
 // ScanRow reads the value from a database row.
-func (x *RoleHolder) ScanRow(row core.Scanner) error { return row.Scan(&x.Kind, &x.ID, &x.Name) }
+func (x *RoleHolder) ScanRow(row iam.Scanner) error { return row.Scan(&x.Kind, &x.ID, &x.Name) }
 
 // A RoleCount is how many of a kind have a role.
 type RoleCount struct {
@@ -35,30 +35,30 @@ type RoleCount struct {
 }
 
 // ScanRow reads the value from a database row.
-func (x *RoleCount) ScanRow(row core.Scanner) error { return row.Scan(&x.Role, &x.Kind, &x.Count) }
+func (x *RoleCount) ScanRow(row iam.Scanner) error { return row.Scan(&x.Role, &x.Kind, &x.Count) }
 
 // RoleHolders lists who has a role in an organisation, as far as a may see them. Of very
 // many it returns the first.
-func (r *Service) RoleHolders(ctx context.Context, a core.Actor, org auth.OrgID, role string) ([]RoleHolder, error) {
+func (r *Service) RoleHolders(ctx context.Context, a iam.Actor, org auth.OrgID, role string) ([]RoleHolder, error) {
 	ctx, holders, err := r.holders(ctx, a, org)
 	if err != nil || holders == "" {
 		return nil, err
 	}
-	return core.List[RoleHolder](ctx, r.core, `SELECT kind, id, name FROM (`+holders+`) AS h WHERE role = $2 ORDER BY kind, id LIMIT $3`, org, role, core.MaxLimit)
+	return iam.List[RoleHolder](ctx, r.core, `SELECT kind, id, name FROM (`+holders+`) AS h WHERE role = $2 ORDER BY kind, id LIMIT $3`, org, role, iam.MaxLimit)
 }
 
 // RoleCounts counts who has which role in an organisation, as far as a may see them.
-func (r *Service) RoleCounts(ctx context.Context, a core.Actor, org auth.OrgID) ([]RoleCount, error) {
+func (r *Service) RoleCounts(ctx context.Context, a iam.Actor, org auth.OrgID) ([]RoleCount, error) {
 	ctx, holders, err := r.holders(ctx, a, org)
 	if err != nil || holders == "" {
 		return nil, err
 	}
-	return core.List[RoleCount](ctx, r.core, `SELECT role, kind, COUNT(*) FROM (`+holders+`) AS h GROUP BY role, kind ORDER BY role, kind`, org)
+	return iam.List[RoleCount](ctx, r.core, `SELECT role, kind, COUNT(*) FROM (`+holders+`) AS h GROUP BY role, kind ORDER BY role, kind`, org)
 }
 
 // holders returns the query for everybody who has a role in org, or "" if a may see none
 // of them.
-func (r *Service) holders(ctx context.Context, a core.Actor, org auth.OrgID) (context.Context, string, error) {
+func (r *Service) holders(ctx context.Context, a iam.Actor, org auth.OrgID) (context.Context, string, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.RoleRead)
 	if err != nil {
 		return ctx, "", err

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -18,7 +18,7 @@ const MaxRoles = 20
 
 // Roles lists the roles that can be given in an organisation: the built-in ones
 // and its own.
-func (r *Service) Roles(ctx context.Context, a core.Actor, org auth.OrgID) ([]records.Role, error) {
+func (r *Service) Roles(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Role, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.RoleRead)
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (r *Service) Roles(ctx context.Context, a core.Actor, org auth.OrgID) ([]re
 		}
 	}
 	const q = `SELECT ` + records.RoleColumns + ` FROM role WHERE org = $1 ORDER BY name LIMIT $2`
-	own, err := core.List[records.Role](ctx, r.core, q, org, MaxRoles)
+	own, err := iam.List[records.Role](ctx, r.core, q, org, MaxRoles)
 	return append(all, own...), err
 }
 
@@ -47,7 +47,7 @@ func Within(h rbac.Holder, rights rbac.Rights) error {
 
 // PutRole makes a role of an organisation's own, or changes it. Whoever has it
 // goes on with what it allows now.
-func (r *Service) PutRole(ctx context.Context, a core.Actor, x records.Role) (records.Role, error) {
+func (r *Service) PutRole(ctx context.Context, a iam.Actor, x records.Role) (records.Role, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, x.Org, rbac.RoleWrite)
 	if err != nil {
 		return records.Role{}, err
@@ -59,8 +59,8 @@ func (r *Service) PutRole(ctx context.Context, a core.Actor, x records.Role) (re
 		return records.Role{}, err
 	}
 	x.Created = r.core.Now()
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: x.Org, Action: "role.create", Target: x.Name, Detail: map[string]any{"permissions": x.Set.String()}}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: x.Org, Action: "role.create", Target: x.Name, Detail: map[string]any{"permissions": x.Set.String()}}
 		old, err := records.ReadRole(ctx, tx, x.Org, x.Name)
 		switch {
 		case err == nil:
@@ -73,13 +73,13 @@ func (r *Service) PutRole(ctx context.Context, a core.Actor, x records.Role) (re
 		case errs.CodeOf(err) != errs.NotFound:
 			return e, err
 		default:
-			if err := core.CheckRoom(ctx, tx, x.Org, "role", MaxRoles); err != nil {
+			if err := iam.CheckRoom(ctx, tx, x.Org, "role", MaxRoles); err != nil {
 				return e, err
 			}
 		}
 		const q = `INSERT INTO role (org, name, description, permissions, created_at) VALUES ($1, $2, $3, $4, $5)
 			ON CONFLICT (org, name) DO UPDATE SET description = excluded.description, permissions = excluded.permissions`
-		if _, err := tx.ExecContext(ctx, q, x.Org, x.Name, x.Description, x.Set.String(), core.Micros(x.Created)); err != nil {
+		if _, err := tx.ExecContext(ctx, q, x.Org, x.Name, x.Description, x.Set.String(), iam.Micros(x.Created)); err != nil {
 			return e, fmt.Errorf("write role: %w", err)
 		}
 		return e, access.AffectHolders(ctx, tx, x.Org, &e)
@@ -91,13 +91,13 @@ func (r *Service) PutRole(ctx context.Context, a core.Actor, x records.Role) (re
 }
 
 // DeleteRole deletes a role of an organisation's own that nobody has.
-func (r *Service) DeleteRole(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
+func (r *Service) DeleteRole(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.RoleWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "role.delete", Target: name}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "role.delete", Target: name}
 		const users = `SELECT COUNT(*) FROM (SELECT role FROM member WHERE org = $1 AND role = $2
 			UNION ALL SELECT role FROM application WHERE org = $1 AND role = $2
 			UNION ALL SELECT role FROM service_account WHERE org = $1 AND role = $2
@@ -108,10 +108,10 @@ func (r *Service) DeleteRole(ctx context.Context, a core.Actor, org auth.OrgID, 
 			return e, fmt.Errorf("count who has a role: %w", err)
 		}
 		if n > 0 {
-			return e, errs.E(errs.Conflict, "role %q is used by %d members, teams, service accounts, API keys or invitations; give them another first", core.Clip(name), n)
+			return e, errs.E(errs.Conflict, "role %q is used by %d members, teams, service accounts, API keys or invitations; give them another first", iam.Clip(name), n)
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM role WHERE org = $1 AND name = $2`, org, name)
-		return e, core.Found(res, err, records.NoRole(name))
+		return e, iam.Found(res, err, records.NoRole(name))
 	})
 }
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -18,7 +18,7 @@ const maxServices = 1000
 
 // Lasting refuses an API key where something is made that stays good without it:
 // nobody who steals one leaves something behind.
-func Lasting(a core.Actor) error {
+func Lasting(a iam.Actor) error {
 	if a.Principal.Kind == auth.Application || a.Scoped {
 		return errs.E(errs.Denied, "only a person can give a service account rights or API keys")
 	}
@@ -26,16 +26,16 @@ func Lasting(a core.Actor) error {
 }
 
 // Services lists the service accounts of an organisation.
-func (r *Service) Services(ctx context.Context, a core.Actor, org auth.OrgID) ([]records.Service, error) {
+func (r *Service) Services(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Service, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return nil, err
 	}
-	return core.List[records.Service](ctx, r.core, `SELECT `+records.ServiceColumns+` FROM service_account WHERE org = $1 ORDER BY id LIMIT $2`, org, maxServices)
+	return iam.List[records.Service](ctx, r.core, `SELECT `+records.ServiceColumns+` FROM service_account WHERE org = $1 ORDER BY id LIMIT $2`, org, maxServices)
 }
 
 // Service returns one service account.
-func (r *Service) Service(ctx context.Context, a core.Actor, org auth.OrgID, id string) (records.Service, error) {
+func (r *Service) Service(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.Service, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return records.Service{}, err
@@ -50,7 +50,7 @@ func (r *Service) Service(ctx context.Context, a core.Actor, org auth.OrgID, id 
 
 // PutService makes a service account without API keys, or changes what those of
 // one may do, at once. Nobody gives or takes rights that they do not have.
-func (r *Service) PutService(ctx context.Context, a core.Actor, s records.Service) (records.Service, error) {
+func (r *Service) PutService(ctx context.Context, a iam.Actor, s records.Service) (records.Service, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, s.Org, rbac.MemberWrite)
 	if err == nil {
 		err = Lasting(a)
@@ -58,15 +58,15 @@ func (r *Service) PutService(ctx context.Context, a core.Actor, s records.Servic
 	if err != nil {
 		return records.Service{}, err
 	}
-	s.Groups = core.Tidy(s.Groups)
-	var bad core.Mistakes
+	s.Groups = iam.Tidy(s.Groups)
+	var bad iam.Mistakes
 	bad.Add(auth.CheckName("service account", s.ID))
-	bad.Add(core.CheckText("description", s.Description, 200))
+	bad.Add(iam.CheckText("description", s.Description, 200))
 	if err := bad.Err(); err != nil {
 		return records.Service{}, err
 	}
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: s.Org, Action: "service.create", Target: s.ID, Detail: s.Detail()}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: s.Org, Action: "service.create", Target: s.ID, Detail: s.Detail()}
 		if _, err := records.ReadOrg(ctx, tx, s.Org); err != nil {
 			return e, err
 		}
@@ -89,13 +89,13 @@ func (r *Service) PutService(ctx context.Context, a core.Actor, s records.Servic
 		case errs.CodeOf(err) != errs.NotFound:
 			return e, err
 		default:
-			if err := core.CheckRoom(ctx, tx, s.Org, "service_account", maxServices); err != nil {
+			if err := iam.CheckRoom(ctx, tx, s.Org, "service_account", maxServices); err != nil {
 				return e, err
 			}
 		}
 		const q = `INSERT INTO service_account (org, id, description, role, limited, created_at) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (org, id) DO UPDATE SET description = excluded.description, role = excluded.role, limited = excluded.limited`
-		if _, err := tx.ExecContext(ctx, q, s.Org, s.ID, s.Description, s.Role, s.Limited, core.Micros(s.Created)); err != nil {
+		if _, err := tx.ExecContext(ctx, q, s.Org, s.ID, s.Description, s.Role, s.Limited, iam.Micros(s.Created)); err != nil {
 			return e, fmt.Errorf("write service account: %w", err)
 		}
 		if err := records.ReplaceGroupsOf(ctx, tx, s.Principal(), s.Groups); err != nil {
@@ -120,13 +120,13 @@ func MayService(ctx context.Context, tx *store.Tx, h rbac.Holder, s records.Serv
 
 // SetServiceDisabled locks all API keys of a service account out, which is always
 // possible to who may change members, or lets them in again.
-func (r *Service) SetServiceDisabled(ctx context.Context, a core.Actor, org auth.OrgID, id string, disabled bool) error {
+func (r *Service) SetServiceDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, id string, disabled bool) error {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: core.EnableAction("service", disabled), Target: id}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: iam.EnableAction("service", disabled), Target: id}
 		s, err := records.ReadService(ctx, tx, org, id)
 		if err == nil && !disabled {
 			err = MayService(ctx, tx, h, s)
@@ -142,20 +142,20 @@ func (r *Service) SetServiceDisabled(ctx context.Context, a core.Actor, org auth
 }
 
 // DeleteService deletes a service account that has no API keys.
-func (r *Service) DeleteService(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+func (r *Service) DeleteService(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "service.delete", Target: id}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "service.delete", Target: id}
 		s, err := records.ReadService(ctx, tx, org, id)
 		if err != nil {
 			return e, err
 		}
 		if err := records.BehindNone(ctx, tx, s.Principal()); err != nil {
 			if errs.CodeOf(err) == errs.Conflict {
-				err = errs.E(errs.Conflict, "service account %q has API keys; delete these first, or disable it", core.Clip(id))
+				err = errs.E(errs.Conflict, "service account %q has API keys; delete these first, or disable it", iam.Clip(id))
 			}
 			return e, err
 		}

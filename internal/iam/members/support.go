@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -43,15 +43,15 @@ type Support struct {
 const supportColumns = `s.org, s.id, s.person, p.name, s.reason, s.messages, s.asked_at, s.granted_at, s.grantor, s.ended_at, s.expires_at`
 
 // ScanRow reads the value from a database row.
-func (s *Support) ScanRow(row core.Scanner) error {
+func (s *Support) ScanRow(row iam.Scanner) error {
 	var asked, granted, ended, expires int64
 	err := row.Scan(&s.Org, &s.ID, &s.Person, &s.Name, &s.Reason, &s.Messages, &asked, &granted, &s.Grantor, &ended, &expires)
-	s.Asked, s.Expires = core.FromMicros(asked), core.FromMicros(expires)
+	s.Asked, s.Expires = iam.FromMicros(asked), iam.FromMicros(expires)
 	if granted != 0 {
-		s.Granted = core.FromMicros(granted)
+		s.Granted = iam.FromMicros(granted)
 	}
 	if ended != 0 {
-		s.Ended = core.FromMicros(ended)
+		s.Ended = iam.FromMicros(ended)
 	}
 	return err
 }
@@ -68,23 +68,23 @@ func (s Support) State(now time.Time) string {
 }
 
 func noSupport(id string) error {
-	return errs.E(errs.NotFound, "support access %q not found", core.Clip(id))
+	return errs.E(errs.NotFound, "support access %q not found", iam.Clip(id))
 }
 
 // AskSupport asks an organisation to let a, an administrator of the installation,
 // look in for a while from now on.
-func (r *Service) AskSupport(ctx context.Context, a core.Actor, org auth.OrgID, reason string, life time.Duration, messages bool) (Support, error) {
+func (r *Service) AskSupport(ctx context.Context, a iam.Actor, org auth.OrgID, reason string, life time.Duration, messages bool) (Support, error) {
 	if err := a.MayAdminister(); err != nil {
 		return Support{}, err
 	}
 	if a.Principal.Kind != auth.Person {
 		return Support{}, errs.E(errs.Denied, "only a person can use support access")
 	}
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	if strings.TrimSpace(reason) == "" {
 		bad.Add(errs.E(errs.Invalid, "reason must tell the organisation why you need access"))
 	}
-	bad.Add(core.CheckText("reason", reason, records.MaxReason))
+	bad.Add(iam.CheckText("reason", reason, records.MaxReason))
 	if life < MinSupport || life > MaxSupport {
 		bad.Add(errs.E(errs.Invalid, "ttl must be between %v and %v, is %v", MinSupport, MaxSupport, life))
 	}
@@ -96,8 +96,8 @@ func (r *Service) AskSupport(ctx context.Context, a core.Actor, org auth.OrgID, 
 	if s.ID, err = tokens.NewUID(); err != nil {
 		return Support{}, err
 	}
-	err = r.core.Change(core.ForOrg(ctx, org), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "support.ask", Target: s.ID, Detail: map[string]any{"person": s.Person, "reason": reason,
+	err = r.core.Change(iam.ForOrg(ctx, org), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "support.ask", Target: s.ID, Detail: map[string]any{"person": s.Person, "reason": reason,
 			"messages": messages, "expires": s.Expires.Format(time.RFC3339)}}
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return e, err
@@ -109,14 +109,14 @@ func (r *Service) AskSupport(ctx context.Context, a core.Actor, org auth.OrgID, 
 		s.Name = p.Name
 		var n int
 		const count = `SELECT COUNT(*) FROM support_access WHERE org = $1 AND ended_at = 0 AND expires_at > $2`
-		if err := tx.QueryRowContext(ctx, count, org, core.Micros(r.core.Now())).Scan(&n); err != nil {
+		if err := tx.QueryRowContext(ctx, count, org, iam.Micros(r.core.Now())).Scan(&n); err != nil {
 			return e, fmt.Errorf("count support: %w", err)
 		}
 		if n >= maxSupport {
 			return e, errs.E(errs.Exhausted, "%d support requests are already pending or open; end some first", n)
 		}
 		const q = `INSERT INTO support_access (org, id, person, reason, messages, asked_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7)`
-		_, err = tx.ExecContext(ctx, q, org, s.ID, s.Person, reason, messages, core.Micros(s.Asked), core.Micros(s.Expires))
+		_, err = tx.ExecContext(ctx, q, org, s.ID, s.Person, reason, messages, iam.Micros(s.Asked), iam.Micros(s.Expires))
 		return e, errs.While("insert support", err)
 	})
 	if err != nil {
@@ -127,7 +127,7 @@ func (r *Service) AskSupport(ctx context.Context, a core.Actor, org auth.OrgID, 
 
 // Supports lists who has asked to look into an organisation and who has, the latest
 // first. An administrator of the installation sees their own.
-func (r *Service) Supports(ctx context.Context, a core.Actor, org auth.OrgID) ([]Support, error) {
+func (r *Service) Supports(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Support, error) {
 	person := ""
 	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
 	switch {
@@ -139,32 +139,32 @@ func (r *Service) Supports(ctx context.Context, a core.Actor, org auth.OrgID) ([
 	}
 	const q = `SELECT ` + supportColumns + ` FROM support_access s JOIN person p ON p.id = s.person
 		WHERE s.org = $1 AND ($2 = '' OR s.person = $2) ORDER BY s.id DESC LIMIT $3`
-	return core.List[Support](ctx, r.core, q, org, person, maxSupport)
+	return iam.List[Support](ctx, r.core, q, org, person, maxSupport)
 }
 
 // OpenSupport lists who may look into an organisation now, for everybody in it to
 // see.
-func (r *Service) OpenSupport(ctx context.Context, a core.Actor, org auth.OrgID) ([]Support, error) {
+func (r *Service) OpenSupport(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Support, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.OrgRead)
 	if err != nil {
 		return nil, err
 	}
 	const q = `SELECT ` + supportColumns + ` FROM support_access s JOIN person p ON p.id = s.person
 		WHERE s.org = $1 AND s.granted_at > 0 AND s.ended_at = 0 AND s.expires_at > $2 ORDER BY s.id LIMIT $3`
-	return core.List[Support](ctx, r.core, q, org, core.Micros(r.core.Now()), maxSupport)
+	return iam.List[Support](ctx, r.core, q, org, iam.Micros(r.core.Now()), maxSupport)
 }
 
 // GrantSupport lets who has asked look in, until the time they asked for. messages
 // says whether what devices say may be seen; it may be less than was asked for, and
 // never more.
-func (r *Service) GrantSupport(ctx context.Context, a core.Actor, org auth.OrgID, id string, messages bool) (Support, error) {
+func (r *Service) GrantSupport(ctx context.Context, a iam.Actor, org auth.OrgID, id string, messages bool) (Support, error) {
 	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.SupportWrite)
 	if err != nil {
 		return Support{}, err
 	}
 	var s Support
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "support.grant", Target: id}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "support.grant", Target: id}
 		if s, err = readSupport(ctx, tx, org, id); err != nil {
 			return e, err
 		}
@@ -180,7 +180,7 @@ func (r *Service) GrantSupport(ctx context.Context, a core.Actor, org auth.OrgID
 		e.Affected = []auth.Principal{{Org: org, Kind: auth.Person, ID: s.Person}}
 		e.Detail = map[string]any{"person": s.Person, "reason": s.Reason, "messages": messages, "expires": s.Expires.Format(time.RFC3339)}
 		const q = `UPDATE support_access SET granted_at = $3, grantor = $4, messages = $5 WHERE org = $1 AND id = $2`
-		_, err := tx.ExecContext(ctx, q, org, id, core.Micros(s.Granted), s.Grantor, messages)
+		_, err := tx.ExecContext(ctx, q, org, id, iam.Micros(s.Granted), s.Grantor, messages)
 		return e, errs.While("update support", err)
 	})
 	if err != nil {
@@ -191,14 +191,14 @@ func (r *Service) GrantSupport(ctx context.Context, a core.Actor, org auth.OrgID
 
 // EndSupport ends it before its time, or refuses what was asked for. Whoever looks
 // in may end it, too.
-func (r *Service) EndSupport(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+func (r *Service) EndSupport(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.SupportWrite)
 	own := err != nil && a.Admin && errs.CodeOf(err) == errs.Denied
 	if err != nil && !own {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "support.end", Target: id}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "support.end", Target: id}
 		s, err := readSupport(ctx, tx, org, id)
 		if err == nil && own && s.Person != a.Principal.ID {
 			err = noSupport(id)
@@ -211,12 +211,12 @@ func (r *Service) EndSupport(ctx context.Context, a core.Actor, org auth.OrgID, 
 		}
 		e.Affected = []auth.Principal{{Org: org, Kind: auth.Person, ID: s.Person}}
 		e.Detail = map[string]any{"person": s.Person}
-		_, err = tx.ExecContext(ctx, `UPDATE support_access SET ended_at = $3 WHERE org = $1 AND id = $2`, org, id, core.Micros(r.core.Now()))
+		_, err = tx.ExecContext(ctx, `UPDATE support_access SET ended_at = $3 WHERE org = $1 AND id = $2`, org, id, iam.Micros(r.core.Now()))
 		return e, errs.While("update support", err)
 	})
 }
 
 func readSupport(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Support, error) {
 	const q = `SELECT ` + supportColumns + ` FROM support_access s JOIN person p ON p.id = s.person WHERE s.org = $1 AND s.id = $2`
-	return core.One[Support](tx.QueryRowContext(ctx, q, org, id), noSupport(id))
+	return iam.One[Support](tx.QueryRowContext(ctx, q, org, id), noSupport(id))
 }

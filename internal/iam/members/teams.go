@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -23,18 +23,18 @@ const (
 )
 
 // Teams lists the teams of an organisation.
-func (r *Service) Teams(ctx context.Context, a core.Actor, org auth.OrgID) ([]records.Team, error) {
+func (r *Service) Teams(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Team, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return nil, err
 	}
 	const q = `SELECT ` + records.TeamColumns + `, (SELECT COUNT(*) FROM team_member x WHERE x.org = team.org AND x.team = team.id)
 		FROM team WHERE org = $1 ORDER BY id LIMIT $2`
-	return core.List[records.Team](ctx, r.core, q, org, maxTeams)
+	return iam.List[records.Team](ctx, r.core, q, org, maxTeams)
 }
 
 // Team returns one team.
-func (r *Service) Team(ctx context.Context, a core.Actor, org auth.OrgID, id string) (records.Team, error) {
+func (r *Service) Team(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.Team, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return records.Team{}, err
@@ -48,31 +48,31 @@ func (r *Service) Team(ctx context.Context, a core.Actor, org auth.OrgID, id str
 }
 
 // TeamMembers lists who is of a team.
-func (r *Service) TeamMembers(ctx context.Context, a core.Actor, org auth.OrgID, id string) ([]records.Member, error) {
+func (r *Service) TeamMembers(ctx context.Context, a iam.Actor, org auth.OrgID, id string) ([]records.Member, error) {
 	if _, err := r.Team(ctx, a, org, id); err != nil {
 		return nil, err
 	}
 	const q = `SELECT ` + records.MemberColumns + ` FROM team_member t JOIN member m ON m.org = t.org AND m.person = t.person JOIN person p ON p.id = m.person
 		WHERE t.org = $1 AND t.team = $2 ORDER BY m.person LIMIT $3`
-	return core.List[records.Member](core.ForOrg(ctx, org), r.core, q, org, id, MaxTeamMembers)
+	return iam.List[records.Member](iam.ForOrg(ctx, org), r.core, q, org, id, MaxTeamMembers)
 }
 
 // PutTeam makes a team without members, or changes what one gives, to its members
 // at once. Nobody gives or takes rights that they do not have.
-func (r *Service) PutTeam(ctx context.Context, a core.Actor, t records.Team) (records.Team, error) {
+func (r *Service) PutTeam(ctx context.Context, a iam.Actor, t records.Team) (records.Team, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, t.Org, rbac.MemberWrite)
 	if err != nil {
 		return records.Team{}, err
 	}
-	t.Groups = core.Tidy(t.Groups)
-	var bad core.Mistakes
+	t.Groups = iam.Tidy(t.Groups)
+	var bad iam.Mistakes
 	bad.Add(auth.CheckName("team", t.ID))
-	bad.Add(core.CheckText("description", t.Description, 200))
+	bad.Add(iam.CheckText("description", t.Description, 200))
 	if err := bad.Err(); err != nil {
 		return records.Team{}, err
 	}
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: t.Org, Action: "team.create", Target: t.ID, Detail: t.Detail()}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: t.Org, Action: "team.create", Target: t.ID, Detail: t.Detail()}
 		if _, err := records.ReadOrg(ctx, tx, t.Org); err != nil {
 			return e, err
 		}
@@ -95,13 +95,13 @@ func (r *Service) PutTeam(ctx context.Context, a core.Actor, t records.Team) (re
 		case errs.CodeOf(err) != errs.NotFound:
 			return e, err
 		default:
-			if err := core.CheckRoom(ctx, tx, t.Org, "team", maxTeams); err != nil {
+			if err := iam.CheckRoom(ctx, tx, t.Org, "team", maxTeams); err != nil {
 				return e, err
 			}
 		}
 		const q = `INSERT INTO team (org, id, description, role, limited, created_at) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (org, id) DO UPDATE SET description = excluded.description, role = excluded.role, limited = excluded.limited`
-		if _, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Description, t.Role, t.Limited, core.Micros(t.Created)); err != nil {
+		if _, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Description, t.Role, t.Limited, iam.Micros(t.Created)); err != nil {
 			return e, fmt.Errorf("write team: %w", err)
 		}
 		if err := records.ReplaceGroupsOf(ctx, tx, t.Holder(), t.Groups); err != nil {
@@ -125,14 +125,14 @@ func mayTeam(ctx context.Context, tx *store.Tx, h rbac.Holder, t records.Team) e
 }
 
 // changeTeam makes one change to one team, and to what its members may do.
-func (r *Service) changeTeam(ctx context.Context, a core.Actor, org auth.OrgID, id, action string,
-	do func(context.Context, *store.Tx, records.Team, rbac.Holder, *core.Effect) error) error {
+func (r *Service) changeTeam(ctx context.Context, a iam.Actor, org auth.OrgID, id, action string,
+	do func(context.Context, *store.Tx, records.Team, rbac.Holder, *iam.Effect) error) error {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: action, Target: id}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: action, Target: id}
 		t, err := records.ReadTeam(ctx, tx, org, id)
 		if err == nil {
 			err = mayTeam(ctx, tx, h, t)
@@ -148,8 +148,8 @@ func (r *Service) changeTeam(ctx context.Context, a core.Actor, org auth.OrgID, 
 }
 
 // DeleteTeam deletes a team. Its members stay, with their own roles.
-func (r *Service) DeleteTeam(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
-	return r.changeTeam(ctx, a, org, id, "team.delete", func(ctx context.Context, tx *store.Tx, t records.Team, _ rbac.Holder, _ *core.Effect) error {
+func (r *Service) DeleteTeam(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
+	return r.changeTeam(ctx, a, org, id, "team.delete", func(ctx context.Context, tx *store.Tx, t records.Team, _ rbac.Holder, _ *iam.Effect) error {
 		if err := records.ReplaceGroupsOf(ctx, tx, t.Holder(), nil); err != nil {
 			return err
 		}
@@ -160,11 +160,11 @@ func (r *Service) DeleteTeam(ctx context.Context, a core.Actor, org auth.OrgID, 
 
 // ChangeTeamMembers takes members into a team and others out: all of them, or none
 // if one cannot be.
-func (r *Service) ChangeTeamMembers(ctx context.Context, a core.Actor, org auth.OrgID, id string, in, out []string) error {
+func (r *Service) ChangeTeamMembers(ctx context.Context, a iam.Actor, org auth.OrgID, id string, in, out []string) error {
 	if len(in)+len(out) > MaxTeamMembers {
 		return errs.E(errs.Invalid, "add and remove must name at most %d people together, name %d", MaxTeamMembers, len(in)+len(out))
 	}
-	return r.changeTeam(ctx, a, org, id, "team.members", func(ctx context.Context, tx *store.Tx, _ records.Team, _ rbac.Holder, e *core.Effect) error {
+	return r.changeTeam(ctx, a, org, id, "team.members", func(ctx context.Context, tx *store.Tx, _ records.Team, _ rbac.Holder, e *iam.Effect) error {
 		e.Detail = map[string]any{"added": strings.Join(in, " "), "removed": strings.Join(out, " ")}
 		for _, person := range out {
 			if _, err := tx.ExecContext(ctx, `DELETE FROM team_member WHERE org = $1 AND team = $2 AND person = $3`, org, id, person); err != nil {
@@ -177,7 +177,7 @@ func (r *Service) ChangeTeamMembers(ctx context.Context, a core.Actor, org auth.
 				return err
 			}
 			if !slices.Contains(m.Teams, id) && len(m.Teams) >= MaxTeamsOf {
-				return errs.E(errs.Exhausted, "member %q is already in %d teams", core.Clip(person), MaxTeamsOf)
+				return errs.E(errs.Exhausted, "member %q is already in %d teams", iam.Clip(person), MaxTeamsOf)
 			}
 			if err := addToTeam(ctx, tx, org, id, person); err != nil {
 				return err

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -41,9 +41,9 @@ type Network struct {
 
 // check checks n, and writes its ranges in the one way.
 func (n *Network) check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	if n.Mode != NetworkOff && n.Mode != NetworkAllow && n.Mode != NetworkDeny {
-		bad.Add(errs.E(errs.Invalid, "mode must be %q, %q or %q, is %q", NetworkOff, NetworkAllow, NetworkDeny, core.Clip(n.Mode)))
+		bad.Add(errs.E(errs.Invalid, "mode must be %q, %q or %q, is %q", NetworkOff, NetworkAllow, NetworkDeny, iam.Clip(n.Mode)))
 	}
 	if len(n.Ranges) > MaxRanges {
 		return errs.E(errs.Invalid, "ranges must be at most %d, are %d", MaxRanges, len(n.Ranges))
@@ -54,14 +54,14 @@ func (n *Network) check() error {
 	for i, s := range n.Ranges {
 		p, err := records.ParsePrefix(s)
 		if err != nil {
-			bad.Add(errs.E(errs.Invalid, "ranges: %q must be an IP address or a range, such as 192.0.2.0/24 or 2001:db8::/32", core.Clip(s)))
+			bad.Add(errs.E(errs.Invalid, "ranges: %q must be an IP address or a range, such as 192.0.2.0/24 or 2001:db8::/32", iam.Clip(s)))
 			continue
 		}
 		n.Ranges[i] = p.String()
 	}
 	for _, s := range n.Countries {
 		if len(s) != 2 || s[0] < 'A' || s[0] > 'Z' || s[1] < 'A' || s[1] > 'Z' {
-			bad.Add(errs.E(errs.Invalid, "countries: %q must be two capital letters, as in ISO 3166-1", core.Clip(s)))
+			bad.Add(errs.E(errs.Invalid, "countries: %q must be two capital letters, as in ISO 3166-1", iam.Clip(s)))
 		}
 	}
 	if n.Mode == NetworkAllow && len(n.Ranges)+len(n.Countries) == 0 {
@@ -81,7 +81,7 @@ func (n Network) text() string {
 }
 
 // Network returns from where clients may connect to an organisation.
-func (r *Service) Network(ctx context.Context, a core.Actor, org auth.OrgID) (Network, error) {
+func (r *Service) Network(ctx context.Context, a iam.Actor, org auth.OrgID) (Network, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkRead)
 	if err != nil {
 		return Network{}, err
@@ -111,12 +111,12 @@ func readNetwork(ctx context.Context, tx *store.Tx, org auth.OrgID) (Network, er
 
 // SetNetwork replaces from where clients may connect to an organisation. Who is
 // connected from elsewhere is disconnected.
-func (r *Service) SetNetwork(ctx context.Context, a core.Actor, org auth.OrgID, n Network) (Network, error) {
+func (r *Service) SetNetwork(ctx context.Context, a iam.Actor, org auth.OrgID, n Network) (Network, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
 	if err != nil {
 		return Network{}, err
 	}
-	n.Ranges, n.Countries = core.Tidy(n.Ranges), core.Tidy(n.Countries)
+	n.Ranges, n.Countries = iam.Tidy(n.Ranges), iam.Tidy(n.Countries)
 	if err := n.check(); err != nil {
 		return Network{}, err
 	}
@@ -127,13 +127,13 @@ func (r *Service) SetNetwork(ctx context.Context, a core.Actor, org auth.OrgID, 
 	if err != nil {
 		return Network{}, fmt.Errorf("encode network: %w", err)
 	}
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		old, err := readNetwork(ctx, tx, org)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE org SET network = $2 WHERE id = $1`, org, string(text))
-		return core.Effect{Org: org, Action: "network.update", Target: string(org), Gates: true, Renew: []auth.Principal{{Org: org}},
+		return iam.Effect{Org: org, Action: "network.update", Target: string(org), Gates: true, Renew: []auth.Principal{{Org: org}},
 			Detail: map[string]any{"network": n.text(), "before": old.text()}}, errs.While("update network", err)
 	})
 	if err != nil {
@@ -159,7 +159,7 @@ func GateOf(ctx context.Context, r *Service, org auth.OrgID) (*gate, error) {
 		return g, nil
 	}
 	g = &gate{policies: map[string]string{}}
-	err := r.core.DB.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	err := r.core.DB.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		n, err := readNetwork(ctx, tx, org)
 		if err != nil {
 			return refusals.Nobody(err)
@@ -230,7 +230,7 @@ var errNoCountries = errors.New("network rules name countries, and there is no d
 // Admits returns what says from where clients could connect if n were set, which it is not:
 // a look before the change.
 func (r *Service) Admits(n Network) (func(netip.Addr) bool, error) {
-	n.Ranges, n.Countries = core.Tidy(n.Ranges), core.Tidy(n.Countries)
+	n.Ranges, n.Countries = iam.Tidy(n.Ranges), iam.Tidy(n.Countries)
 	if err := n.check(); err != nil {
 		return nil, err
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -40,7 +40,7 @@ func checkPolicy(field, s string) error {
 	case "tls-optional", "optional", "none":
 		return errs.E(errs.Invalid, "%s: %q is not supported: KeepMQ always requires TLS and authentication", field, s)
 	}
-	return errs.E(errs.Invalid, "%s must be %q, %q, %q or %q, is %q", field, PolicyEither, PolicyToken, PolicyCertificate, PolicyBoth, core.Clip(s))
+	return errs.E(errs.Invalid, "%s must be %q, %q, %q or %q, is %q", field, PolicyEither, PolicyToken, PolicyCertificate, PolicyBoth, iam.Clip(s))
 }
 
 // suffices checks that a device or gateway has presented what its policy asks for.
@@ -79,7 +79,7 @@ func (g *gate) readPolicies(ctx context.Context, tx *store.Tx, org auth.OrgID) e
 	if err != nil {
 		return fmt.Errorf("list policies: %w", err)
 	}
-	return core.Each(rows, func() error {
+	return iam.Each(rows, func() error {
 		var typ, policy string
 		if err := rows.Scan(&typ, &policy); err != nil {
 			return fmt.Errorf("read policy: %w", err)
@@ -99,7 +99,7 @@ func readPolicies(ctx context.Context, tx *store.Tx, org auth.OrgID) (Policies, 
 }
 
 // Policies returns the connection security policies of an organisation.
-func (r *Service) Policies(ctx context.Context, a core.Actor, org auth.OrgID) (Policies, error) {
+func (r *Service) Policies(ctx context.Context, a iam.Actor, org auth.OrgID) (Policies, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkRead)
 	if err != nil {
 		return Policies{}, err
@@ -115,24 +115,24 @@ func (r *Service) Policies(ctx context.Context, a core.Actor, org auth.OrgID) (P
 // check checks a change of policies: an empty default stays, and a type with an
 // empty policy has that of the organisation from then on.
 func (p Policies) check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	if p.Default != "" {
 		bad.Add(checkPolicy("default", p.Default))
 	}
 	for _, typ := range slices.Sorted(maps.Keys(p.Types)) {
 		if p.Types[typ] != "" {
-			bad.Add(checkPolicy("types: "+core.Clip(typ), p.Types[typ]))
+			bad.Add(checkPolicy("types: "+iam.Clip(typ), p.Types[typ]))
 		}
 	}
-	if len(p.Types) > core.MaxLimit {
-		return errs.E(errs.Invalid, "types must be at most %d, are %d", core.MaxLimit, len(p.Types))
+	if len(p.Types) > iam.MaxLimit {
+		return errs.E(errs.Invalid, "types must be at most %d, are %d", iam.MaxLimit, len(p.Types))
 	}
 	return bad.Err()
 }
 
 // SetPolicies changes the connection security policies of an organisation. Who is
 // connected without what they ask for is disconnected.
-func (r *Service) SetPolicies(ctx context.Context, a core.Actor, org auth.OrgID, p Policies) (Policies, error) {
+func (r *Service) SetPolicies(ctx context.Context, a iam.Actor, org auth.OrgID, p Policies) (Policies, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
 	if err != nil {
 		return Policies{}, err
@@ -141,8 +141,8 @@ func (r *Service) SetPolicies(ctx context.Context, a core.Actor, org auth.OrgID,
 		return Policies{}, err
 	}
 	var now Policies
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "policy.update", Target: string(org), Gates: true, Renew: []auth.Principal{{Org: org}}}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "policy.update", Target: string(org), Gates: true, Renew: []auth.Principal{{Org: org}}}
 		old, err := readPolicies(ctx, tx, org)
 		if err != nil {
 			return e, err
@@ -154,7 +154,7 @@ func (r *Service) SetPolicies(ctx context.Context, a core.Actor, org auth.OrgID,
 		}
 		for _, typ := range slices.Sorted(maps.Keys(p.Types)) {
 			res, err := tx.ExecContext(ctx, `UPDATE device_type SET connection_policy = $3 WHERE org = $1 AND id = $2`, org, typ, p.Types[typ])
-			if err := core.Found(res, err, records.NoType(core.Clip(typ))); err != nil {
+			if err := iam.Found(res, err, records.NoType(iam.Clip(typ))); err != nil {
 				return e, err
 			}
 		}
@@ -188,7 +188,7 @@ type Compliance struct {
 // Compliance returns, for each device type, how its devices comply with policies
 // changed as p says, which is not done: a look before the change. The zero p is no
 // change.
-func (r *Service) Compliance(ctx context.Context, a core.Actor, org auth.OrgID, p Policies) ([]Compliance, error) {
+func (r *Service) Compliance(ctx context.Context, a iam.Actor, org auth.OrgID, p Policies) ([]Compliance, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.NetworkRead)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -208,12 +208,12 @@ func (r *Service) Compliance(ctx context.Context, a core.Actor, org auth.OrgID, 
 		const q = `SELECT t.id, (SELECT COUNT(*) FROM device d WHERE d.org = t.org AND d.type = t.id),
 			(SELECT COUNT(*) FROM device d WHERE d.org = t.org AND d.type = t.id AND ` + hasCertificate + `)
 			FROM device_type t WHERE t.org = $1 ORDER BY t.id`
-		rows, err := tx.QueryContext(ctx, q, org, core.Micros(r.core.Now()))
+		rows, err := tx.QueryContext(ctx, q, org, iam.Micros(r.core.Now()))
 		if err != nil {
 			return fmt.Errorf("count devices: %w", err)
 		}
 		all = nil
-		return core.Each(rows, func() error {
+		return iam.Each(rows, func() error {
 			var c Compliance
 			var with int64
 			if err := rows.Scan(&c.Type, &c.Devices, &with); err != nil {
@@ -255,7 +255,7 @@ const hasCertificate = `(EXISTS (SELECT 1 FROM device_certificate c WHERE c.org 
 
 // NonCompliant lists the devices that have no certificate that is good now, though
 // their policy asks for one.
-func (r *Service) NonCompliant(ctx context.Context, a core.Actor, org auth.OrgID, p core.Page) ([]records.DeviceName, string, error) {
+func (r *Service) NonCompliant(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.DeviceName, string, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.NetworkRead)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -276,10 +276,10 @@ func (r *Service) NonCompliant(ctx context.Context, a core.Actor, org auth.OrgID
 			AND (t.connection_policy IN ('certificate', 'both') OR t.connection_policy = '' AND o.connection_policy IN ('certificate', 'both')))
 		AND NOT ` + hasCertificate + `
 		ORDER BY d.type, d.id LIMIT $5`
-	all, err := core.List[records.DeviceName](ctx, r.core, q, org, core.Micros(r.core.Now()), key[0], key[1], size+1)
+	all, err := iam.List[records.DeviceName](ctx, r.core, q, org, iam.Micros(r.core.Now()), key[0], key[1], size+1)
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(d records.DeviceName) string { return core.Cursor("noncompliant", d.Type, d.ID) })
+	all, next := iam.Cut(all, size, func(d records.DeviceName) string { return iam.Cursor("noncompliant", d.Type, d.ID) })
 	return all, next, nil
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -26,7 +26,7 @@ type RefusedConnects struct {
 
 // RefusedConnects returns how many connects network rules and connection policies
 // refused from one hour until another, for each device type of which there were some.
-func (r *Service) RefusedConnects(ctx context.Context, a core.Actor, org auth.OrgID, from, until time.Time) ([]RefusedConnects, error) {
+func (r *Service) RefusedConnects(ctx context.Context, a iam.Actor, org auth.OrgID, from, until time.Time) ([]RefusedConnects, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.NetworkRead)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -35,7 +35,7 @@ func (r *Service) RefusedConnects(ctx context.Context, a core.Actor, org auth.Or
 		err = errs.E(errs.Invalid, "from must be before until")
 	}
 	if err == nil {
-		err = core.Outage.Wrap(refusals.StoreRefused(ctx, r.refusals))
+		err = iam.Outage.Wrap(refusals.StoreRefused(ctx, r.refusals))
 	}
 	if err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func (r *Service) RefusedConnects(ctx context.Context, a core.Actor, org auth.Or
 		if err != nil {
 			return fmt.Errorf("count refused connects: %w", err)
 		}
-		return core.Each(rows, func() error {
+		return iam.Each(rows, func() error {
 			var typ, cause string
 			var n int64
 			if err := rows.Scan(&typ, &cause, &n); err != nil {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/applications"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/profile"
@@ -59,7 +59,7 @@ func Signing(ctx context.Context, r *Service) (*jwt.Signing, error) {
 		s, err = jwt.NewSigning(seeds)
 	}
 	if err != nil {
-		return nil, core.Outage.Wrap(fmt.Errorf("keys of access tokens: %w", err))
+		return nil, iam.Outage.Wrap(fmt.Errorf("keys of access tokens: %w", err))
 	}
 	r.signs.mu.Lock()
 	defer r.signs.mu.Unlock()
@@ -92,7 +92,7 @@ func Sign(ctx context.Context, r *Service, a jwt.Access, scope rbac.Set, end tim
 		return Tokens{}, err
 	}
 	token, err := s.Sign(a)
-	return Tokens{Access: secret.New(token), Expires: a.Expires, Scope: scope}, core.Outage.Wrap(err)
+	return Tokens{Access: secret.New(token), Expires: a.Expires, Scope: scope}, iam.Outage.Wrap(err)
 }
 
 // ReadScope reads the scope of a request: the names of permissions.
@@ -106,7 +106,7 @@ func ReadScope(s string) (rbac.Set, error) {
 
 // Bearer returns who the token of a request stands for: a session, or a signed
 // access token.
-func (r *Service) Bearer(ctx context.Context, token secret.String, address string) (core.Actor, error) {
+func (r *Service) Bearer(ctx context.Context, token secret.String, address string) (iam.Actor, error) {
 	if !strings.Contains(token.Reveal(), ".") {
 		return r.people.Session(ctx, token, address)
 	}
@@ -122,37 +122,37 @@ func (r *Service) Bearer(ctx context.Context, token secret.String, address strin
 		class = refusals.RefusedSession
 	}
 	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: a.Principal.Org, Class: class, Who: a.Principal.String(), Address: address})
-	return core.Actor{}, err
+	return iam.Actor{}, err
 }
 
 // accessActor returns who a signed access token stands for, if it is good and what
 // it stands on is. With a refusal the actor says whose it was, as far as it is known.
-func (r *Service) accessActor(ctx context.Context, token secret.String, address string) (core.Actor, jwt.Access, error) {
+func (r *Service) accessActor(ctx context.Context, token secret.String, address string) (iam.Actor, jwt.Access, error) {
 	s, err := Signing(ctx, r)
 	if err != nil {
-		return core.Actor{}, jwt.Access{}, err
+		return iam.Actor{}, jwt.Access{}, err
 	}
 	x, err := s.Check(token.Reveal(), r.core.Clock())
 	if err != nil {
 		r.core.Log.DebugContext(ctx, "access token refused", "err", err)
-		return core.Actor{}, x, refusals.ErrNoSession
+		return iam.Actor{}, x, refusals.ErrNoSession
 	}
 	org := auth.OrgID(x.Org)
 	if _, ofKey := applications.OrgOfKey(x.Subject); !ofKey {
 		var p records.Person
 		var s people.Session
-		err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+		err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
 			s, p, err = BehindSession(ctx, r, tx, x)
 			return err
 		})
-		a := core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.ID}, Address: address, Session: s.ID, Verified: s.Verified,
+		a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.ID}, Address: address, Session: s.ID, Verified: s.Verified,
 			Provider: s.Provider, Within: org, Scoped: true, Scope: s.Scope & rbac.Stored(x.Scope)}
 		if err == nil {
 			people.NoteUse(ctx, r.people, s, address)
 		}
 		return a, x, err
 	}
-	a := core.Actor{Principal: auth.Principal{Org: org, Kind: auth.Application, ID: x.Subject}, Address: address, Scoped: true, Scope: rbac.Stored(x.Scope)}
+	a := iam.Actor{Principal: auth.Principal{Org: org, Kind: auth.Application, ID: x.Subject}, Address: address, Scoped: true, Scope: rbac.Stored(x.Scope)}
 	if err := NotRevoked(ctx, r, org, x.ID); err != nil {
 		return a, x, err
 	}
@@ -161,7 +161,7 @@ func (r *Service) accessActor(ctx context.Context, token secret.String, address 
 	case errors.Is(err, refusals.ErrNobody):
 		return a, x, refusals.ErrNoSession
 	case err != nil:
-		return a, x, core.Outage.Wrap(err)
+		return a, x, iam.Outage.Wrap(err)
 	}
 	with, ok := acc.Behind(x.Behind)
 	if !ok || acc.Disabled || !with.Expires.IsZero() && !r.core.Clock().Before(with.Expires) || access.RightsIn(acc.Parts).Set() == 0 {
@@ -174,7 +174,7 @@ func (r *Service) accessActor(ctx context.Context, token secret.String, address 
 // BehindSession returns the session that an access token stands on.
 func BehindSession(ctx context.Context, r *Service, tx *store.Tx, x jwt.Access) (people.Session, records.Person, error) {
 	const q = `SELECT ` + people.SessionColumns + ` FROM person_session WHERE id = $1 AND person = $2 AND within = $3 AND app <> ''`
-	s, err := core.One[people.Session](tx.QueryRowContext(ctx, q, x.Behind, x.Subject, x.Org), refusals.ErrNoSession)
+	s, err := iam.One[people.Session](tx.QueryRowContext(ctx, q, x.Behind, x.Subject, x.Org), refusals.ErrNoSession)
 	if err != nil {
 		return s, records.Person{}, err
 	}
@@ -185,7 +185,7 @@ func BehindSession(ctx context.Context, r *Service, tx *store.Tx, x jwt.Access) 
 // NotRevoked checks that an access token of an API key was not revoked by itself.
 func NotRevoked(ctx context.Context, r *Service, org auth.OrgID, id string) error {
 	var n int
-	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM revoked_token WHERE org = $1 AND id = $2`, org, id).Scan(&n)
 	})
 	if err == nil && n > 0 {

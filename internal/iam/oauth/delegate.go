@@ -11,8 +11,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -71,13 +71,13 @@ func (r *Service) ReadAuthorization(ctx context.Context, q AuthorizationRequest)
 
 // Approve returns the code with which an application takes what a, a person, let it
 // do in their name.
-func (r *Service) Approve(ctx context.Context, a core.Actor, x Authorization) (secret.String, error) {
+func (r *Service) Approve(ctx context.Context, a iam.Actor, x Authorization) (secret.String, error) {
 	if !a.Self() {
 		return secret.String{}, errs.E(errs.Denied, "only a person can approve this")
 	}
 	h, err := r.access.Holder(ctx, a, x.App.Org)
 	if err == nil && !h.Member {
-		err = core.NoOrg(x.App.Org)
+		err = iam.NoOrg(x.App.Org)
 	}
 	if err == nil && h.Unverified {
 		err = access.ErrUnverified
@@ -160,12 +160,12 @@ type delegated struct {
 }
 
 // delegate makes a session out of that of by, which must still be there.
-func (r *Service) delegate(ctx context.Context, by core.Actor, d delegated, address, agent string) (people.Session, error) {
+func (r *Service) delegate(ctx context.Context, by iam.Actor, d delegated, address, agent string) (people.Session, error) {
 	var s people.Session
-	a := core.Actor{Principal: by.Principal, Address: address}
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+	a := iam.Actor{Principal: by.Principal, Address: address}
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		const from = `SELECT ` + people.SessionColumns + ` FROM person_session WHERE id = $1 AND person = $2`
-		old, err := core.One[people.Session](tx.QueryRowContext(ctx, from, by.Session, by.Principal.ID), errGrant)
+		old, err := iam.One[people.Session](tx.QueryRowContext(ctx, from, by.Session, by.Principal.ID), errGrant)
 		var p records.Person
 		if err == nil {
 			p, err = people.SessionPerson(ctx, r.people, tx, old)
@@ -177,14 +177,14 @@ func (r *Service) delegate(ctx context.Context, by core.Actor, d delegated, addr
 			err = r.access.UnlockedActor(ctx, a, d.app.Org)
 		}
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		if err := people.NoteDevice(ctx, r.people, tx, p, a, agent); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		id, err := people.InsertSession(ctx, r.people, tx, p.ID, d.purpose, d.token, address, agent)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		within := old.Within
 		if d.purpose == people.ForApp {
@@ -192,18 +192,18 @@ func (r *Service) delegate(ctx context.Context, by core.Actor, d delegated, addr
 			// Its token is for nothing but to get others.
 			const q = `UPDATE person_session SET token_hash = $2, turn = $3, app = $4, scope = $5 WHERE id = $1`
 			if _, err := tx.ExecContext(ctx, q, id, tokens.FindHash(r.core.Ring, "refresh", d.token), tokens.FindHash(r.core.Ring, "turn", d.turn), d.app.ID, d.scope.String()); err != nil {
-				return core.Effect{}, fmt.Errorf("note application: %w", err)
+				return iam.Effect{}, fmt.Errorf("note application: %w", err)
 			}
 		}
 		const q = `UPDATE person_session SET verified = $2, provider = $3, within = $4 WHERE id = $1`
 		if _, err := tx.ExecContext(ctx, q, id, old.Verified, old.Provider, within); err != nil {
-			return core.Effect{}, fmt.Errorf("note where it came from: %w", err)
+			return iam.Effect{}, fmt.Errorf("note where it came from: %w", err)
 		}
-		e := core.Effect{Org: d.app.Org, Action: "signin", Target: p.ID, Detail: map[string]any{"purpose": d.purpose, "session": id, "approved_in": old.ID}}
+		e := iam.Effect{Org: d.app.Org, Action: "signin", Target: p.ID, Detail: map[string]any{"purpose": d.purpose, "session": id, "approved_in": old.ID}}
 		if d.purpose == people.ForApp {
 			e.Detail["application"], e.Detail["scope"] = d.app.ID, d.scope.String()
 		}
-		s, err = core.One[people.Session](tx.QueryRowContext(ctx, from, id, p.ID), errGrant)
+		s, err = iam.One[people.Session](tx.QueryRowContext(ctx, from, id, p.ID), errGrant)
 		return e, err
 	})
 	return s, err
@@ -215,7 +215,7 @@ func (r *Service) readRefresh(ctx context.Context, tx *store.Tx, app SignInApp, 
 	family, turn, _ := strings.Cut(token.Reveal(), ".")
 	const q = `SELECT ` + people.SessionColumns + ` FROM person_session WHERE token_hash = $1 AND within = $2 AND app = $3`
 	hash := tokens.FindHash(r.core.Ring, "refresh", secret.New(family))
-	if s, err = core.One[people.Session](tx.QueryRowContext(ctx, q, hash, app.Org, app.ID), errGrant); err != nil {
+	if s, err = iam.One[people.Session](tx.QueryRowContext(ctx, q, hash, app.Org, app.ID), errGrant); err != nil {
 		return s, false, err
 	}
 	var is []byte
@@ -248,7 +248,7 @@ func (r *Service) Refresh(ctx context.Context, clientID string, token secret.Str
 		}
 		s.Expires = r.core.Now().Add(people.AccessLife)
 		const q = `UPDATE person_session SET turn = $2, expires_at = $3, used_at = $4, used_from = $5 WHERE id = $1`
-		_, err = tx.ExecContext(ctx, q, s.ID, tokens.FindHash(r.core.Ring, "turn", turn), core.Micros(s.Expires), core.Micros(r.core.Now()), core.Clip(address))
+		_, err = tx.ExecContext(ctx, q, s.ID, tokens.FindHash(r.core.Ring, "turn", turn), iam.Micros(s.Expires), iam.Micros(r.core.Now()), iam.Clip(address))
 		return errs.While("turn refresh token", err)
 	})
 	if err == nil && !newest {
@@ -256,10 +256,10 @@ func (r *Service) Refresh(ctx context.Context, clientID string, token secret.Str
 		err = errGrant
 	}
 	if err == nil {
-		err = r.access.UnlockedActor(ctx, core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: s.Person}, Address: address}, app.Org)
+		err = r.access.UnlockedActor(ctx, iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: s.Person}, Address: address}, app.Org)
 	}
 	if err != nil {
-		return Tokens{}, core.Outage.Wrap(err)
+		return Tokens{}, iam.Outage.Wrap(err)
 	}
 	return r.appTokens(ctx, s, secret.New(family), turn, issuer)
 }
@@ -267,9 +267,9 @@ func (r *Service) Refresh(ctx context.Context, clientID string, token secret.Str
 // endFamily ends a session of an application for a reason that its person is to find
 // on the record. It stays refused if that fails: its tokens are.
 func (r *Service) endFamily(ctx context.Context, s people.Session, address, why string) {
-	a := core.Actor{Principal: auth.Principal{Kind: auth.System, ID: "sign-in"}, Address: address}
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: s.Within, Action: "session.revoke", Target: s.ID, Detail: map[string]any{"person": s.Person, "application": s.App, "why": why}}
+	a := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "sign-in"}, Address: address}
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: s.Within, Action: "session.revoke", Target: s.ID, Detail: map[string]any{"person": s.Person, "application": s.App, "why": why}}
 		return e, people.EndSession(ctx, r.people, tx, s.Person, s.ID, &e)
 	})
 	if err != nil && errs.CodeOf(err) != errs.NotFound {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 )
@@ -37,7 +37,7 @@ type SignInRequest struct {
 func (r *Service) AskSignIn(address, agent string) (device secret.String, x SignInRequest, err error) {
 	device = tokens.NewToken()
 	code := tokens.Random(userLetters, 8)
-	x = SignInRequest{Code: code[:4] + "-" + code[4:], Address: core.Clip(address), Agent: core.Clip(agent)}
+	x = SignInRequest{Code: code[:4] + "-" + code[4:], Address: iam.Clip(address), Agent: iam.Clip(agent)}
 	now := r.core.Now()
 	if !r.waiting.add(&request{ends: now.Add(SignInRequestLife), address: x.Address, agent: x.Agent}, now, "user "+code, "device "+device.Reveal()) {
 		return secret.String{}, x, errs.Wrap(errs.Exhausted, oauthCode("temporarily_unavailable"), "too many sign-ins are pending; try again in a few minutes")
@@ -58,7 +58,7 @@ func userCode(s string) string {
 var errNoRequest = errs.E(errs.NotFound, "this code is wrong, too old or already used; start the sign-in again")
 
 // SignInRequest returns what waits under a code for a, a person, to approve.
-func (r *Service) SignInRequest(a core.Actor, code string) (x SignInRequest, err error) {
+func (r *Service) SignInRequest(a iam.Actor, code string) (x SignInRequest, err error) {
 	if !a.Self() {
 		return x, errs.E(errs.Denied, "only a person can sign in")
 	}
@@ -75,7 +75,7 @@ func (r *Service) SignInRequest(a core.Actor, code string) (x SignInRequest, err
 
 // DecideSignIn approves or refuses what waits under a code. Whoever holds the other
 // half of it is then signed in as a.
-func (r *Service) DecideSignIn(a core.Actor, code string, approve bool) error {
+func (r *Service) DecideSignIn(a iam.Actor, code string, approve bool) error {
 	if _, err := r.SignInRequest(a, code); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (r *Service) DecideSignIn(a core.Actor, code string, approve bool) error {
 
 // TakeSignIn returns the session of a command line that was approved.
 func (r *Service) TakeSignIn(ctx context.Context, device secret.String, address, agent string) (Tokens, error) {
-	var by core.Actor
+	var by iam.Actor
 	err := errOldDevice
 	now := r.core.Now()
 	r.waiting.with("device "+device.Reveal(), now, func(q *request) {

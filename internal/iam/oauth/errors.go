@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // An oauthCode is the cause within a refusal that OAuth has a name for.
@@ -42,5 +42,5 @@ func BadScope(message string) error {
 
 // UnsupportedGrant refuses a grant type that there is not.
 func UnsupportedGrant(name string) error {
-	return errs.Wrap(errs.Invalid, oauthCode("unsupported_grant_type"), "there is no grant type "+core.Clip(name))
+	return errs.Wrap(errs.Invalid, oauthCode("unsupported_grant_type"), "there is no grant type "+iam.Clip(name))
 }

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // The bounds of what is remembered of requests that wait for a person.
@@ -22,7 +22,7 @@ type request struct {
 	polled  time.Time
 
 	decided, approved bool
-	by                core.Actor // who did
+	by                iam.Actor // who did
 
 	app     Authorization // of an authorization code
 	taken   bool

@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -21,7 +21,7 @@ import (
 // that of an API key by itself, and of an application all that it may do in the
 // person's name. a is the API key that asks; an application names itself. A token
 // that is not good, or another's, is no error: there is nothing to be learnt here.
-func (r *Service) RevokeToken(ctx context.Context, a core.Actor, clientID string, token secret.String) error {
+func (r *Service) RevokeToken(ctx context.Context, a iam.Actor, clientID string, token secret.String) error {
 	dots := strings.Count(token.Reveal(), ".")
 	switch {
 	case clientID == CommandLine && dots == 0:
@@ -66,24 +66,24 @@ func unlessGone(err error) error {
 }
 
 func (r *Service) revokeSession(ctx context.Context, s people.Session, address string) error {
-	a := core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: s.Person}, Address: address}
-	return unlessGone(r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: s.Within, Action: "signout", Target: s.ID}
+	a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: s.Person}, Address: address}
+	return unlessGone(r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: s.Within, Action: "signout", Target: s.ID}
 		return e, people.EndSession(ctx, r.people, tx, s.Person, s.ID, &e)
 	}))
 }
 
 // revokeAccess remembers until its end that an access token of an API key is not
 // good any more.
-func (r *Service) revokeAccess(ctx context.Context, a core.Actor, x jwt.Access) error {
+func (r *Service) revokeAccess(ctx context.Context, a iam.Actor, x jwt.Access) error {
 	org := a.Principal.Org
-	return r.core.Change(core.ForOrg(ctx, org), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "token.revoke", Target: x.ID, Affected: []auth.Principal{a.Principal}}
-		if _, err := tx.ExecContext(ctx, `DELETE FROM revoked_token WHERE org = $1 AND until < $2`, org, core.Micros(r.core.Now())); err != nil {
+	return r.core.Change(iam.ForOrg(ctx, org), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "token.revoke", Target: x.ID, Affected: []auth.Principal{a.Principal}}
+		if _, err := tx.ExecContext(ctx, `DELETE FROM revoked_token WHERE org = $1 AND until < $2`, org, iam.Micros(r.core.Now())); err != nil {
 			return e, fmt.Errorf("forget revoked tokens: %w", err)
 		}
 		const q = `INSERT INTO revoked_token (org, id, until) VALUES ($1, $2, $3) ON CONFLICT (org, id) DO NOTHING`
-		_, err := tx.ExecContext(ctx, q, org, x.ID, core.Micros(x.Expires))
+		_, err := tx.ExecContext(ctx, q, org, x.ID, iam.Micros(x.Expires))
 		return e, errs.While("revoke token", err)
 	})
 }
@@ -96,7 +96,7 @@ type Introspection struct {
 
 // Introspect returns what an access token says, to an API key of its organisation.
 // ok is false for any that is not good, or another organisation's.
-func (r *Service) Introspect(ctx context.Context, a core.Actor, token secret.String) (in Introspection, ok bool, err error) {
+func (r *Service) Introspect(ctx context.Context, a iam.Actor, token secret.String) (in Introspection, ok bool, err error) {
 	who, x, err := r.accessActor(ctx, token, a.Address)
 	if err != nil {
 		return in, false, unlessGone(err)

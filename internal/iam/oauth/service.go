@@ -3,8 +3,8 @@
 package oauth
 
 import (
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -12,7 +12,7 @@ import (
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core     *core.Core
+	core     *iam.Core
 	refusals *refusals.Service
 	access   *access.Guard
 	people   *people.Service
@@ -24,7 +24,7 @@ type Service struct {
 
 // New returns a Service that works on the store of c.
 func New(
-	c *core.Core,
+	c *iam.Core,
 	refusals *refusals.Service,
 	access *access.Guard,
 	people *people.Service,

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -38,11 +38,11 @@ type SignInApp struct {
 const signInAppColumns = `org, id, name, redirects, permissions, disabled, created_at`
 
 // ScanRow reads the value from a database row.
-func (x *SignInApp) ScanRow(row core.Scanner) error {
+func (x *SignInApp) ScanRow(row iam.Scanner) error {
 	var created int64
 	var redirects, permissions string
 	err := row.Scan(&x.Org, &x.ID, &x.Name, &redirects, &permissions, &x.Disabled, &created)
-	x.Redirects, x.Permissions, x.Created = strings.Fields(redirects), strings.Fields(permissions), core.FromMicros(created)
+	x.Redirects, x.Permissions, x.Created = strings.Fields(redirects), strings.Fields(permissions), iam.FromMicros(created)
 	return err
 }
 
@@ -50,17 +50,17 @@ func (x *SignInApp) ScanRow(row core.Scanner) error {
 func (x SignInApp) ClientID() string { return string(x.Org) + "." + x.ID }
 
 func noSignInApp(id string) error {
-	return errs.E(errs.NotFound, "sign-in application %q not found", core.Clip(id))
+	return errs.E(errs.NotFound, "sign-in application %q not found", iam.Clip(id))
 }
 
 // check checks x and fills in what has a default.
 func (x *SignInApp) check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	bad.Add(auth.CheckName("id", x.ID))
 	if x.Name == "" {
 		x.Name = x.ID
 	}
-	bad.Add(core.CheckText("name", x.Name, 100))
+	bad.Add(iam.CheckText("name", x.Name, 100))
 	scope, err := rbac.Parse(x.Permissions)
 	bad.Add(err)
 	if err == nil && scope == 0 {
@@ -80,9 +80,9 @@ func (x *SignInApp) check() error {
 // one of the person's own computer, where a program listens for it (RFC 8252 §7.3).
 func checkRedirect(s string) error {
 	u, err := url.Parse(s)
-	if err != nil || len(s) > 500 || strings.ContainsAny(s, " #\"<>\\") || core.CheckIdentifier("redirect", s, 500) != nil || u.Host == "" || u.User != nil || u.Hostname() == "" ||
+	if err != nil || len(s) > 500 || strings.ContainsAny(s, " #\"<>\\") || iam.CheckIdentifier("redirect", s, 500) != nil || u.Host == "" || u.User != nil || u.Hostname() == "" ||
 		u.Scheme != "https" && (u.Scheme != "http" || !ownComputer(u)) {
-		return errs.E(errs.Invalid, "redirects: %q must begin with https://, or with http://127.0.0.1 or http://[::1] for a program on the person's own computer, and have no fragment", core.Clip(s))
+		return errs.E(errs.Invalid, "redirects: %q must begin with https://, or with http://127.0.0.1 or http://[::1] for a program on the person's own computer, and have no fragment", iam.Clip(s))
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ func (x SignInApp) detail() map[string]any {
 // PutSignInApp makes an application that people sign in to, or changes the one of
 // that name. If it may do less afterwards, or is disabled, who signed in to it does
 // so again.
-func (r *Service) PutSignInApp(ctx context.Context, a core.Actor, x SignInApp) (SignInApp, error) {
+func (r *Service) PutSignInApp(ctx context.Context, a iam.Actor, x SignInApp) (SignInApp, error) {
 	ctx, err := r.access.Permit(ctx, a, x.Org, rbac.IssuerWrite)
 	if err != nil {
 		return SignInApp{}, err
@@ -133,8 +133,8 @@ func (r *Service) PutSignInApp(ctx context.Context, a core.Actor, x SignInApp) (
 	if err := x.check(); err != nil {
 		return SignInApp{}, err
 	}
-	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: x.Org, Action: "sign-in-app.create", Target: x.ID, Detail: x.detail()}
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: x.Org, Action: "sign-in-app.create", Target: x.ID, Detail: x.detail()}
 		old, err := readSignInApp(ctx, tx, x.Org, x.ID)
 		x.Created = r.core.Now()
 		switch {
@@ -148,13 +148,13 @@ func (r *Service) PutSignInApp(ctx context.Context, a core.Actor, x SignInApp) (
 		case errs.CodeOf(err) != errs.NotFound:
 			return e, err
 		default:
-			if err := core.CheckRoom(ctx, tx, x.Org, "sign_in_app", maxSignInApps); err != nil {
+			if err := iam.CheckRoom(ctx, tx, x.Org, "sign_in_app", maxSignInApps); err != nil {
 				return e, err
 			}
 		}
 		const q = `INSERT INTO sign_in_app (` + signInAppColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7)
 			ON CONFLICT (org, id) DO UPDATE SET name = excluded.name, redirects = excluded.redirects, permissions = excluded.permissions, disabled = excluded.disabled`
-		_, err = tx.ExecContext(ctx, q, x.Org, x.ID, x.Name, strings.Join(x.Redirects, " "), strings.Join(x.Permissions, " "), x.Disabled, core.Micros(x.Created))
+		_, err = tx.ExecContext(ctx, q, x.Org, x.ID, x.Name, strings.Join(x.Redirects, " "), strings.Join(x.Permissions, " "), x.Disabled, iam.Micros(x.Created))
 		return e, errs.While("write sign-in application", err)
 	})
 	if err != nil {
@@ -164,7 +164,7 @@ func (r *Service) PutSignInApp(ctx context.Context, a core.Actor, x SignInApp) (
 }
 
 // endAppSessions ends all that x does in anybody's name.
-func endAppSessions(ctx context.Context, tx *store.Tx, x SignInApp, e *core.Effect) error {
+func endAppSessions(ctx context.Context, tx *store.Tx, x SignInApp, e *iam.Effect) error {
 	if err := access.AffectHolders(ctx, tx, x.Org, e); err != nil {
 		return err
 	}
@@ -174,27 +174,27 @@ func endAppSessions(ctx context.Context, tx *store.Tx, x SignInApp, e *core.Effe
 
 func readSignInApp(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (SignInApp, error) {
 	const q = `SELECT ` + signInAppColumns + ` FROM sign_in_app WHERE org = $1 AND id = $2`
-	return core.One[SignInApp](tx.QueryRowContext(ctx, q, org, id), noSignInApp(id))
+	return iam.One[SignInApp](tx.QueryRowContext(ctx, q, org, id), noSignInApp(id))
 }
 
 // SignInApps lists the applications that people sign in to.
-func (r *Service) SignInApps(ctx context.Context, a core.Actor, org auth.OrgID) ([]SignInApp, error) {
+func (r *Service) SignInApps(ctx context.Context, a iam.Actor, org auth.OrgID) ([]SignInApp, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
 	if err != nil {
 		return nil, err
 	}
-	return core.List[SignInApp](ctx, r.core, `SELECT `+signInAppColumns+` FROM sign_in_app WHERE org = $1 ORDER BY id`, org)
+	return iam.List[SignInApp](ctx, r.core, `SELECT `+signInAppColumns+` FROM sign_in_app WHERE org = $1 ORDER BY id`, org)
 }
 
 // DeleteSignInApp deletes such an application, and ends all that it does in
 // anybody's name.
-func (r *Service) DeleteSignInApp(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+func (r *Service) DeleteSignInApp(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "sign-in-app.delete", Target: id}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "sign-in-app.delete", Target: id}
 		x, err := readSignInApp(ctx, tx, org, id)
 		if err == nil {
 			err = endAppSessions(ctx, tx, x, &e)
@@ -215,7 +215,7 @@ func (r *Service) appOf(ctx context.Context, clientID string) (SignInApp, error)
 		return SignInApp{}, errClient
 	}
 	var x SignInApp
-	err = r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	err = r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		o, err := records.ReadOrg(ctx, tx, org)
 		if err == nil {
 			x, err = readSignInApp(ctx, tx, org, id)

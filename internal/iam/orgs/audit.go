@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -17,7 +17,7 @@ import (
 // organisation's, for an administrator of the installation what concerns that. Of
 // an organisation they see what administrators did to it, also when it was deleted,
 // and more as everybody else: as a member, or by its leave.
-func (r *Service) MayReadAudit(ctx context.Context, a core.Actor, org auth.OrgID) (audit.Scope, error) {
+func (r *Service) MayReadAudit(ctx context.Context, a iam.Actor, org auth.OrgID) (audit.Scope, error) {
 	switch {
 	case a.Principal.Kind == auth.System && a.Admin:
 		return audit.Scope{Org: org, All: org == ""}, nil
@@ -44,7 +44,7 @@ func (r *Service) MayReadAudit(ctx context.Context, a core.Actor, org auth.OrgID
 
 // AuditDays returns for how many days the texts of audit records are kept, as it
 // was set; 0: for ever; nil: as it is configured.
-func (r *Service) AuditDays(ctx context.Context, a core.Actor) (days *int, err error) {
+func (r *Service) AuditDays(ctx context.Context, a iam.Actor) (days *int, err error) {
 	if err := a.MayAdminister(); err != nil {
 		return nil, err
 	}
@@ -56,14 +56,14 @@ func (r *Service) AuditDays(ctx context.Context, a core.Actor) (days *int, err e
 }
 
 // SetAuditDays sets for how many days the texts of audit records are kept.
-func (r *Service) SetAuditDays(ctx context.Context, a core.Actor, days *int) error {
+func (r *Service) SetAuditDays(ctx context.Context, a iam.Actor, days *int) error {
 	if err := a.MayAdminister(); err != nil {
 		return err
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		before, err := audit.Days(ctx, tx)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		said := func(days *int) any {
 			if days == nil {
@@ -71,7 +71,7 @@ func (r *Service) SetAuditDays(ctx context.Context, a core.Actor, days *int) err
 			}
 			return *days
 		}
-		return core.Effect{Action: "audit.retention", Target: "audit",
+		return iam.Effect{Action: "audit.retention", Target: "audit",
 			Detail: map[string]any{"days": said(days), "before": said(before)}}, audit.SetDays(ctx, tx, days)
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -17,19 +17,19 @@ type HomeChange struct{ Anonymous, V0 *bool }
 
 // SetHome changes what a home chooses. Whoever is connected goes on as the new
 // choice has it, or is disconnected.
-func (r *Service) SetHome(ctx context.Context, a core.Actor, id auth.OrgID, c HomeChange) (records.Org, error) {
+func (r *Service) SetHome(ctx context.Context, a iam.Actor, id auth.OrgID, c HomeChange) (records.Org, error) {
 	ctx, err := r.access.Permit(ctx, a, id, rbac.OrgWrite)
 	if err != nil {
 		return records.Org{}, err
 	}
 	var changed records.Org
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		old, err := records.ReadOrg(ctx, tx, id)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		if old.Profile != records.ProfileHome {
-			return core.Effect{}, errs.E(errs.Invalid, "organisation %q has profile %q, not %q", string(id), old.Profile, records.ProfileHome)
+			return iam.Effect{}, errs.E(errs.Invalid, "organisation %q has profile %q, not %q", string(id), old.Profile, records.ProfileHome)
 		}
 		changed = old
 		if c.Anonymous != nil {
@@ -39,11 +39,11 @@ func (r *Service) SetHome(ctx context.Context, a core.Actor, id auth.OrgID, c Ho
 			changed.Home.V0 = *c.V0
 		}
 		if err := changed.CheckHome(); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE org SET home_anonymous = $2, home_v0 = $3 WHERE id = $1`,
 			id, changed.Home.Anonymous, changed.Home.V0)
-		return core.Effect{Org: id, Action: "org.home", Target: string(id), Affected: []auth.Principal{{Org: id}},
+		return iam.Effect{Org: id, Action: "org.home", Target: string(id), Affected: []auth.Principal{{Org: id}},
 			Detail: map[string]any{"anonymous": changed.Home.Anonymous, "v0": changed.Home.V0,
 				"before": map[string]any{"anonymous": old.Home.Anonymous, "v0": old.Home.V0}}}, errs.While("update home", err)
 	})

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -21,7 +21,7 @@ import (
 // CreateOrg creates an organisation and the key that its messages are sealed
 // with. The person who does so owns it. One with the topics of the Watson IoT Platform
 // begins with the limits that it had there.
-func (r *Service) CreateOrg(ctx context.Context, a core.Actor, o records.Org) (records.Org, error) {
+func (r *Service) CreateOrg(ctx context.Context, a iam.Actor, o records.Org) (records.Org, error) {
 	if err := a.MayAdminister(); err != nil {
 		return records.Org{}, err
 	}
@@ -29,8 +29,8 @@ func (r *Service) CreateOrg(ctx context.Context, a core.Actor, o records.Org) (r
 		return records.Org{}, err
 	}
 	o = CompleteOrg(r, o)
-	err := r.core.Change(core.ForOrg(ctx, o.ID), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: o.ID, Action: "org.create", Target: string(o.ID), Detail: o.Detail()}
+	err := r.core.Change(iam.ForOrg(ctx, o.ID), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: o.ID, Action: "org.create", Target: string(o.ID), Detail: o.Detail()}
 		if err := Insert(ctx, r, tx, o); err != nil {
 			return e, err
 		}
@@ -80,7 +80,7 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, o records.Org) error 
 	}
 	const q = `INSERT INTO org (id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-	if _, err := tx.ExecContext(ctx, q, o.ID, o.Name, o.Profile, o.Disabled, core.Micros(o.Created),
+	if _, err := tx.ExecContext(ctx, q, o.ID, o.Name, o.Profile, o.Disabled, iam.Micros(o.Created),
 		o.Home.Anonymous, o.Home.Prefix, o.Home.V0); err != nil {
 		if store.IsUnique(err) {
 			return errs.E(errs.Conflict, "organisation %q exists; choose another id", string(o.ID))
@@ -98,7 +98,7 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, o records.Org) error 
 
 // Orgs lists the organisations by id: an administrator sees all, an API key its
 // own, and anybody else those of which they are a member.
-func (r *Service) Orgs(ctx context.Context, a core.Actor, p core.Page) ([]records.Org, string, error) {
+func (r *Service) Orgs(ctx context.Context, a iam.Actor, p iam.Page) ([]records.Org, string, error) {
 	size, err := p.Size()
 	if err != nil {
 		return nil, "", err
@@ -111,12 +111,12 @@ func (r *Service) Orgs(ctx context.Context, a core.Actor, p core.Page) ([]record
 	switch {
 	case a.Admin:
 		const q = `SELECT ` + records.OrgColumns + ` FROM org WHERE id > $1 ORDER BY id LIMIT $2`
-		all, err = core.List[records.Org](store.ForAll(ctx), r.core, q, key[0], size+1)
+		all, err = iam.List[records.Org](store.ForAll(ctx), r.core, q, key[0], size+1)
 	case a.Self():
 		const q = `SELECT ` + records.OrgColumns + ` FROM org WHERE id > $1
 			AND EXISTS (SELECT 1 FROM member m WHERE m.org = org.id AND m.person = $3 AND NOT m.disabled AND (m.expires_at = 0 OR m.expires_at > $4))
 			ORDER BY id LIMIT $2`
-		all, err = core.List[records.Org](store.ForAll(ctx), r.core, q, key[0], size+1, a.Principal.ID, core.Micros(r.core.Now()))
+		all, err = iam.List[records.Org](store.ForAll(ctx), r.core, q, key[0], size+1, a.Principal.ID, iam.Micros(r.core.Now()))
 	default:
 		org := a.Principal.Org
 		if a.Scoped && org == "" {
@@ -131,12 +131,12 @@ func (r *Service) Orgs(ctx context.Context, a core.Actor, p core.Page) ([]record
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(o records.Org) string { return core.Cursor("org", string(o.ID)) })
+	all, next := iam.Cut(all, size, func(o records.Org) string { return iam.Cursor("org", string(o.ID)) })
 	return all, next, nil
 }
 
 // Org returns one organisation.
-func (r *Service) Org(ctx context.Context, a core.Actor, id auth.OrgID) (records.Org, error) {
+func (r *Service) Org(ctx context.Context, a iam.Actor, id auth.OrgID) (records.Org, error) {
 	ctx, err := r.access.Permit(ctx, a, id, rbac.OrgRead)
 	if err != nil {
 		return records.Org{}, err
@@ -174,7 +174,7 @@ func (r *Service) OrgsWith(ctx context.Context, profile string) ([]auth.OrgID, e
 // ProfileOf returns the profile of an organisation.
 func (r *Service) ProfileOf(ctx context.Context, org auth.OrgID) (string, error) {
 	var o records.Org
-	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
 		o, err = records.ReadOrg(ctx, tx, org)
 		return err
 	})
@@ -183,7 +183,7 @@ func (r *Service) ProfileOf(ctx context.Context, org auth.OrgID) (string, error)
 
 // UpdateOrg changes the name of an organisation. Its profile decides what every
 // topic of it means and cannot be changed.
-func (r *Service) UpdateOrg(ctx context.Context, a core.Actor, o records.Org) (records.Org, error) {
+func (r *Service) UpdateOrg(ctx context.Context, a iam.Actor, o records.Org) (records.Org, error) {
 	ctx, err := r.access.Permit(ctx, a, o.ID, rbac.OrgWrite)
 	if err != nil {
 		return records.Org{}, err
@@ -192,20 +192,20 @@ func (r *Service) UpdateOrg(ctx context.Context, a core.Actor, o records.Org) (r
 		return records.Org{}, err
 	}
 	var updated records.Org
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		old, err := records.ReadOrg(ctx, tx, o.ID)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		if o.Profile != "" && o.Profile != old.Profile {
-			return core.Effect{}, errs.E(errs.Invalid, "profile cannot be changed; create another organisation with profile %q", o.Profile)
+			return iam.Effect{}, errs.E(errs.Invalid, "profile cannot be changed; create another organisation with profile %q", o.Profile)
 		}
 		updated = old
 		if o.Name != "" {
 			updated.Name = o.Name
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE org SET name = $2 WHERE id = $1`, o.ID, updated.Name)
-		return core.Effect{Org: o.ID, Action: "org.update", Target: string(o.ID),
+		return iam.Effect{Org: o.ID, Action: "org.update", Target: string(o.ID),
 			Detail: map[string]any{"name": updated.Name, "before": old.Name}}, errs.While("update organisation", err)
 	})
 	if err != nil {
@@ -216,21 +216,21 @@ func (r *Service) UpdateOrg(ctx context.Context, a core.Actor, o records.Org) (r
 
 // SetOrgDisabled locks an organisation out or lets it in again. Everyone of a
 // disabled organisation is refused and disconnected.
-func (r *Service) SetOrgDisabled(ctx context.Context, a core.Actor, id auth.OrgID, disabled bool) error {
+func (r *Service) SetOrgDisabled(ctx context.Context, a iam.Actor, id auth.OrgID, disabled bool) error {
 	if err := a.MayAdminister(); err != nil {
 		return err
 	}
-	return r.core.Change(core.ForOrg(ctx, id), a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(iam.ForOrg(ctx, id), a, func(tx *store.Tx) (iam.Effect, error) {
 		res, err := tx.ExecContext(ctx, `UPDATE org SET disabled = $2 WHERE id = $1`, id, disabled)
-		return core.Effect{Org: id, Action: core.EnableAction("org", disabled), Target: string(id), Certificates: true,
-			Affected: []auth.Principal{{Org: id}}}, core.Found(res, err, core.NoOrg(id))
+		return iam.Effect{Org: id, Action: iam.EnableAction("org", disabled), Target: string(id), Certificates: true,
+			Affected: []auth.Principal{{Org: id}}}, iam.Found(res, err, iam.NoOrg(id))
 	})
 }
 
 // RestartOrg allows a to have every client of an organisation connect again and, with
 // reset, to have everything deleted that is kept for them. It is on the record before
 // it happens, which is up to the caller.
-func (r *Service) RestartOrg(ctx context.Context, a core.Actor, org auth.OrgID, reset bool) error {
+func (r *Service) RestartOrg(ctx context.Context, a iam.Actor, org auth.OrgID, reset bool) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.OrgWrite)
 	if err != nil {
 		return err
@@ -239,35 +239,35 @@ func (r *Service) RestartOrg(ctx context.Context, a core.Actor, org auth.OrgID, 
 	if reset {
 		action = "org.reset"
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		_, err := records.ReadOrg(ctx, tx, org)
-		return core.Effect{Org: org, Action: action, Target: string(org)}, err
+		return iam.Effect{Org: org, Action: action, Target: string(org)}, err
 	})
 }
 
 // DeleteOrg deletes an organisation with everything in it and shreds its data
 // key: what was sealed with it can never be read again, in no backup either. Its
 // id is never given to another.
-func (r *Service) DeleteOrg(ctx context.Context, a core.Actor, id auth.OrgID) error {
+func (r *Service) DeleteOrg(ctx context.Context, a iam.Actor, id auth.OrgID) error {
 	if err := a.MayAdminister(); err != nil {
 		return err
 	}
 	forget, err := r.core.Issuer.Forget(ctx, id)
 	if errs.CodeOf(err) == errs.NotFound {
-		return core.NoOrg(id)
+		return iam.NoOrg(id)
 	}
 	if err != nil {
-		return core.Outage.Wrap(err)
+		return iam.Outage.Wrap(err)
 	}
-	return r.core.Change(core.ForOrg(ctx, id), a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(iam.ForOrg(ctx, id), a, func(tx *store.Tx) (iam.Effect, error) {
 		tx.OnCommit(forget)
-		e := core.Effect{Org: id, Action: "org.delete", Target: string(id), Gates: true, Locks: true, Names: true, Certificates: true, Affected: []auth.Principal{{Org: id}}}
+		e := iam.Effect{Org: id, Action: "org.delete", Target: string(id), Gates: true, Locks: true, Names: true, Certificates: true, Affected: []auth.Principal{{Org: id}}}
 		// The devices go first: their types must not go before them.
 		if _, err := tx.ExecContext(ctx, `DELETE FROM device WHERE org = $1`, id); err != nil {
 			return e, fmt.Errorf("delete devices: %w", err)
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM org WHERE id = $1`, id)
-		if err := core.Found(res, err, core.NoOrg(id)); err != nil {
+		if err := iam.Found(res, err, iam.NoOrg(id)); err != nil {
 			return e, err
 		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM incident WHERE org = $1`, id); err != nil {
@@ -277,7 +277,7 @@ func (r *Service) DeleteOrg(ctx context.Context, a core.Actor, id auth.OrgID) er
 			return e, fmt.Errorf("delete locks: %w", err)
 		}
 		const q = `INSERT INTO retired_org (id, deleted_at) VALUES ($1, $2)`
-		if _, err := tx.ExecContext(ctx, q, id, core.Micros(r.core.Now())); err != nil {
+		if _, err := tx.ExecContext(ctx, q, id, iam.Micros(r.core.Now())); err != nil {
 			return e, fmt.Errorf("retire organisation id: %w", err)
 		}
 		return e, errs.While("shred data key", r.core.Ring.Delete(ctx, tx, id))

@@ -4,20 +4,20 @@ package orgs
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core       *core.Core
+	core       *iam.Core
 	access     *access.Guard
 	orgCreated func(context.Context, auth.OrgID) // may be nil
 
 }
 
 // New returns a Service that works on the store of c.
-func New(c *core.Core, access *access.Guard, orgCreated func(context.Context, auth.OrgID)) *Service {
+func New(c *iam.Core, access *access.Guard, orgCreated func(context.Context, auth.OrgID)) *Service {
 	return &Service{core: c, access: access, orgCreated: orgCreated}
 }

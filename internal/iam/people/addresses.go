@@ -10,7 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/password"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -50,7 +50,7 @@ var errAddress = errs.E(errs.Invalid, "email cannot be this address; choose anot
 
 // SetMe changes what a, a person, says of themselves. Where there is a mail server, a
 // new address holds once ConfirmAddress is called with the code that is sent to it.
-func (r *Service) SetMe(ctx context.Context, a core.Actor, c PersonChange) (records.Person, error) {
+func (r *Service) SetMe(ctx context.Context, a iam.Actor, c PersonChange) (records.Person, error) {
 	if !a.Self() {
 		return records.Person{}, errs.E(errs.Denied, "only a person may do this")
 	}
@@ -78,29 +78,29 @@ func (r *Service) SetMe(ctx context.Context, a core.Actor, c PersonChange) (reco
 		}
 	}
 	var p records.Person
-	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		old, now, err := readPassword(ctx, tx, a.Principal.ID)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		if moves && (now != stored || old.Email != was.Email) {
-			return core.Effect{}, errs.E(errs.Conflict, "the password or the address was changed meanwhile")
+			return iam.Effect{}, errs.E(errs.Conflict, "the password or the address was changed meanwhile")
 		}
 		if moves {
 			if err := mayChangeFactors(ctx, tx, a); err != nil {
-				return core.Effect{}, err
+				return iam.Effect{}, err
 			}
 		}
 		p = old
 		if c.Name != nil {
 			if p.Name = strings.TrimSpace(*c.Name); p.Name == "" {
-				return core.Effect{}, errs.E(errs.Invalid, "name must not be empty")
+				return iam.Effect{}, errs.E(errs.Invalid, "name must not be empty")
 			}
-			if err := core.CheckText("name", p.Name, 100); err != nil {
-				return core.Effect{}, err
+			if err := iam.CheckText("name", p.Name, 100); err != nil {
+				return iam.Effect{}, err
 			}
 		}
-		e := core.Effect{Action: "person.update", Target: p.ID, Detail: map[string]any{"name": p.Name, "before_name": old.Name, "before_email": old.Email}}
+		e := iam.Effect{Action: "person.update", Target: p.ID, Detail: map[string]any{"name": p.Name, "before_name": old.Name, "before_email": old.Email}}
 		switch {
 		case asks:
 			e.Detail["asked_email"] = email
@@ -127,7 +127,7 @@ func (r *Service) SetMe(ctx context.Context, a core.Actor, c PersonChange) (reco
 }
 
 // readMe returns a, a person, and the hash of their password.
-func (r *Service) readMe(ctx context.Context, a core.Actor) (p records.Person, stored string, err error) {
+func (r *Service) readMe(ctx context.Context, a iam.Actor) (p records.Person, stored string, err error) {
 	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
 		p, stored, err = readPassword(ctx, tx, a.Principal.ID)
 		return err
@@ -198,15 +198,15 @@ type PendingAddress struct {
 }
 
 // Pending returns the address that waits for a's code, or nil.
-func (r *Service) Pending(ctx context.Context, a core.Actor) (*PendingAddress, error) {
+func (r *Service) Pending(ctx context.Context, a iam.Actor) (*PendingAddress, error) {
 	var p PendingAddress
 	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		var expires int64
 		const q = `SELECT address, expires_at FROM mailed_code WHERE person = $1 AND purpose = $2 AND expires_at > $3`
-		if err := tx.QueryRowContext(ctx, q, a.Principal.ID, mailedAddress, core.Micros(r.core.Now())).Scan(&p.Email, &expires); err != nil {
+		if err := tx.QueryRowContext(ctx, q, a.Principal.ID, mailedAddress, iam.Micros(r.core.Now())).Scan(&p.Email, &expires); err != nil {
 			return err
 		}
-		p.Expires = core.FromMicros(expires)
+		p.Expires = iam.FromMicros(expires)
 		l, _, err := mailqueue.Latest(ctx, tx, a.Principal.ID, LetterAddress, p.Email)
 		p.Problem = l.Error
 		return err
@@ -223,7 +223,7 @@ func (r *Service) Pending(ctx context.Context, a core.Actor) (*PendingAddress, e
 // ConfirmAddress has an address hold for a, a person, who has read the code there.
 // The address from before is told. Whoever has the same and has confirmed nothing
 // loses it.
-func (r *Service) ConfirmAddress(ctx context.Context, a core.Actor, code secret.String) (records.Person, error) {
+func (r *Service) ConfirmAddress(ctx context.Context, a iam.Actor, code secret.String) (records.Person, error) {
 	if !a.Self() {
 		return records.Person{}, errs.E(errs.Denied, "only a person may do this")
 	}
@@ -232,8 +232,8 @@ func (r *Service) ConfirmAddress(ctx context.Context, a core.Actor, code secret.
 		return records.Person{}, tooMany(d)
 	}
 	var p records.Person
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "person.confirm_address", Target: a.Principal.ID}
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "person.confirm_address", Target: a.Principal.ID}
 		c, err := r.takeMailed(ctx, tx, mailedAddress, a.Principal.ID, code, errs.E(errs.Denied, "the code is wrong, was used or is too old; have a new one sent"))
 		if err != nil {
 			return e, err
@@ -261,7 +261,7 @@ func (r *Service) ConfirmAddress(ctx context.Context, a core.Actor, code secret.
 
 // takeAddress gives person an address that they have proved to be theirs. Who only
 // said so before has none any more, and signs in another way.
-func takeAddress(ctx context.Context, tx *store.Tx, person, email string, e *core.Effect) error {
+func takeAddress(ctx context.Context, tx *store.Tx, person, email string, e *iam.Effect) error {
 	var other string
 	var confirmed bool
 	err := tx.QueryRowContext(ctx, `SELECT id, confirmed FROM person WHERE email = $1 AND id <> $2`, email, person).Scan(&other, &confirmed)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -28,19 +28,19 @@ func (r *Service) Disown(ctx context.Context, link secret.String, address string
 	if d := r.tries.take(r.core.Now(), from); d > 0 {
 		return tooMany(d)
 	}
-	err := r.core.Change(store.ForAll(ctx), core.Actor{Address: address}, func(tx *store.Tx) (core.Effect, error) {
+	err := r.core.Change(store.ForAll(ctx), iam.Actor{Address: address}, func(tx *store.Tx) (iam.Effect, error) {
 		c, err := r.takeMailed(ctx, tx, mailedDisown, "", link, errBadDisown)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		p, err := records.ReadPerson(ctx, tx, c.person)
 		if err == nil && p.Disabled {
 			err = errBadDisown
 		}
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
-		e := core.Effect{By: auth.Principal{Kind: auth.Person, ID: p.ID}, Action: "account.disown", Target: p.ID, Detail: map[string]any{}}
+		e := iam.Effect{By: auth.Principal{Kind: auth.Person, ID: p.ID}, Action: "account.disown", Target: p.ID, Detail: map[string]any{}}
 		if p.Email != c.address {
 			if !c.restores {
 				return e, errBadDisown // who has that address is nobody here any more
@@ -57,7 +57,7 @@ func (r *Service) Disown(ctx context.Context, link secret.String, address string
 		if _, err := tx.ExecContext(ctx, `DELETE FROM person_known WHERE person = $1`, p.ID); err != nil {
 			return e, fmt.Errorf("forget devices: %w", err)
 		}
-		if err := EndOthers(ctx, r, tx, core.Actor{Principal: e.By}, &e); err != nil {
+		if err := EndOthers(ctx, r, tx, iam.Actor{Principal: e.By}, &e); err != nil {
 			return e, err
 		}
 		return e, r.sendReset(ctx, tx, p.ID, c.address, address)
@@ -71,7 +71,7 @@ func (r *Service) Disown(ctx context.Context, link secret.String, address string
 // restoreAddress gives p back the address that was taken from them. Links that went
 // to others since are good no more, since whoever took it could take it again; and a
 // first second factor that only they were told of is gone.
-func (r *Service) restoreAddress(ctx context.Context, tx *store.Tx, p records.Person, c mailedCode, e *core.Effect) error {
+func (r *Service) restoreAddress(ctx context.Context, tx *store.Tx, p records.Person, c mailedCode, e *iam.Effect) error {
 	e.Detail["email"], e.Detail["before_email"] = c.address, p.Email
 	if err := takeAddress(ctx, tx, p.ID, c.address, e); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (r *Service) restoreAddress(ctx context.Context, tx *store.Tx, p records.Pe
 		return fmt.Errorf("delete codes: %w", err)
 	}
 	var factors []string // that p was not told of
-	err = core.Each(rows, func() error {
+	err = iam.Each(rows, func() error {
 		var f string
 		err := rows.Scan(&f)
 		if f != "" {
@@ -99,7 +99,7 @@ func (r *Service) restoreAddress(ctx context.Context, tx *store.Tx, p records.Pe
 }
 
 // disownFactor takes away a factor, if it is still there.
-func (r *Service) disownFactor(ctx context.Context, tx *store.Tx, person, factor string, e *core.Effect) error {
+func (r *Service) disownFactor(ctx context.Context, tx *store.Tx, person, factor string, e *iam.Effect) error {
 	e.Detail["factor"] = factor
 	err := r.dropFactor(ctx, tx, person, factor, e)
 	if errs.CodeOf(err) == errs.NotFound {

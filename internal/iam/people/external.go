@@ -11,8 +11,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -35,7 +35,7 @@ var errNoExternal = errs.E(errs.NotFound, "there is no such sign-in")
 // SignInNames returns the names of the providers through which people sign in to
 // an organisation. For one that there is not, there are none.
 func (r *Service) SignInNames(ctx context.Context, org auth.OrgID) ([]string, error) {
-	all, err := core.List[SignInProvider](core.ForOrg(ctx, org), r.core, `SELECT `+providerColumns+` FROM sign_in_provider WHERE org = $1 AND NOT disabled ORDER BY name`, org)
+	all, err := iam.List[SignInProvider](iam.ForOrg(ctx, org), r.core, `SELECT `+providerColumns+` FROM sign_in_provider WHERE org = $1 AND NOT disabled ORDER BY name`, org)
 	names := make([]string, 0, len(all))
 	for _, p := range all {
 		names = append(names, p.Name)
@@ -47,7 +47,7 @@ func (r *Service) SignInNames(ctx context.Context, org auth.OrgID) ([]string, er
 // with the secret that we have there.
 func (r *Service) SignInThrough(ctx context.Context, org auth.OrgID, name string) (SignInProvider, secret.String, error) {
 	var p SignInProvider
-	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		o, err := records.ReadOrg(ctx, tx, org)
 		if err == nil {
 			p, err = readProvider(ctx, tx, org, name)
@@ -62,21 +62,21 @@ func (r *Service) SignInThrough(ctx context.Context, org auth.OrgID, name string
 	}
 	key, err := r.core.Ring.Open(p.purpose(), p.sealed)
 	if err != nil {
-		return p, secret.String{}, core.Outage.Wrap(err)
+		return p, secret.String{}, iam.Outage.Wrap(err)
 	}
 	return p, secret.New(string(key)), nil
 }
 
 // SignInExternal signs in whom a provider asserts x of. Their membership is what
 // their groups stand for now; without one it ends, and they are refused.
-func (r *Service) SignInExternal(ctx context.Context, through SignInProvider, x External, address, userAgent string) (secret.String, core.Actor, error) {
-	if x.Subject == "" || len(x.Subject) > 255 || core.CheckIdentifier("subject", x.Subject, 255) != nil {
-		return secret.String{}, core.Actor{}, errs.E(errs.Invalid, "the provider does not say who you are (sub)")
+func (r *Service) SignInExternal(ctx context.Context, through SignInProvider, x External, address, userAgent string) (secret.String, iam.Actor, error) {
+	if x.Subject == "" || len(x.Subject) > 255 || iam.CheckIdentifier("subject", x.Subject, 255) != nil {
+		return secret.String{}, iam.Actor{}, errs.E(errs.Invalid, "the provider does not say who you are (sub)")
 	}
 	token := tokens.NewToken()
-	var a core.Actor
+	var a iam.Actor
 	var refused error
-	err := r.core.Change(store.ForAll(ctx), core.Actor{Address: address}, func(tx *store.Tx) (e core.Effect, err error) {
+	err := r.core.Change(store.ForAll(ctx), iam.Actor{Address: address}, func(tx *store.Tx) (e iam.Effect, err error) {
 		p, err := readProvider(ctx, tx, through.Org, through.Name)
 		if errs.CodeOf(err) == errs.NotFound && err != nil || err == nil && (p.uid != through.uid || !p.same(through)) {
 			return e, errNoExternal // it was changed meanwhile
@@ -84,13 +84,13 @@ func (r *Service) SignInExternal(ctx context.Context, through SignInProvider, x 
 		if err != nil {
 			return e, err
 		}
-		e = core.Effect{Org: p.Org, Action: "signin", Detail: map[string]any{"purpose": ForConsole, "by": "provider " + p.Name, "subject": core.Clip(x.Subject)}}
+		e = iam.Effect{Org: p.Org, Action: "signin", Detail: map[string]any{"purpose": ForConsole, "by": "provider " + p.Name, "subject": iam.Clip(x.Subject)}}
 		person, err := r.externalPerson(ctx, tx, p, x)
 		if err != nil {
 			return e, err
 		}
 		e.Target, e.By = person.ID, auth.Principal{Kind: auth.Person, ID: person.ID}
-		a = core.Actor{Principal: e.By, Address: address, Provider: p.uid, Within: p.Org, Verified: slices.ContainsFunc(x.Methods, func(m string) bool { return slices.Contains(p.SecondFactor, m) })}
+		a = iam.Actor{Principal: e.By, Address: address, Provider: p.uid, Within: p.Org, Verified: slices.ContainsFunc(x.Methods, func(m string) bool { return slices.Contains(p.SecondFactor, m) })}
 		if err := r.access.UnlockedActor(ctx, a, p.Org); err != nil {
 			return e, err
 		}
@@ -113,7 +113,7 @@ func (r *Service) SignInExternal(ctx context.Context, through SignInProvider, x 
 		err = refused
 	}
 	if err != nil {
-		return secret.String{}, core.Actor{}, err
+		return secret.String{}, iam.Actor{}, err
 	}
 	return token, a, nil
 }
@@ -133,9 +133,9 @@ func (r *Service) externalPerson(ctx context.Context, tx *store.Tx, p SignInProv
 	if !errors.Is(err, sql.ErrNoRows) {
 		return records.Person{}, fmt.Errorf("look for subject: %w", err)
 	}
-	person := records.Person{Name: strings.TrimSpace(core.Clip(x.Name)), Created: r.core.Now()}
+	person := records.Person{Name: strings.TrimSpace(iam.Clip(x.Name)), Created: r.core.Now()}
 	if person.Name == "" {
-		person.Name = core.Clip(x.Subject)
+		person.Name = iam.Clip(x.Subject)
 	}
 	if n := []rune(person.Name); len(n) > 100 {
 		person.Name = string(n[:100])
@@ -143,7 +143,7 @@ func (r *Service) externalPerson(ctx context.Context, tx *store.Tx, p SignInProv
 	if person.ID, err = tokens.NewUID(); err != nil {
 		return person, err
 	}
-	if _, err := tx.ExecContext(ctx, `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $2, FALSE, $3)`, person.ID, person.Name, core.Micros(person.Created)); err != nil {
+	if _, err := tx.ExecContext(ctx, `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $2, FALSE, $3)`, person.ID, person.Name, iam.Micros(person.Created)); err != nil {
 		return person, fmt.Errorf("insert person: %w", err)
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO sign_in_subject (org, provider, subject, person) VALUES ($1, $2, $3, $4)`, p.Org, p.uid, x.Subject, person.ID)
@@ -153,7 +153,7 @@ func (r *Service) externalPerson(ctx context.Context, tx *store.Tx, p SignInProv
 // provide brings a membership in line with what the groups of x stand for. A
 // membership that came from elsewhere is left alone, and so is one that somebody
 // disabled. refused says why there is none.
-func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, person records.Person, x External, e *core.Effect) (refused, err error) {
+func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, person records.Person, x External, e *iam.Effect) (refused, err error) {
 	role := ""
 	for _, g := range p.Roles {
 		if slices.Contains(x.Groups, g.Group) {
@@ -175,13 +175,13 @@ func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, p
 	case disabled:
 		return errs.E(errs.Denied, "your membership is disabled"), nil
 	case role == "" && there:
-		_, err = tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND person = $2`, p.Org, person.ID, core.Micros(r.core.Now()))
+		_, err = tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND person = $2`, p.Org, person.ID, iam.Micros(r.core.Now()))
 	case role == "":
 	case there:
-		_, err = tx.ExecContext(ctx, `UPDATE member SET role = $3, expires_at = $4 WHERE org = $1 AND person = $2`, p.Org, person.ID, role, core.Micros(until))
+		_, err = tx.ExecContext(ctx, `UPDATE member SET role = $3, expires_at = $4 WHERE org = $1 AND person = $2`, p.Org, person.ID, role, iam.Micros(until))
 	default:
 		const q = `INSERT INTO member (org, person, role, limited, disabled, expires_at, created_at, provider) VALUES ($1, $2, $3, FALSE, FALSE, $4, $5, $6)`
-		_, err = tx.ExecContext(ctx, q, p.Org, person.ID, role, core.Micros(until), core.Micros(r.core.Now()), p.uid)
+		_, err = tx.ExecContext(ctx, q, p.Org, person.ID, role, iam.Micros(until), iam.Micros(r.core.Now()), p.uid)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("bring membership in line: %w", err)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -43,17 +43,17 @@ type Factor struct {
 }
 
 // ScanRow reads the value from a database row.
-func (f *Factor) ScanRow(row core.Scanner) error {
+func (f *Factor) ScanRow(row iam.Scanner) error {
 	var created, used int64
 	err := row.Scan(&f.ID, &f.Kind, &f.Name, &f.Confirmed, &created, &used)
-	f.Created = core.FromMicros(created)
+	f.Created = iam.FromMicros(created)
 	if used != 0 {
-		f.Used = core.FromMicros(used)
+		f.Used = iam.FromMicros(used)
 	}
 	return err
 }
 
-func onlyPerson(a core.Actor) error {
+func onlyPerson(a iam.Actor) error {
 	if !a.Self() {
 		return errs.E(errs.Denied, "only a person has second factors")
 	}
@@ -61,13 +61,13 @@ func onlyPerson(a core.Actor) error {
 }
 
 // Factors lists the second factors of a, and how many recovery codes are left.
-func (r *Service) Factors(ctx context.Context, a core.Actor) (all []Factor, left int, err error) {
+func (r *Service) Factors(ctx context.Context, a iam.Actor) (all []Factor, left int, err error) {
 	if err := onlyPerson(a); err != nil {
 		return nil, 0, err
 	}
 	const q = `SELECT id, 'totp', name, confirmed, created_at, 0 FROM person_totp WHERE person = $1
 		UNION ALL SELECT id, 'passkey', name, TRUE, created_at, used_at FROM person_passkey WHERE person = $1 ORDER BY 5, 1`
-	if all, err = core.List[Factor](store.ForAll(ctx), r.core, q, a.Principal.ID); err != nil {
+	if all, err = iam.List[Factor](store.ForAll(ctx), r.core, q, a.Principal.ID); err != nil {
 		return nil, 0, err
 	}
 	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
@@ -79,7 +79,7 @@ func (r *Service) Factors(ctx context.Context, a core.Actor) (all []Factor, left
 
 // mayChangeFactors checks that a session may add or take away second factors: who
 // has one must have proved it, else a stolen session could.
-func mayChangeFactors(ctx context.Context, tx *store.Tx, a core.Actor) error {
+func mayChangeFactors(ctx context.Context, tx *store.Tx, a iam.Actor) error {
 	has, err := records.HasFactor(ctx, tx, a.Principal.ID)
 	if err == nil && has && !a.Verified {
 		err = errs.E(errs.Denied, "first verify one of your second factors in this session")
@@ -90,7 +90,7 @@ func mayChangeFactors(ctx context.Context, tx *store.Tx, a core.Actor) error {
 // MayTakeKeys checks that a may be given signing keys of the installation: a person
 // who administers it and who has proved, in this session, the second factor that
 // they have.
-func (r *Service) MayTakeKeys(ctx context.Context, a core.Actor) error {
+func (r *Service) MayTakeKeys(ctx context.Context, a iam.Actor) error {
 	if err := a.MayAdminister(); err != nil {
 		return err
 	}
@@ -102,14 +102,14 @@ func (r *Service) MayTakeKeys(ctx context.Context, a core.Actor) error {
 
 // AddFactor makes an authenticator, which counts as soon as it is confirmed. It
 // returns the URL (otpauth) with its secret, which is never shown again.
-func (r *Service) AddFactor(ctx context.Context, a core.Actor, name string) (Factor, secret.String, error) {
+func (r *Service) AddFactor(ctx context.Context, a iam.Actor, name string) (Factor, secret.String, error) {
 	if err := onlyPerson(a); err != nil {
 		return Factor{}, secret.String{}, err
 	}
 	if name == "" {
 		name = "authenticator"
 	}
-	if err := core.CheckText("name", name, 50); err != nil {
+	if err := iam.CheckText("name", name, 50); err != nil {
 		return Factor{}, secret.String{}, err
 	}
 	raw := make([]byte, 20) // as long as SHA-1's output (RFC 4226 §4)
@@ -121,11 +121,11 @@ func (r *Service) AddFactor(ctx context.Context, a core.Actor, name string) (Fac
 	}
 	sealed, err := r.core.Ring.Seal(totpPurpose+a.Principal.ID+f.ID, raw)
 	if err != nil {
-		return Factor{}, secret.String{}, core.Outage.Wrap(err)
+		return Factor{}, secret.String{}, iam.Outage.Wrap(err)
 	}
 	var account string
-	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "factor.create", Target: a.Principal.ID, Detail: map[string]any{"factor": f.ID, "kind": "totp"}}
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "factor.create", Target: a.Principal.ID, Detail: map[string]any{"factor": f.ID, "kind": "totp"}}
 		p, err := records.ReadPerson(ctx, tx, a.Principal.ID)
 		if err != nil {
 			return e, err
@@ -148,7 +148,7 @@ func (r *Service) AddFactor(ctx context.Context, a core.Actor, name string) (Fac
 			return e, errs.E(errs.Exhausted, "you have %d authenticators; delete one first", n)
 		}
 		const q = `INSERT INTO person_totp (person, id, name, secret, created_at) VALUES ($1, $2, $3, $4, $5)`
-		_, err = tx.ExecContext(ctx, q, a.Principal.ID, f.ID, f.Name, sealed, core.Micros(f.Created))
+		_, err = tx.ExecContext(ctx, q, a.Principal.ID, f.ID, f.Name, sealed, iam.Micros(f.Created))
 		return e, errs.While("insert factor", err)
 	})
 	if err != nil {
@@ -167,14 +167,14 @@ var errBadFactor = errs.E(errs.Denied, "the code is wrong, or was used already; 
 // ConfirmFactor has an authenticator count, because a shows a code of it, and
 // verifies the session. With the first one come the recovery codes, which are
 // never shown again.
-func (r *Service) ConfirmFactor(ctx context.Context, a core.Actor, id string, code secret.String) ([]secret.String, error) {
+func (r *Service) ConfirmFactor(ctx context.Context, a iam.Actor, id string, code secret.String) ([]secret.String, error) {
 	if err := r.mayTryFactor(a); err != nil {
 		return nil, err
 	}
 	var fresh []secret.String
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		fresh = nil
-		e := core.Effect{Action: "factor.confirm", Target: a.Principal.ID, Detail: map[string]any{"factor": id}}
+		e := iam.Effect{Action: "factor.confirm", Target: a.Principal.ID, Detail: map[string]any{"factor": id}}
 		first, err := records.HasFactor(ctx, tx, a.Principal.ID)
 		if err != nil {
 			return e, err
@@ -202,12 +202,12 @@ func (r *Service) ConfirmFactor(ctx context.Context, a core.Actor, id string, co
 }
 
 // VerifySession notes that a session was proved with a second factor.
-func (r *Service) VerifySession(ctx context.Context, a core.Actor, code secret.String) error {
+func (r *Service) VerifySession(ctx context.Context, a iam.Actor, code secret.String) error {
 	if err := r.mayTryFactor(a); err != nil {
 		return err
 	}
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "session.verify", Target: a.Principal.ID, Detail: map[string]any{"session": a.Session}}
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "session.verify", Target: a.Principal.ID, Detail: map[string]any{"session": a.Session}}
 		how, err := r.takeFactor(ctx, tx, a.Principal.ID, code, errBadFactor)
 		if err != nil {
 			return e, err
@@ -222,7 +222,7 @@ func (r *Service) VerifySession(ctx context.Context, a core.Actor, code secret.S
 }
 
 // mayTryFactor and triedFactor bound how often codes are guessed.
-func (r *Service) mayTryFactor(a core.Actor) error {
+func (r *Service) mayTryFactor(a iam.Actor) error {
 	if err := onlyPerson(a); err != nil {
 		return err
 	}
@@ -232,17 +232,17 @@ func (r *Service) mayTryFactor(a core.Actor) error {
 	return nil
 }
 
-func (r *Service) triedFactor(a core.Actor, err error) error {
+func (r *Service) triedFactor(a iam.Actor, err error) error {
 	if err == nil || errs.CodeOf(err) != errs.Denied {
 		r.tries.back(r.core.Now(), factorTry(a))
 	}
 	return err
 }
 
-func factorTry(a core.Actor) try { return try{"factor of " + a.Principal.ID, TriesEvery, TriesBurst} }
+func factorTry(a iam.Actor) try { return try{"factor of " + a.Principal.ID, TriesEvery, TriesBurst} }
 
 // verifySession notes it, and has the person's connections asked for again.
-func (r *Service) verifySession(ctx context.Context, tx *store.Tx, a core.Actor, e *core.Effect) error {
+func (r *Service) verifySession(ctx context.Context, tx *store.Tx, a iam.Actor, e *iam.Effect) error {
 	if _, err := tx.ExecContext(ctx, `UPDATE person_session SET verified = TRUE WHERE id = $1 AND person = $2`, a.Session, a.Principal.ID); err != nil {
 		return fmt.Errorf("verify session: %w", err)
 	}
@@ -255,7 +255,7 @@ func (r *Service) takeFactor(ctx context.Context, tx *store.Tx, person string, c
 	s := plainCode(code)
 	if len(s) == recoveryLength {
 		res, err := tx.ExecContext(ctx, `DELETE FROM person_recovery WHERE person = $1 AND code_hash = $2`, person, r.recoveryHash(person, s))
-		return byRecovery, core.Found(res, err, bad)
+		return byRecovery, iam.Found(res, err, bad)
 	}
 	const q = `SELECT id FROM person_totp WHERE person = $1 AND confirmed ORDER BY id`
 	rows, err := tx.QueryContext(ctx, q, person)
@@ -263,7 +263,7 @@ func (r *Service) takeFactor(ctx context.Context, tx *store.Tx, person string, c
 		return "", fmt.Errorf("list factors: %w", err)
 	}
 	var ids []string
-	err = core.Each(rows, func() error {
+	err = iam.Each(rows, func() error {
 		var id string
 		err := rows.Scan(&id)
 		ids = append(ids, id)
@@ -291,7 +291,7 @@ func (r *Service) takeTOTP(ctx context.Context, tx *store.Tx, person, id string,
 	var last int64
 	const q = `SELECT secret, step FROM person_totp WHERE person = $1 AND id = $2 AND confirmed = $3`
 	row := tx.QueryRowContext(ctx, q, person, id, confirmed)
-	if err := core.NoRow(row.Scan(&sealed, &last), errs.E(errs.NotFound, "second factor %q not found", core.Clip(id))); err != nil {
+	if err := iam.NoRow(row.Scan(&sealed, &last), errs.E(errs.NotFound, "second factor %q not found", iam.Clip(id))); err != nil {
 		return err
 	}
 	raw, err := r.core.Ring.Open(totpPurpose+person+id, sealed)
@@ -311,7 +311,7 @@ func (r *Service) takeTOTP(ctx context.Context, tx *store.Tx, person, id string,
 		}
 		const use = `UPDATE person_totp SET step = $3, confirmed = TRUE WHERE person = $1 AND id = $2 AND step = $4`
 		res, err := tx.ExecContext(ctx, use, person, id, step, last)
-		return core.Found(res, err, errBadFactor)
+		return iam.Found(res, err, errBadFactor)
 	}
 	return errBadFactor
 }
@@ -323,12 +323,12 @@ func plainCode(code secret.String) string {
 
 // DeleteFactor deletes an authenticator or a passkey. With the last go the recovery
 // codes.
-func (r *Service) DeleteFactor(ctx context.Context, a core.Actor, id string) error {
+func (r *Service) DeleteFactor(ctx context.Context, a iam.Actor, id string) error {
 	if err := onlyPerson(a); err != nil {
 		return err
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "factor.delete", Target: a.Principal.ID, Detail: map[string]any{"factor": id}}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "factor.delete", Target: a.Principal.ID, Detail: map[string]any{"factor": id}}
 		if err := mayChangeFactors(ctx, tx, a); err != nil {
 			return e, err
 		}
@@ -340,12 +340,12 @@ func (r *Service) DeleteFactor(ctx context.Context, a core.Actor, id string) err
 }
 
 // dropFactor deletes a person's second factor, and with the last the recovery codes.
-func (r *Service) dropFactor(ctx context.Context, tx *store.Tx, person, id string, e *core.Effect) error {
-	none := errs.E(errs.NotFound, "second factor %q not found", core.Clip(id))
+func (r *Service) dropFactor(ctx context.Context, tx *store.Tx, person, id string, e *iam.Effect) error {
+	none := errs.E(errs.NotFound, "second factor %q not found", iam.Clip(id))
 	res, err := tx.ExecContext(ctx, `DELETE FROM person_totp WHERE person = $1 AND id = $2`, person, id)
-	if err = core.Found(res, err, none); errs.CodeOf(err) == errs.NotFound && err != nil {
+	if err = iam.Found(res, err, none); errs.CodeOf(err) == errs.NotFound && err != nil {
 		res, err = tx.ExecContext(ctx, `DELETE FROM person_passkey WHERE person = $1 AND id = $2`, person, id)
-		err = core.Found(res, err, none)
+		err = iam.Found(res, err, none)
 	}
 	if err != nil {
 		return err
@@ -372,13 +372,13 @@ func (r *Service) recoveryHash(person, code string) []byte {
 
 // RenewRecoveries replaces a's recovery codes by new ones, which are never shown
 // again.
-func (r *Service) RenewRecoveries(ctx context.Context, a core.Actor) ([]secret.String, error) {
+func (r *Service) RenewRecoveries(ctx context.Context, a iam.Actor) ([]secret.String, error) {
 	if err := onlyPerson(a); err != nil {
 		return nil, err
 	}
 	var fresh []secret.String
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "recovery.create", Target: a.Principal.ID}
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "recovery.create", Target: a.Principal.ID}
 		has, err := records.HasFactor(ctx, tx, a.Principal.ID)
 		if err == nil && !has {
 			err = errs.E(errs.Invalid, "recovery codes come with a second factor; add one first")
@@ -419,7 +419,7 @@ func (r *Service) newRecoveries(ctx context.Context, tx *store.Tx, person string
 // SetSecondFactor has members of an organisation need a second factor, or no more.
 // Who has not proved one in their session sees nothing of it but that. Who asks for
 // it must have proved one: else they would be the first who is shut out.
-func (r *Service) SetSecondFactor(ctx context.Context, a core.Actor, org auth.OrgID, needed bool) error {
+func (r *Service) SetSecondFactor(ctx context.Context, a iam.Actor, org auth.OrgID, needed bool) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberWrite)
 	if err != nil {
 		return err
@@ -427,8 +427,8 @@ func (r *Service) SetSecondFactor(ctx context.Context, a core.Actor, org auth.Or
 	if needed && a.Principal.Kind == auth.Person && !a.Verified {
 		return errs.E(errs.Denied, "add a second factor yourself first, and verify it in this session")
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "org.second_factor", Target: string(org), Detail: map[string]any{"needed": needed}}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "org.second_factor", Target: string(org), Detail: map[string]any{"needed": needed}}
 		if _, err := tx.ExecContext(ctx, `UPDATE org SET second_factor = $2 WHERE id = $1`, org, needed); err != nil {
 			return e, fmt.Errorf("update organisation: %w", err)
 		}

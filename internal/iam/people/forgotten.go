@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/password"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -51,7 +51,7 @@ func (r *Service) ForgotPassword(ctx context.Context, email, address string) err
 	}
 	// There is no audit record of this: nothing has changed for anybody yet, and a
 	// stranger must not fill it.
-	return core.Outage.Wrap(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return iam.Outage.Wrap(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		var n int
 		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM password_ask`).Scan(&n); err != nil {
 			return fmt.Errorf("count questions: %w", err)
@@ -60,7 +60,7 @@ func (r *Service) ForgotPassword(ctx context.Context, email, address string) err
 			return errs.E(errs.Exhausted, "too many password resets are in progress; try again later")
 		}
 		const q = `INSERT INTO password_ask (id, email, address, created_at) VALUES ($1, $2, $3, $4)`
-		if _, err := tx.ExecContext(ctx, q, id, email, core.Clip(address), core.Micros(r.core.Now())); err != nil {
+		if _, err := tx.ExecContext(ctx, q, id, email, iam.Clip(address), iam.Micros(r.core.Now())); err != nil {
 			return fmt.Errorf("insert question: %w", err)
 		}
 		return nil
@@ -88,11 +88,11 @@ func (r *Service) AnswerForgotten(ctx context.Context) {
 type ask struct{ id, email, address string }
 
 // ScanRow reads the value from a database row.
-func (a *ask) ScanRow(row core.Scanner) error { return row.Scan(&a.id, &a.email, &a.address) }
+func (a *ask) ScanRow(row iam.Scanner) error { return row.Scan(&a.id, &a.email, &a.address) }
 
 // AnswerAsks answers those who wait.
 func AnswerAsks(ctx context.Context, r *Service) error {
-	all, err := core.List[ask](store.ForAll(ctx), r.core, `SELECT id, email, address FROM password_ask ORDER BY id LIMIT $1`, maxAsks)
+	all, err := iam.List[ask](store.ForAll(ctx), r.core, `SELECT id, email, address FROM password_ask ORDER BY id LIMIT $1`, maxAsks)
 	if err != nil {
 		return err
 	}
@@ -117,11 +117,11 @@ func (r *Service) answerAsk(ctx context.Context, a ask) error {
 		one = try{"link to " + p.ID + " from " + network(a.address), knownLinkEvery, knownLinkBurst}
 	}
 	if p.ID == "" || p.Disabled || !p.Confirmed || r.tries.take(r.core.Now(), one) > 0 {
-		return core.Outage.Wrap(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { return deleteAsk(ctx, tx, a) }))
+		return iam.Outage.Wrap(r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { return deleteAsk(ctx, tx, a) }))
 	}
-	by := core.Actor{Principal: auth.Principal{Kind: auth.System, ID: "sign-in"}, Address: a.address}
-	return r.core.Change(store.ForAll(ctx), by, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "password.link", Target: p.ID}
+	by := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "sign-in"}, Address: a.address}
+	return r.core.Change(store.ForAll(ctx), by, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "password.link", Target: p.ID}
 		if err := deleteAsk(ctx, tx, a); err != nil {
 			return e, err
 		}
@@ -140,7 +140,7 @@ func deleteAsk(ctx context.Context, tx *store.Tx, a ask) error {
 func (r *Service) sendReset(ctx context.Context, tx *store.Tx, person, email, address string) error {
 	var lately int
 	const q = `SELECT COUNT(*) FROM letter WHERE person = $1 AND kind = $2 AND created_at > $3`
-	if err := tx.QueryRowContext(ctx, q, person, LetterPassword, core.Micros(r.core.Now().Add(-24*time.Hour))).Scan(&lately); err != nil {
+	if err := tx.QueryRowContext(ctx, q, person, LetterPassword, iam.Micros(r.core.Now().Add(-24*time.Hour))).Scan(&lately); err != nil {
 		return fmt.Errorf("count links: %w", err)
 	}
 	life := ResetLife
@@ -198,11 +198,11 @@ func (r *Service) ResetPassword(ctx context.Context, x Reset, address, userAgent
 	}
 	hash, err := password.Hash(ctx, x.Password)
 	if err != nil {
-		return core.Outage.Wrap(err)
+		return iam.Outage.Wrap(err)
 	}
-	a := core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.person.ID}, Address: address}
-	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "password.reset", Target: k.person.ID, Detail: map[string]any{}}
+	a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.person.ID}, Address: address}
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "password.reset", Target: k.person.ID, Detail: map[string]any{}}
 		if _, err := r.takeMailed(ctx, tx, mailedPassword, "", x.Link, errBadReset); err != nil {
 			return e, err
 		}
@@ -244,7 +244,7 @@ func (r *Service) ResetPassword(ctx context.Context, x Reset, address, userAgent
 func (r *Service) readReset(ctx context.Context, link secret.String) (k knownLogin, orgs []string, err error) {
 	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `SELECT ` + mailedColumns + ` FROM mailed_code WHERE hash = $1 AND purpose = $2 AND expires_at > $3`
-		c, err := core.One[mailedCode](tx.QueryRowContext(ctx, q, r.mailedHash(mailedPassword, "", link), mailedPassword, core.Micros(r.core.Now())), errBadReset)
+		c, err := iam.One[mailedCode](tx.QueryRowContext(ctx, q, r.mailedHash(mailedPassword, "", link), mailedPassword, iam.Micros(r.core.Now())), errBadReset)
 		if err != nil {
 			return err
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -61,17 +61,17 @@ const (
 const invitationColumns = `org, id, email, role, limited, group_ids, teams, maker, created_at, expires_at, letter`
 
 // ScanRow reads the value from a database row.
-func (i *Invitation) ScanRow(row core.Scanner) error {
+func (i *Invitation) ScanRow(row iam.Scanner) error {
 	var created, expires int64
 	var groups, teams string
 	err := row.Scan(&i.Org, &i.ID, &i.Email, &i.Role, &i.Limited, &groups, &teams, &i.Maker, &created, &expires, &i.letter)
 	i.Mailed = i.letter != ""
-	i.Groups, i.Teams, i.Created, i.Expires = strings.Fields(groups), strings.Fields(teams), core.FromMicros(created), core.FromMicros(expires)
+	i.Groups, i.Teams, i.Created, i.Expires = strings.Fields(groups), strings.Fields(teams), iam.FromMicros(created), iam.FromMicros(expires)
 	return err
 }
 
 func (i Invitation) check(life time.Duration) error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	if a, err := mail.ParseAddress(i.Email); err != nil || a.Address != i.Email || len(i.Email) > 254 {
 		bad.Add(errs.E(errs.Invalid, "email must be an address like ann@example.com"))
 	}
@@ -85,7 +85,7 @@ func (i Invitation) check(life time.Duration) error {
 // that is Mailed returns none: it is sent to the address, and whoever has it has
 // proved that the address is theirs. life 0 is DefaultInvitation. Nobody invites
 // somebody to more rights than their own.
-func (r *Service) Invite(ctx context.Context, a core.Actor, i Invitation, life time.Duration) (Invitation, secret.String, error) {
+func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life time.Duration) (Invitation, secret.String, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, i.Org, rbac.MemberWrite)
 	if err != nil {
 		return Invitation{}, secret.String{}, err
@@ -96,7 +96,7 @@ func (r *Service) Invite(ctx context.Context, a core.Actor, i Invitation, life t
 	if i.Role == "" {
 		i.Role = rbac.Reader
 	}
-	i.Groups, i.Teams = core.Tidy(i.Groups), core.Tidy(i.Teams)
+	i.Groups, i.Teams = iam.Tidy(i.Groups), iam.Tidy(i.Teams)
 	if err := i.check(life); err != nil {
 		return Invitation{}, secret.String{}, err
 	}
@@ -114,8 +114,8 @@ func (r *Service) Invite(ctx context.Context, a core.Actor, i Invitation, life t
 	i.Created = r.core.Now()
 	i.Expires = i.Created.Add(life)
 	code := tokens.NewToken()
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: i.Org, Action: "invitation.create", Target: i.ID, Detail: map[string]any{"email": i.Email, "role": i.Role,
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: i.Org, Action: "invitation.create", Target: i.ID, Detail: map[string]any{"email": i.Email, "role": i.Role,
 			"limited": i.Limited, "groups": strings.Join(i.Groups, " "), "teams": strings.Join(i.Teams, " "), "expires": i.Expires.Format(time.RFC3339), "mailed": i.Mailed}}
 		rights, err := i.gives(ctx, tx)
 		if err != nil {
@@ -126,10 +126,10 @@ func (r *Service) Invite(ctx context.Context, a core.Actor, i Invitation, life t
 				return e, err
 			}
 		}
-		if _, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND expires_at < $2`, i.Org, core.Micros(r.core.Now())); err != nil {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND expires_at < $2`, i.Org, iam.Micros(r.core.Now())); err != nil {
 			return e, fmt.Errorf("delete old invitations: %w", err)
 		}
-		if err := core.CheckRoom(ctx, tx, i.Org, "invitation", maxInvitations); err != nil {
+		if err := iam.CheckRoom(ctx, tx, i.Org, "invitation", maxInvitations); err != nil {
 			return e, err
 		}
 		if i.Mailed {
@@ -140,7 +140,7 @@ func (r *Service) Invite(ctx context.Context, a core.Actor, i Invitation, life t
 		const q = `INSERT INTO invitation (org, id, email, role, limited, group_ids, maker, code_hash, created_at, expires_at, teams, letter)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
 		_, err = tx.ExecContext(ctx, q, i.Org, i.ID, i.Email, i.Role, i.Limited, strings.Join(i.Groups, " "), i.Maker,
-			tokens.FindHash(r.core.Ring, "invitation", code), core.Micros(i.Created), core.Micros(i.Expires), strings.Join(i.Teams, " "), i.letter)
+			tokens.FindHash(r.core.Ring, "invitation", code), iam.Micros(i.Created), iam.Micros(i.Expires), strings.Join(i.Teams, " "), i.letter)
 		return e, errs.While("insert invitation", err)
 	})
 	if err != nil {
@@ -198,7 +198,7 @@ type Invited struct {
 func (r *Service) Invited(ctx context.Context, code secret.String) (x Invited, err error) {
 	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE code_hash = $1 AND expires_at > $2`
-		if x.Invitation, err = core.One[Invitation](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "invitation", code), core.Micros(r.core.Now())), errBadInvitation); err != nil {
+		if x.Invitation, err = iam.One[Invitation](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "invitation", code), iam.Micros(r.core.Now())), errBadInvitation); err != nil {
 			return err
 		}
 		o, err := records.ReadOrg(ctx, tx, x.Org)
@@ -239,13 +239,13 @@ func (i Invitation) gives(ctx context.Context, tx *store.Tx) (rbac.Held, error) 
 }
 
 // Invitations lists the open invitations of an organisation.
-func (r *Service) Invitations(ctx context.Context, a core.Actor, org auth.OrgID) ([]Invitation, error) {
+func (r *Service) Invitations(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Invitation, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return nil, err
 	}
 	const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE org = $1 AND expires_at > $2 ORDER BY id LIMIT $3`
-	all, err := core.List[Invitation](ctx, r.core, q, org, core.Micros(r.core.Now()), maxInvitations)
+	all, err := iam.List[Invitation](ctx, r.core, q, org, iam.Micros(r.core.Now()), maxInvitations)
 	if err != nil {
 		return nil, err
 	}
@@ -262,14 +262,14 @@ func (r *Service) Invitations(ctx context.Context, a core.Actor, org auth.OrgID)
 }
 
 // Uninvite withdraws an invitation.
-func (r *Service) Uninvite(ctx context.Context, a core.Actor, org auth.OrgID, id string) error {
+func (r *Service) Uninvite(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		res, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND id = $2`, org, id)
-		return core.Effect{Org: org, Action: "invitation.delete", Target: id}, core.Found(res, err, errs.E(errs.NotFound, "invitation %q not found", core.Clip(id)))
+		return iam.Effect{Org: org, Action: "invitation.delete", Target: id}, iam.Found(res, err, errs.E(errs.NotFound, "invitation %q not found", iam.Clip(id)))
 	})
 }
 
@@ -278,12 +278,12 @@ var errBadInvitation = errs.E(errs.Unauthenticated, "the invitation is unknown, 
 
 // Accept makes a, a person who is signed in, a member of the organisation that
 // the invitation is for. The code is no more then.
-func (r *Service) Accept(ctx context.Context, a core.Actor, code secret.String) (records.Member, error) {
+func (r *Service) Accept(ctx context.Context, a iam.Actor, code secret.String) (records.Member, error) {
 	if !a.Self() {
 		return records.Member{}, errs.E(errs.Denied, "only a person can accept an invitation")
 	}
 	var m records.Member
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (e core.Effect, err error) {
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (e iam.Effect, err error) {
 		m, e, err = r.join(ctx, tx, a.Principal.ID, code)
 		return e, err
 	})
@@ -295,23 +295,23 @@ func (r *Service) Accept(ctx context.Context, a core.Actor, code secret.String) 
 
 // Enter is Accept for somebody who is not known yet: it makes a person called
 // name, and signs them in. The session is for ForConsole or ForCLI.
-func (r *Service) Enter(ctx context.Context, code secret.String, name, purpose, address, userAgent string) (secret.String, core.Actor, error) {
+func (r *Service) Enter(ctx context.Context, code secret.String, name, purpose, address, userAgent string) (secret.String, iam.Actor, error) {
 	if name = strings.TrimSpace(name); name == "" {
-		return secret.String{}, core.Actor{}, errs.E(errs.Invalid, "name must not be empty")
+		return secret.String{}, iam.Actor{}, errs.E(errs.Invalid, "name must not be empty")
 	}
-	if err := core.CheckText("name", name, 100); err != nil {
-		return secret.String{}, core.Actor{}, err
+	if err := iam.CheckText("name", name, 100); err != nil {
+		return secret.String{}, iam.Actor{}, err
 	}
 	id, err := tokens.NewUID()
 	if err != nil {
-		return secret.String{}, core.Actor{}, err
+		return secret.String{}, iam.Actor{}, err
 	}
 	token := tokens.NewToken()
-	a := core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: id}, Address: address}
-	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+	a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: id}, Address: address}
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		const q = `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $2, FALSE, $3)`
-		if _, err := tx.ExecContext(ctx, q, id, name, core.Micros(r.core.Now())); err != nil {
-			return core.Effect{}, fmt.Errorf("insert person: %w", err)
+		if _, err := tx.ExecContext(ctx, q, id, name, iam.Micros(r.core.Now())); err != nil {
+			return iam.Effect{}, fmt.Errorf("insert person: %w", err)
 		}
 		m, e, err := r.join(ctx, tx, id, code)
 		if err != nil {
@@ -328,14 +328,14 @@ func (r *Service) Enter(ctx context.Context, code secret.String, name, purpose, 
 		return e, err
 	})
 	if err != nil {
-		return secret.String{}, core.Actor{}, r.refuseSignIn(ctx, address, err)
+		return secret.String{}, iam.Actor{}, r.refuseSignIn(ctx, address, err)
 	}
 	return token, a, nil
 }
 
 // enterAddress gives somebody new the address of their invitation. Who has it already
 // joins by signing in.
-func (r *Service) enterAddress(ctx context.Context, tx *store.Tx, person string, m records.Member, e *core.Effect) error {
+func (r *Service) enterAddress(ctx context.Context, tx *store.Tx, person string, m records.Member, e *iam.Effect) error {
 	if m.Mailed { // the code was to be had nowhere else
 		if err := takeAddress(ctx, tx, person, m.InvitedEmail, e); err != nil && !errors.Is(err, errAddress) {
 			return err
@@ -352,11 +352,11 @@ func (r *Service) enterAddress(ctx context.Context, tx *store.Tx, person string,
 
 // join takes an invitation and makes person a member, with no more rights than
 // whoever invited has now.
-func (r *Service) join(ctx context.Context, tx *store.Tx, person string, code secret.String) (records.Member, core.Effect, error) {
+func (r *Service) join(ctx context.Context, tx *store.Tx, person string, code secret.String) (records.Member, iam.Effect, error) {
 	const q = `DELETE FROM invitation WHERE code_hash = $1 AND expires_at > $2 RETURNING ` + invitationColumns
-	i, err := core.One[Invitation](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "invitation", code), core.Micros(r.core.Now())), errBadInvitation)
+	i, err := iam.One[Invitation](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "invitation", code), iam.Micros(r.core.Now())), errBadInvitation)
 	if err != nil {
-		return records.Member{}, core.Effect{}, err
+		return records.Member{}, iam.Effect{}, err
 	}
 	gives, err := i.gives(ctx, tx)
 	if err == nil && i.Maker != "" {
@@ -372,10 +372,10 @@ func (r *Service) join(ctx context.Context, tx *store.Tx, person string, code se
 		if errs.CodeOf(err) == errs.NotFound { // the role or a group is gone
 			err = errBadInvitation
 		}
-		return records.Member{}, core.Effect{}, err
+		return records.Member{}, iam.Effect{}, err
 	}
 	m := records.Member{InvitedEmail: strings.ToLower(i.Email), Mailed: i.Mailed, Org: i.Org, Person: person, Role: i.Role, Limited: i.Limited, Groups: i.Groups, Teams: i.Teams, Created: r.core.Now()}
-	e := core.Effect{Org: i.Org, Action: "member.join", Target: person, Detail: m.Detail()}
+	e := iam.Effect{Org: i.Org, Action: "member.join", Target: person, Detail: m.Detail()}
 	e.Detail["invitation"] = i.ID
 	e.Affected = []auth.Principal{m.Principal()}
 	return m, e, members.Insert(ctx, tx, m)
@@ -383,17 +383,17 @@ func (r *Service) join(ctx context.Context, tx *store.Tx, person string, code se
 
 // SetPersonDisabled shuts a person out of the whole installation, with every
 // session and all API keys behind which they stand, or lets them in again.
-func (r *Service) SetPersonDisabled(ctx context.Context, a core.Actor, person string, disabled bool) error {
+func (r *Service) SetPersonDisabled(ctx context.Context, a iam.Actor, person string, disabled bool) error {
 	if err := a.MayAdminister(); err != nil {
 		return err
 	}
 	if a.Principal.Kind == auth.Person && a.Principal.ID == person {
 		return errs.E(errs.Invalid, "you cannot disable your own account")
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: core.EnableAction("person", disabled), Target: person}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: iam.EnableAction("person", disabled), Target: person}
 		res, err := tx.ExecContext(ctx, `UPDATE person SET disabled = $2 WHERE id = $1`, person, disabled)
-		if err := core.Found(res, err, records.NoPerson(person)); err != nil {
+		if err := iam.Found(res, err, records.NoPerson(person)); err != nil {
 			return e, err
 		}
 		if disabled {
@@ -406,13 +406,13 @@ func (r *Service) SetPersonDisabled(ctx context.Context, a core.Actor, person st
 }
 
 // affectOrgsOf is AffectHolders for every organisation of a person.
-func affectOrgsOf(ctx context.Context, tx *store.Tx, person string, e *core.Effect) error {
+func affectOrgsOf(ctx context.Context, tx *store.Tx, person string, e *iam.Effect) error {
 	rows, err := tx.QueryContext(ctx, `SELECT org FROM member WHERE person = $1 ORDER BY org`, person)
 	if err != nil {
 		return fmt.Errorf("list organisations: %w", err)
 	}
 	var orgs []auth.OrgID
-	err = core.Each(rows, func() error {
+	err = iam.Each(rows, func() error {
 		var org auth.OrgID
 		if err := rows.Scan(&org); err != nil {
 			return fmt.Errorf("read organisation: %w", err)

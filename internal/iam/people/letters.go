@@ -7,7 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -72,7 +72,7 @@ type mailedCode struct {
 }
 
 // ScanRow reads the value from a database row.
-func (c *mailedCode) ScanRow(row core.Scanner) error {
+func (c *mailedCode) ScanRow(row iam.Scanner) error {
 	return row.Scan(&c.person, &c.address, &c.factor, &c.restores, &c.created)
 }
 
@@ -83,7 +83,7 @@ const mailedColumns = `person, address, factor, restores, created_at`
 func (r *Service) newMailed(ctx context.Context, tx *store.Tx, purpose string, c mailedCode, life time.Duration) (secret.String, error) {
 	now := r.core.Now()
 	const old = `DELETE FROM mailed_code WHERE expires_at < $1 OR ($4 AND person = $2 AND purpose = $3)`
-	if _, err := tx.ExecContext(ctx, old, core.Micros(now), c.person, purpose, typed(purpose)); err != nil {
+	if _, err := tx.ExecContext(ctx, old, iam.Micros(now), c.person, purpose, typed(purpose)); err != nil {
 		return secret.String{}, fmt.Errorf("delete old codes: %w", err)
 	}
 	code := tokens.NewToken()
@@ -92,7 +92,7 @@ func (r *Service) newMailed(ctx context.Context, tx *store.Tx, purpose string, c
 		code = secret.New(s[:4] + "-" + s[4:])
 	}
 	const q = `INSERT INTO mailed_code (hash, person, purpose, address, factor, restores, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-	_, err := tx.ExecContext(ctx, q, r.mailedHash(purpose, c.person, code), c.person, purpose, c.address, c.factor, c.restores, core.Micros(now), core.Micros(now.Add(life)))
+	_, err := tx.ExecContext(ctx, q, r.mailedHash(purpose, c.person, code), c.person, purpose, c.address, c.factor, c.restores, iam.Micros(now), iam.Micros(now.Add(life)))
 	return code, errs.While("insert code", err)
 }
 
@@ -100,7 +100,7 @@ func (r *Service) newMailed(ctx context.Context, tx *store.Tx, purpose string, c
 // answer to one that is not good.
 func (r *Service) takeMailed(ctx context.Context, tx *store.Tx, purpose, person string, code secret.String, bad error) (mailedCode, error) {
 	const q = `DELETE FROM mailed_code WHERE hash = $1 AND purpose = $2 AND expires_at > $3 RETURNING ` + mailedColumns
-	return core.One[mailedCode](tx.QueryRowContext(ctx, q, r.mailedHash(purpose, person, code), purpose, core.Micros(r.core.Now())), bad)
+	return iam.One[mailedCode](tx.QueryRowContext(ctx, q, r.mailedHash(purpose, person, code), purpose, iam.Micros(r.core.Now())), bad)
 }
 
 // A Notice is what happened to somebody's account.
@@ -113,7 +113,7 @@ type Notice struct {
 
 // Tell has p told what a did to their account, with a link for who did not do it. An
 // address that was never confirmed gets nothing.
-func Tell(ctx context.Context, r *Service, tx *store.Tx, p records.Person, a core.Actor, n Notice) error {
+func Tell(ctx context.Context, r *Service, tx *store.Tx, p records.Person, a iam.Actor, n Notice) error {
 	to := n.moved
 	if to == "" && p.Confirmed {
 		to = p.Email
@@ -140,7 +140,7 @@ func Tell(ctx context.Context, r *Service, tx *store.Tx, p records.Person, a cor
 }
 
 // tellMe is tell for a, a person who does something to their own account.
-func (r *Service) tellMe(ctx context.Context, tx *store.Tx, a core.Actor, n Notice) error {
+func (r *Service) tellMe(ctx context.Context, tx *store.Tx, a iam.Actor, n Notice) error {
 	if r.core.Post == nil || a.Principal.Kind != auth.Person {
 		return nil
 	}
@@ -152,7 +152,7 @@ func (r *Service) tellMe(ctx context.Context, tx *store.Tx, a core.Actor, n Noti
 }
 
 // tellRecovery tells that a recovery code was used, if how says so.
-func (r *Service) tellRecovery(ctx context.Context, tx *store.Tx, a core.Actor, how string) error {
+func (r *Service) tellRecovery(ctx context.Context, tx *store.Tx, a iam.Actor, how string) error {
 	if how != byRecovery {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (r *Service) tellRecovery(ctx context.Context, tx *store.Tx, a core.Actor, 
 
 // Letters lists what was and is to be sent to people, the latest first: not what it
 // says, and of an address only as much as is needed to see whose server is at fault.
-func (r *Service) Letters(ctx context.Context, a core.Actor, state, before string, limit int) ([]mailqueue.Sent, error) {
+func (r *Service) Letters(ctx context.Context, a iam.Actor, state, before string, limit int) ([]mailqueue.Sent, error) {
 	if err := a.MayAdminister(); err != nil {
 		return nil, err
 	}

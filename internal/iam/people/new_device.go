@@ -6,7 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -19,7 +19,7 @@ var ErrMailedCode = errs.E(errs.Unauthenticated, "this network or program is new
 // confirmDevice lets in whom a password alone would, from where and with what they
 // signed in before. Otherwise it takes the code that is sent by e-mail; refused says
 // so. It applies to who has confirmed an address and has no second factor.
-func (r *Service) confirmDevice(ctx context.Context, tx *store.Tx, p records.Person, a core.Actor, code secret.String, userAgent string, e *core.Effect) (refused, err error) {
+func (r *Service) confirmDevice(ctx context.Context, tx *store.Tx, p records.Person, a iam.Actor, code secret.String, userAgent string, e *iam.Effect) (refused, err error) {
 	if r.core.Post == nil {
 		return nil, nil
 	}
@@ -51,7 +51,7 @@ func (r *Service) confirmDevice(ctx context.Context, tx *store.Tx, p records.Per
 	return ErrMailedCode, r.sendDeviceCode(ctx, tx, p, a, userAgent)
 }
 
-func (r *Service) sendDeviceCode(ctx context.Context, tx *store.Tx, p records.Person, a core.Actor, userAgent string) error {
+func (r *Service) sendDeviceCode(ctx context.Context, tx *store.Tx, p records.Person, a iam.Actor, userAgent string) error {
 	code, err := r.newMailed(ctx, tx, mailedDevice, mailedCode{person: p.ID, address: p.Email}, DeviceCodeLife)
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (r *Service) sendDeviceCode(ctx context.Context, tx *store.Tx, p records.Pe
 func (r *Service) hasMailed(ctx context.Context, tx *store.Tx, purpose, person string, left time.Duration) (bool, error) {
 	var n int
 	const q = `SELECT COUNT(*) FROM mailed_code WHERE person = $1 AND purpose = $2 AND expires_at > $3`
-	err := tx.QueryRowContext(ctx, q, person, purpose, core.Micros(r.core.Now())+left.Microseconds()).Scan(&n)
+	err := tx.QueryRowContext(ctx, q, person, purpose, iam.Micros(r.core.Now())+left.Microseconds()).Scan(&n)
 	return n > 0, errs.While("look for code", err)
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -31,23 +31,23 @@ type Passkey struct {
 }
 
 // ScanRow reads the value from a database row.
-func (k *Passkey) ScanRow(row core.Scanner) error {
+func (k *Passkey) ScanRow(row iam.Scanner) error {
 	return row.Scan(&k.ID, &k.Person, &k.Credential, &k.Record)
 }
 
 var errNoPasskey = errs.E(errs.NotFound, "this passkey is not known here")
 
 // Passkeys returns the passkeys of a.
-func (r *Service) Passkeys(ctx context.Context, a core.Actor) ([]Passkey, error) {
+func (r *Service) Passkeys(ctx context.Context, a iam.Actor) ([]Passkey, error) {
 	if err := onlyPerson(a); err != nil {
 		return nil, err
 	}
 	const q = `SELECT id, person, credential, record FROM person_passkey WHERE person = $1 ORDER BY id`
-	return core.List[Passkey](store.ForAll(ctx), r.core, q, a.Principal.ID)
+	return iam.List[Passkey](store.ForAll(ctx), r.core, q, a.Principal.ID)
 }
 
 // MayAddPasskey checks that the session of a may add a passkey.
-func (r *Service) MayAddPasskey(ctx context.Context, a core.Actor) error {
+func (r *Service) MayAddPasskey(ctx context.Context, a iam.Actor) error {
 	if err := onlyPerson(a); err != nil {
 		return err
 	}
@@ -57,14 +57,14 @@ func (r *Service) MayAddPasskey(ctx context.Context, a core.Actor) error {
 // AddPasskey gives a, a person, a passkey that was made, and verifies the session:
 // it was made sure of the person just now. With a first second factor come recovery
 // codes, which are never shown again.
-func (r *Service) AddPasskey(ctx context.Context, a core.Actor, name string, credential []byte, record string) ([]secret.String, error) {
+func (r *Service) AddPasskey(ctx context.Context, a iam.Actor, name string, credential []byte, record string) ([]secret.String, error) {
 	if err := onlyPerson(a); err != nil {
 		return nil, err
 	}
 	if name == "" {
 		name = "passkey"
 	}
-	if err := core.CheckText("name", name, 50); err != nil {
+	if err := iam.CheckText("name", name, 50); err != nil {
 		return nil, err
 	}
 	if len(credential) == 0 || len(credential) > 1023 || len(record) > 16<<10 {
@@ -75,9 +75,9 @@ func (r *Service) AddPasskey(ctx context.Context, a core.Actor, name string, cre
 		return nil, err
 	}
 	var fresh []secret.String
-	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		fresh = nil
-		e := core.Effect{Action: "factor.create", Target: a.Principal.ID, Detail: map[string]any{"factor": id, "kind": FactorPasskey}}
+		e := iam.Effect{Action: "factor.create", Target: a.Principal.ID, Detail: map[string]any{"factor": id, "kind": FactorPasskey}}
 		if err := mayChangeFactors(ctx, tx, a); err != nil {
 			return e, err
 		}
@@ -93,7 +93,7 @@ func (r *Service) AddPasskey(ctx context.Context, a core.Actor, name string, cre
 			return e, errs.E(errs.Exhausted, "you have %d passkeys; remove one first", n)
 		}
 		const q = `INSERT INTO person_passkey (person, id, name, credential, record, created_at, used_at) VALUES ($1, $2, $3, $4, $5, $6, 0)`
-		_, err = tx.ExecContext(ctx, q, a.Principal.ID, id, name, credential, record, core.Micros(r.core.Now()))
+		_, err = tx.ExecContext(ctx, q, a.Principal.ID, id, name, credential, record, iam.Micros(r.core.Now()))
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "this passkey is already registered")
 		}
@@ -122,7 +122,7 @@ func (r *Service) FindPasskey(ctx context.Context, credential []byte) (Passkey, 
 	var k Passkey
 	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
 		const q = `SELECT id, person, credential, record FROM person_passkey WHERE credential = $1`
-		k, err = core.One[Passkey](tx.QueryRowContext(ctx, q, credential), errNoPasskey)
+		k, err = iam.One[Passkey](tx.QueryRowContext(ctx, q, credential), errNoPasskey)
 		return err
 	})
 	return k, err
@@ -131,12 +131,12 @@ func (r *Service) FindPasskey(ctx context.Context, credential []byte) (Passkey, 
 // SignInPasskey signs in whose passkey k has answered, as the caller has checked
 // against k, and keeps its new record. One that may be there twice (cloned) signs
 // in nobody, and says so on the record.
-func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, cloned bool, address, userAgent string) (secret.String, core.Actor, error) {
+func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, cloned bool, address, userAgent string) (secret.String, iam.Actor, error) {
 	token := tokens.NewToken()
-	var a core.Actor
+	var a iam.Actor
 	var person records.Person
-	err := r.core.Change(store.ForAll(ctx), core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.Person}, Address: address}, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "signin", Target: k.Person, Detail: map[string]any{"purpose": ForConsole, "by": FactorPasskey, "factor": k.ID}}
+	err := r.core.Change(store.ForAll(ctx), iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.Person}, Address: address}, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "signin", Target: k.Person, Detail: map[string]any{"purpose": ForConsole, "by": FactorPasskey, "factor": k.ID}}
 		var err error
 		if person, err = records.ReadPerson(ctx, tx, k.Person); err != nil || person.Disabled {
 			if err == nil || errs.CodeOf(err) == errs.NotFound {
@@ -144,7 +144,7 @@ func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, c
 			}
 			return e, err
 		}
-		a = core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.Person}, Admin: person.Admin, Address: address, Verified: true}
+		a = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.Person}, Admin: person.Admin, Address: address, Verified: true}
 		if err := r.access.UnlockedActor(ctx, a, ""); err != nil {
 			return e, err
 		}
@@ -154,8 +154,8 @@ func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, c
 		}
 		// Of two answers at once one wins.
 		const use = `UPDATE person_passkey SET record = $3, used_at = $4 WHERE person = $1 AND id = $2 AND record = $5`
-		res, err := tx.ExecContext(ctx, use, k.Person, k.ID, record, core.Micros(r.core.Now()), k.Record)
-		if err := core.Found(res, err, errNoPasskey); err != nil {
+		res, err := tx.ExecContext(ctx, use, k.Person, k.ID, record, iam.Micros(r.core.Now()), k.Record)
+		if err := iam.Found(res, err, errNoPasskey); err != nil {
 			return e, err
 		}
 		if err = NoteDevice(ctx, r, tx, person, a, userAgent); err != nil {
@@ -172,7 +172,7 @@ func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, c
 		err = errs.E(errs.Denied, "this passkey may have been cloned and is not accepted; sign in another way, and remove it")
 	}
 	if err != nil {
-		return secret.String{}, core.Actor{}, err
+		return secret.String{}, iam.Actor{}, err
 	}
 	return token, a, nil
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/password"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -83,42 +83,42 @@ type knownLogin struct {
 // LogIn signs a person in with a password and, if they have one, a second factor.
 // Every refusal but ErrSecondFactor looks the same and costs the same, and both
 // outcomes are on the audit record. Whoever tries too often waits.
-func (r *Service) LogIn(ctx context.Context, l Login, address, userAgent string) (secret.String, core.Actor, error) {
+func (r *Service) LogIn(ctx context.Context, l Login, address, userAgent string) (secret.String, iam.Actor, error) {
 	email, err := normalEmail(l.Email)
 	if err != nil {
-		return secret.String{}, core.Actor{}, err
+		return secret.String{}, iam.Actor{}, err
 	}
 	k, err := r.readLogin(ctx, email, address)
 	if err != nil {
-		return secret.String{}, core.Actor{}, err
+		return secret.String{}, iam.Actor{}, err
 	}
 	tries := r.triesOf(email, address, k.known)
 	if d := r.tries.take(r.core.Now(), tries...); d > 0 {
-		return secret.String{}, core.Actor{}, tooMany(d)
+		return secret.String{}, iam.Actor{}, tooMany(d)
 	}
 	token, a, err := r.logIn(ctx, k, l, address, userAgent)
 	if errors.Is(err, errBadLogin) {
-		return secret.String{}, core.Actor{}, r.refuseSignIn(ctx, address, err)
+		return secret.String{}, iam.Actor{}, r.refuseSignIn(ctx, address, err)
 	}
 	r.tries.back(r.core.Now(), tries...)
 	return token, a, err
 }
 
 // logIn checks what LogIn was given, and that only.
-func (r *Service) logIn(ctx context.Context, k knownLogin, l Login, address, userAgent string) (secret.String, core.Actor, error) {
+func (r *Service) logIn(ctx context.Context, k knownLogin, l Login, address, userAgent string) (secret.String, iam.Actor, error) {
 	ok, outdated, err := password.Verify(ctx, k.password, l.Password)
 	switch {
 	case err != nil && k.password != "":
-		return secret.String{}, core.Actor{}, errs.Wrap(errs.Unavailable, err, "the password cannot be checked now; try again")
+		return secret.String{}, iam.Actor{}, errs.Wrap(errs.Unavailable, err, "the password cannot be checked now; try again")
 	case err != nil || !ok || k.person.Disabled:
-		return secret.String{}, core.Actor{}, errBadLogin
+		return secret.String{}, iam.Actor{}, errBadLogin
 	case k.factors && l.Code.Reveal() == "":
-		return secret.String{}, core.Actor{}, ErrSecondFactor
+		return secret.String{}, iam.Actor{}, ErrSecondFactor
 	}
 	fresh := ""
 	if outdated {
 		if fresh, err = password.Hash(ctx, l.Password); err != nil {
-			return secret.String{}, core.Actor{}, core.Outage.Wrap(err)
+			return secret.String{}, iam.Actor{}, iam.Outage.Wrap(err)
 		}
 	}
 	return r.openSession(ctx, k, l, fresh, address, userAgent)
@@ -137,7 +137,7 @@ func (r *Service) triesOf(email, address string, known bool) []try {
 func (r *Service) readLogin(ctx context.Context, email, address string) (k knownLogin, err error) {
 	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `SELECT ` + records.PersonColumns + ` FROM person WHERE email = $1 AND email <> ''`
-		p, err := core.One[records.Person](tx.QueryRowContext(ctx, q, email), errBadLogin)
+		p, err := iam.One[records.Person](tx.QueryRowContext(ctx, q, email), errBadLogin)
 		if errors.Is(err, errBadLogin) {
 			return nil
 		}
@@ -169,7 +169,7 @@ func isKnown(ctx context.Context, tx *store.Tx, person string, hash []byte) (boo
 
 // NoteDevice remembers from where, and with what, p signs in as a. What is new is on
 // record, and told to them; the first sign-in of all is no news.
-func NoteDevice(ctx context.Context, r *Service, tx *store.Tx, p records.Person, a core.Actor, userAgent string) error {
+func NoteDevice(ctx context.Context, r *Service, tx *store.Tx, p records.Person, a iam.Actor, userAgent string) error {
 	before, same, err := r.countKnown(ctx, tx, p.ID, a.Address, userAgent)
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func NoteDevice(ctx context.Context, r *Service, tx *store.Tx, p records.Person,
 	if before == 0 || same == 2 {
 		return nil
 	}
-	e := core.Effect{Action: "signin.new_device", Target: a.Principal.ID, Detail: map[string]any{"program": core.Clip(userAgent)}}
+	e := iam.Effect{Action: "signin.new_device", Target: a.Principal.ID, Detail: map[string]any{"program": iam.Clip(userAgent)}}
 	if err := audit.Append(ctx, tx, e.Event(a)); err != nil {
 		return fmt.Errorf("append audit record: %w", err)
 	}
@@ -221,7 +221,7 @@ func (r *Service) noteKnown(ctx context.Context, tx *store.Tx, person, address, 
 	for _, h := range r.knownHashes(address, userAgent) {
 		const q = `INSERT INTO person_known (person, hash, seen_at) VALUES ($1, $2, $3)
 			ON CONFLICT (person, hash) DO UPDATE SET seen_at = excluded.seen_at`
-		if _, err := tx.ExecContext(ctx, q, person, h, core.Micros(r.core.Now())); err != nil {
+		if _, err := tx.ExecContext(ctx, q, person, h, iam.Micros(r.core.Now())); err != nil {
 			return fmt.Errorf("note address: %w", err)
 		}
 	}
@@ -233,13 +233,13 @@ func (r *Service) noteKnown(ctx context.Context, tx *store.Tx, person, address, 
 
 // openSession checks the second factor and makes the session of somebody whose
 // password is right. fresh is the new hash of the password, if it needs one.
-func (r *Service) openSession(ctx context.Context, k knownLogin, l Login, fresh, address, userAgent string) (secret.String, core.Actor, error) {
+func (r *Service) openSession(ctx context.Context, k knownLogin, l Login, fresh, address, userAgent string) (secret.String, iam.Actor, error) {
 	token := tokens.NewToken()
-	a := core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.person.ID}, Admin: k.person.Admin, Address: address}
+	a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.person.ID}, Admin: k.person.Admin, Address: address}
 	var refused error // after what was stored all the same
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		refused = nil
-		e := core.Effect{Action: "signin", Target: k.person.ID, Detail: map[string]any{"purpose": l.Purpose, "by": "password"}}
+		e := iam.Effect{Action: "signin", Target: k.person.ID, Detail: map[string]any{"purpose": l.Purpose, "by": "password"}}
 		var stored string
 		if err := tx.QueryRowContext(ctx, `SELECT password FROM person WHERE id = $1 AND NOT disabled`, k.person.ID).Scan(&stored); err != nil || stored != k.password {
 			if err == nil || errors.Is(err, sql.ErrNoRows) {
@@ -286,14 +286,14 @@ func (r *Service) openSession(ctx context.Context, k knownLogin, l Login, fresh,
 		err = refused
 	}
 	if err != nil {
-		return secret.String{}, core.Actor{}, err
+		return secret.String{}, iam.Actor{}, err
 	}
 	return token, a, nil
 }
 
 // SetPassword gives a, a person, a new password. Who has one already proves it
 // with the old. Every other session of theirs ends.
-func (r *Service) SetPassword(ctx context.Context, a core.Actor, old, fresh secret.String) error {
+func (r *Service) SetPassword(ctx context.Context, a iam.Actor, old, fresh secret.String) error {
 	if !a.Self() {
 		return errs.E(errs.Denied, "only a person has a password")
 	}
@@ -326,13 +326,13 @@ func (r *Service) SetPassword(ctx context.Context, a core.Actor, old, fresh secr
 	}
 	hash, err := password.Hash(ctx, fresh)
 	if err != nil {
-		return core.Outage.Wrap(err)
+		return iam.Outage.Wrap(err)
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "password.set", Target: p.ID}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "password.set", Target: p.ID}
 		const q = `UPDATE person SET password = $2 WHERE id = $1 AND password = $3`
 		res, err := tx.ExecContext(ctx, q, p.ID, hash, stored)
-		if err := core.Found(res, err, errs.E(errs.Conflict, "the password was changed meanwhile")); err != nil {
+		if err := iam.Found(res, err, errs.E(errs.Conflict, "the password was changed meanwhile")); err != nil {
 			return e, err
 		}
 		if err := Tell(ctx, r, tx, p, a, Notice{Subject: "Your password was changed", Text: "Your account has a new password. All your other sessions have ended."}); err != nil {
@@ -350,7 +350,7 @@ func orgNames(ctx context.Context, tx *store.Tx, person string) ([]string, error
 		return nil, fmt.Errorf("list organisations: %w", err)
 	}
 	var all []string
-	err = core.Each(rows, func() error {
+	err = iam.Each(rows, func() error {
 		var id, name string
 		err := rows.Scan(&id, &name)
 		all = append(all, id, name)

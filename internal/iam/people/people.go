@@ -9,7 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -31,7 +31,7 @@ const (
 )
 
 // Person returns a person: an administrator may see anybody, others themselves.
-func (r *Service) Person(ctx context.Context, a core.Actor, id string) (records.Person, error) {
+func (r *Service) Person(ctx context.Context, a iam.Actor, id string) (records.Person, error) {
 	if !a.Admin && (a.Principal.Kind != auth.Person || a.Principal.ID != id) {
 		return records.Person{}, records.NoPerson(id)
 	}
@@ -46,27 +46,27 @@ func (r *Service) Person(ctx context.Context, a core.Actor, id string) (records.
 // NewSignInCode returns a code with which a signs in to the console once. For a
 // part of KeepMQ itself, such as a command on the server, the code is the first
 // administrator's.
-func (r *Service) NewSignInCode(ctx context.Context, a core.Actor) (secret.String, error) {
+func (r *Service) NewSignInCode(ctx context.Context, a iam.Actor) (secret.String, error) {
 	return r.newCode(ctx, a, ForConsole)
 }
 
 // NewAccessCode is like NewSignInCode, for the command line.
-func (r *Service) NewAccessCode(ctx context.Context, a core.Actor) (secret.String, error) {
+func (r *Service) NewAccessCode(ctx context.Context, a iam.Actor) (secret.String, error) {
 	return r.newCode(ctx, a, ForCLI)
 }
 
-func (r *Service) newCode(ctx context.Context, a core.Actor, purpose string) (secret.String, error) {
+func (r *Service) newCode(ctx context.Context, a iam.Actor, purpose string) (secret.String, error) {
 	if err := a.MayAdminister(); err != nil {
 		return secret.String{}, err
 	}
 	var code secret.String
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		person, err := CodeOwner(ctx, tx, a)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		code, err = InsertCode(ctx, r, tx, person.ID, purpose)
-		return core.Effect{Action: "signin.code", Target: person.ID, Detail: map[string]any{"purpose": purpose}}, err
+		return iam.Effect{Action: "signin.code", Target: person.ID, Detail: map[string]any{"purpose": purpose}}, err
 	})
 	if err != nil {
 		return secret.String{}, err
@@ -75,13 +75,13 @@ func (r *Service) newCode(ctx context.Context, a core.Actor, purpose string) (se
 }
 
 // CodeOwner returns who a code that a asks for signs in.
-func CodeOwner(ctx context.Context, tx *store.Tx, a core.Actor) (records.Person, error) {
+func CodeOwner(ctx context.Context, tx *store.Tx, a iam.Actor) (records.Person, error) {
 	switch a.Principal.Kind {
 	case auth.Person:
 		return records.ReadPerson(ctx, tx, a.Principal.ID)
 	case auth.System:
 		const q = `SELECT ` + records.PersonColumns + ` FROM person WHERE admin AND NOT disabled ORDER BY created_at, id LIMIT 1`
-		return core.One[records.Person](tx.QueryRowContext(ctx, q),
+		return iam.One[records.Person](tx.QueryRowContext(ctx, q),
 			errs.E(errs.NotFound, "there is no administrator; start the server once to create the first"))
 	default:
 		return records.Person{}, errs.E(errs.Denied, "only a person can sign in")
@@ -91,7 +91,7 @@ func CodeOwner(ctx context.Context, tx *store.Tx, a core.Actor) (records.Person,
 // InsertCode makes a code. Codes that ran out go at the same time.
 func InsertCode(ctx context.Context, r *Service, tx *store.Tx, person, purpose string) (secret.String, error) {
 	now := r.core.Now()
-	if _, err := tx.ExecContext(ctx, `DELETE FROM sign_in_code WHERE expires_at < $1`, core.Micros(now)); err != nil {
+	if _, err := tx.ExecContext(ctx, `DELETE FROM sign_in_code WHERE expires_at < $1`, iam.Micros(now)); err != nil {
 		return secret.String{}, fmt.Errorf("delete old sign-in codes: %w", err)
 	}
 	id, err := tokens.NewUID()
@@ -100,42 +100,42 @@ func InsertCode(ctx context.Context, r *Service, tx *store.Tx, person, purpose s
 	}
 	code := tokens.NewToken()
 	const q = `INSERT INTO sign_in_code (id, person, purpose, code_hash, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6)`
-	_, err = tx.ExecContext(ctx, q, id, person, purpose, tokens.FindHash(r.core.Ring, "code", code), core.Micros(now), core.Micros(now.Add(CodeLife)))
+	_, err = tx.ExecContext(ctx, q, id, person, purpose, tokens.FindHash(r.core.Ring, "code", code), iam.Micros(now), iam.Micros(now.Add(CodeLife)))
 	return code, errs.While("insert sign-in code", err)
 }
 
 // SignIn takes a one-time code for a session, and the code is no more. The
 // session lasts ConsoleLife or AccessLife, as the code says. Every refusal looks
 // the same, and both outcomes are on the audit record.
-func (r *Service) SignIn(ctx context.Context, code secret.String, address, userAgent string) (secret.String, core.Actor, error) {
+func (r *Service) SignIn(ctx context.Context, code secret.String, address, userAgent string) (secret.String, iam.Actor, error) {
 	token := tokens.NewToken()
-	a := core.Actor{Address: address}
+	a := iam.Actor{Address: address}
 	var person records.Person
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		var purpose string
 		var err error
 		person, purpose, err = r.takeCode(ctx, tx, code)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		a.Principal = auth.Principal{Kind: auth.Person, ID: person.ID}
 		a.Admin = person.Admin
 		if err := r.access.UnlockedActor(ctx, a, ""); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		if err = NoteDevice(ctx, r, tx, person, a, userAgent); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		if a.Session, err = InsertSession(ctx, r, tx, person.ID, purpose, token, address, userAgent); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		const q = `UPDATE installation SET first_sign_in_at = $1 WHERE first_sign_in_at IS NULL`
-		_, err = tx.ExecContext(ctx, q, core.Micros(r.core.Now()))
-		return core.Effect{By: a.Principal, Action: "signin", Target: person.ID,
+		_, err = tx.ExecContext(ctx, q, iam.Micros(r.core.Now()))
+		return iam.Effect{By: a.Principal, Action: "signin", Target: person.ID,
 			Detail: map[string]any{"purpose": purpose, "session": a.Session}}, errs.While("note first sign-in", err)
 	})
 	if err != nil {
-		return secret.String{}, core.Actor{}, r.refuseSignIn(ctx, address, err)
+		return secret.String{}, iam.Actor{}, r.refuseSignIn(ctx, address, err)
 	}
 	return token, a, nil
 }
@@ -144,7 +144,7 @@ func (r *Service) SignIn(ctx context.Context, code secret.String, address, userA
 func (r *Service) takeCode(ctx context.Context, tx *store.Tx, code secret.String) (p records.Person, purpose string, err error) {
 	const q = `DELETE FROM sign_in_code WHERE code_hash = $1 AND expires_at > $2 RETURNING person, purpose`
 	var id string
-	err = tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "code", code), core.Micros(r.core.Now())).Scan(&id, &purpose)
+	err = tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "code", code), iam.Micros(r.core.Now())).Scan(&id, &purpose)
 	if errors.Is(err, sql.ErrNoRows) {
 		return p, "", errBadCode
 	}
@@ -172,9 +172,9 @@ func (r *Service) refuseSignIn(ctx context.Context, address string, refusal erro
 	if !ok {
 		return refusal
 	}
-	a := core.Actor{Principal: auth.Principal{Kind: auth.System, ID: "sign-in"}, Address: address}
-	err := r.core.Change(store.ForAll(ctx), a, func(*store.Tx) (core.Effect, error) {
-		return core.Effect{Action: "signin.refuse", Target: "sign-in", Detail: map[string]any{"unrecorded": unrecorded}}, nil
+	a := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "sign-in"}, Address: address}
+	err := r.core.Change(store.ForAll(ctx), a, func(*store.Tx) (iam.Effect, error) {
+		return iam.Effect{Action: "signin.refuse", Target: "sign-in", Detail: map[string]any{"unrecorded": unrecorded}}, nil
 	})
 	if err != nil {
 		return err

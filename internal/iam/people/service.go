@@ -3,14 +3,14 @@
 package people
 
 import (
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core     *core.Core
+	core     *iam.Core
 	refusals *refusals.Service
 	access   *access.Guard
 	signedIn func(Session, []Session) // may be nil
@@ -21,7 +21,7 @@ type Service struct {
 
 // New returns a Service that works on the store of c.
 func New(
-	c *core.Core,
+	c *iam.Core,
 	refusals *refusals.Service,
 	access *access.Guard,
 	signedIn func(Session, []Session),

@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -41,14 +41,14 @@ type Session struct {
 const SessionColumns = `id, person, purpose, created_at, expires_at, address, user_agent, verified, used_at, used_from, provider, within, app, scope`
 
 // ScanRow reads the value from a database row.
-func (s *Session) ScanRow(row core.Scanner) error {
+func (s *Session) ScanRow(row iam.Scanner) error {
 	var created, expires, used int64
 	var scope string
 	err := row.Scan(&s.ID, &s.Person, &s.Purpose, &created, &expires, &s.Address, &s.UserAgent, &s.Verified, &used, &s.UsedFrom, &s.Provider, &s.Within, &s.App, &scope)
 	s.Scope = rbac.Stored(scope)
-	s.Created, s.Expires = core.FromMicros(created), core.FromMicros(expires)
+	s.Created, s.Expires = iam.FromMicros(created), iam.FromMicros(expires)
 	if s.Used = s.Created; used != 0 {
-		s.Used = core.FromMicros(used)
+		s.Used = iam.FromMicros(used)
 	}
 	return err
 }
@@ -58,7 +58,7 @@ func (s *Session) ScanRow(row core.Scanner) error {
 func InsertSession(ctx context.Context, r *Service, tx *store.Tx, person, purpose string, token secret.String,
 	address, userAgent string) (string, error) {
 	now := r.core.Now()
-	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE expires_at < $1`, core.Micros(now)); err != nil {
+	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE expires_at < $1`, iam.Micros(now)); err != nil {
 		return "", fmt.Errorf("delete old sessions: %w", err)
 	}
 	id, err := tokens.NewUID()
@@ -69,13 +69,13 @@ func InsertSession(ctx context.Context, r *Service, tx *store.Tx, person, purpos
 	if purpose != ForConsole {
 		life = AccessLife
 	}
-	if err := r.tellSignedIn(ctx, tx, Session{ID: id, Person: person, Purpose: purpose, Created: now, Expires: now.Add(life), Address: core.Clip(address), UserAgent: core.Clip(userAgent)}); err != nil {
+	if err := r.tellSignedIn(ctx, tx, Session{ID: id, Person: person, Purpose: purpose, Created: now, Expires: now.Add(life), Address: iam.Clip(address), UserAgent: iam.Clip(userAgent)}); err != nil {
 		return "", err
 	}
 	const q = `INSERT INTO person_session (id, person, purpose, token_hash, created_at, expires_at, address, user_agent)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
 	_, err = tx.ExecContext(ctx, q, id, person, purpose, tokens.FindHash(r.core.Ring, "session", token),
-		core.Micros(now), core.Micros(now.Add(life)), core.Clip(address), core.Clip(userAgent))
+		iam.Micros(now), iam.Micros(now.Add(life)), iam.Clip(address), iam.Clip(userAgent))
 	return id, errs.While("insert session", err)
 }
 
@@ -84,12 +84,12 @@ func (r *Service) tellSignedIn(ctx context.Context, tx *store.Tx, s Session) err
 	if r.signedIn == nil {
 		return nil
 	}
-	rows, err := tx.QueryContext(ctx, `SELECT `+SessionColumns+` FROM person_session WHERE person = $1 ORDER BY id DESC LIMIT $2`, s.Person, core.MaxLimit)
+	rows, err := tx.QueryContext(ctx, `SELECT `+SessionColumns+` FROM person_session WHERE person = $1 ORDER BY id DESC LIMIT $2`, s.Person, iam.MaxLimit)
 	if err != nil {
 		return fmt.Errorf("list sessions: %w", err)
 	}
 	var before []Session
-	err = core.Each(rows, func() error {
+	err = iam.Each(rows, func() error {
 		var one Session
 		if err := one.ScanRow(rows); err != nil {
 			return fmt.Errorf("read session: %w", err)
@@ -105,7 +105,7 @@ func (r *Service) tellSignedIn(ctx context.Context, tx *store.Tx, s Session) err
 
 // Session returns who is signed in with token. It is read from the store every
 // time, so that a session that was ended is over at once.
-func (r *Service) Session(ctx context.Context, token secret.String, address string) (core.Actor, error) {
+func (r *Service) Session(ctx context.Context, token secret.String, address string) (iam.Actor, error) {
 	var s Session
 	var p records.Person
 	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
@@ -116,15 +116,15 @@ func (r *Service) Session(ctx context.Context, token secret.String, address stri
 		if errors.Is(err, refusals.ErrNoSession) {
 			r.refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedSession, Address: address})
 		}
-		return core.Actor{}, err
+		return iam.Actor{}, err
 	}
-	a := core.Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.ID}, Admin: p.Admin, Address: address, Session: s.ID, Verified: s.Verified,
+	a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.ID}, Admin: p.Admin, Address: address, Session: s.ID, Verified: s.Verified,
 		Provider: s.Provider, Within: s.Within}
 	if err := r.access.UnlockedActor(ctx, a, ""); err != nil {
 		if errs.CodeOf(err) == errs.Denied {
 			r.refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedRule, Who: a.Principal.String(), Address: address})
 		}
-		return core.Actor{}, err
+		return iam.Actor{}, err
 	}
 	NoteUse(ctx, r, s, address)
 	return a, nil
@@ -140,7 +140,7 @@ func NoteUse(ctx context.Context, r *Service, s Session, address string) {
 		return
 	}
 	err := r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		_, err := tx.ExecContext(ctx, `UPDATE person_session SET used_at = $2, used_from = $3 WHERE id = $1`, s.ID, core.Micros(r.core.Now()), core.Clip(address))
+		_, err := tx.ExecContext(ctx, `UPDATE person_session SET used_at = $2, used_from = $3 WHERE id = $1`, s.ID, iam.Micros(r.core.Now()), iam.Clip(address))
 		return err
 	})
 	if err != nil {
@@ -151,7 +151,7 @@ func NoteUse(ctx context.Context, r *Service, s Session, address string) {
 // ReadSession returns the session of token and its person, if both are good.
 func ReadSession(ctx context.Context, r *Service, tx *store.Tx, token secret.String) (Session, records.Person, error) {
 	const q = `SELECT ` + SessionColumns + ` FROM person_session WHERE token_hash = $1`
-	s, err := core.One[Session](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "session", token)), refusals.ErrNoSession)
+	s, err := iam.One[Session](tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "session", token)), refusals.ErrNoSession)
 	if err != nil {
 		return s, records.Person{}, err
 	}
@@ -173,33 +173,33 @@ func SessionPerson(ctx context.Context, r *Service, tx *store.Tx, s Session) (re
 
 // SignOut ends the session of token, and the connections made with it.
 func (r *Service) SignOut(ctx context.Context, token secret.String) error {
-	return r.core.Change(store.ForAll(ctx), core.Actor{}, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(store.ForAll(ctx), iam.Actor{}, func(tx *store.Tx) (iam.Effect, error) {
 		s, p, err := ReadSession(ctx, r, tx, token)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
-		e := core.Effect{By: auth.Principal{Kind: auth.Person, ID: p.ID}, Action: "signout", Target: s.ID}
+		e := iam.Effect{By: auth.Principal{Kind: auth.Person, ID: p.ID}, Action: "signout", Target: s.ID}
 		err = EndSession(ctx, r, tx, s.Person, s.ID, &e)
 		return e, err
 	})
 }
 
 // Sessions lists where a is signed in.
-func (r *Service) Sessions(ctx context.Context, a core.Actor) ([]Session, error) {
+func (r *Service) Sessions(ctx context.Context, a iam.Actor) ([]Session, error) {
 	if !a.Self() {
 		return nil, errs.E(errs.Denied, "only a person has sessions")
 	}
 	const q = `SELECT ` + SessionColumns + ` FROM person_session WHERE person = $1 AND expires_at > $2 ORDER BY id`
-	return core.List[Session](store.ForAll(ctx), r.core, q, a.Principal.ID, core.Micros(r.core.Now()))
+	return iam.List[Session](store.ForAll(ctx), r.core, q, a.Principal.ID, iam.Micros(r.core.Now()))
 }
 
 // RevokeSession ends one of a's sessions, and the connections made with it.
-func (r *Service) RevokeSession(ctx context.Context, a core.Actor, id string) error {
+func (r *Service) RevokeSession(ctx context.Context, a iam.Actor, id string) error {
 	if !a.Self() {
 		return errs.E(errs.Denied, "only a person has sessions")
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "session.revoke", Target: id}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "session.revoke", Target: id}
 		err := EndSession(ctx, r, tx, a.Principal.ID, id, &e)
 		return e, err
 	})
@@ -207,18 +207,18 @@ func (r *Service) RevokeSession(ctx context.Context, a core.Actor, id string) er
 
 // EndOtherSessions ends all of a's sessions but the one a works with, and the
 // connections made with them.
-func (r *Service) EndOtherSessions(ctx context.Context, a core.Actor) error {
+func (r *Service) EndOtherSessions(ctx context.Context, a iam.Actor) error {
 	if !a.Self() {
 		return errs.E(errs.Denied, "only a person has sessions")
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "session.revoke_others", Target: a.Principal.ID}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "session.revoke_others", Target: a.Principal.ID}
 		return e, EndOthers(ctx, r, tx, a, &e)
 	})
 }
 
 // EndOthers ends every session of a's person but a's own, and adds that to e.
-func EndOthers(ctx context.Context, r *Service, tx *store.Tx, a core.Actor, e *core.Effect) error {
+func EndOthers(ctx context.Context, r *Service, tx *store.Tx, a iam.Actor, e *iam.Effect) error {
 	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE person = $1 AND id <> $2`, a.Principal.ID, a.Session); err != nil {
 		return fmt.Errorf("delete sessions: %w", err)
 	}
@@ -234,9 +234,9 @@ func EndOthers(ctx context.Context, r *Service, tx *store.Tx, a core.Actor, e *c
 }
 
 // EndSession ends one session of a person, and adds that to e.
-func EndSession(ctx context.Context, r *Service, tx *store.Tx, person, id string, e *core.Effect) error {
+func EndSession(ctx context.Context, r *Service, tx *store.Tx, person, id string, e *iam.Effect) error {
 	res, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE person = $1 AND id = $2`, person, id)
-	if err := core.Found(res, err, errs.E(errs.NotFound, "session %q not found", id)); err != nil {
+	if err := iam.Found(res, err, errs.E(errs.NotFound, "session %q not found", id)); err != nil {
 		return err
 	}
 	return affectPerson(ctx, tx, person, e)
@@ -244,8 +244,8 @@ func EndSession(ctx context.Context, r *Service, tx *store.Tx, person, id string
 
 // affectPerson adds a person to e in every organisation, because a person may
 // be connected in each.
-func affectPerson(ctx context.Context, tx *store.Tx, person string, e *core.Effect) error {
-	rows, err := tx.QueryContext(ctx, `SELECT id FROM org ORDER BY id LIMIT $1`, core.MaxLimit+1)
+func affectPerson(ctx context.Context, tx *store.Tx, person string, e *iam.Effect) error {
+	rows, err := tx.QueryContext(ctx, `SELECT id FROM org ORDER BY id LIMIT $1`, iam.MaxLimit+1)
 	if err != nil {
 		return fmt.Errorf("list organisations: %w", err)
 	}
@@ -257,7 +257,7 @@ func affectPerson(ctx context.Context, tx *store.Tx, person string, e *core.Effe
 		}
 		e.Affected = append(e.Affected, auth.Principal{Org: org, Kind: auth.Person, ID: person})
 	}
-	e.Everyone = len(e.Affected) > core.MaxLimit
+	e.Everyone = len(e.Affected) > iam.MaxLimit
 	return errs.While("list organisations", rows.Err())
 }
 

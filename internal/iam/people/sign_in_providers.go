@@ -11,8 +11,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -60,14 +60,14 @@ type GroupRole struct {
 const providerColumns = `org, name, uid, issuer, client_id, sealed_secret, scopes, groups_claim, roles, second_factor, days, disabled, created_at, changed_at`
 
 // ScanRow reads the value from a database row.
-func (p *SignInProvider) ScanRow(row core.Scanner) error {
+func (p *SignInProvider) ScanRow(row iam.Scanner) error {
 	var created, changed int64
 	var scopes, roles, factors string
 	err := row.Scan(&p.Org, &p.Name, &p.uid, &p.Issuer, &p.ClientID, &p.sealed, &scopes, &p.GroupsClaim, &roles, &factors, &p.Days, &p.Disabled, &created, &changed)
 	if err != nil {
 		return err
 	}
-	p.Created, p.Changed = core.FromMicros(created), core.FromMicros(changed)
+	p.Created, p.Changed = iam.FromMicros(created), iam.FromMicros(changed)
 	p.Scopes, p.SecondFactor = strings.Fields(scopes), strings.Fields(factors)
 	return errs.While("decode roles", json.Unmarshal([]byte(roles), &p.Roles))
 }
@@ -76,34 +76,34 @@ func (p *SignInProvider) ScanRow(row core.Scanner) error {
 func (p *SignInProvider) HasSecret() bool { return len(p.sealed) > 0 }
 
 func noProvider(name string) error {
-	return errs.E(errs.NotFound, "sign-in provider %q not found", core.Clip(name))
+	return errs.E(errs.NotFound, "sign-in provider %q not found", iam.Clip(name))
 }
 
 func (p *SignInProvider) purpose() string { return "registry/sign-in-provider/" + p.uid }
 
 // check checks p and fills in what has a default.
 func (p *SignInProvider) check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	bad.Add(auth.CheckName("name", p.Name))
 	u, err := url.Parse(p.Issuer)
 	if err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || len(p.Issuer) > 500 {
 		bad.Add(errs.E(errs.Invalid, "issuer must be a URL that begins with https://, without a query, of at most 500 bytes"))
 	}
-	bad.Add(core.CheckIdentifier("client_id", p.ClientID, 500))
+	bad.Add(iam.CheckIdentifier("client_id", p.ClientID, 500))
 	if p.ClientID == "" {
 		bad.Add(errs.E(errs.Invalid, "client_id must not be empty"))
 	}
 	if p.GroupsClaim == "" {
 		p.GroupsClaim = "groups"
 	}
-	bad.Add(core.CheckIdentifier("groups_claim", p.GroupsClaim, 200))
+	bad.Add(iam.CheckIdentifier("groups_claim", p.GroupsClaim, 200))
 	for field, list := range map[string][]string{"scopes": p.Scopes, "second_factor": p.SecondFactor} {
 		if len(list) > maxScopes {
 			bad.Add(errs.E(errs.Invalid, "%s must be at most %d, are %d", field, maxScopes, len(list)))
 		}
 		for _, s := range list {
-			if s == "" || len(s) > 200 || strings.ContainsAny(s, " \"\\") || core.CheckIdentifier(field, s, 200) != nil {
-				bad.Add(errs.E(errs.Invalid, "%s: %q is not one word", field, core.Clip(s)))
+			if s == "" || len(s) > 200 || strings.ContainsAny(s, " \"\\") || iam.CheckIdentifier(field, s, 200) != nil {
+				bad.Add(errs.E(errs.Invalid, "%s: %q is not one word", field, iam.Clip(s)))
 			}
 		}
 	}
@@ -120,7 +120,7 @@ func (p *SignInProvider) check() error {
 		if g.Group == "" {
 			bad.Add(errs.E(errs.Invalid, "roles: a group must not be empty"))
 		}
-		bad.Add(core.CheckText("roles: group", g.Group, 300))
+		bad.Add(iam.CheckText("roles: group", g.Group, 300))
 	}
 	return bad.Err()
 }
@@ -158,7 +158,7 @@ func (p *SignInProvider) same(q SignInProvider) bool {
 // PutSignInProvider makes a provider, or changes the one of that name. Without a
 // secret the one there is stays. If it would let others in, or with other rights,
 // sessions and memberships that came from it end: people sign in again.
-func (r *Service) PutSignInProvider(ctx context.Context, a core.Actor, p SignInProvider, key secret.String) (SignInProvider, error) {
+func (r *Service) PutSignInProvider(ctx context.Context, a iam.Actor, p SignInProvider, key secret.String) (SignInProvider, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, p.Org, rbac.IssuerWrite)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -172,8 +172,8 @@ func (r *Service) PutSignInProvider(ctx context.Context, a core.Actor, p SignInP
 	if len(key.Reveal()) > 1000 {
 		return SignInProvider{}, errs.E(errs.Invalid, "secret must have at most 1000 bytes")
 	}
-	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: p.Org, Action: "sign-in-provider.create", Target: p.Name}
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: p.Org, Action: "sign-in-provider.create", Target: p.Name}
 		if err := p.mayGive(ctx, tx, h); err != nil {
 			return e, err
 		}
@@ -188,7 +188,7 @@ func (r *Service) PutSignInProvider(ctx context.Context, a core.Actor, p SignInP
 		case errs.CodeOf(err) != errs.NotFound:
 			return e, err
 		default:
-			if err := core.CheckRoom(ctx, tx, p.Org, "sign_in_provider", maxProviders); err != nil {
+			if err := iam.CheckRoom(ctx, tx, p.Org, "sign_in_provider", maxProviders); err != nil {
 				return e, err
 			}
 			if p.uid, err = tokens.NewUID(); err != nil {
@@ -226,47 +226,47 @@ func insertProvider(ctx context.Context, tx *store.Tx, p SignInProvider) error {
 		scopes = excluded.scopes, groups_claim = excluded.groups_claim, roles = excluded.roles, second_factor = excluded.second_factor,
 		days = excluded.days, disabled = excluded.disabled, changed_at = excluded.changed_at`
 	_, err = tx.ExecContext(ctx, q, p.Org, p.Name, p.uid, p.Issuer, p.ClientID, p.sealed, strings.Join(p.Scopes, " "), p.GroupsClaim, string(roles),
-		strings.Join(p.SecondFactor, " "), p.Days, p.Disabled, core.Micros(p.Created), core.Micros(p.Changed))
+		strings.Join(p.SecondFactor, " "), p.Days, p.Disabled, iam.Micros(p.Created), iam.Micros(p.Changed))
 	return errs.While("write sign-in provider", err)
 }
 
 // endProvided ends the sessions and memberships that came from p. What else was
 // said of its members, as that they are limited or disabled, holds on when they
 // come again.
-func (r *Service) endProvided(ctx context.Context, tx *store.Tx, p SignInProvider, e *core.Effect) error {
+func (r *Service) endProvided(ctx context.Context, tx *store.Tx, p SignInProvider, e *iam.Effect) error {
 	if err := access.AffectHolders(ctx, tx, p.Org, e); err != nil {
 		return err
 	}
 	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE provider = $1`, p.uid); err != nil {
 		return fmt.Errorf("end sessions: %w", err)
 	}
-	_, err := tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND provider = $2`, p.Org, p.uid, core.Micros(r.core.Now()))
+	_, err := tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND provider = $2`, p.Org, p.uid, iam.Micros(r.core.Now()))
 	return errs.While("end memberships", err)
 }
 
 func readProvider(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (SignInProvider, error) {
 	const q = `SELECT ` + providerColumns + ` FROM sign_in_provider WHERE org = $1 AND name = $2`
-	return core.One[SignInProvider](tx.QueryRowContext(ctx, q, org, name), noProvider(name))
+	return iam.One[SignInProvider](tx.QueryRowContext(ctx, q, org, name), noProvider(name))
 }
 
 // SignInProviders lists the providers of an organisation.
-func (r *Service) SignInProviders(ctx context.Context, a core.Actor, org auth.OrgID) ([]SignInProvider, error) {
+func (r *Service) SignInProviders(ctx context.Context, a iam.Actor, org auth.OrgID) ([]SignInProvider, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
 	if err != nil {
 		return nil, err
 	}
-	return core.List[SignInProvider](ctx, r.core, `SELECT `+providerColumns+` FROM sign_in_provider WHERE org = $1 ORDER BY name`, org)
+	return iam.List[SignInProvider](ctx, r.core, `SELECT `+providerColumns+` FROM sign_in_provider WHERE org = $1 ORDER BY name`, org)
 }
 
 // DeleteSignInProvider deletes a provider. Sessions and memberships that came from
 // it end.
-func (r *Service) DeleteSignInProvider(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
+func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "sign-in-provider.delete", Target: name}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "sign-in-provider.delete", Target: name}
 		p, err := readProvider(ctx, tx, org, name)
 		if err != nil {
 			return e, err

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -17,7 +17,7 @@ const LetterTest = "test"
 
 // TryMail sends an administrator of the installation an e-mail that says nothing, to see
 // whether it arrives. What became of it is in Letters.
-func (r *Service) TryMail(ctx context.Context, a core.Actor) (to string, err error) {
+func (r *Service) TryMail(ctx context.Context, a iam.Actor) (to string, err error) {
 	if err := a.MayAdminister(); err != nil {
 		return "", err
 	}
@@ -30,8 +30,8 @@ func (r *Service) TryMail(ctx context.Context, a core.Actor) (to string, err err
 	if d := r.tries.take(r.core.Now(), try{"test e-mails to " + a.Principal.ID, time.Minute, 5}); d > 0 {
 		return "", errs.E(errs.Exhausted, "too many test e-mails; try again in %v", d.Round(time.Second))
 	}
-	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Action: "mail.test", Target: a.Principal.ID}
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "mail.test", Target: a.Principal.ID}
 		p, err := records.ReadPerson(ctx, tx, a.Principal.ID)
 		if err != nil {
 			return e, err

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -43,11 +43,11 @@ func (p Application) Principal() auth.Principal {
 const ApplicationColumns = `org, key, name, disabled, created_at, role, permissions, limited, maker_kind, maker`
 
 // ScanRow reads the value from a database row.
-func (p *Application) ScanRow(row core.Scanner) error {
+func (p *Application) ScanRow(row iam.Scanner) error {
 	var created, makerKind int64
 	var permissions string
 	err := row.Scan(&p.Org, &p.Key, &p.Name, &p.Disabled, &created, &p.Role, &permissions, &p.Limited, &makerKind, &p.Maker.ID)
-	p.Created, p.Permissions = core.FromMicros(created), strings.Fields(permissions)
+	p.Created, p.Permissions = iam.FromMicros(created), strings.Fields(permissions)
 	p.Maker.Kind = auth.Kind(makerKind)
 	if p.Maker.Kind != auth.Person {
 		p.Maker.Org = p.Org
@@ -60,8 +60,8 @@ func noApplication(key string) error {
 }
 
 // Complete checks a new API key of a, and fills in what the caller left out.
-func (p *Application) Complete(a core.Actor) error {
-	p.Groups = core.Tidy(p.Groups)
+func (p *Application) Complete(a iam.Actor) error {
+	p.Groups = iam.Tidy(p.Groups)
 	if p.Maker.Kind == auth.Service {
 		p.Maker.Org = p.Org
 	} else {
@@ -70,8 +70,8 @@ func (p *Application) Complete(a core.Actor) error {
 			p.Role = rbac.Application
 		}
 	}
-	var bad core.Mistakes
-	bad.Add(core.CheckText("name", p.Name, 100))
+	var bad iam.Mistakes
+	bad.Add(iam.CheckText("name", p.Name, 100))
 	scope, err := rbac.Parse(p.Permissions)
 	bad.Add(err)
 	p.Permissions = scope.Names()
@@ -87,7 +87,7 @@ func (p Application) Detail() map[string]any {
 // ReadApplication reads one application from the store.
 func ReadApplication(ctx context.Context, tx *store.Tx, org auth.OrgID, key string) (Application, error) {
 	const q = `SELECT ` + ApplicationColumns + ` FROM application WHERE org = $1 AND key = $2`
-	p, err := core.One[Application](tx.QueryRowContext(ctx, q, org, key), noApplication(key))
+	p, err := iam.One[Application](tx.QueryRowContext(ctx, q, org, key), noApplication(key))
 	if err == nil && p.Limited {
 		p.Groups, err = readGroupsOf(ctx, tx, p.Principal())
 	}

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // MaxMetadata is how many bytes of metadata, and of extensions, a device or a type
@@ -52,20 +52,20 @@ type DetailsChange struct {
 }
 
 func (i DeviceInfo) check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	for _, x := range []struct{ name, text string }{
 		{"serialNumber", i.SerialNumber}, {"manufacturer", i.Manufacturer}, {"model", i.Model}, {"deviceClass", i.DeviceClass},
 		{"description", i.Description}, {"fwVersion", i.FirmwareVersion}, {"hwVersion", i.HardwareVersion},
 		{"descriptiveLocation", i.DescriptiveLocation},
 	} {
-		bad.Add(core.CheckText(x.name, x.text, 500))
+		bad.Add(iam.CheckText(x.name, x.text, 500))
 	}
 	return bad.Err()
 }
 
 // Check checks what a device or a type is made with.
 func (d *Details) Check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	bad.Add(d.Info.check())
 	_, err := DetailsChange{Metadata: raw(d.Metadata), Extensions: raw(d.Extensions)}.Apply(d, time.Time{})
 	bad.Add(err)
@@ -81,7 +81,7 @@ func raw(s string) json.RawMessage {
 
 // Apply changes d, and returns the names of what was changed.
 func (c DetailsChange) Apply(d *Details, now time.Time) ([]string, error) {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	var names []string
 	if c.Info != nil {
 		if err := json.Unmarshal(c.Info, &d.Info); err != nil {

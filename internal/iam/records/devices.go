@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -58,7 +58,7 @@ const DeviceColumns = `org, type, id, class, gateway_type, gateway_id, registers
 	info, metadata, extensions, alert, alert_at, updated_at, maker_kind, maker`
 
 // ScanRow reads the value from a database row.
-func (d *Device) ScanRow(row core.Scanner) error {
+func (d *Device) ScanRow(row iam.Scanner) error {
 	var created, alerted, updated, kind int64
 	var gatewayType, gatewayID, info string
 	err := row.Scan(&d.Org, &d.Type, &d.ID, &d.Class, &gatewayType, &gatewayID, &d.Registers, &d.Disabled, &d.TokenVersion, &created,
@@ -69,7 +69,7 @@ func (d *Device) ScanRow(row core.Scanner) error {
 	if gatewayID != "" {
 		d.Gateway = gatewayType + ":" + gatewayID
 	}
-	d.Created, d.Alerted, d.Updated = core.FromMicros(created), core.OrZero(alerted), core.OrZero(updated)
+	d.Created, d.Alerted, d.Updated = iam.FromMicros(created), iam.OrZero(alerted), iam.OrZero(updated)
 	if d.Maker.Kind = auth.Kind(kind); kind != 0 && d.Maker.Kind != auth.Person {
 		d.Maker.Org = d.Org
 	}
@@ -85,5 +85,5 @@ func NoDevice(typ, id string) error {
 // ReadDevice reads one device from the store.
 func ReadDevice(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string) (Device, error) {
 	const q = `SELECT ` + DeviceColumns + ` FROM device WHERE org = $1 AND type = $2 AND id = $3`
-	return core.One[Device](tx.QueryRowContext(ctx, q, org, typ, id), NoDevice(typ, id))
+	return iam.One[Device](tx.QueryRowContext(ctx, q, org, typ, id), NoDevice(typ, id))
 }

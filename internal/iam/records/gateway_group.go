@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -70,6 +70,6 @@ func keepGatewayGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group s
 		return err
 	}
 	const q = `INSERT INTO resource_group (org, id, description, created_at) VALUES ($1, $2, $3, $4) ON CONFLICT (org, id) DO NOTHING`
-	_, err = tx.ExecContext(ctx, q, org, group, g.Description, core.Micros(g.Created))
+	_, err = tx.ExecContext(ctx, q, org, group, g.Description, iam.Micros(g.Created))
 	return errs.While("insert group", err)
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -34,11 +34,11 @@ type Group struct {
 const GroupColumns = `org, id, description, created_at, name, tags`
 
 // ScanRow reads the value from a database row.
-func (g *Group) ScanRow(row core.Scanner) error {
+func (g *Group) ScanRow(row iam.Scanner) error {
 	var created int64
 	var tags string
 	err := row.Scan(&g.Org, &g.ID, &g.Description, &created, &g.Name, &tags)
-	g.Created = core.FromMicros(created)
+	g.Created = iam.FromMicros(created)
 	if tags != "" {
 		g.Tags = strings.Split(tags, "\n")
 	}
@@ -47,14 +47,14 @@ func (g *Group) ScanRow(row core.Scanner) error {
 
 // Check checks what is said about a group.
 func (g Group) Check() error {
-	var bad core.Mistakes
-	bad.Add(core.CheckText("description", g.Description, 200))
-	bad.Add(core.CheckText("name", g.Name, 100))
+	var bad iam.Mistakes
+	bad.Add(iam.CheckText("description", g.Description, 200))
+	bad.Add(iam.CheckText("name", g.Name, 100))
 	if len(g.Tags) > maxGroupTags {
 		bad.Add(errs.E(errs.Invalid, "tags must be at most %d, are %d", maxGroupTags, len(g.Tags)))
 	}
 	for _, t := range g.Tags {
-		if bad.Add(core.CheckText("tag", t, 50)); t == "" {
+		if bad.Add(iam.CheckText("tag", t, 50)); t == "" {
 			bad.Add(errs.E(errs.Invalid, "a tag must not be empty"))
 		}
 	}
@@ -63,7 +63,7 @@ func (g Group) Check() error {
 
 // NoGroup returns the error for an unknown group.
 func NoGroup(id string) error {
-	return errs.E(errs.NotFound, "resource group %q not found", core.Clip(id))
+	return errs.E(errs.NotFound, "resource group %q not found", iam.Clip(id))
 }
 
 // ReadGroup reads one group from the store.
@@ -72,7 +72,7 @@ func ReadGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Gr
 		return readGatewayGroup(ctx, tx, org, id, typ, dev)
 	}
 	const q = `SELECT ` + GroupColumns + ` FROM resource_group WHERE org = $1 AND id = $2`
-	return core.One[Group](tx.QueryRowContext(ctx, q, org, id), NoGroup(id))
+	return iam.One[Group](tx.QueryRowContext(ctx, q, org, id), NoGroup(id))
 }
 
 // readGroupsOf returns the resource groups of a member or an API key.
@@ -83,7 +83,7 @@ func readGroupsOf(ctx context.Context, tx *store.Tx, p auth.Principal) ([]string
 		return nil, fmt.Errorf("list groups: %w", err)
 	}
 	var all []string
-	return all, core.Each(rows, func() error {
+	return all, iam.Each(rows, func() error {
 		var g string
 		if err := rows.Scan(&g); err != nil {
 			return fmt.Errorf("read group: %w", err)
@@ -115,4 +115,4 @@ func ReplaceGroupsOf(ctx context.Context, tx *store.Tx, p auth.Principal, groups
 type DeviceName struct{ Type, ID string }
 
 // ScanRow reads the value from a database row.
-func (d *DeviceName) ScanRow(row core.Scanner) error { return row.Scan(&d.Type, &d.ID) }
+func (d *DeviceName) ScanRow(row iam.Scanner) error { return row.Scan(&d.Type, &d.ID) }

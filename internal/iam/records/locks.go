@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -47,20 +47,20 @@ type Lock struct {
 const LockColumns = `org, id, kind, target, reason, maker, created_at, expires_at`
 
 // ScanRow reads the value from a database row.
-func (l *Lock) ScanRow(row core.Scanner) error {
+func (l *Lock) ScanRow(row iam.Scanner) error {
 	var created, expires int64
 	err := row.Scan(&l.Org, &l.ID, &l.Kind, &l.Target, &l.Reason, &l.Maker, &created, &expires)
-	l.Created = core.FromMicros(created)
+	l.Created = iam.FromMicros(created)
 	if expires != 0 {
-		l.Expires = core.FromMicros(expires)
+		l.Expires = iam.FromMicros(expires)
 	}
 	return err
 }
 
 // Check checks a new lock, and writes its target in the one way that is compared.
 func (l *Lock) Check(now time.Time) error {
-	var bad core.Mistakes
-	bad.Add(core.CheckText("reason", l.Reason, MaxReason))
+	var bad iam.Mistakes
+	bad.Add(iam.CheckText("reason", l.Reason, MaxReason))
 	if strings.TrimSpace(l.Reason) == "" {
 		bad.Add(errs.E(errs.Invalid, "reason must explain the lock"))
 	}
@@ -109,9 +109,9 @@ func (l *Lock) checkTarget() error {
 		if l.Target == "" || len(l.Target) > 256 {
 			return errs.E(errs.Invalid, "target must be a client identifier of 1 to 256 bytes")
 		}
-		return core.CheckIdentifier("target", l.Target, 256)
+		return iam.CheckIdentifier("target", l.Target, 256)
 	}
-	return errs.E(errs.Invalid, "kind must be %q, %q, %q, %q, %q or %q, is %q", LockPrincipal, LockType, LockAddress, LockAuthority, LockClient, LockKey, core.Clip(l.Kind))
+	return errs.E(errs.Invalid, "kind must be %q, %q, %q, %q, %q or %q, is %q", LockPrincipal, LockType, LockAddress, LockAuthority, LockClient, LockKey, iam.Clip(l.Kind))
 }
 
 // ParsePrefix reads an address range, or one address.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -44,25 +44,25 @@ const MemberColumns = `m.org, m.person, p.name, CASE WHEN p.confirmed THEN p.ema
 	(EXISTS (SELECT 1 FROM person_totp f WHERE f.person = p.id AND f.confirmed) OR EXISTS (SELECT 1 FROM person_passkey k WHERE k.person = p.id))`
 
 // ScanRow reads the value from a database row.
-func (m *Member) ScanRow(row core.Scanner) error {
+func (m *Member) ScanRow(row iam.Scanner) error {
 	var expires, created int64
 	err := row.Scan(&m.Org, &m.Person, &m.Name, &m.Email, &m.Role, &m.Limited, &m.Disabled, &expires, &created, &m.Provider, &m.SecondFactor)
 	m.Provided = m.Provider != ""
 	if expires != 0 {
-		m.Expires = core.FromMicros(expires)
+		m.Expires = iam.FromMicros(expires)
 	}
-	m.Created = core.FromMicros(created)
+	m.Created = iam.FromMicros(created)
 	return err
 }
 
 func noMember(person string) error {
-	return errs.E(errs.NotFound, "member %q not found", core.Clip(person))
+	return errs.E(errs.NotFound, "member %q not found", iam.Clip(person))
 }
 
 // ReadMember reads one member from the store.
 func ReadMember(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (Member, error) {
 	const q = `SELECT ` + MemberColumns + ` FROM member m JOIN person p ON p.id = m.person WHERE m.org = $1 AND m.person = $2`
-	m, err := core.One[Member](tx.QueryRowContext(ctx, q, org, person), noMember(person))
+	m, err := iam.One[Member](tx.QueryRowContext(ctx, q, org, person), noMember(person))
 	if err == nil && m.Limited {
 		m.Groups, err = readGroupsOf(ctx, tx, m.Principal())
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -33,21 +33,21 @@ type Org struct {
 const OrgColumns = `id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, second_factor`
 
 // ScanRow reads the value from a database row.
-func (o *Org) ScanRow(row core.Scanner) error {
+func (o *Org) ScanRow(row iam.Scanner) error {
 	var created int64
 	err := row.Scan(&o.ID, &o.Name, &o.Profile, &o.Disabled, &created, &o.Home.Anonymous, &o.Home.Prefix, &o.Home.V0, &o.SecondFactor)
-	o.Created = core.FromMicros(created)
+	o.Created = iam.FromMicros(created)
 	return err
 }
 
 // Check reports what is wrong with the value.
 func (o Org) Check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	if o.ID != "" {
 		_, err := auth.ParseOrgID(string(o.ID))
 		bad.Add(err)
 	}
-	bad.Add(core.CheckText("name", o.Name, 100))
+	bad.Add(iam.CheckText("name", o.Name, 100))
 	switch o.Profile {
 	case "", ProfileIoT2, ProfilePlain, ProfileHome:
 	default:
@@ -69,7 +69,7 @@ func (o Org) Detail() map[string]any {
 // ReadOrg reads one organisation from the store.
 func ReadOrg(ctx context.Context, tx *store.Tx, id auth.OrgID) (Org, error) {
 	const q = `SELECT ` + OrgColumns + ` FROM org WHERE id = $1`
-	return core.One[Org](tx.QueryRowContext(ctx, q, id), core.NoOrg(id))
+	return iam.One[Org](tx.QueryRowContext(ctx, q, id), iam.NoOrg(id))
 }
 
 // ProfileHome is for users with a role and the topics of Hemtjänst.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -27,10 +27,10 @@ type Person struct {
 const PersonColumns = `id, name, email, confirmed, password <> '', admin, disabled, created_at`
 
 // ScanRow reads the value from a database row.
-func (p *Person) ScanRow(row core.Scanner) error {
+func (p *Person) ScanRow(row iam.Scanner) error {
 	var created int64
 	err := row.Scan(&p.ID, &p.Name, &p.Email, &p.Confirmed, &p.Password, &p.Admin, &p.Disabled, &created)
-	p.Created = core.FromMicros(created)
+	p.Created = iam.FromMicros(created)
 	return err
 }
 
@@ -40,7 +40,7 @@ func NoPerson(id string) error { return errs.E(errs.NotFound, "person %q not fou
 // ReadPerson reads one person from the store.
 func ReadPerson(ctx context.Context, tx *store.Tx, id string) (Person, error) {
 	const q = `SELECT ` + PersonColumns + ` FROM person WHERE id = $1`
-	return core.One[Person](tx.QueryRowContext(ctx, q, id), NoPerson(id))
+	return iam.One[Person](tx.QueryRowContext(ctx, q, id), NoPerson(id))
 }
 
 // HasFactor reports whether a person has a second factor that counts.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -26,30 +26,30 @@ type Role struct {
 const RoleColumns = `org, name, description, permissions, created_at`
 
 // ScanRow reads the value from a database row.
-func (x *Role) ScanRow(row core.Scanner) error {
+func (x *Role) ScanRow(row iam.Scanner) error {
 	var created int64
 	var permissions string
 	err := row.Scan(&x.Org, &x.Name, &x.Description, &permissions, &created)
-	x.Set, x.Created = rbac.Stored(permissions), core.FromMicros(created)
+	x.Set, x.Created = rbac.Stored(permissions), iam.FromMicros(created)
 	return err
 }
 
 // NoRole returns the error for an unknown role.
-func NoRole(name string) error { return errs.E(errs.NotFound, "role %q not found", core.Clip(name)) }
+func NoRole(name string) error { return errs.E(errs.NotFound, "role %q not found", iam.Clip(name)) }
 
 // ReadRole reads one role from the store.
 func ReadRole(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (Role, error) {
 	const q = `SELECT ` + RoleColumns + ` FROM role WHERE org = $1 AND name = $2`
-	return core.One[Role](tx.QueryRowContext(ctx, q, org, name), NoRole(name))
+	return iam.One[Role](tx.QueryRowContext(ctx, q, org, name), NoRole(name))
 }
 
 // Check reports what is wrong with the value.
 func (x Role) Check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	bad.Add(auth.CheckName("role name", x.Name))
-	bad.Add(core.CheckText("description", x.Description, 200))
+	bad.Add(iam.CheckText("description", x.Description, 200))
 	if _, taken := rbac.Builtin(x.Name); taken || strings.HasPrefix(x.Name, "PD_") {
-		bad.Add(errs.E(errs.Invalid, "role %q is a built-in one; choose another name", core.Clip(x.Name)))
+		bad.Add(errs.E(errs.Invalid, "role %q is a built-in one; choose another name", iam.Clip(x.Name)))
 	}
 	if x.Set == 0 {
 		bad.Add(errs.E(errs.Invalid, "permissions must name at least one"))

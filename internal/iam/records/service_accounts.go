@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -29,10 +29,10 @@ type Service struct {
 const ServiceColumns = `org, id, description, role, limited, disabled, created_at`
 
 // ScanRow reads the value from a database row.
-func (s *Service) ScanRow(row core.Scanner) error {
+func (s *Service) ScanRow(row iam.Scanner) error {
 	var created int64
 	err := row.Scan(&s.Org, &s.ID, &s.Description, &s.Role, &s.Limited, &s.Disabled, &created)
-	s.Created = core.FromMicros(created)
+	s.Created = iam.FromMicros(created)
 	return err
 }
 
@@ -53,13 +53,13 @@ func (s Service) Detail() map[string]any {
 }
 
 func noService(id string) error {
-	return errs.E(errs.NotFound, "service account %q not found", core.Clip(id))
+	return errs.E(errs.NotFound, "service account %q not found", iam.Clip(id))
 }
 
 // ReadService reads one service from the store.
 func ReadService(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Service, error) {
 	const q = `SELECT ` + ServiceColumns + ` FROM service_account WHERE org = $1 AND id = $2`
-	s, err := core.One[Service](tx.QueryRowContext(ctx, q, org, id), noService(id))
+	s, err := iam.One[Service](tx.QueryRowContext(ctx, q, org, id), noService(id))
 	if err == nil && s.Limited {
 		s.Groups, err = readGroupsOf(ctx, tx, s.Principal())
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -34,10 +34,10 @@ type Team struct {
 const TeamColumns = `org, id, description, role, limited, created_at`
 
 // ScanRow reads the value from a database row.
-func (t *Team) ScanRow(row core.Scanner) error {
+func (t *Team) ScanRow(row iam.Scanner) error {
 	var created int64
 	err := row.Scan(&t.Org, &t.ID, &t.Description, &t.Role, &t.Limited, &created, &t.Members)
-	t.Created = core.FromMicros(created)
+	t.Created = iam.FromMicros(created)
 	return err
 }
 
@@ -55,12 +55,12 @@ func (t Team) Detail() map[string]any {
 	return map[string]any{"role": t.Role, "limited": t.Limited, "groups": strings.Join(t.Groups, " "), "description": t.Description}
 }
 
-func noTeam(id string) error { return errs.E(errs.NotFound, "team %q not found", core.Clip(id)) }
+func noTeam(id string) error { return errs.E(errs.NotFound, "team %q not found", iam.Clip(id)) }
 
 // ReadTeam reads one team from the store.
 func ReadTeam(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Team, error) {
 	const q = `SELECT ` + TeamColumns + `, 0 FROM team WHERE org = $1 AND id = $2`
-	t, err := core.One[Team](tx.QueryRowContext(ctx, q, org, id), noTeam(id))
+	t, err := iam.One[Team](tx.QueryRowContext(ctx, q, org, id), noTeam(id))
 	if err == nil && t.Limited {
 		t.Groups, err = readGroupsOf(ctx, tx, t.Holder())
 	}
@@ -74,7 +74,7 @@ func names(ctx context.Context, tx *store.Tx, what, query string, args ...any) (
 		return nil, fmt.Errorf("list %s: %w", what, err)
 	}
 	var all []string
-	return all, core.Each(rows, func() error {
+	return all, iam.Each(rows, func() error {
 		var s string
 		if err := rows.Scan(&s); err != nil {
 			return fmt.Errorf("read %s: %w", what, err)

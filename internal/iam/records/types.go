@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -33,26 +33,26 @@ type DeviceType struct {
 const TypeColumns = `org, id, class, description, created_at, certificate_hours, info, metadata, updated_at`
 
 // ScanRow reads the value from a database row.
-func (t *DeviceType) ScanRow(row core.Scanner) error {
+func (t *DeviceType) ScanRow(row iam.Scanner) error {
 	var created, updated int64
 	var info string
 	err := row.Scan(&t.Org, &t.ID, &t.Class, &t.Description, &created, &t.CertificateHours, &info, &t.Metadata, &updated)
 	if err != nil {
 		return err
 	}
-	t.Created, t.Updated = core.FromMicros(created), core.OrZero(updated)
+	t.Created, t.Updated = iam.FromMicros(created), iam.OrZero(updated)
 	t.Info, err = parseInfo(info)
 	return err
 }
 
 // Check reports what is wrong with the value.
 func (t DeviceType) Check() error {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	bad.Add(auth.CheckName("device type", t.ID))
 	if t.Class != "" && t.Class != ClassDevice && t.Class != ClassGateway {
 		bad.Add(errs.E(errs.Invalid, "class must be %q or %q, is %q", ClassDevice, ClassGateway, t.Class))
 	}
-	bad.Add(core.CheckText("description", t.Description, 500))
+	bad.Add(iam.CheckText("description", t.Description, 500))
 	bad.Add(CheckCertificateHours(t.CertificateHours))
 	bad.Add(t.Details.Check())
 	return bad.Err()
@@ -75,5 +75,5 @@ func NoType(id string) error {
 // ReadType reads one device type from the store.
 func ReadType(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (DeviceType, error) {
 	const q = `SELECT ` + TypeColumns + ` FROM device_type WHERE org = $1 AND id = $2`
-	return core.One[DeviceType](tx.QueryRowContext(ctx, q, org, id), NoType(id))
+	return iam.One[DeviceType](tx.QueryRowContext(ctx, q, org, id), NoType(id))
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -68,7 +68,7 @@ func (r Rule) Parse(n int) (auth.Rule, error) {
 
 // ParseRules returns all rules, or every mistake in them.
 func ParseRules(rules []Rule) ([]auth.Rule, error) {
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	if len(rules) > MaxRules {
 		return nil, errs.E(errs.Invalid, "rules must be at most %d, are %d", MaxRules, len(rules))
 	}
@@ -90,13 +90,13 @@ func (u User) Principal() auth.Principal {
 const UserColumns = `org, name, disabled, role, rules, created_at, imported IS NOT NULL`
 
 // ScanRow reads the value from a database row.
-func (u *User) ScanRow(row core.Scanner) error {
+func (u *User) ScanRow(row iam.Scanner) error {
 	var created int64
 	var rules string
 	if err := row.Scan(&u.Org, &u.Name, &u.Disabled, &u.Role, &rules, &created, &u.Imported); err != nil {
 		return err
 	}
-	u.Created = core.FromMicros(created)
+	u.Created = iam.FromMicros(created)
 	return DecodeRules(rules, &u.Rules)
 }
 
@@ -114,7 +114,7 @@ func ReadUser(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (U
 		return User{}, err
 	}
 	const q = `SELECT ` + UserColumns + ` FROM mqtt_user WHERE org = $1 AND name = $2`
-	u, err := core.One[User](tx.QueryRowContext(ctx, q, org, name), NoUser(name))
+	u, err := iam.One[User](tx.QueryRowContext(ctx, q, org, name), NoUser(name))
 	if err == nil {
 		u.Clients, err = ReadClients(ctx, tx, org, name)
 	}
@@ -148,7 +148,7 @@ func (u *User) Settle(ctx context.Context, tx *store.Tx) error {
 		if len(u.Clients) > 0 {
 			return errs.E(errs.Invalid, "a user of an organisation with profile %q has a role, and no client ids", ProfileHome)
 		}
-		var bad core.Mistakes
+		var bad iam.Mistakes
 		bad.Add(CheckHomeRules(ctx, tx, u.Org, u.Rules))
 		bad.Add(profile.CheckRole(u.Role))
 		bad.Add(profile.CheckHomeName(u.Name))

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -108,7 +108,7 @@ func (t *tallies) note(n NotedRefusal, now time.Time) {
 		one.first = now
 	}
 	one.count++
-	one.last, one.who, one.address = now, core.Clip(n.Who), core.Clip(n.Address)
+	one.last, one.who, one.address = now, iam.Clip(n.Who), iam.Clip(n.Address)
 }
 
 // unsettled returns the organisations of which it is not known whether they are
@@ -217,7 +217,7 @@ func (r *Service) noted(n refusal.Refusal) {
 func (r *Service) RecordRefusals(ctx context.Context, all bool) error {
 	ctx = store.ForAll(ctx)
 	if err := StoreRefused(ctx, r); err != nil {
-		return core.Outage.Wrap(err)
+		return iam.Outage.Wrap(err)
 	}
 	there := r.tallied.unsettled()
 	err := r.core.View(ctx, func(tx *store.Tx) error {
@@ -254,7 +254,7 @@ func (r *Service) RecordRefusals(ctx context.Context, all bool) error {
 			return nil
 		})
 		if err != nil {
-			return core.Outage.Wrap(fmt.Errorf("record refusals: %w", err))
+			return iam.Outage.Wrap(fmt.Errorf("record refusals: %w", err))
 		}
 		r.tallied.done(page, now)
 	}

@@ -3,12 +3,12 @@
 package refusals
 
 import (
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core        *core.Core
+	core        *iam.Core
 	byRules     *Connects          // connects refused by network rules and policies
 	toldRefused func(NotedRefusal) // may be nil
 
@@ -16,7 +16,7 @@ type Service struct {
 }
 
 // New returns a Service that works on the store of c.
-func New(c *core.Core, byRules *Connects, toldRefused func(NotedRefusal)) *Service {
+func New(c *iam.Core, byRules *Connects, toldRefused func(NotedRefusal)) *Service {
 	r := &Service{core: c, byRules: byRules, toldRefused: toldRefused}
 	c.Refusals.Watch(r.noted)
 	return r

@@ -4,8 +4,10 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
@@ -26,15 +28,15 @@ func TestWhatIsKnownOfOthers(t *testing.T) {
 		events = append(events, quota.Event{Org: org, Principal: name})
 		numbers[who] = h.core.Refusals.Note(refusal.Refusal{Org: org, Principal: name, Action: "publish"})
 	}
-	p, _, err := h.CreateApplication(ctx, h.admin, Application{Org: h.org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
+	p, _, err := h.Applications.CreateApplication(ctx, h.admin, records.Application{Org: h.org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
 	check(t, err)
-	limited := Actor{Principal: p.Principal()}
+	limited := iam.Actor{Principal: p.Principal()}
 	h.newPerson(t, "operator")
-	operator := Actor{Principal: auth.Principal{Kind: auth.Person, ID: "operator"}, Admin: true}
+	operator := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "operator"}, Admin: true}
 	everybody := auth.Principal{}
 	for _, tt := range []struct {
 		name string
-		a    Actor
+		a    iam.Actor
 		who  auth.Principal
 		want int // of 3; else
 		code errs.Code
@@ -49,8 +51,8 @@ func TestWhatIsKnownOfOthers(t *testing.T) {
 		{"an operator, of all", operator, everybody, 0, errs.Denied},
 		{"an operator, of one", operator, d, 0, errs.Denied},
 	} {
-		reached, err := h.LimitEvents(ctx, tt.a, h.org, tt.who, events)
-		refused, err2 := h.RefusedLately(ctx, tt.a, h.org, tt.who)
+		reached, err := h.Limits.LimitEvents(ctx, tt.a, h.org, tt.who, events)
+		refused, err2 := h.Verifier.RefusedLately(ctx, tt.a, h.org, tt.who)
 		if len(reached) != tt.want || len(refused) != tt.want {
 			t.Errorf("%s: %d events and %d refusals, want %d", tt.name, len(reached), len(refused), tt.want)
 		}
@@ -62,9 +64,9 @@ func TestWhatIsKnownOfOthers(t *testing.T) {
 			check(t, err2)
 		}
 	}
-	check(t, second(h.Refused(ctx, limited, h.org, numbers[d])))
+	check(t, second(h.Verifier.Refused(ctx, limited, h.org, numbers[d])))
 	for _, who := range []auth.Principal{other, key} {
-		wantCode(t, second(h.Refused(ctx, limited, h.org, numbers[who])), errs.NotFound)
+		wantCode(t, second(h.Verifier.Refused(ctx, limited, h.org, numbers[who])), errs.NotFound)
 	}
 }
 

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
@@ -19,29 +22,29 @@ func TestMayReadAudit(t *testing.T) {
 	auditor := h.join(t, h.org, "auditor", "auditor")
 	limited := h.join(t, h.org, "limited", "auditor")
 	yes, hall := true, []string{"hall"}
-	_, err := h.SetMember(t.Context(), h.admin, h.org, "limited", MemberChange{Limited: &yes, Groups: &hall})
+	_, err := h.Members.SetMember(t.Context(), h.admin, h.org, "limited", members.MemberChange{Limited: &yes, Groups: &hall})
 	check(t, err)
-	key, _, err := h.CreateApplication(t.Context(), h.admin, Application{Org: h.org, Role: "auditor"})
+	key, _, err := h.Applications.CreateApplication(t.Context(), h.admin, records.Application{Org: h.org, Role: "auditor"})
 	check(t, err)
-	reader := Actor{Principal: key.Principal()}
-	other := h.newOrg(t, ProfileIoT2)
-	gone := h.newOrg(t, ProfileIoT2)
-	check(t, h.DeleteOrg(t.Context(), h.admin, gone))
+	reader := iam.Actor{Principal: key.Principal()}
+	other := h.newOrg(t, records.ProfileIoT2)
+	gone := h.newOrg(t, records.ProfileIoT2)
+	check(t, h.Orgs.DeleteOrg(t.Context(), h.admin, gone))
 	check(t, h.exec(t, `INSERT INTO person (id, name, admin, created_at) VALUES ('operator', 'Olga', TRUE, 1), ('let in', 'Lea', TRUE, 1)`))
-	operator := Actor{Principal: auth.Principal{Kind: auth.Person, ID: "operator"}, Admin: true}
-	letIn := Actor{Principal: auth.Principal{Kind: auth.Person, ID: "let in"}, Admin: true}
-	leave, err := h.AskSupport(t.Context(), letIn, h.org, "ticket 7", time.Hour, false)
+	operator := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "operator"}, Admin: true}
+	letIn := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "let in"}, Admin: true}
+	leave, err := h.Members.AskSupport(t.Context(), letIn, h.org, "ticket 7", time.Hour, false)
 	check(t, err)
-	check(t, second(h.GrantSupport(t.Context(), h.admin, h.org, leave.ID, false)))
-	person := func(id string) Actor { return Actor{Principal: auth.Principal{Kind: auth.Person, ID: id}} }
+	check(t, second(h.Members.GrantSupport(t.Context(), h.admin, h.org, leave.ID, false)))
+	person := func(id string) iam.Actor { return iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: id}} }
 	own := audit.Scope{Org: h.org}
 	for name, tc := range map[string]struct {
-		a    Actor
+		a    iam.Actor
 		org  auth.OrgID
 		want audit.Scope // none: refused, as code says
 		code errs.Code
 	}{
-		"the server itself, all":   {Actor{Principal: auth.Principal{Kind: auth.System, ID: "x"}, Admin: true}, "", audit.Scope{All: true}, 0},
+		"the server itself, all":   {iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "x"}, Admin: true}, "", audit.Scope{All: true}, 0},
 		"administrator, all":       {operator, "", audit.Scope{All: true, Operation: true}, 0},
 		"administrator, one":       {operator, h.org, audit.Scope{Org: h.org, Operation: true}, 0},
 		"administrator, by leave":  {letIn, h.org, own, 0},
@@ -59,11 +62,11 @@ func TestMayReadAudit(t *testing.T) {
 		"key, its own":             {reader, h.org, own, 0},
 		"key, another":             {reader, other, audit.Scope{}, errs.NotFound},
 		"key that may not":         {h.actor(), "", audit.Scope{}, errs.Denied},
-		"device":                   {Actor{Principal: auth.Principal{Org: h.org, Kind: auth.Device, ID: "t:d"}}, "", audit.Scope{}, errs.NotFound},
-		"nobody":                   {Actor{}, "", audit.Scope{}, errs.Denied},
-		"nobody, one":              {Actor{}, h.org, audit.Scope{}, errs.NotFound},
+		"device":                   {iam.Actor{Principal: auth.Principal{Org: h.org, Kind: auth.Device, ID: "t:d"}}, "", audit.Scope{}, errs.NotFound},
+		"nobody":                   {iam.Actor{}, "", audit.Scope{}, errs.Denied},
+		"nobody, one":              {iam.Actor{}, h.org, audit.Scope{}, errs.NotFound},
 	} {
-		got, err := h.MayReadAudit(t.Context(), tc.a, tc.org)
+		got, err := h.Orgs.MayReadAudit(t.Context(), tc.a, tc.org)
 		if got != tc.want || (err == nil) != (tc.want != audit.Scope{}) || err != nil && errs.CodeOf(err) != tc.code {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
@@ -74,14 +77,14 @@ func TestAuditDays(t *testing.T) {
 	h := newHeld(t)
 	ctx := t.Context()
 	get := func() string {
-		days, err := h.AuditDays(ctx, h.admin)
+		days, err := h.Orgs.AuditDays(ctx, h.admin)
 		check(t, err)
 		if days == nil {
 			return "none"
 		}
 		return strconv.Itoa(*days)
 	}
-	set := func(days int) error { return h.SetAuditDays(ctx, h.admin, &days) }
+	set := func(days int) error { return h.Orgs.SetAuditDays(ctx, h.admin, &days) }
 	if got := get(); got != "none" {
 		t.Errorf("at first %s", got)
 	}
@@ -96,13 +99,13 @@ func TestAuditDays(t *testing.T) {
 	if got := get(); got != "0" {
 		t.Errorf("set 0, got %s", got)
 	}
-	check(t, h.SetAuditDays(ctx, h.admin, nil))
+	check(t, h.Orgs.SetAuditDays(ctx, h.admin, nil))
 	if got := get(); got != "none" {
 		t.Errorf("unset, got %s", got)
 	}
-	for _, a := range []Actor{h.member, h.actor(), {}} {
-		_, err := h.AuditDays(ctx, a)
+	for _, a := range []iam.Actor{h.member, h.actor(), {}} {
+		_, err := h.Orgs.AuditDays(ctx, a)
 		wantCode(t, err, errs.Denied)
-		wantCode(t, h.SetAuditDays(ctx, a, nil), errs.Denied)
+		wantCode(t, h.Orgs.SetAuditDays(ctx, a, nil), errs.Denied)
 	}
 }

@@ -10,14 +10,17 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
+	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-func (w *world) newBatch(t testing.TB, b Batch) (Batch, secret.String) {
+func (w *world) newBatch(t testing.TB, b enrolment.Batch) (enrolment.Batch, secret.String) {
 	t.Helper()
-	b, token, err := w.CreateBatch(t.Context(), w.admin, b, 0)
+	b, token, err := w.Enrolment.CreateBatch(t.Context(), w.admin, b, 0)
 	check(t, err)
 	return b, token
 }
@@ -28,18 +31,18 @@ func TestBatch(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	org, _ := w.simple(t)
-	w.newType(t, org, "g", ClassGateway)
-	w.newType(t, org, "other", ClassDevice)
-	b, token := w.newBatch(t, Batch{Org: org, Types: []string{"t", "g"}, Names: "hall-?-*", Most: 3})
+	w.newType(t, org, "g", records.ClassGateway)
+	w.newType(t, org, "other", records.ClassDevice)
+	b, token := w.newBatch(t, enrolment.Batch{Org: org, Types: []string{"t", "g"}, Names: "hall-?-*", Most: 3})
 	csr := newCSR(t)
 	enrol := func(typ, id string, csr []byte) error {
 		t.Helper()
-		_, err := w.Enrol(ctx, token, DeviceName{Type: typ, ID: id}, csr, "192.0.2.9")
+		_, err := w.Enrolment.Enrol(ctx, token, records.DeviceName{Type: typ, ID: id}, csr, "192.0.2.9")
 		return err
 	}
-	chain, err := w.Enrol(ctx, token, DeviceName{Type: "t", ID: "hall-1-a"}, csr, "192.0.2.9")
+	chain, err := w.Enrolment.Enrol(ctx, token, records.DeviceName{Type: "t", ID: "hall-1-a"}, csr, "192.0.2.9")
 	check(t, err)
-	_, err = w.Verify(ctx, certLogin(org, "t:hall-1-a", chain[0]))
+	_, err = w.Verifier.Verify(ctx, certLogin(org, "t:hall-1-a", chain[0]))
 	check(t, err)
 	check(t, enrol("t", "hall-1-a", csr)) // the answer got lost
 	check(t, enrol("g", "hall-1-a", csr))
@@ -58,24 +61,24 @@ func TestBatch(t *testing.T) {
 		t.Run(what, func(t *testing.T) { wantCode(t, enrol(x.typ, x.id, x.csr), x.code) })
 	}
 	// What was made in another way is not for the taking.
-	w.newDevice(t, Device{Org: org, Type: "t", ID: "hall-2-taken"})
+	w.newDevice(t, records.Device{Org: org, Type: "t", ID: "hall-2-taken"})
 	wantCode(t, enrol("t", "hall-2-taken", newCSR(t)), errs.Conflict)
 	// And who was deleted does not come back.
-	check(t, w.DeleteDevice(ctx, w.admin, org, "t", "hall-1-a"))
+	check(t, w.Devices.DeleteDevice(ctx, w.admin, org, "t", "hall-1-a"))
 	wantCode(t, enrol("t", "hall-1-a", csr), errs.Denied)
-	w.newDevice(t, Device{Org: org, Type: "t", ID: "hall-1-a"}) // nor as its successor
+	w.newDevice(t, records.Device{Org: org, Type: "t", ID: "hall-1-a"}) // nor as its successor
 	wantCode(t, enrol("t", "hall-1-a", csr), errs.Denied)
 
 	check(t, enrol("t", "hall-3-a", newCSR(t)))
 	wantCode(t, enrol("t", "hall-3-b", newCSR(t)), errs.Exhausted)
-	all, err := w.Batches(ctx, w.admin, org)
+	all, err := w.Enrolment.Batches(ctx, w.admin, org)
 	check(t, err)
 	if len(all) != 1 || all[0].ID != b.ID || all[0].Used != 3 || all[0].Most != 3 || all[0].Maker != w.admin.Principal {
 		t.Errorf("%+v", all)
 	}
-	uses, next, err := w.BatchUses(ctx, w.admin, org, b.ID, Page{Limit: 2})
+	uses, next, err := w.Enrolment.BatchUses(ctx, w.admin, org, b.ID, iam.Page{Limit: 2})
 	check(t, err)
-	more, end, err := w.BatchUses(ctx, w.admin, org, b.ID, Page{Limit: 2, After: next})
+	more, end, err := w.Enrolment.BatchUses(ctx, w.admin, org, b.ID, iam.Page{Limit: 2, After: next})
 	check(t, err)
 	if got := fmt.Sprint(uses[0].Device, uses[1].Device, more[0].Device, end); got != "{g hall-1-a} {t hall-1-a} {t hall-3-a}" || uses[0].Address != "192.0.2.9" {
 		t.Errorf("used by %s: %+v", got, uses)
@@ -85,43 +88,43 @@ func TestBatch(t *testing.T) {
 // A token is good until its end, until somebody ends it, and as long as whoever made
 // it may do so.
 func TestBatchEnds(t *testing.T) {
-	for what, end := range map[string]func(w *world, org auth.OrgID, b Batch){
-		"time": func(w *world, _ auth.OrgID, _ Batch) { w.clock.move(enrolment.DefaultBatch) },
-		"somebody": func(w *world, org auth.OrgID, b Batch) {
-			check(t, w.EndBatch(t.Context(), w.admin, org, b.ID))
-			wantCode(t, w.EndBatch(t.Context(), w.admin, org, b.ID), errs.NotFound)
+	for what, end := range map[string]func(w *world, org auth.OrgID, b enrolment.Batch){
+		"time": func(w *world, _ auth.OrgID, _ enrolment.Batch) { w.clock.move(enrolment.DefaultBatch) },
+		"somebody": func(w *world, org auth.OrgID, b enrolment.Batch) {
+			check(t, w.Enrolment.EndBatch(t.Context(), w.admin, org, b.ID))
+			wantCode(t, w.Enrolment.EndBatch(t.Context(), w.admin, org, b.ID), errs.NotFound)
 		},
-		"its maker left": func(w *world, org auth.OrgID, _ Batch) {
-			check(t, w.RemoveMember(t.Context(), w.admin, org, "ann"))
+		"its maker left": func(w *world, org auth.OrgID, _ enrolment.Batch) {
+			check(t, w.Members.RemoveMember(t.Context(), w.admin, org, "ann"))
 		},
-		"its maker has another role": func(w *world, org auth.OrgID, _ Batch) {
+		"its maker has another role": func(w *world, org auth.OrgID, _ enrolment.Batch) {
 			role := rbac.Reader
-			_, err := w.SetMember(t.Context(), w.admin, org, "ann", MemberChange{Role: &role})
+			_, err := w.Members.SetMember(t.Context(), w.admin, org, "ann", members.MemberChange{Role: &role})
 			check(t, err)
 		},
-		"its maker is locked out": func(w *world, org auth.OrgID, _ Batch) {
-			_, err := w.CreateLock(t.Context(), w.admin, Lock{Org: org, Kind: LockPrincipal, Target: "person:ann", Reason: "x"})
+		"its maker is locked out": func(w *world, org auth.OrgID, _ enrolment.Batch) {
+			_, err := w.Locks.CreateLock(t.Context(), w.admin, records.Lock{Org: org, Kind: records.LockPrincipal, Target: "person:ann", Reason: "x"})
 			check(t, err)
 		},
-		"the type is locked out": func(w *world, org auth.OrgID, _ Batch) {
-			_, err := w.CreateLock(t.Context(), w.admin, Lock{Org: org, Kind: LockType, Target: "t", Reason: "x"})
+		"the type is locked out": func(w *world, org auth.OrgID, _ enrolment.Batch) {
+			_, err := w.Locks.CreateLock(t.Context(), w.admin, records.Lock{Org: org, Kind: records.LockType, Target: "t", Reason: "x"})
 			check(t, err)
 		},
-		"the organisation is disabled": func(w *world, org auth.OrgID, _ Batch) {
-			check(t, w.SetOrgDisabled(t.Context(), w.admin, org, true))
+		"the organisation is disabled": func(w *world, org auth.OrgID, _ enrolment.Batch) {
+			check(t, w.Orgs.SetOrgDisabled(t.Context(), w.admin, org, true))
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
 			w := newWorld(t)
 			org, _ := w.simple(t)
 			w.newPerson(t, "ann")
-			b, token, err := w.CreateBatch(t.Context(), w.join(t, org, "ann", "manager"), Batch{Org: org, Types: []string{"t"}, Most: 5}, 0)
+			b, token, err := w.Enrolment.CreateBatch(t.Context(), w.join(t, org, "ann", "manager"), enrolment.Batch{Org: org, Types: []string{"t"}, Most: 5}, 0)
 			check(t, err)
-			_, err = w.Enrol(t.Context(), token, DeviceName{Type: "t", ID: "a"}, newCSR(t), "192.0.2.9")
+			_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "a"}, newCSR(t), "192.0.2.9")
 			check(t, err)
 			end(w, org, b)
 			before := w.count(t, "device")
-			_, err = w.Enrol(t.Context(), token, DeviceName{Type: "t", ID: "b"}, newCSR(t), "192.0.2.9")
+			_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "b"}, newCSR(t), "192.0.2.9")
 			if code := errs.CodeOf(err); err == nil || code != errs.Unauthenticated && code != errs.Denied {
 				t.Errorf("enrolled: %v", err)
 			}
@@ -136,47 +139,47 @@ func TestBatchRefusals(t *testing.T) {
 	w := newWorld(t)
 	org, _ := w.simple(t)
 	for what, x := range map[string]struct {
-		b    Batch
+		b    enrolment.Batch
 		life time.Duration
 		code errs.Code
 	}{
-		"no type":           {Batch{Most: 1}, 0, errs.Invalid},
-		"an unknown type":   {Batch{Types: []string{"x"}, Most: 1}, 0, errs.NotFound},
-		"nobody":            {Batch{Types: []string{"t"}}, 0, errs.Invalid},
-		"too many":          {Batch{Types: []string{"t"}, Most: enrolment.MaxBatchDevices + 1}, 0, errs.Invalid},
-		"too long":          {Batch{Types: []string{"t"}, Most: 1}, enrolment.MaxBatch + 1, errs.Invalid},
-		"a bad pattern":     {Batch{Types: []string{"t"}, Most: 1, Names: "[a-"}, 0, errs.Invalid},
-		"a long pattern":    {Batch{Types: []string{"t"}, Most: 1, Names: strings.Repeat("*", 73)}, 0, errs.Invalid},
-		"a bad explanation": {Batch{Types: []string{"t"}, Most: 1, Description: "\x1b"}, 0, errs.Invalid},
+		"no type":           {enrolment.Batch{Most: 1}, 0, errs.Invalid},
+		"an unknown type":   {enrolment.Batch{Types: []string{"x"}, Most: 1}, 0, errs.NotFound},
+		"nobody":            {enrolment.Batch{Types: []string{"t"}}, 0, errs.Invalid},
+		"too many":          {enrolment.Batch{Types: []string{"t"}, Most: enrolment.MaxBatchDevices + 1}, 0, errs.Invalid},
+		"too long":          {enrolment.Batch{Types: []string{"t"}, Most: 1}, enrolment.MaxBatch + 1, errs.Invalid},
+		"a bad pattern":     {enrolment.Batch{Types: []string{"t"}, Most: 1, Names: "[a-"}, 0, errs.Invalid},
+		"a long pattern":    {enrolment.Batch{Types: []string{"t"}, Most: 1, Names: strings.Repeat("*", 73)}, 0, errs.Invalid},
+		"a bad explanation": {enrolment.Batch{Types: []string{"t"}, Most: 1, Description: "\x1b"}, 0, errs.Invalid},
 	} {
 		x.b.Org = org
-		_, _, err := w.CreateBatch(t.Context(), w.admin, x.b, x.life)
+		_, _, err := w.Enrolment.CreateBatch(t.Context(), w.admin, x.b, x.life)
 		if errs.CodeOf(err) != x.code {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
 	w.newPerson(t, "almost")
 	// Who may give devices certificates, and not make them, makes no batch.
-	_, _, err := w.CreateBatch(t.Context(), w.almost(t, rbac.DeviceWrite), Batch{Org: org, Types: []string{"t"}, Most: 1}, 0)
+	_, _, err := w.Enrolment.CreateBatch(t.Context(), w.almost(t, rbac.DeviceWrite), enrolment.Batch{Org: org, Types: []string{"t"}, Most: 1}, 0)
 	wantCode(t, err, errs.Denied)
-	b, _ := w.newBatch(t, Batch{Org: org, Types: []string{"t"}, Most: 1})
-	twin := w.newOrg(t, ProfileIoT2)
-	_, _, err = w.BatchUses(t.Context(), w.admin, twin, b.ID, Page{})
+	b, _ := w.newBatch(t, enrolment.Batch{Org: org, Types: []string{"t"}, Most: 1})
+	twin := w.newOrg(t, records.ProfileIoT2)
+	_, _, err = w.Enrolment.BatchUses(t.Context(), w.admin, twin, b.ID, iam.Page{})
 	wantCode(t, err, errs.NotFound)
-	wantCode(t, w.EndBatch(t.Context(), w.admin, twin, b.ID), errs.NotFound)
+	wantCode(t, w.Enrolment.EndBatch(t.Context(), w.admin, twin, b.ID), errs.NotFound)
 }
 
 // No more devices enrol than may, however many come at once.
 func TestBatchIsBounded(t *testing.T) {
 	w := newWorld(t)
 	org, _ := w.simple(t)
-	_, token := w.newBatch(t, Batch{Org: org, Types: []string{"t"}, Most: 3})
+	_, token := w.newBatch(t, enrolment.Batch{Org: org, Types: []string{"t"}, Most: 3})
 	var wg sync.WaitGroup
 	results := make(chan error, 8)
 	for i := range cap(results) {
 		csr := newCSR(t)
 		wg.Go(func() {
-			_, err := w.Enrol(context.Background(), token, DeviceName{Type: "t", ID: fmt.Sprint("n", i)}, csr, "")
+			_, err := w.Enrolment.Enrol(context.Background(), token, records.DeviceName{Type: "t", ID: fmt.Sprint("n", i)}, csr, "")
 			results <- err
 		})
 	}
@@ -200,13 +203,13 @@ func TestBatchIsBounded(t *testing.T) {
 func TestBatchAgainAfterFailure(t *testing.T) {
 	w := newWorld(t)
 	org, _ := w.simple(t)
-	_, token := w.newBatch(t, Batch{Org: org, Types: []string{"t"}, Most: 1})
+	_, token := w.newBatch(t, enrolment.Batch{Org: org, Types: []string{"t"}, Most: 1})
 	csr := newCSR(t)
 	r := w.with(hooked{Authority: w.ca, before: func() error { return errDisk }})
-	_, err := r.Enrol(t.Context(), token, DeviceName{Type: "t", ID: "a"}, csr, "")
+	_, err := r.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "a"}, csr, "")
 	wantCode(t, err, errs.Unavailable)
-	_, err = w.Enrol(t.Context(), token, DeviceName{Type: "t", ID: "a"}, newCSR(t), "")
+	_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "a"}, newCSR(t), "")
 	wantCode(t, err, errs.Conflict)
-	_, err = w.Enrol(t.Context(), token, DeviceName{Type: "t", ID: "a"}, csr, "")
+	_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "a"}, csr, "")
 	check(t, err)
 }

@@ -12,7 +12,9 @@ import (
 
 	jose "github.com/go-jose/go-jose/v4"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/authtest"
@@ -34,7 +36,7 @@ func (w *world) newProvider(t testing.TB, org auth.OrgID, name string) *provider
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	check(t, err)
 	p := &provider{t: t, w: w, iss: "https://" + name + ".example.com", kid: "key of " + name, key: key}
-	_, err = w.CreateIssuer(t.Context(), w.admin, Issuer{Org: org, Name: name, Issuer: p.iss, Audience: "keepmq",
+	_, err = w.Credentials.CreateIssuer(t.Context(), w.admin, credentials.Issuer{Org: org, Name: name, Issuer: p.iss, Audience: "keepmq",
 		Algorithms: []string{"ES256"}, Keys: p.keys()})
 	check(t, err)
 	return p
@@ -69,7 +71,7 @@ func (p *provider) token(subject string, f func(map[string]any)) string {
 
 // bear lets a client in with a token.
 func (w *world) bear(ctx context.Context, c auth.Credentials, header, token string) (*auth.Grant, error) {
-	x, err := w.Begin(ctx, c, auth.MethodBearer)
+	x, err := w.Verifier.Begin(ctx, c, auth.MethodBearer)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +119,7 @@ func TestBearer(t *testing.T) {
 		if strings.Contains(g.Ref().Credential, tc.token) {
 			t.Errorf("%s: the reference holds the token", name)
 		}
-		again, err := s.Renew(t.Context(), g.Ref())
+		again, err := s.Verifier.Renew(t.Context(), g.Ref())
 		check(t, err)
 		if again.Ref() != g.Ref() {
 			t.Errorf("%s: renewed as %+v, was %+v", name, again.Ref(), g.Ref())
@@ -126,7 +128,7 @@ func TestBearer(t *testing.T) {
 	g, err := s.bear(t.Context(), device, "n,,", idp.token("t:d", nil))
 	check(t, err)
 	s.clock.move(2 * time.Hour)
-	_, err = s.Renew(t.Context(), g.Ref())
+	_, err = s.Verifier.Renew(t.Context(), g.Ref())
 	wantCode(t, err, errs.Unauthenticated)
 }
 
@@ -203,29 +205,29 @@ func TestIssuerChanges(t *testing.T) {
 	for name, change := range map[string]func(*scene, context.Context, *provider) error{
 		"other keys": func(s *scene, ctx context.Context, p *provider) error {
 			p.key, _ = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-			_, err := s.UpdateIssuer(ctx, s.admin, Issuer{Org: s.iot, Name: "idp", Keys: p.keys()})
+			_, err := s.Credentials.UpdateIssuer(ctx, s.admin, credentials.Issuer{Org: s.iot, Name: "idp", Keys: p.keys()})
 			return err
 		},
 		"another audience": func(s *scene, ctx context.Context, _ *provider) error {
-			_, err := s.UpdateIssuer(ctx, s.admin, Issuer{Org: s.iot, Name: "idp", Audience: "x"})
+			_, err := s.Credentials.UpdateIssuer(ctx, s.admin, credentials.Issuer{Org: s.iot, Name: "idp", Audience: "x"})
 			return err
 		},
 		"another claim": func(s *scene, ctx context.Context, _ *provider) error {
-			_, err := s.UpdateIssuer(ctx, s.admin, Issuer{Org: s.iot, Name: "idp", Claim: "x"})
+			_, err := s.Credentials.UpdateIssuer(ctx, s.admin, credentials.Issuer{Org: s.iot, Name: "idp", Claim: "x"})
 			return err
 		},
 		"other algorithms": func(s *scene, ctx context.Context, _ *provider) error {
-			_, err := s.UpdateIssuer(ctx, s.admin, Issuer{Org: s.iot, Name: "idp", Algorithms: []string{"RS256"}})
+			_, err := s.Credentials.UpdateIssuer(ctx, s.admin, credentials.Issuer{Org: s.iot, Name: "idp", Algorithms: []string{"RS256"}})
 			return err
 		},
 		"deleted": func(s *scene, ctx context.Context, _ *provider) error {
-			return s.DeleteIssuer(ctx, s.admin, s.iot, "idp")
+			return s.Credentials.DeleteIssuer(ctx, s.admin, s.iot, "idp")
 		},
 		"deleted and made again": func(s *scene, ctx context.Context, p *provider) error {
-			if err := s.DeleteIssuer(ctx, s.admin, s.iot, "idp"); err != nil {
+			if err := s.Credentials.DeleteIssuer(ctx, s.admin, s.iot, "idp"); err != nil {
 				return err
 			}
-			_, err := s.CreateIssuer(ctx, s.admin, Issuer{Org: s.iot, Name: "idp", Issuer: p.iss, Audience: "keepmq", Algorithms: []string{"ES256"}, Keys: p.keys()})
+			_, err := s.Credentials.CreateIssuer(ctx, s.admin, credentials.Issuer{Org: s.iot, Name: "idp", Issuer: p.iss, Audience: "keepmq", Algorithms: []string{"ES256"}, Keys: p.keys()})
 			return err
 		},
 	} {
@@ -239,7 +241,7 @@ func TestIssuerChanges(t *testing.T) {
 			reader := s.core.Feed.Subscribe()
 			defer s.core.Feed.Unsubscribe(reader)
 			check(t, change(s, t.Context(), idp))
-			_, err = s.Renew(t.Context(), g.Ref())
+			_, err = s.Verifier.Renew(t.Context(), g.Ref())
 			wantCode(t, err, errs.Unauthenticated)
 			if p := <-reader.C; !p.Covers(g.Principal()) {
 				t.Errorf("the change is told of %v", p)
@@ -247,7 +249,7 @@ func TestIssuerChanges(t *testing.T) {
 			if _, err := s.bear(t.Context(), device, "n,,", token); (err == nil) != (name == "deleted and made again") {
 				t.Errorf("the token: %v", err)
 			}
-			_, err = s.Verify(t.Context(), deviceLogin(s.iot, "t:d", s.device))
+			_, err = s.Verifier.Verify(t.Context(), deviceLogin(s.iot, "t:d", s.device))
 			check(t, err) // who has a token of ours is not touched
 		})
 	}
@@ -262,21 +264,21 @@ func TestBearerOfTheGone(t *testing.T) {
 	check(t, err)
 	refused := func(code errs.Code) {
 		t.Helper()
-		_, err := s.Renew(t.Context(), g.Ref())
+		_, err := s.Verifier.Renew(t.Context(), g.Ref())
 		wantCode(t, err, code)
 		_, err = s.bear(t.Context(), device, "n,,", token)
 		wantCode(t, err, errs.Unauthenticated)
 	}
-	check(t, s.SetDeviceDisabled(t.Context(), s.admin, s.iot, "t", "d", true))
+	check(t, s.Devices.SetDeviceDisabled(t.Context(), s.admin, s.iot, "t", "d", true))
 	refused(errs.Unauthenticated)
-	check(t, s.SetDeviceDisabled(t.Context(), s.admin, s.iot, "t", "d", false))
-	check(t, s.SetOrgDisabled(t.Context(), s.admin, s.iot, true))
+	check(t, s.Devices.SetDeviceDisabled(t.Context(), s.admin, s.iot, "t", "d", false))
+	check(t, s.Orgs.SetOrgDisabled(t.Context(), s.admin, s.iot, true))
 	refused(errs.Unauthenticated)
-	check(t, s.SetOrgDisabled(t.Context(), s.admin, s.iot, false))
-	check(t, s.DeleteDevice(t.Context(), s.admin, s.iot, "t", "d"))
+	check(t, s.Orgs.SetOrgDisabled(t.Context(), s.admin, s.iot, false))
+	check(t, s.Devices.DeleteDevice(t.Context(), s.admin, s.iot, "t", "d"))
 	refused(errs.NotFound)
-	s.newDevice(t, Device{Org: s.iot, Type: "t", ID: "d"}) // another one of that name
-	_, err = s.Renew(t.Context(), g.Ref())
+	s.newDevice(t, records.Device{Org: s.iot, Type: "t", ID: "d"}) // another one of that name
+	_, err = s.Verifier.Renew(t.Context(), g.Ref())
 	wantCode(t, err, errs.Unauthenticated)
 }
 
@@ -291,54 +293,54 @@ func TestBearerUnchecked(t *testing.T) {
 
 func TestIssuerBounds(t *testing.T) {
 	w := newWorld(t)
-	org, other := w.newOrg(t, ProfileIoT2), w.newOrg(t, ProfileIoT2)
+	org, other := w.newOrg(t, records.ProfileIoT2), w.newOrg(t, records.ProfileIoT2)
 	p := w.newProvider(t, org, "one")
 	w.newProvider(t, other, "one") // organisations do not meet
-	good := Issuer{Org: org, Name: "two", Issuer: "https://two.example.com", Audience: "a", Algorithms: []string{"ES256"}, Keys: p.keys()}
-	for why, f := range map[string]func(*Issuer){
-		"name":       func(i *Issuer) { i.Name = "a b" },
-		"no name":    func(i *Issuer) { i.Name = "" },
-		"no issuer":  func(i *Issuer) { i.Issuer = "" },
-		"issuer":     func(i *Issuer) { i.Issuer = "a\x00" },
-		"audience":   func(i *Issuer) { i.Audience = strings.Repeat("x", 501) },
-		"claim":      func(i *Issuer) { i.Claim = strings.Repeat("x", 101) },
-		"algorithms": func(i *Issuer) { i.Algorithms = []string{"none"} },
-		"keys":       func(i *Issuer) { i.Keys = jwt.Keys{} },
+	good := credentials.Issuer{Org: org, Name: "two", Issuer: "https://two.example.com", Audience: "a", Algorithms: []string{"ES256"}, Keys: p.keys()}
+	for why, f := range map[string]func(*credentials.Issuer){
+		"name":       func(i *credentials.Issuer) { i.Name = "a b" },
+		"no name":    func(i *credentials.Issuer) { i.Name = "" },
+		"no issuer":  func(i *credentials.Issuer) { i.Issuer = "" },
+		"issuer":     func(i *credentials.Issuer) { i.Issuer = "a\x00" },
+		"audience":   func(i *credentials.Issuer) { i.Audience = strings.Repeat("x", 501) },
+		"claim":      func(i *credentials.Issuer) { i.Claim = strings.Repeat("x", 101) },
+		"algorithms": func(i *credentials.Issuer) { i.Algorithms = []string{"none"} },
+		"keys":       func(i *credentials.Issuer) { i.Keys = jwt.Keys{} },
 	} {
 		i := good
 		f(&i)
-		_, err := w.CreateIssuer(t.Context(), w.admin, i)
+		_, err := w.Credentials.CreateIssuer(t.Context(), w.admin, i)
 		wantCode(t, err, errs.Invalid)
 		if why == "name" || why == "no name" || why == "no issuer" || why == "keys" {
 			continue // there is no way to ask for it
 		}
 		i.Name = "one"
-		_, err = w.UpdateIssuer(t.Context(), w.admin, i)
+		_, err = w.Credentials.UpdateIssuer(t.Context(), w.admin, i)
 		wantCode(t, err, errs.Invalid)
 	}
 	same := good
 	same.Issuer = p.iss
-	_, err := w.CreateIssuer(t.Context(), w.admin, same)
+	_, err := w.Credentials.CreateIssuer(t.Context(), w.admin, same)
 	wantCode(t, err, errs.Conflict)
-	made, err := w.CreateIssuer(t.Context(), w.admin, good)
+	made, err := w.Credentials.CreateIssuer(t.Context(), w.admin, good)
 	check(t, err)
 	made.Issuer = p.iss
-	_, err = w.UpdateIssuer(t.Context(), w.admin, made)
+	_, err = w.Credentials.UpdateIssuer(t.Context(), w.admin, made)
 	wantCode(t, err, errs.Conflict)
 	for i := range credentials.MaxIssuers - 2 {
 		good.Name, good.Issuer = "n-"+string(rune('a'+i)), "https://"+string(rune('a'+i))
-		_, err := w.CreateIssuer(t.Context(), w.admin, good)
+		_, err := w.Credentials.CreateIssuer(t.Context(), w.admin, good)
 		check(t, err)
 	}
 	good.Name, good.Issuer = "more", "https://more"
-	_, err = w.CreateIssuer(t.Context(), w.admin, good)
+	_, err = w.Credentials.CreateIssuer(t.Context(), w.admin, good)
 	wantCode(t, err, errs.Exhausted)
-	all, next, err := w.Issuers(t.Context(), w.admin, org, Page{Limit: 10})
+	all, next, err := w.Credentials.Issuers(t.Context(), w.admin, org, iam.Page{Limit: 10})
 	check(t, err)
-	rest, _, err := w.Issuers(t.Context(), w.admin, org, Page{Limit: 10, After: next})
+	rest, _, err := w.Credentials.Issuers(t.Context(), w.admin, org, iam.Page{Limit: 10, After: next})
 	check(t, err)
 	if len(all) != 10 || len(rest) != credentials.MaxIssuers-10 {
 		t.Errorf("pages of %d and %d", len(all), len(rest))
 	}
-	check(t, w.DeleteOrg(t.Context(), w.admin, org))
+	check(t, w.Orgs.DeleteOrg(t.Context(), w.admin, org))
 }

@@ -5,7 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -32,9 +35,9 @@ func BenchmarkVerify(b *testing.B) {
 		b.Run(tc.name, func(b *testing.B) {
 			for b.Loop() {
 				if tc.cold {
-					s.core.Forget(core.Effect{Everyone: true})
+					s.core.Forget(iam.Effect{Everyone: true})
 				}
-				if _, err := s.Verify(b.Context(), tc.c); (err == nil) != tc.allow {
+				if _, err := s.Verifier.Verify(b.Context(), tc.c); (err == nil) != tc.allow {
 					b.Fatal(err)
 				}
 			}
@@ -45,16 +48,16 @@ func BenchmarkVerify(b *testing.B) {
 // A page of devices costs the same at the beginning and at the end of many.
 func BenchmarkDevices(b *testing.B) {
 	w := newWorld(b)
-	org := w.newOrg(b, ProfileIoT2)
-	w.newType(b, org, "t", ClassDevice)
+	org := w.newOrg(b, records.ProfileIoT2)
+	w.newType(b, org, "t", records.ClassDevice)
 	const n = 3000
 	for i := range n {
-		w.newDevice(b, Device{Org: org, Type: "t", ID: fmt.Sprintf("d%05d", i)})
+		w.newDevice(b, records.Device{Org: org, Type: "t", ID: fmt.Sprintf("d%05d", i)})
 	}
 	for _, at := range []string{"d00000", "d02500"} {
 		b.Run(at, func(b *testing.B) {
 			for b.Loop() {
-				list, _, err := w.Devices(b.Context(), w.admin, org, DeviceFilter{Prefix: "d"}, Page{Limit: 50, After: core.Cursor("device", "t", at)})
+				list, _, err := w.Devices.Devices(b.Context(), w.admin, org, devices.DeviceFilter{Prefix: "d"}, iam.Page{Limit: 50, After: iam.Cursor("device", "t", at)})
 				if err != nil || len(list) != 50 {
 					b.Fatal(len(list), err)
 				}
@@ -74,9 +77,9 @@ func BenchmarkFleet(b *testing.B) {
 func benchmarkFleet(b *testing.B, n int) {
 	w := newWorld(b)
 	ctx := b.Context()
-	org := w.newOrg(b, ProfileIoT2)
-	w.newType(b, org, "t", ClassDevice)
-	check(b, w.db.DB.Update(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	org := w.newOrg(b, records.ProfileIoT2)
+	w.newType(b, org, "t", records.ClassDevice)
+	check(b, w.db.DB.Update(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		const q = `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) VALUES ($1, 't', $2, $2, 'Device', $3, 1, 1)`
 		for i := range n {
 			if _, err := tx.ExecContext(ctx, q, org, fmt.Sprintf("d%07d", i), make([]byte, tokens.StoredLength)); err != nil {
@@ -86,25 +89,25 @@ func benchmarkFleet(b *testing.B, n int) {
 		return nil
 	}))
 	id := fmt.Sprintf("real-in-%d", n)
-	token := w.newDevice(b, Device{Org: org, Type: "t", ID: id})
+	token := w.newDevice(b, records.Device{Org: org, Type: "t", ID: id})
 	w.newPerson(b, "ann")
 	w.join(b, org, "ann", "auditor")
-	middle := core.Cursor("device", "t", fmt.Sprintf("d%07d", n/2))
+	middle := iam.Cursor("device", "t", fmt.Sprintf("d%07d", n/2))
 	roles := []string{"auditor", "member"}
 	for name, do := range map[string]func(i int) error{
 		"page": func(int) error {
-			return third(w.Devices(ctx, w.admin, org, DeviceFilter{}, Page{Limit: 100, After: middle}))
+			return third(w.Devices.Devices(ctx, w.admin, org, devices.DeviceFilter{}, iam.Page{Limit: 100, After: middle}))
 		},
 		"prefix": func(int) error {
-			return third(w.Devices(ctx, w.admin, org, DeviceFilter{Prefix: "d0000"}, Page{Limit: 100}))
+			return third(w.Devices.Devices(ctx, w.admin, org, devices.DeviceFilter{Prefix: "d0000"}, iam.Page{Limit: 100}))
 		},
-		"lookup": func(int) error { return second(w.Device(ctx, w.admin, org, "t", id)) },
+		"lookup": func(int) error { return second(w.Devices.Device(ctx, w.admin, org, "t", id)) },
 		"connect": func(int) error {
-			w.core.Forget(core.Effect{Everyone: true})
-			return second(w.Verify(ctx, deviceLogin(org, "t:"+id, token)))
+			w.core.Forget(iam.Effect{Everyone: true})
+			return second(w.Verifier.Verify(ctx, deviceLogin(org, "t:"+id, token)))
 		},
 		"role": func(i int) error {
-			return second(w.SetMember(ctx, w.admin, org, "ann", MemberChange{Role: &roles[i%2]}))
+			return second(w.Members.SetMember(ctx, w.admin, org, "ann", members.MemberChange{Role: &roles[i%2]}))
 		},
 	} {
 		b.Run(name, func(b *testing.B) {
@@ -130,7 +133,7 @@ func BenchmarkRenew(b *testing.B) {
 	}
 	before := used()
 	for b.Loop() {
-		if _, err := w.RenewCertificate(b.Context(), cert, csr, ""); err != nil {
+		if _, err := w.Verifier.RenewCertificate(b.Context(), cert, csr, ""); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/orgs"
@@ -25,16 +25,16 @@ import (
 // nowhere else. With Already the secrets are empty: they cannot be shown again.
 type BootstrapResult struct {
 	Already       bool
-	SignedIn      bool // somebody has signed in, ever
-	Org           Org  // with Already only its id; it may have been deleted since
-	Administrator Person
+	SignedIn      bool        // somebody has signed in, ever
+	Org           records.Org // with Already only its id; it may have been deleted since
+	Administrator records.Person
 	ConsoleCode   secret.String // signs in to the console once, within CodeLife
 	CLICode       secret.String // signs in from the command line once, within CodeLife
 
 	// For the first lines a person tries.
-	Device           Device
+	Device           records.Device
 	DeviceToken      secret.String
-	Application      Application
+	Application      records.Application
 	ApplicationToken secret.String
 }
 
@@ -56,9 +56,9 @@ var errAlready = errors.New("the installation exists")
 func (r *Registry) Bootstrap(ctx context.Context) (BootstrapResult, error) {
 	var b BootstrapResult
 	a := systemActor("bootstrap")
-	err := r.core.ChangeMany(store.ForAll(ctx), a, func(tx *store.Tx) (did []core.Effect, err error) {
+	err := r.core.ChangeMany(store.ForAll(ctx), a, func(tx *store.Tx) (did []iam.Effect, err error) {
 		b, did, err = r.bootstrap(ctx, tx)
-		return append(did, core.Effect{Action: "installation.create", Target: b.Administrator.ID}), err
+		return append(did, iam.Effect{Action: "installation.create", Target: b.Administrator.ID}), err
 	})
 	if errors.Is(err, errAlready) {
 		return r.bootstrapped(ctx)
@@ -69,8 +69,8 @@ func (r *Registry) Bootstrap(ctx context.Context) (BootstrapResult, error) {
 	return b, nil
 }
 
-func systemActor(name string) Actor {
-	return Actor{Principal: auth.Principal{Kind: auth.System, ID: name}, Admin: true}
+func systemActor(name string) iam.Actor {
+	return iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: name}, Admin: true}
 }
 
 // bootstrapped describes the installation that there is, without its secrets.
@@ -85,7 +85,7 @@ func (r *Registry) bootstrapped(ctx context.Context) (BootstrapResult, error) {
 	return b, err
 }
 
-func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResult, did []core.Effect, err error) {
+func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResult, did []iam.Effect, err error) {
 	var there int
 	switch err := tx.QueryRowContext(ctx, `SELECT 1 FROM installation`).Scan(&there); {
 	case err == nil:
@@ -93,23 +93,23 @@ func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResu
 	case !errors.Is(err, sql.ErrNoRows):
 		return b, nil, fmt.Errorf("read installation: %w", err)
 	}
-	b.Org = orgs.CompleteOrg(r.orgsPart, Org{Name: firstOrg})
-	if err := orgs.Insert(ctx, r.orgsPart, tx, b.Org); err != nil {
+	b.Org = orgs.CompleteOrg(r.Orgs, records.Org{Name: firstOrg})
+	if err := orgs.Insert(ctx, r.Orgs, tx, b.Org); err != nil {
 		return b, nil, err
 	}
 	if b.Administrator, err = r.insertAdministrator(ctx, tx); err != nil {
 		return b, nil, err
 	}
-	owner := Member{Org: b.Org.ID, Person: b.Administrator.ID, Role: rbac.Owner, Created: r.core.Now()}
+	owner := records.Member{Org: b.Org.ID, Person: b.Administrator.ID, Role: rbac.Owner, Created: r.core.Now()}
 	if err := members.Insert(ctx, tx, owner); err != nil {
 		return b, nil, err
 	}
-	t := DeviceType{Org: b.Org.ID, ID: firstType, Class: ClassDevice, Description: "Created at the first start", Created: r.core.Now()}
+	t := records.DeviceType{Org: b.Org.ID, ID: firstType, Class: records.ClassDevice, Description: "Created at the first start", Created: r.core.Now()}
 	if err := devices.InsertType(ctx, tx, t); err != nil {
 		return b, nil, err
 	}
-	b.Device = Device{Org: b.Org.ID, Type: t.ID, ID: firstDevice}
-	b.Application = Application{Org: b.Org.ID, Key: applications.NewKey(b.Org.ID), Name: firstApp, Created: r.core.Now(),
+	b.Device = records.Device{Org: b.Org.ID, Type: t.ID, ID: firstDevice}
+	b.Application = records.Application{Org: b.Org.ID, Key: applications.NewKey(b.Org.ID), Name: firstApp, Created: r.core.Now(),
 		Role: rbac.Application, Maker: auth.Principal{Kind: auth.System}}
 	forDevice, err := r.tokens.NewFresh(b.Device.Principal())
 	if err != nil {
@@ -120,11 +120,11 @@ func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResu
 		return b, nil, err
 	}
 	b.DeviceToken, b.ApplicationToken = forDevice.Token, forApplication.Token
-	b.Device, err = devices.Insert(ctx, r.devicesPart, tx, b.Device, forDevice)
+	b.Device, err = devices.Insert(ctx, r.Devices, tx, b.Device, forDevice)
 	if err != nil {
 		return b, nil, err
 	}
-	if err := applications.Insert(ctx, r.applicationsPart, tx, b.Application, forApplication); err != nil {
+	if err := applications.Insert(ctx, r.Applications, tx, b.Application, forApplication); err != nil {
 		return b, nil, err
 	}
 	if err := r.firstCodes(ctx, tx, b.Administrator.ID, &b); err != nil {
@@ -132,8 +132,8 @@ func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResu
 	}
 	const q = `INSERT INTO installation (id, created_at, person, org, device_type, device, application)
 		VALUES (1, $1, $2, $3, $4, $5, $6)`
-	_, err = tx.ExecContext(ctx, q, core.Micros(r.core.Now()), b.Administrator.ID, b.Org.ID, t.ID, b.Device.ID, b.Application.Key)
-	return b, []core.Effect{
+	_, err = tx.ExecContext(ctx, q, iam.Micros(r.core.Now()), b.Administrator.ID, b.Org.ID, t.ID, b.Device.ID, b.Application.Key)
+	return b, []iam.Effect{
 		{Org: b.Org.ID, Action: "org.create", Target: string(b.Org.ID)},
 		{Action: "person.create", Target: b.Administrator.ID},
 		{Org: b.Org.ID, Action: "type.create", Target: t.ID},
@@ -143,22 +143,22 @@ func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResu
 	}, errs.While("insert installation", err)
 }
 
-func (r *Registry) insertAdministrator(ctx context.Context, tx *store.Tx) (Person, error) {
+func (r *Registry) insertAdministrator(ctx context.Context, tx *store.Tx) (records.Person, error) {
 	id, err := tokens.NewUID()
 	if err != nil {
-		return Person{}, err
+		return records.Person{}, err
 	}
-	p := Person{ID: id, Name: firstPerson, Admin: true, Created: r.core.Now()}
+	p := records.Person{ID: id, Name: firstPerson, Admin: true, Created: r.core.Now()}
 	const q = `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $2, $3, $4)`
-	_, err = tx.ExecContext(ctx, q, p.ID, p.Name, p.Admin, core.Micros(p.Created))
+	_, err = tx.ExecContext(ctx, q, p.ID, p.Name, p.Admin, iam.Micros(p.Created))
 	return p, errs.While("insert person", err)
 }
 
 func (r *Registry) firstCodes(ctx context.Context, tx *store.Tx, person string, b *BootstrapResult) (err error) {
-	if b.ConsoleCode, err = people.InsertCode(ctx, r.peoplePart, tx, person, ForConsole); err != nil {
+	if b.ConsoleCode, err = people.InsertCode(ctx, r.People, tx, person, people.ForConsole); err != nil {
 		return err
 	}
-	b.CLICode, err = people.InsertCode(ctx, r.peoplePart, tx, person, ForCLI)
+	b.CLICode, err = people.InsertCode(ctx, r.People, tx, person, people.ForCLI)
 	return err
 }
 
@@ -167,27 +167,27 @@ func (r *Registry) firstCodes(ctx context.Context, tx *store.Tx, person string, 
 // signed in it is refused. Everything else stays as it is.
 func (r *Registry) Reissue(ctx context.Context) (BootstrapResult, error) {
 	var b BootstrapResult
-	err := r.core.Change(store.ForAll(ctx), systemActor("bootstrap"), func(tx *store.Tx) (core.Effect, error) {
+	err := r.core.Change(store.ForAll(ctx), systemActor("bootstrap"), func(tx *store.Tx) (iam.Effect, error) {
 		b = BootstrapResult{Already: true}
 		var first sql.NullInt64
 		const q = `SELECT first_sign_in_at, person, org FROM installation`
 		err := tx.QueryRowContext(ctx, q).Scan(&first, &b.Administrator.ID, &b.Org.ID)
 		switch {
 		case errors.Is(err, sql.ErrNoRows):
-			return core.Effect{}, errs.E(errs.NotFound, "there is no installation yet; start the server once")
+			return iam.Effect{}, errs.E(errs.NotFound, "there is no installation yet; start the server once")
 		case err != nil:
-			return core.Effect{}, fmt.Errorf("read installation: %w", err)
+			return iam.Effect{}, fmt.Errorf("read installation: %w", err)
 		case first.Valid:
-			return core.Effect{}, errs.E(errs.Conflict, "the first sign-in has already happened; ask an administrator for a sign-in code")
+			return iam.Effect{}, errs.E(errs.Conflict, "the first sign-in has already happened; ask an administrator for a sign-in code")
 		}
 		if b.Administrator, err = records.ReadPerson(ctx, tx, b.Administrator.ID); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM sign_in_code WHERE person = $1`, b.Administrator.ID); err != nil {
-			return core.Effect{}, fmt.Errorf("delete sign-in codes: %w", err)
+			return iam.Effect{}, fmt.Errorf("delete sign-in codes: %w", err)
 		}
 		err = r.firstCodes(ctx, tx, b.Administrator.ID, &b)
-		return core.Effect{Org: b.Org.ID, Action: "installation.reissue", Target: b.Administrator.ID}, err
+		return iam.Effect{Org: b.Org.ID, Action: "installation.reissue", Target: b.Administrator.ID}, err
 	})
 	if err != nil {
 		return BootstrapResult{}, err

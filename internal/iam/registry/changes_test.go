@@ -13,8 +13,8 @@ func TestChangesAreHeardFromTheCallOn(t *testing.T) {
 	org, _ := w.simple(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	changes := w.Changes(ctx)
-	check(t, w.SetDeviceDisabled(ctx, w.admin, org, "t", "d", true))
+	changes := w.Verifier.Changes(ctx)
+	check(t, w.Devices.SetDeviceDisabled(ctx, w.admin, org, "t", "d", true))
 	for p, err := range changes {
 		check(t, err)
 		if p != (auth.Change{Principal: auth.Principal{Org: org, Kind: auth.Device, ID: "t:d"}}) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A password that somebody has chosen ends the one before, works with SCRAM, too, and
@@ -15,22 +16,22 @@ import (
 func TestChosenPasswords(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfilePlain)
-	first := w.newUser(t, User{Org: org, Name: "annabella"})
-	g, err := w.Verify(ctx, userLogin(org, "annabella", "c", first))
+	org := w.newOrg(t, records.ProfilePlain)
+	first := w.newUser(t, records.User{Org: org, Name: "annabella"})
+	g, err := w.Verifier.Verify(ctx, userLogin(org, "annabella", "c", first))
 	check(t, err)
 	for _, bad := range []string{"", "short", "with space", "ANNABELLA", "aaaaaaaaaa", "pässwörter", strings.Repeat("ab", 65)} {
-		wantCode(t, w.SetUserPassword(ctx, w.admin, org, "annabella", secret.New(bad)), errs.Invalid)
+		wantCode(t, w.Users.SetUserPassword(ctx, w.admin, org, "annabella", secret.New(bad)), errs.Invalid)
 	}
 	long := strings.Repeat("ab", 64)
-	check(t, w.SetUserPassword(ctx, w.admin, org, "annabella", secret.New(long)))
-	if _, err := w.Renew(ctx, g.Ref()); err == nil {
+	check(t, w.Users.SetUserPassword(ctx, w.admin, org, "annabella", secret.New(long)))
+	if _, err := w.Verifier.Renew(ctx, g.Ref()); err == nil {
 		t.Error("a connection with the old password goes on")
 	}
-	if _, err := w.Verify(ctx, userLogin(org, "annabella", "c", first)); err == nil {
+	if _, err := w.Verifier.Verify(ctx, userLogin(org, "annabella", "c", first)); err == nil {
 		t.Error("the old password is accepted")
 	}
-	_, err = w.Verify(ctx, userLogin(org, "annabella", "c", secret.New(long)))
+	_, err = w.Verifier.Verify(ctx, userLogin(org, "annabella", "c", secret.New(long)))
 	check(t, err)
 	check(t, w.scram(t, scramLogin(org, "annabella"), string(org)+"/annabella", long))
 }
@@ -39,35 +40,35 @@ func TestChosenPasswords(t *testing.T) {
 func TestRulesOneByOne(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfilePlain)
-	w.newUser(t, User{Org: org, Name: "ann", Rules: []Rule{{Action: "publish", Filter: "first"}}})
+	org := w.newOrg(t, records.ProfilePlain)
+	w.newUser(t, records.User{Org: org, Name: "ann", Rules: []records.Rule{{Action: "publish", Filter: "first"}}})
 	const many = 8
-	add := func(i int) func([]Rule) ([]Rule, error) {
-		return func(rules []Rule) ([]Rule, error) {
-			return append(rules, Rule{Action: "publish", Filter: fmt.Sprint(i)}), nil
+	add := func(i int) func([]records.Rule) ([]records.Rule, error) {
+		return func(rules []records.Rule) ([]records.Rule, error) {
+			return append(rules, records.Rule{Action: "publish", Filter: fmt.Sprint(i)}), nil
 		}
 	}
 	var wg sync.WaitGroup
 	failed := make(chan error, 2*many)
 	for i := range many {
-		wg.Go(func() { failed <- w.ChangeUserRules(ctx, w.admin, org, "ann", add(i)) })
-		wg.Go(func() { failed <- w.ChangeOrgRules(ctx, w.admin, org, add(i)) })
+		wg.Go(func() { failed <- w.Users.ChangeUserRules(ctx, w.admin, org, "ann", add(i)) })
+		wg.Go(func() { failed <- w.Users.ChangeOrgRules(ctx, w.admin, org, add(i)) })
 	}
 	wg.Wait()
 	close(failed)
 	for err := range failed {
 		check(t, err)
 	}
-	u, err := w.User(ctx, w.admin, org, "ann")
+	u, err := w.Users.User(ctx, w.admin, org, "ann")
 	check(t, err)
-	all, err := w.OrgRules(ctx, w.admin, org)
+	all, err := w.Users.OrgRules(ctx, w.admin, org)
 	check(t, err)
 	if len(u.Rules) != many+1 || len(all) != many {
 		t.Errorf("%d rules of the user and %d for all, want %d and %d", len(u.Rules), len(all), many+1, many)
 	}
 	no := errs.E(errs.Conflict, "no")
-	wantCode(t, w.ChangeUserRules(ctx, w.admin, org, "ann", func(rules []Rule) ([]Rule, error) { rules[0].Deny = true; return nil, no }), errs.Conflict)
-	again, err := w.User(ctx, w.admin, org, "ann")
+	wantCode(t, w.Users.ChangeUserRules(ctx, w.admin, org, "ann", func(rules []records.Rule) ([]records.Rule, error) { rules[0].Deny = true; return nil, no }), errs.Conflict)
+	again, err := w.Users.User(ctx, w.admin, org, "ann")
 	check(t, err)
 	if len(again.Rules) != many+1 || again.Rules[0].Deny {
 		t.Errorf("a change that was given up has changed %v", again.Rules)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/broker/brokerlink"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/authtest"
@@ -53,16 +55,16 @@ func overLink(t *testing.T, v auth.Verifier) auth.Verifier {
 func verifierContract(t *testing.T, through func(*testing.T, auth.Verifier) auth.Verifier) {
 	authtest.Run(t, func(t *testing.T) authtest.World {
 		w := newWorld(t)
-		orgs := []auth.OrgID{w.newOrg(t, ProfileIoT2), w.newOrg(t, ProfileIoT2)}
+		orgs := []auth.OrgID{w.newOrg(t, records.ProfileIoT2), w.newOrg(t, records.ProfileIoT2)}
 		for _, org := range orgs {
-			if _, err := w.PresetLimits(t.Context(), w.admin, org, quota.Installation); err != nil { // the contract sets its own
+			if _, err := w.Limits.PresetLimits(t.Context(), w.admin, org, quota.Installation); err != nil { // the contract sets its own
 				t.Fatal(err)
 			}
-			w.newType(t, org, "type", ClassDevice)
-			w.newType(t, org, "gateways", ClassGateway)
+			w.newType(t, org, "type", records.ClassDevice)
+			w.newType(t, org, "gateways", records.ClassGateway)
 		}
 		return authtest.World{
-			Verifier: through(t, w),
+			Verifier: through(t, w.Verifier),
 			Kinds:    []auth.Kind{auth.Device, auth.Gateway, auth.Application},
 			Add: func(ctx context.Context, kind auth.Kind, org int, name string) (authtest.Client, error) {
 				if kind == auth.Application {
@@ -70,8 +72,8 @@ func verifierContract(t *testing.T, through func(*testing.T, auth.Verifier) auth
 				}
 				return w.contractDevice(ctx, kind, orgs[org], name)
 			},
-			DisableOrg: func(ctx context.Context, org int) error { return w.SetOrgDisabled(ctx, w.admin, orgs[org], true) },
-			DeleteOrg:  func(ctx context.Context, org int) error { return w.DeleteOrg(ctx, w.admin, orgs[org]) },
+			DisableOrg: func(ctx context.Context, org int) error { return w.Orgs.SetOrgDisabled(ctx, w.admin, orgs[org], true) },
+			DeleteOrg:  func(ctx context.Context, org int) error { return w.Orgs.DeleteOrg(ctx, w.admin, orgs[org]) },
 			SetLimits: func(ctx context.Context, org int, typ string, l quota.Limits) error {
 				return w.replaceLimits(ctx, orgs[org], typ, l)
 			},
@@ -85,16 +87,18 @@ func verifierContract(t *testing.T, through func(*testing.T, auth.Verifier) auth
 }
 
 func (w *world) contractApplication(ctx context.Context, org auth.OrgID, name string) (authtest.Client, error) {
-	p, token, err := w.CreateApplication(ctx, w.admin, Application{Org: org, Name: name})
+	p, token, err := w.Applications.CreateApplication(ctx, w.admin, records.Application{Org: org, Name: name})
 	c := authtest.Client{
 		Principal:   p.Principal(),
 		Credentials: login("a:"+string(org)+":"+name, p.Key, token),
-		Disable:     func(ctx context.Context) error { return w.SetApplicationDisabled(ctx, w.admin, org, p.Key, true) },
+		Disable: func(ctx context.Context) error {
+			return w.Applications.SetApplicationDisabled(ctx, w.admin, org, p.Key, true)
+		},
 		Rotate: func(ctx context.Context) error {
-			_, err := w.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Application, ID: p.Key}, Rotation{})
+			_, err := w.Credentials.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Application, ID: p.Key}, credentials.Rotation{})
 			return err
 		},
-		Delete: func(ctx context.Context) error { return w.DeleteApplication(ctx, w.admin, org, p.Key) },
+		Delete: func(ctx context.Context) error { return w.Applications.DeleteApplication(ctx, w.admin, org, p.Key) },
 	}
 	return c, err
 }
@@ -104,12 +108,12 @@ func (w *world) contractDevice(ctx context.Context, kind auth.Kind, org auth.Org
 	if kind == auth.Gateway {
 		typ, letter = "gateways", "g:"
 	}
-	d, token, err := w.CreateDevice(ctx, w.admin, Device{Org: org, Type: typ, ID: name})
+	d, token, err := w.Devices.CreateDevice(ctx, w.admin, records.Device{Org: org, Type: typ, ID: name})
 	c := authtest.Client{
 		Principal:   d.Principal(),
 		Credentials: login(letter+string(org)+":"+typ+":"+name, verify.UserDeviceToken, token),
 		Certificate: func(ctx context.Context) (*x509.Certificate, error) {
-			token, err := w.CreateEnrolment(ctx, w.admin, org, typ, name, 0)
+			token, err := w.Enrolment.CreateEnrolment(ctx, w.admin, org, typ, name, 0)
 			if err != nil {
 				return nil, err
 			}
@@ -117,18 +121,20 @@ func (w *world) contractDevice(ctx context.Context, kind auth.Kind, org auth.Org
 			if err != nil {
 				return nil, err
 			}
-			chain, err := w.Enrol(ctx, token, DeviceName{}, csr, "")
+			chain, err := w.Enrolment.Enrol(ctx, token, records.DeviceName{}, csr, "")
 			if err != nil {
 				return nil, err
 			}
 			return chain[0], nil
 		},
-		Disable: func(ctx context.Context) error { return w.SetDeviceDisabled(ctx, w.admin, org, typ, name, true) },
+		Disable: func(ctx context.Context) error {
+			return w.Devices.SetDeviceDisabled(ctx, w.admin, org, typ, name, true)
+		},
 		Rotate: func(ctx context.Context) error {
-			_, err := w.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Device, ID: typ + ":" + name}, Rotation{})
+			_, err := w.Credentials.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Device, ID: typ + ":" + name}, credentials.Rotation{})
 			return err
 		},
-		Delete: func(ctx context.Context) error { return w.DeleteDevice(ctx, w.admin, org, typ, name) },
+		Delete: func(ctx context.Context) error { return w.Devices.DeleteDevice(ctx, w.admin, org, typ, name) },
 	}
 	return c, err
 }
@@ -142,9 +148,9 @@ func (w *world) replaceLimits(ctx context.Context, org auth.OrgID, typ string, l
 		}
 	}
 	if typ == "" {
-		_, err := w.SetOrgLimits(ctx, w.admin, org, change)
+		_, err := w.Limits.SetOrgLimits(ctx, w.admin, org, change)
 		return err
 	}
-	_, err := w.SetTypeLimits(ctx, w.admin, org, typ, change)
+	_, err := w.Limits.SetTypeLimits(ctx, w.admin, org, typ, change)
 	return err
 }

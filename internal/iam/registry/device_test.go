@@ -8,7 +8,10 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -16,12 +19,12 @@ import (
 )
 
 // walk lists devices page by page and returns their "type:id".
-func walk(t *testing.T, w *world, org auth.OrgID, f DeviceFilter, limit int) []string {
+func walk(t *testing.T, w *world, org auth.OrgID, f devices.DeviceFilter, limit int) []string {
 	t.Helper()
 	var all []string
-	p := Page{Limit: limit}
+	p := iam.Page{Limit: limit}
 	for range 100 {
-		list, next, err := w.Devices(t.Context(), w.admin, org, f, p)
+		list, next, err := w.Devices.Devices(t.Context(), w.admin, org, f, p)
 		check(t, err)
 		if len(list) > limit || next != "" && len(list) != limit {
 			t.Fatalf("page of %d with limit %d, next %q", len(list), limit, next)
@@ -40,23 +43,23 @@ func walk(t *testing.T, w *world, org auth.OrgID, f DeviceFilter, limit int) []s
 func TestDevicesByPageAndFilter(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org, other := w.newOrg(t, ProfileIoT2), w.newOrg(t, ProfileIoT2)
-	w.newType(t, org, "g", ClassGateway)
-	w.newDevice(t, Device{Org: org, Type: "g", ID: "gw"})
-	w.newType(t, other, "a", ClassDevice)
-	w.newDevice(t, Device{Org: other, Type: "a", ID: "p-9"})
+	org, other := w.newOrg(t, records.ProfileIoT2), w.newOrg(t, records.ProfileIoT2)
+	w.newType(t, org, "g", records.ClassGateway)
+	w.newDevice(t, records.Device{Org: org, Type: "g", ID: "gw"})
+	w.newType(t, other, "a", records.ClassDevice)
+	w.newDevice(t, records.Device{Org: other, Type: "a", ID: "p-9"})
 	yes, no := true, false
 	want := map[string][]string{}
 	note := func(key, name string) { want[key] = append(want[key], name) }
 	for _, typ := range []string{"a", "b"} {
-		w.newType(t, org, typ, ClassDevice)
+		w.newType(t, org, typ, records.ClassDevice)
 		for i := range 12 {
 			id, gateway := fmt.Sprintf("%s-%d", []string{"p", "q", "p"}[i%3], i), ""
 			if i%4 == 0 {
 				gateway = "g:gw"
 				note("gateway", typ+":"+id)
 			}
-			w.newDevice(t, Device{Org: org, Type: typ, ID: id, Gateway: gateway})
+			w.newDevice(t, records.Device{Org: org, Type: typ, ID: id, Gateway: gateway})
 			note("all", typ+":"+id)
 			note("type "+typ, typ+":"+id)
 			if strings.HasPrefix(id, "p-") {
@@ -69,7 +72,7 @@ func TestDevicesByPageAndFilter(t *testing.T) {
 				}
 			}
 			if i%2 == 0 {
-				check(t, w.SetDeviceDisabled(ctx, w.admin, org, typ, id, true))
+				check(t, w.Devices.SetDeviceDisabled(ctx, w.admin, org, typ, id, true))
 				note("disabled", typ+":"+id)
 			} else if strings.HasPrefix(id, "p-") {
 				note("enabled p-", typ+":"+id)
@@ -80,16 +83,16 @@ func TestDevicesByPageAndFilter(t *testing.T) {
 	want["id"], want["id, type"], want["gateway, id"] = []string{"a:p-0", "b:p-0"}, []string{"b:p-0"}, []string{"a:p-0", "b:p-0"}
 	const model = `M"1", {x}`
 	for typ, serial := range map[string]string{"a": "7", "b": `7","model":"M`} {
-		info, _ := json.Marshal(DeviceInfo{SerialNumber: serial, Model: model})
-		check(t, second(w.DescribeDevice(ctx, w.admin, org, typ, "p-2", DetailsChange{Info: info})))
+		info, _ := json.Marshal(records.DeviceInfo{SerialNumber: serial, Model: model})
+		check(t, second(w.Devices.DescribeDevice(ctx, w.admin, org, typ, "p-2", records.DetailsChange{Info: info})))
 	}
 	want["serial"], want["model"] = []string{"a:p-2"}, []string{"a:p-2", "b:p-2"}
-	for name, f := range map[string]DeviceFilter{
+	for name, f := range map[string]devices.DeviceFilter{
 		"all": {}, "type a": {Type: "a"}, "type b": {Type: "b"}, "prefix": {Prefix: "p-"}, "disabled": {Disabled: &yes},
 		"enabled p-": {Disabled: &no, Prefix: "p-"}, "gateway": {Gateway: "g:gw"},
 		"gateway a p-": {Gateway: "g:gw", Type: "a", Prefix: "p-", Disabled: &yes}, "a p-": {Type: "a", Prefix: "p-"}, "none": {Prefix: "zz"},
 		"id": {ID: "p-0"}, "id, type": {ID: "p-0", Type: "b", Prefix: "q"}, "gateway, id": {ID: "p-0", Gateway: "g:gw"},
-		"serial": {Info: DeviceInfo{SerialNumber: "7"}}, "model": {Info: DeviceInfo{Model: model}}, "no model": {Info: DeviceInfo{Model: "M"}},
+		"serial": {Info: records.DeviceInfo{SerialNumber: "7"}}, "model": {Info: records.DeviceInfo{Model: model}}, "no model": {Info: records.DeviceInfo{Model: "M"}},
 	} {
 		slices.Sort(want[name])
 		for _, limit := range []int{1, 3, 1000} {
@@ -100,11 +103,11 @@ func TestDevicesByPageAndFilter(t *testing.T) {
 			}
 		}
 	}
-	for _, f := range []DeviceFilter{{Type: "a b"}, {Prefix: "%"}, {ID: "a b"}, {Gateway: "x"}} {
-		_, _, err := w.Devices(ctx, w.admin, org, f, Page{})
+	for _, f := range []devices.DeviceFilter{{Type: "a b"}, {Prefix: "%"}, {ID: "a b"}, {Gateway: "x"}} {
+		_, _, err := w.Devices.Devices(ctx, w.admin, org, f, iam.Page{})
 		wantCode(t, err, errs.Invalid)
 	}
-	_, _, err := w.Devices(ctx, w.admin, "nope00", DeviceFilter{}, Page{})
+	_, _, err := w.Devices.Devices(ctx, w.admin, "nope00", devices.DeviceFilter{}, iam.Page{})
 	wantCode(t, err, errs.NotFound)
 }
 
@@ -112,10 +115,10 @@ func TestDevicesByPageAndFilter(t *testing.T) {
 // its order: then a page costs the same however many devices there are.
 func TestDeviceListsUseAnIndex(t *testing.T) {
 	w := newWorld(t)
-	org := w.newOrg(t, ProfileIoT2)
-	w.newType(t, org, "t", ClassDevice)
+	org := w.newOrg(t, records.ProfileIoT2)
+	w.newType(t, org, "t", records.ClassDevice)
 	if dbtest.OnPostgres() { // which decides by what is in the table
-		check(t, w.db.Update(core.ForOrg(t.Context(), org), func(tx *store.Tx) error {
+		check(t, w.db.Update(iam.ForOrg(t.Context(), org), func(tx *store.Tx) error {
 			const q = `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
 				SELECT $1::text, 't', 'd' || i, 'd' || i, 'Device', '', 1, 1 FROM generate_series(1, 5000) i`
 			_, err := tx.ExecContext(t.Context(), q, org)
@@ -124,20 +127,20 @@ func TestDeviceListsUseAnIndex(t *testing.T) {
 	}
 	yes := true
 	for name, tc := range map[string]struct {
-		f         DeviceFilter
+		f         devices.DeviceFilter
 		first, on string // what of the index is searched, on the first page and on later ones
 	}{
-		"all":              {DeviceFilter{}, "org=? AND (type,id)>(?,?)", ""},
-		"type":             {DeviceFilter{Type: "t"}, "org=? AND type=? AND id>?", ""},
-		"prefix":           {DeviceFilter{Prefix: "d"}, "org=? AND id>? AND id<?", "org=? AND (id,type)>(?,?) AND id<?"},
-		"type, prefix":     {DeviceFilter{Type: "t", Prefix: "d"}, "org=? AND type=? AND id>? AND id<?", ""},
-		"disabled":         {DeviceFilter{Disabled: &yes}, "org=? AND disabled=? AND (type,id)>(?,?)", ""},
-		"disabled, type":   {DeviceFilter{Disabled: &yes, Type: "t"}, "org=? AND disabled=? AND type=? AND id>?", ""},
-		"disabled, prefix": {DeviceFilter{Disabled: &yes, Prefix: "d"}, "org=? AND disabled=? AND id>? AND id<?", "org=? AND disabled=? AND (id,type)>(?,?) AND id<?"},
-		"all three":        {DeviceFilter{Disabled: &yes, Type: "t", Prefix: "d"}, "org=? AND disabled=? AND type=? AND id>? AND id<?", ""},
-		"gateway":          {DeviceFilter{Gateway: "g:g"}, "org=? AND gateway_type=? AND gateway_id=? AND (type,id)>(?,?)", ""},
-		"gateway, type":    {DeviceFilter{Gateway: "g:g", Type: "t"}, "org=? AND gateway_type=? AND gateway_id=? AND (type,id)>(?,?)", ""},
-		"gateway, rest":    {DeviceFilter{Gateway: "g:g", Prefix: "d", Disabled: &yes}, "org=? AND gateway_type=? AND gateway_id=? AND (type,id)>(?,?)", ""},
+		"all":              {devices.DeviceFilter{}, "org=? AND (type,id)>(?,?)", ""},
+		"type":             {devices.DeviceFilter{Type: "t"}, "org=? AND type=? AND id>?", ""},
+		"prefix":           {devices.DeviceFilter{Prefix: "d"}, "org=? AND id>? AND id<?", "org=? AND (id,type)>(?,?) AND id<?"},
+		"type, prefix":     {devices.DeviceFilter{Type: "t", Prefix: "d"}, "org=? AND type=? AND id>? AND id<?", ""},
+		"disabled":         {devices.DeviceFilter{Disabled: &yes}, "org=? AND disabled=? AND (type,id)>(?,?)", ""},
+		"disabled, type":   {devices.DeviceFilter{Disabled: &yes, Type: "t"}, "org=? AND disabled=? AND type=? AND id>?", ""},
+		"disabled, prefix": {devices.DeviceFilter{Disabled: &yes, Prefix: "d"}, "org=? AND disabled=? AND id>? AND id<?", "org=? AND disabled=? AND (id,type)>(?,?) AND id<?"},
+		"all three":        {devices.DeviceFilter{Disabled: &yes, Type: "t", Prefix: "d"}, "org=? AND disabled=? AND type=? AND id>? AND id<?", ""},
+		"gateway":          {devices.DeviceFilter{Gateway: "g:g"}, "org=? AND gateway_type=? AND gateway_id=? AND (type,id)>(?,?)", ""},
+		"gateway, type":    {devices.DeviceFilter{Gateway: "g:g", Type: "t"}, "org=? AND gateway_type=? AND gateway_id=? AND (type,id)>(?,?)", ""},
+		"gateway, rest":    {devices.DeviceFilter{Gateway: "g:g", Prefix: "d", Disabled: &yes}, "org=? AND gateway_type=? AND gateway_id=? AND (type,id)>(?,?)", ""},
 	} {
 		if tc.on == "" {
 			tc.on = tc.first
@@ -162,7 +165,7 @@ func TestDeviceListsUseAnIndex(t *testing.T) {
 func (w *world) plan(t *testing.T, q string, args []any) []string {
 	t.Helper()
 	var plan []string
-	check(t, w.db.View(core.ForOrg(t.Context(), args[0].(auth.OrgID)), func(tx *store.Tx) error {
+	check(t, w.db.View(iam.ForOrg(t.Context(), args[0].(auth.OrgID)), func(tx *store.Tx) error {
 		explain := "EXPLAIN QUERY PLAN "
 		if dbtest.OnPostgres() {
 			explain = "EXPLAIN "
@@ -192,24 +195,24 @@ func (w *world) plan(t *testing.T, q string, args []any) []string {
 func TestDeviceRoundTrip(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfileIoT2)
-	w.newType(t, org, "g", ClassGateway)
-	w.newType(t, org, "t", ClassDevice)
-	w.newDevice(t, Device{Org: org, Type: "g", ID: "gw"})
-	made, token, err := w.CreateDevice(ctx, w.admin, Device{Org: org, Type: "t", ID: "d", Gateway: "g:gw", Class: "ignored", Disabled: true})
+	org := w.newOrg(t, records.ProfileIoT2)
+	w.newType(t, org, "g", records.ClassGateway)
+	w.newType(t, org, "t", records.ClassDevice)
+	w.newDevice(t, records.Device{Org: org, Type: "g", ID: "gw"})
+	made, token, err := w.Devices.CreateDevice(ctx, w.admin, records.Device{Org: org, Type: "t", ID: "d", Gateway: "g:gw", Class: "ignored", Disabled: true})
 	check(t, err)
-	got, err := w.Device(ctx, w.admin, org, "t", "d")
+	got, err := w.Devices.Device(ctx, w.admin, org, "t", "d")
 	check(t, err)
-	if got != made || got.Class != ClassDevice || got.Disabled || got.TokenVersion != 1 || len(token.Reveal()) != tokens.TokenLength {
+	if got != made || got.Class != records.ClassDevice || got.Disabled || got.TokenVersion != 1 || len(token.Reveal()) != tokens.TokenLength {
 		t.Errorf("%+v, made %+v", got, made)
 	}
-	second, err := w.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Device, ID: "t:d"}, Rotation{})
+	second, err := w.Credentials.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
 	check(t, err)
-	if got, _ := w.Device(ctx, w.admin, org, "t", "d"); got.TokenVersion != 2 || second.Equal(token) {
+	if got, _ := w.Devices.Device(ctx, w.admin, org, "t", "d"); got.TokenVersion != 2 || second.Equal(token) {
 		t.Errorf("%+v", got)
 	}
-	check(t, w.DeleteDevice(ctx, w.admin, org, "g", "gw"))
-	if got, _ := w.Device(ctx, w.admin, org, "t", "d"); got.Gateway != "" {
+	check(t, w.Devices.DeleteDevice(ctx, w.admin, org, "g", "gw"))
+	if got, _ := w.Devices.Device(ctx, w.admin, org, "t", "d"); got.Gateway != "" {
 		t.Errorf("attached to a deleted gateway: %+v", got)
 	}
 }

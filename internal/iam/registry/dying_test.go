@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/iam/enrolment"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -70,7 +72,7 @@ func TestKilledAtEveryStep(t *testing.T) {
 	check(t, p.connects(t, renewed))
 	p.killed(t, func(r *Registry) error {
 		csr = newCSR(t)
-		_, err := r.RenewCertificate(ctx, renewed, csr, "")
+		_, err := r.Verifier.RenewCertificate(ctx, renewed, csr, "")
 		return err
 	}, func(what string) {
 		if err := p.connects(t, renewed); err != nil {
@@ -87,25 +89,25 @@ func TestKilledAtEveryStep(t *testing.T) {
 	})
 
 	const devices = 30
-	_, token := p.newBatch(t, Batch{Org: p.org, Types: []string{"t"}, Most: devices})
+	_, token := p.newBatch(t, enrolment.Batch{Org: p.org, Types: []string{"t"}, Most: devices})
 	made := 0
-	var name DeviceName
+	var name records.DeviceName
 	p.killed(t, func(r *Registry) error {
 		made++
-		name, csr = DeviceName{Type: "t", ID: fmt.Sprint("n", made)}, newCSR(t)
-		_, err := r.Enrol(ctx, token, name, csr, "")
+		name, csr = records.DeviceName{Type: "t", ID: fmt.Sprint("n", made)}, newCSR(t)
+		_, err := r.Enrolment.Enrol(ctx, token, name, csr, "")
 		return err
 	}, func(what string) {
 		var chain []*x509.Certificate
-		chain, err := p.Enrol(ctx, token, name, csr, "")
+		chain, err := p.Enrolment.Enrol(ctx, token, name, csr, "")
 		if err == nil {
-			_, err = p.Verify(ctx, certLogin(p.org, "t:"+name.ID, chain[0]))
+			_, err = p.Verifier.Verify(ctx, certLogin(p.org, "t:"+name.ID, chain[0]))
 		}
 		if err != nil {
 			t.Fatalf("%s: the device does not enrol: %v", what, err)
 		}
 	})
-	all, err := p.Batches(ctx, p.admin, p.org)
+	all, err := p.Enrolment.Batches(ctx, p.admin, p.org)
 	check(t, err)
 	if all[0].Used != made {
 		t.Errorf("%d devices enrolled, %d are counted", made, all[0].Used)

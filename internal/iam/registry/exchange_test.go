@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/authtest"
@@ -21,7 +22,7 @@ func TestTokenFromBeforeSCRAM(t *testing.T) {
 		_, err := tx.ExecContext(t.Context(), `UPDATE device SET scram = NULL`)
 		return err
 	}))
-	_, err := s.Verify(t.Context(), deviceLogin(s.iot, "t:d", s.device))
+	_, err := s.Verifier.Verify(t.Context(), deviceLogin(s.iot, "t:d", s.device))
 	check(t, err)
 	device := auth.Credentials{ClientID: "d:" + string(s.iot) + ":t:d"}
 	old := s.scram(t, device, verify.UserDeviceToken, s.device.Reveal())
@@ -33,7 +34,7 @@ func TestTokenFromBeforeSCRAM(t *testing.T) {
 	if !strings.Contains(s.log.String(), "must be replaced") {
 		t.Error("the log does not say what to do")
 	}
-	token, err := s.RotateToken(t.Context(), s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, Rotation{})
+	token, err := s.Credentials.RotateToken(t.Context(), s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
 	check(t, err)
 	if err := s.scram(t, device, verify.UserDeviceToken, token.Reveal()); err != nil {
 		t.Errorf("a new token: %v", err)
@@ -43,7 +44,7 @@ func TestTokenFromBeforeSCRAM(t *testing.T) {
 // scram makes an exchange and returns how it was refused.
 func (w *world) scram(t *testing.T, c auth.Credentials, name, password string) error {
 	t.Helper()
-	x, err := w.Begin(t.Context(), c, auth.MethodSCRAM)
+	x, err := w.Verifier.Begin(t.Context(), c, auth.MethodSCRAM)
 	check(t, err)
 	client := authtest.NewSCRAM(name, password)
 	challenge, _, err := x.Step(t.Context(), client.Hello())
@@ -66,7 +67,7 @@ func TestExchangeIsOver(t *testing.T) {
 			"first, twice":  {"n,,n=use-token-auth,r=x", "n,,n=use-token-auth,r=x", "c=biws,r=x,p=x"},
 			"after a token": {"n,,\x01auth=Bearer x\x01\x01", "n,,\x01auth=Bearer x\x01\x01"},
 		} {
-			x, err := s.Begin(t.Context(), auth.Credentials{ClientID: "d:" + string(s.iot) + ":t:d"}, method)
+			x, err := s.Verifier.Begin(t.Context(), auth.Credentials{ClientID: "d:" + string(s.iot) + ":t:d"}, method)
 			check(t, err)
 			for i, m := range messages {
 				_, g, err := x.Step(context.Background(), []byte(m))

@@ -6,7 +6,9 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -16,8 +18,8 @@ import (
 func TestExplain(t *testing.T) {
 	s := newScene(t)
 	ctx := t.Context()
-	check(t, s.SetOrgRules(ctx, s.admin, s.plain, []Rule{{Action: "receive", Filter: "news/#"}, {Action: "publish", Filter: "all/%u"}}))
-	check(t, s.SetUserRules(ctx, s.admin, s.plain, "ann", []Rule{{Action: "receive", Filter: "news/secret", Deny: true}, {Action: "publish", Filter: "by/%c/x"}}))
+	check(t, s.Users.SetOrgRules(ctx, s.admin, s.plain, []records.Rule{{Action: "receive", Filter: "news/#"}, {Action: "publish", Filter: "all/%u"}}))
+	check(t, s.Users.SetUserRules(ctx, s.admin, s.plain, "ann", []records.Rule{{Action: "receive", Filter: "news/secret", Deny: true}, {Action: "publish", Filter: "by/%c/x"}}))
 	for _, tt := range []struct {
 		org                 auth.OrgID
 		who, client, action string
@@ -42,17 +44,17 @@ func TestExplain(t *testing.T) {
 		{s.plain, "user:ann", "", "publish", "by/ann/x", true, "rule 2 of the user"},
 		{s.plain, "user:ann", "stolen", "publish", "by/stolen/x", false, "no rule"},
 	} {
-		who, err := ParseWho(tt.who)
+		who, err := records.ParseWho(tt.who)
 		check(t, err)
 		action := map[string]auth.Action{"publish": auth.Publish, "subscribe": auth.Subscribe, "receive": auth.Receive}[tt.action]
-		e, err := s.Explain(ctx, s.admin, Question{Org: tt.org, Who: who, Client: tt.client, Action: action, Topic: tt.topic})
+		e, err := s.Verifier.Explain(ctx, s.admin, verify.Question{Org: tt.org, Who: who, Client: tt.client, Action: action, Topic: tt.topic})
 		check(t, err)
 		if e.Allowed != tt.allowed || !strings.Contains(e.Reason, tt.says) || e.Topic == "" {
 			t.Errorf("%s %s %q: %+v", tt.who, tt.action, tt.topic, e)
 		}
 	}
-	check(t, s.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", true))
-	e, err := s.Explain(ctx, s.admin, Question{Org: s.iot, Who: auth.Principal{Kind: auth.Device, ID: "t:d"}, Topic: "iot-2/evt/e/fmt/json"})
+	check(t, s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", true))
+	e, err := s.Verifier.Explain(ctx, s.admin, verify.Question{Org: s.iot, Who: auth.Principal{Kind: auth.Device, ID: "t:d"}, Topic: "iot-2/evt/e/fmt/json"})
 	if check(t, err); e.Allowed || !strings.Contains(e.Reason, "disabled") {
 		t.Errorf("%+v", e)
 	}
@@ -63,52 +65,52 @@ func TestExplainIsForWhoMay(t *testing.T) {
 	s := newScene(t)
 	ctx := t.Context()
 	device := auth.Principal{Kind: auth.Device, ID: "t:d"}
-	ask := func(a Actor, org auth.OrgID, who auth.Principal) error {
-		_, err := s.Explain(ctx, a, Question{Org: org, Who: who, Topic: "a"})
+	ask := func(a iam.Actor, org auth.OrgID, who auth.Principal) error {
+		_, err := s.Verifier.Explain(ctx, a, verify.Question{Org: org, Who: who, Topic: "a"})
 		return err
 	}
 	s.newPerson(t, "reader")
 	reader := s.join(t, s.iot, "reader", rbac.Reader)
 	other, _ := s.newApplication(t, s.twin)
-	foreign := Actor{Principal: other.Principal()}
+	foreign := iam.Actor{Principal: other.Principal()}
 	wantCode(t, ask(reader, s.iot, device), errs.Denied)
 	wantCode(t, ask(foreign, s.iot, device), errs.NotFound)
 	wantCode(t, ask(s.admin, s.iot, auth.Principal{Kind: auth.Device, ID: "t:nobody"}), errs.NotFound)
 	wantCode(t, ask(s.admin, s.iot, auth.Principal{Kind: auth.Person, ID: "nobody"}), errs.NotFound)
 	wantCode(t, ask(s.admin, s.iot, other.Principal()), errs.NotFound) // the organisation of who is not believed
 	for _, bad := range []string{"", "device", "device:", "system:x", "any:", "t:d"} {
-		if _, err := ParseWho(bad); errs.CodeOf(err) != errs.Invalid {
+		if _, err := records.ParseWho(bad); errs.CodeOf(err) != errs.Invalid {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
 	for _, bad := range []string{"", "a/#", "a\x00"} {
-		_, err := s.Explain(ctx, s.admin, Question{Org: s.iot, Who: device, Topic: bad})
+		_, err := s.Verifier.Explain(ctx, s.admin, verify.Question{Org: s.iot, Who: device, Topic: bad})
 		wantCode(t, err, errs.Invalid)
-		wantCode(t, third(s.Readers(ctx, s.admin, s.iot, bad, Page{})), errs.Invalid)
+		wantCode(t, third(s.Verifier.Readers(ctx, s.admin, s.iot, bad, iam.Page{})), errs.Invalid)
 	}
-	wantCode(t, third(s.Readers(ctx, reader, s.iot, "a", Page{})), errs.Denied)
-	wantCode(t, third(s.Readers(ctx, foreign, s.iot, "a", Page{})), errs.NotFound)
+	wantCode(t, third(s.Verifier.Readers(ctx, reader, s.iot, "a", iam.Page{})), errs.Denied)
+	wantCode(t, third(s.Verifier.Readers(ctx, foreign, s.iot, "a", iam.Page{})), errs.NotFound)
 
 	// The number of a refusal is of use to the organisation alone.
-	_, err := s.Verify(ctx, deviceLogin(s.iot, "t:d", tokens.NewToken()))
+	_, err := s.Verifier.Verify(ctx, deviceLogin(s.iot, "t:d", tokens.NewToken()))
 	wantCode(t, err, errs.Unauthenticated)
 	msg := errs.Message(err)
 	id := strings.TrimSuffix(msg[strings.LastIndex(msg, " ")+1:], ")")
-	r, err := s.Refused(ctx, s.admin, s.iot, id)
+	r, err := s.Verifier.Refused(ctx, s.admin, s.iot, id)
 	if check(t, err); r.Reason != "wrong token" || r.Principal != "device:"+string(s.iot)+":t:d" {
 		t.Errorf("%+v", r)
 	}
-	wantCode(t, second(s.Refused(ctx, s.admin, s.twin, id)), errs.NotFound)
-	wantCode(t, second(s.Refused(ctx, foreign, s.iot, id)), errs.NotFound)
-	wantCode(t, second(s.Refused(ctx, reader, s.iot, id)), errs.Denied)
-	wantCode(t, second(s.RefusedLately(ctx, reader, s.iot, auth.Principal{})), errs.Denied)
+	wantCode(t, second(s.Verifier.Refused(ctx, s.admin, s.twin, id)), errs.NotFound)
+	wantCode(t, second(s.Verifier.Refused(ctx, foreign, s.iot, id)), errs.NotFound)
+	wantCode(t, second(s.Verifier.Refused(ctx, reader, s.iot, id)), errs.Denied)
+	wantCode(t, second(s.Verifier.RefusedLately(ctx, reader, s.iot, auth.Principal{})), errs.Denied)
 	// It does not tell that the device is gone.
-	check(t, s.DeleteDevice(ctx, s.admin, s.iot, "t", "d"))
-	_, err = s.Verify(ctx, deviceLogin(s.iot, "t:d", tokens.NewToken()))
+	check(t, s.Devices.DeleteDevice(ctx, s.admin, s.iot, "t", "d"))
+	_, err = s.Verifier.Verify(ctx, deviceLogin(s.iot, "t:d", tokens.NewToken()))
 	if errs.Message(err) != msg {
 		t.Errorf("%q, and before %q", errs.Message(err), msg)
 	}
-	if r, err := s.Refused(ctx, s.admin, s.iot, id); err != nil || r.Reason != "no client has this name" || r.Count != 2 {
+	if r, err := s.Verifier.Refused(ctx, s.admin, s.iot, id); err != nil || r.Reason != "no client has this name" || r.Count != 2 {
 		t.Errorf("%+v %v", r, err)
 	}
 }
@@ -117,22 +119,22 @@ func TestExplainIsForWhoMay(t *testing.T) {
 func TestReadersInBulk(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfilePlain)
-	check(t, w.SetOrgRules(ctx, w.admin, org, []Rule{{Action: "receive", Filter: "u/%u"}}))
+	org := w.newOrg(t, records.ProfilePlain)
+	check(t, w.Users.SetOrgRules(ctx, w.admin, org, []records.Rule{{Action: "receive", Filter: "u/%u"}}))
 	const n = verify.ReadersPerPage + 50
 	for i := range n {
-		rules := []Rule{}
+		rules := []records.Rule{}
 		if i%100 == 0 {
-			rules = []Rule{{Action: "receive", Filter: "a"}}
+			rules = []records.Rule{{Action: "receive", Filter: "a"}}
 		}
-		_, _, err := w.CreateUser(ctx, w.admin, User{Org: org, Name: fmt.Sprintf("u%04d", i), Rules: rules})
+		_, _, err := w.Users.CreateUser(ctx, w.admin, records.User{Org: org, Name: fmt.Sprintf("u%04d", i), Rules: rules})
 		check(t, err)
 	}
 	found := map[string]bool{}
-	var p Page
+	var p iam.Page
 	pages := 0
 	for {
-		all, next, err := w.Readers(ctx, w.admin, org, "a", p)
+		all, next, err := w.Verifier.Readers(ctx, w.admin, org, "a", p)
 		check(t, err)
 		for _, r := range all {
 			if found[r.Who.String()] {
@@ -149,7 +151,7 @@ func TestReadersInBulk(t *testing.T) {
 	if len(found) != want || pages < 2 {
 		t.Errorf("%d readers on %d pages, want %d", len(found), pages, want)
 	}
-	all, _, err := w.Readers(ctx, w.admin, org, "u/u0007", Page{})
+	all, _, err := w.Verifier.Readers(ctx, w.admin, org, "u/u0007", iam.Page{})
 	if check(t, err); len(all) != 1 || all[0].Who.ID != "u0007" || !strings.Contains(all[0].Source, "for every user") {
 		t.Errorf("%+v", all)
 	}

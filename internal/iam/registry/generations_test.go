@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -23,13 +24,13 @@ type party struct {
 
 func (p party) connects(t *testing.T, c *x509.Certificate) error {
 	t.Helper()
-	_, err := p.Verify(t.Context(), certLogin(p.org, "t:d", c))
+	_, err := p.Verifier.Verify(t.Context(), certLogin(p.org, "t:d", c))
 	return err
 }
 
 func (p party) renews(t *testing.T, c *x509.Certificate, csr []byte) (*x509.Certificate, error) {
 	t.Helper()
-	chain, err := p.RenewCertificate(t.Context(), c, csr, "192.0.2.9")
+	chain, err := p.Verifier.RenewCertificate(t.Context(), c, csr, "192.0.2.9")
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +47,11 @@ func (p party) mustRenew(t *testing.T, c *x509.Certificate, csr []byte) *x509.Ce
 // release deletes the lock of a certificate's key.
 func (p party) release(t *testing.T, c *x509.Certificate) {
 	t.Helper()
-	all, err := p.Locks(t.Context(), p.admin, p.org)
+	all, err := p.Locks.Locks(t.Context(), p.admin, p.org)
 	check(t, err)
 	for _, l := range all {
 		if l.Kind == records.LockKey && l.Target == certificates.KeyOf(c.RawSubjectPublicKeyInfo) {
-			check(t, p.DeleteLock(t.Context(), p.admin, p.org, l.ID))
+			check(t, p.Locks.DeleteLock(t.Context(), p.admin, p.org, l.ID))
 			return
 		}
 	}
@@ -148,7 +149,7 @@ func TestLostAnswerIsNoClone(t *testing.T) {
 	// One that keeps its key.
 	k := newParty(t)
 	csr := newCSR(t)
-	chain, err := k.Enrol(t.Context(), k.newEnrolment(t, k.org, "t", "d"), DeviceName{}, csr, "")
+	chain, err := k.Enrolment.Enrol(t.Context(), k.newEnrolment(t, k.org, "t", "d"), records.DeviceName{}, csr, "")
 	check(t, err)
 	c = chain[0]
 	for range 3 {
@@ -186,9 +187,9 @@ func TestCloneCheckFails(t *testing.T) {
 // as often as its organisation lets it, and a new token begins the count anew.
 func TestRecovery(t *testing.T) {
 	p := newParty(t)
-	policy := RecoveryPolicy{Days: 3, Times: 2}
-	check(t, p.SetRecovery(t.Context(), p.admin, p.org, policy))
-	got, err := p.Recovery(t.Context(), p.admin, p.org)
+	policy := certificates.RecoveryPolicy{Days: 3, Times: 2}
+	check(t, p.Certificates.SetRecovery(t.Context(), p.admin, p.org, policy))
+	got, err := p.Certificates.Recovery(t.Context(), p.admin, p.org)
 	check(t, err)
 	if got != policy {
 		t.Errorf("%+v", got)
@@ -222,7 +223,7 @@ func TestRecovery(t *testing.T) {
 	check(t, p.ca.Revoke(t.Context(), c.SerialNumber, devices.ReasonUnspecified))
 	_, err = p.renews(t, c, newCSR(t))
 	wantCode(t, err, errs.Unauthenticated)
-	wantCode(t, p.SetRecovery(t.Context(), p.admin, p.org, RecoveryPolicy{Days: certificates.MaxRecoveryDays + 1}), errs.Invalid)
+	wantCode(t, p.Certificates.SetRecovery(t.Context(), p.admin, p.org, certificates.RecoveryPolicy{Days: certificates.MaxRecoveryDays + 1}), errs.Invalid)
 }
 
 // A copy of a certificate that has ended is found out, too.
@@ -246,9 +247,9 @@ func TestEndingCertificates(t *testing.T) {
 	ctx := t.Context()
 	c := p.enrolled(t, p.org)
 	from := p.core.Now().Add(-2 * time.Hour)
-	late := func(since time.Time) []Lateness {
+	late := func(since time.Time) []certificates.Lateness {
 		t.Helper()
-		all, err := p.Late(ctx, since, p.core.Now())
+		all, err := p.Certificates.Late(ctx, since, p.core.Now())
 		check(t, err)
 		return all
 	}
@@ -263,52 +264,52 @@ func TestEndingCertificates(t *testing.T) {
 	if again := late(p.core.Now()); len(again) != 0 {
 		t.Errorf("told twice: %+v", again)
 	}
-	_, err := p.CreateLock(ctx, p.admin, Lock{Org: p.org, Kind: LockPrincipal, Target: "device:t:d", Reason: "in repair"})
+	_, err := p.Locks.CreateLock(ctx, p.admin, records.Lock{Org: p.org, Kind: records.LockPrincipal, Target: "device:t:d", Reason: "in repair"})
 	check(t, err)
 	_, err = p.renews(t, c, newCSR(t))
 	wantCode(t, err, errs.Denied)
-	ending := func(within time.Duration) []Ending {
+	ending := func(within time.Duration) []certificates.Ending {
 		t.Helper()
-		all, _, err := p.EndingCertificates(ctx, p.admin, p.org, EndingFilter{Within: within}, Page{})
+		all, _, err := p.Certificates.EndingCertificates(ctx, p.admin, p.org, certificates.EndingFilter{Within: within}, iam.Page{})
 		check(t, err)
 		return all
 	}
-	if got := ending(6 * time.Hour); len(got) != 1 || got[0].Device != (DeviceName{Type: "t", ID: "d"}) || !strings.Contains(got[0].Refused, "in repair") {
+	if got := ending(6 * time.Hour); len(got) != 1 || got[0].Device != (records.DeviceName{Type: "t", ID: "d"}) || !strings.Contains(got[0].Refused, "in repair") {
 		t.Errorf("ending: %+v", got)
 	}
-	standing := func() CertificateStanding {
+	standing := func() certificates.CertificateStanding {
 		t.Helper()
-		all, err := p.CertificateStandings(ctx, p.admin, p.org)
+		all, err := p.Certificates.CertificateStandings(ctx, p.admin, p.org)
 		check(t, err)
-		totals, err := p.CertificateTotals(ctx)
+		totals, err := p.Certificates.CertificateTotals(ctx)
 		check(t, err)
 		if s := all[0]; len(all) != 1 || totals.Good != s.Good || totals.Late != s.Late || totals.Ended != s.Ended || totals.Refused != 1 {
 			t.Errorf("%+v, in total %+v", all, totals)
 		}
 		return all[0]
 	}
-	if got := standing(); got != (CertificateStanding{Type: "t", Good: 1, Late: 1}) {
+	if got := standing(); got != (certificates.CertificateStanding{Type: "t", Good: 1, Late: 1}) {
 		t.Errorf("how they stand: %+v", got)
 	}
-	if got, _, err := p.EndingCertificates(ctx, p.admin, p.org, EndingFilter{Within: ca.MaxTTL, Late: true}, Page{}); err != nil || len(got) != 1 {
+	if got, _, err := p.Certificates.EndingCertificates(ctx, p.admin, p.org, certificates.EndingFilter{Within: ca.MaxTTL, Late: true}, iam.Page{}); err != nil || len(got) != 1 {
 		t.Errorf("late: %+v, %v", got, err)
 	}
 	if got := ending(time.Hour); len(got) != 0 {
 		t.Errorf("ending within an hour: %+v", got)
 	}
-	locks, err := p.Locks(ctx, p.admin, p.org)
+	locks, err := p.Locks.Locks(ctx, p.admin, p.org)
 	check(t, err)
-	check(t, p.DeleteLock(ctx, p.admin, p.org, locks[0].ID))
+	check(t, p.Locks.DeleteLock(ctx, p.admin, p.org, locks[0].ID))
 	p.enrolled(t, p.org)
 	if got := ending(6 * time.Hour); len(got) != 0 || len(late(from)) != 0 {
 		t.Errorf("it has another one: %+v", got)
 	}
 	p.clock.move(certificates.TotalsFor)
-	if got := standing(); got != (CertificateStanding{Type: "t", Good: 1}) {
+	if got := standing(); got != (certificates.CertificateStanding{Type: "t", Good: 1}) {
 		t.Errorf("how they stand now: %+v", got)
 	}
 	p.clock.move(25 * time.Hour)
-	if got := standing(); got != (CertificateStanding{Type: "t", Ended: 1}) {
+	if got := standing(); got != (certificates.CertificateStanding{Type: "t", Ended: 1}) {
 		t.Errorf("how they stand a day later: %+v", got)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/orgs"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/authtest"
@@ -15,52 +17,52 @@ import (
 func TestRolesInAHome(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfileHome)
-	ann := userLogin(org, "ann", "any", w.newUser(t, User{Org: org, Name: "ann", Role: "provider"}))
+	org := w.newOrg(t, records.ProfileHome)
+	ann := userLogin(org, "ann", "any", w.newUser(t, records.User{Org: org, Name: "ann", Role: "provider"}))
 	if w.mayPublish(t, ann, "desired/x/y") || !w.mayPublish(t, ann, "current/ann/y") || w.mayPublish(t, ann, "current/bob/y") {
 		t.Error("ann is no provider")
 	}
-	check(t, w.SetUserRole(ctx, w.admin, org, "ann", "actor"))
+	check(t, w.Users.SetUserRole(ctx, w.admin, org, "ann", "actor"))
 	if !w.mayPublish(t, ann, "desired/x/y") || w.mayPublish(t, ann, "current/ann/y") || w.mayPublish(t, ann, "ann/y/set") {
 		t.Error("ann is no actor")
 	}
 	yes := true
-	_, err := w.SetHome(ctx, w.admin, org, HomeChange{V0: &yes})
+	_, err := w.Orgs.SetHome(ctx, w.admin, org, orgs.HomeChange{V0: &yes})
 	check(t, err)
 	if !w.mayPublish(t, ann, "ann/y/set") {
 		t.Error("version 0 is not there")
 	}
 	// Older clients call their devices as they like: an administrator says what is whose.
-	light := []Rule{{Action: "publish", Filter: "light/#"}}
-	for _, bad := range [][]Rule{{{Action: "publish", Filter: "#"}}, {{Action: "publish", Filter: "current/#"}}, {{Action: "receive", Filter: "light/#"}}, {{Action: "publish", Filter: "light/#", Deny: true}}} {
-		wantCode(t, w.SetUserRules(ctx, w.admin, org, "ann", bad), errs.Invalid)
+	light := []records.Rule{{Action: "publish", Filter: "light/#"}}
+	for _, bad := range [][]records.Rule{{{Action: "publish", Filter: "#"}}, {{Action: "publish", Filter: "current/#"}}, {{Action: "receive", Filter: "light/#"}}, {{Action: "publish", Filter: "light/#", Deny: true}}} {
+		wantCode(t, w.Users.SetUserRules(ctx, w.admin, org, "ann", bad), errs.Invalid)
 	}
-	check(t, w.SetUserRules(ctx, w.admin, org, "ann", light))
+	check(t, w.Users.SetUserRules(ctx, w.admin, org, "ann", light))
 	if w.mayPublish(t, ann, "announce/light/hall") {
 		t.Error("an actor has devices")
 	}
-	check(t, w.SetUserRole(ctx, w.admin, org, "ann", "provider"))
+	check(t, w.Users.SetUserRole(ctx, w.admin, org, "ann", "provider"))
 	if !w.mayPublish(t, ann, "announce/light/hall") || !w.mayPublish(t, ann, "light/hall/on/get") || w.mayPublish(t, ann, "current/light/hall/on") || w.mayPublish(t, ann, "outlet/1/on/get") {
 		t.Error("ann's devices are not what the rules say")
 	}
 	no := false
-	_, err = w.SetHome(ctx, w.admin, org, HomeChange{V0: &no})
+	_, err = w.Orgs.SetHome(ctx, w.admin, org, orgs.HomeChange{V0: &no})
 	check(t, err)
 	if w.mayPublish(t, ann, "light/hall/on/get") {
 		t.Error("version 0 is still there")
 	}
-	wantCode(t, w.SetUserRules(ctx, w.admin, org, "ann", light), errs.Invalid)
-	check(t, w.SetUserRules(ctx, w.admin, org, "ann", nil))
-	tenant, err := w.CreateOrg(ctx, w.admin, Org{Profile: ProfileHome, Home: HomeOptions{Prefix: true}})
+	wantCode(t, w.Users.SetUserRules(ctx, w.admin, org, "ann", light), errs.Invalid)
+	check(t, w.Users.SetUserRules(ctx, w.admin, org, "ann", nil))
+	tenant, err := w.Orgs.CreateOrg(ctx, w.admin, records.Org{Profile: records.ProfileHome, Home: records.HomeOptions{Prefix: true}})
 	check(t, err)
-	bob := userLogin(tenant.ID, "bob", "any", w.newUser(t, User{Org: tenant.ID, Name: "bob", Role: "bridge"}))
+	bob := userLogin(tenant.ID, "bob", "any", w.newUser(t, records.User{Org: tenant.ID, Name: "bob", Role: "bridge"}))
 	if w.mayPublish(t, bob, "current/bob/y") || !w.mayPublish(t, bob, string(tenant.ID)+"/current/bob/y") || w.mayPublish(t, bob, string(org)+"/current/bob/y") {
 		t.Error("the prefix is not what it should be")
 	}
-	if _, err := w.SetHome(ctx, w.admin, tenant.ID, HomeChange{Anonymous: &yes}); errs.CodeOf(err) != errs.Invalid {
+	if _, err := w.Orgs.SetHome(ctx, w.admin, tenant.ID, orgs.HomeChange{Anonymous: &yes}); errs.CodeOf(err) != errs.Invalid {
 		t.Errorf("a home with a prefix lets in anonymous clients: %v", err)
 	}
-	homes, err := w.Homes(ctx)
+	homes, err := w.Orgs.Homes(ctx)
 	check(t, err)
 	want := []auth.OrgID{org, tenant.ID}
 	slices.Sort(want)
@@ -74,7 +76,7 @@ func TestRolesInAHome(t *testing.T) {
 func TestAnonymous(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	house, plain, iot := w.newOrg(t, ProfileHome), w.newOrg(t, ProfilePlain), w.newOrg(t, ProfileIoT2)
+	house, plain, iot := w.newOrg(t, records.ProfileHome), w.newOrg(t, records.ProfilePlain), w.newOrg(t, records.ProfileIoT2)
 	named := func(org auth.OrgID) auth.Credentials {
 		return auth.Credentials{ClientID: "x", HasUsername: true, Username: string(org) + "/"}
 	}
@@ -83,7 +85,7 @@ func TestAnonymous(t *testing.T) {
 	}
 	refused := func(what string, c auth.Credentials) {
 		t.Helper()
-		if g, err := w.Verify(ctx, c); g != nil || errs.CodeOf(err) != errs.Unauthenticated || authtest.Bare(errs.Message(err)) != errs.Message(refusals.ErrRefused) {
+		if g, err := w.Verifier.Verify(ctx, c); g != nil || errs.CodeOf(err) != errs.Unauthenticated || authtest.Bare(errs.Message(err)) != errs.Message(refusals.ErrRefused) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -92,7 +94,7 @@ func TestAnonymous(t *testing.T) {
 		refused("hosted "+string(org), hosted(org))
 	}
 	yes, no := true, false
-	_, err := w.SetHome(ctx, w.admin, house, HomeChange{Anonymous: &yes})
+	_, err := w.Orgs.SetHome(ctx, w.admin, house, orgs.HomeChange{Anonymous: &yes})
 	check(t, err)
 	for _, org := range []auth.OrgID{plain, iot, "nope00"} {
 		refused("another, named", named(org))
@@ -109,7 +111,7 @@ func TestAnonymous(t *testing.T) {
 	}
 	var ref auth.Ref
 	for _, c := range []auth.Credentials{named(house), hosted(house)} {
-		g, err := w.Verify(ctx, c)
+		g, err := w.Verifier.Verify(ctx, c)
 		check(t, err)
 		n, err := topic.ParseName("current/ann/x")
 		check(t, err)
@@ -117,20 +119,20 @@ func TestAnonymous(t *testing.T) {
 			t.Errorf("%v is not what an anonymous client may", g.Principal())
 		}
 		ref = g.Ref()
-		_, err = w.Renew(ctx, ref)
+		_, err = w.Verifier.Renew(ctx, ref)
 		check(t, err)
 	}
-	check(t, w.SetOrgDisabled(ctx, w.admin, house, true))
+	check(t, w.Orgs.SetOrgDisabled(ctx, w.admin, house, true))
 	refused("disabled", named(house))
-	check(t, w.SetOrgDisabled(ctx, w.admin, house, false))
-	_, err = w.SetHome(ctx, w.admin, house, HomeChange{Anonymous: &no})
+	check(t, w.Orgs.SetOrgDisabled(ctx, w.admin, house, false))
+	_, err = w.Orgs.SetHome(ctx, w.admin, house, orgs.HomeChange{Anonymous: &no})
 	check(t, err)
 	refused("not any more", named(house))
-	if _, err := w.Renew(ctx, ref); errs.CodeOf(err) != errs.Unauthenticated {
+	if _, err := w.Verifier.Renew(ctx, ref); errs.CodeOf(err) != errs.Unauthenticated {
 		t.Errorf("goes on: %v", err)
 	}
-	check(t, w.DeleteOrg(ctx, w.admin, house))
-	if _, err := w.Renew(ctx, ref); errs.CodeOf(err) != errs.NotFound {
+	check(t, w.Orgs.DeleteOrg(ctx, w.admin, house))
+	if _, err := w.Verifier.Renew(ctx, ref); errs.CodeOf(err) != errs.NotFound {
 		t.Errorf("of a deleted organisation: %v", err)
 	}
 }

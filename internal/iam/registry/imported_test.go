@@ -13,6 +13,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/password"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -57,9 +59,9 @@ func (w *world) stored(t *testing.T, org auth.OrgID, name string) (hash, scram, 
 func TestImportedPassword(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfilePlain)
+	org := w.newOrg(t, records.ProfilePlain)
 	for name, hash := range hashes(t) {
-		u, err := w.ImportUser(ctx, w.admin, User{Org: org, Name: name}, hash)
+		u, err := w.Users.ImportUser(ctx, w.admin, records.User{Org: org, Name: name}, hash)
 		if check(t, err); !u.Imported {
 			t.Errorf("%s: %+v", name, u)
 		}
@@ -68,27 +70,27 @@ func TestImportedPassword(t *testing.T) {
 			t.Errorf("%s: stored SCRAM %d bytes, imported %q", name, len(scram), imported)
 		}
 		for _, wrong := range []string{"", "correct horsf", hash.Reveal()} {
-			wantCode(t, second(w.Verify(ctx, userLogin(org, name, "c", secret.New(wrong)))), errs.Unauthenticated)
+			wantCode(t, second(w.Verifier.Verify(ctx, userLogin(org, name, "c", secret.New(wrong)))), errs.Unauthenticated)
 		}
 		err = w.scram(t, scramLogin(org, name), string(org)+"/"+name, moved)
 		wantCode(t, err, errs.Unauthenticated)
-		if now, err := w.User(ctx, w.admin, org, name); err != nil || !now.Imported {
+		if now, err := w.Users.User(ctx, w.admin, org, name); err != nil || !now.Imported {
 			t.Errorf("%s: %+v, %v", name, now, err)
 		}
-		g, err := w.Verify(ctx, userLogin(org, name, "c", secret.New(moved)))
+		g, err := w.Verifier.Verify(ctx, userLogin(org, name, "c", secret.New(moved)))
 		check(t, err)
-		if now, err := w.User(ctx, w.admin, org, name); err != nil || now.Imported {
+		if now, err := w.Users.User(ctx, w.admin, org, name); err != nil || now.Imported {
 			t.Errorf("%s is still imported: %v", name, err)
 		}
 		token, _, imported := w.stored(t, org, name)
 		if imported != nil || !tokens.CheckToken(w.ring, u.Principal(), token, secret.New(moved)) {
 			t.Errorf("%s: there is no hash of ours", name)
 		}
-		check(t, second(w.Verify(ctx, userLogin(org, name, "c", secret.New(moved)))))
-		check(t, second(w.Renew(ctx, g.Ref())))
+		check(t, second(w.Verifier.Verify(ctx, userLogin(org, name, "c", secret.New(moved)))))
+		check(t, second(w.Verifier.Renew(ctx, g.Ref())))
 		err = w.scram(t, scramLogin(org, name), string(org)+"/"+name, moved)
 		check(t, err)
-		wantCode(t, second(w.Verify(ctx, userLogin(org, name, "c", secret.New("correct horsf")))), errs.Unauthenticated)
+		wantCode(t, second(w.Verifier.Verify(ctx, userLogin(org, name, "c", secret.New("correct horsf")))), errs.Unauthenticated)
 	}
 	records := slices.DeleteFunc(w.records(t), func(s string) bool { return s != "user.upgrade" })
 	if len(records) != 3 {
@@ -100,12 +102,12 @@ func TestImportedPassword(t *testing.T) {
 func TestImportedHashIsNowhere(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfilePlain)
+	org := w.newOrg(t, records.ProfilePlain)
 	all := hashes(t)
-	check(t, second(w.ImportUser(ctx, w.admin, User{Org: org, Name: "used"}, all["mosquitto"])))
-	check(t, second(w.ImportUser(ctx, w.admin, User{Org: org, Name: "unused"}, all["bcrypt"])))
-	check(t, second(w.Verify(ctx, userLogin(org, "used", "c", secret.New(moved)))))
-	wantCode(t, second(w.Verify(ctx, userLogin(org, "unused", "c", secret.New("x")))), errs.Unauthenticated)
+	check(t, second(w.Users.ImportUser(ctx, w.admin, records.User{Org: org, Name: "used"}, all["mosquitto"])))
+	check(t, second(w.Users.ImportUser(ctx, w.admin, records.User{Org: org, Name: "unused"}, all["bcrypt"])))
+	check(t, second(w.Verifier.Verify(ctx, userLogin(org, "used", "c", secret.New(moved)))))
+	wantCode(t, second(w.Verifier.Verify(ctx, userLogin(org, "unused", "c", secret.New("x")))), errs.Unauthenticated)
 	texts := []byte(w.log.String())
 	check(t, filepath.WalkDir(w.dir, func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -128,10 +130,10 @@ func TestImportedHashIsNowhere(t *testing.T) {
 func TestImportRefuses(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org, other := w.newOrg(t, ProfilePlain), w.newOrg(t, ProfilePlain)
+	org, other := w.newOrg(t, records.ProfilePlain), w.newOrg(t, records.ProfilePlain)
 	good := hashes(t)["mosquitto"]
-	add := func(a Actor, org auth.OrgID, name string, hash secret.String) error {
-		return second(w.ImportUser(ctx, a, User{Org: org, Name: name}, hash))
+	add := func(a iam.Actor, org auth.OrgID, name string, hash secret.String) error {
+		return second(w.Users.ImportUser(ctx, a, records.User{Org: org, Name: name}, hash))
 	}
 	for what, hash := range map[string]string{"nothing": "", "clear": moved, "md5": "$1$salt$hash", "dear": "$7$99999999$c2FsdA==$aGFzaGhhc2hoYXNoaGFzaA=="} {
 		err := add(w.admin, org, "ann", secret.New(hash))
@@ -147,38 +149,38 @@ func TestImportRefuses(t *testing.T) {
 	wantCode(t, add(w.admin, org, "ann", good), errs.Conflict)
 
 	// What is imported in one organisation is good in no other, nor for another name.
-	_, _, err := w.CreateUser(ctx, w.admin, User{Org: other, Name: "ann"})
+	_, _, err := w.Users.CreateUser(ctx, w.admin, records.User{Org: other, Name: "ann"})
 	check(t, err)
-	_, _, err = w.CreateUser(ctx, w.admin, User{Org: org, Name: "bob"})
+	_, _, err = w.Users.CreateUser(ctx, w.admin, records.User{Org: org, Name: "bob"})
 	check(t, err)
 	for _, c := range []auth.Credentials{userLogin(other, "ann", "c", secret.New(moved)), userLogin(org, "bob", "c", secret.New(moved)), userLogin(org, "nobody", "c", secret.New(moved))} {
-		wantCode(t, second(w.Verify(ctx, c)), errs.Unauthenticated)
+		wantCode(t, second(w.Verifier.Verify(ctx, c)), errs.Unauthenticated)
 	}
-	check(t, w.SetUserDisabled(ctx, w.admin, org, "ann", true))
-	wantCode(t, second(w.Verify(ctx, userLogin(org, "ann", "c", secret.New(moved)))), errs.Unauthenticated)
+	check(t, w.Users.SetUserDisabled(ctx, w.admin, org, "ann", true))
+	wantCode(t, second(w.Verifier.Verify(ctx, userLogin(org, "ann", "c", secret.New(moved)))), errs.Unauthenticated)
 	if _, _, imported := w.stored(t, org, "ann"); imported == nil {
 		t.Error("who is disabled was upgraded")
 	}
-	check(t, w.SetUserDisabled(ctx, w.admin, org, "ann", false))
-	fresh, err := w.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.User, ID: "ann"}, Rotation{})
+	check(t, w.Users.SetUserDisabled(ctx, w.admin, org, "ann", false))
+	fresh, err := w.Credentials.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.User, ID: "ann"}, credentials.Rotation{})
 	check(t, err)
-	wantCode(t, second(w.Verify(ctx, userLogin(org, "ann", "c", secret.New(moved)))), errs.Unauthenticated) // a new one takes its place
-	check(t, second(w.Verify(ctx, userLogin(org, "ann", "c", fresh))))
+	wantCode(t, second(w.Verifier.Verify(ctx, userLogin(org, "ann", "c", secret.New(moved)))), errs.Unauthenticated) // a new one takes its place
+	check(t, second(w.Verifier.Verify(ctx, userLogin(org, "ann", "c", fresh))))
 }
 
 // A check or an upgrade that cannot be made is a refusal, and leaves the hash.
 func TestImportedCannotBeChecked(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfilePlain)
-	check(t, second(w.ImportUser(ctx, w.admin, User{Org: org, Name: "ann"}, hashes(t)["mosquitto"])))
+	org := w.newOrg(t, records.ProfilePlain)
+	check(t, second(w.Users.ImportUser(ctx, w.admin, records.User{Org: org, Name: "ann"}, hashes(t)["mosquitto"])))
 	w.db.fail(errDisk)
-	wantCode(t, second(w.Verify(ctx, userLogin(org, "ann", "c", secret.New(moved)))), errs.Unavailable)
+	wantCode(t, second(w.Verifier.Verify(ctx, userLogin(org, "ann", "c", secret.New(moved)))), errs.Unavailable)
 	w.db.fail(nil)
 	w.importing <- struct{}{} // somebody else's turn
 	late, cancel := context.WithCancel(ctx)
 	cancel()
-	if err := users.TakeImported(late, w.usersPart, records.Claim{Principal: auth.Principal{Org: org, Kind: auth.User, ID: "ann"}, Token: secret.New(moved)}); !errors.Is(err, context.Canceled) {
+	if err := users.TakeImported(late, w.Users, records.Claim{Principal: auth.Principal{Org: org, Kind: auth.User, ID: "ann"}, Token: secret.New(moved)}); !errors.Is(err, context.Canceled) {
 		t.Errorf("waits for ever: %v", err)
 	}
 	<-w.importing
@@ -186,19 +188,19 @@ func TestImportedCannotBeChecked(t *testing.T) {
 		_, err := tx.ExecContext(ctx, `UPDATE mqtt_user SET imported = $1`, []byte("rubbish"))
 		return err
 	}))
-	wantCode(t, second(w.Verify(ctx, userLogin(org, "ann", "c", secret.New(moved)))), errs.Unavailable)
+	wantCode(t, second(w.Verifier.Verify(ctx, userLogin(org, "ann", "c", secret.New(moved)))), errs.Unavailable)
 }
 
 // Connections at the same time make one upgrade, and all are let in.
 func TestImportedAtOnce(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfilePlain)
-	check(t, second(w.ImportUser(ctx, w.admin, User{Org: org, Name: "ann"}, hashes(t)["mosquitto"])))
+	org := w.newOrg(t, records.ProfilePlain)
+	check(t, second(w.Users.ImportUser(ctx, w.admin, records.User{Org: org, Name: "ann"}, hashes(t)["mosquitto"])))
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
-			if _, err := w.Verify(ctx, userLogin(org, "ann", "c", secret.New(moved))); err != nil {
+			if _, err := w.Verifier.Verify(ctx, userLogin(org, "ann", "c", secret.New(moved))); err != nil {
 				t.Error(err)
 			}
 		})
@@ -220,16 +222,16 @@ func TestImportedAtOnce(t *testing.T) {
 func TestImportedPasswordIsPrepared(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfilePlain)
+	org := w.newOrg(t, records.ProfilePlain)
 	for name, tc := range map[string]struct {
 		password, prepared string
 		scram              bool
 	}{"roman": {"Ⅸ\u00adlives", "IXlives", true}, "bell": {"a\u0007b", "ab", false}} {
 		hash, err := bcrypt.GenerateFromPassword([]byte(tc.password), bcrypt.MinCost)
 		check(t, err)
-		check(t, second(w.ImportUser(ctx, w.admin, User{Org: org, Name: name}, secret.New(string(hash)))))
+		check(t, second(w.Users.ImportUser(ctx, w.admin, records.User{Org: org, Name: name}, secret.New(string(hash)))))
 		for range 2 {
-			check(t, second(w.Verify(ctx, userLogin(org, name, "c", secret.New(tc.password)))))
+			check(t, second(w.Verifier.Verify(ctx, userLogin(org, name, "c", secret.New(tc.password)))))
 		}
 		if err := w.scram(t, scramLogin(org, name), string(org)+"/"+name, tc.prepared); (err == nil) != tc.scram {
 			t.Errorf("%s: SCRAM: %v", name, err)

@@ -11,6 +11,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"pgregory.net/rapid"
@@ -20,12 +24,12 @@ import (
 // look like.
 type twin struct {
 	org     auth.OrgID
-	actor   Actor
+	actor   iam.Actor
 	devices map[string]secret.String // "type:id" → its present token
 	before  map[string]secret.String // … the one before, while that is good
 	teams   map[string]bool
 	runners map[string]secret.String // service account → the token of its API key
-	keys    map[string]Application
+	keys    map[string]records.Application
 	blocked map[string]bool
 	queue   int64 // the limit client.queue of the type; 0: none is set
 }
@@ -63,10 +67,10 @@ func TestOrganisationsNeverMeetInBulk(t *testing.T) {
 
 func newTwin(t *testing.T, w *world) *twin {
 	t.Helper()
-	org := w.newOrg(t, ProfileIoT2)
-	w.newType(t, org, "t", ClassDevice)
+	org := w.newOrg(t, records.ProfileIoT2)
+	w.newType(t, org, "t", records.ClassDevice)
 	p, _ := w.newApplication(t, org)
-	return &twin{org: org, actor: Actor{Principal: p.Principal()}, devices: map[string]secret.String{}, before: map[string]secret.String{}, teams: map[string]bool{}, runners: map[string]secret.String{}, keys: map[string]Application{}, blocked: map[string]bool{}}
+	return &twin{org: org, actor: iam.Actor{Principal: p.Principal()}, devices: map[string]secret.String{}, before: map[string]secret.String{}, teams: map[string]bool{}, runners: map[string]secret.String{}, keys: map[string]records.Application{}, blocked: map[string]bool{}}
 }
 
 // do makes a change with the organisation's own API key, and checks that it
@@ -82,7 +86,7 @@ func (t *twin) do(ctx context.Context, w *world, what, id string) error {
 	case "service", "shut":
 		return t.doService(ctx, w, what, id)
 	case "overlap":
-		token, err = w.RotateToken(ctx, t.actor, who, Rotation{Overlap: time.Hour})
+		token, err = w.Credentials.RotateToken(ctx, t.actor, who, credentials.Rotation{Overlap: time.Hour})
 		if _, two := t.before[id]; two {
 			return want(err, errs.Conflict)
 		}
@@ -90,13 +94,13 @@ func (t *twin) do(ctx context.Context, w *world, what, id string) error {
 			t.before[id], t.devices[id] = t.devices[id], token
 		}
 	case "retire":
-		err = w.RetireToken(ctx, t.actor, who)
+		err = w.Credentials.RetireToken(ctx, t.actor, who)
 		if _, two := t.before[id]; there && !two {
 			return want(err, errs.Conflict)
 		}
 		delete(t.before, id)
 	case "create":
-		_, token, err = w.CreateDevice(ctx, t.actor, Device{Org: t.org, Type: "t", ID: id})
+		_, token, err = w.Devices.CreateDevice(ctx, t.actor, records.Device{Org: t.org, Type: "t", ID: id})
 		if there {
 			return want(err, errs.Conflict)
 		}
@@ -106,20 +110,20 @@ func (t *twin) do(ctx context.Context, w *world, what, id string) error {
 		if t.queue = int64(len(id)) * 7; len(t.devices) > 0 {
 			t.queue = 3
 		}
-		_, err = w.SetTypeLimits(ctx, t.actor, t.org, "t", map[string]any{"client.queue": t.queue})
+		_, err = w.Limits.SetTypeLimits(ctx, t.actor, t.org, "t", map[string]any{"client.queue": t.queue})
 		return err
 	case "rotate":
-		token, err = w.RotateToken(ctx, t.actor, auth.Principal{Org: t.org, Kind: auth.Device, ID: "t:" + id}, Rotation{})
+		token, err = w.Credentials.RotateToken(ctx, t.actor, auth.Principal{Org: t.org, Kind: auth.Device, ID: "t:" + id}, credentials.Rotation{})
 		if there && err == nil {
 			t.devices[id] = token
 			delete(t.before, id)
 		}
 	case "delete":
-		err = w.DeleteDevice(ctx, t.actor, t.org, "t", id)
+		err = w.Devices.DeleteDevice(ctx, t.actor, t.org, "t", id)
 		delete(t.devices, id)
 		delete(t.before, id)
 	default:
-		err = w.SetDeviceDisabled(ctx, t.actor, t.org, "t", id, what == "disable")
+		err = w.Devices.SetDeviceDisabled(ctx, t.actor, t.org, "t", id, what == "disable")
 		t.blocked[id] = what == "disable"
 	}
 	if !there {
@@ -130,11 +134,11 @@ func (t *twin) do(ctx context.Context, w *world, what, id string) error {
 
 func (t *twin) doTeam(ctx context.Context, w *world, what, id string) error {
 	if what == "team" {
-		_, err := w.PutTeam(ctx, t.actor, Team{Org: t.org, ID: id, Role: "member"})
+		_, err := w.Members.PutTeam(ctx, t.actor, records.Team{Org: t.org, ID: id, Role: "member"})
 		t.teams[id] = true
 		return err
 	}
-	err := w.DeleteTeam(ctx, t.actor, t.org, id)
+	err := w.Members.DeleteTeam(ctx, t.actor, t.org, id)
 	if !t.teams[id] {
 		return want(err, errs.NotFound)
 	}
@@ -147,7 +151,7 @@ func (t *twin) doTeam(ctx context.Context, w *world, what, id string) error {
 func (t *twin) doService(ctx context.Context, w *world, what, id string) error {
 	_, there := t.keys[id]
 	if what == "shut" {
-		err := w.SetServiceDisabled(ctx, t.actor, t.org, id, true)
+		err := w.Members.SetServiceDisabled(ctx, t.actor, t.org, id, true)
 		if !there {
 			return want(err, errs.NotFound)
 		}
@@ -156,15 +160,15 @@ func (t *twin) doService(ctx context.Context, w *world, what, id string) error {
 	}
 	if there {
 		delete(t.runners, id)
-		return w.SetServiceDisabled(ctx, t.actor, t.org, id, true)
+		return w.Members.SetServiceDisabled(ctx, t.actor, t.org, id, true)
 	}
-	if _, err := w.PutService(ctx, t.actor, Service{Org: t.org, ID: id, Role: "member"}); errs.CodeOf(err) != errs.Denied {
+	if _, err := w.Members.PutService(ctx, t.actor, records.Service{Org: t.org, ID: id, Role: "member"}); errs.CodeOf(err) != errs.Denied {
 		return fmt.Errorf("an API key makes a service account: %v", err)
 	}
-	if _, err := w.PutService(ctx, w.system(), Service{Org: t.org, ID: id, Role: "member"}); err != nil {
+	if _, err := w.Members.PutService(ctx, w.system(), records.Service{Org: t.org, ID: id, Role: "member"}); err != nil {
 		return err
 	}
-	p, token, err := w.CreateApplication(ctx, w.system(), Application{Org: t.org, Maker: auth.Principal{Kind: auth.Service, ID: id}})
+	p, token, err := w.Applications.CreateApplication(ctx, w.system(), records.Application{Org: t.org, Maker: auth.Principal{Kind: auth.Service, ID: id}})
 	t.keys[id], t.runners[id] = p, token
 	return err
 }
@@ -179,7 +183,7 @@ func want(err error, code errs.Code) error {
 // same checks that the organisation is as it should be, and that the tokens of
 // the other are of no use in it.
 func (t *twin) same(ctx context.Context, w *world, other *twin) error {
-	list, _, err := w.Devices(ctx, t.actor, t.org, DeviceFilter{}, Page{})
+	list, _, err := w.Devices.Devices(ctx, t.actor, t.org, devices.DeviceFilter{}, iam.Page{})
 	if err != nil {
 		return err
 	}
@@ -189,7 +193,7 @@ func (t *twin) same(ctx context.Context, w *world, other *twin) error {
 	}
 	for id, token := range t.devices {
 		want = append(want, id)
-		g, err := w.Verify(ctx, deviceLogin(t.org, "t:"+id, token))
+		g, err := w.Verifier.Verify(ctx, deviceLogin(t.org, "t:"+id, token))
 		if err == nil {
 			if l := g.Limits(quota.Limits{}); l.Get(quota.ClientQueue) != t.queue {
 				return fmt.Errorf("device %s has a queue of %d, want %d", id, l.Get(quota.ClientQueue), t.queue)
@@ -198,7 +202,7 @@ func (t *twin) same(ctx context.Context, w *world, other *twin) error {
 		if (err == nil) == t.blocked[id] {
 			return fmt.Errorf("device %s, disabled %v: %v", id, t.blocked[id], err)
 		}
-		if _, err := w.Verify(ctx, deviceLogin(other.org, "t:"+id, token)); err == nil {
+		if _, err := w.Verifier.Verify(ctx, deviceLogin(other.org, "t:"+id, token)); err == nil {
 			return fmt.Errorf("the token of %s is good in another organisation", id)
 		}
 	}
@@ -212,28 +216,28 @@ func (t *twin) same(ctx context.Context, w *world, other *twin) error {
 // sameTokens checks the tokens from before, the report of tokens, and the teams.
 func (t *twin) sameTokens(ctx context.Context, w *world, other *twin) error {
 	for id, token := range t.before {
-		if _, err := w.Verify(ctx, deviceLogin(t.org, "t:"+id, token)); (err == nil) == t.blocked[id] {
+		if _, err := w.Verifier.Verify(ctx, deviceLogin(t.org, "t:"+id, token)); (err == nil) == t.blocked[id] {
 			return fmt.Errorf("device %s with the token before, disabled %v: %v", id, t.blocked[id], err)
 		}
-		if _, err := w.Verify(ctx, deviceLogin(other.org, "t:"+id, token)); err == nil {
+		if _, err := w.Verifier.Verify(ctx, deviceLogin(other.org, "t:"+id, token)); err == nil {
 			return fmt.Errorf("the token before of %s is good in another organisation", id)
 		}
 	}
 	for id, p := range t.keys {
 		token, open := t.runners[id]
-		_, err := w.ApplicationActor(ctx, p.Key, token, "")
+		_, err := w.Verifier.ApplicationActor(ctx, p.Key, token, "")
 		if (err == nil) != open {
 			return fmt.Errorf("the API key of service account %s, which is open %v: %v", id, open, err)
 		}
-		if _, err := w.DeviceType(ctx, Actor{Principal: p.Principal()}, other.org, "t"); errs.CodeOf(err) != errs.NotFound {
+		if _, err := w.Devices.DeviceType(ctx, iam.Actor{Principal: p.Principal()}, other.org, "t"); errs.CodeOf(err) != errs.NotFound {
 			return fmt.Errorf("%s sees another organisation: %v", p.Key, err)
 		}
 	}
-	teams, err := w.Teams(ctx, t.actor, t.org)
+	teams, err := w.Members.Teams(ctx, t.actor, t.org)
 	if err != nil || len(teams) != len(t.teams) {
 		return fmt.Errorf("organisation has %d teams, want %d: %v", len(teams), len(t.teams), err)
 	}
-	report, _, err := w.Credentials(ctx, t.actor, t.org, CredentialFilter{Kind: auth.Device}, Page{})
+	report, _, err := w.Credentials.Credentials(ctx, t.actor, t.org, credentials.CredentialFilter{Kind: auth.Device}, iam.Page{})
 	if err != nil || len(report) != len(t.devices) {
 		return fmt.Errorf("the report has %d devices, want %d: %v", len(report), len(t.devices), err)
 	}
@@ -246,52 +250,69 @@ func (t *twin) sameTokens(ctx context.Context, w *world, other *twin) error {
 }
 
 // trespass tries everything in an organisation that is not a's.
-func trespass(ctx context.Context, rt *rapid.T, w *world, a Actor, org auth.OrgID) {
+func trespass(ctx context.Context, rt *rapid.T, w *world, a iam.Actor, org auth.OrgID) {
 	tries := map[string]func() error{
-		"org":         func() error { _, err := w.Org(ctx, a, org); return err },
-		"types":       func() error { _, _, err := w.DeviceTypes(ctx, a, org, TypeFilter{}, Page{}); return err },
-		"type":        func() error { _, err := w.DeviceType(ctx, a, org, "t"); return err },
-		"limits":      func() error { _, err := w.OrgLimits(ctx, a, org); return err },
-		"type limits": func() error { _, err := w.TypeLimits(ctx, a, org, "t"); return err },
-		"limit": func() error {
-			_, err := w.SetTypeLimits(ctx, a, org, "t", map[string]any{"client.queue": 1})
+		"org": func() error { _, err := w.Orgs.Org(ctx, a, org); return err },
+		"types": func() error {
+			_, _, err := w.Devices.DeviceTypes(ctx, a, org, devices.TypeFilter{}, iam.Page{})
 			return err
 		},
-		"devices":      func() error { _, _, err := w.Devices(ctx, a, org, DeviceFilter{}, Page{}); return err },
-		"device":       func() error { _, err := w.Device(ctx, a, org, "t", "a"); return err },
-		"certificates": func() error { _, err := w.Certificates(ctx, a, org, "t", "a"); return err },
-		"applications": func() error { _, _, err := w.Applications(ctx, a, org, Page{}); return err },
-		"users":        func() error { _, _, err := w.Users(ctx, a, org, Page{}); return err },
-		"create":       func() error { _, _, err := w.CreateDevice(ctx, a, Device{Org: org, Type: "t", ID: "a"}); return err },
+		"type":        func() error { _, err := w.Devices.DeviceType(ctx, a, org, "t"); return err },
+		"limits":      func() error { _, err := w.Limits.OrgLimits(ctx, a, org); return err },
+		"type limits": func() error { _, err := w.Limits.TypeLimits(ctx, a, org, "t"); return err },
+		"limit": func() error {
+			_, err := w.Limits.SetTypeLimits(ctx, a, org, "t", map[string]any{"client.queue": 1})
+			return err
+		},
+		"devices": func() error {
+			_, _, err := w.Devices.Devices(ctx, a, org, devices.DeviceFilter{}, iam.Page{})
+			return err
+		},
+		"device":       func() error { _, err := w.Devices.Device(ctx, a, org, "t", "a"); return err },
+		"certificates": func() error { _, err := w.Certificates.Certificates(ctx, a, org, "t", "a"); return err },
+		"applications": func() error { _, _, err := w.Applications.Applications(ctx, a, org, iam.Page{}); return err },
+		"users":        func() error { _, _, err := w.Users.Users(ctx, a, org, iam.Page{}); return err },
+		"create": func() error {
+			_, _, err := w.Devices.CreateDevice(ctx, a, records.Device{Org: org, Type: "t", ID: "a"})
+			return err
+		},
 		"rotate": func() error {
-			_, err := w.RotateToken(ctx, a, auth.Principal{Org: org, Kind: auth.Device, ID: "t:a"}, Rotation{})
+			_, err := w.Credentials.RotateToken(ctx, a, auth.Principal{Org: org, Kind: auth.Device, ID: "t:a"}, credentials.Rotation{})
 			return err
 		},
 		"overlap": func() error {
-			_, err := w.RotateToken(ctx, a, auth.Principal{Org: org, Kind: auth.Device, ID: "t:a"}, Rotation{Overlap: time.Hour})
+			_, err := w.Credentials.RotateToken(ctx, a, auth.Principal{Org: org, Kind: auth.Device, ID: "t:a"}, credentials.Rotation{Overlap: time.Hour})
 			return err
 		},
-		"retire": func() error { return w.RetireToken(ctx, a, auth.Principal{Org: org, Kind: auth.Device, ID: "t:a"}) },
-		"expiry": func() error {
-			return w.SetTokenExpiry(ctx, a, auth.Principal{Org: org, Kind: auth.Device, ID: "t:a"}, time.Time{})
+		"retire": func() error {
+			return w.Credentials.RetireToken(ctx, a, auth.Principal{Org: org, Kind: auth.Device, ID: "t:a"})
 		},
-		"report":   func() error { _, _, err := w.Credentials(ctx, a, org, CredentialFilter{}, Page{}); return err },
-		"team":     func() error { _, err := w.Team(ctx, a, org, "a"); return err },
-		"teams":    func() error { _, err := w.Teams(ctx, a, org); return err },
-		"services": func() error { _, err := w.Services(ctx, a, org); return err },
-		"service":  func() error { _, err := w.Service(ctx, a, org, "a"); return err },
-		"shut":     func() error { return w.SetServiceDisabled(ctx, a, org, "a", true) },
-		"put team": func() error { _, err := w.PutTeam(ctx, a, Team{Org: org, ID: "a", Role: "member"}); return err },
-		"disband":  func() error { return w.DeleteTeam(ctx, a, org, "a") },
-		"delete":   func() error { return w.DeleteDevice(ctx, a, org, "t", "a") },
-		"disable":  func() error { return w.SetDeviceDisabled(ctx, a, org, "t", "a", true) },
-		"enrol":    func() error { _, err := w.CreateEnrolment(ctx, a, org, "t", "a", 0); return err },
+		"expiry": func() error {
+			return w.Credentials.SetTokenExpiry(ctx, a, auth.Principal{Org: org, Kind: auth.Device, ID: "t:a"}, time.Time{})
+		},
+		"report": func() error {
+			_, _, err := w.Credentials.Credentials(ctx, a, org, credentials.CredentialFilter{}, iam.Page{})
+			return err
+		},
+		"team":     func() error { _, err := w.Members.Team(ctx, a, org, "a"); return err },
+		"teams":    func() error { _, err := w.Members.Teams(ctx, a, org); return err },
+		"services": func() error { _, err := w.Members.Services(ctx, a, org); return err },
+		"service":  func() error { _, err := w.Members.Service(ctx, a, org, "a"); return err },
+		"shut":     func() error { return w.Members.SetServiceDisabled(ctx, a, org, "a", true) },
+		"put team": func() error {
+			_, err := w.Members.PutTeam(ctx, a, records.Team{Org: org, ID: "a", Role: "member"})
+			return err
+		},
+		"disband": func() error { return w.Members.DeleteTeam(ctx, a, org, "a") },
+		"delete":  func() error { return w.Devices.DeleteDevice(ctx, a, org, "t", "a") },
+		"disable": func() error { return w.Devices.SetDeviceDisabled(ctx, a, org, "t", "a", true) },
+		"enrol":   func() error { _, err := w.Enrolment.CreateEnrolment(ctx, a, org, "t", "a", 0); return err },
 	}
 	name := rapid.SampledFrom(slices.Sorted(maps.Keys(tries))).Draw(rt, "try")
 	if err := want(tries[name](), errs.NotFound); err != nil {
 		rt.Fatalf("%s: %v", name, err)
 	}
-	if orgs, _, err := w.Orgs(ctx, a, Page{}); err != nil || len(orgs) != 1 || orgs[0].ID == org {
+	if orgs, _, err := w.Orgs.Orgs(ctx, a, iam.Page{}); err != nil || len(orgs) != 1 || orgs[0].ID == org {
 		rt.Fatalf("sees %v %v", orgs, err)
 	}
 }

@@ -7,8 +7,11 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/idempotency"
+	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -16,35 +19,35 @@ import (
 // change was made: it is on the record under the number of the request.
 func TestRepeatableAfterCrash(t *testing.T) {
 	w := newWorld(t)
-	ctx, org := t.Context(), w.newOrg(t, ProfilePlain)
-	as := func(request string) Actor {
+	ctx, org := t.Context(), w.newOrg(t, records.ProfilePlain)
+	as := func(request string) iam.Actor {
 		a := w.admin
 		a.RequestID = request
 		return a
 	}
 	begin := func(request, key string) ([]byte, error) {
-		return w.BeginRepeatable(ctx, as(request), Repeatable{Org: org, Key: key, Asked: []byte("x")})
+		return w.Idempotency.BeginRepeatable(ctx, as(request), idempotency.Repeatable{Org: org, Key: key, Asked: []byte("x")})
 	}
 	for _, key := range []string{"done", "not done"} {
 		if answer, err := begin("1 "+key, key); answer != nil || err != nil {
 			t.Fatal(answer, err)
 		}
-		if _, err := begin("2 "+key, key); !errors.Is(err, ErrAtWork) || errs.CodeOf(err) != errs.Conflict {
+		if _, err := begin("2 "+key, key); !errors.Is(err, idempotency.ErrAtWork) || errs.CodeOf(err) != errs.Conflict {
 			t.Errorf("while it is carried out: %v", err)
 		}
 	}
-	_, _, err := w.CreateUser(ctx, as("1 done"), User{Org: org, Name: "ann"})
+	_, _, err := w.Users.CreateUser(ctx, as("1 done"), records.User{Org: org, Name: "ann"})
 	check(t, err)
 	w.clock.move(idempotency.AtWork)
-	if _, err := begin("3", "done"); errs.CodeOf(err) != errs.Conflict || errors.Is(err, ErrAtWork) {
+	if _, err := begin("3", "done"); errs.CodeOf(err) != errs.Conflict || errors.Is(err, idempotency.ErrAtWork) {
 		t.Errorf("it would be done twice: %v", err)
 	}
 	if answer, err := begin("4", "not done"); answer != nil || err != nil {
 		t.Errorf("it is not done at all: %q, %v", answer, err)
 	}
-	q := Repeatable{Org: org, Key: "not done", Asked: []byte("x")}
-	check(t, w.EndRepeatable(ctx, as("1 not done"), q, []byte("late"), false)) // of the one that is over
-	check(t, w.EndRepeatable(ctx, as("4"), q, []byte("the answer"), false))
+	q := idempotency.Repeatable{Org: org, Key: "not done", Asked: []byte("x")}
+	check(t, w.Idempotency.EndRepeatable(ctx, as("1 not done"), q, []byte("late"), false)) // of the one that is over
+	check(t, w.Idempotency.EndRepeatable(ctx, as("4"), q, []byte("the answer"), false))
 	if answer, err := begin("5", "not done"); string(answer) != "the answer" || err != nil {
 		t.Errorf("%q, %v", answer, err)
 	}
@@ -58,15 +61,15 @@ func TestRepeatableAfterCrash(t *testing.T) {
 // nowhere in clear.
 func TestKeptAnswerIsForTheSameRights(t *testing.T) {
 	w := newWorld(t)
-	ctx, org := t.Context(), w.newOrg(t, ProfilePlain)
+	ctx, org := t.Context(), w.newOrg(t, records.ProfilePlain)
 	w.newPerson(t, "ann")
 	ann := w.join(t, org, "ann", "manager")
 	ann.RequestID = "1"
-	q := Repeatable{Org: org, Key: "k", Asked: []byte("x")}
-	_, err := w.BeginRepeatable(ctx, ann, q)
+	q := idempotency.Repeatable{Org: org, Key: "k", Asked: []byte("x")}
+	_, err := w.Idempotency.BeginRepeatable(ctx, ann, q)
 	check(t, err)
-	check(t, w.EndRepeatable(ctx, ann, q, []byte("the secret answer"), false))
-	if answer, err := w.BeginRepeatable(ctx, ann, q); string(answer) != "the secret answer" || err != nil {
+	check(t, w.Idempotency.EndRepeatable(ctx, ann, q, []byte("the secret answer"), false))
+	if answer, err := w.Idempotency.BeginRepeatable(ctx, ann, q); string(answer) != "the secret answer" || err != nil {
 		t.Errorf("%q, %v", answer, err)
 	}
 	check(t, w.db.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
@@ -79,13 +82,13 @@ func TestKeptAnswerIsForTheSameRights(t *testing.T) {
 	}))
 	scoped := ann
 	scoped.Scoped = true
-	if answer, err := w.BeginRepeatable(ctx, scoped, q); answer != nil || err != nil {
+	if answer, err := w.Idempotency.BeginRepeatable(ctx, scoped, q); answer != nil || err != nil {
 		t.Errorf("what works in ann's name: %q, %v", answer, err)
 	}
 	role := rbac.Reader
-	_, err = w.SetMember(ctx, w.admin, org, "ann", MemberChange{Role: &role})
+	_, err = w.Members.SetMember(ctx, w.admin, org, "ann", members.MemberChange{Role: &role})
 	check(t, err)
-	if answer, err := w.BeginRepeatable(ctx, ann, q); answer != nil || errs.CodeOf(err) != errs.Denied {
+	if answer, err := w.Idempotency.BeginRepeatable(ctx, ann, q); answer != nil || errs.CodeOf(err) != errs.Denied {
 		t.Errorf("with fewer rights: %q, %v", answer, err)
 	}
 }

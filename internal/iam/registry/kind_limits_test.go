@@ -5,6 +5,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/limits"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -13,7 +14,7 @@ import (
 // rateOf returns how many messages a second somebody may send who connects so.
 func (h *held) rateOf(t *testing.T, c auth.Credentials) (int64, error) {
 	t.Helper()
-	g, err := h.Verify(t.Context(), c)
+	g, err := h.Verifier.Verify(t.Context(), c)
 	if err != nil {
 		return 0, err
 	}
@@ -27,9 +28,9 @@ func TestKindLimits(t *testing.T) {
 	h := newHeld(t)
 	ctx := t.Context()
 	h.withoutLimits(t, h.org)
-	h.newType(t, h.org, "gw", ClassGateway)
-	gateway := h.newDevice(t, Device{Org: h.org, Type: "gw", ID: "g", Class: ClassGateway})
-	device := h.newDevice(t, Device{Org: h.org, Type: "t", ID: "limited"})
+	h.newType(t, h.org, "gw", records.ClassGateway)
+	gateway := h.newDevice(t, records.Device{Org: h.org, Type: "gw", ID: "g", Class: records.ClassGateway})
+	device := h.newDevice(t, records.Device{Org: h.org, Type: "t", ID: "limited"})
 	rate := func() (of [3]int64) {
 		t.Helper()
 		for i, c := range []func() (int64, error){
@@ -49,7 +50,7 @@ func TestKindLimits(t *testing.T) {
 	}
 	set := func(typ string, value any) {
 		t.Helper()
-		check(t, second(h.SetTypeLimits(ctx, h.admin, h.org, typ, map[string]any{"client.message_rate": value})))
+		check(t, second(h.Limits.SetTypeLimits(ctx, h.admin, h.org, typ, map[string]any{"client.message_rate": value})))
 	}
 	base := quota.Defaults()
 	most := base.Get(quota.ClientMessageRate)
@@ -67,27 +68,27 @@ func TestKindLimits(t *testing.T) {
 		t.Errorf("the type has its own: %v", got)
 	}
 	set("t", nil)
-	check(t, second(h.PresetLimits(ctx, h.admin, h.org, "watson-standard")))
+	check(t, second(h.Limits.PresetLimits(ctx, h.admin, h.org, "watson-standard")))
 	if got := rate(); got != [3]int64{10, 100, 20} {
 		t.Errorf("preset: %v", got)
 	}
-	l, err := h.TypeLimits(ctx, h.admin, h.org, "t")
+	l, err := h.Limits.TypeLimits(ctx, h.admin, h.org, "t")
 	check(t, err)
 	holds := l.Effective(base)
 	if l.Type != (quota.Limits{}) || holds.Get(quota.ClientMessageRate) != 10 || holds.Get(quota.ClientInflight) != 10 || holds.Get(quota.OrgMessageRate) != 6000 {
 		t.Errorf("shown: %+v", l)
 	}
-	wantCode(t, second(h.PresetLimits(ctx, h.admin, h.org, "x")), errs.NotFound)
-	wantCode(t, second(h.PresetLimits(ctx, h.member, h.org, "watson-standard")), errs.Denied)
-	wantCode(t, second(h.SetTypeLimits(ctx, h.admin, h.org, "(devices)", map[string]any{"org.queue": 1000})), errs.Invalid)
-	wantCode(t, second(h.SetTypeLimits(ctx, h.admin, h.org, "(others)", map[string]any{"client.queue": 1000})), errs.NotFound)
-	wantCode(t, second(ParseKind("others")), errs.NotFound)
+	wantCode(t, second(h.Limits.PresetLimits(ctx, h.admin, h.org, "x")), errs.NotFound)
+	wantCode(t, second(h.Limits.PresetLimits(ctx, h.member, h.org, "watson-standard")), errs.Denied)
+	wantCode(t, second(h.Limits.SetTypeLimits(ctx, h.admin, h.org, "(devices)", map[string]any{"org.queue": 1000})), errs.Invalid)
+	wantCode(t, second(h.Limits.SetTypeLimits(ctx, h.admin, h.org, "(others)", map[string]any{"client.queue": 1000})), errs.NotFound)
+	wantCode(t, second(limits.ParseKind("others")), errs.NotFound)
 }
 
 // withoutLimits unsets the limits that a new organisation has.
 func (w *world) withoutLimits(t *testing.T, org auth.OrgID) {
 	t.Helper()
-	check(t, second(w.PresetLimits(t.Context(), w.admin, org, quota.Installation)))
+	check(t, second(w.Limits.PresetLimits(t.Context(), w.admin, org, quota.Installation)))
 }
 
 // A new organisation has the limits that its clients had on the Watson IoT Platform, if
@@ -98,14 +99,14 @@ func TestLimitsOfNewOrganisations(t *testing.T) {
 	ctx := t.Context()
 	base := quota.Defaults()
 	for profile, want := range map[string][4]int64{
-		ProfileIoT2:  {10, 100, 20, 6000},
-		ProfilePlain: {50_000, 50_000, 50_000, 500_000},
-		ProfileHome:  {50_000, 50_000, 50_000, 500_000},
+		records.ProfileIoT2:  {10, 100, 20, 6000},
+		records.ProfilePlain: {50_000, 50_000, 50_000, 500_000},
+		records.ProfileHome:  {50_000, 50_000, 50_000, 500_000},
 	} {
 		org := w.newOrg(t, profile)
 		var got [4]int64
 		for i, kind := range []string{limits.OfDevices, limits.OfGateways, limits.OfApplications} {
-			l, err := w.TypeLimits(ctx, w.admin, org, kind)
+			l, err := w.Limits.TypeLimits(ctx, w.admin, org, kind)
 			check(t, err)
 			holds := l.Effective(base)
 			got[i], got[3] = holds.Get(quota.ClientMessageRate), holds.Get(quota.OrgMessageRate)
@@ -118,7 +119,7 @@ func TestLimitsOfNewOrganisations(t *testing.T) {
 		}
 	}
 	org, token := w.simple(t)
-	g, err := w.Verify(ctx, deviceLogin(org, "t:d", token))
+	g, err := w.Verifier.Verify(ctx, deviceLogin(org, "t:d", token))
 	check(t, err)
 	if l := g.Limits(base); l.Get(quota.ClientMessageRate) != 10 || l.Get(quota.ClientInflight) != 10 {
 		t.Errorf("its first device: %v", l.Map())
@@ -132,13 +133,13 @@ func TestLimitsOfNewOrganisations(t *testing.T) {
 		return err
 	}))
 	w.withoutLimits(t, org)
-	l, err := w.TypeLimits(ctx, w.admin, org, "t")
-	if check(t, err); l != (Limits{}) {
+	l, err := w.Limits.TypeLimits(ctx, w.admin, org, "t")
+	if check(t, err); l != (limits.Limits{}) {
 		t.Errorf("without them: %+v", l)
 	}
 	first, err := w.Bootstrap(ctx)
 	check(t, err)
-	if l, err := w.TypeLimits(ctx, w.admin, first.Org.ID, first.Device.Type); err != nil || l != (Limits{}) {
+	if l, err := w.Limits.TypeLimits(ctx, w.admin, first.Org.ID, first.Device.Type); err != nil || l != (limits.Limits{}) {
 		t.Errorf("the organisation of the first start: %+v, %v", l, err)
 	}
 }

@@ -12,9 +12,11 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/test/mailbox"
@@ -31,34 +33,34 @@ func (w *world) withMail(t *testing.T) *mailbox.Server {
 	ctx, stop := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	all.Go(func() { w.core.Post.Run(ctx) })
-	all.Go(func() { w.AnswerForgotten(ctx) })
+	all.Go(func() { w.People.AnswerForgotten(ctx) })
 	t.Cleanup(func() { stop(); all.Wait() })
 	return s
 }
 
 // ann is a person who has a password and has confirmed her address.
-func (w *world) ann(t *testing.T) (Actor, *mailbox.Server) {
+func (w *world) ann(t *testing.T) (iam.Actor, *mailbox.Server) {
 	t.Helper()
 	s := w.withMail(t)
-	_, a, err := w.SignIn(t.Context(), w.bootstrapped(t).ConsoleCode, "192.0.2.7:1", "test/1.0")
+	_, a, err := w.People.SignIn(t.Context(), w.bootstrapped(t).ConsoleCode, "192.0.2.7:1", "test/1.0")
 	check(t, err)
 	w.confirm(t, s, a, annsEmail)
-	check(t, w.SetPassword(t.Context(), a, secret.String{}, secret.New(annsPassword)))
+	check(t, w.People.SetPassword(t.Context(), a, secret.String{}, secret.New(annsPassword)))
 	w.subject(t, s, annsEmail, "Your password was changed")
 	return a, s
 }
 
 // confirm gives a person an address, with the code that is sent there.
-func (w *world) confirm(t *testing.T, s *mailbox.Server, a Actor, email string) {
+func (w *world) confirm(t *testing.T, s *mailbox.Server, a iam.Actor, email string) {
 	t.Helper()
 	n := len(s.All(email))
-	p, err := w.SetMe(t.Context(), a, PersonChange{Email: &email, Present: secret.New(annsPassword)})
+	p, err := w.People.SetMe(t.Context(), a, people.PersonChange{Email: &email, Present: secret.New(annsPassword)})
 	check(t, err)
 	if p.Email == email && p.Confirmed {
 		t.Fatalf("%s holds before it is confirmed", email)
 	}
 	code := s.Next(t, email, n).Code()
-	p, err = w.ConfirmAddress(t.Context(), a, secret.New(strings.ToLower(code)))
+	p, err = w.People.ConfirmAddress(t.Context(), a, secret.New(strings.ToLower(code)))
 	check(t, err)
 	if p.Email != email || !p.Confirmed {
 		t.Fatalf("%+v", p)
@@ -125,9 +127,9 @@ func TestAddressIsConfirmed(t *testing.T) {
 	ctx := t.Context()
 	bob := w.newPerson(t, "bob")
 	taken := annsEmail
-	check(t, second(w.SetMe(ctx, bob, PersonChange{Email: &taken}))) // there is no mail server yet
+	check(t, second(w.People.SetMe(ctx, bob, people.PersonChange{Email: &taken}))) // there is no mail server yet
 	a, s := w.ann(t)
-	if p, err := w.Person(ctx, bob, "bob"); err != nil || p.Email != "" {
+	if p, err := w.People.Person(ctx, bob, "bob"); err != nil || p.Email != "" {
 		t.Errorf("who never confirmed has it still: %+v %v", p, err)
 	}
 	if w.sentTo(t, "bob") != 0 {
@@ -136,27 +138,27 @@ func TestAddressIsConfirmed(t *testing.T) {
 	check(t, third(w.logIn(ctx, annsPassword, "", "192.0.2.7:1")))
 
 	moved := "ann@example.net"
-	wantCode(t, second(w.SetMe(ctx, a, PersonChange{Email: &moved})), errs.Denied) // without the password
-	wantCode(t, second(w.SetMe(ctx, a, PersonChange{Email: &moved, Present: secret.New("x")})), errs.Denied)
+	wantCode(t, second(w.People.SetMe(ctx, a, people.PersonChange{Email: &moved})), errs.Denied) // without the password
+	wantCode(t, second(w.People.SetMe(ctx, a, people.PersonChange{Email: &moved, Present: secret.New("x")})), errs.Denied)
 	w.confirm(t, s, a, moved)
 	l := w.subject(t, s, annsEmail, "Your e-mail address was changed")
 	if strings.Contains(l.Text, moved) {
 		t.Error("the old address is told the new one")
 	}
-	if waits, err := w.Pending(ctx, a); err != nil || waits != nil {
+	if waits, err := w.People.Pending(ctx, a); err != nil || waits != nil {
 		t.Errorf("%+v %v", waits, err)
 	}
-	wantCode(t, second(w.ConfirmAddress(ctx, a, secret.New("ABCD-EFGH"))), errs.Denied)
-	wantCode(t, second(w.ConfirmAddress(ctx, systemActor("x"), secret.String{})), errs.Denied)
+	wantCode(t, second(w.People.ConfirmAddress(ctx, a, secret.New("ABCD-EFGH"))), errs.Denied)
+	wantCode(t, second(w.People.ConfirmAddress(ctx, systemActor("x"), secret.String{})), errs.Denied)
 
 	// Another's code is nobody else's, and an address that somebody proved stays theirs.
 	n := len(s.All(moved))
-	check(t, second(w.SetMe(ctx, bob, PersonChange{Email: &moved})))
+	check(t, second(w.People.SetMe(ctx, bob, people.PersonChange{Email: &moved})))
 	code := s.Next(t, moved, n).Code()
-	wantCode(t, second(w.ConfirmAddress(ctx, a, secret.New(code))), errs.Denied)
-	wantCode(t, second(w.ConfirmAddress(ctx, bob, secret.New(code))), errs.Invalid)
+	wantCode(t, second(w.People.ConfirmAddress(ctx, a, secret.New(code))), errs.Denied)
+	wantCode(t, second(w.People.ConfirmAddress(ctx, bob, secret.New(code))), errs.Invalid)
 	w.clock.move(people.AddressCodeLife)
-	wantCode(t, second(w.ConfirmAddress(ctx, bob, secret.New(code))), errs.Denied)
+	wantCode(t, second(w.People.ConfirmAddress(ctx, bob, secret.New(code))), errs.Denied)
 }
 
 // sentTo returns how many letters a person was sent.
@@ -171,13 +173,13 @@ func (w *world) sentTo(t *testing.T, person string) (n int) {
 func TestForgottenPassword(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	wantCode(t, w.ForgotPassword(ctx, annsEmail, home1), errs.NotFound) // there is no mail server
+	wantCode(t, w.People.ForgotPassword(ctx, annsEmail, home1), errs.NotFound) // there is no mail server
 	a, s := w.ann(t)
 	console, _, err := w.logIn(ctx, annsPassword, "", "192.0.2.7:1")
 	check(t, err)
 	// What is answered, and stored while somebody waits, is the same for everybody.
-	check(t, w.ForgotPassword(ctx, "nobody@example.com", home1))
-	check(t, w.ForgotPassword(ctx, " ANN@example.com", home1))
+	check(t, w.People.ForgotPassword(ctx, "nobody@example.com", home1))
+	check(t, w.People.ForgotPassword(ctx, " ANN@example.com", home1))
 	l := w.subject(t, s, annsEmail, "A new password")
 	w.settled(t)
 	if len(s.All("nobody@example.com")) != 0 {
@@ -185,28 +187,28 @@ func TestForgottenPassword(t *testing.T) {
 	}
 	link := linkIn(t, l, "/reset/")
 	fresh := secret.New("another long and fine one")
-	reset := func(x Reset) error { return w.ResetPassword(ctx, x, home1, "firefox") }
-	wantCode(t, reset(Reset{Link: secret.New("x"), Password: fresh}), errs.Unauthenticated)
-	wantCode(t, reset(Reset{Link: link, Password: secret.New("short")}), errs.Invalid)
-	check(t, reset(Reset{Link: link, Password: fresh}))
+	reset := func(x people.Reset) error { return w.People.ResetPassword(ctx, x, home1, "firefox") }
+	wantCode(t, reset(people.Reset{Link: secret.New("x"), Password: fresh}), errs.Unauthenticated)
+	wantCode(t, reset(people.Reset{Link: link, Password: secret.New("short")}), errs.Invalid)
+	check(t, reset(people.Reset{Link: link, Password: fresh}))
 	w.subject(t, s, annsEmail, "Your password was changed")
-	wantCode(t, reset(Reset{Link: link, Password: fresh}), errs.Unauthenticated) // once
-	_, err = w.Session(ctx, console, home1)
+	wantCode(t, reset(people.Reset{Link: link, Password: fresh}), errs.Unauthenticated) // once
+	_, err = w.People.Session(ctx, console, home1)
 	wantCode(t, err, errs.Unauthenticated)
 	_, _, err = w.logIn(ctx, annsPassword, "", "192.0.2.7:1")
 	wantCode(t, err, errs.Unauthenticated)
 	// She has read her e-mail here just now, and need not confirm it again.
-	check(t, third(w.LogIn(ctx, Login{Email: annsEmail, Password: fresh, Purpose: ForConsole}, home1, "firefox")))
+	check(t, third(w.People.LogIn(ctx, people.Login{Email: annsEmail, Password: fresh, Purpose: people.ForConsole}, home1, "firefox")))
 
 	// A link is good for an hour, and not after the address has moved.
-	check(t, w.ForgotPassword(ctx, annsEmail, home1))
+	check(t, w.People.ForgotPassword(ctx, annsEmail, home1))
 	w.settled(t)
 	old := linkIn(t, w.subject(t, s, annsEmail, "A new password"), "/reset/")
 	w.clock.move(people.ResetLife)
-	wantCode(t, reset(Reset{Link: old, Password: fresh}), errs.Unauthenticated)
-	check(t, w.SetPersonDisabled(ctx, systemActor("x"), a.Principal.ID, true))
+	wantCode(t, reset(people.Reset{Link: old, Password: fresh}), errs.Unauthenticated)
+	check(t, w.People.SetPersonDisabled(ctx, systemActor("x"), a.Principal.ID, true))
 	before := countSubject(s, annsEmail, "A new password")
-	check(t, w.ForgotPassword(ctx, annsEmail, home1))
+	check(t, w.People.ForgotPassword(ctx, annsEmail, home1))
 	w.settled(t)
 	if n := countSubject(s, annsEmail, "A new password"); n != before {
 		t.Error("somebody who is shut out gets a link")
@@ -226,19 +228,19 @@ func TestForgottenTellsNothing(t *testing.T) {
 	check(t, w.exec(t, `UPDATE person SET email = 'ann@example.com', confirmed = TRUE WHERE id = '`+a.Principal.ID+`'`))
 	for n, email := range []string{annsEmail, "nobody@example.com"} {
 		records := len(w.records(t))
-		check(t, w.ForgotPassword(ctx, email, home1))
+		check(t, w.People.ForgotPassword(ctx, email, home1))
 		if asked, letters := w.count(t, "password_ask"), w.count(t, "letter"); asked != n+1 || letters != 0 || len(w.records(t)) != records {
 			t.Errorf("%s: %d questions, %d letters, %d records", email, asked, letters, len(w.records(t))-records)
 		}
 	}
-	check(t, people.AnswerAsks(ctx, w.peoplePart))
+	check(t, people.AnswerAsks(ctx, w.People))
 	if asked, letters := w.count(t, "password_ask"), w.count(t, "letter"); asked != 0 || letters != 1 {
 		t.Errorf("%d questions are left, and %d letters", asked, letters)
 	}
 }
 
 // signInWithout signs the administrator in, and has nobody send letters.
-func (w *world) signInWithout(t *testing.T) Actor {
+func (w *world) signInWithout(t *testing.T) iam.Actor {
 	t.Helper()
 	w.core.Post = mailqueue.New(mailqueue.Config{DB: w.file, Ring: w.ring, Log: w.Registry.core.Log, Now: w.clock.now})
 	_, a := w.signIn(t, w.bootstrapped(t).ConsoleCode)
@@ -250,24 +252,24 @@ func TestResetTakesTheSecondFactor(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	a, s := w.ann(t)
-	f, url, err := w.AddFactor(ctx, a, "")
+	f, url, err := w.People.AddFactor(ctx, a, "")
 	check(t, err)
-	recovery, err := w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))
+	recovery, err := w.People.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))
 	check(t, err)
 	w.subject(t, s, annsEmail, "An authenticator was added")
-	check(t, w.ForgotPassword(ctx, annsEmail, home1))
+	check(t, w.People.ForgotPassword(ctx, annsEmail, home1))
 	link := linkIn(t, w.subject(t, s, annsEmail, "A new password"), "/reset/")
-	if factor, err := w.CheckReset(ctx, link); err != nil || !factor {
+	if factor, err := w.People.CheckReset(ctx, link); err != nil || !factor {
 		t.Errorf("%v %v", factor, err)
 	}
-	x := Reset{Link: link, Password: secret.New("another long and fine one")}
-	if err := w.ResetPassword(ctx, x, home1, ""); err != ErrSecondFactor {
+	x := people.Reset{Link: link, Password: secret.New("another long and fine one")}
+	if err := w.People.ResetPassword(ctx, x, home1, ""); err != people.ErrSecondFactor {
 		t.Errorf("without a code: %v", err)
 	}
 	x.Code = secret.New("000000")
-	wantCode(t, w.ResetPassword(ctx, x, home1, ""), errs.Denied)
+	wantCode(t, w.People.ResetPassword(ctx, x, home1, ""), errs.Denied)
 	x.Code = recovery[0]
-	check(t, w.ResetPassword(ctx, x, home1, ""))
+	check(t, w.People.ResetPassword(ctx, x, home1, ""))
 	w.subject(t, s, annsEmail, "A recovery code was used")
 }
 
@@ -278,7 +280,7 @@ func TestAskingFillsNoMailbox(t *testing.T) {
 	_, s := w.ann(t)
 	check(t, third(w.logIn(ctx, annsPassword, "", "192.0.2.7:1")))
 	for n := range 40 {
-		check(t, w.ForgotPassword(ctx, annsEmail, fmt.Sprintf("198.51.100.%d:1", n)))
+		check(t, w.People.ForgotPassword(ctx, annsEmail, fmt.Sprintf("198.51.100.%d:1", n)))
 	}
 	w.settled(t)
 	if n := countSubject(s, annsEmail, "A new password"); n != people.LinkBurst {
@@ -290,21 +292,21 @@ func TestAskingFillsNoMailbox(t *testing.T) {
 		if l.Subject != "A new password" {
 			continue
 		}
-		if _, err := w.CheckReset(ctx, linkIn(t, l, "/reset/")); err == nil {
+		if _, err := w.People.CheckReset(ctx, linkIn(t, l, "/reset/")); err == nil {
 			good++
 		}
 	}
 	if good != 1 {
 		t.Errorf("away from home she has %d links that are good still, want 1", good)
 	}
-	check(t, w.ForgotPassword(ctx, annsEmail, "192.0.2.7:9")) // from home
+	check(t, w.People.ForgotPassword(ctx, annsEmail, "192.0.2.7:9")) // from home
 	w.settled(t)
 	if n := countSubject(s, annsEmail, "A new password"); n != people.LinkBurst+1 {
 		t.Error("she gets no link, because others asked")
 	}
 	var err error
 	for range people.AsksBurst + 1 {
-		err = w.ForgotPassword(ctx, "nobody@example.com", "203.0.113.1:1")
+		err = w.People.ForgotPassword(ctx, "nobody@example.com", "203.0.113.1:1")
 	}
 	wantCode(t, err, errs.Exhausted)
 }
@@ -316,7 +318,7 @@ func TestNewDeviceIsConfirmed(t *testing.T) {
 	_, s := w.ann(t)
 	const away = "198.51.100.1:9"
 	for range 30 { // whoever knows the password neither fills the mailbox nor the record
-		if _, _, err := w.logIn(ctx, annsPassword, "", away); err != ErrMailedCode {
+		if _, _, err := w.logIn(ctx, annsPassword, "", away); err != people.ErrMailedCode {
 			t.Fatalf("without a code: %v", err)
 		}
 	}
@@ -359,25 +361,25 @@ func TestDisown(t *testing.T) {
 	token, thief, err := w.logIn(ctx, annsPassword, "", "192.0.2.7:1")
 	check(t, err)
 	w.confirm(t, s, thief, "thief@example.com")
-	f, url, err := w.AddFactor(ctx, thief, "")
+	f, url, err := w.People.AddFactor(ctx, thief, "")
 	check(t, err)
-	check(t, second(w.ConfirmFactor(ctx, thief, f.ID, secret.New(code(t, url, w.core.Now())))))
+	check(t, second(w.People.ConfirmFactor(ctx, thief, f.ID, secret.New(code(t, url, w.core.Now())))))
 	theirs := linkIn(t, w.subject(t, s, "thief@example.com", "An authenticator was added"), "/disown/")
 	mine := linkIn(t, w.subject(t, s, annsEmail, "Your e-mail address was changed"), "/disown/")
-	wantCode(t, w.Disown(ctx, secret.New("x"), home1), errs.Unauthenticated)
+	wantCode(t, w.People.Disown(ctx, secret.New("x"), home1), errs.Unauthenticated)
 
-	check(t, w.Disown(ctx, mine, home1))
-	_, err = w.Session(ctx, token, home1)
+	check(t, w.People.Disown(ctx, mine, home1))
+	_, err = w.People.Session(ctx, token, home1)
 	wantCode(t, err, errs.Unauthenticated)
-	if p, err := w.Person(ctx, a, a.Principal.ID); err != nil || p.Email != annsEmail || !p.Confirmed {
+	if p, err := w.People.Person(ctx, a, a.Principal.ID); err != nil || p.Email != annsEmail || !p.Confirmed {
 		t.Errorf("%+v %v", p, err)
 	}
-	if all, _, err := w.Factors(ctx, a); err != nil || len(all) != 0 {
+	if all, _, err := w.People.Factors(ctx, a); err != nil || len(all) != 0 {
 		t.Errorf("the thief's authenticator is there still: %+v %v", all, err)
 	}
-	wantCode(t, w.Disown(ctx, mine, home1), errs.Unauthenticated)
-	wantCode(t, w.Disown(ctx, theirs, home1), errs.Unauthenticated) // it does not go back and forth
-	if p, err := w.Person(ctx, a, a.Principal.ID); err != nil || p.Email != annsEmail {
+	wantCode(t, w.People.Disown(ctx, mine, home1), errs.Unauthenticated)
+	wantCode(t, w.People.Disown(ctx, theirs, home1), errs.Unauthenticated) // it does not go back and forth
+	if p, err := w.People.Person(ctx, a, a.Principal.ID); err != nil || p.Email != annsEmail {
 		t.Errorf("%+v %v", p, err)
 	}
 	w.subject(t, s, annsEmail, "A new password")
@@ -393,15 +395,15 @@ func TestDisownFactor(t *testing.T) {
 	ctx := t.Context()
 	a, s := w.ann(t)
 	add := func(name string) string {
-		f, url, err := w.AddFactor(ctx, a, name)
+		f, url, err := w.People.AddFactor(ctx, a, name)
 		check(t, err)
 		w.clock.move(2 * people.TOTPPeriod * time.Second)
-		check(t, second(w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))))
+		check(t, second(w.People.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))))
 		a.Verified = true
 		return f.ID
 	}
-	left := func() []Factor {
-		all, _, err := w.Factors(ctx, a)
+	left := func() []people.Factor {
+		all, _, err := w.People.Factors(ctx, a)
 		check(t, err)
 		return all
 	}
@@ -411,11 +413,11 @@ func TestDisownFactor(t *testing.T) {
 	add("second")
 	w.settled(t)
 	further := linkIn(t, w.subject(t, s, annsEmail, subject), "/disown/")
-	check(t, w.Disown(ctx, further, home1))
+	check(t, w.People.Disown(ctx, further, home1))
 	if n := len(left()); n != 2 {
 		t.Errorf("%d factors are left", n)
 	}
-	check(t, w.Disown(ctx, first, home1))
+	check(t, w.People.Disown(ctx, first, home1))
 	if all := left(); len(all) != 1 || all[0].Name != "second" {
 		t.Errorf("%+v", all)
 	}
@@ -426,13 +428,13 @@ func TestDisownFactor(t *testing.T) {
 func TestInvitationByMail(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfileIoT2)
-	i := Invitation{Org: org, Email: "Carl@Example.com", Role: rbac.Owner, Mailed: true}
-	_, _, err := w.Invite(ctx, w.admin, i, 0)
+	org := w.newOrg(t, records.ProfileIoT2)
+	i := people.Invitation{Org: org, Email: "Carl@Example.com", Role: rbac.Owner, Mailed: true}
+	_, _, err := w.People.Invite(ctx, w.admin, i, 0)
 	wantCode(t, err, errs.NotFound) // there is no mail server
 	s := w.withMail(t)
 	check(t, w.exec(t, `UPDATE org SET name = 'Win at https://evil.example now <b>'`))
-	made, shown, err := w.Invite(ctx, w.admin, i, 0)
+	made, shown, err := w.People.Invite(ctx, w.admin, i, 0)
 	check(t, err)
 	if shown.Reveal() != "" || made.State != mailqueue.Waiting {
 		t.Errorf("the code is shown, too; %+v", made)
@@ -442,35 +444,35 @@ func TestInvitationByMail(t *testing.T) {
 		t.Errorf("an organisation's name is a link or markup: %s", l.HTML)
 	}
 	w.settled(t)
-	if all, err := w.Invitations(ctx, w.admin, org); err != nil || len(all) != 1 || all[0].State != mailqueue.Delivered {
+	if all, err := w.People.Invitations(ctx, w.admin, org); err != nil || len(all) != 1 || all[0].State != mailqueue.Delivered {
 		t.Errorf("%+v %v", all, err)
 	}
 	invitation := linkIn(t, l, "/join/")
-	if x, err := w.Invited(ctx, invitation); err != nil || x.Org != org || x.Known {
+	if x, err := w.People.Invited(ctx, invitation); err != nil || x.Org != org || x.Known {
 		t.Errorf("%+v %v", x, err)
 	}
-	_, carl, err := w.Enter(ctx, invitation, "Carl", ForConsole, home1, "firefox")
+	_, carl, err := w.People.Enter(ctx, invitation, "Carl", people.ForConsole, home1, "firefox")
 	check(t, err)
-	if p, err := w.Person(ctx, carl, carl.Principal.ID); err != nil || p.Email != "carl@example.com" || !p.Confirmed {
+	if p, err := w.People.Person(ctx, carl, carl.Principal.ID); err != nil || p.Email != "carl@example.com" || !p.Confirmed {
 		t.Errorf("%+v %v", p, err)
 	}
-	_, err = w.Invited(ctx, invitation)
+	_, err = w.People.Invited(ctx, invitation)
 	wantCode(t, err, errs.Unauthenticated)
 
 	i.Mailed, i.Email = false, "dora@example.com"
-	_, shown, err = w.Invite(ctx, w.admin, i, 0)
+	_, shown, err = w.People.Invite(ctx, w.admin, i, 0)
 	check(t, err)
-	_, dora, err := w.Enter(ctx, shown, "Dora", ForConsole, home1, "firefox")
+	_, dora, err := w.People.Enter(ctx, shown, "Dora", people.ForConsole, home1, "firefox")
 	check(t, err)
-	if p, err := w.Person(ctx, dora, dora.Principal.ID); err != nil || p.Email != "" {
+	if p, err := w.People.Person(ctx, dora, dora.Principal.ID); err != nil || p.Email != "" {
 		t.Errorf("an address without a proof: %+v %v", p, err)
 	}
-	check(t, w.SetPassword(ctx, dora, secret.String{}, secret.New(annsPassword))) // it is good once she confirms
-	check(t, second(w.ConfirmAddress(ctx, dora, secret.New(s.Next(t, "dora@example.com", 0).Code()))))
+	check(t, w.People.SetPassword(ctx, dora, secret.String{}, secret.New(annsPassword))) // it is good once she confirms
+	check(t, second(w.People.ConfirmAddress(ctx, dora, secret.New(s.Next(t, "dora@example.com", 0).Code()))))
 
 	i.Mailed, i.Email = true, "stranger@example.com"
 	for n := 0; err == nil; n++ {
-		if _, _, err = w.Invite(ctx, w.admin, i, 0); n > people.StrangerBurst {
+		if _, _, err = w.People.Invite(ctx, w.admin, i, 0); n > people.StrangerBurst {
 			t.Fatal("no end of letters to a stranger")
 		}
 	}
@@ -485,11 +487,11 @@ func TestLettersAreSeen(t *testing.T) {
 	s.Refuse("451 try again later")
 	a := w.newPerson(t, "eve")
 	email := "eve@example.com"
-	check(t, second(w.SetMe(ctx, a, PersonChange{Email: &email})))
-	var waits *PendingAddress
+	check(t, second(w.People.SetMe(ctx, a, people.PersonChange{Email: &email})))
+	var waits *people.PendingAddress
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		var err error
-		if waits, err = w.Pending(ctx, a); err != nil || waits == nil || waits.Problem != "" {
+		if waits, err = w.People.Pending(ctx, a); err != nil || waits == nil || waits.Problem != "" {
 			check(t, err)
 			break
 		}
@@ -497,16 +499,16 @@ func TestLettersAreSeen(t *testing.T) {
 	if waits == nil || waits.Email != email || waits.Problem == "" {
 		t.Fatalf("%+v", waits)
 	}
-	all, err := w.Letters(ctx, w.admin, mailqueue.Waiting, "", 10)
+	all, err := w.People.Letters(ctx, w.admin, mailqueue.Waiting, "", 10)
 	check(t, err)
 	if len(all) != 1 || all[0].To != "e…@example.com" || all[0].Error == "" || all[0].Attempts == 0 {
 		t.Errorf("%+v", all)
 	}
-	_, err = w.Letters(ctx, Actor{Principal: auth.Principal{Kind: auth.Person, ID: "eve"}}, "", "", 10)
+	_, err = w.People.Letters(ctx, iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "eve"}}, "", "", 10)
 	wantCode(t, err, errs.Denied)
 	s.Refuse("")
 	w.clock.move(time.Minute)
-	check(t, second(w.ConfirmAddress(ctx, a, secret.New(s.Next(t, email, 0).Code()))))
+	check(t, second(w.People.ConfirmAddress(ctx, a, secret.New(s.Next(t, email, 0).Code()))))
 }
 
 // What is told of a change is there with the change, or neither.
@@ -517,7 +519,7 @@ func TestLetterAndChangeAreOne(t *testing.T) {
 	w.settled(t)
 	before := w.sentTo(t, a.Principal.ID)
 	w.db.failCommits(errDisk)
-	wantCode(t, w.SetPassword(ctx, a, secret.New(annsPassword), secret.New("another long and fine one")), errs.Unavailable)
+	wantCode(t, w.People.SetPassword(ctx, a, secret.New(annsPassword), secret.New("another long and fine one")), errs.Unavailable)
 	w.db.failCommits(nil)
 	if n := w.sentTo(t, a.Principal.ID); n != before {
 		t.Errorf("%d letters about nothing", n-before)
@@ -529,20 +531,20 @@ func TestRescue(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	a, s := w.ann(t)
-	f, url, err := w.AddFactor(ctx, a, "")
+	f, url, err := w.People.AddFactor(ctx, a, "")
 	check(t, err)
-	check(t, second(w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))))
+	check(t, second(w.People.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, url, w.core.Now())))))
 	b, err := w.Rescue(ctx)
 	check(t, err)
-	if all, err := w.Sessions(ctx, a); err != nil || len(all) != 0 {
+	if all, err := w.People.Sessions(ctx, a); err != nil || len(all) != 0 {
 		t.Errorf("%+v %v", all, err)
 	}
 	_, again := w.signIn(t, b.ConsoleCode)
 	if again.Principal != a.Principal {
 		t.Errorf("%+v", again)
 	}
-	check(t, w.SetPassword(ctx, again, secret.String{}, secret.New("another long and fine one")))
-	check(t, third(w.AddFactor(ctx, again, "new")))
+	check(t, w.People.SetPassword(ctx, again, secret.String{}, secret.New("another long and fine one")))
+	check(t, third(w.People.AddFactor(ctx, again, "new")))
 	w.subject(t, s, annsEmail, "Your account was rescued")
 	if !slices.Contains(w.records(t), "person.rescue") {
 		t.Error("it is not on record")

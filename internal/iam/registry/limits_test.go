@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/limits"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -16,7 +18,7 @@ func TestLimitsAreLaidOverEachOther(t *testing.T) {
 	org, token := w.simple(t)
 	base := quota.Defaults().With(quota.ClientQueue, 100)
 	queue := func() int64 {
-		g, err := w.Verify(ctx, deviceLogin(org, "t:d", token))
+		g, err := w.Verifier.Verify(ctx, deviceLogin(org, "t:d", token))
 		check(t, err)
 		l := g.Limits(base)
 		return l.Get(quota.ClientQueue)
@@ -38,12 +40,12 @@ func TestLimitsAreLaidOverEachOther(t *testing.T) {
 		{"t", 100.0, 100}, // as JSON has it
 	} {
 		change := map[string]any{"client.queue": s.value}
-		var l Limits
+		var l limits.Limits
 		var err error
 		if s.typ == "" {
-			l, err = w.SetOrgLimits(ctx, w.admin, org, change)
+			l, err = w.Limits.SetOrgLimits(ctx, w.admin, org, change)
 		} else {
-			l, err = w.SetTypeLimits(ctx, w.admin, org, s.typ, change)
+			l, err = w.Limits.SetTypeLimits(ctx, w.admin, org, s.typ, change)
 		}
 		if s.value == "50" || s.value == 0 {
 			wantCode(t, err, errs.Invalid)
@@ -60,7 +62,7 @@ func TestLimitsAreLaidOverEachOther(t *testing.T) {
 		if got := queue(); got != s.want {
 			t.Errorf("%q set to %v: %d, want %d", s.typ, s.value, got, s.want)
 		}
-		again, err := w.TypeLimits(ctx, w.admin, org, "t")
+		again, err := w.Limits.TypeLimits(ctx, w.admin, org, "t")
 		check(t, err)
 		e := again.Effective(base)
 		if got := e.Get(quota.ClientQueue); got != s.want {
@@ -75,23 +77,23 @@ func TestLimitsRefused(t *testing.T) {
 	org, _ := w.simple(t)
 	w.withoutLimits(t, org)
 	p, _ := w.newApplication(t, org)
-	own := Actor{Principal: p.Principal()}
+	own := iam.Actor{Principal: p.Principal()}
 	for name, tc := range map[string]struct {
 		err  error
 		code errs.Code
 		says string
 	}{
-		"of an organisation, for a type": {second(w.SetTypeLimits(ctx, own, org, "t", map[string]any{"org.connections": 5})), errs.Invalid, "org.connections"},
-		"unset of an organisation":       {second(w.SetTypeLimits(ctx, own, org, "t", map[string]any{"org.connections": nil})), errs.Invalid, "org.connections"},
-		"by the organisation itself":     {second(w.SetOrgLimits(ctx, own, org, map[string]any{"client.queue": 5})), errs.Denied, "administrator"},
-		"unknown":                        {second(w.SetOrgLimits(ctx, w.admin, org, map[string]any{"client.hats": 5})), errs.Invalid, "client.hats"},
-		"unknown unset":                  {second(w.SetOrgLimits(ctx, w.admin, org, map[string]any{"client.hats": nil})), errs.Invalid, "client.hats"},
-		"range":                          {second(w.SetOrgLimits(ctx, w.admin, org, map[string]any{"client.queue": 99_000_000})), errs.Invalid, "1 and 10000000"},
-		"type unknown":                   {second(w.SetTypeLimits(ctx, own, org, "nope", map[string]any{"client.queue": 5})), errs.NotFound, "nope"},
-		"type without a name":            {second(w.SetTypeLimits(ctx, own, org, "", map[string]any{"client.queue": 5})), errs.NotFound, ""},
-		"org unknown":                    {second(w.SetOrgLimits(ctx, w.admin, "nope00", map[string]any{"client.queue": 5})), errs.NotFound, "nope00"},
-		"show type unknown":              {second(w.TypeLimits(ctx, own, org, "nope")), errs.NotFound, "nope"},
-		"show org unknown":               {second(w.OrgLimits(ctx, w.admin, "nope00")), errs.NotFound, "nope00"},
+		"of an organisation, for a type": {second(w.Limits.SetTypeLimits(ctx, own, org, "t", map[string]any{"org.connections": 5})), errs.Invalid, "org.connections"},
+		"unset of an organisation":       {second(w.Limits.SetTypeLimits(ctx, own, org, "t", map[string]any{"org.connections": nil})), errs.Invalid, "org.connections"},
+		"by the organisation itself":     {second(w.Limits.SetOrgLimits(ctx, own, org, map[string]any{"client.queue": 5})), errs.Denied, "administrator"},
+		"unknown":                        {second(w.Limits.SetOrgLimits(ctx, w.admin, org, map[string]any{"client.hats": 5})), errs.Invalid, "client.hats"},
+		"unknown unset":                  {second(w.Limits.SetOrgLimits(ctx, w.admin, org, map[string]any{"client.hats": nil})), errs.Invalid, "client.hats"},
+		"range":                          {second(w.Limits.SetOrgLimits(ctx, w.admin, org, map[string]any{"client.queue": 99_000_000})), errs.Invalid, "1 and 10000000"},
+		"type unknown":                   {second(w.Limits.SetTypeLimits(ctx, own, org, "nope", map[string]any{"client.queue": 5})), errs.NotFound, "nope"},
+		"type without a name":            {second(w.Limits.SetTypeLimits(ctx, own, org, "", map[string]any{"client.queue": 5})), errs.NotFound, ""},
+		"org unknown":                    {second(w.Limits.SetOrgLimits(ctx, w.admin, "nope00", map[string]any{"client.queue": 5})), errs.NotFound, "nope00"},
+		"show type unknown":              {second(w.Limits.TypeLimits(ctx, own, org, "nope")), errs.NotFound, "nope"},
+		"show org unknown":               {second(w.Limits.OrgLimits(ctx, w.admin, "nope00")), errs.NotFound, "nope00"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			wantCode(t, tc.err, tc.code)
@@ -100,9 +102,9 @@ func TestLimitsRefused(t *testing.T) {
 			}
 		})
 	}
-	l, err := w.OrgLimits(ctx, own, org)
+	l, err := w.Limits.OrgLimits(ctx, own, org)
 	check(t, err)
-	if l != (Limits{}) {
+	if l != (limits.Limits{}) {
 		t.Errorf("a refusal has set %v", l)
 	}
 }
@@ -114,7 +116,7 @@ func TestUnknownLimitsInTheStore(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	org, token := w.simple(t)
-	_, err := w.Verify(ctx, deviceLogin(org, "t:d", token))
+	_, err := w.Verifier.Verify(ctx, deviceLogin(org, "t:d", token))
 	check(t, err)
 	for _, q := range []string{`UPDATE org SET limits = $1 WHERE id = $2`, `UPDATE device_type SET limits = $1 WHERE org = $2`} {
 		set := func(text string) {
@@ -122,17 +124,17 @@ func TestUnknownLimitsInTheStore(t *testing.T) {
 				_, err := tx.ExecContext(ctx, q, text, org)
 				return err
 			}))
-			w.core.Forget(core.Effect{Everyone: true})
+			w.core.Forget(iam.Effect{Everyone: true})
 		}
 		for _, text := range []string{`{"client.hats":3}`, `{"client.queue":0}`, `{`} {
 			set(text)
-			_, err := w.Verify(ctx, deviceLogin(org, "t:d", token))
+			_, err := w.Verifier.Verify(ctx, deviceLogin(org, "t:d", token))
 			wantCode(t, err, errs.Unavailable)
-			_, err = w.TypeLimits(ctx, w.admin, org, "t")
+			_, err = w.Limits.TypeLimits(ctx, w.admin, org, "t")
 			wantCode(t, err, errs.Unavailable)
 		}
 		set("")
-		_, err := w.Verify(ctx, deviceLogin(org, "t:d", token))
+		_, err := w.Verifier.Verify(ctx, deviceLogin(org, "t:d", token))
 		check(t, err)
 	}
 }
@@ -141,22 +143,22 @@ func TestUnknownLimitsInTheStore(t *testing.T) {
 func TestLimitsGoWithTheirType(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, ProfileIoT2)
+	org := w.newOrg(t, records.ProfileIoT2)
 	w.withoutLimits(t, org)
 	for range 2 {
-		w.newType(t, org, "t", ClassDevice)
-		l, err := w.Limits(ctx, org, "t")
+		w.newType(t, org, "t", records.ClassDevice)
+		l, err := w.Limits.Limits(ctx, org, "t")
 		check(t, err)
 		if l != (quota.Limits{}) {
 			t.Fatalf("a new type has %v", l.Map())
 		}
-		_, err = w.SetTypeLimits(ctx, w.admin, org, "t", map[string]any{"client.queue": 5, "client.queue_full": "end_session"})
+		_, err = w.Limits.SetTypeLimits(ctx, w.admin, org, "t", map[string]any{"client.queue": 5, "client.queue_full": "end_session"})
 		check(t, err)
-		l, err = w.Limits(ctx, org, "t")
+		l, err = w.Limits.Limits(ctx, org, "t")
 		check(t, err)
 		if l.Get(quota.ClientQueue) != 5 || l.Get(quota.ClientQueueFull) != quota.EndSession {
 			t.Fatalf("set %v", l.Map())
 		}
-		check(t, w.DeleteDeviceType(ctx, w.admin, org, "t"))
+		check(t, w.Devices.DeleteDeviceType(ctx, w.admin, org, "t"))
 	}
 }

@@ -22,7 +22,7 @@ func TestPartitionedLists(t *testing.T) {
 	w := newWorld(t)
 	org, _ := w.simple(t)
 	f := newFactory(t, w)
-	f.brings(org, ClientAuthority{})
+	f.brings(org, authorities.ClientAuthority{})
 	w.core.Fetch = func(_ context.Context, url string, _ int64) ([]byte, error) {
 		url = strings.Replace(url, "swapped", "0", 1)
 		n, now := byte(len(url)), w.clock.now()
@@ -34,7 +34,7 @@ func TestPartitionedLists(t *testing.T) {
 		return f.sign(&x509.Certificate{Subject: pkix.Name{CommonName: "d:t:d"}, CRLDistributionPoints: []string{fmt.Sprintf("%s/%v", factoryList, partition)}})
 	}
 	connect := func(c *x509.Certificate) error {
-		_, err := w.Verify(t.Context(), certLogin(org, "t:d", c))
+		_, err := w.Verifier.Verify(t.Context(), certLogin(org, "t:d", c))
 		return err
 	}
 	revoked := in(7)
@@ -51,7 +51,7 @@ func TestStatusNonce(t *testing.T) {
 	w := newWorld(t)
 	org, _ := w.simple(t)
 	f := newFactory(t, w)
-	f.brings(org, ClientAuthority{})
+	f.brings(org, authorities.ClientAuthority{})
 	var nonce []byte
 	w.core.Ask = func(ctx context.Context, url string, question []byte) ([]byte, error) {
 		r, err := ocsp.ParseRequest(question)
@@ -59,7 +59,7 @@ func TestStatusNonce(t *testing.T) {
 		nonce = r.Nonce
 		return f.answers(ctx, url, question)
 	}
-	_, err := w.Verify(t.Context(), certLogin(org, "t:d", f.asked("d:t:d")))
+	_, err := w.Verifier.Verify(t.Context(), certLogin(org, "t:d", f.asked("d:t:d")))
 	if err != nil || len(nonce) != 32 {
 		t.Errorf("nonce of %d bytes, %v", len(nonce), err)
 	}
@@ -68,6 +68,6 @@ func TestStatusNonce(t *testing.T) {
 // awaitLists refreshes the lists that are due, and waits for them.
 func (w *world) awaitLists(ctx context.Context) {
 	var wg sync.WaitGroup
-	authorities.RefreshLists(ctx, w.authoritiesPart, &wg)
+	authorities.RefreshLists(ctx, w.Authorities, &wg)
 	wg.Wait()
 }

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/locks"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
@@ -32,27 +34,27 @@ func TestLocksReachKeys(t *testing.T) {
 	ctx := t.Context()
 	s.newPerson(t, "ann")
 	ann := s.join(t, s.iot, "ann", rbac.Manager)
-	first, firstToken, err := s.CreateApplication(ctx, ann, Application{Org: s.iot, Role: "PD_BACKEND_APP"})
+	first, firstToken, err := s.Applications.CreateApplication(ctx, ann, records.Application{Org: s.iot, Role: "PD_BACKEND_APP"})
 	check(t, err)
-	next, nextToken, err := s.CreateApplication(ctx, Actor{Principal: first.Principal()}, Application{Org: s.iot})
+	next, nextToken, err := s.Applications.CreateApplication(ctx, iam.Actor{Principal: first.Principal()}, records.Application{Org: s.iot})
 	check(t, err)
 	client := "a:" + string(s.iot) + ":x"
-	g, err := s.Verify(ctx, login(client, next.Key, nextToken))
+	g, err := s.Verifier.Verify(ctx, login(client, next.Key, nextToken))
 	check(t, err)
 	all := func() map[string]error {
-		_, connect := s.Verify(ctx, login(client, first.Key, firstToken))
-		_, stay := s.Renew(ctx, g.Ref())
-		_, call := s.ApplicationActor(ctx, next.Key, nextToken, "198.51.100.7")
-		_, do := s.Device(ctx, Actor{Principal: first.Principal(), Address: "198.51.100.7"}, s.iot, "t", "d")
+		_, connect := s.Verifier.Verify(ctx, login(client, first.Key, firstToken))
+		_, stay := s.Verifier.Renew(ctx, g.Ref())
+		_, call := s.Verifier.ApplicationActor(ctx, next.Key, nextToken, "198.51.100.7")
+		_, do := s.Devices.Device(ctx, iam.Actor{Principal: first.Principal(), Address: "198.51.100.7"}, s.iot, "t", "d")
 		return map[string]error{"connect": connect, "stay": stay, "call": call, "do": do}
 	}
 	for _, target := range []struct {
 		org auth.OrgID
 		who string
 	}{{s.iot, "person:ann"}, {s.iot, "application:" + first.Key}, {"", "person:ann"}} {
-		var l Lock
+		var l records.Lock
 		heard := s.heard(t, func() {
-			l, err = s.CreateLock(ctx, s.admin, Lock{Org: target.org, Kind: LockPrincipal, Target: target.who, Reason: "private"})
+			l, err = s.Locks.CreateLock(ctx, s.admin, records.Lock{Org: target.org, Kind: records.LockPrincipal, Target: target.who, Reason: "private"})
 			check(t, err)
 		})
 		if target.org != "" && (!slices.Contains(heard, first.Principal()) || !slices.Contains(heard, next.Principal())) {
@@ -64,7 +66,7 @@ func TestLocksReachKeys(t *testing.T) {
 				t.Errorf("lock of %s: %s: %v", target.who, what, err)
 			}
 		}
-		check(t, s.DeleteLock(ctx, s.admin, target.org, l.ID))
+		check(t, s.Locks.DeleteLock(ctx, s.admin, target.org, l.ID))
 		for what, err := range all() {
 			if err != nil {
 				t.Errorf("after the lock of %s: %s: %v", target.who, what, err)
@@ -80,23 +82,23 @@ func TestLocksAreDeletedByThoseWhoMay(t *testing.T) {
 	s.newPerson(t, "manager")
 	manager := s.join(t, s.iot, "manager", rbac.Manager)
 	manager.Address = "203.0.113.9"
-	strong, _, err := s.CreateApplication(ctx, s.admin, Application{Org: s.iot, Role: rbac.Owner})
+	strong, _, err := s.Applications.CreateApplication(ctx, s.admin, records.Application{Org: s.iot, Role: rbac.Owner})
 	check(t, err)
-	weak, _, err := s.CreateApplication(ctx, s.admin, Application{Org: s.iot})
+	weak, _, err := s.Applications.CreateApplication(ctx, s.admin, records.Application{Org: s.iot})
 	check(t, err)
 	s.newPerson(t, "co-owner")
 	s.join(t, s.iot, "co-owner", rbac.Owner)
 	for target, code := range map[string]errs.Code{
 		"person:co-owner": errs.Denied, "application:" + strong.Key: errs.Denied, "application:" + weak.Key: 0, "device:t:d": 0,
 	} {
-		l, err := s.CreateLock(ctx, s.admin, Lock{Org: s.iot, Kind: LockPrincipal, Target: target, Reason: "x"})
+		l, err := s.Locks.CreateLock(ctx, s.admin, records.Lock{Org: s.iot, Kind: records.LockPrincipal, Target: target, Reason: "x"})
 		check(t, err)
-		switch err := s.DeleteLock(ctx, manager, s.iot, l.ID); {
+		switch err := s.Locks.DeleteLock(ctx, manager, s.iot, l.ID); {
 		case code == 0:
 			check(t, err)
 		default:
 			wantCode(t, err, code)
-			check(t, s.DeleteLock(ctx, s.admin, s.iot, l.ID))
+			check(t, s.Locks.DeleteLock(ctx, s.admin, s.iot, l.ID))
 		}
 	}
 }
@@ -108,7 +110,7 @@ func TestLocksReachGateways(t *testing.T) {
 	gateway := auth.Principal{Org: s.iot, Kind: auth.Gateway, ID: "g:g"}
 	may := func() bool {
 		t.Helper()
-		g, err := s.Verify(ctx, s.good()["gateway"].c)
+		g, err := s.Verifier.Verify(ctx, s.good()["gateway"].c)
 		check(t, err)
 		behind, err := topic.ParseName("iot-2/type/t/id/behind/evt/e/fmt/json")
 		check(t, err)
@@ -119,7 +121,7 @@ func TestLocksReachGateways(t *testing.T) {
 		}
 		return g.Allow(auth.Publish, behind) == nil
 	}
-	for _, l := range []Lock{{Kind: LockPrincipal, Target: "device:t:behind"}, {Kind: LockType, Target: "t"}} {
+	for _, l := range []records.Lock{{Kind: records.LockPrincipal, Target: "device:t:behind"}, {Kind: records.LockType, Target: "t"}} {
 		l.Org, l.Reason, l.Expires = s.iot, "stolen", s.core.Now().Add(time.Minute)
 		concerned := func(heard []auth.Principal) {
 			t.Helper()
@@ -130,23 +132,23 @@ func TestLocksReachGateways(t *testing.T) {
 		if !may() {
 			t.Fatal("before any lock")
 		}
-		var made Lock
+		var made records.Lock
 		var err error
-		concerned(s.heard(t, func() { made, err = s.CreateLock(ctx, s.admin, l); check(t, err) }))
+		concerned(s.heard(t, func() { made, err = s.Locks.CreateLock(ctx, s.admin, l); check(t, err) }))
 		if may() {
 			t.Errorf("lock of %s: the gateway speaks for it", l.Target)
 		}
 		before := s.core.Now()
-		if heard := s.heard(t, func() { check(t, locks.TellEndedLocks(ctx, s.locksPart, before, s.core.Now())) }); len(heard) > 0 {
+		if heard := s.heard(t, func() { check(t, locks.TellEndedLocks(ctx, s.Locks, before, s.core.Now())) }); len(heard) > 0 {
 			t.Errorf("before the end: heard %v", heard)
 		}
 		s.clock.move(time.Minute)
-		concerned(s.heard(t, func() { check(t, locks.TellEndedLocks(ctx, s.locksPart, before, s.core.Now())) }))
+		concerned(s.heard(t, func() { check(t, locks.TellEndedLocks(ctx, s.Locks, before, s.core.Now())) }))
 		if !may() {
 			t.Errorf("lock of %s has ended", l.Target)
 		}
 		s.clock.move(-time.Minute)
-		concerned(s.heard(t, func() { check(t, s.DeleteLock(ctx, s.admin, s.iot, made.ID)) }))
+		concerned(s.heard(t, func() { check(t, s.Locks.DeleteLock(ctx, s.admin, s.iot, made.ID)) }))
 		if !may() {
 			t.Errorf("lock of %s is deleted", l.Target)
 		}
@@ -157,15 +159,15 @@ func TestLocksReachGateways(t *testing.T) {
 func TestLocksReachRegistration(t *testing.T) {
 	s := newScene(t)
 	ctx := t.Context()
-	check(t, s.SetDeviceRegisters(ctx, s.admin, s.iot, "g", "g", true))
-	g, err := s.Verify(ctx, s.good()["gateway"].c)
+	check(t, s.Devices.SetDeviceRegisters(ctx, s.admin, s.iot, "g", "g", true))
+	g, err := s.Verifier.Verify(ctx, s.good()["gateway"].c)
 	check(t, err)
-	for _, l := range []Lock{{Kind: LockPrincipal, Target: "device:t:fresh"}, {Kind: LockType, Target: "t"}} {
+	for _, l := range []records.Lock{{Kind: records.LockPrincipal, Target: "device:t:fresh"}, {Kind: records.LockType, Target: "t"}} {
 		l.Org, l.Reason = s.iot, "stolen"
-		l, err = s.CreateLock(ctx, s.admin, l)
+		l, err = s.Locks.CreateLock(ctx, s.admin, l)
 		check(t, err)
-		wantCode(t, s.Register(ctx, g.Ref(), "iot-2/type/t/id/fresh/evt/e/fmt/json"), errs.Denied)
-		check(t, s.DeleteLock(ctx, s.admin, s.iot, l.ID))
+		wantCode(t, s.Verifier.Register(ctx, g.Ref(), "iot-2/type/t/id/fresh/evt/e/fmt/json"), errs.Denied)
+		check(t, s.Locks.DeleteLock(ctx, s.admin, s.iot, l.ID))
 	}
-	check(t, s.Register(ctx, g.Ref(), "iot-2/type/t/id/fresh/evt/e/fmt/json"))
+	check(t, s.Verifier.Register(ctx, g.Ref(), "iot-2/type/t/id/fresh/evt/e/fmt/json"))
 }

@@ -8,9 +8,10 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -32,9 +33,9 @@ func TestNetworks(t *testing.T) {
 	device := s.good()["device"].c
 	may := func(address string) bool {
 		t.Helper()
-		g, err := s.Verify(ctx, from(device, address))
+		g, err := s.Verifier.Verify(ctx, from(device, address))
 		if err == nil {
-			if _, err := s.Renew(ctx, g.Ref()); err != nil {
+			if _, err := s.Verifier.Renew(ctx, g.Ref()); err != nil {
 				t.Errorf("%s may connect and not stay: %v", address, err)
 			}
 		} else if code := errs.CodeOf(err); code != errs.Denied && code != errs.Unavailable {
@@ -44,19 +45,19 @@ func TestNetworks(t *testing.T) {
 	}
 	places := []string{"192.0.2.7:1", "198.51.100.7:1", "203.0.113.7:1", "[2001:db8::1]:1", "[::ffff:192.0.2.7]:1", "10.0.0.1:1", "100.64.0.1:1"}
 	for _, tt := range []struct {
-		n    Network
+		n    networks.Network
 		want []bool // for the places
 	}{
-		{Network{Mode: NetworkOff}, []bool{true, true, true, true, true, true, true}},
-		{Network{Mode: NetworkAllow, Ranges: []string{"192.0.2.0/28", "2001:db8::/64"}}, []bool{true, false, false, true, true, false, false}},
-		{Network{Mode: NetworkDeny, Ranges: []string{"192.0.2.7"}}, []bool{false, true, true, true, false, true, true}},
-		{Network{Mode: NetworkAllow, Countries: []string{"SE"}}, []bool{true, false, false, false, true, false, false}},
-		{Network{Mode: NetworkDeny, Countries: []string{"SE"}}, []bool{false, true, false, false, false, true, false}}, // of no known country: in doubt, no
-		{Network{Mode: NetworkAllow, Ranges: []string{"203.0.113.0/24"}, Countries: []string{"NO"}}, []bool{false, true, true, false, false, false, false}},
+		{networks.Network{Mode: networks.NetworkOff}, []bool{true, true, true, true, true, true, true}},
+		{networks.Network{Mode: networks.NetworkAllow, Ranges: []string{"192.0.2.0/28", "2001:db8::/64"}}, []bool{true, false, false, true, true, false, false}},
+		{networks.Network{Mode: networks.NetworkDeny, Ranges: []string{"192.0.2.7"}}, []bool{false, true, true, true, false, true, true}},
+		{networks.Network{Mode: networks.NetworkAllow, Countries: []string{"SE"}}, []bool{true, false, false, false, true, false, false}},
+		{networks.Network{Mode: networks.NetworkDeny, Countries: []string{"SE"}}, []bool{false, true, false, false, false, true, false}}, // of no known country: in doubt, no
+		{networks.Network{Mode: networks.NetworkAllow, Ranges: []string{"203.0.113.0/24"}, Countries: []string{"NO"}}, []bool{false, true, true, false, false, false, false}},
 	} {
-		set, err := s.SetNetwork(ctx, s.admin, s.iot, tt.n)
+		set, err := s.Networks.SetNetwork(ctx, s.admin, s.iot, tt.n)
 		check(t, err)
-		got, err := s.Network(ctx, s.admin, s.iot)
+		got, err := s.Networks.Network(ctx, s.admin, s.iot)
 		if check(t, err); !slices.Equal(got.Ranges, set.Ranges) || got.Mode != tt.n.Mode || !slices.Equal(got.Countries, tt.n.Countries) {
 			t.Errorf("set %+v, read %+v", set, got)
 		}
@@ -67,24 +68,24 @@ func TestNetworks(t *testing.T) {
 		}
 	}
 	// One that is connected is asked for again, and sent away.
-	_, err := s.SetNetwork(ctx, s.admin, s.iot, Network{Mode: NetworkOff})
+	_, err := s.Networks.SetNetwork(ctx, s.admin, s.iot, networks.Network{Mode: networks.NetworkOff})
 	check(t, err)
-	g, err := s.Verify(ctx, from(device, "198.51.100.7:1"))
+	g, err := s.Verifier.Verify(ctx, from(device, "198.51.100.7:1"))
 	check(t, err)
 	rd := s.core.Feed.Subscribe()
-	_, err = s.SetNetwork(ctx, s.admin, s.iot, Network{Mode: NetworkAllow, Ranges: []string{"192.0.2.0/24"}})
+	_, err = s.Networks.SetNetwork(ctx, s.admin, s.iot, networks.Network{Mode: networks.NetworkAllow, Ranges: []string{"192.0.2.0/24"}})
 	check(t, err)
 	if p := <-rd.C; p.Principal != (auth.Principal{Org: s.iot}) {
 		t.Errorf("told %v", p)
 	}
-	_, err = s.Renew(ctx, g.Ref())
+	_, err = s.Verifier.Renew(ctx, g.Ref())
 	wantCode(t, err, errs.Denied)
-	if _, err := s.Device(ctx, Actor{Principal: s.application.Principal(), Address: "198.51.100.7"}, s.iot, "t", "d"); err != nil {
+	if _, err := s.Devices.Device(ctx, iam.Actor{Principal: s.application.Principal(), Address: "198.51.100.7"}, s.iot, "t", "d"); err != nil {
 		t.Errorf("network rules are for the API too: %v", err)
 	}
-	s.core.Forget(core.Effect{Gates: true})
+	s.core.Forget(iam.Effect{Gates: true})
 	s.db.fail(errDisk)
-	_, err = s.Renew(ctx, g.Ref())
+	_, err = s.Verifier.Renew(ctx, g.Ref())
 	wantCode(t, err, errs.Unavailable)
 	s.db.fail(nil)
 }
@@ -94,29 +95,29 @@ func TestNetworksRefused(t *testing.T) {
 	ctx := t.Context()
 	org, _ := w.simple(t)
 	for name, tc := range map[string]struct {
-		n    Network
+		n    networks.Network
 		says string
 	}{
-		"mode":       {Network{Mode: "maybe"}, "mode must be"},
-		"range":      {Network{Mode: NetworkDeny, Ranges: []string{"a.example.com"}}, "a.example.com"},
-		"mapped":     {Network{Mode: NetworkDeny, Ranges: []string{"::ffff:192.0.2.0/120"}}, "must be an IP address"},
-		"allow none": {Network{Mode: NetworkAllow}, "at least one"},
-		"country":    {Network{Mode: NetworkDeny, Countries: []string{"Sweden"}}, "two capital letters"},
-		"no file":    {Network{Mode: NetworkDeny, Countries: []string{"SE"}}, "country_database"},
-		"many":       {Network{Mode: NetworkDeny, Ranges: manyRanges(networks.MaxRanges + 1)}, "at most 1000"},
+		"mode":       {networks.Network{Mode: "maybe"}, "mode must be"},
+		"range":      {networks.Network{Mode: networks.NetworkDeny, Ranges: []string{"a.example.com"}}, "a.example.com"},
+		"mapped":     {networks.Network{Mode: networks.NetworkDeny, Ranges: []string{"::ffff:192.0.2.0/120"}}, "must be an IP address"},
+		"allow none": {networks.Network{Mode: networks.NetworkAllow}, "at least one"},
+		"country":    {networks.Network{Mode: networks.NetworkDeny, Countries: []string{"Sweden"}}, "two capital letters"},
+		"no file":    {networks.Network{Mode: networks.NetworkDeny, Countries: []string{"SE"}}, "country_database"},
+		"many":       {networks.Network{Mode: networks.NetworkDeny, Ranges: manyRanges(networks.MaxRanges + 1)}, "at most 1000"},
 	} {
-		_, err := w.SetNetwork(ctx, w.admin, org, tc.n)
+		_, err := w.Networks.SetNetwork(ctx, w.admin, org, tc.n)
 		if errs.CodeOf(err) != errs.Invalid || !strings.Contains(errs.Message(err), tc.says) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	w.newPerson(t, "reader")
 	reader := w.join(t, org, "reader", rbac.Reader)
-	wantCode(t, second(w.Network(ctx, reader, org)), errs.Denied)
-	wantCode(t, second(w.Policies(ctx, reader, org)), errs.Denied)
-	wantCode(t, second(w.Compliance(ctx, reader, org, Policies{})), errs.Denied)
-	wantCode(t, third(w.NonCompliant(ctx, reader, org, Page{})), errs.Denied)
-	wantCode(t, second(w.Network(ctx, w.admin, "nope00")), errs.NotFound)
+	wantCode(t, second(w.Networks.Network(ctx, reader, org)), errs.Denied)
+	wantCode(t, second(w.Networks.Policies(ctx, reader, org)), errs.Denied)
+	wantCode(t, second(w.Networks.Compliance(ctx, reader, org, networks.Policies{})), errs.Denied)
+	wantCode(t, third(w.Networks.NonCompliant(ctx, reader, org, iam.Page{})), errs.Denied)
+	wantCode(t, second(w.Networks.Network(ctx, w.admin, "nope00")), errs.NotFound)
 }
 
 func manyRanges(n int) (all []string) {
@@ -135,59 +136,59 @@ func TestPolicies(t *testing.T) {
 	with := map[string]auth.Credentials{"token": good["device"].c, "certificate": certLogin(s.iot, "t:d", s.certificate), "both": withBoth}
 	refs := map[string]auth.Ref{}
 	for what, c := range with {
-		g, err := s.Verify(ctx, c)
+		g, err := s.Verifier.Verify(ctx, c)
 		check(t, err)
 		refs[what] = g.Ref()
 	}
 	for _, tt := range []struct {
-		p    Policies
+		p    networks.Policies
 		want string // what suffices
 	}{
-		{Policies{Default: PolicyToken}, "both token"},
-		{Policies{Default: PolicyCertificate}, "both certificate"},
-		{Policies{Default: PolicyBoth}, "both"},
-		{Policies{Default: PolicyEither}, "both certificate token"},
-		{Policies{Types: map[string]string{"t": PolicyBoth}}, "both"},
-		{Policies{Default: PolicyCertificate, Types: map[string]string{"t": PolicyToken}}, "both token"},
-		{Policies{Types: map[string]string{"t": ""}}, "both certificate"},
-		{Policies{Types: map[string]string{"g": PolicyBoth}}, "both certificate"},
+		{networks.Policies{Default: networks.PolicyToken}, "both token"},
+		{networks.Policies{Default: networks.PolicyCertificate}, "both certificate"},
+		{networks.Policies{Default: networks.PolicyBoth}, "both"},
+		{networks.Policies{Default: networks.PolicyEither}, "both certificate token"},
+		{networks.Policies{Types: map[string]string{"t": networks.PolicyBoth}}, "both"},
+		{networks.Policies{Default: networks.PolicyCertificate, Types: map[string]string{"t": networks.PolicyToken}}, "both token"},
+		{networks.Policies{Types: map[string]string{"t": ""}}, "both certificate"},
+		{networks.Policies{Types: map[string]string{"g": networks.PolicyBoth}}, "both certificate"},
 	} {
-		_, err := s.SetPolicies(ctx, s.admin, s.iot, tt.p)
+		_, err := s.Networks.SetPolicies(ctx, s.admin, s.iot, tt.p)
 		check(t, err)
 		for what := range with {
 			want := slices.Contains(strings.Fields(tt.want), what)
-			_, fresh := s.Verify(ctx, with[what])
-			_, live := s.Renew(ctx, refs[what])
+			_, fresh := s.Verifier.Verify(ctx, with[what])
+			_, live := s.Verifier.Renew(ctx, refs[what])
 			for _, err := range []error{fresh, live} {
 				if (err == nil) != want || err != nil && (errs.CodeOf(err) != errs.Denied || !strings.Contains(errs.Message(err), "asks for a")) {
 					t.Errorf("%+v: with %s: %v", tt.p, what, err)
 				}
 			}
 		}
-		if _, err := s.Verify(ctx, good["application"].c); err != nil {
+		if _, err := s.Verifier.Verify(ctx, good["application"].c); err != nil {
 			t.Errorf("%+v: an application: %v", tt.p, err)
 		}
-		if _, err := s.Verify(ctx, good["same id in another"].c); err != nil {
+		if _, err := s.Verifier.Verify(ctx, good["same id in another"].c); err != nil {
 			t.Errorf("%+v: another organisation: %v", tt.p, err)
 		}
 	}
 	for bad, says := range map[string]string{"tls-optional": "always requires TLS", "x": "must be"} {
-		_, err := s.SetPolicies(ctx, s.admin, s.iot, Policies{Default: bad})
+		_, err := s.Networks.SetPolicies(ctx, s.admin, s.iot, networks.Policies{Default: bad})
 		if errs.CodeOf(err) != errs.Invalid || !strings.Contains(errs.Message(err), says) {
 			t.Errorf("%s: %v", bad, err)
 		}
-		_, err = s.Compliance(ctx, s.admin, s.iot, Policies{Types: map[string]string{"t": bad}})
+		_, err = s.Networks.Compliance(ctx, s.admin, s.iot, networks.Policies{Types: map[string]string{"t": bad}})
 		wantCode(t, err, errs.Invalid)
 	}
-	wantCode(t, second(s.SetPolicies(ctx, s.admin, s.iot, Policies{Types: map[string]string{"nope": PolicyBoth}})), errs.NotFound)
+	wantCode(t, second(s.Networks.SetPolicies(ctx, s.admin, s.iot, networks.Policies{Types: map[string]string{"nope": networks.PolicyBoth}})), errs.NotFound)
 }
 
 // The preview counts who could not connect, and the report names them.
 func TestCompliance(t *testing.T) {
 	s := newScene(t) // of type t: d with a certificate and behind without; of type g: g with one
 	ctx := t.Context()
-	without := func(p Policies) map[string]int64 {
-		all, err := s.Compliance(ctx, s.admin, s.iot, p)
+	without := func(p networks.Policies) map[string]int64 {
+		all, err := s.Networks.Compliance(ctx, s.admin, s.iot, p)
 		check(t, err)
 		m := map[string]int64{}
 		for _, c := range all {
@@ -206,25 +207,25 @@ func TestCompliance(t *testing.T) {
 			}
 		}
 	}
-	check2(without(Policies{}), map[string]int64{"t either": 0, "g either": 0})
-	check2(without(Policies{Default: PolicyCertificate}), map[string]int64{"t certificate": 1, "g certificate": 0})
-	check2(without(Policies{Default: PolicyBoth, Types: map[string]string{"t": PolicyToken}}), map[string]int64{"t token": 0, "g both": 0})
-	all, _, err := s.NonCompliant(ctx, s.admin, s.iot, Page{})
+	check2(without(networks.Policies{}), map[string]int64{"t either": 0, "g either": 0})
+	check2(without(networks.Policies{Default: networks.PolicyCertificate}), map[string]int64{"t certificate": 1, "g certificate": 0})
+	check2(without(networks.Policies{Default: networks.PolicyBoth, Types: map[string]string{"t": networks.PolicyToken}}), map[string]int64{"t token": 0, "g both": 0})
+	all, _, err := s.Networks.NonCompliant(ctx, s.admin, s.iot, iam.Page{})
 	if check(t, err); len(all) != 0 {
 		t.Errorf("%v", all)
 	}
-	_, err = s.SetPolicies(ctx, s.admin, s.iot, Policies{Types: map[string]string{"t": PolicyCertificate}})
+	_, err = s.Networks.SetPolicies(ctx, s.admin, s.iot, networks.Policies{Types: map[string]string{"t": networks.PolicyCertificate}})
 	check(t, err)
-	all, _, err = s.NonCompliant(ctx, s.admin, s.iot, Page{})
-	if check(t, err); !slices.Equal(all, []DeviceName{{Type: "t", ID: "behind"}}) {
+	all, _, err = s.Networks.NonCompliant(ctx, s.admin, s.iot, iam.Page{})
+	if check(t, err); !slices.Equal(all, []records.DeviceName{{Type: "t", ID: "behind"}}) {
 		t.Errorf("%v", all)
 	}
 	s.clock.move(s.certificate.NotAfter.Sub(s.clock.now()))
-	all, next, err := s.NonCompliant(ctx, s.admin, s.iot, Page{Limit: 1})
+	all, next, err := s.Networks.NonCompliant(ctx, s.admin, s.iot, iam.Page{Limit: 1})
 	if check(t, err); len(all) != 1 || next == "" {
 		t.Errorf("%v %q", all, next)
 	}
-	rest, next, err := s.NonCompliant(ctx, s.admin, s.iot, Page{Limit: 1, After: next})
+	rest, next, err := s.Networks.NonCompliant(ctx, s.admin, s.iot, iam.Page{Limit: 1, After: next})
 	if check(t, err); len(rest) != 1 || rest[0] == all[0] || next != "" {
 		t.Errorf("%v %q", rest, next)
 	}

@@ -7,7 +7,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -19,42 +21,42 @@ func TestPasskeys(t *testing.T) {
 	ctx := t.Context()
 	b := w.bootstrapped(t)
 	_, a := w.signIn(t, b.CLICode)
-	codes, err := w.AddPasskey(ctx, a, "blue", []byte("credential-1"), `{"n":1}`)
+	codes, err := w.People.AddPasskey(ctx, a, "blue", []byte("credential-1"), `{"n":1}`)
 	if check(t, err); len(codes) != people.Recoveries {
 		t.Errorf("%d recovery codes", len(codes))
 	}
 	w.newPerson(t, "other")
-	other := Actor{Principal: auth.Principal{Kind: auth.Person, ID: "other"}}
+	other := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "other"}}
 	for name, tc := range map[string]struct {
 		err  error
 		code errs.Code
 	}{
-		"the same again":        {second(w.AddPasskey(ctx, other, "x", []byte("credential-1"), `{}`)), errs.Conflict},
-		"no credential":         {second(w.AddPasskey(ctx, other, "x", nil, `{}`)), errs.Invalid},
-		"long":                  {second(w.AddPasskey(ctx, other, "x", make([]byte, 1024), `{}`)), errs.Invalid},
-		"a name to be seen":     {second(w.AddPasskey(ctx, other, "a\x1b", []byte("2"), `{}`)), errs.Invalid},
-		"an API key":            {second(w.AddPasskey(ctx, Actor{Principal: auth.Principal{Kind: auth.Application, ID: "k"}}, "x", []byte("2"), `{}`)), errs.Denied},
-		"a session without one": {second(w.AddPasskey(ctx, a, "second", []byte("credential-2"), `{}`)), errs.Denied}, // a is from before
-		"may not begin":         {w.MayAddPasskey(ctx, a), errs.Denied},
-		"unknown":               {second(w.FindPasskey(ctx, []byte("credential-9"))), errs.NotFound},
+		"the same again":        {second(w.People.AddPasskey(ctx, other, "x", []byte("credential-1"), `{}`)), errs.Conflict},
+		"no credential":         {second(w.People.AddPasskey(ctx, other, "x", nil, `{}`)), errs.Invalid},
+		"long":                  {second(w.People.AddPasskey(ctx, other, "x", make([]byte, 1024), `{}`)), errs.Invalid},
+		"a name to be seen":     {second(w.People.AddPasskey(ctx, other, "a\x1b", []byte("2"), `{}`)), errs.Invalid},
+		"an API key":            {second(w.People.AddPasskey(ctx, iam.Actor{Principal: auth.Principal{Kind: auth.Application, ID: "k"}}, "x", []byte("2"), `{}`)), errs.Denied},
+		"a session without one": {second(w.People.AddPasskey(ctx, a, "second", []byte("credential-2"), `{}`)), errs.Denied}, // a is from before
+		"may not begin":         {w.People.MayAddPasskey(ctx, a), errs.Denied},
+		"unknown":               {second(w.People.FindPasskey(ctx, []byte("credential-9"))), errs.NotFound},
 	} {
 		if tc.err == nil || errs.CodeOf(tc.err) != tc.code {
 			t.Errorf("%s: %v", name, tc.err)
 		}
 	}
-	find := func() Passkey {
+	find := func() people.Passkey {
 		t.Helper()
-		k, err := w.FindPasskey(ctx, []byte("credential-1"))
+		k, err := w.People.FindPasskey(ctx, []byte("credential-1"))
 		check(t, err)
 		return k
 	}
 	k := find()
-	in := func(k Passkey, record string, cloned bool) (secret.String, Actor, error) {
-		return w.SignInPasskey(ctx, k, record, cloned, "198.51.100.7", "Test")
+	in := func(k people.Passkey, record string, cloned bool) (secret.String, iam.Actor, error) {
+		return w.People.SignInPasskey(ctx, k, record, cloned, "198.51.100.7", "Test")
 	}
 	token, _, err := in(k, `{"n":2}`, false)
 	check(t, err)
-	now, err := w.Session(ctx, token, "198.51.100.7")
+	now, err := w.People.Session(ctx, token, "198.51.100.7")
 	if check(t, err); !now.Verified || now.Principal.ID != k.Person {
 		t.Errorf("%+v", now)
 	}
@@ -65,22 +67,22 @@ func TestPasskeys(t *testing.T) {
 	if !slices.Contains(w.records(t), "signin.refused") {
 		t.Error("a copy is not on the record")
 	}
-	factors, _, err := w.Factors(ctx, now)
+	factors, _, err := w.People.Factors(ctx, now)
 	if check(t, err); len(factors) != 1 || factors[0].Kind != people.FactorPasskey || factors[0].Name != "blue" || factors[0].Used.IsZero() {
 		t.Errorf("%+v", factors)
 	}
 	for range people.MaxPasskeys - 1 {
-		check(t, second(w.AddPasskey(ctx, now, "more", []byte("more-"+tokens.Random(tokens.Letters, 8)), `{}`)))
+		check(t, second(w.People.AddPasskey(ctx, now, "more", []byte("more-"+tokens.Random(tokens.Letters, 8)), `{}`)))
 	}
-	wantCode(t, second(w.AddPasskey(ctx, now, "one too many", []byte("more"), `{}`)), errs.Exhausted)
+	wantCode(t, second(w.People.AddPasskey(ctx, now, "one too many", []byte("more"), `{}`)), errs.Exhausted)
 
-	lock, err := w.CreateLock(ctx, w.admin, Lock{Kind: LockPrincipal, Target: "person:" + k.Person, Reason: "x"})
+	lock, err := w.Locks.CreateLock(ctx, w.admin, records.Lock{Kind: records.LockPrincipal, Target: "person:" + k.Person, Reason: "x"})
 	check(t, err)
 	_, _, err = in(find(), `{"n":3}`, false)
 	wantCode(t, err, errs.Denied)
-	check(t, w.DeleteLock(ctx, w.admin, "", lock.ID))
-	wantCode(t, w.DeleteFactor(ctx, Actor{Principal: auth.Principal{Kind: auth.Person, ID: "other"}, Verified: true}, factors[0].ID), errs.NotFound)
-	check(t, w.DeleteFactor(ctx, now, factors[0].ID))
+	check(t, w.Locks.DeleteLock(ctx, w.admin, "", lock.ID))
+	wantCode(t, w.People.DeleteFactor(ctx, iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "other"}, Verified: true}, factors[0].ID), errs.NotFound)
+	check(t, w.People.DeleteFactor(ctx, now, factors[0].ID))
 	_, _, err = in(k, `{"n":3}`, false)
 	wantCode(t, err, errs.NotFound)
 	if strings.Contains(w.log.String(), "credential-1") {

@@ -13,7 +13,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -27,43 +29,43 @@ const (
 )
 
 // A guest is a person with a password, who is signed in with a link.
-func (w *world) withPassword(t *testing.T) Actor {
+func (w *world) withPassword(t *testing.T) iam.Actor {
 	t.Helper()
 	ctx := t.Context()
 	b := w.bootstrapped(t)
 	_, a := w.signIn(t, b.ConsoleCode)
 	email := "Ann@Example.com"
-	_, err := w.SetMe(ctx, a, PersonChange{Email: &email})
+	_, err := w.People.SetMe(ctx, a, people.PersonChange{Email: &email})
 	check(t, err)
-	check(t, w.SetPassword(ctx, a, secret.String{}, secret.New(annsPassword)))
+	check(t, w.People.SetPassword(ctx, a, secret.String{}, secret.New(annsPassword)))
 	return a
 }
 
-func (w *world) logIn(ctx context.Context, pw, code, from string) (secret.String, Actor, error) {
-	return w.LogIn(ctx, Login{Email: annsEmail, Password: secret.New(pw), Code: secret.New(code), Purpose: ForConsole}, from, "test/1.0")
+func (w *world) logIn(ctx context.Context, pw, code, from string) (secret.String, iam.Actor, error) {
+	return w.People.LogIn(ctx, people.Login{Email: annsEmail, Password: secret.New(pw), Code: secret.New(code), Purpose: people.ForConsole}, from, "test/1.0")
 }
 
 func TestLogIn(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	a := w.withPassword(t)
-	token, who, err := w.LogIn(ctx, Login{Email: " ANN@example.com ", Password: secret.New(annsPassword), Purpose: ForConsole}, home1, "x")
+	token, who, err := w.People.LogIn(ctx, people.Login{Email: " ANN@example.com ", Password: secret.New(annsPassword), Purpose: people.ForConsole}, home1, "x")
 	check(t, err)
 	if who.Principal != a.Principal || !who.Admin || who.Verified || who.Session == "" {
 		t.Errorf("%+v", who)
 	}
-	if again, err := w.Session(ctx, token, home1); err != nil || again.Session != who.Session {
+	if again, err := w.People.Session(ctx, token, home1); err != nil || again.Session != who.Session {
 		t.Errorf("%+v %v", again, err)
 	}
 	// Every refusal is the same.
 	answers := map[string]bool{}
-	for _, l := range []Login{
+	for _, l := range []people.Login{
 		{Email: annsEmail, Password: secret.New("wrong")},
 		{Email: "nobody@example.com", Password: secret.New(annsPassword)},
 		{Email: annsEmail},
 		{Email: "", Password: secret.New(annsPassword)},
 	} {
-		_, _, err := w.LogIn(ctx, l, home1, "x")
+		_, _, err := w.People.LogIn(ctx, l, home1, "x")
 		if errs.CodeOf(err) == errs.Invalid && l.Email == "" {
 			continue
 		}
@@ -92,7 +94,7 @@ func TestLogIn(t *testing.T) {
 	_, _, err = w.logIn(ctx, annsPassword, "", home1)
 	wantCode(t, err, errs.Unavailable)
 	w.db.fail(nil)
-	check(t, w.SetPersonDisabled(ctx, systemActor("x"), a.Principal.ID, true))
+	check(t, w.People.SetPersonDisabled(ctx, systemActor("x"), a.Principal.ID, true))
 	_, _, err = w.logIn(ctx, annsPassword, "", home1)
 	wantCode(t, err, errs.Unauthenticated)
 }
@@ -134,10 +136,10 @@ func TestLogInIsThrottled(t *testing.T) {
 	wantCode(t, err, errs.Exhausted)
 	// Nobody is told by it whether an address is known.
 	for range people.TriesBurst {
-		_, _, err = w.LogIn(ctx, Login{Email: "nobody@example.com", Password: secret.New("x")}, "203.0.113.9:1", "")
+		_, _, err = w.People.LogIn(ctx, people.Login{Email: "nobody@example.com", Password: secret.New("x")}, "203.0.113.9:1", "")
 		wantCode(t, err, errs.Unauthenticated)
 	}
-	_, _, err = w.LogIn(ctx, Login{Email: "nobody@example.com", Password: secret.New("x")}, "203.0.113.9:1", "")
+	_, _, err = w.People.LogIn(ctx, people.Login{Email: "nobody@example.com", Password: secret.New("x")}, "203.0.113.9:1", "")
 	wantCode(t, err, errs.Exhausted)
 }
 
@@ -177,13 +179,13 @@ func TestSetPassword(t *testing.T) {
 	a := w.withPassword(t)
 	other, _, err := w.logIn(ctx, annsPassword, "", home1)
 	check(t, err)
-	set := func(old, fresh string) error { return w.SetPassword(ctx, a, secret.New(old), secret.New(fresh)) }
+	set := func(old, fresh string) error { return w.People.SetPassword(ctx, a, secret.New(old), secret.New(fresh)) }
 	wantCode(t, set("", "another long and fine one"), errs.Denied)
 	wantCode(t, set("wrong", "another long and fine one"), errs.Denied)
 	wantCode(t, set(annsPassword, "short"), errs.Invalid)
 	wantCode(t, set(annsPassword, "ann@example.com"), errs.Invalid)
 	check(t, set(annsPassword, "another long and fine one"))
-	_, err = w.Session(ctx, other, home1)
+	_, err = w.People.Session(ctx, other, home1)
 	wantCode(t, err, errs.Unauthenticated)
 	_, _, err = w.logIn(ctx, annsPassword, "", home1)
 	wantCode(t, err, errs.Unauthenticated)
@@ -193,14 +195,14 @@ func TestSetPassword(t *testing.T) {
 		}
 	}
 	wantCode(t, set("wrong", "x"), errs.Exhausted) // a stolen session does not guess
-	wantCode(t, w.SetPassword(ctx, systemActor("x"), secret.String{}, secret.New("x")), errs.Denied)
+	wantCode(t, w.People.SetPassword(ctx, systemActor("x"), secret.String{}, secret.New("x")), errs.Denied)
 	b := w.newPerson(t, "bob")
-	wantCode(t, w.SetPassword(ctx, b, secret.String{}, secret.New(annsPassword)), errs.Invalid) // no address yet
+	wantCode(t, w.People.SetPassword(ctx, b, secret.String{}, secret.New(annsPassword)), errs.Invalid) // no address yet
 	taken, bad, none := annsEmail, "x", ""
-	wantCode(t, second(w.SetMe(ctx, b, PersonChange{Email: &taken})), errs.Invalid)
-	wantCode(t, second(w.SetMe(ctx, b, PersonChange{Email: &bad})), errs.Invalid)
-	wantCode(t, second(w.SetMe(ctx, b, PersonChange{Name: &none})), errs.Invalid)
-	check(t, second(w.SetMe(ctx, b, PersonChange{Email: &none})))
+	wantCode(t, second(w.People.SetMe(ctx, b, people.PersonChange{Email: &taken})), errs.Invalid)
+	wantCode(t, second(w.People.SetMe(ctx, b, people.PersonChange{Email: &bad})), errs.Invalid)
+	wantCode(t, second(w.People.SetMe(ctx, b, people.PersonChange{Name: &none})), errs.Invalid)
+	check(t, second(w.People.SetMe(ctx, b, people.PersonChange{Email: &none})))
 }
 
 // code returns what an authenticator shows at a time.
@@ -225,24 +227,24 @@ func TestSecondFactor(t *testing.T) {
 	a := w.withPassword(t)
 	const period = people.TOTPPeriod * time.Second
 	w.clock.move(period - time.Duration(w.core.Now().UnixNano()%int64(period))) // to the beginning of a step
-	f, link, err := w.AddFactor(ctx, a, "telephone")
+	f, link, err := w.People.AddFactor(ctx, a, "telephone")
 	check(t, err)
 	if _, _, err := w.logIn(ctx, annsPassword, "", home1); err != nil {
 		t.Errorf("one that is not confirmed counts: %v", err)
 	}
-	wantCode(t, second(w.ConfirmFactor(ctx, a, f.ID, secret.New("000000"))), errs.Denied)
-	recovery, err := w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
+	wantCode(t, second(w.People.ConfirmFactor(ctx, a, f.ID, secret.New("000000"))), errs.Denied)
+	recovery, err := w.People.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
 	check(t, err)
 	if len(recovery) != people.Recoveries {
 		t.Fatalf("%d recovery codes", len(recovery))
 	}
-	all, left, err := w.Factors(ctx, a)
+	all, left, err := w.People.Factors(ctx, a)
 	if check(t, err); len(all) != 1 || !all[0].Confirmed || left != people.Recoveries {
 		t.Errorf("%+v %d", all, left)
 	}
 	// The code that confirmed is used. (The next one does not begin meanwhile.)
 	_, _, err = w.logIn(ctx, annsPassword, "", home1)
-	if err != ErrSecondFactor {
+	if err != people.ErrSecondFactor {
 		t.Errorf("without a code: %v", err)
 	}
 	_, _, err = w.logIn(ctx, annsPassword, code(t, link, w.core.Now()), home1)
@@ -269,32 +271,32 @@ func TestSecondFactor(t *testing.T) {
 	}
 	_, _, err = w.logIn(ctx, annsPassword, one, home1)
 	wantCode(t, err, errs.Unauthenticated)
-	if _, left, _ := w.Factors(ctx, who); left != people.Recoveries-1 {
+	if _, left, _ := w.People.Factors(ctx, who); left != people.Recoveries-1 {
 		t.Errorf("%d recovery codes are left", left)
 	}
 	// A session that has proved none neither adds nor removes.
 	unproved := a
 	unproved.Verified = false
-	wantCode(t, third(w.AddFactor(ctx, unproved, "x")), errs.Denied)
-	wantCode(t, w.DeleteFactor(ctx, unproved, f.ID), errs.Denied)
-	wantCode(t, second(w.RenewRecoveries(ctx, unproved)), errs.Denied)
-	fresh, err := w.RenewRecoveries(ctx, who)
+	wantCode(t, third(w.People.AddFactor(ctx, unproved, "x")), errs.Denied)
+	wantCode(t, w.People.DeleteFactor(ctx, unproved, f.ID), errs.Denied)
+	wantCode(t, second(w.People.RenewRecoveries(ctx, unproved)), errs.Denied)
+	fresh, err := w.People.RenewRecoveries(ctx, who)
 	if check(t, err); len(fresh) != people.Recoveries || slices.Contains(fresh, recovery[1]) {
 		t.Error("not renewed")
 	}
 	_, _, err = w.logIn(ctx, annsPassword, recovery[1].Reveal(), home1)
 	wantCode(t, err, errs.Unauthenticated)
-	wantCode(t, w.DeleteFactor(ctx, who, "nope"), errs.NotFound)
-	check(t, w.DeleteFactor(ctx, who, f.ID))
-	if _, left, err := w.Factors(ctx, who); err != nil || left != 0 {
+	wantCode(t, w.People.DeleteFactor(ctx, who, "nope"), errs.NotFound)
+	check(t, w.People.DeleteFactor(ctx, who, f.ID))
+	if _, left, err := w.People.Factors(ctx, who); err != nil || left != 0 {
 		t.Errorf("%d recovery codes without a factor, %v", left, err)
 	}
 	_, who, err = w.logIn(ctx, annsPassword, "", home1)
 	if check(t, err); who.Verified {
 		t.Error("verified without a factor")
 	}
-	wantCode(t, second(w.RenewRecoveries(ctx, who)), errs.Invalid)
-	wantCode(t, third(w.AddFactor(ctx, systemActor("x"), "x")), errs.Denied)
+	wantCode(t, second(w.People.RenewRecoveries(ctx, who)), errs.Invalid)
+	wantCode(t, third(w.People.AddFactor(ctx, systemActor("x"), "x")), errs.Denied)
 }
 
 // Guessing a code in a session that is signed in is bounded.
@@ -302,13 +304,13 @@ func TestGuessingCodes(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	a := w.withPassword(t)
-	f, link, err := w.AddFactor(ctx, a, "")
+	f, link, err := w.People.AddFactor(ctx, a, "")
 	check(t, err)
-	_, err = w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
+	_, err = w.People.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
 	check(t, err)
 	var n int
 	for n = 0; n < 100; n++ {
-		if err := w.VerifySession(ctx, a, secret.New(fmt.Sprintf("%06d", n))); errs.CodeOf(err) == errs.Exhausted {
+		if err := w.People.VerifySession(ctx, a, secret.New(fmt.Sprintf("%06d", n))); errs.CodeOf(err) == errs.Exhausted {
 			break
 		}
 	}
@@ -325,42 +327,42 @@ func TestSecondFactorIsAskedFor(t *testing.T) {
 	a := w.withPassword(t)
 	org, _ := w.simple(t)
 	w.join(t, org, a.Principal.ID, "owner")
-	wantCode(t, w.SetSecondFactor(ctx, a, org, true), errs.Denied) // oneself first
-	f, link, err := w.AddFactor(ctx, a, "")
+	wantCode(t, w.People.SetSecondFactor(ctx, a, org, true), errs.Denied) // oneself first
+	f, link, err := w.People.AddFactor(ctx, a, "")
 	check(t, err)
-	_, err = w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
+	_, err = w.People.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
 	check(t, err)
-	linkToken, err := w.NewAccessCode(ctx, systemActor("cli"))
+	linkToken, err := w.People.NewAccessCode(ctx, systemActor("cli"))
 	check(t, err)
 	cli, plain := w.signIn(t, linkToken)
 	login := auth.Credentials{ClientID: "a:" + string(org) + ":x", HasUsername: true, Username: verify.UserAccessToken, HasPassword: true, Password: cli}
-	g, err := w.Verify(ctx, login)
+	g, err := w.Verifier.Verify(ctx, login)
 	check(t, err)
 	p, token := w.newApplication(t, org)
 	verified := a
 	verified.Verified = true
-	check(t, w.SetSecondFactor(ctx, verified, org, true))
+	check(t, w.People.SetSecondFactor(ctx, verified, org, true))
 	for what, err := range map[string]error{
-		"device":  second(w.Device(ctx, plain, org, "t", "d")),
-		"members": third(w.Members(ctx, plain, org, Page{})),
-		"off":     w.SetSecondFactor(ctx, plain, org, false),
-		"connect": second(w.Verify(ctx, login)),
-		"go on":   second(w.Renew(ctx, g.Ref())),
+		"device":  second(w.Devices.Device(ctx, plain, org, "t", "d")),
+		"members": third(w.Members.Members(ctx, plain, org, iam.Page{})),
+		"off":     w.People.SetSecondFactor(ctx, plain, org, false),
+		"connect": second(w.Verifier.Verify(ctx, login)),
+		"go on":   second(w.Verifier.Renew(ctx, g.Ref())),
 	} {
 		if errs.CodeOf(err) != errs.Denied || !strings.Contains(errs.Message(err), "second factor") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if _, err := w.Verify(ctx, applicationLogin(p, token)); err != nil {
+	if _, err := w.Verifier.Verify(ctx, applicationLogin(p, token)); err != nil {
 		t.Errorf("an API key: %v", err)
 	}
 	w.clock.move(people.TOTPPeriod * time.Second)
-	check(t, w.VerifySession(ctx, plain, secret.New(code(t, link, w.core.Now()))))
-	proved, err := w.Session(ctx, cli, home1)
+	check(t, w.People.VerifySession(ctx, plain, secret.New(code(t, link, w.core.Now()))))
+	proved, err := w.People.Session(ctx, cli, home1)
 	check(t, err)
-	check(t, second(w.Device(ctx, proved, org, "t", "d")))
-	check(t, second(w.Verify(ctx, login)))
-	check(t, w.SetSecondFactor(ctx, proved, org, false))
+	check(t, second(w.Devices.Device(ctx, proved, org, "t", "d")))
+	check(t, second(w.Verifier.Verify(ctx, login)))
+	check(t, w.People.SetSecondFactor(ctx, proved, org, false))
 }
 
 // Networks and programs are known one by one; an update makes a program no new one.
@@ -385,7 +387,7 @@ func TestWhatIsNew(t *testing.T) {
 		{"[2001:db8::1]:9", "curl", true}, {"[2001:db8::2]:9", "curl", false},
 	} {
 		before := news()
-		_, _, err := w.LogIn(ctx, Login{Email: annsEmail, Password: secret.New(annsPassword), Purpose: ForConsole}, tt.from, tt.with)
+		_, _, err := w.People.LogIn(ctx, people.Login{Email: annsEmail, Password: secret.New(annsPassword), Purpose: people.ForConsole}, tt.from, tt.with)
 		check(t, err)
 		if (news() > before) != tt.news {
 			t.Errorf("from %s with %s: news %v", tt.from, tt.with, !tt.news)
@@ -402,25 +404,25 @@ func TestSessionsAreSeen(t *testing.T) {
 	w.withPassword(t)
 	token, a, err := w.logIn(ctx, annsPassword, "", home1)
 	check(t, err)
-	_, err = w.Session(ctx, token, home1)
+	_, err = w.People.Session(ctx, token, home1)
 	check(t, err)
 	w.clock.move(2 * people.UseEvery)
-	_, err = w.Session(ctx, token, "203.0.113.1")
+	_, err = w.People.Session(ctx, token, "203.0.113.1")
 	check(t, err)
-	all, err := w.Sessions(ctx, a)
+	all, err := w.People.Sessions(ctx, a)
 	check(t, err)
-	i := slices.IndexFunc(all, func(s Session) bool { return s.ID == a.Session })
+	i := slices.IndexFunc(all, func(s people.Session) bool { return s.ID == a.Session })
 	if i < 0 || all[i].UsedFrom != "203.0.113.1" || all[i].Used.Sub(all[i].Created) < people.UseEvery || all[i].Address != home1 {
 		t.Errorf("%+v", all)
 	}
 	if len(all) < 2 {
 		t.Fatalf("%d sessions", len(all))
 	}
-	check(t, w.EndOtherSessions(ctx, a))
-	if all, err := w.Sessions(ctx, a); err != nil || len(all) != 1 || all[0].ID != a.Session {
+	check(t, w.People.EndOtherSessions(ctx, a))
+	if all, err := w.People.Sessions(ctx, a); err != nil || len(all) != 1 || all[0].ID != a.Session {
 		t.Errorf("%+v %v", all, err)
 	}
-	wantCode(t, w.EndOtherSessions(ctx, systemActor("x")), errs.Denied)
+	wantCode(t, w.People.EndOtherSessions(ctx, systemActor("x")), errs.Denied)
 }
 
 // As many guesses at one time are no more than one after the other.
@@ -428,9 +430,9 @@ func TestGuessesAtOnce(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	a := w.withPassword(t)
-	f, link, err := w.AddFactor(ctx, a, "")
+	f, link, err := w.People.AddFactor(ctx, a, "")
 	check(t, err)
-	_, err = w.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
+	_, err = w.People.ConfirmFactor(ctx, a, f.ID, secret.New(code(t, link, w.core.Now())))
 	check(t, err)
 	for what, tt := range map[string]struct {
 		code  errs.Code
@@ -440,7 +442,7 @@ func TestGuessesAtOnce(t *testing.T) {
 		"passwords": {errs.Unauthenticated, people.KnownBurst, func(n int) error {
 			return third(w.logIn(ctx, fmt.Sprint("guess", n), "", "203.0.113.77:1"))
 		}},
-		"codes": {errs.Denied, people.TriesBurst, func(n int) error { return w.VerifySession(ctx, a, secret.New(fmt.Sprintf("%06d", n))) }},
+		"codes": {errs.Denied, people.TriesBurst, func(n int) error { return w.People.VerifySession(ctx, a, secret.New(fmt.Sprintf("%06d", n))) }},
 	} {
 		var answers [40]errs.Code
 		var wg sync.WaitGroup
@@ -480,9 +482,9 @@ func TestNewDeviceIsOnRecord(t *testing.T) {
 		t.Errorf("the first sign-in: %d records", news())
 	}
 	sign := func(from, with string) {
-		c, err := w.NewSignInCode(ctx, systemActor("x"))
+		c, err := w.People.NewSignInCode(ctx, systemActor("x"))
 		check(t, err)
-		check(t, third(w.SignIn(ctx, c, from, with)))
+		check(t, third(w.People.SignIn(ctx, c, from, with)))
 	}
 	sign(home1, "firefox")
 	check(t, third(w.logIn(ctx, annsPassword, "", home1)))
@@ -505,12 +507,12 @@ func TestPasswordNamesTheOrganisation(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	a := w.withPassword(t)
-	o, err := w.CreateOrg(ctx, w.admin, Org{Name: "Northplant Works", Profile: ProfilePlain})
+	o, err := w.Orgs.CreateOrg(ctx, w.admin, records.Org{Name: "Northplant Works", Profile: records.ProfilePlain})
 	check(t, err)
 	fresh := secret.New("our northplant sings oddly")
 	w.join(t, o.ID, a.Principal.ID, "owner")
-	wantCode(t, w.SetPassword(ctx, a, secret.New(annsPassword), fresh), errs.Invalid)
-	wantCode(t, w.SetPassword(ctx, a, secret.New(annsPassword), secret.New("ours is "+string(o.ID)+" oddly")), errs.Invalid)
-	check(t, w.RemoveMember(ctx, a, o.ID, a.Principal.ID))
-	check(t, w.SetPassword(ctx, a, secret.New(annsPassword), fresh))
+	wantCode(t, w.People.SetPassword(ctx, a, secret.New(annsPassword), fresh), errs.Invalid)
+	wantCode(t, w.People.SetPassword(ctx, a, secret.New(annsPassword), secret.New("ours is "+string(o.ID)+" oddly")), errs.Invalid)
+	check(t, w.Members.RemoveMember(ctx, a, o.ID, a.Principal.ID))
+	check(t, w.People.SetPassword(ctx, a, secret.New(annsPassword), fresh))
 }

@@ -5,7 +5,8 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 )
 
@@ -30,7 +31,7 @@ func TestTokensAreRandomAndLong(t *testing.T) {
 }
 
 func TestMistakesAreAllNamed(t *testing.T) {
-	err := DeviceType{ID: "no blanks", Class: "Toaster", Description: "a\x1bb"}.Check()
+	err := records.DeviceType{ID: "no blanks", Class: "Toaster", Description: "a\x1bb"}.Check()
 	wantCode(t, err, errs.Invalid)
 	for _, part := range []string{"device type", "class", "description"} {
 		if !strings.Contains(errs.Message(err), part) {
@@ -38,15 +39,15 @@ func TestMistakesAreAllNamed(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"", "a b", "a/b", "ü", strings.Repeat("x", 65)} {
-		if core.CheckUserName(name) == nil {
+		if iam.CheckUserName(name) == nil {
 			t.Errorf("user name %q is accepted", name)
 		}
 	}
-	check(t, core.CheckUserName("Ann.Lee_1@example-2"))
+	check(t, iam.CheckUserName("Ann.Lee_1@example-2"))
 	for _, text := range []string{"a\nb", "\xff", strings.Repeat("ü", 101)} {
-		if core.CheckText("name", text, 100) == nil {
+		if iam.CheckText("name", text, 100) == nil {
 			t.Errorf("text %q is accepted", text)
 		}
 	}
-	check(t, core.CheckText("name", strings.Repeat("ü", 100), 100))
+	check(t, iam.CheckText("name", strings.Repeat("ü", 100), 100))
 }

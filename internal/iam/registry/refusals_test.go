@@ -12,7 +12,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
@@ -36,7 +38,7 @@ func (w *world) refused(t *testing.T) (all []recordedRefusal) {
 		if err != nil {
 			return err
 		}
-		return core.Each(rows, func() error {
+		return iam.Each(rows, func() error {
 			var text string
 			var r recordedRefusal
 			err := rows.Scan(&text)
@@ -52,41 +54,41 @@ func (w *world) refused(t *testing.T) (all []recordedRefusal) {
 func TestEveryRefusalIsRecorded(t *testing.T) {
 	h := newHeld(t)
 	ctx := t.Context()
-	other := h.newOrg(t, ProfileIoT2)
-	token, err := h.RotateToken(ctx, h.admin, auth.Principal{Org: h.org, Kind: auth.Device, ID: "t:d"}, Rotation{})
+	other := h.newOrg(t, records.ProfileIoT2)
+	token, err := h.Credentials.RotateToken(ctx, h.admin, auth.Principal{Org: h.org, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
 	check(t, err)
 	h.newPerson(t, "bob")
-	bob := Actor{Principal: auth.Principal{Kind: auth.Person, ID: "bob"}, Address: "192.0.2.7"}
+	bob := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "bob"}, Address: "192.0.2.7"}
 	login := func(id string, token secret.String) auth.Credentials {
 		c := deviceLogin(h.org, id, token)
 		c.Remote = netip.MustParseAddrPort("192.0.2.9:1234")
 		return c
 	}
-	verify := func(c auth.Credentials) error { _, err := h.Verify(ctx, c); return err }
+	verify := func(c auth.Credentials) error { _, err := h.Verifier.Verify(ctx, c); return err }
 	for _, tc := range []struct {
 		org    auth.OrgID
-		class  RefusalClass
+		class  refusals.RefusalClass
 		who    string
 		times  int64
 		refuse func() error
 	}{
-		{h.org, RefusedCredential, "device:" + string(h.org) + ":t:d", 3, func() error { return verify(login("t:d", secret.New("wrong"))) }},
-		{h.org, RefusedMalformed, "d:" + string(h.org) + ":t:d", 2, func() error {
+		{h.org, refusals.RefusedCredential, "device:" + string(h.org) + ":t:d", 3, func() error { return verify(login("t:d", secret.New("wrong"))) }},
+		{h.org, refusals.RefusedMalformed, "d:" + string(h.org) + ":t:d", 2, func() error {
 			c := login("t:d", token)
 			c.HasUsername, c.Username = true, "somebody"
 			return verify(c)
 		}},
 		{h.org, refusals.RefusedDisabled, "device:" + string(h.org) + ":t:d", 2, func() error {
-			check(t, h.SetDeviceDisabled(ctx, h.admin, h.org, "t", "d", true))
+			check(t, h.Devices.SetDeviceDisabled(ctx, h.admin, h.org, "t", "d", true))
 			err := verify(login("t:d", token))
-			check(t, h.SetDeviceDisabled(ctx, h.admin, h.org, "t", "d", false))
+			check(t, h.Devices.SetDeviceDisabled(ctx, h.admin, h.org, "t", "d", false))
 			return err
 		}},
-		{h.org, RefusedRule, "device:" + string(h.org) + ":t:d", 1, func() error {
-			l, err := h.CreateLock(ctx, h.admin, Lock{Org: h.org, Kind: LockAddress, Target: "192.0.2.9", Reason: "x"})
+		{h.org, refusals.RefusedRule, "device:" + string(h.org) + ":t:d", 1, func() error {
+			l, err := h.Locks.CreateLock(ctx, h.admin, records.Lock{Org: h.org, Kind: records.LockAddress, Target: "192.0.2.9", Reason: "x"})
 			check(t, err)
 			err = verify(login("t:d", token))
-			check(t, h.DeleteLock(ctx, h.admin, h.org, l.ID))
+			check(t, h.Locks.DeleteLock(ctx, h.admin, h.org, l.ID))
 			return err
 		}},
 		{h.org, refusals.RefusedUnchecked, "device:" + string(h.org) + ":t:other", 1, func() error {
@@ -94,33 +96,33 @@ func TestEveryRefusalIsRecorded(t *testing.T) {
 			defer h.db.fail(nil)
 			return verify(login("t:other", token))
 		}},
-		{"", RefusedSession, "", 2, func() error { _, err := h.Session(ctx, secret.New("x"), "192.0.2.8"); return err }},
+		{"", refusals.RefusedSession, "", 2, func() error { _, err := h.People.Session(ctx, secret.New("x"), "192.0.2.8"); return err }},
 		{"", refusals.RefusedEnrolment, "", 1, func() error {
-			_, err := h.Enrol(ctx, secret.New("x"), DeviceName{}, newCSR(t), "192.0.2.8")
+			_, err := h.Enrolment.Enrol(ctx, secret.New("x"), records.DeviceName{}, newCSR(t), "192.0.2.8")
 			return err
 		}},
-		{"", RefusedOrg, "person::bob", 2, func() error { _, err := h.Org(ctx, bob, h.org); return err }},
-		{other, RefusedOrg, "application:" + string(other) + ":a", 1, func() error {
-			_, err := h.Org(ctx, Actor{Principal: auth.Principal{Org: other, Kind: auth.Application, ID: "a"}}, h.org)
+		{"", refusals.RefusedOrg, "person::bob", 2, func() error { _, err := h.Orgs.Org(ctx, bob, h.org); return err }},
+		{other, refusals.RefusedOrg, "application:" + string(other) + ":a", 1, func() error {
+			_, err := h.Orgs.Org(ctx, iam.Actor{Principal: auth.Principal{Org: other, Kind: auth.Application, ID: "a"}}, h.org)
 			return err
 		}},
-		{h.org, RefusedPublish, "user:x:y", 5, func() error {
+		{h.org, refusals.RefusedPublish, "user:x:y", 5, func() error {
 			h.core.Refusals.Note(refusal.Refusal{Org: string(h.org), Principal: "user:x:y", Action: auth.Publish.String(), Topic: "t"})
 			return refusals.ErrRefused
 		}},
-		{h.org, RefusedReceive, "user:x:y", 1, func() error {
+		{h.org, refusals.RefusedReceive, "user:x:y", 1, func() error {
 			h.core.Refusals.Note(refusal.Refusal{Org: string(h.org), Principal: "user:x:y", Action: auth.Receive.String(), Topic: "t"})
 			return refusals.ErrRefused
 		}},
 	} {
-		check(t, h.RecordRefusals(ctx, true))
+		check(t, h.Refusals.RecordRefusals(ctx, true))
 		before := h.refused(t)
 		for range tc.times {
 			if err := tc.refuse(); err == nil {
 				t.Fatalf("%s: not refused", tc.class)
 			}
 		}
-		check(t, h.RecordRefusals(ctx, true))
+		check(t, h.Refusals.RecordRefusals(ctx, true))
 		all := h.refused(t)[len(before):]
 		if len(all) != 1 {
 			t.Errorf("%s: %d records: %+v", tc.class, len(all), all)
@@ -131,11 +133,11 @@ func TestEveryRefusalIsRecorded(t *testing.T) {
 			!strings.HasPrefix(r.Target, tc.who) || r.Detail.First.After(r.Detail.Last) || time.Since(r.Detail.First).Abs() > time.Minute {
 			t.Errorf("%s: %+v", tc.class, r)
 		}
-		if tc.class == RefusedCredential && r.Address != "192.0.2.9" {
+		if tc.class == refusals.RefusedCredential && r.Address != "192.0.2.9" {
 			t.Errorf("%s: from %q", tc.class, r.Address)
 		}
 	}
-	check(t, h.RecordRefusals(ctx, true)) // nothing is left
+	check(t, h.Refusals.RecordRefusals(ctx, true)) // nothing is left
 	if a, b := len(h.refused(t)), len(h.refused(t)); a != b {
 		t.Errorf("%d, then %d records", a, b)
 	}
@@ -144,16 +146,16 @@ func TestEveryRefusalIsRecorded(t *testing.T) {
 // However often a stranger is refused, the record grows ever less, and counts all.
 func TestRefusalsDoNotFillTheRecordInBulk(t *testing.T) {
 	w := newWorld(t)
-	org := w.newOrg(t, ProfileIoT2)
+	org := w.newOrg(t, records.ProfileIoT2)
 	minutes := 3 * 24 * 60
 	for range minutes {
 		for range 100 {
-			w.NoteRefusal(NotedRefusal{Org: org, Class: RefusedCredential, Who: "x"})
+			w.Refusals.NoteRefusal(refusals.NotedRefusal{Org: org, Class: refusals.RefusedCredential, Who: "x"})
 		}
 		w.clock.move(time.Minute)
-		check(t, w.RecordRefusals(t.Context(), false))
+		check(t, w.Refusals.RecordRefusals(t.Context(), false))
 	}
-	check(t, w.RecordRefusals(t.Context(), true))
+	check(t, w.Refusals.RecordRefusals(t.Context(), true))
 	all := w.refused(t)
 	sum := int64(0)
 	for i, r := range all {
@@ -170,9 +172,9 @@ func TestRefusalsDoNotFillTheRecordInBulk(t *testing.T) {
 	}
 	// After a quiet time the next one is told at once.
 	w.clock.move(3 * refusals.TallyMost)
-	check(t, w.RecordRefusals(t.Context(), false))
-	w.NoteRefusal(NotedRefusal{Org: org, Class: RefusedCredential, Who: "y"})
-	check(t, w.RecordRefusals(t.Context(), false))
+	check(t, w.Refusals.RecordRefusals(t.Context(), false))
+	w.Refusals.NoteRefusal(refusals.NotedRefusal{Org: org, Class: refusals.RefusedCredential, Who: "y"})
+	check(t, w.Refusals.RecordRefusals(t.Context(), false))
 	if got := w.refused(t); len(got) != len(all)+1 || got[len(all)].Target != "y" || got[len(all)].Detail.Count != 1 {
 		t.Errorf("%d records after a quiet time: %+v", len(got), got[len(all):])
 	}
@@ -182,23 +184,23 @@ func TestRefusalsDoNotFillTheRecordInBulk(t *testing.T) {
 // away from others.
 func TestRefusalsOfMadeUpOrganisations(t *testing.T) {
 	w := newWorld(t)
-	org := w.newOrg(t, ProfileIoT2)
+	org := w.newOrg(t, records.ProfileIoT2)
 	note := func(org auth.OrgID) {
-		w.NoteRefusal(NotedRefusal{Org: org, Class: RefusedCredential, Who: string(org)})
+		w.Refusals.NoteRefusal(refusals.NotedRefusal{Org: org, Class: refusals.RefusedCredential, Who: string(org)})
 	}
 	note(org)
-	check(t, w.RecordRefusals(t.Context(), false))
+	check(t, w.Refusals.RecordRefusals(t.Context(), false))
 	for i := range 10 * refusals.MaxTallies {
 		note(auth.OrgID(fmt.Sprint("made up ", i)))
 		if i%100 == 0 {
 			note(org)
 		}
 	}
-	if n := sizeOf(w.refusalsPart, "tallied", "all"); n > refusals.MaxUnknown+10 {
+	if n := sizeOf(w.Refusals, "tallied", "all"); n > refusals.MaxUnknown+10 {
 		t.Errorf("%d are remembered", n)
 	}
 	w.clock.move(time.Hour)
-	check(t, w.RecordRefusals(t.Context(), false))
+	check(t, w.Refusals.RecordRefusals(t.Context(), false))
 	count := map[string]int64{}
 	for _, r := range w.refused(t) {
 		count[r.Org] += r.Detail.Count
@@ -209,25 +211,25 @@ func TestRefusalsOfMadeUpOrganisations(t *testing.T) {
 	if n := len(w.refused(t)); n != 3 {
 		t.Errorf("%d records", n)
 	}
-	if sizeOf(w.refusalsPart, "tallied", "unknown") != 0 {
-		t.Errorf("%d are unknown", sizeOf(w.refusalsPart, "tallied", "unknown"))
+	if sizeOf(w.Refusals, "tallied", "unknown") != 0 {
+		t.Errorf("%d are unknown", sizeOf(w.Refusals, "tallied", "unknown"))
 	}
 }
 
 // What cannot be recorded now stays counted.
 func TestRefusalsSurviveAFailure(t *testing.T) {
 	w := newWorld(t)
-	org := w.newOrg(t, ProfileIoT2)
+	org := w.newOrg(t, records.ProfileIoT2)
 	for i := range 2*refusals.TalliesInTx + 10 {
-		w.NoteRefusal(NotedRefusal{Org: org, Class: RefusalClass(fmt.Sprint("class", i)), Who: "\x1b[2J" + strings.Repeat("x", 5000)})
+		w.Refusals.NoteRefusal(refusals.NotedRefusal{Org: org, Class: refusals.RefusalClass(fmt.Sprint("class", i)), Who: "\x1b[2J" + strings.Repeat("x", 5000)})
 	}
 	w.db.fail(errors.New("broken"))
-	wantCode(t, w.RecordRefusals(t.Context(), true), errs.Unavailable)
+	wantCode(t, w.Refusals.RecordRefusals(t.Context(), true), errs.Unavailable)
 	w.db.fail(nil)
 	if n := len(w.refused(t)); n != 0 {
 		t.Fatalf("%d records", n)
 	}
-	check(t, w.RecordRefusals(t.Context(), true))
+	check(t, w.Refusals.RecordRefusals(t.Context(), true))
 	all := w.refused(t)
 	if len(all) != 2*refusals.TalliesInTx+10 {
 		t.Errorf("%d records", len(all))
@@ -242,11 +244,11 @@ func TestRefusalsSurviveAFailure(t *testing.T) {
 // What was refused before a stop is on the record after it.
 func TestKeepRefusalsAtAStop(t *testing.T) {
 	w := newWorld(t)
-	org := w.newOrg(t, ProfileIoT2)
+	org := w.newOrg(t, records.ProfileIoT2)
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan struct{})
-	go func() { defer close(ended); w.KeepRefusals(ctx) }()
-	w.NoteRefusal(NotedRefusal{Org: org, Class: RefusedCredential, Who: "x"})
+	go func() { defer close(ended); w.Refusals.KeepRefusals(ctx) }()
+	w.Refusals.NoteRefusal(refusals.NotedRefusal{Org: org, Class: refusals.RefusedCredential, Who: "x"})
 	stop()
 	<-ended
 	if all := w.refused(t); len(all) != 1 || all[0].Org != string(org) || all[0].Detail.Count != 1 {

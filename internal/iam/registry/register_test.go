@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -16,13 +17,13 @@ func TestRegister(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	org, _ := w.simple(t)
-	w.newType(t, org, "g", ClassGateway)
-	token := w.newDevice(t, Device{Org: org, Type: "g", ID: "one", Registers: true})
-	w.newDevice(t, Device{Org: org, Type: "g", ID: "two"})
-	w.newDevice(t, Device{Org: org, Type: "t", ID: "of-two", Gateway: "g:two"})
+	w.newType(t, org, "g", records.ClassGateway)
+	token := w.newDevice(t, records.Device{Org: org, Type: "g", ID: "one", Registers: true})
+	w.newDevice(t, records.Device{Org: org, Type: "g", ID: "two"})
+	w.newDevice(t, records.Device{Org: org, Type: "t", ID: "of-two", Gateway: "g:two"})
 	grant := func() *auth.Grant {
 		t.Helper()
-		g, err := w.Verify(ctx, login("g:"+string(org)+":g:one", verify.UserDeviceToken, token))
+		g, err := w.Verifier.Verify(ctx, login("g:"+string(org)+":g:one", verify.UserDeviceToken, token))
 		check(t, err)
 		return g
 	}
@@ -38,7 +39,7 @@ func TestRegister(t *testing.T) {
 	}
 	before := len(w.records(t))
 	reader := w.core.Feed.Subscribe()
-	check(t, w.Register(ctx, ref, event("t", "new")))
+	check(t, w.Verifier.Register(ctx, ref, event("t", "new")))
 	if got := w.records(t)[before:]; len(got) != 1 || got[0] != "device.register" {
 		t.Errorf("records %q", got)
 	}
@@ -54,12 +55,12 @@ func TestRegister(t *testing.T) {
 	if !may(event("t", "new")) || may(event("t", "other")) {
 		t.Error("after it is registered")
 	}
-	d, err := w.Device(ctx, w.admin, org, "t", "new")
+	d, err := w.Devices.Device(ctx, w.admin, org, "t", "new")
 	check(t, err)
-	if d.Gateway != "g:one" || d.Class != ClassDevice || d.Registers {
+	if d.Gateway != "g:one" || d.Class != records.ClassDevice || d.Registers {
 		t.Errorf("registered %+v", d)
 	}
-	if _, err := w.Verify(ctx, deviceLogin(org, "t:new", token)); errs.CodeOf(err) != errs.Unauthenticated {
+	if _, err := w.Verifier.Verify(ctx, deviceLogin(org, "t:new", token)); errs.CodeOf(err) != errs.Unauthenticated {
 		t.Errorf("with the gateway's token: %v", err)
 	}
 	// What must not be: all of it looks the same to the gateway.
@@ -67,40 +68,40 @@ func TestRegister(t *testing.T) {
 		"its own again": event("t", "new"), "free": event("t", "d"), "another's": event("t", "of-two"), "no type": event("nope", "x"),
 		"a gateway": event("g", "three"), "itself": event("g", "one"), "a wildcard": event("t", "+"), "no device": "iot-2/app/x", "a name": event("t", "a b"),
 	} {
-		if err := w.Register(ctx, ref, s); errs.CodeOf(err) != errs.Denied {
+		if err := w.Verifier.Register(ctx, ref, s); errs.CodeOf(err) != errs.Denied {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if d, err := w.Device(ctx, w.admin, org, "t", "of-two"); err != nil || d.Gateway != "g:two" {
+	if d, err := w.Devices.Device(ctx, w.admin, org, "t", "of-two"); err != nil || d.Gateway != "g:two" {
 		t.Errorf("another's device went over: %+v, %v", d, err)
 	}
-	two, err := w.Renew(ctx, ref)
+	two, err := w.Verifier.Renew(ctx, ref)
 	check(t, err)
 	other := two.Ref()
 	other.Principal.ID = "g:two"
-	if err := w.Register(ctx, other, event("t", "x")); err == nil {
+	if err := w.Verifier.Register(ctx, other, event("t", "x")); err == nil {
 		t.Error("with the reference of another")
 	}
 	// It ends with the right to it, and with the gateway.
-	check(t, w.SetDeviceRegisters(ctx, w.admin, org, "g", "one", false))
-	if err := w.Register(ctx, ref, event("t", "x")); errs.CodeOf(err) != errs.Denied || grant().Registrar() {
+	check(t, w.Devices.SetDeviceRegisters(ctx, w.admin, org, "g", "one", false))
+	if err := w.Verifier.Register(ctx, ref, event("t", "x")); errs.CodeOf(err) != errs.Denied || grant().Registrar() {
 		t.Errorf("not any more: %v", err)
 	}
-	check(t, w.SetDeviceRegisters(ctx, w.admin, org, "g", "one", true))
-	check(t, w.SetDeviceDisabled(ctx, w.admin, org, "g", "one", true))
-	if err := w.Register(ctx, ref, event("t", "x")); err == nil {
+	check(t, w.Devices.SetDeviceRegisters(ctx, w.admin, org, "g", "one", true))
+	check(t, w.Devices.SetDeviceDisabled(ctx, w.admin, org, "g", "one", true))
+	if err := w.Verifier.Register(ctx, ref, event("t", "x")); err == nil {
 		t.Error("disabled")
 	}
-	check(t, w.SetDeviceDisabled(ctx, w.admin, org, "g", "one", false))
-	wantCode(t, w.SetDeviceRegisters(ctx, w.admin, org, "t", "d", true), errs.Invalid)
-	if _, _, err := w.CreateDevice(ctx, w.admin, Device{Org: org, Type: "t", ID: "x", Registers: true}); errs.CodeOf(err) != errs.Invalid {
+	check(t, w.Devices.SetDeviceDisabled(ctx, w.admin, org, "g", "one", false))
+	wantCode(t, w.Devices.SetDeviceRegisters(ctx, w.admin, org, "t", "d", true), errs.Invalid)
+	if _, _, err := w.Devices.CreateDevice(ctx, w.admin, records.Device{Org: org, Type: "t", ID: "x", Registers: true}); errs.CodeOf(err) != errs.Invalid {
 		t.Errorf("a device that registers: %v", err)
 	}
-	if _, err := w.Device(ctx, w.admin, org, "t", "x"); errs.CodeOf(err) != errs.NotFound {
+	if _, err := w.Devices.Device(ctx, w.admin, org, "t", "x"); errs.CodeOf(err) != errs.NotFound {
 		t.Errorf("x is there: %v", err)
 	}
 	w.db.fail(errDisk)
-	if err := w.Register(ctx, ref, event("t", "x")); errs.CodeOf(err) != errs.Unavailable {
+	if err := w.Verifier.Register(ctx, ref, event("t", "x")); errs.CodeOf(err) != errs.Unavailable {
 		t.Errorf("without a store: %v", err)
 	}
 	w.db.fail(nil)
@@ -111,14 +112,14 @@ func TestRegisterIsBoundedInBulk(t *testing.T) {
 	w := newWorld(t)
 	ctx := t.Context()
 	org, _ := w.simple(t)
-	w.newType(t, org, "g", ClassGateway)
-	token := w.newDevice(t, Device{Org: org, Type: "g", ID: "one", Registers: true})
-	g, err := w.Verify(ctx, login("g:"+string(org)+":g:one", verify.UserDeviceToken, token))
+	w.newType(t, org, "g", records.ClassGateway)
+	token := w.newDevice(t, records.Device{Org: org, Type: "g", ID: "one", Registers: true})
+	g, err := w.Verifier.Verify(ctx, login("g:"+string(org)+":g:one", verify.UserDeviceToken, token))
 	check(t, err)
 	for i := range verify.MaxRegistered {
-		check(t, w.Register(ctx, g.Ref(), fmt.Sprintf("iot-2/type/t/id/d%d/evt/e/fmt/f", i)))
+		check(t, w.Verifier.Register(ctx, g.Ref(), fmt.Sprintf("iot-2/type/t/id/d%d/evt/e/fmt/f", i)))
 	}
-	wantCode(t, w.Register(ctx, g.Ref(), "iot-2/type/t/id/more/evt/e/fmt/f"), errs.Exhausted)
-	check(t, w.DeleteDevice(ctx, w.admin, org, "t", "d7"))
-	check(t, w.Register(ctx, g.Ref(), "iot-2/type/t/id/more/evt/e/fmt/f"))
+	wantCode(t, w.Verifier.Register(ctx, g.Ref(), "iot-2/type/t/id/more/evt/e/fmt/f"), errs.Exhausted)
+	check(t, w.Devices.DeleteDevice(ctx, w.admin, org, "t", "d7"))
+	check(t, w.Verifier.Register(ctx, g.Ref(), "iot-2/type/t/id/more/evt/e/fmt/f"))
 }

@@ -5,30 +5,30 @@
 // transaction with its audit record; that a secret is shown once and kept only
 // as a keyed hash; that one organisation never sees another; and that whoever
 // is disabled, deleted or given a new token is refused from the moment the
-// change returns, and named by Changes. It implements auth.Verifier.
+// change returns, and named by Changes.
 //
 // It does not count connections, and it holds no signing key: certificates come
 // from a ca.Issuer. Rows it has read are kept in memory and forgotten with every
 // change, so one process at a time may hold a store's registry.
 //
-// Each subject is a package below this one, and Registry joins them. The methods of a
-// part's Service are its public operations. Functions that take a Service are steps
-// that other parts build on; they may skip permission checks, so Registry hides them.
+// Each subject has a package of its own beside this one, and Registry builds their
+// services. The methods of a Service are its public operations. Functions that take a Service
+// are steps that other parts of iam build on. They may skip permission checks, so a test in
+// base/arch keeps the other areas from calling them.
 package registry
 
 import (
 	"context"
-	"iter"
 	"log/slog"
 	"net/netip"
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
@@ -62,7 +62,7 @@ type Config struct {
 
 	DB     store.DB
 	Ring   *keyring.Ring
-	Issuer Authority
+	Issuer iam.Authority
 	Log    *slog.Logger
 	Now    func() time.Time // nil: time.Now
 	// Refusals remembers for its owner why a client was not let in. nil: a Log of
@@ -75,7 +75,7 @@ type Config struct {
 	Post *mailqueue.Post
 	// SignedIn is told of every sign-in, and of the sessions its person had then.
 	// It must not wait. nil: nobody is.
-	SignedIn func(s Session, before []Session)
+	SignedIn func(s people.Session, before []people.Session)
 	// Domain is the installation's DNS name, and Names are others that are its own.
 	Domain string
 	Names  []string
@@ -91,84 +91,47 @@ type Config struct {
 	Ask func(ctx context.Context, url string, request []byte) ([]byte, error)
 	// ListMissing is told when a revocation list cannot be had. It must not wait. nil:
 	// nobody is.
-	ListMissing func(MissingList)
+	ListMissing func(authorities.MissingList)
 	// Limits are what holds for everybody. Zero: quota.Defaults().
 	Limits quota.Limits
 	// Refused is told of every refusal. It must not wait. nil: nobody is.
-	Refused func(NotedRefusal)
+	Refused func(refusals.NotedRefusal)
 	// Permitted is told of every permission check that passed. It must not wait, and may be nil.
-	Permitted func(Actor, auth.OrgID, rbac.Permission)
+	Permitted func(iam.Actor, auth.OrgID, rbac.Permission)
 }
 
-// A Registry is the registry of one store. Its methods are those of its parts, and
-// may be called from any goroutine.
+// A Registry is the services of one store, which may be called from any goroutine. A
+// package that needs only a few of them takes those.
 type Registry struct {
-	Rights
-	*refusalsPart
-	*limitsPart
-	*networksPart
-	*membersPart
-	*orgsPart
-	*applicationsPart
-	*locksPart
-	*devicesPart
-	*credentialsPart
-	*usersPart
-	*certificatesPart
-	*enrolmentPart
-	*authoritiesPart
-	*hostnamesPart
-	*peoplePart
-	*oauthPart
-	*verifyPart
-	*idempotencyPart
-	*ledgerPart
+	Access       access.Checker
+	Applications *applications.Service
+	Authorities  *authorities.Service
+	Certificates *certificates.Service
+	Credentials  *credentials.Service
+	Devices      *devices.Service
+	Enrolment    *enrolment.Service
+	Hostnames    *hostnames.Service
+	Idempotency  *idempotency.Service
+	Ledger       *ledger.Service
+	Limits       *limits.Service
+	Locks        *locks.Service
+	Members      *members.Service
+	Networks     *networks.Service
+	OAuth        *oauth.Service
+	Orgs         *orgs.Service
+	People       *people.Service
+	Refusals     *refusals.Service
+	Users        *users.Service
+	Verifier     *verify.Service
 
-	// Refusals is why clients were not let in.
-	Refusals *refusal.Log
+	// RefusalLog is why clients were not let in.
+	RefusalLog *refusal.Log
 
-	core      *core.Core
+	core      *iam.Core
 	tokens    *tokens.Maker
 	access    *access.Guard
 	uses      *credentials.Uses
 	importing chan struct{} // imported hashes are costly, so one is checked at a time
-}
-
-var _ auth.Verifier = (*Registry)(nil)
-
-// The aliases give the embedded parts distinct, unexported field names.
-type (
-	refusalsPart     = refusals.Service
-	limitsPart       = limits.Service
-	networksPart     = networks.Service
-	membersPart      = members.Service
-	orgsPart         = orgs.Service
-	applicationsPart = applications.Service
-	locksPart        = locks.Service
-	devicesPart      = devices.Service
-	credentialsPart  = credentials.Service
-	usersPart        = users.Service
-	certificatesPart = certificates.Service
-	enrolmentPart    = enrolment.Service
-	authoritiesPart  = authorities.Service
-	hostnamesPart    = hostnames.Service
-	peoplePart       = people.Service
-	oauthPart        = oauth.Service
-	verifyPart       = verify.Service
-	idempotencyPart  = idempotency.Service
-	ledgerPart       = ledger.Service
-)
-
-// Rights are the questions that other packages may ask of [access.Guard].
-type Rights interface {
-	Exists(ctx context.Context, p auth.Principal) (bool, error)
-	May(ctx context.Context, a Actor, org auth.OrgID, p rbac.Permission) error
-	Receivable(ctx context.Context, a Actor, org auth.OrgID) (DeviceSet, error)
-	MayReceiveFrom(ctx context.Context, a Actor, org auth.OrgID, d DeviceName) error
-	AlertReader(ctx context.Context, org auth.OrgID, person string) (access.AlertRecipient, error)
-	MayAlert(ctx context.Context, a Actor, org auth.OrgID, p rbac.Permission) error
-	Allowed(ctx context.Context, a Actor, org auth.OrgID) (rbac.Set, error)
-	AllowedForAll(ctx context.Context, a Actor, org auth.OrgID) (rbac.Set, error)
 }
 
 // New returns the registry of c.DB. Each part uses only those built before it.
@@ -179,53 +142,48 @@ func New(c Config) *Registry {
 	if c.Refusals == nil {
 		c.Refusals = refusal.NewLog(c.Now)
 	}
-	r := &Registry{Refusals: c.Refusals, uses: new(credentials.Uses), importing: make(chan struct{}, 1)}
-	r.core = &core.Core{
+	r := &Registry{RefusalLog: c.Refusals, uses: new(credentials.Uses), importing: make(chan struct{}, 1)}
+	r.core = &iam.Core{
 		DB: c.DB, Ring: c.Ring, Issuer: c.Issuer, Log: c.Log, Clock: c.Now, Refusals: c.Refusals, Permitted: c.Permitted,
 		Post: c.Post, Country: c.Country, Fetch: c.Fetch, Ask: c.Ask, CertificatesChanged: c.CertificatesChanged,
 	}
 	connects, renewals := new(refusals.Connects), new(certificates.Renewals)
 	r.tokens = tokens.New(r.core)
-	r.refusalsPart = refusals.New(r.core, connects, c.Refused)
-	r.access = access.New(r.core, r.refusalsPart)
-	r.limitsPart = limits.New(r.core, r.access, c.Limits.Over(quota.Defaults()))
-	r.networksPart = networks.New(r.core, r.refusalsPart, r.access)
-	r.membersPart = members.New(r.core, r.access)
-	r.orgsPart = orgs.New(r.core, r.access, c.OrgCreated)
-	r.applicationsPart = applications.New(r.core, r.tokens, r.access)
-	r.locksPart = locks.New(r.core, r.access)
-	r.devicesPart = devices.New(r.core, r.tokens, r.access)
-	r.credentialsPart = credentials.New(r.core, r.tokens, r.access, r.applicationsPart, r.devicesPart, r.uses)
-	r.usersPart = users.New(r.core, r.tokens, r.access, r.credentialsPart, r.importing)
-	r.certificatesPart = certificates.New(r.core, r.refusalsPart, r.access, r.devicesPart, renewals)
-	r.enrolmentPart = enrolment.New(r.core, r.tokens, r.refusalsPart, r.access, r.devicesPart, r.certificatesPart)
-	r.authoritiesPart = authorities.New(r.core, r.tokens, r.access, r.devicesPart, c.ListMissing)
-	r.hostnamesPart = hostnames.New(r.core, r.access, strings.ToLower(c.Domain), c.Names)
-	r.peoplePart = people.New(r.core, r.refusalsPart, r.access, c.SignedIn)
-	r.oauthPart = oauth.New(r.core, r.refusalsPart, r.access, r.peoplePart, r.uses)
-	r.verifyPart = verify.New(r.core, r.tokens, r.refusalsPart, r.access, r.limitsPart, r.networksPart, r.orgsPart,
-		r.devicesPart, r.credentialsPart, r.usersPart, r.certificatesPart, r.enrolmentPart,
-		r.authoritiesPart, r.hostnamesPart, r.peoplePart, r.oauthPart, connects, renewals, r.uses)
-	r.idempotencyPart = idempotency.New(r.core, r.access)
-	r.ledgerPart = ledger.New(r.core, r.access)
-	r.Rights = r.access
+	r.Refusals = refusals.New(r.core, connects, c.Refused)
+	r.access = access.New(r.core, r.Refusals)
+	r.Limits = limits.New(r.core, r.access, c.Limits.Over(quota.Defaults()))
+	r.Networks = networks.New(r.core, r.Refusals, r.access)
+	r.Members = members.New(r.core, r.access)
+	r.Orgs = orgs.New(r.core, r.access, c.OrgCreated)
+	r.Applications = applications.New(r.core, r.tokens, r.access)
+	r.Locks = locks.New(r.core, r.access)
+	r.Devices = devices.New(r.core, r.tokens, r.access)
+	r.Credentials = credentials.New(r.core, r.tokens, r.access, r.Applications, r.Devices, r.uses)
+	r.Users = users.New(r.core, r.tokens, r.access, r.Credentials, r.importing)
+	r.Certificates = certificates.New(r.core, r.Refusals, r.access, r.Devices, renewals)
+	r.Enrolment = enrolment.New(r.core, r.tokens, r.Refusals, r.access, r.Devices, r.Certificates)
+	r.Authorities = authorities.New(r.core, r.tokens, r.access, r.Devices, c.ListMissing)
+	r.Hostnames = hostnames.New(r.core, r.access, strings.ToLower(c.Domain), c.Names)
+	r.People = people.New(r.core, r.Refusals, r.access, c.SignedIn)
+	r.OAuth = oauth.New(r.core, r.Refusals, r.access, r.People, r.uses)
+	r.Verifier = verify.New(r.core, r.tokens, r.Refusals, r.access, r.Limits, r.Networks, r.Orgs,
+		r.Devices, r.Credentials, r.Users, r.Certificates, r.Enrolment,
+		r.Authorities, r.Hostnames, r.People, r.OAuth, connects, renewals, r.uses)
+	r.Idempotency = idempotency.New(r.core, r.access)
+	r.Ledger = ledger.New(r.core, r.access)
+	r.Access = r.access
 	return r
-}
-
-// Changes implements auth.Verifier; see [core.Core.Changes].
-func (r *Registry) Changes(ctx context.Context) iter.Seq2[auth.Change, error] {
-	return r.core.Changes(ctx)
 }
 
 // Atomically commits all changes that edit makes as a in org, or none. It is for the
 // setters of existing things, called one after the other with the context that edit is
 // given. They write only after edit has returned, so ignore the values they return and
 // read the result afterwards.
-func (r *Registry) Atomically(ctx context.Context, a Actor, org auth.OrgID, edit func(context.Context) error) error {
+func (r *Registry) Atomically(ctx context.Context, a iam.Actor, org auth.OrgID, edit func(context.Context) error) error {
 	return r.core.Atomically(ctx, a, org, edit)
 }
 
 // Restored makes the rows of an organisation take effect after a restore replaced them.
 func (r *Registry) Restored(org auth.OrgID) {
-	r.core.Announce(core.Effect{Org: org, Everyone: true, Limits: &core.LimitKey{Org: org}, Locks: true, Gates: true, Authorities: true, Names: true, Certificates: true})
+	r.core.Announce(iam.Effect{Org: org, Everyone: true, Limits: &iam.LimitKey{Org: org}, Locks: true, Gates: true, Authorities: true, Names: true, Certificates: true})
 }

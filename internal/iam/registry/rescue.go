@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -20,22 +20,22 @@ func (r *Registry) Rescue(ctx context.Context) (BootstrapResult, error) {
 		return BootstrapResult{}, err
 	}
 	by := systemActor("rescue")
-	err = r.core.Change(store.ForAll(ctx), by, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(store.ForAll(ctx), by, func(tx *store.Tx) (iam.Effect, error) {
 		p, err := people.CodeOwner(ctx, tx, by)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
-		e := core.Effect{Action: "person.rescue", Target: p.ID}
+		e := iam.Effect{Action: "person.rescue", Target: p.ID}
 		for _, q := range []string{`UPDATE person SET password = '' WHERE id = $1`, `DELETE FROM person_totp WHERE person = $1`,
 			`DELETE FROM person_passkey WHERE person = $1`, `DELETE FROM person_recovery WHERE person = $1`} {
 			if _, err := tx.ExecContext(ctx, q, p.ID); err != nil {
 				return e, fmt.Errorf("forget what they signed in with: %w", err)
 			}
 		}
-		if err := people.EndOthers(ctx, r.peoplePart, tx, Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.ID}}, &e); err != nil {
+		if err := people.EndOthers(ctx, r.People, tx, iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.ID}}, &e); err != nil {
 			return e, err
 		}
-		if err := people.Tell(ctx, r.peoplePart, tx, p, by, people.Notice{Subject: "Your account was rescued",
+		if err := people.Tell(ctx, r.People, tx, p, by, people.Notice{Subject: "Your account was rescued",
 			Text: "The server's operator has reset your password and second factors, and has a link that signs in as you."}); err != nil {
 			return e, err
 		}

@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
@@ -18,25 +20,25 @@ func TestRevokeScopes(t *testing.T) {
 	ctx := t.Context()
 	org, _ := w.simple(t)
 	other, _ := w.simple(t)
-	w.newType(t, org, "tt", ClassDevice)
+	w.newType(t, org, "tt", records.ClassDevice)
 	enrol := func(org auth.OrgID, typ, id string) *x509.Certificate {
 		t.Helper()
 		if id != "d" || typ != "t" {
-			w.newDevice(t, Device{Org: org, Type: typ, ID: id})
+			w.newDevice(t, records.Device{Org: org, Type: typ, ID: id})
 		}
-		token, err := w.CreateEnrolment(ctx, w.admin, org, typ, id, 0)
+		token, err := w.Enrolment.CreateEnrolment(ctx, w.admin, org, typ, id, 0)
 		check(t, err)
-		chain, err := w.Enrol(ctx, token, DeviceName{}, newCSR(t), "192.0.2.1")
+		chain, err := w.Enrolment.Enrol(ctx, token, records.DeviceName{}, newCSR(t), "192.0.2.1")
 		check(t, err)
 		return chain[0]
 	}
 	certs := map[string]*x509.Certificate{"t:d": enrol(org, "t", "d"), "t:e": enrol(org, "t", "e"), "tt:d": enrol(org, "tt", "d"), "t:f": enrol(org, "t", "f")}
 	foreign := enrol(other, "t", "d")
 	works := func(org auth.OrgID, name string, c *x509.Certificate) bool {
-		_, err := w.Verify(ctx, certLogin(org, name, c))
+		_, err := w.Verifier.Verify(ctx, certLogin(org, name, c))
 		return err == nil
 	}
-	by := Actor{Principal: auth.Principal{Org: other, Kind: auth.Application, ID: "a"}}
+	by := iam.Actor{Principal: auth.Principal{Org: other, Kind: auth.Application, ID: "a"}}
 	for _, tt := range []struct {
 		scope ca.Scope
 		hits  []string
@@ -50,11 +52,11 @@ func TestRevokeScopes(t *testing.T) {
 		{ca.Scope{}, nil},
 	} {
 		tt.scope.Org = org
-		v := Revocation{Scope: tt.scope, Reason: "key-compromise"}
-		_, err := w.Revoke(ctx, by, v)
+		v := certificates.Revocation{Scope: tt.scope, Reason: "key-compromise"}
+		_, err := w.Certificates.Revoke(ctx, by, v)
 		wantCode(t, err, errs.NotFound)
-		want := Hit{Certificates: int64(len(tt.hits)), Devices: int64(len(tt.hits))}
-		if got, err := w.PreviewRevocation(ctx, w.admin, v); err != nil || got != want {
+		want := certificates.Hit{Certificates: int64(len(tt.hits)), Devices: int64(len(tt.hits))}
+		if got, err := w.Certificates.PreviewRevocation(ctx, w.admin, v); err != nil || got != want {
 			t.Errorf("%v: would hit %+v, %v; want %+v", tt.scope, got, err, want)
 		}
 		for _, name := range tt.hits {
@@ -63,10 +65,10 @@ func TestRevokeScopes(t *testing.T) {
 			}
 		}
 		w.db.fail(errDisk)
-		_, err = w.Revoke(ctx, w.admin, v)
+		_, err = w.Certificates.Revoke(ctx, w.admin, v)
 		wantCode(t, err, errs.Unavailable)
 		w.db.fail(nil)
-		if got, err := w.Revoke(ctx, w.admin, v); err != nil || got != want {
+		if got, err := w.Certificates.Revoke(ctx, w.admin, v); err != nil || got != want {
 			t.Errorf("%v: hit %+v, %v; want %+v", tt.scope, got, err, want)
 		}
 		for _, name := range tt.hits {
@@ -84,22 +86,22 @@ func TestRevokeScopes(t *testing.T) {
 			t.Errorf("%v: another organisation is hit", tt.scope)
 		}
 	}
-	for name, v := range map[string]Revocation{
+	for name, v := range map[string]certificates.Revocation{
 		"reason": {Scope: ca.Scope{Org: org}, Reason: "boredom"}, "serial": {Scope: ca.Scope{Org: org, Serial: "12"}, Reason: "cessation"},
 		"authority": {Scope: ca.Scope{Org: org, Authority: "x"}, Reason: "cessation"}, "type": {Scope: ca.Scope{Org: org, Type: "a/b"}, Reason: "cessation"},
 	} {
-		_, err := w.Revoke(ctx, w.admin, v)
+		_, err := w.Certificates.Revoke(ctx, w.admin, v)
 		if errs.CodeOf(err) != errs.Invalid {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	_, err := w.Revoke(ctx, w.admin, Revocation{Scope: ca.Scope{Org: org, Authority: "0102030405060708"}, Reason: "cessation"})
+	_, err := w.Certificates.Revoke(ctx, w.admin, certificates.Revocation{Scope: ca.Scope{Org: org, Authority: "0102030405060708"}, Reason: "cessation"})
 	wantCode(t, err, errs.NotFound)
 }
 
 // A cutOff is an authority after which the store fails.
 type cutOff struct {
-	Authority
+	iam.Authority
 	w *world
 }
 
@@ -115,9 +117,9 @@ func TestRevokeInterrupted(t *testing.T) {
 	org, _ := w.simple(t)
 	cert := w.enrolled(t, org)
 	w.core.Issuer = cutOff{w.core.Issuer, w}
-	_, err := w.Revoke(t.Context(), w.admin, Revocation{Scope: ca.Scope{Org: org}, Reason: "cessation"})
+	_, err := w.Certificates.Revoke(t.Context(), w.admin, certificates.Revocation{Scope: ca.Scope{Org: org}, Reason: "cessation"})
 	wantCode(t, err, errs.Unavailable)
 	w.db.fail(nil)
-	_, err = w.Verify(t.Context(), certLogin(org, "t:d", cert))
+	_, err = w.Verifier.Verify(t.Context(), certLogin(org, "t:d", cert))
 	wantCode(t, err, errs.Unauthenticated)
 }

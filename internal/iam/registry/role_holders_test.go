@@ -4,25 +4,28 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func TestRoleHolders(t *testing.T) {
 	h := newHeld(t)
 	ctx := t.Context()
-	_, err := h.PutRole(ctx, h.admin, Role{Org: h.org, Name: "night-shift", Set: rbac.Of(rbac.RoleRead, rbac.DeviceRead)})
+	_, err := h.Members.PutRole(ctx, h.admin, records.Role{Org: h.org, Name: "night-shift", Set: rbac.Of(rbac.RoleRead, rbac.DeviceRead)})
 	check(t, err)
 	h.newPerson(t, "bob")
 	bob := h.join(t, h.org, "bob", "night-shift")
-	_, err = h.PutTeam(ctx, h.admin, Team{Org: h.org, ID: "crew", Role: "night-shift"})
+	_, err = h.Members.PutTeam(ctx, h.admin, records.Team{Org: h.org, ID: "crew", Role: "night-shift"})
 	check(t, err)
-	_, _, err = h.Invite(ctx, h.admin, Invitation{Org: h.org, Email: "eve@example.com", Role: "night-shift"}, 0)
+	_, _, err = h.People.Invite(ctx, h.admin, people.Invitation{Org: h.org, Email: "eve@example.com", Role: "night-shift"}, 0)
 	check(t, err)
-	_, _, err = h.CreateApplication(ctx, h.admin, Application{Org: h.org, Name: "dashboard", Role: "night-shift"})
+	_, _, err = h.Applications.CreateApplication(ctx, h.admin, records.Application{Org: h.org, Name: "dashboard", Role: "night-shift"})
 	check(t, err)
 
-	all, err := h.RoleHolders(ctx, h.admin, h.org, "night-shift")
+	all, err := h.Members.RoleHolders(ctx, h.admin, h.org, "night-shift")
 	check(t, err)
 	seen := map[string]string{}
 	for _, x := range all {
@@ -31,8 +34,8 @@ func TestRoleHolders(t *testing.T) {
 	if len(all) != 4 || seen[members.HolderMember] != "bob" || seen[members.HolderInvitation] != "eve@example.com" || seen[members.HolderApplication] != "dashboard" {
 		t.Errorf("holders %+v", all)
 	}
-	counts := func(a Actor) map[string]int {
-		all, err := h.RoleCounts(ctx, a, h.org)
+	counts := func(a iam.Actor) map[string]int {
+		all, err := h.Members.RoleCounts(ctx, a, h.org)
 		check(t, err)
 		n := map[string]int{}
 		for _, c := range all {
@@ -52,10 +55,10 @@ func TestRoleHolders(t *testing.T) {
 		t.Errorf("a developer sees %v", n)
 	}
 	h.newPerson(t, "carl")
-	stranger := h.join(t, h.newOrg(t, ProfilePlain), "carl", rbac.Owner)
-	_, err = h.RoleHolders(ctx, stranger, h.org, "night-shift")
+	stranger := h.join(t, h.newOrg(t, records.ProfilePlain), "carl", rbac.Owner)
+	_, err = h.Members.RoleHolders(ctx, stranger, h.org, "night-shift")
 	wantCode(t, err, errs.NotFound)
-	_, err = h.RoleCounts(ctx, stranger, h.org)
+	_, err = h.Members.RoleCounts(ctx, stranger, h.org)
 	wantCode(t, err, errs.NotFound)
 }
 
@@ -64,9 +67,9 @@ func TestRoleHolders(t *testing.T) {
 func TestMemberShowsWhatIsProved(t *testing.T) {
 	h := newHeld(t)
 	check(t, h.exec(t, `UPDATE person SET email = 'ann@example.com' WHERE id = 'ann'`))
-	ann := func() Member {
+	ann := func() records.Member {
 		t.Helper()
-		m, err := h.Member(t.Context(), h.admin, h.org, "ann")
+		m, err := h.Members.Member(t.Context(), h.admin, h.org, "ann")
 		check(t, err)
 		return m
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -21,21 +22,21 @@ func TestSecretsAreNowhere(t *testing.T) {
 	}
 	var err error
 	add := func(name string, v secret.String, e error) { check(t, e); secrets[name] = v }
-	v, err := s.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, Rotation{})
+	v, err := s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
 	add("rotated device", v, err)
-	v, err = s.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Application, ID: s.application.Key}, Rotation{})
+	v, err = s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Application, ID: s.application.Key}, credentials.Rotation{})
 	add("rotated application", v, err)
-	v, err = s.RotateToken(ctx, s.admin, auth.Principal{Org: s.plain, Kind: auth.User, ID: "ann"}, Rotation{})
+	v, err = s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.plain, Kind: auth.User, ID: "ann"}, credentials.Rotation{})
 	add("rotated user", v, err)
-	v, err = s.NewSignInCode(ctx, systemActor("test"))
+	v, err = s.People.NewSignInCode(ctx, systemActor("test"))
 	add("code", v, err)
-	v, err = s.NewAccessCode(ctx, systemActor("test"))
+	v, err = s.People.NewAccessCode(ctx, systemActor("test"))
 	add("access code", v, err)
 	for name, v := range secrets { // used and misused, so that refusals are logged
-		_, _, _ = s.SignIn(ctx, v, "192.0.2.1", "x")
-		_, _ = s.Verify(ctx, deviceLogin(s.iot, "t:d", v))
-		_, _ = s.Session(ctx, v, "")
-		_, _ = s.ApplicationActor(ctx, s.application.Key, v, "")
+		_, _, _ = s.People.SignIn(ctx, v, "192.0.2.1", "x")
+		_, _ = s.Verifier.Verify(ctx, deviceLogin(s.iot, "t:d", v))
+		_, _ = s.People.Session(ctx, v, "")
+		_, _ = s.Verifier.ApplicationActor(ctx, s.application.Key, v, "")
 		if len(v.Reveal()) < 27 { // 160 bits of 62 letters
 			t.Errorf("%s has %d letters", name, len(v.Reveal()))
 		}

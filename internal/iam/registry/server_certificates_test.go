@@ -16,7 +16,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/hostnames"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/verify"
@@ -72,7 +72,7 @@ func TestServerCertificates(t *testing.T) {
 	own := string(s.iot) + ".messaging.example.org"
 	shown := func() []string {
 		t.Helper()
-		all, err := s.ShownCertificates(ctx)
+		all, err := s.Hostnames.ShownCertificates(ctx)
 		check(t, err)
 		var names []string
 		for _, c := range all {
@@ -92,8 +92,8 @@ func TestServerCertificates(t *testing.T) {
 		}
 	}
 	// A request is for the names of the organisation, and its key shows up nowhere.
-	check(t, s.GiveServerName(ctx, s.admin, s.iot, "MQTT.customer.example.com."))
-	asked, err := s.RequestServerCertificate(ctx, s.admin, s.iot)
+	check(t, s.Hostnames.GiveServerName(ctx, s.admin, s.iot, "MQTT.customer.example.com."))
+	asked, err := s.Hostnames.RequestServerCertificate(ctx, s.admin, s.iot)
 	check(t, err)
 	block, _ := pem.Decode(asked.Request)
 	request, err := x509.ParseCertificateRequest(block.Bytes)
@@ -102,24 +102,24 @@ func TestServerCertificates(t *testing.T) {
 		t.Errorf("the request is for %q", request.DNSNames)
 	}
 	want()
-	done, err := s.CompleteServerCertificate(ctx, s.admin, s.iot, asked.ID, signRequest(asked.Request, own))
+	done, err := s.Hostnames.CompleteServerCertificate(ctx, s.admin, s.iot, asked.ID, signRequest(asked.Request, own))
 	check(t, err)
 	if !slices.Equal(done.Names, []string{own}) {
 		t.Errorf("shown for %q", done.Names)
 	}
 	want(own)
 	chain, key := serverPair("*.customer.example.com", "stranger.example.com")
-	up, err := s.UploadServerCertificate(ctx, s.admin, s.iot, chain, key)
+	up, err := s.Hostnames.UploadServerCertificate(ctx, s.admin, s.iot, chain, key)
 	check(t, err)
 	want("mqtt.customer.example.com", own)
-	all, names, err := s.ServerCertificates(ctx, s.admin, s.iot)
+	all, names, err := s.Hostnames.ServerCertificates(ctx, s.admin, s.iot)
 	if check(t, err); len(all) != 2 || len(names) != 2 {
 		t.Errorf("%d certificates, names %q", len(all), names)
 	}
-	check(t, s.SetOrgDisabled(ctx, s.admin, s.iot, true))
+	check(t, s.Orgs.SetOrgDisabled(ctx, s.admin, s.iot, true))
 	want()
-	check(t, s.SetOrgDisabled(ctx, s.admin, s.iot, false))
-	check(t, s.TakeServerName(ctx, s.admin, s.iot, "mqtt.customer.example.com"))
+	check(t, s.Orgs.SetOrgDisabled(ctx, s.admin, s.iot, false))
+	check(t, s.Hostnames.TakeServerName(ctx, s.admin, s.iot, "mqtt.customer.example.com"))
 	want(own)
 	s.clock.move(2 * time.Hour)
 	want() // it is over
@@ -131,8 +131,8 @@ func TestServerCertificates(t *testing.T) {
 	goodChain, goodKey := serverPair(own)
 	turned := append(bytes.Clone(goodChain[bytes.LastIndex(goodChain, []byte("-----BEGIN")):]), goodChain[:bytes.LastIndex(goodChain, []byte("-----BEGIN"))]...)
 	unrelated := append(bytes.Clone(goodChain[:bytes.LastIndex(goodChain, []byte("-----BEGIN"))]), strange...)
-	upload := func(a Actor, org auth.OrgID, chain []byte, key secret.String) error {
-		return second(s.UploadServerCertificate(ctx, a, org, chain, key))
+	upload := func(a iam.Actor, org auth.OrgID, chain []byte, key secret.String) error {
+		return second(s.Hostnames.UploadServerCertificate(ctx, a, org, chain, key))
 	}
 	s.newPerson(t, "reader")
 	reader := s.join(t, s.iot, "reader", rbac.Reader)
@@ -148,30 +148,30 @@ func TestServerCertificates(t *testing.T) {
 		"unrelated chain":         {upload(s.admin, s.iot, unrelated, goodKey), errs.Invalid, "is not signed by the next one"},
 		"garbage":                 {upload(s.admin, s.iot, []byte("-----BEGIN"), goodKey), errs.Invalid, ""},
 		"no permission":           {upload(reader, s.iot, goodChain, goodKey), errs.Denied, ""},
-		"another organisation":    {second(s.CompleteServerCertificate(ctx, s.admin, s.twin, asked.ID, goodChain)), errs.NotFound, ""},
-		"not of the request":      {second(s.CompleteServerCertificate(ctx, s.admin, s.iot, asked.ID, goodChain)), errs.Invalid, ""},
-		"unknown":                 {s.DeleteServerCertificate(ctx, s.admin, s.iot, "nope"), errs.NotFound, ""},
-		"delete of another":       {s.DeleteServerCertificate(ctx, s.admin, s.twin, up.ID), errs.NotFound, ""},
-		"name by a member":        {s.GiveServerName(ctx, Actor{Principal: reader.Principal}, s.iot, "a.example.com"), errs.Denied, ""},
-		"the installation's":      {s.GiveServerName(ctx, s.admin, s.iot, "example.org"), errs.Invalid, "is reserved"},
-		"below it":                {s.GiveServerName(ctx, s.admin, s.iot, "x.example.org"), errs.Invalid, "is reserved"},
-		"another own name":        {s.GiveServerName(ctx, s.admin, s.iot, "own.example.net"), errs.Invalid, "is reserved"},
-		"an organisation's":       {s.GiveServerName(ctx, s.admin, s.iot, string(s.twin)+".messaging.elsewhere.com"), errs.Invalid, "is reserved"},
-		"a wildcard":              {s.GiveServerName(ctx, s.admin, s.iot, "*.example.com"), errs.Invalid, "host name"},
-		"an address":              {s.GiveServerName(ctx, s.admin, s.iot, "192.0.2.1"), errs.Invalid, "host name"},
-		"a name it does not have": {s.TakeServerName(ctx, s.admin, s.iot, "a.example.com"), errs.NotFound, ""},
+		"another organisation":    {second(s.Hostnames.CompleteServerCertificate(ctx, s.admin, s.twin, asked.ID, goodChain)), errs.NotFound, ""},
+		"not of the request":      {second(s.Hostnames.CompleteServerCertificate(ctx, s.admin, s.iot, asked.ID, goodChain)), errs.Invalid, ""},
+		"unknown":                 {s.Hostnames.DeleteServerCertificate(ctx, s.admin, s.iot, "nope"), errs.NotFound, ""},
+		"delete of another":       {s.Hostnames.DeleteServerCertificate(ctx, s.admin, s.twin, up.ID), errs.NotFound, ""},
+		"name by a member":        {s.Hostnames.GiveServerName(ctx, iam.Actor{Principal: reader.Principal}, s.iot, "a.example.com"), errs.Denied, ""},
+		"the installation's":      {s.Hostnames.GiveServerName(ctx, s.admin, s.iot, "example.org"), errs.Invalid, "is reserved"},
+		"below it":                {s.Hostnames.GiveServerName(ctx, s.admin, s.iot, "x.example.org"), errs.Invalid, "is reserved"},
+		"another own name":        {s.Hostnames.GiveServerName(ctx, s.admin, s.iot, "own.example.net"), errs.Invalid, "is reserved"},
+		"an organisation's":       {s.Hostnames.GiveServerName(ctx, s.admin, s.iot, string(s.twin)+".messaging.elsewhere.com"), errs.Invalid, "is reserved"},
+		"a wildcard":              {s.Hostnames.GiveServerName(ctx, s.admin, s.iot, "*.example.com"), errs.Invalid, "host name"},
+		"an address":              {s.Hostnames.GiveServerName(ctx, s.admin, s.iot, "192.0.2.1"), errs.Invalid, "host name"},
+		"a name it does not have": {s.Hostnames.TakeServerName(ctx, s.admin, s.iot, "a.example.com"), errs.NotFound, ""},
 	} {
 		if tc.err == nil || errs.CodeOf(tc.err) != tc.code || !strings.Contains(errs.Message(tc.err), tc.says) {
 			t.Errorf("%s: %v", name, tc.err)
 		}
 	}
-	check(t, s.GiveServerName(ctx, s.admin, s.twin, "twin.example.com"))
-	wantCode(t, s.GiveServerName(ctx, s.admin, s.iot, "twin.example.com"), errs.Conflict)
+	check(t, s.Hostnames.GiveServerName(ctx, s.admin, s.twin, "twin.example.com"))
+	wantCode(t, s.Hostnames.GiveServerName(ctx, s.admin, s.iot, "twin.example.com"), errs.Conflict)
 	for range hostnames.MaxServerCertificates - 2 {
-		check(t, second(s.RequestServerCertificate(ctx, s.admin, s.iot)))
+		check(t, second(s.Hostnames.RequestServerCertificate(ctx, s.admin, s.iot)))
 	}
-	wantCode(t, second(s.RequestServerCertificate(ctx, s.admin, s.iot)), errs.Exhausted)
-	check(t, s.DeleteServerCertificate(ctx, s.admin, s.iot, asked.ID))
+	wantCode(t, second(s.Hostnames.RequestServerCertificate(ctx, s.admin, s.iot)), errs.Exhausted)
+	check(t, s.Hostnames.DeleteServerCertificate(ctx, s.admin, s.iot, asked.ID))
 	want()
 	if strings.Contains(s.log.String(), "PRIVATE KEY") {
 		t.Error("a key is in the log")
@@ -187,23 +187,23 @@ func TestGivenNamesAreFor(t *testing.T) {
 	login.ServerName = "MQTT.customer.example.com"
 	twin := deviceLogin(s.twin, "t:d", s.twinDevice)
 	twin.ServerName = name
-	connect := func(c auth.Credentials) error { return second(s.Verify(ctx, c)) }
+	connect := func(c auth.Credentials) error { return second(s.Verifier.Verify(ctx, c)) }
 	check(t, connect(twin)) // it is nobody's yet
-	check(t, s.GiveServerName(ctx, s.admin, s.iot, name))
+	check(t, s.Hostnames.GiveServerName(ctx, s.admin, s.iot, name))
 	check(t, connect(login))
 	wantCode(t, connect(twin), errs.Unauthenticated)
-	x, err := s.Begin(ctx, with(twin, func(c *auth.Credentials) { c.HasPassword = false }), auth.MethodSCRAM)
+	x, err := s.Verifier.Begin(ctx, with(twin, func(c *auth.Credentials) { c.HasPassword = false }), auth.MethodSCRAM)
 	check(t, err)
 	_, _, err = x.Step(ctx, authtest.NewSCRAM(verify.UserDeviceToken, s.twinDevice.Reveal()).Hello())
 	wantCode(t, err, errs.Unauthenticated)
-	s.core.Forget(core.Effect{Names: true})
+	s.core.Forget(iam.Effect{Names: true})
 	s.db.fail(errDisk)
 	wantCode(t, connect(login), errs.Unavailable)
 	s.db.fail(nil)
-	check(t, s.TakeServerName(ctx, s.admin, s.iot, name))
+	check(t, s.Hostnames.TakeServerName(ctx, s.admin, s.iot, name))
 	check(t, connect(twin))
-	check(t, s.GiveServerName(ctx, s.admin, s.iot, name))
+	check(t, s.Hostnames.GiveServerName(ctx, s.admin, s.iot, name))
 	wantCode(t, connect(twin), errs.Unauthenticated)
-	check(t, s.DeleteOrg(ctx, s.admin, s.iot))
+	check(t, s.Orgs.DeleteOrg(ctx, s.admin, s.iot))
 	check(t, connect(twin))
 }

@@ -50,7 +50,7 @@ func (w *world) askAgain(t *testing.T, after time.Duration) {
 	t.Helper()
 	w.clock.move(after)
 	var wg sync.WaitGroup
-	authorities.RefreshStatuses(t.Context(), w.authoritiesPart, &wg)
+	authorities.RefreshStatuses(t.Context(), w.Authorities, &wg)
 	wg.Wait()
 }
 
@@ -62,11 +62,13 @@ func TestOutsideResponder(t *testing.T) {
 	org, _ := w.simple(t)
 	f := newFactory(t, w)
 	w.core.Ask = f.answers
-	var missing []MissingList
-	w.listMissing = func(m MissingList) { missing = append(missing, m) }
-	x := f.brings(org, ClientAuthority{Name: "Factory"})
+	var missing []authorities.MissingList
+	w.listMissing = func(m authorities.MissingList) { missing = append(missing, m) }
+	x := f.brings(org, authorities.ClientAuthority{Name: "Factory"})
 	a, b := f.asked("d:t:d"), f.asked("d:t:d")
-	comes := func(c *x509.Certificate) (*auth.Grant, error) { return w.Verify(ctx, certLogin(org, "t:d", c)) }
+	comes := func(c *x509.Certificate) (*auth.Grant, error) {
+		return w.Verifier.Verify(ctx, certLogin(org, "t:d", c))
+	}
 
 	f.down = true
 	for range 3 { // after the first nobody waits for a responder that is silent
@@ -97,40 +99,40 @@ func TestOutsideResponder(t *testing.T) {
 			t.Errorf("told %v", p)
 		}
 	}
-	_, err = w.Renew(ctx, ga.Ref())
+	_, err = w.Verifier.Renew(ctx, ga.Ref())
 	wantCode(t, err, errs.Unauthenticated)
-	_, err = w.Renew(ctx, gb.Ref())
+	_, err = w.Verifier.Renew(ctx, gb.Ref())
 	check(t, err)
 
 	// Silent: good until the last answer ends.
 	f.down = true
 	w.askAgain(t, authorities.ListsFor)
-	_, err = w.Renew(ctx, gb.Ref())
+	_, err = w.Verifier.Renew(ctx, gb.Ref())
 	check(t, err)
 	w.askAgain(t, 12*time.Hour)
-	_, err = w.Renew(ctx, gb.Ref())
+	_, err = w.Verifier.Renew(ctx, gb.Ref())
 	wantCode(t, err, errs.Unavailable)
 	yes, no := true, false
-	_, err = w.UpdateAuthority(ctx, w.admin, org, x.ID, AuthorityChange{Unchecked: &yes})
+	_, err = w.Authorities.UpdateAuthority(ctx, w.admin, org, x.ID, authorities.AuthorityChange{Unchecked: &yes})
 	check(t, err)
-	_, err = w.Renew(ctx, gb.Ref())
+	_, err = w.Verifier.Renew(ctx, gb.Ref())
 	check(t, err)
 	_, err = comes(a)
 	wantCode(t, err, errs.Unauthenticated) // it is known of this one
-	_, err = w.UpdateAuthority(ctx, w.admin, org, x.ID, AuthorityChange{Unchecked: &no})
+	_, err = w.Authorities.UpdateAuthority(ctx, w.admin, org, x.ID, authorities.AuthorityChange{Unchecked: &no})
 	check(t, err)
 
 	// After a restart it is as before; what is worth nothing any more is deleted.
 	f.down = false
 	w.askAgain(t, authorities.ListRetry)
-	check(t, authorities.DropStatuses(ctx, w.authoritiesPart))
+	check(t, authorities.DropStatuses(ctx, w.Authorities))
 	f.down = true
 	again := New(Config{DB: w.db, Ring: w.ring, Issuer: w.ca, Now: w.clock.now, Log: w.Registry.core.Log, Ask: f.answers})
-	_, err = again.Verify(ctx, certLogin(org, "t:d", b))
+	_, err = again.Verifier.Verify(ctx, certLogin(org, "t:d", b))
 	check(t, err)
 	w.clock.move(24 * time.Hour)
-	check(t, authorities.DropStatuses(ctx, w.authoritiesPart))
-	_, err = again.Verify(ctx, certLogin(org, "t:d", a))
+	check(t, authorities.DropStatuses(ctx, w.Authorities))
+	_, err = again.Verifier.Verify(ctx, certLogin(org, "t:d", a))
 	wantCode(t, err, errs.Unauthenticated)
 
 	// One that the responder does not know is not let in, and others are.
@@ -150,21 +152,21 @@ func TestOutsideResponderForgets(t *testing.T) {
 	org, _ := w.simple(t)
 	f := newFactory(t, w)
 	w.core.Ask = f.answers
-	x := f.brings(org, ClientAuthority{})
+	x := f.brings(org, authorities.ClientAuthority{})
 	for range 3 {
-		_, err := w.Verify(t.Context(), certLogin(org, "t:d", f.asked("d:t:d")))
+		_, err := w.Verifier.Verify(t.Context(), certLogin(org, "t:d", f.asked("d:t:d")))
 		check(t, err)
 	}
 	w.askAgain(t, authorities.ListsFor)
 	w.askAgain(t, authorities.ListsFor) // nobody has looked at them since
-	if f.questions != 6 || sizeOf(w.authoritiesPart, "statuses", "all") != 0 || sizeOf(w.authoritiesPart, "statuses", "count") != 0 {
-		t.Errorf("asked %d times, want 6; %d are left, counted %v", f.questions, sizeOf(w.authoritiesPart, "statuses", "all"), sizeOf(w.authoritiesPart, "statuses", "count"))
+	if f.questions != 6 || sizeOf(w.Authorities, "statuses", "all") != 0 || sizeOf(w.Authorities, "statuses", "count") != 0 {
+		t.Errorf("asked %d times, want 6; %d are left, counted %v", f.questions, sizeOf(w.Authorities, "statuses", "all"), sizeOf(w.Authorities, "statuses", "count"))
 	}
-	_, err := w.Verify(t.Context(), certLogin(org, "t:d", f.asked("d:t:d")))
+	_, err := w.Verifier.Verify(t.Context(), certLogin(org, "t:d", f.asked("d:t:d")))
 	check(t, err)
-	check(t, w.DeleteAuthority(t.Context(), w.admin, org, x.ID))
+	check(t, w.Authorities.DeleteAuthority(t.Context(), w.admin, org, x.ID))
 	w.askAgain(t, authorities.ListsFor)
-	if sizeOf(w.authoritiesPart, "statuses", "all") != 0 {
+	if sizeOf(w.Authorities, "statuses", "all") != 0 {
 		t.Error("the certificate of a deleted authority is still asked about")
 	}
 }

@@ -11,8 +11,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -27,7 +29,7 @@ type scene struct {
 	*world
 	iot, plain, twin                     auth.OrgID
 	device, gateway, twinDevice, user    secret.String
-	application                          Application
+	application                          records.Application
 	applicationToken, session            secret.String
 	person                               string
 	certificate, gatewayCert, twinDevCrt *x509.Certificate
@@ -38,13 +40,13 @@ func newScene(t testing.TB) *scene {
 	s := &scene{world: newWorld(t)}
 	ctx := t.Context()
 	s.iot, s.device = s.simple(t)
-	s.newType(t, s.iot, "g", ClassGateway)
-	s.gateway = s.newDevice(t, Device{Org: s.iot, Type: "g", ID: "g"})
-	s.newDevice(t, Device{Org: s.iot, Type: "t", ID: "behind", Gateway: "g:g"})
+	s.newType(t, s.iot, "g", records.ClassGateway)
+	s.gateway = s.newDevice(t, records.Device{Org: s.iot, Type: "g", ID: "g"})
+	s.newDevice(t, records.Device{Org: s.iot, Type: "t", ID: "behind", Gateway: "g:g"})
 	s.twin, s.twinDevice = s.simple(t)
-	s.plain = s.newOrg(t, ProfilePlain)
+	s.plain = s.newOrg(t, records.ProfilePlain)
 	var err error
-	_, s.user, err = s.CreateUser(ctx, s.admin, User{Org: s.plain, Name: "ann"})
+	_, s.user, err = s.Users.CreateUser(ctx, s.admin, records.User{Org: s.plain, Name: "ann"})
 	check(t, err)
 	s.application, s.applicationToken = s.newApplication(t, s.iot)
 	b := s.bootstrapped(t)
@@ -52,7 +54,7 @@ func newScene(t testing.TB) *scene {
 	s.join(t, s.iot, s.person, "member")
 	s.session, _ = s.signIn(t, b.CLICode)
 	s.certificate, s.twinDevCrt = s.enrolled(t, s.iot), s.enrolled(t, s.twin)
-	chain, err := s.Enrol(ctx, s.newEnrolment(t, s.iot, "g", "g"), DeviceName{}, newCSR(t), "")
+	chain, err := s.Enrolment.Enrol(ctx, s.newEnrolment(t, s.iot, "g", "g"), records.DeviceName{}, newCSR(t), "")
 	check(t, err)
 	s.gatewayCert = chain[0]
 	return s
@@ -102,12 +104,12 @@ func TestVerifyLetsIn(t *testing.T) {
 	for name, tc := range s.good() {
 		t.Run(name, func(t *testing.T) {
 			for range 2 { // from the store, and as remembered
-				g, err := s.Verify(t.Context(), tc.c)
+				g, err := s.Verifier.Verify(t.Context(), tc.c)
 				check(t, err)
 				if g.Principal() != tc.want {
 					t.Fatalf("is %v, want %v", g.Principal(), tc.want)
 				}
-				again, err := s.Renew(t.Context(), g.Ref())
+				again, err := s.Verifier.Renew(t.Context(), g.Ref())
 				check(t, err)
 				if again.Ref() != g.Ref() {
 					t.Fatalf("renewed as %+v, was %+v", again.Ref(), g.Ref())
@@ -165,7 +167,7 @@ func TestVerifyRefuses(t *testing.T) {
 		"plain, certificate":       with(login("x", plain+"/ann", s.user), func(c *auth.Credentials) { c.Certificate = s.certificate }),
 	} {
 		for range 2 {
-			g, err := s.Verify(t.Context(), c)
+			g, err := s.Verifier.Verify(t.Context(), c)
 			if err == nil || g != nil {
 				t.Errorf("%s: let in as %v", name, g.Principal())
 				continue
@@ -190,70 +192,70 @@ func TestRevokedIsGone(t *testing.T) {
 		undo   func(ctx context.Context, s *scene) error // nil: for good
 	}{
 		"disable device": {"device", func(ctx context.Context, s *scene) error {
-			return s.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", true)
+			return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", true)
 		}, func(ctx context.Context, s *scene) error {
-			return s.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", false)
+			return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", false)
 		}},
 		"disable with certificate": {"certificate", func(ctx context.Context, s *scene) error {
-			return s.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", true)
+			return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", true)
 		}, func(ctx context.Context, s *scene) error {
-			return s.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", false)
+			return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", false)
 		}},
 		"rotate device": {"device", func(ctx context.Context, s *scene) error {
-			_, err := s.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, Rotation{})
+			_, err := s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
 			return err
 		}, nil},
 		"rotate with both": {"certificate, token", func(ctx context.Context, s *scene) error {
-			_, err := s.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, Rotation{})
+			_, err := s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
 			return err
 		}, nil},
 		"delete device": {"device", func(ctx context.Context, s *scene) error {
-			return s.DeleteDevice(ctx, s.admin, s.iot, "t", "d")
+			return s.Devices.DeleteDevice(ctx, s.admin, s.iot, "t", "d")
 		}, nil},
 		"delete with certificate": {"certificate", func(ctx context.Context, s *scene) error {
-			return s.DeleteDevice(ctx, s.admin, s.iot, "t", "d")
+			return s.Devices.DeleteDevice(ctx, s.admin, s.iot, "t", "d")
 		}, nil},
 		"revoke certificate": {"certificate", func(ctx context.Context, s *scene) error {
-			return s.RevokeCertificate(ctx, s.admin, s.iot, "t", "d", certificates.SerialOf(s.certificate))
+			return s.Certificates.RevokeCertificate(ctx, s.admin, s.iot, "t", "d", certificates.SerialOf(s.certificate))
 		}, nil},
 		"revoke certificates of a type": {"certificate", func(ctx context.Context, s *scene) error {
-			_, err := s.Revoke(ctx, s.admin, Revocation{Scope: ca.Scope{Org: s.iot, Type: "t"}, Reason: "unspecified"})
+			_, err := s.Certificates.Revoke(ctx, s.admin, certificates.Revocation{Scope: ca.Scope{Org: s.iot, Type: "t"}, Reason: "unspecified"})
 			return err
 		}, nil},
 		"disable organisation": {"device", func(ctx context.Context, s *scene) error {
-			return s.SetOrgDisabled(ctx, s.admin, s.iot, true)
-		}, func(ctx context.Context, s *scene) error { return s.SetOrgDisabled(ctx, s.admin, s.iot, false) }},
+			return s.Orgs.SetOrgDisabled(ctx, s.admin, s.iot, true)
+		}, func(ctx context.Context, s *scene) error { return s.Orgs.SetOrgDisabled(ctx, s.admin, s.iot, false) }},
 		"delete organisation": {"gateway", func(ctx context.Context, s *scene) error {
-			return s.DeleteOrg(ctx, s.admin, s.iot)
+			return s.Orgs.DeleteOrg(ctx, s.admin, s.iot)
 		}, nil},
 		"delete it with a person": {"person", func(ctx context.Context, s *scene) error {
-			return s.DeleteOrg(ctx, s.admin, s.iot)
+			return s.Orgs.DeleteOrg(ctx, s.admin, s.iot)
 		}, nil},
 		"disable application": {"application", func(ctx context.Context, s *scene) error {
-			return s.SetApplicationDisabled(ctx, s.admin, s.iot, s.application.Key, true)
+			return s.Applications.SetApplicationDisabled(ctx, s.admin, s.iot, s.application.Key, true)
 		}, func(ctx context.Context, s *scene) error {
-			return s.SetApplicationDisabled(ctx, s.admin, s.iot, s.application.Key, false)
+			return s.Applications.SetApplicationDisabled(ctx, s.admin, s.iot, s.application.Key, false)
 		}},
 		"rotate application": {"instance", func(ctx context.Context, s *scene) error {
-			_, err := s.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Application, ID: s.application.Key}, Rotation{})
+			_, err := s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Application, ID: s.application.Key}, credentials.Rotation{})
 			return err
 		}, nil},
 		"delete application": {"scalable", func(ctx context.Context, s *scene) error {
-			return s.DeleteApplication(ctx, s.admin, s.iot, s.application.Key)
+			return s.Applications.DeleteApplication(ctx, s.admin, s.iot, s.application.Key)
 		}, nil},
 		"disable user": {"plain user", func(ctx context.Context, s *scene) error {
-			return s.SetUserDisabled(ctx, s.admin, s.plain, "ann", true)
+			return s.Users.SetUserDisabled(ctx, s.admin, s.plain, "ann", true)
 		}, func(ctx context.Context, s *scene) error {
-			return s.SetUserDisabled(ctx, s.admin, s.plain, "ann", false)
+			return s.Users.SetUserDisabled(ctx, s.admin, s.plain, "ann", false)
 		}},
 		"rotate user": {"plain user", func(ctx context.Context, s *scene) error {
-			_, err := s.RotateToken(ctx, s.admin, auth.Principal{Org: s.plain, Kind: auth.User, ID: "ann"}, Rotation{})
+			_, err := s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.plain, Kind: auth.User, ID: "ann"}, credentials.Rotation{})
 			return err
 		}, nil},
 		"delete user": {"no client id", func(ctx context.Context, s *scene) error {
-			return s.DeleteUser(ctx, s.admin, s.plain, "ann")
+			return s.Users.DeleteUser(ctx, s.admin, s.plain, "ann")
 		}, nil},
-		"sign out": {"person", func(ctx context.Context, s *scene) error { return s.SignOut(ctx, s.session) }, nil},
+		"sign out": {"person", func(ctx context.Context, s *scene) error { return s.People.SignOut(ctx, s.session) }, nil},
 	} {
 		t.Run(name, func(t *testing.T) { testRevoked(t, tc.who, tc.revoke, tc.undo) })
 	}
@@ -266,25 +268,25 @@ func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *s
 	var g *auth.Grant
 	var err error
 	for range 3 { // what is remembered of who has been here does not help
-		g, err = s.Verify(ctx, c)
+		g, err = s.Verifier.Verify(ctx, c)
 		check(t, err)
 	}
 	// Somebody of the same name in the other organisation stays.
-	other, err := s.Verify(ctx, deviceLogin(s.twin, "t:d", s.twinDevice))
+	other, err := s.Verifier.Verify(ctx, deviceLogin(s.twin, "t:d", s.twinDevice))
 	check(t, err)
 	heard, stop := context.WithTimeout(ctx, time.Second)
 	defer stop()
-	changes := s.Changes(heard)
+	changes := s.Verifier.Changes(heard)
 	check(t, revoke(ctx, s))
-	_, err = s.Verify(ctx, c)
+	_, err = s.Verifier.Verify(ctx, c)
 	wantCode(t, err, errs.Unauthenticated)
 	code := errs.Unauthenticated
 	if strings.HasPrefix(t.Name(), "TestRevokedIsGone/delete_") {
 		code = errs.NotFound
 	}
-	_, err = s.Renew(ctx, g.Ref())
+	_, err = s.Verifier.Renew(ctx, g.Ref())
 	wantCode(t, err, code)
-	_, err = s.Renew(ctx, other.Ref())
+	_, err = s.Verifier.Renew(ctx, other.Ref())
 	check(t, err)
 	found := false
 	for p, err := range changes {
@@ -303,9 +305,9 @@ func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *s
 		return
 	}
 	check(t, undo(ctx, s))
-	_, err = s.Verify(ctx, c)
+	_, err = s.Verifier.Verify(ctx, c)
 	check(t, err)
-	_, err = s.Renew(ctx, g.Ref())
+	_, err = s.Verifier.Renew(ctx, g.Ref())
 	check(t, err)
 }
 
@@ -313,31 +315,31 @@ func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *s
 func TestRecreatedIsAnother(t *testing.T) {
 	s := newScene(t)
 	ctx := t.Context()
-	token, err := s.Verify(ctx, deviceLogin(s.iot, "t:d", s.device))
+	token, err := s.Verifier.Verify(ctx, deviceLogin(s.iot, "t:d", s.device))
 	check(t, err)
-	cert, err := s.Verify(ctx, certLogin(s.iot, "t:d", s.certificate))
+	cert, err := s.Verifier.Verify(ctx, certLogin(s.iot, "t:d", s.certificate))
 	check(t, err)
-	check(t, s.DeleteDevice(ctx, s.admin, s.iot, "t", "d"))
-	s.newDevice(t, Device{Org: s.iot, Type: "t", ID: "d"})
+	check(t, s.Devices.DeleteDevice(ctx, s.admin, s.iot, "t", "d"))
+	s.newDevice(t, records.Device{Org: s.iot, Type: "t", ID: "d"})
 	for _, ref := range []auth.Ref{token.Ref(), cert.Ref()} {
-		_, err := s.Renew(ctx, ref)
+		_, err := s.Verifier.Renew(ctx, ref)
 		wantCode(t, err, errs.Unauthenticated)
 	}
 	for _, c := range []auth.Credentials{deviceLogin(s.iot, "t:d", s.device), certLogin(s.iot, "t:d", s.certificate)} {
-		_, err := s.Verify(ctx, c)
+		_, err := s.Verifier.Verify(ctx, c)
 		wantCode(t, err, errs.Unauthenticated)
 	}
 }
 
 func TestRenewRefusesWhatItDidNotGive(t *testing.T) {
 	s := newScene(t)
-	g, err := s.Verify(t.Context(), deviceLogin(s.iot, "t:d", s.device))
+	g, err := s.Verifier.Verify(t.Context(), deviceLogin(s.iot, "t:d", s.device))
 	check(t, err)
 	for _, credential := range []string{"", "token", "token:", "token:0", "token:2", "cert:", "cert:1", "session:1",
 		g.Ref().Credential + ",", g.Ref().Credential + ",x"} {
 		ref := g.Ref()
 		ref.Credential = credential
-		_, err := s.Renew(t.Context(), ref)
+		_, err := s.Verifier.Renew(t.Context(), ref)
 		wantCode(t, err, errs.Unauthenticated)
 	}
 	for p, code := range map[auth.Principal]errs.Code{
@@ -350,16 +352,16 @@ func TestRenewRefusesWhatItDidNotGive(t *testing.T) {
 		{Org: "nope00"}: errs.NotFound,
 		{}:              errs.NotFound,
 	} {
-		_, err := s.Renew(t.Context(), auth.Ref{Principal: p})
+		_, err := s.Verifier.Renew(t.Context(), auth.Ref{Principal: p})
 		wantCode(t, err, code)
 	}
 	another := g.Ref()
 	another.UID = "01890000-0000-7000-8000-000000000000"
-	_, err = s.Renew(t.Context(), another)
+	_, err = s.Verifier.Renew(t.Context(), another)
 	wantCode(t, err, errs.Unauthenticated)
 	late := g.Ref()
 	late.Expires = s.clock.now()
-	_, err = s.Renew(t.Context(), late)
+	_, err = s.Verifier.Renew(t.Context(), late)
 	wantCode(t, err, errs.Unauthenticated)
 }
 
@@ -367,12 +369,12 @@ func TestRenewRefusesWhatItDidNotGive(t *testing.T) {
 func TestExpiry(t *testing.T) {
 	s := newScene(t)
 	for _, who := range []string{"certificate", "person"} {
-		g, err := s.Verify(t.Context(), s.good()[who].c)
+		g, err := s.Verifier.Verify(t.Context(), s.good()[who].c)
 		check(t, err)
 		s.clock.move(g.Ref().Expires.Sub(s.clock.now()))
-		_, err = s.Renew(t.Context(), g.Ref())
+		_, err = s.Verifier.Renew(t.Context(), g.Ref())
 		wantCode(t, err, errs.Unauthenticated)
-		_, err = s.Verify(t.Context(), s.good()[who].c)
+		_, err = s.Verifier.Verify(t.Context(), s.good()[who].c)
 		wantCode(t, err, errs.Unauthenticated)
 	}
 }
@@ -385,7 +387,7 @@ func TestGatewayFollowsItsDevices(t *testing.T) {
 	check(t, err)
 	may := func() bool {
 		t.Helper()
-		g, err := s.Verify(ctx, s.good()["gateway"].c)
+		g, err := s.Verifier.Verify(ctx, s.good()["gateway"].c)
 		check(t, err)
 		return g.Allow(auth.Publish, name) == nil
 	}
@@ -397,11 +399,11 @@ func TestGatewayFollowsItsDevices(t *testing.T) {
 		do   func() error
 		want bool
 	}{
-		{func() error { return s.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "behind", true) }, false},
-		{func() error { return s.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "behind", false) }, true},
-		{func() error { return s.SetDeviceGateway(ctx, s.admin, s.iot, "t", "behind", "") }, false},
-		{func() error { return s.SetDeviceGateway(ctx, s.admin, s.iot, "t", "behind", "g:g") }, true},
-		{func() error { return s.DeleteDevice(ctx, s.admin, s.iot, "t", "behind") }, false},
+		{func() error { return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "behind", true) }, false},
+		{func() error { return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "behind", false) }, true},
+		{func() error { return s.Devices.SetDeviceGateway(ctx, s.admin, s.iot, "t", "behind", "") }, false},
+		{func() error { return s.Devices.SetDeviceGateway(ctx, s.admin, s.iot, "t", "behind", "g:g") }, true},
+		{func() error { return s.Devices.DeleteDevice(ctx, s.admin, s.iot, "t", "behind") }, false},
 	} {
 		rd := s.core.Feed.Subscribe()
 		check(t, step.do())
@@ -427,43 +429,43 @@ func TestFailingStoreLetsNobodyIn(t *testing.T) {
 	ctx := t.Context()
 	var refs []auth.Ref
 	for _, tc := range s.good() {
-		g, err := s.Verify(ctx, tc.c)
+		g, err := s.Verifier.Verify(ctx, tc.c)
 		check(t, err)
 		refs = append(refs, g.Ref())
 	}
-	s.core.Forget(core.Effect{Everyone: true})
+	s.core.Forget(iam.Effect{Everyone: true})
 	s.db.fail(errDisk)
 	for name, tc := range s.good() {
-		_, err := s.Verify(ctx, tc.c)
+		_, err := s.Verifier.Verify(ctx, tc.c)
 		if errs.CodeOf(err) != errs.Unavailable || err == nil || strings.Contains(errs.Message(err), "disk") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	for _, ref := range refs {
-		_, err := s.Renew(ctx, ref)
+		_, err := s.Verifier.Renew(ctx, ref)
 		wantCode(t, err, errs.Unavailable)
 	}
-	_, err := s.Session(ctx, s.session, "")
+	_, err := s.People.Session(ctx, s.session, "")
 	wantCode(t, err, errs.Unavailable)
 }
 
 func TestApplicationActor(t *testing.T) {
 	s := newScene(t)
 	ctx := t.Context()
-	a, err := s.ApplicationActor(ctx, s.application.Key, s.applicationToken, "192.0.2.4:1")
+	a, err := s.Verifier.ApplicationActor(ctx, s.application.Key, s.applicationToken, "192.0.2.4:1")
 	check(t, err)
-	if a != (Actor{Principal: s.application.Principal(), Address: "192.0.2.4:1"}) {
+	if a != (iam.Actor{Principal: s.application.Principal(), Address: "192.0.2.4:1"}) {
 		t.Errorf("%+v", a)
 	}
 	for _, tc := range []struct {
 		key   string
 		token secret.String
 	}{{s.application.Key, tokens.NewToken()}, {"", s.applicationToken}, {"a-nope00-0123456789", s.applicationToken}, {s.application.Key, secret.String{}}} {
-		_, err := s.ApplicationActor(ctx, tc.key, tc.token, "")
+		_, err := s.Verifier.ApplicationActor(ctx, tc.key, tc.token, "")
 		wantCode(t, err, errs.Unauthenticated)
 	}
-	check(t, s.SetApplicationDisabled(ctx, s.admin, s.iot, s.application.Key, true))
-	_, err = s.ApplicationActor(ctx, s.application.Key, s.applicationToken, "")
+	check(t, s.Applications.SetApplicationDisabled(ctx, s.admin, s.iot, s.application.Key, true))
+	_, err = s.Verifier.ApplicationActor(ctx, s.application.Key, s.applicationToken, "")
 	wantCode(t, err, errs.Unauthenticated)
 }
 
@@ -476,15 +478,15 @@ func TestNothingOldIsRemembered(t *testing.T) {
 	for range 4 {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				_, _ = s.Verify(ctx, c)
+				_, _ = s.Verifier.Verify(ctx, c)
 			}
 		})
 	}
 	for i := range 60 {
 		disabled := i%2 == 0
-		check(t, s.SetDeviceDisabled(t.Context(), s.admin, s.iot, "t", "d", disabled))
+		check(t, s.Devices.SetDeviceDisabled(t.Context(), s.admin, s.iot, "t", "d", disabled))
 		for range 20 {
-			if _, err := s.Verify(t.Context(), c); (err == nil) == disabled {
+			if _, err := s.Verifier.Verify(t.Context(), c); (err == nil) == disabled {
 				t.Fatalf("disabled %v: %v", disabled, err)
 			}
 		}

@@ -18,8 +18,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -37,9 +40,9 @@ type world struct {
 	ca    *ca.CA
 	log   *lockedBuffer
 	clock *clock
-	admin Actor
+	admin iam.Actor
 
-	listMissing func(MissingList)
+	listMissing func(authorities.MissingList)
 }
 
 // lockedBuffer collects the log.
@@ -138,7 +141,7 @@ func openWorld(t testing.TB, dir string) *world {
 	file := dbtest.Open(t, dir)
 	var err error
 	w := &world{dir: dir, db: &breakable{DB: file}, file: file, log: &lockedBuffer{}, clock: &clock{},
-		admin: Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true, Address: "192.0.2.1:5"}}
+		admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true, Address: "192.0.2.1:5"}}
 	check(t, file.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1) ON CONFLICT (id) DO NOTHING`)
 		return err
@@ -147,9 +150,9 @@ func openWorld(t testing.TB, dir string) *world {
 	check(t, err)
 	w.ca, err = ca.Open(ctx, file, w.ring)
 	check(t, err)
-	w.listMissing = func(MissingList) {}
+	w.listMissing = func(authorities.MissingList) {}
 	w.Registry = New(Config{DB: w.db, Ring: w.ring, Issuer: w.ca, Now: w.clock.now, Domain: "example.org", Names: []string{"own.example.net"},
-		ListMissing: func(m MissingList) { w.listMissing(m) },
+		ListMissing: func(m authorities.MissingList) { w.listMissing(m) },
 		Log:         slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 	return w
 }
@@ -164,22 +167,22 @@ func (w *world) exec(t testing.TB, query string) error {
 }
 
 // newPerson makes a person who is a member of nothing.
-func (w *world) newPerson(t testing.TB, id string) Actor {
+func (w *world) newPerson(t testing.TB, id string) iam.Actor {
 	t.Helper()
 	check(t, w.db.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(t.Context(), `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $1, FALSE, 1)`, id)
 		return err
 	}))
-	return Actor{Principal: auth.Principal{Kind: auth.Person, ID: id}}
+	return iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: id}}
 }
 
 // join makes a person a member of org.
-func (w *world) join(t testing.TB, org auth.OrgID, person, role string) Actor {
+func (w *world) join(t testing.TB, org auth.OrgID, person, role string) iam.Actor {
 	t.Helper()
 	check(t, w.db.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
-		return members.Insert(t.Context(), tx, Member{Org: org, Person: person, Role: role, Created: w.core.Now()})
+		return members.Insert(t.Context(), tx, records.Member{Org: org, Person: person, Role: role, Created: w.core.Now()})
 	}))
-	return Actor{Principal: auth.Principal{Kind: auth.Person, ID: person}}
+	return iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: person}}
 }
 
 func check(t testing.TB, err error) {
@@ -201,27 +204,27 @@ func wantCode(t testing.TB, err error, code errs.Code) {
 
 func (w *world) newOrg(t testing.TB, profile string) auth.OrgID {
 	t.Helper()
-	o, err := w.CreateOrg(t.Context(), w.admin, Org{Name: "Test", Profile: profile})
+	o, err := w.Orgs.CreateOrg(t.Context(), w.admin, records.Org{Name: "Test", Profile: profile})
 	check(t, err)
 	return o.ID
 }
 
 func (w *world) newType(t testing.TB, org auth.OrgID, id, class string) {
 	t.Helper()
-	_, err := w.CreateDeviceType(t.Context(), w.admin, DeviceType{Org: org, ID: id, Class: class})
+	_, err := w.Devices.CreateDeviceType(t.Context(), w.admin, records.DeviceType{Org: org, ID: id, Class: class})
 	check(t, err)
 }
 
-func (w *world) newDevice(t testing.TB, d Device) secret.String {
+func (w *world) newDevice(t testing.TB, d records.Device) secret.String {
 	t.Helper()
-	_, token, err := w.CreateDevice(t.Context(), w.admin, d)
+	_, token, err := w.Devices.CreateDevice(t.Context(), w.admin, d)
 	check(t, err)
 	return token
 }
 
-func (w *world) newApplication(t testing.TB, org auth.OrgID) (Application, secret.String) {
+func (w *world) newApplication(t testing.TB, org auth.OrgID) (records.Application, secret.String) {
 	t.Helper()
-	p, token, err := w.CreateApplication(t.Context(), w.admin, Application{Org: org, Name: "app", Role: rbac.Owner})
+	p, token, err := w.Applications.CreateApplication(t.Context(), w.admin, records.Application{Org: org, Name: "app", Role: rbac.Owner})
 	check(t, err)
 	return p, token
 }
@@ -229,9 +232,9 @@ func (w *world) newApplication(t testing.TB, org auth.OrgID) (Application, secre
 // simple makes an organisation with a device "t:d" and returns both.
 func (w *world) simple(t testing.TB) (auth.OrgID, secret.String) {
 	t.Helper()
-	org := w.newOrg(t, ProfileIoT2)
-	w.newType(t, org, "t", ClassDevice)
-	return org, w.newDevice(t, Device{Org: org, Type: "t", ID: "d"})
+	org := w.newOrg(t, records.ProfileIoT2)
+	w.newType(t, org, "t", records.ClassDevice)
+	return org, w.newDevice(t, records.Device{Org: org, Type: "t", ID: "d"})
 }
 
 // records returns the actions on the audit record.
@@ -266,7 +269,7 @@ func deviceLogin(org auth.OrgID, id string, token secret.String) auth.Credential
 		HasPassword: true, Password: token}
 }
 
-func applicationLogin(p Application, token secret.String) auth.Credentials {
+func applicationLogin(p records.Application, token secret.String) auth.Credentials {
 	return auth.Credentials{ClientID: "a:" + string(p.Org) + ":app", HasUsername: true, Username: p.Key,
 		HasPassword: true, Password: token}
 }

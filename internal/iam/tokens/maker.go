@@ -3,15 +3,15 @@
 package tokens
 
 import (
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // A Maker holds the state of this part of the registry. It is safe for concurrent use.
 type Maker struct {
-	core *core.Core
+	core *iam.Core
 }
 
 // New returns a Maker that works on the store of c.
-func New(c *core.Core) *Maker {
+func New(c *iam.Core) *Maker {
 	return &Maker{core: c}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -14,7 +14,7 @@ import (
 
 // SetUserRole gives a user of a home another role. Its connections go on with
 // the rights of that.
-func (r *Service) SetUserRole(ctx context.Context, a core.Actor, org auth.OrgID, name, role string) error {
+func (r *Service) SetUserRole(ctx context.Context, a iam.Actor, org auth.OrgID, name, role string) error {
 	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
 	if err != nil {
 		return err
@@ -22,16 +22,16 @@ func (r *Service) SetUserRole(ctx context.Context, a core.Actor, org auth.OrgID,
 	if err := profile.CheckRole(role); err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		u, err := records.ReadUser(ctx, tx, org, name)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		if u.Role == "" {
-			return core.Effect{}, errs.E(errs.Invalid, "user %q is not of an organisation with profile %q: it has rules, and no role", name, records.ProfileHome)
+			return iam.Effect{}, errs.E(errs.Invalid, "user %q is not of an organisation with profile %q: it has rules, and no role", name, records.ProfileHome)
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE mqtt_user SET role = $3 WHERE org = $1 AND name = $2`, org, name, role)
-		return core.Effect{Org: org, Action: "user.role", Target: name, Affected: []auth.Principal{u.Principal()},
+		return iam.Effect{Org: org, Action: "user.role", Target: name, Affected: []auth.Principal{u.Principal()},
 			Detail: map[string]any{"before": u.Role, "role": role}}, errs.While("update role", err)
 	})
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/password"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -23,7 +23,7 @@ const importedPurpose = "registry/imported/1\x00"
 // elsewhere: with bcrypt, PBKDF2 and SHA-512 (as mosquitto_passwd does; a salted
 // SHA-512 as it did before 2.0) or argon2id. At the first connect with it the hash is replaced by one of ours.
 // SCRAM works from then on, because its keys are made of the password itself.
-func (r *Service) ImportUser(ctx context.Context, a core.Actor, u records.User, hash secret.String) (records.User, error) {
+func (r *Service) ImportUser(ctx context.Context, a iam.Actor, u records.User, hash secret.String) (records.User, error) {
 	made, _, err := r.createUser(ctx, a, u, func() (tokens.Fresh, error) {
 		if err := password.Check(hash.Reveal()); err != nil {
 			return tokens.Fresh{}, errs.Wrap(errs.Invalid, err, "password_hash must be made with bcrypt (at most cost 14), "+
@@ -67,12 +67,12 @@ func TakeImported(ctx context.Context, r *Service, cl records.Claim) error {
 func (r *Service) replaceImported(ctx context.Context, cl records.Claim, keys []byte) error {
 	p := cl.Principal
 	errGone := errors.New("somebody else has replaced it")
-	a := core.Actor{Principal: p, Address: core.AddressText(cl.Address)}
-	err := r.core.Change(core.ForOrg(ctx, cl.Principal.Org), a, func(tx *store.Tx) (core.Effect, error) {
+	a := iam.Actor{Principal: p, Address: iam.AddressText(cl.Address)}
+	err := r.core.Change(iam.ForOrg(ctx, cl.Principal.Org), a, func(tx *store.Tx) (iam.Effect, error) {
 		const q = `UPDATE mqtt_user SET token_hash = $3, scram = $4, imported = NULL
 			WHERE org = $1 AND name = $2 AND imported IS NOT NULL AND NOT disabled`
-		res, err := tx.ExecContext(ctx, q, p.Org, p.ID, tokens.HashToken(r.core.Ring, p, cl.Token), core.OrNull(keys))
-		return core.Effect{Org: p.Org, Action: "user.upgrade", Target: p.ID, Affected: []auth.Principal{p}}, core.Found(res, err, errGone)
+		res, err := tx.ExecContext(ctx, q, p.Org, p.ID, tokens.HashToken(r.core.Ring, p, cl.Token), iam.OrNull(keys))
+		return iam.Effect{Org: p.Org, Action: "user.upgrade", Target: p.ID, Affected: []auth.Principal{p}}, iam.Found(res, err, errGone)
 	})
 	if errors.Is(err, errGone) {
 		return nil // a second connection at the same time, or a new password: the hash of ours tells
@@ -87,7 +87,7 @@ func (r *Service) imported(ctx context.Context, p auth.Principal) (owner auth.Pr
 	const own = `SELECT name, imported FROM mqtt_user WHERE org = $1 AND name = $2 AND imported IS NOT NULL AND NOT disabled`
 	const another = `SELECT name, imported FROM mqtt_user WHERE org = $1 AND imported IS NOT NULL ORDER BY name LIMIT 1`
 	owner = auth.Principal{Org: p.Org, Kind: auth.User}
-	err = r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+	err = r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 		err := tx.QueryRowContext(ctx, own, p.Org, p.ID).Scan(&owner.ID, &sealed)
 		if errors.Is(err, sql.ErrNoRows) {
 			err = tx.QueryRowContext(ctx, another, p.Org).Scan(&owner.ID, &sealed)

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -23,7 +23,7 @@ const (
 )
 
 // OrgRules returns the rules that hold for every user of an organisation.
-func (r *Service) OrgRules(ctx context.Context, a core.Actor, org auth.OrgID) ([]records.Rule, error) {
+func (r *Service) OrgRules(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Rule, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.RuleRead)
 	if err != nil {
 		return nil, err
@@ -39,28 +39,28 @@ func (r *Service) OrgRules(ctx context.Context, a core.Actor, org auth.OrgID) ([
 // SetOrgRules replaces the rules that hold for every user of an organisation.
 // They stand before the user's own, so that those decide where both match.
 // Whoever is connected goes on with the new ones.
-func (r *Service) SetOrgRules(ctx context.Context, a core.Actor, org auth.OrgID, rules []records.Rule) error {
+func (r *Service) SetOrgRules(ctx context.Context, a iam.Actor, org auth.OrgID, rules []records.Rule) error {
 	return r.ChangeOrgRules(ctx, a, org, func([]records.Rule) ([]records.Rule, error) { return rules, nil })
 }
 
 // ChangeOrgRules is SetOrgRules with what to makes of the present rules, which nobody
 // else changes meanwhile. to may be called more than once.
-func (r *Service) ChangeOrgRules(ctx context.Context, a core.Actor, org auth.OrgID, to func([]records.Rule) ([]records.Rule, error)) error {
+func (r *Service) ChangeOrgRules(ctx context.Context, a iam.Actor, org auth.OrgID, to func([]records.Rule) ([]records.Rule, error)) error {
 	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.RuleWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		before, err := records.ReadOrgRules(ctx, tx, org)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		rules, text, err := changeRules(before, to)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE org SET rules = $2 WHERE id = $1`, org, text)
-		return core.Effect{Org: org, Action: "org.rules", Target: string(org), Affected: []auth.Principal{{Org: org}},
+		return iam.Effect{Org: org, Action: "org.rules", Target: string(org), Affected: []auth.Principal{{Org: org}},
 			Detail: map[string]any{"before": Describe(before), "rules": Describe(rules)}}, errs.While("update rules", err)
 	})
 }
@@ -71,10 +71,10 @@ func checkClients(clients []string) error {
 	if len(clients) > MaxClients {
 		return errs.E(errs.Invalid, "client ids must be at most %d, are %d", MaxClients, len(clients))
 	}
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	for i, c := range clients {
 		switch {
-		case len(c) > maxClient || !profile.Harmless(c) || !utf8.ValidString(c) || core.CheckIdentifier("", c, maxClient) != nil:
+		case len(c) > maxClient || !profile.Harmless(c) || !utf8.ValidString(c) || iam.CheckIdentifier("", c, maxClient) != nil:
 			bad.Add(errs.E(errs.Invalid, "client id %d must have 1 to %d bytes and none of + # / %% $ and control characters", i+1, maxClient))
 		case slices.Contains(clients[:i], c):
 			bad.Add(errs.E(errs.Invalid, "client id %d appears twice", i+1))
@@ -103,7 +103,7 @@ func replaceClients(ctx context.Context, tx *store.Tx, org auth.OrgID, name stri
 // SetUserClients replaces the client identifiers that %c may stand for in the
 // rules of a user. It may connect with any other too, and then gets nothing from
 // rules with %c.
-func (r *Service) SetUserClients(ctx context.Context, a core.Actor, org auth.OrgID, name string, clients []string) error {
+func (r *Service) SetUserClients(ctx context.Context, a iam.Actor, org auth.OrgID, name string, clients []string) error {
 	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
 	if err != nil {
 		return err
@@ -111,15 +111,15 @@ func (r *Service) SetUserClients(ctx context.Context, a core.Actor, org auth.Org
 	if err := checkClients(clients); err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		u, err := records.ReadUser(ctx, tx, org, name)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		if u.Role != "" {
-			return core.Effect{}, errs.E(errs.Invalid, "user %q has a role, and no client ids", name)
+			return iam.Effect{}, errs.E(errs.Invalid, "user %q has a role, and no client ids", name)
 		}
-		e := core.Effect{Org: org, Action: "user.clients", Target: name, Affected: []auth.Principal{u.Principal()},
+		e := iam.Effect{Org: org, Action: "user.clients", Target: name, Affected: []auth.Principal{u.Principal()},
 			Detail: map[string]any{"before": strings.Join(u.Clients, " "), "clients": strings.Join(clients, " ")}}
 		return e, replaceClients(ctx, tx, org, name, clients)
 	})

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
@@ -13,7 +13,7 @@ import (
 // a topic filter.
 func ParseRules(text string) ([]records.Rule, error) {
 	var rules []records.Rule
-	var bad core.Mistakes
+	var bad iam.Mistakes
 	n := 0
 	for line := range strings.Lines(text) {
 		n++

@@ -2,15 +2,15 @@
 package users
 
 import (
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core        *core.Core
+	core        *iam.Core
 	tokens      *tokens.Maker
 	access      *access.Guard
 	credentials *credentials.Service
@@ -20,7 +20,7 @@ type Service struct {
 
 // New returns a Service that works on the store of c.
 func New(
-	c *core.Core,
+	c *iam.Core,
 	tokens *tokens.Maker,
 	access *access.Guard,
 	credentials *credentials.Service,

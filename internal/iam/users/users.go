@@ -9,7 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -34,24 +34,24 @@ func Describe(rules []records.Rule) []string {
 // CreateUser creates a user and returns the password, which is never shown
 // again. Without rules of its own, those of the organisation hold for it or, if
 // there are none, it may do everything.
-func (r *Service) CreateUser(ctx context.Context, a core.Actor, u records.User) (records.User, secret.String, error) {
+func (r *Service) CreateUser(ctx context.Context, a iam.Actor, u records.User) (records.User, secret.String, error) {
 	return r.createUser(ctx, a, u, func() (tokens.Fresh, error) { return r.tokens.NewFresh(u.Principal()) })
 }
 
 // CreateUserWith is CreateUser with a password that somebody has chosen; empty: a
 // random one.
-func (r *Service) CreateUserWith(ctx context.Context, a core.Actor, u records.User, password secret.String) (records.User, secret.String, error) {
+func (r *Service) CreateUserWith(ctx context.Context, a iam.Actor, u records.User, password secret.String) (records.User, secret.String, error) {
 	return r.createUser(ctx, a, u, func() (tokens.Fresh, error) { return r.tokens.ChosenFresh(u.Principal(), password) })
 }
 
 // createUser creates a user with the token or the hash that makes returns.
-func (r *Service) createUser(ctx context.Context, a core.Actor, u records.User, makes func() (tokens.Fresh, error)) (records.User, secret.String, error) {
+func (r *Service) createUser(ctx context.Context, a iam.Actor, u records.User, makes func() (tokens.Fresh, error)) (records.User, secret.String, error) {
 	ctx, err := r.access.PermitForAll(ctx, a, u.Org, rbac.UserWrite)
 	if err != nil {
 		return records.User{}, secret.String{}, err
 	}
-	var bad core.Mistakes
-	bad.Add(core.CheckUserName(u.Name))
+	var bad iam.Mistakes
+	bad.Add(iam.CheckUserName(u.Name))
 	_, err = records.ParseRules(u.Rules)
 	bad.Add(err)
 	bad.Add(checkClients(u.Clients))
@@ -61,14 +61,14 @@ func (r *Service) createUser(ctx context.Context, a core.Actor, u records.User, 
 	u.Disabled, u.Created = false, r.core.Now()
 	f, err := makes()
 	if err != nil {
-		return records.User{}, secret.String{}, core.Outage.Wrap(err)
+		return records.User{}, secret.String{}, iam.Outage.Wrap(err)
 	}
 	u.Imported = f.Imported != nil
 	var made records.User
-	err = r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		made = u
 		err := r.insertUser(ctx, tx, &made, f)
-		return core.Effect{Org: u.Org, Action: "user.create", Target: u.Name, Affected: []auth.Principal{u.Principal()},
+		return iam.Effect{Org: u.Org, Action: "user.create", Target: u.Name, Affected: []auth.Principal{u.Principal()},
 			Detail: map[string]any{"rules": Describe(made.Rules), "clients": strings.Join(made.Clients, " "), "role": made.Role, "imported": made.Imported}}, err
 	})
 	if err != nil {
@@ -91,7 +91,7 @@ func (r *Service) insertUser(ctx context.Context, tx *store.Tx, u *records.User,
 	}
 	const q = `INSERT INTO mqtt_user (org, name, uid, token_hash, token_version, rules, created_at, token_at, scram, role, imported)
 		VALUES ($1, $2, $3, $4, 1, $5, $6, $6, $7, $8, $9)`
-	_, err = tx.ExecContext(ctx, q, u.Org, u.Name, uid, tokens.HashToken(r.core.Ring, u.Principal(), f.Token), string(rules), core.Micros(u.Created), core.OrNull(f.Scram), u.Role, core.OrNull(f.Imported))
+	_, err = tx.ExecContext(ctx, q, u.Org, u.Name, uid, tokens.HashToken(r.core.Ring, u.Principal(), f.Token), string(rules), iam.Micros(u.Created), iam.OrNull(f.Scram), u.Role, iam.OrNull(f.Imported))
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "user %q exists", u.Name)
 	}
@@ -103,7 +103,7 @@ func (r *Service) insertUser(ctx context.Context, tx *store.Tx, u *records.User,
 
 // Users lists the users of an organisation by name, without their client
 // identifiers.
-func (r *Service) Users(ctx context.Context, a core.Actor, org auth.OrgID, p core.Page) ([]records.User, string, error) {
+func (r *Service) Users(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.User, string, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.UserRead)
 	if err != nil {
 		return nil, "", err
@@ -117,37 +117,37 @@ func (r *Service) Users(ctx context.Context, a core.Actor, org auth.OrgID, p cor
 		return nil, "", err
 	}
 	const q = `SELECT ` + records.UserColumns + ` FROM mqtt_user WHERE org = $1 AND name > $2 ORDER BY name LIMIT $3`
-	all, err := core.List[records.User](ctx, r.core, q, org, key[0], size+1)
+	all, err := iam.List[records.User](ctx, r.core, q, org, key[0], size+1)
 	if err != nil {
 		return nil, "", err
 	}
-	all, next := core.Cut(all, size, func(u records.User) string { return core.Cursor("user", u.Name) })
+	all, next := iam.Cut(all, size, func(u records.User) string { return iam.Cursor("user", u.Name) })
 	return all, next, nil
 }
 
 // UsersFrom lists the users whose names begin with prefix by name, without the first
 // skip of them: for who counts pages. What is skipped is read, too, so that Users is
 // better where it will do.
-func (r *Service) UsersFrom(ctx context.Context, a core.Actor, org auth.OrgID, prefix string, skip, limit int) ([]records.User, error) {
+func (r *Service) UsersFrom(ctx context.Context, a iam.Actor, org auth.OrgID, prefix string, skip, limit int) ([]records.User, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.UserRead)
 	if err != nil {
 		return nil, err
 	}
 	if prefix != "" {
-		if err := core.CheckUserName(prefix); err != nil {
+		if err := iam.CheckUserName(prefix); err != nil {
 			return nil, err
 		}
 	}
-	size, err := core.Page{Limit: limit}.Size()
+	size, err := iam.Page{Limit: limit}.Size()
 	if err != nil {
 		return nil, err
 	}
 	const q = `SELECT ` + records.UserColumns + ` FROM mqtt_user WHERE org = $1 AND name >= $2 AND name < $3 ORDER BY name LIMIT $4 OFFSET $5`
-	return core.List[records.User](ctx, r.core, q, org, prefix, prefix+core.Behind, size, max(skip, 0))
+	return iam.List[records.User](ctx, r.core, q, org, prefix, prefix+iam.Behind, size, max(skip, 0))
 }
 
 // User returns one user.
-func (r *Service) User(ctx context.Context, a core.Actor, org auth.OrgID, name string) (records.User, error) {
+func (r *Service) User(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (records.User, error) {
 	ctx, err := r.access.Permit(ctx, a, org, rbac.UserRead)
 	if err != nil {
 		return records.User{}, err
@@ -161,48 +161,48 @@ func (r *Service) User(ctx context.Context, a core.Actor, org auth.OrgID, name s
 }
 
 // changeUser makes one change to one user: query with args behind org and name.
-func (r *Service) changeUser(ctx context.Context, a core.Actor, org auth.OrgID, name, action, query string, args ...any) error {
+func (r *Service) changeUser(ctx context.Context, a iam.Actor, org auth.OrgID, name, action, query string, args ...any) error {
 	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: action, Target: name,
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: action, Target: name,
 			Affected: []auth.Principal{{Org: org, Kind: auth.User, ID: name}}}
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return e, err
 		}
 		res, err := tx.ExecContext(ctx, query, append([]any{org, name}, args...)...)
-		return e, core.Found(res, err, records.NoUser(name))
+		return e, iam.Found(res, err, records.NoUser(name))
 	})
 }
 
 // SetUserRules replaces all rules of a user. Connections of the user go on with
 // the new ones, without the subscriptions that they do not allow.
-func (r *Service) SetUserRules(ctx context.Context, a core.Actor, org auth.OrgID, name string, rules []records.Rule) error {
+func (r *Service) SetUserRules(ctx context.Context, a iam.Actor, org auth.OrgID, name string, rules []records.Rule) error {
 	return r.ChangeUserRules(ctx, a, org, name, func([]records.Rule) ([]records.Rule, error) { return rules, nil })
 }
 
 // ChangeUserRules is SetUserRules with what to makes of the present rules, which
 // nobody else changes meanwhile. to may be called more than once.
-func (r *Service) ChangeUserRules(ctx context.Context, a core.Actor, org auth.OrgID, name string, to func([]records.Rule) ([]records.Rule, error)) error {
+func (r *Service) ChangeUserRules(ctx context.Context, a iam.Actor, org auth.OrgID, name string, to func([]records.Rule) ([]records.Rule, error)) error {
 	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
 	if err != nil {
 		return err
 	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		u, err := records.ReadUser(ctx, tx, org, name)
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		rules, text, err := changeRules(u.Rules, to)
 		if err == nil && u.Role != "" {
 			err = records.CheckHomeRules(ctx, tx, org, rules)
 		}
 		if err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
-		e := core.Effect{Org: org, Action: "user.rules", Target: name, Affected: []auth.Principal{u.Principal()},
+		e := iam.Effect{Org: org, Action: "user.rules", Target: name, Affected: []auth.Principal{u.Principal()},
 			Detail: map[string]any{"before": Describe(u.Rules), "rules": Describe(rules)}}
 		_, err = tx.ExecContext(ctx, `UPDATE mqtt_user SET rules = $3 WHERE org = $1 AND name = $2`, org, name, text)
 		return e, errs.While("update rules", err)
@@ -224,7 +224,7 @@ func changeRules(rules []records.Rule, to func([]records.Rule) ([]records.Rule, 
 
 // SetUserPassword gives a user a password that somebody has chosen. The old one is
 // refused from now on, and connections made with it end.
-func (r *Service) SetUserPassword(ctx context.Context, a core.Actor, org auth.OrgID, name string, password secret.String) error {
+func (r *Service) SetUserPassword(ctx context.Context, a iam.Actor, org auth.OrgID, name string, password secret.String) error {
 	if password.Reveal() == "" {
 		return errs.E(errs.Invalid, "password must not be empty")
 	}
@@ -233,26 +233,26 @@ func (r *Service) SetUserPassword(ctx context.Context, a core.Actor, org auth.Or
 	if err != nil {
 		return err
 	}
-	return credentials.ChangeToken(ctx, r.credentials, a, p, "rotate", false, func(tx *store.Tx, owner auth.Principal, e *core.Effect) error {
+	return credentials.ChangeToken(ctx, r.credentials, a, p, "rotate", false, func(tx *store.Tx, owner auth.Principal, e *iam.Effect) error {
 		return credentials.ReplaceToken(ctx, r.credentials, tx, owner, credentials.Rotation{}, f, e)
 	})
 }
 
 // SetUserDisabled locks a user out or lets it in again.
-func (r *Service) SetUserDisabled(ctx context.Context, a core.Actor, org auth.OrgID, name string, disabled bool) error {
+func (r *Service) SetUserDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, name string, disabled bool) error {
 	const q = `UPDATE mqtt_user SET disabled = $3 WHERE org = $1 AND name = $2`
-	return r.changeUser(ctx, a, org, name, core.EnableAction("user", disabled), q, disabled)
+	return r.changeUser(ctx, a, org, name, iam.EnableAction("user", disabled), q, disabled)
 }
 
 // DeleteUser deletes a user.
-func (r *Service) DeleteUser(ctx context.Context, a core.Actor, org auth.OrgID, name string) error {
+func (r *Service) DeleteUser(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
 	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
 	if err != nil {
 		return err
 	}
 	u := auth.Principal{Org: org, Kind: auth.User, ID: name}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (core.Effect, error) {
-		e := core.Effect{Org: org, Action: "user.delete", Target: name, Affected: []auth.Principal{u}}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "user.delete", Target: name, Affected: []auth.Principal{u}}
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return e, err
 		}
@@ -260,6 +260,6 @@ func (r *Service) DeleteUser(ctx context.Context, a core.Actor, org auth.OrgID, 
 			return e, err
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM mqtt_user WHERE org = $1 AND name = $2`, org, name)
-		return e, core.Found(res, err, records.NoUser(name))
+		return e, iam.Found(res, err, records.NoUser(name))
 	})
 }

@@ -3,8 +3,8 @@ package verify
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -16,7 +16,7 @@ import (
 func (r *Service) anonymous(ctx context.Context, ref auth.Ref) (*auth.Grant, error) {
 	p := ref.Principal
 	a := &access.Account{Principal: p}
-	err := r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+	err := r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 		o, err := records.ReadOrg(ctx, tx, p.Org)
 		if err != nil {
 			return refusals.Nobody(err)

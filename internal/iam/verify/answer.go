@@ -9,9 +9,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/iam/networks"
@@ -60,7 +60,7 @@ func (r *Service) enrolling(ctx context.Context, k enrolment.VoucherKey, ref aut
 	if err != nil {
 		return nil, err
 	}
-	err = r.core.DB.View(core.ForOrg(ctx, v.Org), func(tx *store.Tx) error {
+	err = r.core.DB.View(iam.ForOrg(ctx, v.Org), func(tx *store.Tx) error {
 		o, err := records.ReadOrg(ctx, tx, v.Org)
 		if err == nil && (o.Disabled || o.Profile != records.ProfileIoT2) {
 			err = refusals.ErrDisabled
@@ -92,7 +92,7 @@ func (r *Service) Answer(ctx context.Context, ref auth.Ref, question []byte) ([]
 	}
 	typ, id := ref.Principal.TypeAndID()
 	if voucher, ok := strings.CutPrefix(ref.Credential, voucherProof); ok {
-		chain, err := enrolment.Redeem(ctx, r.enrolment, enrolment.VoucherKey{Org: ref.Principal.Org, ID: voucher}, records.DeviceName{Type: typ, ID: id}, csr, core.AddressText(ref.Address))
+		chain, err := enrolment.Redeem(ctx, r.enrolment, enrolment.VoucherKey{Org: ref.Principal.Org, ID: voucher}, records.DeviceName{Type: typ, ID: id}, csr, iam.AddressText(ref.Address))
 		return chainPEM(chain), nil, err
 	}
 	proofs := strings.Split(ref.Credential, ",")
@@ -101,7 +101,7 @@ func (r *Service) Answer(ctx context.Context, ref auth.Ref, question []byte) ([]
 		if !ok {
 			continue
 		}
-		chain, err := r.renewShown(ctx, ref.Principal, old, csr, core.AddressText(ref.Address))
+		chain, err := r.renewShown(ctx, ref.Principal, old, csr, iam.AddressText(ref.Address))
 		if err != nil {
 			return nil, nil, err
 		}

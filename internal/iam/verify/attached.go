@@ -3,7 +3,7 @@ package verify
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -14,7 +14,7 @@ func (r *Service) AttachedTo(ctx context.Context, device auth.Principal) (auth.P
 	const q = `SELECT gateway_type || ':' || gateway_id FROM device WHERE org = $1 AND type = $2 AND id = $3 AND gateway_id <> ''`
 	typ, id := device.TypeAndID()
 	var names []string
-	err := r.core.View(core.ForOrg(ctx, device.Org), func(tx *store.Tx) (err error) {
+	err := r.core.View(iam.ForOrg(ctx, device.Org), func(tx *store.Tx) (err error) {
 		names, err = store.Column[string](ctx, tx, q, device.Org, typ, id)
 		return err
 	})

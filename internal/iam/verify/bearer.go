@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/oauth"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -39,7 +39,7 @@ func (e *exchange) bearer(ctx context.Context, data []byte) ([]byte, *auth.Grant
 	if own.Ours(b.Token) || cl.Principal.Kind == auth.Person { // people have tokens of ours only
 		g, err := e.r.admitAccess(ctx, own, cl, b.Token)
 		if err != nil {
-			err = e.r.refuseFrom(ctx, cl.Principal, core.AddressText(e.credentials.Remote.Addr()), err)
+			err = e.r.refuseFrom(ctx, cl.Principal, iam.AddressText(e.credentials.Remote.Addr()), err)
 		}
 		return nil, g, err
 	}
@@ -54,7 +54,7 @@ func (e *exchange) bearer(ctx context.Context, data []byte) ([]byte, *auth.Grant
 		err = reason
 	}
 	if err != nil {
-		return nil, nil, e.r.refuseFrom(ctx, cl.Principal, core.AddressText(e.credentials.Remote.Addr()), err)
+		return nil, nil, e.r.refuseFrom(ctx, cl.Principal, iam.AddressText(e.credentials.Remote.Addr()), err)
 	}
 	return nil, g, nil
 }
@@ -84,7 +84,7 @@ func (r *Service) checkBearer(ctx context.Context, p auth.Principal, token strin
 func (r *Service) tokenRules(ctx context.Context, org auth.OrgID, issuer string) (jwt.Rules, string, error) {
 	var uid string
 	var version int
-	err := r.core.DB.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	err := r.core.DB.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		const q = `SELECT uid, version FROM issuer WHERE org = $1 AND issuer = $2`
 		return tx.QueryRowContext(ctx, q, org, issuer).Scan(&uid, &version)
 	})
@@ -108,9 +108,9 @@ func (r *Service) tokenRules(ctx context.Context, org auth.OrgID, issuer string)
 }
 
 func (r *Service) readRules(ctx context.Context, org auth.OrgID, uid string, version int) (i credentials.Issuer, err error) {
-	err = r.core.DB.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	err = r.core.DB.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		const q = `SELECT ` + credentials.IssuerColumns + ` FROM issuer WHERE org = $1 AND uid = $2 AND version = $3`
-		i, err = core.One[credentials.Issuer](tx.QueryRowContext(ctx, q, org, uid, version), fmt.Errorf("%w: %w", refusals.ErrToken, refusals.ErrCredentialChanged))
+		i, err = iam.One[credentials.Issuer](tx.QueryRowContext(ctx, q, org, uid, version), fmt.Errorf("%w: %w", refusals.ErrToken, refusals.ErrCredentialChanged))
 		return err
 	})
 	return i, err
@@ -125,7 +125,7 @@ func (r *Service) checkIssuer(ctx context.Context, org auth.OrgID, credential st
 	}
 	const q = `SELECT COUNT(*) FROM issuer WHERE org = $1 AND uid = $2 AND version = $3`
 	var found int
-	err = r.core.DB.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	err = r.core.DB.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		return tx.QueryRowContext(ctx, q, org, uid, n).Scan(&found)
 	})
 	switch {

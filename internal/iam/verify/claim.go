@@ -5,8 +5,8 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/hostnames"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -99,7 +99,7 @@ func claimUser(cl records.Claim, org, name string) (records.Claim, error) {
 	if err != nil {
 		return cl, err
 	}
-	if err := core.CheckUserName(name); err != nil {
+	if err := iam.CheckUserName(name); err != nil {
 		return cl, err
 	}
 	cl.Principal = auth.Principal{Org: id, Kind: auth.User, ID: name}
@@ -159,7 +159,7 @@ func (r *Service) readClaim(ctx context.Context, c auth.Credentials) (records.Cl
 		err = refusals.ErrServerName
 	}
 	if err != nil && !errors.Is(err, refusals.ErrServerName) {
-		err = core.Outage.Wrap(err)
+		err = iam.Outage.Wrap(err)
 	}
 	return cl, err
 }

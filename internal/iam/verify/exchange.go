@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/keepmq/keepmq/internal/iam/core"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/sasl"
@@ -39,7 +39,7 @@ func (r *Service) Begin(ctx context.Context, c auth.Credentials, method string) 
 	case auth.MethodBearer:
 		e.next = e.bearer
 	default:
-		r.core.Log.InfoContext(ctx, "client refused: unknown authentication method", "client", core.Clip(c.ClientID))
+		r.core.Log.InfoContext(ctx, "client refused: unknown authentication method", "client", iam.Clip(c.ClientID))
 		return nil, auth.ErrMethod
 	}
 	return e, nil

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -40,7 +40,7 @@ type Explanation struct {
 
 // Explain says whether somebody may publish on, subscribe to or receive a topic,
 // and by which rule, as it is now. It changes nothing and lets nobody in.
-func (r *Service) Explain(ctx context.Context, a core.Actor, q Question) (Explanation, error) {
+func (r *Service) Explain(ctx context.Context, a iam.Actor, q Question) (Explanation, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, q.Org, rbac.Explain)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -58,10 +58,10 @@ func (r *Service) Explain(ctx context.Context, a core.Actor, q Question) (Explan
 
 // someone returns the account of a principal, with no proof asked for.
 func (r *Service) someone(ctx context.Context, p auth.Principal) (*access.Account, error) {
-	missing := errs.E(errs.NotFound, "%s %q not found", p.Kind, core.Clip(p.ID))
+	missing := errs.E(errs.NotFound, "%s %q not found", p.Kind, iam.Clip(p.ID))
 	if p.Kind == auth.Person {
 		var acc *access.Account
-		err := r.core.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+		err := r.core.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 			o, err := records.ReadOrg(ctx, tx, p.Org)
 			if err != nil {
 				return err
@@ -82,7 +82,7 @@ func (r *Service) someone(ctx context.Context, p auth.Principal) (*access.Accoun
 	if errors.Is(err, refusals.ErrNobody) {
 		return nil, missing
 	}
-	return acc, core.Outage.Wrap(err)
+	return acc, iam.Outage.Wrap(err)
 }
 
 func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) (Explanation, error) {
@@ -160,7 +160,7 @@ const ReadersPerPage = 1000
 // Readers lists who may receive the organisation's topic: first API keys, then
 // people, MQTT users, and the device and its gateway if one stands in the topic. A
 // page may be short, or empty, and not the last: most of those looked at may not.
-func (r *Service) Readers(ctx context.Context, a core.Actor, org auth.OrgID, name string, p core.Page) ([]Reader, string, error) {
+func (r *Service) Readers(ctx context.Context, a iam.Actor, org auth.OrgID, name string, p iam.Page) ([]Reader, string, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.Explain)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -183,7 +183,7 @@ func (r *Service) Readers(ctx context.Context, a core.Actor, org auth.OrgID, nam
 	if len(all) > ReadersPerPage {
 		all = all[:ReadersPerPage]
 		last := all[len(all)-1]
-		next = core.Cursor("readers", string('0'+byte(last.Kind)), last.ID)
+		next = iam.Cursor("readers", string('0'+byte(last.Kind)), last.ID)
 	}
 	readers := []Reader{}
 	for _, who := range all {
@@ -227,7 +227,7 @@ func (r *Service) reads(ctx context.Context, acc *access.Account, name string) (
 // candidates returns who may receive a topic at all, behind the position (kind, id).
 func (r *Service) candidates(ctx context.Context, org auth.OrgID, name, kind, id string) ([]auth.Principal, error) {
 	var all []auth.Principal
-	err := r.core.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		all = nil
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return err
@@ -252,7 +252,7 @@ func (r *Service) candidates(ctx context.Context, org auth.OrgID, name, kind, id
 			if err != nil {
 				return errs.While("list readers", err)
 			}
-			err = core.Each(rows, func() error {
+			err = iam.Each(rows, func() error {
 				p := auth.Principal{Org: org, Kind: of.kind}
 				err := rows.Scan(&p.ID)
 				all = append(all, p)
@@ -289,7 +289,7 @@ func devicesIn(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (
 }
 
 // Refused returns why something was refused, from the number in the refusal.
-func (r *Service) Refused(ctx context.Context, a core.Actor, org auth.OrgID, id string) (refusal.Refusal, error) {
+func (r *Service) Refused(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (refusal.Refusal, error) {
 	_, h, err := r.access.PermitAs(ctx, a, org, rbac.Explain)
 	if err != nil {
 		return refusal.Refusal{}, err
@@ -299,14 +299,14 @@ func (r *Service) Refused(ctx context.Context, a core.Actor, org auth.OrgID, id 
 		ok = r.access.PermitAbout(ctx, a, org, records.ParseLogged(found.Principal), rbac.Explain) == nil
 	}
 	if !ok {
-		return refusal.Refusal{}, errs.E(errs.NotFound, "refusal %q not found; refusals are kept only briefly, and not across a restart", core.Clip(id))
+		return refusal.Refusal{}, errs.E(errs.NotFound, "refusal %q not found; refusals are kept only briefly, and not across a restart", iam.Clip(id))
 	}
 	return found, nil
 }
 
 // RefusedLately lists what was refused to somebody or, with the zero who, to anybody
 // of an organisation, the latest first.
-func (r *Service) RefusedLately(ctx context.Context, a core.Actor, org auth.OrgID, who auth.Principal) ([]refusal.Refusal, error) {
+func (r *Service) RefusedLately(ctx context.Context, a iam.Actor, org auth.OrgID, who auth.Principal) ([]refusal.Refusal, error) {
 	if err := r.access.PermitAbout(ctx, a, org, who, rbac.Explain); err != nil {
 		return nil, err
 	}

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -17,7 +17,7 @@ import (
 // verified: its organisation must be enabled, and no lock or network rule may shut
 // it out. p is a device, or anonymous.
 func (r *Service) AdmitLink(ctx context.Context, p auth.Principal, from netip.Addr) error {
-	err := r.core.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+	err := r.core.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 		var d records.Device
 		o, err := records.ReadOrg(ctx, tx, p.Org)
 		if typ, id := p.TypeAndID(); err == nil && p.Kind != auth.Anonymous {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/applications"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -94,7 +94,7 @@ func (p *passes) take(claimed auth.Principal, token secret.String, now time.Time
 // LivePass returns the password with which a person's browser connects to org, once and
 // within a minute. It stands on the session of a:
 // the connection ends with that, and may what the person may.
-func (r *Service) LivePass(ctx context.Context, a core.Actor, org auth.OrgID) (secret.String, error) {
+func (r *Service) LivePass(ctx context.Context, a iam.Actor, org auth.OrgID) (secret.String, error) {
 	if !a.Self() || a.Session == "" {
 		return secret.String{}, errs.E(errs.Denied, "only a signed-in person can connect this way")
 	}
@@ -124,8 +124,8 @@ func (r *Service) verifyApplication(ctx context.Context, cl records.Claim) (*aut
 func (r *Service) bridgeRuns(ctx context.Context, p auth.Principal, name string) error {
 	const q = `SELECT disabled FROM bridge WHERE org = $1 AND name = $2 AND key = $3`
 	var disabled bool
-	err := r.core.DB.View(core.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
-		return core.NoRow(tx.QueryRowContext(ctx, q, p.Org, name, p.ID).Scan(&disabled), refusals.ErrCredentialChanged)
+	err := r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+		return iam.NoRow(tx.QueryRowContext(ctx, q, p.Org, name, p.ID).Scan(&disabled), refusals.ErrCredentialChanged)
 	})
 	if err == nil && disabled {
 		err = refusals.ErrDisabled

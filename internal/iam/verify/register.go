@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -33,7 +33,7 @@ func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) er
 	}
 	d := records.Device{Org: ref.Principal.Org, Type: typ, ID: id, Gateway: ref.Principal.ID, Maker: ref.Principal}
 	device := auth.Principal{Org: d.Org, Kind: auth.Device, ID: typ + ":" + id}
-	if err := core.Outage.Wrap(r.access.Unlocked(ctx, access.LockedPrincipal(device))); err != nil {
+	if err := iam.Outage.Wrap(r.access.Unlocked(ctx, access.LockedPrincipal(device))); err != nil {
 		if errs.CodeOf(err) == errs.Denied {
 			err = errs.Wrap(errs.Denied, err, "this device cannot be registered")
 		}
@@ -41,14 +41,14 @@ func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) er
 	}
 	f, err := r.tokens.NewFresh(device)
 	if err != nil {
-		return core.Outage.Wrap(err)
+		return iam.Outage.Wrap(err)
 	}
-	err = r.core.Change(core.ForOrg(ctx, d.Org), core.Actor{Principal: ref.Principal}, func(tx *store.Tx) (core.Effect, error) {
+	err = r.core.Change(iam.ForOrg(ctx, d.Org), iam.Actor{Principal: ref.Principal}, func(tx *store.Tx) (iam.Effect, error) {
 		if err := readRegistrar(ctx, tx, ref.Principal); err != nil {
-			return core.Effect{}, err
+			return iam.Effect{}, err
 		}
 		made, err := devices.Insert(ctx, r.devices, tx, d, f)
-		e := core.Effect{Org: d.Org, Action: "device.register", Target: typ + ":" + id, Affected: made.Affected(),
+		e := iam.Effect{Org: d.Org, Action: "device.register", Target: typ + ":" + id, Affected: made.Affected(),
 			Detail: map[string]any{"class": made.Class, "gateway": made.Gateway}}
 		if err == nil {
 			err = devices.AffectGatewayGroup(ctx, tx, d.Org, made.Gateway, &e)

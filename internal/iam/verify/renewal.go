@@ -5,8 +5,8 @@ import (
 	"crypto/x509"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -40,7 +40,7 @@ func (r *Service) renewShown(ctx context.Context, p auth.Principal, old certific
 		r.renewals.Refused.Add(1)
 		return nil, r.refuseTo(ctx, p, certificates.ActionRenew, refusals.RefusedRenewal, address, err)
 	}
-	chain, err := certificates.Certify(ctx, r.certificates, core.Actor{Principal: p, Address: address}, csr, at)
+	chain, err := certificates.Certify(ctx, r.certificates, iam.Actor{Principal: p, Address: address}, csr, at)
 	if err != nil {
 		r.renewals.Refused.Add(1)
 		return nil, err
@@ -50,4 +50,4 @@ func (r *Service) renewShown(ctx context.Context, p auth.Principal, old certific
 }
 
 // VerifyAgain has everybody who is connected looked at again.
-func (r *Service) VerifyAgain() { r.core.Announce(core.Effect{Everyone: true}) }
+func (r *Service) VerifyAgain() { r.core.Announce(iam.Effect{Everyone: true}) }

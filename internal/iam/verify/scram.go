@@ -5,8 +5,8 @@ import (
 	"crypto/sha256"
 	"errors"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -75,7 +75,7 @@ func (e *exchange) scramFinal(ctx context.Context, cl records.Claim, s *sasl.Scr
 		err = refusals.ErrNoSCRAM
 	}
 	if err != nil {
-		return nil, nil, e.r.refuseFrom(ctx, cl.Principal, core.AddressText(e.credentials.Remote.Addr()), err)
+		return nil, nil, e.r.refuseFrom(ctx, cl.Principal, iam.AddressText(e.credentials.Remote.Addr()), err)
 	}
 	return p.Success(c.keys), g, nil
 }

@@ -5,10 +5,10 @@ package verify
 import (
 	"sync"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
@@ -25,7 +25,7 @@ import (
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core         *core.Core
+	core         *iam.Core
 	tokens       *tokens.Maker
 	refusals     *refusals.Service
 	access       *access.Guard
@@ -54,7 +54,7 @@ type Service struct {
 
 // New returns a Service that works on the store of c.
 func New(
-	c *core.Core,
+	c *iam.Core,
 	tokens *tokens.Maker,
 	refusals *refusals.Service,
 	access *access.Guard,

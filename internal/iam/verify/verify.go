@@ -9,11 +9,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
-	"github.com/keepmq/keepmq/internal/iam/core"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/limits"
@@ -75,12 +75,12 @@ func (r *Service) refuseTo(ctx context.Context, p auth.Principal, action string,
 // is what it says of that. The answer is that of every other refusal.
 func (r *Service) refuseMalformed(ctx context.Context, c auth.Credentials, p auth.Principal, reason error) error {
 	if errs.CodeOf(reason) == errs.Unavailable {
-		return r.refuseFrom(ctx, p, core.AddressText(c.Remote.Addr()), reason)
+		return r.refuseFrom(ctx, p, iam.AddressText(c.Remote.Addr()), reason)
 	}
-	r.core.Log.InfoContext(ctx, "client refused", "client", core.Clip(c.ClientID), "err", reason)
-	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: p.Org, Class: refusals.RefusedMalformed, Who: c.ClientID, Address: core.AddressText(c.Remote.Addr())})
+	r.core.Log.InfoContext(ctx, "client refused", "client", iam.Clip(c.ClientID), "err", reason)
+	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: p.Org, Class: refusals.RefusedMalformed, Who: c.ClientID, Address: iam.AddressText(c.Remote.Addr())})
 	return numbered(refusals.ErrRefused, r.core.Refusals.Note(refusal.Refusal{
-		Org: string(p.Org), Principal: p.String(), Client: core.Clip(c.ClientID), Action: "connect", Reason: reason.Error()}), reason)
+		Org: string(p.Org), Principal: p.String(), Client: iam.Clip(c.ClientID), Action: "connect", Reason: reason.Error()}), reason)
 }
 
 // why says for the owner why somebody is refused.
@@ -126,7 +126,7 @@ func (r *Service) Verify(ctx context.Context, c auth.Credentials) (*auth.Grant, 
 	}
 	g, err := r.verify(ctx, cl)
 	if err != nil {
-		return nil, r.refuseFrom(ctx, cl.Principal, core.AddressText(cl.Address), err)
+		return nil, r.refuseFrom(ctx, cl.Principal, iam.AddressText(cl.Address), err)
 	}
 	return g, nil
 }
@@ -220,7 +220,7 @@ func (r *Service) admit(ctx context.Context, cl records.Claim, p proof) (*auth.G
 	if err != nil {
 		return nil, err
 	}
-	r.uses.Note(a, with.Version, r.core.Now(), core.AddressText(cl.Address))
+	r.uses.Note(a, with.Version, r.core.Now(), iam.AddressText(cl.Address))
 	return g, nil
 }
 
@@ -317,7 +317,7 @@ func (r *Service) personGrant(ctx context.Context, ref auth.Ref,
 	var expires time.Time
 	var session string
 	org := ref.Principal.Org
-	err := r.core.DB.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	err := r.core.DB.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		s, p, err := find(tx)
 		if err != nil {
 			return err
@@ -330,7 +330,7 @@ func (r *Service) personGrant(ctx context.Context, ref auth.Ref,
 		if err != nil {
 			return err
 		}
-		held = access.ComesFrom(core.Actor{Provider: s.Provider, Within: s.Within}, org, held)
+		held = access.ComesFrom(iam.Actor{Provider: s.Provider, Within: s.Within}, org, held)
 		if !held.Holds {
 			return refusals.ErrNotMember
 		}
@@ -374,7 +374,7 @@ func (r *Service) Renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) 
 // exists returns ErrNobody if there is no organisation of that name, and a
 // refusal if there is: nobody is let in as a whole organisation.
 func (r *Service) exists(ctx context.Context, org auth.OrgID) error {
-	return r.core.DB.View(core.ForOrg(ctx, org), func(tx *store.Tx) error {
+	return r.core.DB.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		o, err := records.ReadOrg(ctx, tx, org)
 		if err != nil {
 			return refusals.Nobody(err)
@@ -469,7 +469,7 @@ func (r *Service) renewPerson(ctx context.Context, ref auth.Ref) (*auth.Grant, e
 			return people.Session{}, records.Person{}, refusals.Nobody(err)
 		}
 		const q = `SELECT ` + people.SessionColumns + ` FROM person_session WHERE id = $1 AND person = $2`
-		s, err := core.One[people.Session](tx.QueryRowContext(ctx, q, id, ref.Principal.ID), refusals.ErrNoSession)
+		s, err := iam.One[people.Session](tx.QueryRowContext(ctx, q, id, ref.Principal.ID), refusals.ErrNoSession)
 		if err != nil {
 			return s, records.Person{}, err
 		}
@@ -480,12 +480,12 @@ func (r *Service) renewPerson(ctx context.Context, ref auth.Ref) (*auth.Grant, e
 
 // ApplicationActor returns the actor that an API key and its token stand for,
 // for a face that gets them with every request.
-func (r *Service) ApplicationActor(ctx context.Context, key string, token secret.String, address string) (core.Actor, error) {
+func (r *Service) ApplicationActor(ctx context.Context, key string, token secret.String, address string) (iam.Actor, error) {
 	a, _, err := r.byKey(ctx, key, token, address)
 	if err != nil {
-		return core.Actor{}, err
+		return iam.Actor{}, err
 	}
-	return core.Actor{Principal: a.Principal, Address: address}, nil
+	return iam.Actor{Principal: a.Principal, Address: address}, nil
 }
 
 // byKey returns the account of an API key, and what its token is.
@@ -509,7 +509,7 @@ func (r *Service) byKey(ctx context.Context, key string, token secret.String, ad
 	if err != nil {
 		return nil, with, r.refuseFrom(ctx, p, address, err)
 	}
-	if err := r.access.UnlockedActor(ctx, core.Actor{Principal: p, Address: address}, p.Org); err != nil {
+	if err := r.access.UnlockedActor(ctx, iam.Actor{Principal: p, Address: address}, p.Org); err != nil {
 		return nil, with, r.refuseFrom(ctx, p, address, err)
 	}
 	r.uses.Note(a, with.Version, r.core.Now(), credentials.HostOf(address))

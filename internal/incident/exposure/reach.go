@@ -12,7 +12,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/timeset"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/ledger"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -52,14 +55,14 @@ type OrgReach struct {
 
 // An Exposure is what one credential could do and did from the time it was exposed.
 type Exposure struct {
-	Credential string           `json:"credential"`
-	Since      time.Time        `json:"since"`
-	MadeBy     string           `json:"made_by,omitempty"`
-	MadeWith   string           `json:"made_with,omitempty" doc:"The audit action."`
-	Could      []registry.Right `json:"could,omitempty"`
-	Sources    []Origin         `json:"sources,omitempty"`
-	Did        []Deed           `json:"did,omitempty"`
-	Plant      []PlantSource    `json:"plant,omitempty" doc:"Of an edge device: the machines in its stored configurations."`
+	Credential string         `json:"credential"`
+	Since      time.Time      `json:"since"`
+	MadeBy     string         `json:"made_by,omitempty"`
+	MadeWith   string         `json:"made_with,omitempty" doc:"The audit action."`
+	Could      []ledger.Right `json:"could,omitempty"`
+	Sources    []Origin       `json:"sources,omitempty"`
+	Did        []Deed         `json:"did,omitempty"`
+	Plant      []PlantSource  `json:"plant,omitempty" doc:"Of an edge device: the machines in its stored configurations."`
 }
 
 // An Origin is an address that a credential was used from, with one token or certificate.
@@ -106,11 +109,11 @@ type Service struct {
 }
 
 // May checks that a may investigate in org, or with "" across organisations.
-func (s *Service) May(ctx context.Context, a registry.Actor, org auth.OrgID) error {
+func (s *Service) May(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	if org == "" {
 		return a.MayAdminister()
 	}
-	return s.Registry.MayAlert(ctx, a, org, rbac.AuditRead)
+	return s.Registry.Access.May(ctx, a, org, rbac.AuditRead, rbac.WholeOrg)
 }
 
 // Period completes and checks the period of a question. Either time may be zero.
@@ -126,7 +129,7 @@ func (s *Service) Period(since, until time.Time) (timeset.Period, error) {
 
 // Explain returns the reach of a credential in org, or with "" that of a person in all
 // organisations. Of those whose audit record a may not read, it gives totals only.
-func (s *Service) Explain(ctx context.Context, a registry.Actor, org auth.OrgID, credential string, since, until time.Time) (Reach, error) {
+func (s *Service) Explain(ctx context.Context, a iam.Actor, org auth.OrgID, credential string, since, until time.Time) (Reach, error) {
 	if err := s.May(ctx, a, org); err != nil {
 		return Reach{}, err
 	}
@@ -134,7 +137,7 @@ func (s *Service) Explain(ctx context.Context, a registry.Actor, org auth.OrgID,
 	if err != nil {
 		return Reach{}, err
 	}
-	who, err := s.Registry.FindCredential(ctx, org, credential)
+	who, err := s.Registry.Ledger.FindCredential(ctx, org, credential)
 	if err != nil {
 		return Reach{}, err
 	}
@@ -178,7 +181,7 @@ func (s *Service) complete(ctx context.Context, l *Lineage, during timeset.Perio
 		if !ok {
 			continue
 		}
-		rights, err := s.Registry.PastRights(ctx, who, timeset.Period{From: x.Since, Until: during.Until})
+		rights, err := s.Registry.Ledger.PastRights(ctx, who, timeset.Period{From: x.Since, Until: during.Until})
 		if err != nil {
 			return err
 		}
@@ -201,7 +204,7 @@ func (s *Service) complete(ctx context.Context, l *Lineage, during timeset.Perio
 		return err
 	}
 	t.endAll(t.until, true)
-	rightsFrom, err := s.Registry.RightsKnownSince(ctx, l.Org)
+	rightsFrom, err := s.Registry.Ledger.RightsKnownSince(ctx, l.Org)
 	if err != nil {
 		return err
 	}
@@ -229,7 +232,7 @@ func Name(p auth.Principal) string {
 // Principal is the inverse of Name. It reports false for what cannot connect itself, such
 // as an invitation.
 func Principal(org auth.OrgID, name string) (auth.Principal, bool) {
-	p, err := registry.ParseWho(name)
+	p, err := records.ParseWho(name)
 	p.Org = org
 	return p, err == nil
 }

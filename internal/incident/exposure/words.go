@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/ledger"
 )
 
 // A Table is part of an answer in words. The command line, the console and the report all
@@ -93,7 +93,7 @@ func (r Reach) Tables(x Exposure, zone *time.Location, most int) []Table {
 }
 
 // verbOf sorts a right under reading, writing or changing.
-func verbOf(r registry.Right) string {
+func verbOf(r ledger.Right) string {
 	if r.Action != "use" {
 		return r.Action
 	}

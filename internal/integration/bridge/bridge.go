@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
@@ -54,17 +56,17 @@ func New(c Config) *Service {
 }
 
 // Create makes a bridge, which runs at once.
-func (s *Service) Create(ctx context.Context, a registry.Actor, b registry.Bridge) (registry.Bridge, error) {
+func (s *Service) Create(ctx context.Context, a iam.Actor, b applications.Bridge) (applications.Bridge, error) {
 	if host, _, err := net.SplitHostPort(b.Address); err == nil {
 		if addr, err := netip.ParseAddr(host); err == nil && s.cfg.Check(addr) != nil {
-			return registry.Bridge{}, errs.E(errs.Invalid, "address must name a host on the public internet, or one that the server's operator allows (bridges.allow)")
+			return applications.Bridge{}, errs.E(errs.Invalid, "address must name a host on the public internet, or one that the server's operator allows (bridges.allow)")
 		}
 	}
-	return s.cfg.Registry.CreateBridge(ctx, a, b)
+	return s.cfg.Registry.Applications.CreateBridge(ctx, a, b)
 }
 
 // State returns how a bridge is doing.
-func (s *Service) State(b registry.Bridge) State {
+func (s *Service) State(b applications.Bridge) State {
 	s.mu.Lock()
 	r := s.running[b.Principal()]
 	s.mu.Unlock()
@@ -122,7 +124,7 @@ func (s *Service) Run(ctx context.Context) {
 // to this server by that, and the other with it; here it is found out what goes on.
 func (s *Service) watch(ctx context.Context) {
 	for ctx.Err() == nil {
-		changes := s.cfg.Registry.Changes(ctx)
+		changes := s.cfg.Registry.Verifier.Changes(ctx)
 		s.look("") // whatever was missed
 		for ch, err := range changes {
 			if err != nil {
@@ -138,7 +140,7 @@ func (s *Service) watch(ctx context.Context) {
 // settle starts and stops bridges of org as the registry has them, and has those try
 // again at once that wait.
 func (s *Service) settle(ctx context.Context, parts *sync.WaitGroup, org auth.OrgID) error {
-	all, err := s.cfg.Registry.RunningBridges(ctx, org)
+	all, err := s.cfg.Registry.Applications.RunningBridges(ctx, org)
 	if err != nil {
 		return err
 	}

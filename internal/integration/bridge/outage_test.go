@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -34,7 +35,7 @@ func TestEngineOutage(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second-time.Millisecond)
 		defer cancel()
-		if newRun(c, registry.Bridge{Org: "ours00", Name: "b", Key: "k"}).run(ctx); dials != 20 {
+		if newRun(c, applications.Bridge{Org: "ours00", Name: "b", Key: "k"}).run(ctx); dials != 20 {
 			t.Errorf("%d attempts in 20 seconds, want one a second", dials)
 		}
 	})

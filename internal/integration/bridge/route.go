@@ -3,7 +3,7 @@ package bridge
 import (
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -32,7 +32,7 @@ type plan struct {
 }
 
 // plans returns what leaves the organisation of b, and what comes.
-func plans(b registry.Bridge, mark string) (out, in plan, err error) {
+func plans(b applications.Bridge, mark string) (out, in plan, err error) {
 	out, in = plan{mark: mark, leaves: true}, plan{mark: mark}
 	for _, x := range b.Routes {
 		here, err := topic.ParseFilter(x.Local + x.Filter)
@@ -43,10 +43,10 @@ func plans(b registry.Bridge, mark string) (out, in plan, err error) {
 		if err != nil {
 			return out, in, err
 		}
-		if x.Direction != registry.BridgeIn {
+		if x.Direction != applications.BridgeIn {
 			out.routes = append(out.routes, route{x.Local, x.Remote, here, x.QoS})
 		}
-		if x.Direction != registry.BridgeOut {
+		if x.Direction != applications.BridgeOut {
 			in.routes = append(in.routes, route{x.Remote, x.Local, there, x.QoS})
 		}
 	}

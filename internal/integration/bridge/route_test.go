@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
 
-func routes(t testing.TB, mark string, all ...registry.BridgeRoute) (out, in plan) {
+func routes(t testing.TB, mark string, all ...applications.BridgeRoute) (out, in plan) {
 	t.Helper()
-	out, in, err := plans(registry.Bridge{BridgeSettings: registry.BridgeSettings{Routes: all}}, mark)
+	out, in, err := plans(applications.Bridge{BridgeSettings: applications.BridgeSettings{Routes: all}}, mark)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,9 +24,9 @@ func routes(t testing.TB, mark string, all ...registry.BridgeRoute) (out, in pla
 
 func TestPass(t *testing.T) {
 	out, in := routes(t, "us",
-		registry.BridgeRoute{Direction: "out", Filter: "a/#", QoS: 2, Local: "up/", Remote: "site/"},
-		registry.BridgeRoute{Direction: "in", Filter: "+", QoS: 1, Remote: "orders/"},
-		registry.BridgeRoute{Direction: "both", Filter: "#", Local: "shared/", Remote: "shared/"})
+		applications.BridgeRoute{Direction: "out", Filter: "a/#", QoS: 2, Local: "up/", Remote: "site/"},
+		applications.BridgeRoute{Direction: "in", Filter: "+", QoS: 1, Remote: "orders/"},
+		applications.BridgeRoute{Direction: "both", Filter: "#", Local: "shared/", Remote: "shared/"})
 	for _, c := range []struct {
 		p          plan
 		from, want string
@@ -48,7 +48,7 @@ func TestPass(t *testing.T) {
 
 // What has left does not come back, however many brokers it has been to.
 func TestLoop(t *testing.T) {
-	all := registry.BridgeRoute{Direction: "both", Filter: "#"}
+	all := applications.BridgeRoute{Direction: "both", Filter: "#"}
 	ours, back := routes(t, "us", all)
 	theirs, _ := routes(t, "them", all)
 	m := client.Message{Topic: "x", QoS: 1}
@@ -80,7 +80,7 @@ func FuzzPass(f *testing.F) {
 		if strings.ContainsAny(from+to, "+#\x00") {
 			return
 		}
-		_, in, err := plans(registry.Bridge{BridgeSettings: registry.BridgeSettings{Routes: []registry.BridgeRoute{{Direction: "in", Filter: filter, QoS: qos % 3, Local: to, Remote: from}}}}, "us")
+		_, in, err := plans(applications.Bridge{BridgeSettings: applications.BridgeSettings{Routes: []applications.BridgeRoute{{Direction: "in", Filter: filter, QoS: qos % 3, Local: to, Remote: from}}}}, "us")
 		if err != nil {
 			return
 		}

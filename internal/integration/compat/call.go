@@ -8,13 +8,13 @@ import (
 	"net/http"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A Call is a request whose maker is known and may make it.
 type Call struct {
-	Actor   registry.Actor
+	Actor   iam.Actor
 	Org     auth.OrgID // that of the caller
 	Request *http.Request
 	Status  int // of the answer, which a route may change

@@ -25,7 +25,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -55,7 +57,7 @@ type Face struct {
 	Log      *slog.Logger
 	// Who tells who makes a request, and of which organisation: never by its path or
 	// its host.
-	Who func(r *http.Request, address string) (registry.Actor, auth.OrgID, error)
+	Who func(r *http.Request, address string) (iam.Actor, auth.OrgID, error)
 	// Refuse answers a request that was refused, or failed.
 	Refuse func(w http.ResponseWriter, status int, err error)
 }
@@ -121,7 +123,7 @@ func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 		return
 	}
 	actor.RequestID = w.Header().Get("X-Request-Id")
-	if _, err := f.Registry.CountRequest(ctx, actor, org); err != nil {
+	if _, err := f.Registry.Limits.CountRequest(ctx, actor, org); err != nil {
 		f.refuse(w, r, err)
 		return
 	}
@@ -130,7 +132,7 @@ func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 	if x.Admin {
 		err = actor.MayAdminister()
 	} else {
-		err = f.Registry.May(ctx, actor, org, x.Needs)
+		err = f.Registry.Access.May(ctx, actor, org, x.Needs, rbac.SomeDevices)
 	}
 	if err == nil {
 		most := x.Body
@@ -142,7 +144,7 @@ func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 	}
 	if err != nil {
 		if errs.CodeOf(err) == errs.Denied {
-			f.Registry.NoteRefusal(registry.NotedRefusal{Org: org, Class: registry.RefusedPermission, Who: actor.Principal.String(), Address: address})
+			f.Registry.Refusals.NoteRefusal(refusals.NotedRefusal{Org: org, Class: refusals.RefusedPermission, Who: actor.Principal.String(), Address: address})
 		}
 		f.refuse(w, r, err)
 		return

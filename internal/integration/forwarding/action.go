@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
@@ -311,42 +311,42 @@ func (f *filler) fill(text string, escape func(string) string) string {
 }
 
 // CreateAction makes an action.
-func (s *Service) CreateAction(ctx context.Context, a registry.Actor, org auth.OrgID, x Action) (Action, error) {
+func (s *Service) CreateAction(ctx context.Context, a iam.Actor, org auth.OrgID, x Action) (Action, error) {
 	err := s.create(ctx, a, org, &x)
 	return x, err
 }
 
 // UpdateAction changes an action as change says.
-func (s *Service) UpdateAction(ctx context.Context, a registry.Actor, org auth.OrgID, id string, change func(*Action) error) (x Action, err error) {
+func (s *Service) UpdateAction(ctx context.Context, a iam.Actor, org auth.OrgID, id string, change func(*Action) error) (x Action, err error) {
 	err = s.update(ctx, a, org, id, &x, func() error { return change(&x) })
 	return x, err
 }
 
 // DeleteAction deletes an action, with its triggers.
-func (s *Service) DeleteAction(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) DeleteAction(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	return s.remove(ctx, a, org, id, new(Action))
 }
 
 // Actions returns the actions of an organisation by id.
-func (s *Service) Actions(ctx context.Context, a registry.Actor, org auth.OrgID) ([]*Action, error) {
+func (s *Service) Actions(ctx context.Context, a iam.Actor, org auth.OrgID) ([]*Action, error) {
 	return list(ctx, s, a, org, func() *Action { return new(Action) })
 }
 
 // Action returns one action.
-func (s *Service) Action(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (x Action, err error) {
+func (s *Service) Action(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (x Action, err error) {
 	err = s.see(ctx, a, org, func(ctx context.Context, tx work) error { return read(ctx, tx, id, &x) })
 	return x, err
 }
 
 // NewTrigger gives t an id, for who adds it to an action.
-func (s *Service) NewTrigger(a registry.Actor, t Trigger) Trigger {
+func (s *Service) NewTrigger(a iam.Actor, t Trigger) Trigger {
 	t.ID = newID(s.now())
 	t.by(a, s.now())
 	return t
 }
 
 // ChangedTrigger notes who has changed t.
-func (s *Service) ChangedTrigger(a registry.Actor, t *Trigger) { t.by(a, s.now()) }
+func (s *Service) ChangedTrigger(a iam.Actor, t *Trigger) { t.by(a, s.now()) }
 
 func parseFilters(all []string) (out []topic.Filter, err error) {
 	for _, s := range all {

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -332,35 +332,35 @@ func basic(user, password string) string {
 }
 
 // CreateRemote makes a service known.
-func (s *Service) CreateRemote(ctx context.Context, a registry.Actor, org auth.OrgID, x Remote) (Remote, error) {
+func (s *Service) CreateRemote(ctx context.Context, a iam.Actor, org auth.OrgID, x Remote) (Remote, error) {
 	err := s.create(ctx, a, org, &x)
 	return x, err
 }
 
 // UpdateRemote changes a service as change says.
-func (s *Service) UpdateRemote(ctx context.Context, a registry.Actor, org auth.OrgID, id string, change func(*Remote)) (x Remote, err error) {
+func (s *Service) UpdateRemote(ctx context.Context, a iam.Actor, org auth.OrgID, id string, change func(*Remote)) (x Remote, err error) {
 	err = s.update(ctx, a, org, id, &x, func() error { change(&x); return nil })
 	return x, err
 }
 
 // DeleteRemote forgets a service that no connector uses.
-func (s *Service) DeleteRemote(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) DeleteRemote(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	return s.remove(ctx, a, org, id, new(Remote))
 }
 
 // Remotes returns the services of an organisation by id.
-func (s *Service) Remotes(ctx context.Context, a registry.Actor, org auth.OrgID) ([]*Remote, error) {
+func (s *Service) Remotes(ctx context.Context, a iam.Actor, org auth.OrgID) ([]*Remote, error) {
 	return list(ctx, s, a, org, func() *Remote { return new(Remote) })
 }
 
 // Remote returns one service.
-func (s *Service) Remote(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (x Remote, err error) {
+func (s *Service) Remote(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (x Remote, err error) {
 	err = s.see(ctx, a, org, func(ctx context.Context, tx work) error { return read(ctx, tx, id, &x) })
 	return x, err
 }
 
 // CreateConnector makes a connector, which is of the kind of its service from then on.
-func (s *Service) CreateConnector(ctx context.Context, a registry.Actor, org auth.OrgID, x Connector) (Connector, error) {
+func (s *Service) CreateConnector(ctx context.Context, a iam.Actor, org auth.OrgID, x Connector) (Connector, error) {
 	r, err := s.Remote(ctx, a, org, x.Service)
 	if errs.CodeOf(err) == errs.NotFound && err != nil {
 		err = errs.E(errs.Invalid, "there is no service %q", x.Service[:min(len(x.Service), 100)])
@@ -376,33 +376,33 @@ func (s *Service) CreateConnector(ctx context.Context, a registry.Actor, org aut
 }
 
 // UpdateConnector changes a connector as change says.
-func (s *Service) UpdateConnector(ctx context.Context, a registry.Actor, org auth.OrgID, id string, change func(*Connector) error) (x Connector, err error) {
+func (s *Service) UpdateConnector(ctx context.Context, a iam.Actor, org auth.OrgID, id string, change func(*Connector) error) (x Connector, err error) {
 	err = s.update(ctx, a, org, id, &x, func() error { return change(&x) })
 	return x, err
 }
 
 // DeleteConnector deletes a connector, with its destinations and rules.
-func (s *Service) DeleteConnector(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) DeleteConnector(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	return s.remove(ctx, a, org, id, new(Connector))
 }
 
 // Connectors returns the connectors of an organisation by id.
-func (s *Service) Connectors(ctx context.Context, a registry.Actor, org auth.OrgID) ([]*Connector, error) {
+func (s *Service) Connectors(ctx context.Context, a iam.Actor, org auth.OrgID) ([]*Connector, error) {
 	return list(ctx, s, a, org, func() *Connector { return new(Connector) })
 }
 
 // Connector returns one connector.
-func (s *Service) Connector(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (x Connector, err error) {
+func (s *Service) Connector(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (x Connector, err error) {
 	err = s.see(ctx, a, org, func(ctx context.Context, tx work) error { return read(ctx, tx, id, &x) })
 	return x, err
 }
 
 // NewRule gives r an id, for who adds it to a connector.
-func (s *Service) NewRule(a registry.Actor, r Rule) Rule {
+func (s *Service) NewRule(a iam.Actor, r Rule) Rule {
 	r.ID = newID(s.now())
 	r.by(a, s.now())
 	return r
 }
 
 // ChangedRule notes who has changed r.
-func (s *Service) ChangedRule(a registry.Actor, r *Rule) { r.by(a, s.now()) }
+func (s *Service) ChangedRule(a iam.Actor, r *Rule) { r.by(a, s.now()) }

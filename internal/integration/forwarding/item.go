@@ -14,8 +14,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -51,7 +51,7 @@ type Item struct {
 
 func (i *Item) item() *Item { return i }
 
-func (i *Item) by(a registry.Actor, now time.Time) {
+func (i *Item) by(a iam.Actor, now time.Time) {
 	i.Updated, i.UpdatedBy = now, a.Principal.ID
 	if i.Created.IsZero() {
 		i.Created, i.CreatedBy = now, a.Principal.ID
@@ -99,11 +99,11 @@ func missing(kind, id string) error {
 
 // change runs fn for a, who must be allowed to have messages leave org, to receive them
 // and to reach all devices, and the record of it in one transaction.
-func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, action string, r record, fn func(context.Context, work) error) error {
-	if _, _, err := s.Registry.Reach(ctx, a, org, rbac.EventReceive); err != nil {
+func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, action string, r record, fn func(context.Context, work) error) error {
+	if _, _, err := s.Registry.Devices.Reach(ctx, a, org, rbac.EventReceive); err != nil {
 		return err
 	}
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.BridgeWrite)
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.BridgeWrite)
 	if err == nil {
 		err = reach.All()
 	}
@@ -127,7 +127,7 @@ func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, 
 }
 
 // create stores a new record, and gives it an id.
-func (s *Service) create(ctx context.Context, a registry.Actor, org auth.OrgID, r record) error {
+func (s *Service) create(ctx context.Context, a iam.Actor, org auth.OrgID, r record) error {
 	i := r.item()
 	i.ID, i.Created = newID(s.now()), time.Time{}
 	i.by(a, s.now())
@@ -205,7 +205,7 @@ func decode(sealer *keyring.Sealer, id, body string, sealed []byte, r record) er
 }
 
 // update changes what is stored under an id as change says. What it is called stays.
-func (s *Service) update(ctx context.Context, a registry.Actor, org auth.OrgID, id string, r record, change func() error) error {
+func (s *Service) update(ctx context.Context, a iam.Actor, org auth.OrgID, id string, r record, change func() error) error {
 	return s.change(ctx, a, org, "update", r, func(ctx context.Context, tx work) error {
 		if err := read(ctx, tx, id, r); err != nil {
 			return err
@@ -225,7 +225,7 @@ func (s *Service) update(ctx context.Context, a registry.Actor, org auth.OrgID, 
 }
 
 // remove deletes what is stored under an id, unless something needs it.
-func (s *Service) remove(ctx context.Context, a registry.Actor, org auth.OrgID, id string, r record) error {
+func (s *Service) remove(ctx context.Context, a iam.Actor, org auth.OrgID, id string, r record) error {
 	return s.change(ctx, a, org, "delete", r, func(ctx context.Context, tx work) error {
 		if err := read(ctx, tx, id, r); err != nil {
 			return err
@@ -243,8 +243,8 @@ func (s *Service) remove(ctx context.Context, a registry.Actor, org auth.OrgID, 
 }
 
 // see runs fn for a, who must be allowed to see what leaves org.
-func (s *Service) see(ctx context.Context, a registry.Actor, org auth.OrgID, fn func(context.Context, work) error) error {
-	ctx, _, err := s.Registry.Reach(ctx, a, org, rbac.BridgeRead)
+func (s *Service) see(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(context.Context, work) error) error {
+	ctx, _, err := s.Registry.Devices.Reach(ctx, a, org, rbac.BridgeRead)
 	if err != nil {
 		return err
 	}
@@ -256,7 +256,7 @@ func (s *Service) see(ctx context.Context, a registry.Actor, org auth.OrgID, fn 
 }
 
 // list returns all of the kind that each returns an empty one of, by id.
-func list[T record](ctx context.Context, s *Service, a registry.Actor, org auth.OrgID, each func() T) (all []T, err error) {
+func list[T record](ctx context.Context, s *Service, a iam.Actor, org auth.OrgID, each func() T) (all []T, err error) {
 	err = s.see(ctx, a, org, func(ctx context.Context, tx work) error {
 		all = nil
 		rows, err := tx.QueryContext(ctx, `SELECT id, body, secrets FROM outlet WHERE org = $1 AND kind = $2 ORDER BY id`, org, each().kind())

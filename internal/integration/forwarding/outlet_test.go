@@ -16,7 +16,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -37,7 +39,7 @@ const (
 	theirs auth.OrgID = "theirs"
 )
 
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -84,7 +86,7 @@ func start(t *testing.T) *world {
 	must(t, err)
 	w.registry = registry.New(registry.Config{DB: w.db, Ring: w.ring, Issuer: authority, Log: slog.New(slog.DiscardHandler)})
 	for _, org := range []auth.OrgID{ours, theirs} {
-		_, err := w.registry.CreateOrg(ctx, root, registry.Org{ID: org})
+		_, err := w.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
 	}
 	w.receiver = httptest.NewTLSServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
@@ -334,21 +336,21 @@ func TestWhatCannotBe(t *testing.T) {
 func TestWhoMay(t *testing.T) {
 	w := start(t)
 	c := w.connect()
-	_, err := w.registry.CreateGroup(t.Context(), root, registry.Group{Org: ours, ID: "some"})
+	_, err := w.registry.Devices.CreateGroup(t.Context(), root, records.Group{Org: ours, ID: "some"})
 	must(t, err)
 	for name, x := range map[string]struct {
-		key         registry.Application
+		key         records.Application
 		see, change errs.Code
 	}{
-		"an owner":               {registry.Application{Org: ours, Role: rbac.Owner}, 0, 0},
-		"who may not receive":    {registry.Application{Org: ours, Role: rbac.Owner, Permissions: rbac.All.Without(rbac.EventReceive).Names()}, 0, errs.Denied},
-		"who may not bridge":     {registry.Application{Org: ours, Role: rbac.Owner, Permissions: rbac.All.Without(rbac.BridgeWrite).Names()}, 0, errs.Denied},
-		"who has some devices":   {registry.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"some"}}, 0, errs.Denied},
-		"another organisation's": {registry.Application{Org: theirs, Role: rbac.Owner}, errs.NotFound, errs.NotFound},
+		"an owner":               {records.Application{Org: ours, Role: rbac.Owner}, 0, 0},
+		"who may not receive":    {records.Application{Org: ours, Role: rbac.Owner, Permissions: rbac.All.Without(rbac.EventReceive).Names()}, 0, errs.Denied},
+		"who may not bridge":     {records.Application{Org: ours, Role: rbac.Owner, Permissions: rbac.All.Without(rbac.BridgeWrite).Names()}, 0, errs.Denied},
+		"who has some devices":   {records.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"some"}}, 0, errs.Denied},
+		"another organisation's": {records.Application{Org: theirs, Role: rbac.Owner}, errs.NotFound, errs.NotFound},
 	} {
-		a, _, err := w.registry.CreateApplication(t.Context(), root, x.key)
+		a, _, err := w.registry.Applications.CreateApplication(t.Context(), root, x.key)
 		must(t, err)
-		who := registry.Actor{Principal: a.Principal()}
+		who := iam.Actor{Principal: a.Principal()}
 		_, see := w.Connector(t.Context(), who, ours, c.ID)
 		_, change := w.UpdateConnector(t.Context(), who, ours, c.ID, func(*Connector) error { return nil })
 		if errs.CodeOf(see) != x.see || errs.CodeOf(change) != x.change {

@@ -24,6 +24,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -67,7 +68,7 @@ type Service struct {
 	Config
 	// AlarmFollows acknowledges an alarm, or takes that back, in the transaction that
 	// changes its alert. Package alarm sets it.
-	AlarmFollows func(ctx context.Context, tx *store.Tx, by registry.Actor, org auth.OrgID, alarm string, acknowledged bool) error
+	AlarmFollows func(ctx context.Context, tx *store.Tx, by iam.Actor, org auth.OrgID, alarm string, acknowledged bool) error
 
 	wake  chan struct{} // something is to be sent
 	facts facts
@@ -295,8 +296,8 @@ func collect[T any, P interface {
 
 // Alerts lists the alerts of an organisation, the latest first; with a state,
 // those that are in it. before is the id of the last of the page before, or "".
-func (s *Service) Alerts(ctx context.Context, a registry.Actor, org auth.OrgID, state, before string, limit int) ([]Alert, error) {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertRead); err != nil {
+func (s *Service) Alerts(ctx context.Context, a iam.Actor, org auth.OrgID, state, before string, limit int) ([]Alert, error) {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	if before == "" {
@@ -334,8 +335,8 @@ const outage errs.Outage = "alerts cannot be read or changed now; try again"
 
 // SetState acknowledges, resolves or reopens an alert. If an alarm raised it, the first two
 // acknowledge the alarm, and the last makes it active again.
-func (s *Service) SetState(ctx context.Context, a registry.Actor, org auth.OrgID, id, state string) (Alert, error) {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertWrite); err != nil {
+func (s *Service) SetState(ctx context.Context, a iam.Actor, org auth.OrgID, id, state string) (Alert, error) {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return Alert{}, err
 	}
 	if state != Open && state != Acknowledged && state != Resolved {
@@ -366,7 +367,7 @@ func (s *Service) SetState(ctx context.Context, a registry.Actor, org auth.OrgID
 }
 
 // change runs fn and the record of it in one transaction.
-func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, action, target string, detail map[string]any, fn func(*store.Tx) error) error {
+func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, action, target string, detail map[string]any, fn func(*store.Tx) error) error {
 	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		if err := fn(tx); err != nil {
 			return err

@@ -21,6 +21,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
@@ -37,7 +41,7 @@ func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 type world struct {
 	*Service
 	dir   string
-	admin registry.Actor
+	admin iam.Actor
 	org   auth.OrgID
 
 	mu  sync.Mutex // guards now
@@ -79,7 +83,7 @@ func (w *world) open(t *testing.T, roots *x509.CertPool) {
 
 func newWorld(t *testing.T, roots *x509.CertPool) *world {
 	t.Helper()
-	w := &world{dir: t.TempDir(), now: time.Now(), admin: registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
+	w := &world{dir: t.TempDir(), now: time.Now(), admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
 	w.open(t, roots)
 	must(t, w.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(t.Context(), `INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
@@ -91,7 +95,7 @@ func newWorld(t *testing.T, roots *x509.CertPool) *world {
 
 func (w *world) newOrg(t *testing.T) auth.OrgID {
 	t.Helper()
-	o, err := w.Registry.CreateOrg(t.Context(), w.admin, registry.Org{Name: "Test", Profile: registry.ProfileIoT2})
+	o, err := w.Registry.Orgs.CreateOrg(t.Context(), w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
 	must(t, err)
 	return o.ID
 }
@@ -311,7 +315,7 @@ func TestOrganisationsStayApart(t *testing.T) {
 	mine, err := w.Alerts(t.Context(), w.admin, w.org, "", "", 10)
 	must(t, err)
 	other := w.newOrg(t)
-	stranger := registry.Actor{Principal: auth.Principal{Kind: auth.Application, Org: other, ID: "a-" + string(other) + "-x"}}
+	stranger := iam.Actor{Principal: auth.Principal{Kind: auth.Application, Org: other, ID: "a-" + string(other) + "-x"}}
 	_, errA := w.Alerts(t.Context(), stranger, w.org, "", "", 10)
 	_, errB := w.AllWebhooks(t.Context(), stranger, w.org)
 	_, errC := w.Deliveries(t.Context(), w.admin, other, h.ID, "", 10)
@@ -333,7 +337,7 @@ func TestOrganisationsStayApart(t *testing.T) {
 	if n := w.deliver(t); n != perOrg {
 		t.Errorf("%d of one organisation at one time", n)
 	}
-	must(t, w.Registry.DeleteOrg(context.WithoutCancel(t.Context()), w.admin, w.org))
+	must(t, w.Registry.Orgs.DeleteOrg(context.WithoutCancel(t.Context()), w.admin, w.org))
 	if n := w.deliver(t); n != 0 {
 		t.Errorf("%d attempts for an organisation that is gone", n)
 	}
@@ -362,22 +366,22 @@ func TestRefused(t *testing.T) {
 func TestFactsBecomeAlerts(t *testing.T) {
 	w := newWorld(t, nil)
 	other := w.newOrg(t)
-	var told []registry.Session
+	var told []people.Session
 	r := registry.New(registry.Config{DB: w.DB, Ring: w.Ring, Log: w.Log, Refused: w.NoteRefusal,
-		SignedIn: func(s registry.Session, before []registry.Session) { told = append(told, s); w.NoteSession(s, before) }})
+		SignedIn: func(s people.Session, before []people.Session) { told = append(told, s); w.NoteSession(s, before) }})
 	must(t, w.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(t.Context(), `DELETE FROM member WHERE org = $1`, other)
 		return err
 	}))
 	for _, from := range []string{"192.0.2.1", "192.0.2.2", "198.51.100.9"} {
-		code, err := r.NewAccessCode(t.Context(), w.admin)
+		code, err := r.People.NewAccessCode(t.Context(), w.admin)
 		must(t, err)
-		_, _, err = r.SignIn(t.Context(), code, from, "keepmq-cli")
+		_, _, err = r.People.SignIn(t.Context(), code, from, "keepmq-cli")
 		must(t, err)
 	}
 	for range 25 {
-		r.NoteRefusal(registry.NotedRefusal{Org: w.org, Class: registry.RefusedCredential, Who: "device:t:d", Address: "203.0.113.5"})
-		r.NoteRefusal(registry.NotedRefusal{Org: "zzzzzz", Class: registry.RefusedCredential, Who: "device:t:d", Address: "203.0.113.5"})
+		r.Refusals.NoteRefusal(refusals.NotedRefusal{Org: w.org, Class: refusals.RefusedCredential, Who: "device:t:d", Address: "203.0.113.5"})
+		r.Refusals.NoteRefusal(refusals.NotedRefusal{Org: "zzzzzz", Class: refusals.RefusedCredential, Who: "device:t:d", Address: "203.0.113.5"})
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup

@@ -7,8 +7,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -70,11 +70,11 @@ func readDelivery(ctx context.Context, tx *store.Tx, org auth.OrgID, hook, id st
 }
 
 // OneDelivery returns what was or is to be sent to a webhook, with every attempt.
-func (s *Service) OneDelivery(ctx context.Context, a registry.Actor, org auth.OrgID, hook, id string) (x Sent, err error) {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertRead); err != nil {
+func (s *Service) OneDelivery(ctx context.Context, a iam.Actor, org auth.OrgID, hook, id string) (x Sent, err error) {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return Sent{}, err
 	}
-	allowed, err := s.Registry.AllowedForAll(ctx, a, org)
+	allowed, err := s.Registry.Access.AllowedForAll(ctx, a, org)
 	if err != nil {
 		return Sent{}, err
 	}
@@ -112,8 +112,8 @@ func (s *Service) shownBody(d Delivery, h Webhook, orgName string, allowed rbac.
 
 // Resend has something sent to a webhook again: now, with the same id, and with as many
 // attempts as if it were new.
-func (s *Service) Resend(ctx context.Context, a registry.Actor, org auth.OrgID, hook, id string) (d Delivery, err error) {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertWrite); err != nil {
+func (s *Service) Resend(ctx context.Context, a iam.Actor, org auth.OrgID, hook, id string) (d Delivery, err error) {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return Delivery{}, err
 	}
 	err = s.change(ctx, a, org, "webhook.resend", hook, map[string]any{"delivery": safetext.Printable(id, maxText)}, func(tx *store.Tx) error {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // Whoever looks after a receiver sees what it answered each time, what was sent, and can
@@ -53,7 +53,7 @@ func TestAttemptsAreKept(t *testing.T) {
 	off := true
 	_, err = w.UpdateWebhook(ctx, w.admin, w.org, h.ID, WebhookChange{Disabled: &off})
 	must(t, err)
-	other, stranger := w.newOrg(t), registry.Actor{}
+	other, stranger := w.newOrg(t), iam.Actor{}
 	stranger.Principal.ID = "nobody"
 	for name, x := range map[string]struct {
 		code errs.Code

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
 )
 
 // everyLate is how often it is looked for devices that do not renew.
@@ -35,7 +35,7 @@ func (s *Service) WatchCertificates(ctx context.Context) {
 // after since, and returns from when to look the next time.
 func (s *Service) raiseLate(ctx context.Context, since time.Time) (next time.Time, err error) {
 	now := s.Now()
-	all, err := s.Registry.Late(ctx, since, now)
+	all, err := s.Registry.Certificates.Late(ctx, since, now)
 	if err != nil {
 		return since, err
 	}
@@ -45,7 +45,7 @@ func (s *Service) raiseLate(ctx context.Context, since time.Time) (next time.Tim
 	return now, nil
 }
 
-func late(l registry.Lateness) Alert {
+func late(l certificates.Lateness) Alert {
 	who, end := l.First+" has", "its certificate, which expires at"
 	if l.Devices > 1 {
 		who, end = fmt.Sprintf("%d devices of this type, %s among them, have", l.Devices, l.First), "their certificates; the first expires at"

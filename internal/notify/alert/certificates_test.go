@@ -9,7 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/enrolment"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // Devices that should have renewed are told of before their certificates end, and
@@ -17,16 +18,16 @@ import (
 func TestLateRenewals(t *testing.T) {
 	w := newWorld(t, nil)
 	ctx := t.Context()
-	_, err := w.Registry.CreateDeviceType(ctx, w.admin, registry.DeviceType{Org: w.org, ID: "pump"})
+	_, err := w.Registry.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: w.org, ID: "pump"})
 	must(t, err)
-	_, token, err := w.Registry.CreateBatch(ctx, w.admin, registry.Batch{Org: w.org, Types: []string{"pump"}, Most: 2}, 0)
+	_, token, err := w.Registry.Enrolment.CreateBatch(ctx, w.admin, enrolment.Batch{Org: w.org, Types: []string{"pump"}, Most: 2}, 0)
 	must(t, err)
 	for _, id := range []string{"p-1", "p-2"} {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 		must(t, err)
 		csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 		must(t, err)
-		_, err = w.Registry.Enrol(ctx, token, registry.DeviceName{Type: "pump", ID: id}, csr, "")
+		_, err = w.Registry.Enrolment.Enrol(ctx, token, records.DeviceName{Type: "pump", ID: id}, csr, "")
 		must(t, err)
 	}
 	var since time.Time

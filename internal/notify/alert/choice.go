@@ -11,9 +11,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/chat"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -52,11 +53,11 @@ func (c *Choice) scan(row scanner) error {
 }
 
 // Choices returns what a, a person, chose for each organisation they belong to.
-func (s *Service) Choices(ctx context.Context, a registry.Actor) ([]Choice, error) {
+func (s *Service) Choices(ctx context.Context, a iam.Actor) ([]Choice, error) {
 	if !a.Self() {
 		return nil, errs.E(errs.Denied, "only people can get e-mail")
 	}
-	member, err := s.Registry.Memberships(ctx, a)
+	member, err := s.Registry.Members.Memberships(ctx, a)
 	if err != nil {
 		return nil, err
 	}
@@ -82,11 +83,11 @@ func (s *Service) Choices(ctx context.Context, a registry.Actor) ([]Choice, erro
 
 // MailWarning says why a, a person, cannot get the alerts of org by e-mail now, and what
 // to do about it. It returns "" if they can.
-func (s *Service) MailWarning(ctx context.Context, a registry.Actor, org auth.OrgID) (string, error) {
+func (s *Service) MailWarning(ctx context.Context, a iam.Actor, org auth.OrgID) (string, error) {
 	if s.Mail == nil {
 		return "this server sends no e-mail; its operator can set up alerts.mail", nil
 	}
-	me, err := s.Registry.Person(ctx, a, a.Principal.ID)
+	me, err := s.Registry.People.Person(ctx, a, a.Principal.ID)
 	if err != nil {
 		return "", err
 	}
@@ -96,7 +97,7 @@ func (s *Service) MailWarning(ctx context.Context, a registry.Actor, org auth.Or
 	if !me.Confirmed {
 		return "you get no alerts by e-mail until you confirm " + me.Email + "; request a code under Your account or with keepmq me set --email", nil
 	}
-	_, err = s.Registry.AlertReader(ctx, org, me.ID)
+	_, err = s.Registry.Access.AlertReader(ctx, org, me.ID)
 	if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Denied {
 		return "you get no alerts of this organisation by e-mail: that takes a membership with alert:read for all devices, and a second factor if one is required", nil
 	}
@@ -104,7 +105,7 @@ func (s *Service) MailWarning(ctx context.Context, a registry.Actor, org auth.Or
 }
 
 // Choose has a, a person, told of the alerts of an organisation as c says.
-func (s *Service) Choose(ctx context.Context, a registry.Actor, c Choice) error {
+func (s *Service) Choose(ctx context.Context, a iam.Actor, c Choice) error {
 	if !a.Self() {
 		return errs.E(errs.Denied, "only people can get e-mail")
 	}
@@ -116,7 +117,7 @@ func (s *Service) Choose(ctx context.Context, a registry.Actor, c Choice) error 
 	}
 	// Who may read them no more may still have an end of it.
 	if c.Often != Never {
-		if err := s.Registry.MayAlert(ctx, a, c.Org, rbac.AlertRead); err != nil {
+		if err := s.Registry.Access.May(ctx, a, c.Org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 			return err
 		}
 		if s.Mail == nil {
@@ -245,7 +246,7 @@ func (s *Service) sendPerson(ctx context.Context, d Delivery) error {
 	if len(wanted) == 0 {
 		return errs.E(errs.NotFound, "the recipient has unsubscribed")
 	}
-	to, err := s.Registry.AlertReader(ctx, d.Org, d.Target)
+	to, err := s.Registry.Access.AlertReader(ctx, d.Org, d.Target)
 	if err != nil {
 		return err
 	}
@@ -262,7 +263,7 @@ func (s *Service) sendPerson(ctx context.Context, d Delivery) error {
 }
 
 // letterFor writes a delivery for a person, without the details that they may not read.
-func (s *Service) letterFor(d Delivery, org registry.Org, withheld rbac.Set) (mailqueue.Content, error) {
+func (s *Service) letterFor(d Delivery, org records.Org, withheld rbac.Set) (mailqueue.Content, error) {
 	if d.Kind == kindDigest {
 		var all []data
 		if err := json.Unmarshal([]byte(d.body), &all); err != nil {
@@ -284,7 +285,7 @@ func (s *Service) letterFor(d Delivery, org registry.Org, withheld rbac.Set) (ma
 }
 
 // contentFor writes what a person is told of alerts.
-func (s *Service) contentFor(all []data, org registry.Org) mailqueue.Content {
+func (s *Service) contentFor(all []data, org records.Org) mailqueue.Content {
 	c := mailqueue.Content{Subject: "KeepMQ alert: " + all[0].Rule, Text: []string{"Unusual activity in the organisation " + mailqueue.Said(org.Name) + " (" + string(org.ID) + ")."},
 		After: []string{"See and acknowledge it with: keepmq alert list --org " + string(org.ID)}}
 	if strings.HasPrefix(all[0].Rule, "alarm.") {
@@ -312,8 +313,8 @@ func (x *Told) scan(row scanner) error {
 }
 
 // Told lists the members who are told of an organisation's alerts.
-func (s *Service) Told(ctx context.Context, a registry.Actor, org auth.OrgID) ([]Told, error) {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertRead); err != nil {
+func (s *Service) Told(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Told, error) {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	const q = `SELECT c.org, c.person, c.severity, c.often, p.name, p.confirmed FROM alert_choice c JOIN person p ON p.id = c.person WHERE c.org = $1 ORDER BY p.name, c.person LIMIT 1000`

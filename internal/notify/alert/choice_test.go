@@ -7,7 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/test/mailbox"
@@ -22,7 +22,7 @@ func wantCode(t *testing.T, err error, code errs.Code) {
 
 // withMail gives w a mail server, and its organisation a member who has confirmed an
 // address.
-func (w *world) withMail(t *testing.T, role string) (*mailbox.Server, registry.Actor) {
+func (w *world) withMail(t *testing.T, role string) (*mailbox.Server, iam.Actor) {
 	t.Helper()
 	s := mailbox.New(t, mailbox.Options{})
 	sender, err := mail.New(mail.Config{Server: s.Addr, From: "keepmq@example.org", Roots: s.Roots})
@@ -30,7 +30,7 @@ func (w *world) withMail(t *testing.T, role string) (*mailbox.Server, registry.A
 	w.Mail, w.Server = sender, func() string { return "https://mq.example.org" }
 	w.exec(t, `INSERT INTO person (id, name, admin, email, confirmed, created_at) VALUES ('ann', 'Ann', FALSE, 'ann@example.com', TRUE, 1)`)
 	w.exec(t, `INSERT INTO member (org, person, role, created_at) VALUES ('`+string(w.org)+`', 'ann', '`+role+`', 1)`)
-	return s, registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "ann"}}
+	return s, iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "ann"}}
 }
 
 func (w *world) exec(t *testing.T, query string) {
@@ -96,7 +96,7 @@ func TestChoose(t *testing.T) {
 	wantCode(t, w.Choose(ctx, ann, Choice{Org: w.newOrg(t), Severity: Low, Often: Now}), errs.NotFound)
 	wantCode(t, w.Choose(ctx, ann, Choice{Org: w.org, Severity: "huge", Often: Now}), errs.Invalid)
 	wantCode(t, w.Choose(ctx, ann, Choice{Org: w.org, Severity: Low, Often: "hourly"}), errs.Invalid)
-	wantCode(t, w.Choose(ctx, registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "x"}}, Choice{Org: w.org, Severity: Low, Often: Now}), errs.Denied)
+	wantCode(t, w.Choose(ctx, iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "x"}}, Choice{Org: w.org, Severity: Low, Often: Now}), errs.Denied)
 }
 
 // The alerts of a day come together, once.

@@ -11,8 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -96,8 +96,8 @@ func insertDelivery(ctx context.Context, tx *store.Tx, d Delivery) (Delivery, er
 }
 
 // Deliveries lists what was and is to be sent to a webhook, the latest first.
-func (s *Service) Deliveries(ctx context.Context, a registry.Actor, org auth.OrgID, hook, before string, limit int) ([]Delivery, error) {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertRead); err != nil {
+func (s *Service) Deliveries(ctx context.Context, a iam.Actor, org auth.OrgID, hook, before string, limit int) ([]Delivery, error) {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	if before == "" {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -28,8 +28,8 @@ type EmailList struct {
 }
 
 // Emails returns to which addresses the alerts of an organisation go.
-func (s *Service) Emails(ctx context.Context, a registry.Actor, org auth.OrgID) (list EmailList, err error) {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertRead); err != nil {
+func (s *Service) Emails(ctx context.Context, a iam.Actor, org auth.OrgID) (list EmailList, err error) {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return EmailList{}, err
 	}
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
@@ -54,8 +54,8 @@ func readEmails(ctx context.Context, tx *store.Tx, org auth.OrgID) (EmailList, e
 }
 
 // SetEmails replaces to which addresses the alerts of an organisation go.
-func (s *Service) SetEmails(ctx context.Context, a registry.Actor, org auth.OrgID, all []string) (EmailList, error) {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertWrite); err != nil {
+func (s *Service) SetEmails(ctx context.Context, a iam.Actor, org auth.OrgID, all []string) (EmailList, error) {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return EmailList{}, err
 	}
 	if len(all) > maxEmails {

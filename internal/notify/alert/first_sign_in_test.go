@@ -3,19 +3,19 @@ package alert
 import (
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
 func TestFirstConsoleSignInIsNoNews(t *testing.T) {
-	cli := registry.Session{Purpose: registry.ForCLI, Address: "127.0.0.1"}
-	browser := registry.Session{Purpose: registry.ForConsole, Address: "::1"}
-	if !firstOfItsKind(browser, []registry.Session{cli}) {
+	cli := people.Session{Purpose: people.ForCLI, Address: "127.0.0.1"}
+	browser := people.Session{Purpose: people.ForConsole, Address: "::1"}
+	if !firstOfItsKind(browser, []people.Session{cli}) {
 		t.Error("the first browser on the same machine is news")
 	}
-	if firstOfItsKind(browser, []registry.Session{cli, browser}) {
+	if firstOfItsKind(browser, []people.Session{cli, browser}) {
 		t.Error("a second browser is not checked")
 	}
-	if browser.Address = "198.51.100.1"; firstOfItsKind(browser, []registry.Session{cli}) {
+	if browser.Address = "198.51.100.1"; firstOfItsKind(browser, []people.Session{cli}) {
 		t.Error("a browser in another network is not checked")
 	}
 }

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -78,8 +80,8 @@ func (s *Service) NoteSignIn(now SignIn, before []SignIn) {
 }
 
 // NoteSession is NoteSignIn for a session, and those there were before.
-func (s *Service) NoteSession(now registry.Session, before []registry.Session) {
-	place := func(x registry.Session) SignIn { return SignIn{x.Person, x.Address, x.UserAgent} }
+func (s *Service) NoteSession(now people.Session, before []people.Session) {
+	place := func(x people.Session) SignIn { return SignIn{x.Person, x.Address, x.UserAgent} }
 	all := make([]SignIn, 0, len(before))
 	for _, b := range before {
 		all = append(all, place(b))
@@ -91,7 +93,7 @@ func (s *Service) NoteSession(now registry.Session, before []registry.Session) {
 
 // firstOfItsKind reports whether somebody adds the console to their command line, or the
 // reverse, from the same network. The program differs then, but that is no new device.
-func firstOfItsKind(now registry.Session, before []registry.Session) bool {
+func firstOfItsKind(now people.Session, before []people.Session) bool {
 	known := false
 	for _, b := range before {
 		if b.Purpose == now.Purpose {
@@ -103,18 +105,18 @@ func firstOfItsKind(now registry.Session, before []registry.Session) bool {
 }
 
 // NoteRefusal takes in a refusal. It never waits.
-func (s *Service) NoteRefusal(n registry.NotedRefusal) {
+func (s *Service) NoteRefusal(n refusals.NotedRefusal) {
 	f := Fact{Org: n.Org, Who: n.Who, Address: n.Address}
 	switch n.Class {
-	case registry.RefusedCredential, registry.RefusedCertificate, registry.RefusedAttempts:
+	case refusals.RefusedCredential, refusals.RefusedCertificate, refusals.RefusedAttempts:
 		f.Kind = ConnectRefused
-	case registry.RefusedPublish, registry.RefusedReceive, registry.RefusedPermission, registry.RefusedOrg, registry.RefusedRights:
+	case refusals.RefusedPublish, refusals.RefusedReceive, refusals.RefusedPermission, refusals.RefusedOrg, refusals.RefusedRights:
 		f.Kind = PermissionRefused
-	case registry.RefusedRule, registry.RefusedNetwork, registry.RefusedPolicy:
+	case refusals.RefusedRule, refusals.RefusedNetwork, refusals.RefusedPolicy:
 		f.Kind = RuleRefused
-	case registry.RefusedRenewal:
+	case refusals.RefusedRenewal:
 		f.Kind = RenewalRefused
-	case registry.RefusedClone:
+	case refusals.RefusedClone:
 		f.Kind = Cloned
 	default:
 		return
@@ -123,7 +125,7 @@ func (s *Service) NoteRefusal(n registry.NotedRefusal) {
 }
 
 // NoteMissingList takes in that a revocation list cannot be had. It never waits.
-func (s *Service) NoteMissingList(m registry.MissingList) {
+func (s *Service) NoteMissingList(m authorities.MissingList) {
 	s.Note(Fact{Kind: ListMissing, Org: m.Org, Who: "authority:" + m.Authority})
 }
 

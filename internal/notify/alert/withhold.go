@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -70,8 +70,8 @@ func withheldFrom(allowed rbac.Set) rbac.Set {
 }
 
 // withheld is withheldFrom for what a may do in org now.
-func (s *Service) withheld(ctx context.Context, a registry.Actor, org auth.OrgID) (rbac.Set, error) {
-	allowed, err := s.Registry.AllowedForAll(ctx, a, org)
+func (s *Service) withheld(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error) {
+	allowed, err := s.Registry.Access.AllowedForAll(ctx, a, org)
 	if err != nil {
 		return 0, err
 	}

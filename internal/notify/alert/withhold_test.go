@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/test/mailbox"
 )
@@ -28,12 +29,12 @@ func (w *world) deliverAll(t *testing.T) {
 }
 
 // key returns an API key that has exactly the given permissions.
-func (w *world) key(t *testing.T, ps ...rbac.Permission) registry.Actor {
+func (w *world) key(t *testing.T, ps ...rbac.Permission) iam.Actor {
 	t.Helper()
-	app := registry.Application{Org: w.org, Role: rbac.Owner, Permissions: rbac.Of(ps...).Names()}
-	app, _, err := w.Registry.CreateApplication(t.Context(), w.admin, app)
+	app := records.Application{Org: w.org, Role: rbac.Owner, Permissions: rbac.Of(ps...).Names()}
+	app, _, err := w.Registry.Applications.CreateApplication(t.Context(), w.admin, app)
 	must(t, err)
-	return registry.Actor{Principal: app.Principal()}
+	return iam.Actor{Principal: app.Principal()}
 }
 
 func TestWithoutReading(t *testing.T) {
@@ -61,7 +62,7 @@ func TestEveryEventHasAPermission(t *testing.T) {
 // On free topics, readings may be commands, and so they take both permissions.
 func TestReadingsOnFreeTopics(t *testing.T) {
 	w := newWorld(t, nil)
-	plain, err := w.Registry.CreateOrg(t.Context(), w.admin, registry.Org{Name: "Plain", Profile: registry.ProfilePlain})
+	plain, err := w.Registry.Orgs.CreateOrg(t.Context(), w.admin, records.Org{Name: "Plain", Profile: records.ProfilePlain})
 	must(t, err)
 	w.org = plain.ID
 	w.ring(t, "cellar")
@@ -154,7 +155,7 @@ func TestReadingsByEmail(t *testing.T) {
 	stranger := w.key(t, rbac.AlertWrite)
 	for _, step := range []struct {
 		name      string
-		by        registry.Actor
+		by        iam.Actor
 		addresses []string
 		shown     bool
 	}{

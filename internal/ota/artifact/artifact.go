@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -37,7 +38,7 @@ const Latest = "latest"
 
 const outage errs.Outage = "the artifact store cannot answer now; try again"
 
-var self = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "artifact"}}
+var self = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "artifact"}}
 
 // A Config is what a Service works with.
 type Config struct {
@@ -166,15 +167,15 @@ func Usable(ctx context.Context, tx *store.Tx, org auth.OrgID, name, version str
 }
 
 // May checks that a has a permission for the whole organisation.
-func (s *Service) May(ctx context.Context, a registry.Actor, org auth.OrgID, p rbac.Permission) error {
-	_, reach, err := s.Registry.Reach(ctx, a, org, p)
+func (s *Service) May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
+	_, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
 	return cmp.Or(err, reach.All())
 }
 
 // mayList lets those who see all devices see what there is for them, too.
-func (s *Service) mayList(ctx context.Context, a registry.Actor, org auth.OrgID) error {
+func (s *Service) mayList(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	p := rbac.ArtifactRead
-	held, _ := s.Registry.Allowed(ctx, a, org) // May reports the error
+	held, _ := s.Registry.Access.Allowed(ctx, a, org) // May reports the error
 	for _, other := range []rbac.Permission{rbac.DeviceRead, rbac.ArtifactWrite} {
 		if !held.Has(p) && held.Has(other) {
 			p = other
@@ -192,7 +193,7 @@ func (s *Service) update(ctx context.Context, org auth.OrgID, fn func(*store.Tx)
 }
 
 // change is update for somebody who must have artifact:write.
-func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, fn func(*store.Tx) error) error {
+func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(*store.Tx) error) error {
 	if err := s.May(ctx, a, org, rbac.ArtifactWrite); err != nil {
 		return err
 	}
@@ -200,7 +201,7 @@ func (s *Service) change(ctx context.Context, a registry.Actor, org auth.OrgID, 
 }
 
 // List returns the versions of one name, or with "" of all, newest first.
-func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, name string) (all []Artifact, err error) {
+func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (all []Artifact, err error) {
 	if err := cmp.Or(s.mayList(ctx, a, org), CheckName("name", cmp.Or(name, "all"))); err != nil {
 		return nil, err
 	}
@@ -212,7 +213,7 @@ func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, na
 }
 
 // Get returns one version.
-func (s *Service) Get(ctx context.Context, a registry.Actor, org auth.OrgID, name, version string) (x Artifact, err error) {
+func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, name, version string) (x Artifact, err error) {
 	if err := s.mayList(ctx, a, org); err != nil {
 		return x, err
 	}

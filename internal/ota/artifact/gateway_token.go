@@ -7,8 +7,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -19,7 +19,7 @@ var ErrNotCovered = errs.E(errs.Denied, "the gateway token covers no device of t
 
 // checkGateway checks the terms that only a gateway token has. Such a token reports
 // results to rollouts, so its maker must be allowed to control them.
-func (s *Service) checkGateway(ctx context.Context, a registry.Actor, org auth.OrgID, t TokenTerms) error {
+func (s *Service) checkGateway(ctx context.Context, a iam.Actor, org auth.OrgID, t TokenTerms) error {
 	switch {
 	case !t.Gateway && (t.Group != "" || t.DeviceType != ""):
 		return errs.E(errs.Invalid, "only a gateway token has a group or a device type")
@@ -75,5 +75,5 @@ func (s *Service) ActsFor(ctx context.Context, t DownloadToken, device auth.Prin
 	if !covered {
 		return ErrNotCovered
 	}
-	return s.Registry.AdmitLink(ctx, device, from)
+	return s.Registry.Verifier.AdmitLink(ctx, device, from)
 }

@@ -5,14 +5,14 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 func TestGatewayTokenCoversItsGroupAndType(t *testing.T) {
 	w, ctx, from := newWorld(t), t.Context(), netip.MustParseAddr("127.0.0.1")
-	_, err := w.Registry.CreateDeviceType(ctx, w.admin, registry.DeviceType{Org: w.org, ID: "pump"})
+	_, err := w.Registry.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: w.org, ID: "pump"})
 	w.must(err)
 	w.must(w.update(ctx, w.org, func(tx *store.Tx) error {
 		for _, q := range []string{

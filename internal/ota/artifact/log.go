@@ -8,8 +8,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -42,7 +42,7 @@ func (d *Download) fields() []any {
 }
 
 // Downloads returns a page of the log, newest first. name and version may be empty.
-func (s *Service) Downloads(ctx context.Context, a registry.Actor, org auth.OrgID, name, version string, p registry.Page) (all []Download, next string, err error) {
+func (s *Service) Downloads(ctx context.Context, a iam.Actor, org auth.OrgID, name, version string, p iam.Page) (all []Download, next string, err error) {
 	if err := s.May(ctx, a, org, rbac.ArtifactRead); err != nil {
 		return nil, "", err
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -41,7 +41,7 @@ func (x Artifact) check() error {
 
 // Push stores content as the version that x describes with its organisation, name,
 // version, size and SHA-256. Pushing the same again succeeds, and repairs a damaged file.
-func (s *Service) Push(ctx context.Context, a registry.Actor, x Artifact, content io.Reader) (stored Artifact, err error) {
+func (s *Service) Push(ctx context.Context, a iam.Actor, x Artifact, content io.Reader) (stored Artifact, err error) {
 	x.SHA256 = strings.ToLower(x.SHA256)
 	if err := cmp.Or(s.May(ctx, a, x.Org, rbac.ArtifactWrite), x.check()); err != nil {
 		return stored, err
@@ -69,7 +69,7 @@ func (s *Service) uploadSlot(ctx context.Context, org auth.OrgID) (release func(
 
 // admission returns the check that x is new or unchanged, and fits the organisation's limits.
 func (s *Service) admission(ctx context.Context, x Artifact) (func(*store.Tx) error, error) {
-	limits, err := s.Registry.Limits(ctx, x.Org, "")
+	limits, err := s.Registry.Limits.Limits(ctx, x.Org, "")
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (s *Service) admission(ctx context.Context, x Artifact) (func(*store.Tx) er
 }
 
 // put stores and publishes a version that has passed x.check.
-func (s *Service) put(ctx context.Context, a registry.Actor, x Artifact, content io.Reader) (stored Artifact, err error) {
+func (s *Service) put(ctx context.Context, a iam.Actor, x Artifact, content io.Reader) (stored Artifact, err error) {
 	admit, err := s.admission(ctx, x)
 	if err != nil {
 		return stored, err
@@ -159,7 +159,7 @@ func (s *Service) Bytes(ctx context.Context, org auth.OrgID) (n int64, err error
 }
 
 // insert publishes a version whose file is stored and intact, and ends its upload.
-func (s *Service) insert(ctx context.Context, tx *store.Tx, a registry.Actor, x Artifact) (Artifact, error) {
+func (s *Service) insert(ctx context.Context, tx *store.Tx, a iam.Actor, x Artifact) (Artifact, error) {
 	if err := s.repaired(ctx, tx, a, x); err != nil {
 		return x, err
 	}
@@ -179,7 +179,7 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, a registry.Actor, x 
 }
 
 // repaired lifts the quarantine for damage from all versions that share x's file, and resolves their alerts.
-func (s *Service) repaired(ctx context.Context, tx *store.Tx, a registry.Actor, x Artifact) error {
+func (s *Service) repaired(ctx context.Context, tx *store.Tx, a iam.Actor, x Artifact) error {
 	sharing, err := store.Collect(ctx, tx, (*Artifact).fields, selectArtifacts+`sha256 = $2 AND state <> 'deleted'`, x.Org, x.SHA256)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -36,7 +36,7 @@ func rules(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]RetentionRule, 
 }
 
 // Retention lists the rules.
-func (s *Service) Retention(ctx context.Context, a registry.Actor, org auth.OrgID) (all []RetentionRule, err error) {
+func (s *Service) Retention(ctx context.Context, a iam.Actor, org auth.OrgID) (all []RetentionRule, err error) {
 	if err := s.mayList(ctx, a, org); err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (s *Service) Retention(ctx context.Context, a registry.Actor, org auth.OrgI
 }
 
 // SetRetention sets a rule and applies it. One without conditions keeps everything.
-func (s *Service) SetRetention(ctx context.Context, a registry.Actor, org auth.OrgID, r RetentionRule) error {
+func (s *Service) SetRetention(ctx context.Context, a iam.Actor, org auth.OrgID, r RetentionRule) error {
 	defer s.Tidy()
 	return s.change(ctx, a, org, func(tx *store.Tx) error {
 		if r.Versions < 0 || r.Versions > maxVersions || r.Days < 0 || r.Days > 36500 {
@@ -124,11 +124,11 @@ func (s *Service) Run(ctx context.Context) {
 // unreadable already, so one that is missed can wait for the hourly round.
 func (s *Service) watchDeletions(ctx context.Context) {
 	for ctx.Err() == nil {
-		for change, err := range s.Registry.Changes(ctx) {
+		for change, err := range s.Registry.Verifier.Changes(ctx) {
 			if err != nil || change.Kind != auth.AnyKind || change.Org == "" {
 				continue
 			}
-			if _, err := s.Registry.ProfileOf(ctx, change.Org); errs.CodeOf(err) == errs.NotFound {
+			if _, err := s.Registry.Orgs.ProfileOf(ctx, change.Org); errs.CodeOf(err) == errs.NotFound {
 				s.tenants.Delete(change.Org)
 				s.Tidy()
 			}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
@@ -77,7 +77,7 @@ func expiryAlert(org auth.OrgID, summary string) alert.Alert {
 }
 
 // RootStatus returns the state of an organisation's root.
-func (s *Service) RootStatus(ctx context.Context, a registry.Actor, org auth.OrgID) (r RootStatus, err error) {
+func (s *Service) RootStatus(ctx context.Context, a iam.Actor, org auth.OrgID) (r RootStatus, err error) {
 	if err := s.mayList(ctx, a, org); err != nil {
 		return r, err
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -52,7 +52,7 @@ func (s *Service) Reload(org auth.OrgID) {
 }
 
 // Proof returns the signed metadata.
-func (s *Service) Proof(ctx context.Context, a registry.Actor, org auth.OrgID) (tuf.Proof, error) {
+func (s *Service) Proof(ctx context.Context, a iam.Actor, org auth.OrgID) (tuf.Proof, error) {
 	if err := s.mayList(ctx, a, org); err != nil {
 		return tuf.Proof{}, err
 	}
@@ -108,7 +108,7 @@ func (s *Service) sign(ctx context.Context, org auth.OrgID) (out signed, err err
 }
 
 // NewKey makes the next online key. It signs once AddRoots gets a root that names it.
-func (s *Service) NewKey(ctx context.Context, a registry.Actor, org auth.OrgID) (ed25519.PublicKey, error) {
+func (s *Service) NewKey(ctx context.Context, a iam.Actor, org auth.OrgID) (ed25519.PublicKey, error) {
 	if err := s.May(ctx, a, org, rbac.OrgWrite); err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (s *Service) NewKey(ctx context.Context, a registry.Actor, org auth.OrgID) 
 
 // AddRoots stores the next roots, if a client that trusts the first one would accept
 // what the key from NewKey then signs. Several close the gap that a restore has left.
-func (s *Service) AddRoots(ctx context.Context, a registry.Actor, org auth.OrgID, added ...string) error {
+func (s *Service) AddRoots(ctx context.Context, a iam.Actor, org auth.OrgID, added ...string) error {
 	if err := s.May(ctx, a, org, rbac.OrgWrite); err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (s *Service) AddRoots(ctx context.Context, a registry.Actor, org auth.OrgID
 
 // DeleteRoots ends signing, for an owner who lost the root key. Devices that trust the
 // old root refuse everything until they are given the new one.
-func (s *Service) DeleteRoots(ctx context.Context, a registry.Actor, org auth.OrgID) error {
+func (s *Service) DeleteRoots(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	if err := s.May(ctx, a, org, rbac.OrgWrite); err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
@@ -27,23 +27,23 @@ func checkLine(field, text string, most int) error {
 }
 
 // Quarantine stops the downloads and rollouts of a version, and withdraws its signature.
-func (s *Service) Quarantine(ctx context.Context, a registry.Actor, org auth.OrgID, name, version, reason string) (Artifact, error) {
+func (s *Service) Quarantine(ctx context.Context, a iam.Actor, org auth.OrgID, name, version, reason string) (Artifact, error) {
 	return s.move(ctx, a, org, name, version, Quarantined, cmp.Or(reason, "no reason was given"))
 }
 
 // Release ends a quarantine.
-func (s *Service) Release(ctx context.Context, a registry.Actor, org auth.OrgID, name, version string) (Artifact, error) {
+func (s *Service) Release(ctx context.Context, a iam.Actor, org auth.OrgID, name, version string) (Artifact, error) {
 	return s.move(ctx, a, org, name, version, Available, "")
 }
 
 // Delete deletes a version that no open rollout needs.
-func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, name, version string) error {
+func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name, version string) error {
 	_, err := s.move(ctx, a, org, name, version, Deleted, "")
 	s.Tidy()
 	return err
 }
 
-func (s *Service) move(ctx context.Context, a registry.Actor, org auth.OrgID, name, version, state, reason string) (x Artifact, err error) {
+func (s *Service) move(ctx context.Context, a iam.Actor, org auth.OrgID, name, version, state, reason string) (x Artifact, err error) {
 	err = s.change(ctx, a, org, func(tx *store.Tx) error {
 		if version == Latest {
 			return errs.E(errs.Invalid, "name the exact version, as NAME@VERSION")
@@ -63,7 +63,7 @@ func (s *Service) move(ctx context.Context, a registry.Actor, org auth.OrgID, na
 	return x, err
 }
 
-func (s *Service) save(ctx context.Context, tx *store.Tx, a registry.Actor, x Artifact) error {
+func (s *Service) save(ctx context.Context, tx *store.Tx, a iam.Actor, x Artifact) error {
 	_, err := tx.ExecContext(ctx, `UPDATE artifact SET state = $4, reason = $5 WHERE org = $1 AND name = $2 AND version = $3`, x.Org, x.Name, x.Version, x.State, x.Reason)
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (s *Service) save(ctx context.Context, tx *store.Tx, a registry.Actor, x Ar
 }
 
 // changed outdates the signatures, tells webhooks and writes the audit record.
-func (s *Service) changed(ctx context.Context, tx *store.Tx, a registry.Actor, x Artifact, action, event string) error {
+func (s *Service) changed(ctx context.Context, tx *store.Tx, a iam.Actor, x Artifact, action, event string) error {
 	return cmp.Or(s.outdate(ctx, tx, x.Org), s.Alerts.Announce(ctx, tx, x.Org, event, x),
 		a.Record(ctx, tx, x.Org, action, x.String(), map[string]any{"sha256": x.SHA256, "size": x.Size, "reason": x.Reason}))
 }

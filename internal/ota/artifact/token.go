@@ -13,8 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -85,7 +85,7 @@ func (s *Service) hash(org auth.OrgID, token secret.String) []byte {
 }
 
 // CreateToken makes a token. Only its hash is stored.
-func (s *Service) CreateToken(ctx context.Context, a registry.Actor, org auth.OrgID, terms TokenTerms) (DownloadToken, secret.String, error) {
+func (s *Service) CreateToken(ctx context.Context, a iam.Actor, org auth.OrgID, terms TokenTerms) (DownloadToken, secret.String, error) {
 	t := DownloadToken{ID: strings.ToLower(rand.Text()[:10]), TokenTerms: terms, Created: s.Now().UTC()}
 	if err := cmp.Or(s.May(ctx, a, org, rbac.ArtifactRead), terms.check(t.Created)); err != nil {
 		return t, secret.String{}, err
@@ -114,7 +114,7 @@ func (s *Service) CreateToken(ctx context.Context, a registry.Actor, org auth.Or
 }
 
 // Tokens lists the tokens, newest first.
-func (s *Service) Tokens(ctx context.Context, a registry.Actor, org auth.OrgID) (all []DownloadToken, err error) {
+func (s *Service) Tokens(ctx context.Context, a iam.Actor, org auth.OrgID) (all []DownloadToken, err error) {
 	if err := s.May(ctx, a, org, rbac.ArtifactRead); err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (s *Service) Tokens(ctx context.Context, a registry.Actor, org auth.OrgID) 
 }
 
 // DeleteToken revokes a token, which also ends its running downloads.
-func (s *Service) DeleteToken(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) DeleteToken(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	return s.change(ctx, a, org, func(tx *store.Tx) error {
 		gone, err := store.Column[string](ctx, tx, `DELETE FROM artifact_token WHERE org = $1 AND id = $2 RETURNING id`, org, strings.ToLower(safetext.Line(id, 40)))
 		if len(gone) == 0 {
@@ -157,7 +157,7 @@ func (s *Service) validToken(ctx context.Context, org auth.OrgID, token secret.S
 	if t = found[0]; !t.Expires.IsZero() && !s.Now().Before(t.Expires) {
 		return t, errs.E(errs.Denied, "the download token expired at %s; ask for a new one", t.Expires.Format(time.RFC3339))
 	}
-	return t, s.Registry.AdmitLink(ctx, auth.Principal{Org: org, Kind: auth.Anonymous}, from)
+	return t, s.Registry.Verifier.AdmitLink(ctx, auth.Principal{Org: org, Kind: auth.Anonymous}, from)
 }
 
 // Scope says in words what a token is for.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -60,7 +60,7 @@ func (u Upload) part(offset int64) blob.Part {
 
 // StartUpload begins an upload, or returns the unfinished one of the same file. It
 // discards one of another file for that version, so that two files never mix.
-func (s *Service) StartUpload(ctx context.Context, a registry.Actor, org auth.OrgID, f UploadFile) (u Upload, err error) {
+func (s *Service) StartUpload(ctx context.Context, a iam.Actor, org auth.OrgID, f UploadFile) (u Upload, err error) {
 	f.SHA256 = strings.ToLower(f.SHA256)
 	if err := s.May(ctx, a, org, rbac.ArtifactWrite); err != nil {
 		return u, err
@@ -110,7 +110,7 @@ func (s *Service) roomFor(u Upload) error {
 	return s.Blobs.Room(u.Size)
 }
 
-func (s *Service) insertUpload(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, f UploadFile) (Upload, error) {
+func (s *Service) insertUpload(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, f UploadFile) (Upload, error) {
 	u := Upload{ID: strings.ToLower(rand.Text()[:16]), UploadFile: f, Maker: a.Principal.String(), Expires: s.Now().Add(keepUpload).UTC(), org: org}
 	var open int
 	const count = `SELECT (SELECT COUNT(*) FROM artifact_upload WHERE org = $1),
@@ -147,7 +147,7 @@ func (s *Service) setOffset(ctx context.Context, u Upload) error {
 }
 
 // discard ends an upload without a version. The next round of Run deletes its parts.
-func (s *Service) discard(ctx context.Context, tx *store.Tx, a registry.Actor, u Upload, reason string) error {
+func (s *Service) discard(ctx context.Context, tx *store.Tx, a iam.Actor, u Upload, reason string) error {
 	if _, err := tx.ExecContext(ctx, `DELETE FROM artifact_upload WHERE org = $1 AND id = $2`, u.org, u.ID); err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (s *Service) readUpload(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 }
 
 // Upload returns an unfinished upload to somebody who may continue it.
-func (s *Service) Upload(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (u Upload, err error) {
+func (s *Service) Upload(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (u Upload, err error) {
 	if err := s.May(ctx, a, org, rbac.ArtifactWrite); err != nil {
 		return u, err
 	}
@@ -179,7 +179,7 @@ func (s *Service) Upload(ctx context.Context, a registry.Actor, org auth.OrgID, 
 }
 
 // Uploads lists the unfinished uploads.
-func (s *Service) Uploads(ctx context.Context, a registry.Actor, org auth.OrgID) (all []Upload, err error) {
+func (s *Service) Uploads(ctx context.Context, a iam.Actor, org auth.OrgID) (all []Upload, err error) {
 	if err := s.mayList(ctx, a, org); err != nil {
 		return nil, err
 	}
@@ -191,7 +191,7 @@ func (s *Service) Uploads(ctx context.Context, a registry.Actor, org auth.OrgID)
 }
 
 // CancelUpload discards an unfinished upload, and frees its share of the quota.
-func (s *Service) CancelUpload(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) CancelUpload(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	return s.change(ctx, a, org, func(tx *store.Tx) error {
 		u, err := s.readUpload(ctx, tx, org, id)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -32,7 +32,7 @@ type Chunk struct {
 //
 // A request waits for no other while it reads. So one whose connection died unnoticed does
 // not keep its successor out: it fails when it finds that the offset has moved.
-func (s *Service) Append(ctx context.Context, a registry.Actor, org auth.OrgID, c Chunk) (int64, error) {
+func (s *Service) Append(ctx context.Context, a iam.Actor, org auth.OrgID, c Chunk) (int64, error) {
 	u, err := s.Upload(ctx, a, org, c.Upload)
 	if err != nil {
 		return 0, err
@@ -146,7 +146,7 @@ func (s *Service) addPart(ctx context.Context, u Upload, part []byte) error {
 }
 
 // publish makes the version from the stored parts and the last one, which starts at u.Offset.
-func (s *Service) publish(ctx context.Context, a registry.Actor, u Upload, last []byte) error {
+func (s *Service) publish(ctx context.Context, a iam.Actor, u Upload, last []byte) error {
 	unlock, err := s.lockUpload(ctx, u)
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func (s *Service) publish(ctx context.Context, a registry.Actor, u Upload, last 
 }
 
 // confirm repeats the push of an existing version without its bytes, if the stored file is intact.
-func (s *Service) confirm(ctx context.Context, a registry.Actor, x Artifact) error {
+func (s *Service) confirm(ctx context.Context, a iam.Actor, x Artifact) error {
 	file, err := s.Blobs.Read(ctx, x.ref(), 0)
 	if err != nil {
 		return err

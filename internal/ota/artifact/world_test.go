@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -26,7 +28,7 @@ type world struct {
 	*Service
 	t             *testing.T
 	dir           string // of the files
-	admin         registry.Actor
+	admin         iam.Actor
 	org           auth.OrgID
 	now, restored time.Time
 }
@@ -34,7 +36,7 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	w := &world{t: t, dir: dir + "/artifacts", now: time.Now(), admin: registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
+	w := &world{t: t, dir: dir + "/artifacts", now: time.Now(), admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
 	w.must(err)
@@ -58,7 +60,7 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) newOrg() auth.OrgID {
 	w.t.Helper()
-	o, err := w.Registry.CreateOrg(w.t.Context(), w.admin, registry.Org{Name: "Test", Profile: registry.ProfileIoT2})
+	o, err := w.Registry.Orgs.CreateOrg(w.t.Context(), w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
 	w.must(err)
 	return o.ID
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -55,7 +55,7 @@ func (s *Service) SetAutoConfirm(ctx context.Context, device auth.Principal, c *
 			if err != nil {
 				return err
 			}
-			return registry.Actor{Principal: device}.Record(ctx, tx, device.Org, "rollout.auto_confirm", device.ID, map[string]any{"active": c != nil})
+			return iam.Actor{Principal: device}.Record(ctx, tx, device.Org, "rollout.auto_confirm", device.ID, map[string]any{"active": c != nil})
 		}, nil
 	})
 }

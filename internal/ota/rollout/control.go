@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -36,7 +36,7 @@ var orders = map[string]struct {
 func (r Rollout) Allows(order string) bool { return slices.Contains(orders[order].from, r.State) }
 
 // Control carries out an order.
-func (s *Service) Control(ctx context.Context, a registry.Actor, org auth.OrgID, id string, c Control) (r Rollout, err error) {
+func (s *Service) Control(ctx context.Context, a iam.Actor, org auth.OrgID, id string, c Control) (r Rollout, err error) {
 	if err := s.may(ctx, a, org, rbac.DeviceManage); err != nil {
 		return r, err
 	}
@@ -126,7 +126,7 @@ func (s *Service) reopen(ctx context.Context, tx *store.Tx, r Rollout) error {
 }
 
 // enter moves a rollout and its devices to a state, and records and announces that.
-func (s *Service) enter(ctx context.Context, tx *store.Tx, a registry.Actor, r *Rollout, state, reason string) (err error) {
+func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, r *Rollout, state, reason string) (err error) {
 	if r.State, r.Reason, r.Changed = state, reason, s.Now().UTC(); state != Running {
 		tx.Raise(store.Urgent) // a full disk must not keep bad firmware flowing
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -78,7 +78,7 @@ func devicesNamed(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id str
 	var found []auth.Principal
 	for _, r := range rows {
 		p := auth.Principal{Org: org, Kind: auth.Device, ID: r.name}
-		if r.class == registry.ClassGateway {
+		if r.class == records.ClassGateway {
 			p.Kind = auth.Gateway
 		}
 		found = append(found, p)

@@ -23,6 +23,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -46,7 +47,7 @@ const (
 
 const outage errs.Outage = "rollouts cannot answer now; try again"
 
-var self = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "rollout"}}
+var self = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "rollout"}}
 
 // A Config is what a Service works with.
 type Config struct {
@@ -172,8 +173,8 @@ func (r Rollout) waitsFor(now time.Time) string {
 	return "devices to connect or to ask for updates"
 }
 
-func (s *Service) may(ctx context.Context, a registry.Actor, org auth.OrgID, p rbac.Permission) error {
-	_, reach, err := s.Registry.Reach(ctx, a, org, p)
+func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
+	_, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
 	return cmp.Or(err, reach.All())
 }
 
@@ -186,7 +187,7 @@ func (s *Service) update(ctx context.Context, org auth.OrgID, fn func(*store.Tx)
 }
 
 // List returns the open rollouts and then the others, each newest first.
-func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, limit int) (all []Rollout, err error) {
+func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, limit int) (all []Rollout, err error) {
 	if err := s.may(ctx, a, org, rbac.DeviceRead); err != nil {
 		return nil, err
 	}
@@ -201,7 +202,7 @@ func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, li
 }
 
 // Get returns one rollout.
-func (s *Service) Get(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (r Rollout, err error) {
+func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (r Rollout, err error) {
 	if err := s.may(ctx, a, org, rbac.DeviceRead); err != nil {
 		return r, err
 	}

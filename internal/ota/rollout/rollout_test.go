@@ -8,8 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
@@ -192,10 +193,10 @@ var scenarios = map[string]func(*world){
 			_, err := w.Start(ctx, w.admin, w.org, p)
 			w.refused(err, want)
 		}
-		key := func(role string) registry.Actor {
-			app, _, err := w.Registry.CreateApplication(ctx, w.admin, registry.Application{Org: w.org, Name: role, Role: role})
+		key := func(role string) iam.Actor {
+			app, _, err := w.Registry.Applications.CreateApplication(ctx, w.admin, records.Application{Org: w.org, Name: role, Role: role})
 			w.must(err)
-			return registry.Actor{Principal: auth.Principal{Org: w.org, Kind: auth.Application, ID: app.Key}}
+			return iam.Actor{Principal: auth.Principal{Org: w.org, Kind: auth.Application, ID: app.Key}}
 		}
 		_, err := w.Start(ctx, key(rbac.Reader), w.org, Plan{Artifact: "fw", All: true})
 		w.refused(err, "device:manage")

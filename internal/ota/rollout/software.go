@@ -8,7 +8,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -23,8 +24,8 @@ type Software struct {
 func (x *Software) fields() []any { return []any{&x.Name, &x.Version, store.Time(&x.Since)} }
 
 // SoftwareOf returns what a device runs, to anybody who may see that device.
-func (s *Service) SoftwareOf(ctx context.Context, a registry.Actor, org auth.OrgID, typ, id string) ([]Software, error) {
-	_, err := s.Registry.Device(ctx, a, org, typ, id)
+func (s *Service) SoftwareOf(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) ([]Software, error) {
+	_, err := s.Registry.Devices.Device(ctx, a, org, typ, id)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +74,7 @@ func (s *Service) Runs(ctx context.Context, device auth.Principal, name, version
 			return nil, nil
 		}
 		return func() error {
-			return s.saveSoftware(ctx, tx, device.Org, registry.DeviceName{Type: typ, ID: id}, named)
+			return s.saveSoftware(ctx, tx, device.Org, records.DeviceName{Type: typ, ID: id}, named)
 		}, nil
 	})
 }
@@ -105,7 +106,7 @@ func installedAction(ctx context.Context, tx *store.Tx, device auth.Principal) (
 }
 
 // saveSoftware stores what a device runs.
-func (s *Service) saveSoftware(ctx context.Context, tx *store.Tx, org auth.OrgID, d registry.DeviceName, x Software) error {
+func (s *Service) saveSoftware(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName, x Software) error {
 	err := s.updateFirmwareVersion(ctx, tx, org, d, x)
 	if err != nil {
 		return err
@@ -118,14 +119,14 @@ func (s *Service) saveSoftware(ctx context.Context, tx *store.Tx, org auth.OrgID
 
 // updateFirmwareVersion keeps the firmware version in a device's description up to date,
 // if that is evidently a version of this artifact. A managed device sets it itself.
-func (s *Service) updateFirmwareVersion(ctx context.Context, tx *store.Tx, org auth.OrgID, d registry.DeviceName, x Software) error {
+func (s *Service) updateFirmwareVersion(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName, x Software) error {
 	const unmanaged = `SELECT info FROM device d WHERE org = $1 AND type = $2 AND id = $3 AND info <> ''
 		AND NOT EXISTS (SELECT 1 FROM managed_device m WHERE m.org = d.org AND m.type = d.type AND m.device = d.id)`
 	texts, err := store.Column[[]byte](ctx, tx, unmanaged, org, d.Type, d.ID)
 	if err != nil || len(texts) == 0 {
 		return err
 	}
-	var info registry.DeviceInfo
+	var info records.DeviceInfo
 	err = json.Unmarshal(texts[0], &info)
 	if err != nil || info.FirmwareVersion == "" {
 		return err
@@ -136,9 +137,9 @@ func (s *Service) updateFirmwareVersion(ctx context.Context, tx *store.Tx, org a
 	if err != nil || len(found) == 0 || isAgent(x.Name) {
 		return err
 	}
-	change, err := json.Marshal(registry.DeviceInfo{FirmwareVersion: x.Version})
+	change, err := json.Marshal(records.DeviceInfo{FirmwareVersion: x.Version})
 	if err != nil {
 		return err
 	}
-	return s.Registry.Describe(ctx, tx, org, d.Type, d.ID, registry.DetailsChange{Info: change})
+	return s.Registry.Devices.Describe(ctx, tx, org, d.Type, d.ID, records.DetailsChange{Info: change})
 }

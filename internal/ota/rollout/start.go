@@ -11,8 +11,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -27,7 +27,7 @@ const (
 
 // Start begins a rollout to the enabled devices that the plan chooses now. It takes them
 // over from earlier rollouts of the same artifact name.
-func (s *Service) Start(ctx context.Context, a registry.Actor, org auth.OrgID, p Plan) (r Rollout, err error) {
+func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, p Plan) (r Rollout, err error) {
 	if err := s.may(ctx, a, org, rbac.DeviceManage); err != nil {
 		return r, err
 	}

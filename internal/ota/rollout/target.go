@@ -9,8 +9,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -80,7 +81,7 @@ func (s *Service) save(ctx context.Context, tx *store.Tx, r Rollout, old, t Targ
 		return err
 	}
 	if t.Runs != old.Runs {
-		err = s.saveSoftware(ctx, tx, r.org, registry.DeviceName{Type: t.Type, ID: t.Device}, Software{Name: r.name, Version: t.Runs})
+		err = s.saveSoftware(ctx, tx, r.org, records.DeviceName{Type: t.Type, ID: t.Device}, Software{Name: r.name, Version: t.Runs})
 		if err != nil {
 			return err
 		}
@@ -113,7 +114,7 @@ func record(ctx context.Context, tx *store.Tx, r Rollout, old, t Target) error {
 }
 
 // Targets returns a page of a rollout's devices: all, those in one state, or Problems.
-func (s *Service) Targets(ctx context.Context, a registry.Actor, org auth.OrgID, id, state string, p registry.Page) (all []Target, next string, err error) {
+func (s *Service) Targets(ctx context.Context, a iam.Actor, org auth.OrgID, id, state string, p iam.Page) (all []Target, next string, err error) {
 	if err := s.may(ctx, a, org, rbac.DeviceRead); err != nil {
 		return nil, "", err
 	}

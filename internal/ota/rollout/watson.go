@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -115,7 +115,7 @@ type change struct{ from, to Target }
 func (s *Service) tellAll(ctx context.Context, tx *store.Tx, r Rollout, all []managed) (err error) {
 	batches := map[batch][]change{}
 	for _, m := range all {
-		var info registry.DeviceInfo
+		var info records.DeviceInfo
 		if m.Previous == "" { // otherwise we know better: few devices refresh it
 			_ = json.Unmarshal(m.info, &info) // it may be empty
 		}
@@ -162,7 +162,7 @@ func (s *Service) request(ctx context.Context, tx *store.Tx, r Rollout, b batch,
 	n := mgmt.NewRequest{Action: b.action, Timeout: r.terms.timeout, Parameters: []mgmt.Parameter{{Name: "name", Value: x.Name}, {Name: "version", Value: x.Version},
 		{Name: "verifier", Value: x.SHA256}, {Name: "uri", Value: s.URL() + FilePath(x) + mgmt.GrantQuery}}}
 	for _, c := range changes {
-		n.Devices = append(n.Devices, registry.DeviceName{Type: c.to.Type, ID: c.to.Device})
+		n.Devices = append(n.Devices, records.DeviceName{Type: c.to.Type, ID: c.to.Device})
 	}
 	request, err := s.Manage.InitiateIn(ctx, tx, self, r.org, n)
 	for i := 0; i < len(changes) && err == nil; i++ {

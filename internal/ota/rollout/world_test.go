@@ -11,6 +11,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -31,7 +33,7 @@ type world struct {
 	*Service
 	t         testing.TB
 	artifacts *artifact.Service
-	admin     registry.Actor
+	admin     iam.Actor
 	org       auth.OrgID
 	now       time.Time
 	name, id  string // of the artifact and the rollout in question
@@ -52,7 +54,7 @@ func (w *world) refused(err error, want string) {
 }
 
 func newWorld(t testing.TB) *world {
-	w := &world{t: t, name: "fw", now: time.Now().Truncate(24 * time.Hour), admin: registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
+	w := &world{t: t, name: "fw", now: time.Now().Truncate(24 * time.Hour), admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
 	ctx, dir, log, now := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler), func() time.Time { return w.now }
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
@@ -83,13 +85,13 @@ func (w *world) exec(q string, args ...any) {
 func (w *world) fleet(n int) {
 	ctx := w.t.Context()
 	if w.org != "" {
-		w.must(w.Registry.DeleteOrg(ctx, w.admin, w.org))
+		w.must(w.Registry.Orgs.DeleteOrg(ctx, w.admin, w.org))
 	}
-	o, err := w.Registry.CreateOrg(ctx, w.admin, registry.Org{Name: "Test", Profile: registry.ProfileIoT2})
+	o, err := w.Registry.Orgs.CreateOrg(ctx, w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
 	w.must(err)
 	w.org, w.now = o.ID, w.now.Truncate(24*time.Hour).Add(24*time.Hour)
 	w.restart()
-	_, err = w.Registry.CreateDeviceType(ctx, w.admin, registry.DeviceType{Org: o.ID, ID: "pump"})
+	_, err = w.Registry.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: o.ID, ID: "pump"})
 	w.must(err)
 	w.exec(`WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < $2)
 		INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) SELECT $1, 'pump', CAST(i AS TEXT), CAST(i AS TEXT), 'Device', $3, 1, 1 FROM n`, w.org, n, []byte{0})
@@ -176,7 +178,7 @@ func (w *world) restart() {
 }
 
 func (w *world) targets() []Target {
-	all, _, err := w.Targets(w.t.Context(), w.admin, w.org, w.id, "", registry.Page{Limit: 100})
+	all, _, err := w.Targets(w.t.Context(), w.admin, w.org, w.id, "", iam.Page{Limit: 100})
 	w.must(err)
 	return all
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
@@ -35,7 +35,7 @@ func alarmRuleOf(r alarm.Rule) AlarmRule {
 		Hysteresis: r.Hysteresis, Severity: string(r.Severity), Condition: r.Condition(), Warning: r.Warning}
 }
 
-func (s *server) listAlarmRules(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[AlarmRule]], error) {
+func (s *server) listAlarmRules(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[AlarmRule]], error) {
 	all, err := s.alarms.Rules(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func (s *server) listAlarmRules(ctx context.Context, actor registry.Actor, in *I
 	return newList(all, "", alarmRuleOf), nil
 }
 
-func (s *server) createAlarmRule(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createAlarmRule(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body AlarmRule
 }) (*body[AlarmRule], error) {
@@ -130,7 +130,7 @@ type InAlarmRule struct {
 	Name string `path:"name" maxLength:"80"`
 }
 
-func (s *server) updateAlarmRule(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateAlarmRule(ctx context.Context, actor iam.Actor, in *struct {
 	InAlarmRule
 	Body AlarmRuleChange
 }) (*body[AlarmRule], error) {
@@ -141,12 +141,12 @@ func (s *server) updateAlarmRule(ctx context.Context, actor registry.Actor, in *
 	return &body[AlarmRule]{Body: alarmRuleOf(r)}, nil
 }
 
-func (s *server) deleteAlarmRule(ctx context.Context, actor registry.Actor, in *InAlarmRule) error {
+func (s *server) deleteAlarmRule(ctx context.Context, actor iam.Actor, in *InAlarmRule) error {
 	return s.alarms.Delete(ctx, actor, in.org(), in.Name)
 }
 
 // listAlarms has the parameters of InPage, but for the higher limit that it was released with.
-func (s *server) listAlarms(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listAlarms(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	All    bool   `query:"all" doc:"Cleared alarms too."`
 	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"The maximum number of results."`
@@ -157,7 +157,7 @@ func (s *server) listAlarms(ctx context.Context, actor registry.Actor, in *struc
 	if in.Device != "" {
 		f.Sources = []string{in.Device}
 	}
-	all, next, err := s.alarms.List(ctx, actor, in.org(), f, registry.Page{Limit: in.Limit, After: in.After})
+	all, next, err := s.alarms.List(ctx, actor, in.org(), f, iam.Page{Limit: in.Limit, After: in.After})
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +170,7 @@ type InAlarm struct {
 	ID string `path:"id" maxLength:"100"`
 }
 
-func (s *server) getAlarm(ctx context.Context, actor registry.Actor, in *InAlarm) (*body[alarm.Alarm], error) {
+func (s *server) getAlarm(ctx context.Context, actor iam.Actor, in *InAlarm) (*body[alarm.Alarm], error) {
 	a, err := s.alarms.Get(ctx, actor, in.org(), in.ID)
 	return &body[alarm.Alarm]{Body: a}, err
 }
@@ -180,7 +180,7 @@ type AlarmComment struct {
 	Comment string `json:"comment,omitempty" maxLength:"500"`
 }
 
-func (s *server) acknowledgeAlarm(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) acknowledgeAlarm(ctx context.Context, actor iam.Actor, in *struct {
 	InAlarm
 	Body AlarmComment
 }) (*body[alarm.Alarm], error) {

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
@@ -24,7 +24,7 @@ func choiceOf(c alert.Choice) OrgAlertChoice {
 	return OrgAlertChoice{string(c.Org), AlertChoice{string(c.Severity), c.Often}, c.Warning}
 }
 
-func (s *server) listAlertChoices(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[OrgAlertChoice]], error) {
+func (s *server) listAlertChoices(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[OrgAlertChoice]], error) {
 	all, err := s.alerts.Choices(ctx, actor)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (s *server) listAlertChoices(ctx context.Context, actor registry.Actor, _ *
 	return newList(all, "", choiceOf), nil
 }
 
-func (s *server) putAlertChoice(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putAlertChoice(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body AlertChoice
 }) (*body[OrgAlertChoice], error) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
@@ -43,7 +43,7 @@ func next[T any](all []T, limit int, id func(T) string) string {
 	return id(all[len(all)-1])
 }
 
-func (s *server) listAlerts(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listAlerts(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 	State string `query:"state" enum:"open,acknowledged,resolved" doc:"Only alerts in this state."`
@@ -55,7 +55,7 @@ func (s *server) listAlerts(ctx context.Context, actor registry.Actor, in *struc
 	return newList(all, next(all, in.Limit, func(a alert.Alert) string { return a.ID }), alertOf), nil
 }
 
-func (s *server) updateAlert(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateAlert(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 	Body struct {
@@ -80,7 +80,7 @@ func alertEmailsOf(l alert.EmailList) *body[AlertEmails] {
 	return &body[AlertEmails]{Body: AlertEmails{Emails: append([]string{}, l.Addresses...), Withheld: l.Withheld.String()}}
 }
 
-func (s *server) getAlertEmails(ctx context.Context, actor registry.Actor, in *InOrg) (*body[AlertEmails], error) {
+func (s *server) getAlertEmails(ctx context.Context, actor iam.Actor, in *InOrg) (*body[AlertEmails], error) {
 	list, err := s.alerts.Emails(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func (s *server) getAlertEmails(ctx context.Context, actor registry.Actor, in *I
 	return alertEmailsOf(list), nil
 }
 
-func (s *server) putAlertEmails(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putAlertEmails(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body AlertEmails
 }) (*body[AlertEmails], error) {
@@ -120,7 +120,7 @@ func webhookOf(h alert.Webhook) Webhook {
 		Withheld: h.Withheld.String(), Created: utc(h.Created), Format: h.Format, SkipCleared: h.SkipCleared}
 }
 
-func (s *server) listWebhooks(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Webhook]], error) {
+func (s *server) listWebhooks(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Webhook]], error) {
 	all, err := s.alerts.AllWebhooks(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
@@ -128,7 +128,7 @@ func (s *server) listWebhooks(ctx context.Context, actor registry.Actor, in *InO
 	return newList(all, "", webhookOf), nil
 }
 
-func (s *server) createWebhook(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createWebhook(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body struct {
 		Name string `json:"name" minLength:"1" maxLength:"100"`
@@ -151,7 +151,7 @@ func (s *server) createWebhook(ctx context.Context, actor registry.Actor, in *st
 	return &body[Webhook]{Body: x}, nil
 }
 
-func (s *server) updateWebhook(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateWebhook(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 	Body struct {
@@ -172,7 +172,7 @@ func (s *server) updateWebhook(ctx context.Context, actor registry.Actor, in *st
 	return &body[Webhook]{Body: webhookOf(h)}, nil
 }
 
-func (s *server) deleteWebhook(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) deleteWebhook(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) error {
@@ -199,7 +199,7 @@ func deliveryOf(d alert.Delivery) Delivery {
 	return x
 }
 
-func (s *server) listDeliveries(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listDeliveries(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 	InPage
@@ -234,7 +234,7 @@ type Attempt struct {
 	Error  string    `json:"error,omitempty"`
 }
 
-func (s *server) getDelivery(ctx context.Context, actor registry.Actor, in *InDelivery) (*body[Sent], error) {
+func (s *server) getDelivery(ctx context.Context, actor iam.Actor, in *InDelivery) (*body[Sent], error) {
 	d, err := s.alerts.OneDelivery(ctx, actor, in.org(), in.ID, in.Delivery)
 	if err != nil {
 		return nil, err
@@ -246,7 +246,7 @@ func (s *server) getDelivery(ctx context.Context, actor registry.Actor, in *InDe
 	return &body[Sent]{Body: x}, nil
 }
 
-func (s *server) resendDelivery(ctx context.Context, actor registry.Actor, in *InDelivery) (*body[Delivery], error) {
+func (s *server) resendDelivery(ctx context.Context, actor iam.Actor, in *InDelivery) (*body[Delivery], error) {
 	d, err := s.alerts.Resend(ctx, actor, in.org(), in.ID, in.Delivery)
 	if err != nil {
 		return nil, err
@@ -254,7 +254,7 @@ func (s *server) resendDelivery(ctx context.Context, actor registry.Actor, in *I
 	return &body[Delivery]{Body: deliveryOf(d)}, nil
 }
 
-func (s *server) testWebhook(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) testWebhook(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) (*body[Delivery], error) {
@@ -270,7 +270,7 @@ type WebhookSecret struct {
 	Secret string `json:"secret" doc:"Shown once."`
 }
 
-func (s *server) rotateWebhookSecret(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) rotateWebhookSecret(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) (*body[WebhookSecret], error) {

@@ -5,7 +5,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -27,12 +28,12 @@ type AppRights struct {
 	Groups      []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups. Not in lists."`
 }
 
-func (r AppRights) of(a registry.Application) registry.Application {
+func (r AppRights) of(a records.Application) records.Application {
 	a.Role, a.Permissions, a.Limited, a.Groups = r.Role, r.Permissions, r.Limited, r.Groups
 	return a
 }
 
-func app(a registry.Application) App {
+func app(a records.Application) App {
 	x := App{Key: a.Key, Name: a.Name, Disabled: a.Disabled, Created: utc(a.Created),
 		AppRights: AppRights{Role: a.Role, Permissions: a.Permissions, Limited: a.Limited, Groups: a.Groups}}
 	if a.Maker.Kind != auth.System {
@@ -52,11 +53,11 @@ type InApp struct {
 	Key string `path:"key" minLength:"1" maxLength:"64" doc:"The API key."`
 }
 
-func (s *server) listApps(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listApps(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 }) (*body[list[App]], error) {
-	apps, next, err := s.registry.Applications(ctx, actor, in.org(), in.page())
+	apps, next, err := s.registry.Applications.Applications(ctx, actor, in.org(), in.page())
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +76,8 @@ type NewApp struct {
 	Expires *time.Time `json:"expires,omitempty" doc:"When its token expires; absent: never."`
 }
 
-func (x NewApp) of(org auth.OrgID) registry.Application {
-	a := registry.Application{Org: org, Name: x.Name, Role: x.Role, Permissions: x.Permissions, Limited: x.Limited, Groups: x.Groups}
+func (x NewApp) of(org auth.OrgID) records.Application {
+	a := records.Application{Org: org, Name: x.Name, Role: x.Role, Permissions: x.Permissions, Limited: x.Limited, Groups: x.Groups}
 	if x.Service != "" {
 		a.Maker = auth.Principal{Org: org, Kind: auth.Service, ID: x.Service}
 	}
@@ -86,11 +87,11 @@ func (x NewApp) of(org auth.OrgID) registry.Application {
 	return a
 }
 
-func (s *server) createApp(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createApp(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewApp
 }) (*created[AppWithToken], error) {
-	a, token, err := s.registry.CreateApplication(ctx, actor, in.Body.of(in.org()))
+	a, token, err := s.registry.Applications.CreateApplication(ctx, actor, in.Body.of(in.org()))
 	if err != nil {
 		return nil, err
 	}
@@ -100,8 +101,8 @@ func (s *server) createApp(ctx context.Context, actor registry.Actor, in *struct
 	}, nil
 }
 
-func (s *server) getApp(ctx context.Context, actor registry.Actor, in *InApp) (*body[App], error) {
-	a, err := s.registry.Application(ctx, actor, in.org(), in.Key)
+func (s *server) getApp(ctx context.Context, actor iam.Actor, in *InApp) (*body[App], error) {
+	a, err := s.registry.Applications.Application(ctx, actor, in.org(), in.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -114,18 +115,18 @@ type AppChange struct {
 	Rights   *AppRights `json:"rights,omitempty" doc:"Replaces its rights. The caller becomes its owner."`
 }
 
-func (s *server) updateApp(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateApp(ctx context.Context, actor iam.Actor, in *struct {
 	InApp
 	Body AppChange
 }) (*body[App], error) {
 	err := s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
 		if in.Body.Rights != nil {
-			if err := s.registry.SetApplicationRights(ctx, actor, in.Body.Rights.of(registry.Application{Org: in.org(), Key: in.Key})); err != nil {
+			if err := s.registry.Applications.SetApplicationRights(ctx, actor, in.Body.Rights.of(records.Application{Org: in.org(), Key: in.Key})); err != nil {
 				return err
 			}
 		}
 		if in.Body.Disabled != nil {
-			if err := s.registry.SetApplicationDisabled(ctx, actor, in.org(), in.Key, *in.Body.Disabled); err != nil {
+			if err := s.registry.Applications.SetApplicationDisabled(ctx, actor, in.org(), in.Key, *in.Body.Disabled); err != nil {
 				return err
 			}
 		}
@@ -137,15 +138,15 @@ func (s *server) updateApp(ctx context.Context, actor registry.Actor, in *struct
 	return s.getApp(ctx, actor, &in.InApp)
 }
 
-func (s *server) deleteApp(ctx context.Context, actor registry.Actor, in *InApp) error {
-	return s.registry.DeleteApplication(ctx, actor, in.org(), in.Key)
+func (s *server) deleteApp(ctx context.Context, actor iam.Actor, in *InApp) error {
+	return s.registry.Applications.DeleteApplication(ctx, actor, in.org(), in.Key)
 }
 
-func (s *server) rotateAppToken(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) rotateAppToken(ctx context.Context, actor iam.Actor, in *struct {
 	InApp
 	Body *Rotation
 }) (*body[Token], error) {
-	token, err := s.registry.RotateToken(ctx, actor, in.who(), in.Body.of())
+	token, err := s.registry.Credentials.RotateToken(ctx, actor, in.who(), in.Body.of())
 	if err != nil {
 		return nil, err
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 )
@@ -26,7 +26,7 @@ const (
 // ArtifactUpload is a push that can be resumed.
 type ArtifactUpload artifact.Upload
 
-func (s *server) startArtifactUpload(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) startArtifactUpload(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body artifact.UploadFile
 }) (*body[ArtifactUpload], error) {
@@ -34,12 +34,12 @@ func (s *server) startArtifactUpload(ctx context.Context, actor registry.Actor, 
 	return &body[ArtifactUpload]{ArtifactUpload(u)}, err
 }
 
-func (s *server) listArtifactUploads(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[ArtifactUpload]], error) {
+func (s *server) listArtifactUploads(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[ArtifactUpload]], error) {
 	all, err := s.artifacts.Uploads(ctx, actor, in.org())
 	return newList(all, "", func(u artifact.Upload) ArtifactUpload { return ArtifactUpload(u) }), err
 }
 
-func (s *server) cancelArtifactUpload(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) cancelArtifactUpload(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) error {

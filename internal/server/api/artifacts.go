@@ -9,8 +9,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
@@ -30,7 +30,7 @@ func pageWith[T any](items []T, next string) *body[list[T]] {
 	return newList(items, next, func(x T) T { return x })
 }
 
-func (s *server) listArtifacts(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listArtifacts(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Name string `query:"name" doc:"Only the versions of this name."`
 }) (*body[list[artifact.Artifact]], error) {
@@ -38,12 +38,12 @@ func (s *server) listArtifacts(ctx context.Context, actor registry.Actor, in *st
 	return pageWith(all, ""), err
 }
 
-func (s *server) getArtifact(ctx context.Context, actor registry.Actor, in *InArtifact) (*body[artifact.Artifact], error) {
+func (s *server) getArtifact(ctx context.Context, actor iam.Actor, in *InArtifact) (*body[artifact.Artifact], error) {
 	x, err := s.artifacts.Get(ctx, actor, in.org(), in.Name, in.Version)
 	return &body[artifact.Artifact]{x}, err
 }
 
-func (s *server) deleteArtifact(ctx context.Context, actor registry.Actor, in *InArtifact) error {
+func (s *server) deleteArtifact(ctx context.Context, actor iam.Actor, in *InArtifact) error {
 	return s.artifacts.Delete(ctx, actor, in.org(), in.Name, in.Version)
 }
 
@@ -52,7 +52,7 @@ type Quarantine struct {
 	Reason string `json:"reason,omitempty" doc:"Shown to clients that request the file."`
 }
 
-func (s *server) quarantineArtifact(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) quarantineArtifact(ctx context.Context, actor iam.Actor, in *struct {
 	InArtifact
 	Body Quarantine
 }) (*body[artifact.Artifact], error) {
@@ -60,7 +60,7 @@ func (s *server) quarantineArtifact(ctx context.Context, actor registry.Actor, i
 	return &body[artifact.Artifact]{x}, err
 }
 
-func (s *server) releaseArtifact(ctx context.Context, actor registry.Actor, in *InArtifact) (*body[artifact.Artifact], error) {
+func (s *server) releaseArtifact(ctx context.Context, actor iam.Actor, in *InArtifact) (*body[artifact.Artifact], error) {
 	x, err := s.artifacts.Release(ctx, actor, in.org(), in.Name, in.Version)
 	return &body[artifact.Artifact]{x}, err
 }
@@ -95,7 +95,7 @@ func (s *server) pushArtifact(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-func (s *server) downloadArtifact(_ context.Context, actor registry.Actor, in *InArtifact) (*huma.StreamResponse, error) {
+func (s *server) downloadArtifact(_ context.Context, actor iam.Actor, in *InArtifact) (*huma.StreamResponse, error) {
 	return &huma.StreamResponse{Body: func(c huma.Context) {
 		r, w := humago.Unwrap(c)
 		q := artifact.Request{Org: in.org(), Name: in.Name, Version: in.Version, Who: actor.Principal, Check: s.stillMay(r, in.org(), rbac.ArtifactRead)}
@@ -106,7 +106,7 @@ func (s *server) downloadArtifact(_ context.Context, actor registry.Actor, in *I
 	}}, nil
 }
 
-func (s *server) listDownloads(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listDownloads(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 	Name    string `query:"name" doc:"Only of this artifact."`
@@ -116,19 +116,19 @@ func (s *server) listDownloads(ctx context.Context, actor registry.Actor, in *st
 	return pageWith(all, next), err
 }
 
-func (s *server) listArtifactRetention(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[artifact.RetentionRule]], error) {
+func (s *server) listArtifactRetention(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[artifact.RetentionRule]], error) {
 	all, err := s.artifacts.Retention(ctx, actor, in.org())
 	return pageWith(all, ""), err
 }
 
-func (s *server) setArtifactRetention(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) setArtifactRetention(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body artifact.RetentionRule
 }) error {
 	return s.artifacts.SetRetention(ctx, actor, in.org(), in.Body)
 }
 
-func (s *server) listDownloadTokens(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[artifact.DownloadToken]], error) {
+func (s *server) listDownloadTokens(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[artifact.DownloadToken]], error) {
 	all, err := s.artifacts.Tokens(ctx, actor, in.org())
 	return pageWith(all, ""), err
 }
@@ -139,7 +139,7 @@ type NewDownloadToken struct {
 	Token string `json:"token" doc:"Shown only this once."`
 }
 
-func (s *server) createDownloadToken(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createDownloadToken(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body artifact.TokenTerms
 }) (*body[NewDownloadToken], error) {
@@ -147,7 +147,7 @@ func (s *server) createDownloadToken(ctx context.Context, actor registry.Actor, 
 	return &body[NewDownloadToken]{NewDownloadToken{t, token.Reveal()}}, err
 }
 
-func (s *server) deleteDownloadToken(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) deleteDownloadToken(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) error {
@@ -157,7 +157,7 @@ func (s *server) deleteDownloadToken(ctx context.Context, actor registry.Actor, 
 // ArtifactProof is the TUF metadata of an organisation.
 type ArtifactProof tuf.Proof
 
-func (s *server) getArtifactProof(ctx context.Context, actor registry.Actor, in *InOrg) (*body[ArtifactProof], error) {
+func (s *server) getArtifactProof(ctx context.Context, actor iam.Actor, in *InOrg) (*body[ArtifactProof], error) {
 	p, err := s.artifacts.Proof(ctx, actor, in.org())
 	return &body[ArtifactProof]{ArtifactProof(p)}, err
 }
@@ -167,7 +167,7 @@ type ArtifactKey struct {
 	Public []byte `json:"public" doc:"Ed25519."`
 }
 
-func (s *server) createArtifactKey(ctx context.Context, actor registry.Actor, in *InOrg) (*body[ArtifactKey], error) {
+func (s *server) createArtifactKey(ctx context.Context, actor iam.Actor, in *InOrg) (*body[ArtifactKey], error) {
 	key, err := s.artifacts.NewKey(ctx, actor, in.org())
 	return &body[ArtifactKey]{ArtifactKey{key}}, err
 }
@@ -177,7 +177,7 @@ type ArtifactRoot struct {
 	Root string `json:"root" maxLength:"16000"`
 }
 
-func (s *server) addArtifactRoot(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) addArtifactRoot(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body ArtifactRoot
 }) error {
@@ -189,18 +189,18 @@ type ArtifactRootChain struct {
 	Roots []string `json:"roots" maxItems:"100" doc:"In the order of their versions. The last names the online key."`
 }
 
-func (s *server) addArtifactRootChain(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) addArtifactRootChain(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body ArtifactRootChain
 }) error {
 	return s.artifacts.AddRoots(ctx, actor, in.org(), in.Body.Roots...)
 }
 
-func (s *server) getArtifactRootStatus(ctx context.Context, actor registry.Actor, in *InOrg) (*body[artifact.RootStatus], error) {
+func (s *server) getArtifactRootStatus(ctx context.Context, actor iam.Actor, in *InOrg) (*body[artifact.RootStatus], error) {
 	status, err := s.artifacts.RootStatus(ctx, actor, in.org())
 	return &body[artifact.RootStatus]{status}, err
 }
 
-func (s *server) deleteArtifactRoots(ctx context.Context, actor registry.Actor, in *InOrg) error {
+func (s *server) deleteArtifactRoots(ctx context.Context, actor iam.Actor, in *InOrg) error {
 	return s.artifacts.DeleteRoots(ctx, actor, in.org())
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
@@ -50,11 +50,11 @@ func (in InAudit) filter() audit.Filter {
 		From: in.From, Until: in.Until}
 }
 
-func (s *server) listAudit(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listAudit(ctx context.Context, actor iam.Actor, in *struct {
 	InPage
 	InAudit
 }) (*body[list[AuditEvent]], error) {
-	scope, err := s.registry.MayReadAudit(ctx, actor, auth.OrgID(in.Org))
+	scope, err := s.registry.Orgs.MayReadAudit(ctx, actor, auth.OrgID(in.Org))
 	if err != nil {
 		return nil, err
 	}
@@ -74,10 +74,10 @@ type AuditCheckpoint struct {
 	Unchanged bool       `json:"unchanged" doc:"That check found no changed or missing entry."`
 }
 
-func (s *server) checkpoint(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) checkpoint(ctx context.Context, actor iam.Actor, in *struct {
 	Org string `query:"org" pattern:"^[a-z0-9]{6}$" patternDescription:"an organisation id" doc:"The caller's organisation. The checkpoint is the same for all."`
 }) (*body[AuditCheckpoint], error) {
-	if _, err := s.registry.MayReadAudit(ctx, actor, auth.OrgID(in.Org)); err != nil {
+	if _, err := s.registry.Orgs.MayReadAudit(ctx, actor, auth.OrgID(in.Org)); err != nil {
 		return nil, err
 	}
 	c, err := s.audit.Checkpoint(ctx)
@@ -95,12 +95,12 @@ func (s *server) checkpoint(ctx context.Context, actor registry.Actor, in *struc
 // exportAudit streams the record, which may be long. What fails before the
 // first line is a problem document; what fails later cuts the answer, which the
 // verifier notices.
-func (s *server) exportAudit(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) exportAudit(ctx context.Context, actor iam.Actor, in *struct {
 	InAudit
 	Format string  `query:"format" enum:"jsonl,csv" default:"jsonl" doc:"JSON Lines, or CSV that is safe to open in a spreadsheet. Both can be verified."`
 	Sizes  []int64 `query:"checkpoint_size,explode" maxItems:"20" doc:"Prove that the export extends a saved checkpoint of this size. Only an export that leaves out records needs it."`
 }) (*huma.StreamResponse, error) {
-	scope, err := s.registry.MayReadAudit(ctx, actor, auth.OrgID(in.Org))
+	scope, err := s.registry.Orgs.MayReadAudit(ctx, actor, auth.OrgID(in.Org))
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // AuditRetention says for how long the texts of audit records are kept.
@@ -18,8 +18,8 @@ type AuditRetentionChange struct {
 	Days *int `json:"days" nullable:"true" required:"true" doc:"30 to 36500; 0: forever; null: the server's default. Older entries are permanently removed within an hour."`
 }
 
-func (s *server) auditRetention(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[AuditRetention], error) {
-	set, err := s.registry.AuditDays(ctx, actor)
+func (s *server) auditRetention(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[AuditRetention], error) {
+	set, err := s.registry.Orgs.AuditDays(ctx, actor)
 	if err != nil {
 		return nil, err
 	}
@@ -30,10 +30,10 @@ func (s *server) auditRetention(ctx context.Context, actor registry.Actor, _ *st
 	return &body[AuditRetention]{Body: out}, nil
 }
 
-func (s *server) updateAuditRetention(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateAuditRetention(ctx context.Context, actor iam.Actor, in *struct {
 	Body AuditRetentionChange
 }) (*body[AuditRetention], error) {
-	if err := s.registry.SetAuditDays(ctx, actor, in.Body.Days); err != nil {
+	if err := s.registry.Orgs.SetAuditDays(ctx, actor, in.Body.Days); err != nil {
 		return nil, err
 	}
 	return s.auditRetention(ctx, actor, nil)

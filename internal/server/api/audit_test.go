@@ -213,7 +213,7 @@ func TestRefusalsAreOnRecord(t *testing.T) {
 	f.ask(t, func(r *http.Request) { r.Header.Set("Authorization", "Bearer wrong") }, "GET", "/api/v1/me", nil).is(t, 401)
 	f.ask(t, f.manager(t), "PATCH", "/api/v1/audit/retention", map[string]any{"days": 30}).is(t, 403)
 	f.ask(t, standard, "GET", "/api/v1/orgs/"+org+"/devices/x/x", nil).is(t, 404) // this is no refusal
-	must(t, f.registry.RecordRefusals(t.Context(), true))
+	must(t, f.registry.Refusals.RecordRefusals(t.Context(), true))
 	counts := func(org string) map[string]int {
 		var l struct {
 			Items []struct {

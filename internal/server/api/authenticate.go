@@ -10,7 +10,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -18,12 +19,12 @@ type actorKey struct{}
 
 // actorOf returns who was authenticated; without that, an actor who has no
 // rights and only an address.
-func actorOf(ctx context.Context) registry.Actor {
-	if a, ok := ctx.Value(actorKey{}).(registry.Actor); ok {
+func actorOf(ctx context.Context) iam.Actor {
+	if a, ok := ctx.Value(actorKey{}).(iam.Actor); ok {
 		return a
 	}
 	r := requestOf(ctx)
-	return registry.Actor{Address: r.address, RequestID: r.id}
+	return iam.Actor{Address: r.address, RequestID: r.id}
 }
 
 // authenticate runs before an operation reads anything of the request.
@@ -33,7 +34,7 @@ func (s *server) authenticate(ctx huma.Context, next func(huma.Context)) {
 	org := auth.OrgID(r.PathValue("org"))
 	if err == nil {
 		if err = ownOrg(actor, org); err != nil {
-			s.noteRefusal(actor, actor.Principal.Org, registry.RefusedOrg)
+			s.noteRefusal(actor, actor.Principal.Org, refusals.RefusedOrg)
 		}
 	}
 	if err != nil {
@@ -59,23 +60,23 @@ type orgKey struct{}
 
 // noteDenied counts for the audit record that a caller may not do something.
 func (s *server) noteDenied(ctx context.Context, err error) {
-	if actor, ok := ctx.Value(actorKey{}).(registry.Actor); ok && errs.CodeOf(err) == errs.Denied {
+	if actor, ok := ctx.Value(actorKey{}).(iam.Actor); ok && errs.CodeOf(err) == errs.Denied {
 		org, _ := ctx.Value(orgKey{}).(auth.OrgID)
 		if org == "" {
 			org = actor.Principal.Org
 		}
-		s.noteRefusal(actor, org, registry.RefusedPermission)
+		s.noteRefusal(actor, org, refusals.RefusedPermission)
 	}
 }
 
-func (s *server) noteRefusal(a registry.Actor, org auth.OrgID, class registry.RefusalClass) {
-	s.registry.NoteRefusal(registry.NotedRefusal{Org: org, Class: class, Who: a.Principal.String(), Address: a.Address})
+func (s *server) noteRefusal(a iam.Actor, org auth.OrgID, class refusals.RefusalClass) {
+	s.registry.Refusals.NoteRefusal(refusals.NotedRefusal{Org: org, Class: class, Who: a.Principal.String(), Address: a.Address})
 }
 
 // ownOrg keeps an API key inside its organisation before anything is looked up:
 // another one looks to it as if it were not there. Of which ones a person is a
 // member, the registry knows.
-func ownOrg(a registry.Actor, org auth.OrgID) error {
+func ownOrg(a iam.Actor, org auth.OrgID) error {
 	if org != "" && a.Principal.Kind != auth.Person && a.Principal.Org != org {
 		return errs.E(errs.NotFound, "there is no such organisation")
 	}
@@ -84,24 +85,24 @@ func ownOrg(a registry.Actor, org auth.OrgID) error {
 
 // caller tells who makes the request. A certificate is not looked at: it
 // identifies devices, which have no business here but renewing it.
-func (s *server) caller(r *http.Request) (registry.Actor, error) {
+func (s *server) caller(r *http.Request) (iam.Actor, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), maxTime)
 	defer cancel()
 	r = r.WithContext(ctx)
 	header := r.Header.Values("Authorization")
 	if len(header) != 1 {
-		return registry.Actor{}, errs.E(errs.Unauthenticated, "an Authorization header is needed: Bearer with an access token, or Basic with an API key and its token")
+		return iam.Actor{}, errs.E(errs.Unauthenticated, "an Authorization header is needed: Bearer with an access token, or Basic with an API key and its token")
 	}
 	if key, token, ok := r.BasicAuth(); ok {
 		return s.application(r, key, secret.New(token))
 	}
 	token, ok := bearer(r)
 	if !ok {
-		return registry.Actor{}, errs.E(errs.Unauthenticated, "Authorization must be Bearer with an access token, or Basic with an API key and its token")
+		return iam.Actor{}, errs.E(errs.Unauthenticated, "Authorization must be Bearer with an access token, or Basic with an API key and its token")
 	}
-	actor, err := s.registry.Bearer(r.Context(), token, requestOf(r.Context()).address)
+	actor, err := s.registry.OAuth.Bearer(r.Context(), token, requestOf(r.Context()).address)
 	if err != nil {
-		return registry.Actor{}, err
+		return iam.Actor{}, err
 	}
 	actor.RequestID = requestID(r.Context())
 	return actor, nil
@@ -114,12 +115,12 @@ func bearer(r *http.Request) (token secret.String, ok bool) {
 }
 
 // application authenticates an API key.
-func (s *server) application(r *http.Request, key string, token secret.String) (registry.Actor, error) {
+func (s *server) application(r *http.Request, key string, token secret.String) (iam.Actor, error) {
 	req := requestOf(r.Context())
-	a, err := s.registry.ApplicationActor(r.Context(), key, token, req.address)
+	a, err := s.registry.Verifier.ApplicationActor(r.Context(), key, token, req.address)
 	switch errs.CodeOf(err) {
 	case errs.Unauthenticated, errs.NotFound, errs.Invalid:
-		return registry.Actor{}, errs.E(errs.Unauthenticated, "the API key or its token is wrong")
+		return iam.Actor{}, errs.E(errs.Unauthenticated, "the API key or its token is wrong")
 	}
 	a.RequestID = req.id
 	return a, err

@@ -8,7 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
@@ -30,7 +31,7 @@ type Authority struct {
 	Created     time.Time  `json:"created"`
 }
 
-func authority(x registry.ClientAuthority) Authority {
+func authority(x authorities.ClientAuthority) Authority {
 	out := Authority{ID: x.ID, Name: x.Name, Subject: x.Certificate.Subject.String(), KeyID: ca.KeyIDOf(x.Certificate),
 		Certificate: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: x.Certificate.Raw})), Expires: utc(x.Certificate.NotAfter),
 		Active: x.Active, Unchecked: x.Unchecked, Types: append([]string{}, x.Types...), Most: x.Most, Made: x.Made, Created: utc(x.Created)}
@@ -58,15 +59,15 @@ type InAuthority struct {
 	ID string `path:"id" minLength:"1" maxLength:"36" doc:"The authority's id."`
 }
 
-func (s *server) listAuthorities(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Authority]], error) {
-	all, err := s.registry.Authorities(ctx, actor, in.org())
+func (s *server) listAuthorities(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Authority]], error) {
+	all, err := s.registry.Authorities.Authorities(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	return newList(all, "", authority), nil
 }
 
-func (s *server) createAuthority(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createAuthority(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body struct {
 		Certificate string   `json:"certificate" minLength:"1" maxLength:"24000" doc:"The certificate of the authority that directly signs the devices: PEM, or DER in base64."`
@@ -81,7 +82,7 @@ func (s *server) createAuthority(ctx context.Context, actor registry.Actor, in *
 		return nil, err
 	}
 	b := in.Body
-	x, err := s.registry.CreateAuthority(ctx, actor, registry.ClientAuthority{Org: in.org(), Name: b.Name, Certificate: cert, Active: true,
+	x, err := s.registry.Authorities.CreateAuthority(ctx, actor, authorities.ClientAuthority{Org: in.org(), Name: b.Name, Certificate: cert, Active: true,
 		Unchecked: b.Unchecked, Types: b.Types, Most: b.Most})
 	if err != nil {
 		return nil, err
@@ -89,7 +90,7 @@ func (s *server) createAuthority(ctx context.Context, actor registry.Actor, in *
 	return &created[Authority]{Location: base + "/orgs/" + in.Org + "/authorities/" + url.PathEscape(x.ID), Body: authority(x)}, nil
 }
 
-func (s *server) proveAuthority(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) proveAuthority(ctx context.Context, actor iam.Actor, in *struct {
 	InAuthority
 	Body struct {
 		Certificate string `json:"certificate" minLength:"1" maxLength:"24000" doc:"Signed by the authority, with the code as its common name: PEM, or DER in base64."`
@@ -99,14 +100,14 @@ func (s *server) proveAuthority(ctx context.Context, actor registry.Actor, in *s
 	if err != nil {
 		return nil, err
 	}
-	x, err := s.registry.ProveAuthority(ctx, actor, in.org(), in.ID, proof)
+	x, err := s.registry.Authorities.ProveAuthority(ctx, actor, in.org(), in.ID, proof)
 	if err != nil {
 		return nil, err
 	}
 	return &body[Authority]{authority(x)}, nil
 }
 
-func (s *server) updateAuthority(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateAuthority(ctx context.Context, actor iam.Actor, in *struct {
 	InAuthority
 	Body struct {
 		Name      *string  `json:"name,omitempty" maxLength:"100"`
@@ -117,17 +118,17 @@ func (s *server) updateAuthority(ctx context.Context, actor registry.Actor, in *
 	}
 }) (*body[Authority], error) {
 	b := in.Body
-	c := registry.AuthorityChange{Name: b.Name, Active: b.Active, Unchecked: b.Unchecked, Most: b.Most}
+	c := authorities.AuthorityChange{Name: b.Name, Active: b.Active, Unchecked: b.Unchecked, Most: b.Most}
 	if b.Types != nil {
 		c.Types = &b.Types
 	}
-	x, err := s.registry.UpdateAuthority(ctx, actor, in.org(), in.ID, c)
+	x, err := s.registry.Authorities.UpdateAuthority(ctx, actor, in.org(), in.ID, c)
 	if err != nil {
 		return nil, err
 	}
 	return &body[Authority]{authority(x)}, nil
 }
 
-func (s *server) deleteAuthority(ctx context.Context, actor registry.Actor, in *InAuthority) error {
-	return s.registry.DeleteAuthority(ctx, actor, in.org(), in.ID)
+func (s *server) deleteAuthority(ctx context.Context, actor iam.Actor, in *InAuthority) error {
+	return s.registry.Authorities.DeleteAuthority(ctx, actor, in.org(), in.ID)
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
@@ -60,7 +60,7 @@ func backupJobOf(j backup.Job, err error) (*body[BackupJob], error) {
 	return &body[BackupJob]{Body: BackupJob{j.ID, j.Done, j.Error, strings.Join(j.Lost, "\n")}}, err
 }
 
-func (s *server) getBackups(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[Backups], error) {
+func (s *server) getBackups(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[Backups], error) {
 	status, err := s.backups.Status(ctx, actor)
 	out := Backups{status.Recipient, BackupRetention(status.Keep), []BackupPlace{}}
 	for _, p := range status.Places {
@@ -83,11 +83,11 @@ type BackupKey struct {
 	Replace   bool   `json:"replace,omitempty"`
 }
 
-func (s *server) setBackupKey(ctx context.Context, actor registry.Actor, in *struct{ Body BackupKey }) error {
+func (s *server) setBackupKey(ctx context.Context, actor iam.Actor, in *struct{ Body BackupKey }) error {
 	return s.backups.SetKey(ctx, actor, in.Body.Recipient, in.Body.Replace)
 }
 
-func (s *server) setBackupRetention(ctx context.Context, actor registry.Actor, in *struct{ Body BackupRetention }) error {
+func (s *server) setBackupRetention(ctx context.Context, actor iam.Actor, in *struct{ Body BackupRetention }) error {
 	return s.backups.SetRetention(ctx, actor, archive.Retention(in.Body))
 }
 
@@ -97,15 +97,15 @@ type NewBackup struct {
 	TakeOver bool          `json:"take_over,omitempty" doc:"Write where another copy of this server wrote."`
 }
 
-func (s *server) createBackup(ctx context.Context, actor registry.Actor, in *struct{ Body NewBackup }) (*body[BackupJob], error) {
+func (s *server) createBackup(ctx context.Context, actor iam.Actor, in *struct{ Body NewBackup }) (*body[BackupJob], error) {
 	return backupJobOf(s.backups.Create(ctx, actor, (*place.Access)(in.Body.To), in.Body.TakeOver))
 }
 
-func (s *server) verifyBackups(_ context.Context, actor registry.Actor, _ *struct{}) (*body[BackupJob], error) {
+func (s *server) verifyBackups(_ context.Context, actor iam.Actor, _ *struct{}) (*body[BackupJob], error) {
 	return backupJobOf(s.backups.Verify(actor))
 }
 
-func (s *server) getBackupJob(_ context.Context, actor registry.Actor, in *struct {
+func (s *server) getBackupJob(_ context.Context, actor iam.Actor, in *struct {
 	ID string `path:"id" maxLength:"64"`
 }) (*body[BackupJob], error) {
 	return backupJobOf(s.backups.Job(actor, in.ID))
@@ -116,7 +116,7 @@ type BackupAddress struct {
 	Address string `json:"address" maxLength:"1000"`
 }
 
-func (s *server) forgetBackupPlace(ctx context.Context, actor registry.Actor, in *struct{ Body BackupAddress }) error {
+func (s *server) forgetBackupPlace(ctx context.Context, actor iam.Actor, in *struct{ Body BackupAddress }) error {
 	return s.backups.Forget(ctx, actor, in.Body.Address)
 }
 
@@ -126,7 +126,7 @@ type BackupDrop struct {
 	Backup  time.Time `json:"backup" doc:"Its exact time."`
 }
 
-func (s *server) dropBackup(ctx context.Context, actor registry.Actor, in *struct{ Body BackupDrop }) (*body[BackupJob], error) {
+func (s *server) dropBackup(ctx context.Context, actor iam.Actor, in *struct{ Body BackupDrop }) (*body[BackupJob], error) {
 	return backupJobOf(s.backups.Drop(ctx, actor, in.Body.Address, in.Body.Backup))
 }
 
@@ -136,7 +136,7 @@ type BackupDrill struct {
 	Error   string `json:"error,omitempty" maxLength:"1000" doc:"Empty if the drill passed."`
 }
 
-func (s *server) noteBackupDrill(ctx context.Context, actor registry.Actor, in *struct{ Body BackupDrill }) error {
+func (s *server) noteBackupDrill(ctx context.Context, actor iam.Actor, in *struct{ Body BackupDrill }) error {
 	return s.backups.NoteDrill(ctx, actor, in.Body.Address, in.Body.Error)
 }
 
@@ -149,7 +149,7 @@ type BackupRestore struct {
 	AllowLoss bool `json:"allow_loss,omitempty" doc:"Restore what is intact, even if something else is damaged."`
 }
 
-func (s *server) restoreOrg(ctx context.Context, actor registry.Actor, in *struct{ Body BackupRestore }) (*body[BackupJob], error) {
+func (s *server) restoreOrg(ctx context.Context, actor iam.Actor, in *struct{ Body BackupRestore }) (*body[BackupJob], error) {
 	r := backup.OrgRestore{From: place.Access(in.Body.From), At: in.Body.At, Keys: in.Body.Keys, AllowLoss: in.Body.AllowLoss}
 	return backupJobOf(s.backups.RestoreOrg(ctx, actor, r))
 }

@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/enrolment"
 )
 
 // NewBatch is what a token for many devices is made of.
@@ -31,25 +32,25 @@ type Batch struct {
 	Token       string     `json:"token,omitempty" doc:"Only in the answer to its creation; the server keeps a hash only."`
 }
 
-func batch(b registry.Batch) Batch {
+func batch(b enrolment.Batch) Batch {
 	return Batch{ID: b.ID, Description: b.Description, Types: b.Types, Names: b.Names, Devices: b.Most, Enrolled: b.Used,
 		Maker: b.Maker.String(), Created: utc(b.Created), Expires: utc(b.Expires), Ended: optional(b.Ended)}
 }
 
-func (s *server) listBatches(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Batch]], error) {
-	all, err := s.registry.Batches(ctx, actor, in.org())
+func (s *server) listBatches(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Batch]], error) {
+	all, err := s.registry.Enrolment.Batches(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	return newList(all, "", batch), nil
 }
 
-func (s *server) createBatch(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createBatch(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewBatch
 }) (*body[Batch], error) {
 	n := in.Body
-	b, token, err := s.registry.CreateBatch(ctx, actor, registry.Batch{Org: in.org(), Description: n.Description, Types: n.Types,
+	b, token, err := s.registry.Enrolment.CreateBatch(ctx, actor, enrolment.Batch{Org: in.org(), Description: n.Description, Types: n.Types,
 		Names: n.Names, Most: n.Devices}, time.Duration(n.TTL)*time.Second)
 	if err != nil {
 		return nil, err
@@ -67,23 +68,23 @@ type BatchDevice struct {
 	Address string    `json:"address,omitempty"`
 }
 
-func (s *server) listBatchDevices(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listBatchDevices(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 	InPage
 }) (*body[list[BatchDevice]], error) {
-	all, next, err := s.registry.BatchUses(ctx, actor, in.org(), in.ID, in.page())
+	all, next, err := s.registry.Enrolment.BatchUses(ctx, actor, in.org(), in.ID, in.page())
 	if err != nil {
 		return nil, err
 	}
-	return newList(all, next, func(u registry.BatchUse) BatchDevice {
+	return newList(all, next, func(u enrolment.BatchUse) BatchDevice {
 		return BatchDevice{Type: u.Device.Type, ID: u.Device.ID, Time: utc(u.At), Address: u.Address}
 	}), nil
 }
 
-func (s *server) endBatch(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) endBatch(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) error {
-	return s.registry.EndBatch(ctx, actor, in.org(), in.ID)
+	return s.registry.Enrolment.EndBatch(ctx, actor, in.org(), in.ID)
 }

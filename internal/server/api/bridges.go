@@ -6,7 +6,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/integration/bridge"
 )
 
@@ -59,7 +60,7 @@ type BridgeState struct {
 	Refusal string     `json:"refusal,omitempty" doc:"Why the last one was rejected."`
 }
 
-func (s *server) bridge(b registry.Bridge) Bridge {
+func (s *server) bridge(b applications.Bridge) Bridge {
 	x := Bridge{BridgeSettings: BridgeSettings{Name: b.Name, Address: b.Address, Client: b.Client, Username: b.Username, Authority: b.Authority, Certificate: b.Certificate, KeepAlive: b.KeepAlive},
 		Key: b.Key, Disabled: b.Disabled, Created: utc(b.Created)}
 	for _, r := range b.Routes {
@@ -78,15 +79,15 @@ type InBridge struct {
 	Name string `path:"name" minLength:"1" maxLength:"28" doc:"The bridge."`
 }
 
-func (s *server) listBridges(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Bridge]], error) {
-	all, err := s.registry.Bridges(ctx, actor, in.org())
+func (s *server) listBridges(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Bridge]], error) {
+	all, err := s.registry.Applications.Bridges(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	return newList(all, "", s.bridge), nil
 }
 
-func (s *server) createBridge(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createBridge(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewBridge
 }) (*created[Bridge], error) {
@@ -94,10 +95,10 @@ func (s *server) createBridge(ctx context.Context, actor registry.Actor, in *str
 	for _, text := range []*string{&x.Authority, &x.Certificate, &x.PrivateKey} {
 		*text = string(textfile.PEM([]byte(*text)))
 	}
-	b := registry.Bridge{Org: in.org(), Name: x.Name, Password: secret.New(x.Password), PrivateKey: secret.New(x.PrivateKey),
-		BridgeSettings: registry.BridgeSettings{Address: x.Address, Client: x.Client, Username: x.Username, Authority: x.Authority, Certificate: x.Certificate, KeepAlive: x.KeepAlive}}
+	b := applications.Bridge{Org: in.org(), Name: x.Name, Password: secret.New(x.Password), PrivateKey: secret.New(x.PrivateKey),
+		BridgeSettings: applications.BridgeSettings{Address: x.Address, Client: x.Client, Username: x.Username, Authority: x.Authority, Certificate: x.Certificate, KeepAlive: x.KeepAlive}}
 	for _, r := range x.Routes {
-		b.Routes = append(b.Routes, registry.BridgeRoute{Direction: r.Direction, Filter: r.Filter, QoS: byte(r.QoS), Local: r.Local, Remote: r.Remote})
+		b.Routes = append(b.Routes, applications.BridgeRoute{Direction: r.Direction, Filter: r.Filter, QoS: byte(r.QoS), Local: r.Local, Remote: r.Remote})
 	}
 	b, err := s.bridges.Create(ctx, actor, b)
 	if err != nil {
@@ -106,24 +107,24 @@ func (s *server) createBridge(ctx context.Context, actor registry.Actor, in *str
 	return &created[Bridge]{Location: base + "/orgs/" + in.Org + "/bridges/" + b.Name, Body: s.bridge(b)}, nil
 }
 
-func (s *server) getBridge(ctx context.Context, actor registry.Actor, in *InBridge) (*body[Bridge], error) {
-	b, err := s.registry.Bridge(ctx, actor, in.org(), in.Name)
+func (s *server) getBridge(ctx context.Context, actor iam.Actor, in *InBridge) (*body[Bridge], error) {
+	b, err := s.registry.Applications.Bridge(ctx, actor, in.org(), in.Name)
 	if err != nil {
 		return nil, err
 	}
 	return &body[Bridge]{Body: s.bridge(b)}, nil
 }
 
-func (s *server) updateBridge(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateBridge(ctx context.Context, actor iam.Actor, in *struct {
 	InBridge
 	Body disable
 }) (*body[Bridge], error) {
-	if err := s.registry.SetBridgeDisabled(ctx, actor, in.org(), in.Name, in.Body.Disabled); err != nil {
+	if err := s.registry.Applications.SetBridgeDisabled(ctx, actor, in.org(), in.Name, in.Body.Disabled); err != nil {
 		return nil, err
 	}
 	return s.getBridge(ctx, actor, &in.InBridge)
 }
 
-func (s *server) deleteBridge(ctx context.Context, actor registry.Actor, in *InBridge) error {
-	return s.registry.DeleteBridge(ctx, actor, in.org(), in.Name)
+func (s *server) deleteBridge(ctx context.Context, actor iam.Actor, in *InBridge) error {
+	return s.registry.Applications.DeleteBridge(ctx, actor, in.org(), in.Name)
 }

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
@@ -19,23 +21,23 @@ type DeviceCertificate struct {
 	Used       *time.Time `json:"used,omitempty" doc:"When the device first presented it."`
 }
 
-func deviceCertificate(c registry.Certificate) DeviceCertificate {
+func deviceCertificate(c devices.Certificate) DeviceCertificate {
 	return DeviceCertificate{Serial: c.Serial, Issued: utc(c.Issued), Expires: utc(c.NotAfter), Generation: c.Generation, Key: c.Key, Used: optional(c.Used)}
 }
 
-func (s *server) listCertificates(ctx context.Context, actor registry.Actor, in *InDevice) (*body[list[DeviceCertificate]], error) {
-	all, err := s.registry.Certificates(ctx, actor, in.org(), in.Type, in.ID)
+func (s *server) listCertificates(ctx context.Context, actor iam.Actor, in *InDevice) (*body[list[DeviceCertificate]], error) {
+	all, err := s.registry.Certificates.Certificates(ctx, actor, in.org(), in.Type, in.ID)
 	if err != nil {
 		return nil, err
 	}
 	return newList(all, "", deviceCertificate), nil
 }
 
-func (s *server) revokeCertificate(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) revokeCertificate(ctx context.Context, actor iam.Actor, in *struct {
 	InDevice
 	Serial string `path:"serial" minLength:"1" maxLength:"64" doc:"The serial number, in hexadecimal digits."`
 }) error {
-	return s.registry.RevokeCertificate(ctx, actor, in.org(), in.Type, in.ID, in.Serial)
+	return s.registry.Certificates.RevokeCertificate(ctx, actor, in.org(), in.Type, in.ID, in.Serial)
 }
 
 // EndingCertificate is the newest certificate of a device.
@@ -50,17 +52,17 @@ type EndingCertificate struct {
 	Asked      *time.Time `json:"asked,omitempty" doc:"When that was."`
 }
 
-func (s *server) listEnding(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listEnding(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 	Within int64 `query:"expires_within" minimum:"0" maximum:"7776000" default:"7776000" doc:"Only those that expire within this many seconds."`
 	Late   bool  `query:"late" doc:"Only those that should have been renewed by now."`
 }) (*body[list[EndingCertificate]], error) {
-	all, next, err := s.registry.EndingCertificates(ctx, actor, in.org(), registry.EndingFilter{Within: time.Duration(in.Within) * time.Second, Late: in.Late}, in.page())
+	all, next, err := s.registry.Certificates.EndingCertificates(ctx, actor, in.org(), certificates.EndingFilter{Within: time.Duration(in.Within) * time.Second, Late: in.Late}, in.page())
 	if err != nil {
 		return nil, err
 	}
-	return newList(all, next, func(e registry.Ending) EndingCertificate {
+	return newList(all, next, func(e certificates.Ending) EndingCertificate {
 		return EndingCertificate{Type: e.Device.Type, ID: e.Device.ID, Serial: e.Serial, Issued: utc(e.Issued), Expires: utc(e.NotAfter),
 			Generation: e.Generation, Refused: e.Refused, Asked: optional(e.Asked)}
 	}), nil
@@ -75,12 +77,12 @@ type CertificateStanding struct {
 	Ended int64  `json:"ended" doc:"Devices whose latest certificate has expired."`
 }
 
-func (s *server) certificateStandings(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[CertificateStanding]], error) {
-	all, err := s.registry.CertificateStandings(ctx, actor, in.org())
+func (s *server) certificateStandings(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[CertificateStanding]], error) {
+	all, err := s.registry.Certificates.CertificateStandings(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
-	return newList(all, "", func(x registry.CertificateStanding) CertificateStanding {
+	return newList(all, "", func(x certificates.CertificateStanding) CertificateStanding {
 		if x.Hours == 0 {
 			x.Hours = int(ca.DefaultTTL / time.Hour)
 		}
@@ -97,11 +99,11 @@ type Renewals struct {
 	Refused int64 `json:"refused" doc:"Those that were refused or failed."`
 }
 
-func (s *server) getRenewals(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[Renewals], error) {
+func (s *server) getRenewals(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[Renewals], error) {
 	if err := actor.MayAdminister(); err != nil {
 		return nil, err
 	}
-	t, err := s.registry.CertificateTotals(ctx)
+	t, err := s.registry.Certificates.CertificateTotals(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -115,19 +117,19 @@ type Recovery struct {
 	Times int `json:"times" minimum:"0" maximum:"100" doc:"How many times a device may do so before it needs an enrolment token."`
 }
 
-func (s *server) getRecovery(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Recovery], error) {
-	p, err := s.registry.Recovery(ctx, actor, in.org())
+func (s *server) getRecovery(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Recovery], error) {
+	p, err := s.registry.Certificates.Recovery(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	return &body[Recovery]{Body: Recovery(p)}, nil
 }
 
-func (s *server) putRecovery(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putRecovery(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body Recovery
 }) (*body[Recovery], error) {
-	if err := s.registry.SetRecovery(ctx, actor, in.org(), registry.RecoveryPolicy(in.Body)); err != nil {
+	if err := s.registry.Certificates.SetRecovery(ctx, actor, in.org(), certificates.RecoveryPolicy(in.Body)); err != nil {
 		return nil, err
 	}
 	return &body[Recovery]{Body: in.Body}, nil
@@ -140,7 +142,7 @@ type Revocation struct {
 	Revoked      bool  `json:"revoked" doc:"false: it was only counted."`
 }
 
-func (s *server) revokeCertificates(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) revokeCertificates(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body struct {
 		Serial    string `json:"serial,omitempty" maxLength:"64" doc:"This certificate, by its serial number in hexadecimal digits."`
@@ -153,13 +155,13 @@ func (s *server) revokeCertificates(ctx context.Context, actor registry.Actor, i
 	}
 }) (*body[Revocation], error) {
 	b := in.Body
-	v := registry.Revocation{Scope: ca.Scope{Org: in.org(), Serial: b.Serial, Type: b.Type, Device: b.Device, Authority: b.Authority}, Reason: b.Reason}
+	v := certificates.Revocation{Scope: ca.Scope{Org: in.org(), Serial: b.Serial, Type: b.Type, Device: b.Device, Authority: b.Authority}, Reason: b.Reason}
 	if b.All != (v.Scope == ca.Scope{Org: v.Org}) {
 		return nil, errs.E(errs.Invalid, "name what to revoke: serial, type, device with its type, or authority; or say all, and nothing else")
 	}
-	do := s.registry.Revoke
+	do := s.registry.Certificates.Revoke
 	if b.Preview {
-		do = s.registry.PreviewRevocation
+		do = s.registry.Certificates.PreviewRevocation
 	}
 	hit, err := do(ctx, actor, v)
 	if err != nil {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // Cluster is the state of the cluster. For a single server, the lists are empty.
@@ -21,7 +21,7 @@ type (
 	ClusterProblem health.Problem
 )
 
-func (s *server) getCluster(_ context.Context, actor registry.Actor, _ *struct{}) (*body[Cluster], error) {
+func (s *server) getCluster(_ context.Context, actor iam.Actor, _ *struct{}) (*body[Cluster], error) {
 	if err := actor.MayAdminister(); err != nil {
 		return nil, err
 	}

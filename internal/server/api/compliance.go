@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // RefusedConnects says how many connects of a device type were refused.
@@ -23,7 +23,7 @@ type ComplianceReport struct {
 	Items   []RefusedConnects `json:"items"`
 }
 
-func (s *server) refusedConnects(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) refusedConnects(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	From  time.Time `query:"from" doc:"The first hour to include; default: 7 days ago. 90 days are kept."`
 	Until time.Time `query:"until" doc:"The last hour to include; default: now."`
@@ -35,7 +35,7 @@ func (s *server) refusedConnects(ctx context.Context, actor registry.Actor, in *
 	if r.From.IsZero() {
 		r.From = r.Until.AddDate(0, 0, -7)
 	}
-	all, err := s.registry.RefusedConnects(ctx, actor, in.org(), r.From, r.Until)
+	all, err := s.registry.Networks.RefusedConnects(ctx, actor, in.org(), r.From, r.Until)
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -16,11 +18,11 @@ type Rotation struct {
 	Forever bool       `json:"forever,omitempty" doc:"The new one never expires."`
 }
 
-func (x *Rotation) of() registry.Rotation {
+func (x *Rotation) of() credentials.Rotation {
 	if x == nil {
-		return registry.Rotation{}
+		return credentials.Rotation{}
 	}
-	made := registry.Rotation{Overlap: time.Duration(x.Overlap) * time.Second, Forever: x.Forever}
+	made := credentials.Rotation{Overlap: time.Duration(x.Overlap) * time.Second, Forever: x.Forever}
 	if x.Expires != nil {
 		made.Expires = *x.Expires
 	}
@@ -51,44 +53,44 @@ func (in InUser) who() auth.Principal {
 	return auth.Principal{Org: in.org(), Kind: auth.User, ID: in.Name}
 }
 
-func (s *server) setTokenEnd(ctx context.Context, actor registry.Actor, who auth.Principal, end TokenEnd) (*body[TokenEnd], error) {
-	if err := s.registry.SetTokenExpiry(ctx, actor, who, end.time()); err != nil {
+func (s *server) setTokenEnd(ctx context.Context, actor iam.Actor, who auth.Principal, end TokenEnd) (*body[TokenEnd], error) {
+	if err := s.registry.Credentials.SetTokenExpiry(ctx, actor, who, end.time()); err != nil {
 		return nil, err
 	}
 	return &body[TokenEnd]{Body: end}, nil
 }
 
-func (s *server) updateDeviceToken(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateDeviceToken(ctx context.Context, actor iam.Actor, in *struct {
 	InDevice
 	Body TokenEnd
 }) (*body[TokenEnd], error) {
 	return s.setTokenEnd(ctx, actor, in.who(), in.Body)
 }
 
-func (s *server) updateAppToken(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateAppToken(ctx context.Context, actor iam.Actor, in *struct {
 	InApp
 	Body TokenEnd
 }) (*body[TokenEnd], error) {
 	return s.setTokenEnd(ctx, actor, in.who(), in.Body)
 }
 
-func (s *server) updateUserPassword(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateUserPassword(ctx context.Context, actor iam.Actor, in *struct {
 	InUser
 	Body TokenEnd
 }) (*body[TokenEnd], error) {
 	return s.setTokenEnd(ctx, actor, in.who(), in.Body)
 }
 
-func (s *server) retireDeviceToken(ctx context.Context, actor registry.Actor, in *InDevice) error {
-	return s.registry.RetireToken(ctx, actor, in.who())
+func (s *server) retireDeviceToken(ctx context.Context, actor iam.Actor, in *InDevice) error {
+	return s.registry.Credentials.RetireToken(ctx, actor, in.who())
 }
 
-func (s *server) retireAppToken(ctx context.Context, actor registry.Actor, in *InApp) error {
-	return s.registry.RetireToken(ctx, actor, in.who())
+func (s *server) retireAppToken(ctx context.Context, actor iam.Actor, in *InApp) error {
+	return s.registry.Credentials.RetireToken(ctx, actor, in.who())
 }
 
-func (s *server) retireUserPassword(ctx context.Context, actor registry.Actor, in *InUser) error {
-	return s.registry.RetireToken(ctx, actor, in.who())
+func (s *server) retireUserPassword(ctx context.Context, actor iam.Actor, in *InUser) error {
+	return s.registry.Credentials.RetireToken(ctx, actor, in.who())
 }
 
 // TokenUse is when a token was last used.
@@ -97,7 +99,7 @@ type TokenUse struct {
 	Address string    `json:"address,omitempty"`
 }
 
-func tokenUse(u registry.Used) *TokenUse {
+func tokenUse(u credentials.Used) *TokenUse {
 	if u.At.IsZero() {
 		return nil
 	}
@@ -128,13 +130,13 @@ func optional(t time.Time) *time.Time {
 	return &t
 }
 
-func credential(c registry.Credential) Credential {
+func credential(c credentials.Credential) Credential {
 	return Credential{Kind: c.Holder.Kind.String(), Holder: c.Holder.ID, Name: c.Name, Disabled: c.Disabled, Version: c.Version,
 		Made: utc(c.Made), AgeSeconds: max(0, int64(time.Since(c.Made)/time.Second)), Expires: optional(c.Expires), LastUse: tokenUse(c.Last),
 		Before: optional(c.Before), LastBefore: tokenUse(c.LastBefore), LastOther: tokenUse(c.LastWithout)}
 }
 
-func (s *server) listCredentials(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listCredentials(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 	Kind   string `query:"kind" enum:"device,gateway,application,user" doc:"Only of this kind; device: gateways, too."`
@@ -144,16 +146,16 @@ func (s *server) listCredentials(ctx context.Context, actor registry.Actor, in *
 	Never  bool   `query:"never_used" doc:"Only those that were never used."`
 	Two    bool   `query:"two" doc:"Only where the previous token is still valid."`
 }) (*body[list[Credential]], error) {
-	f := registry.CredentialFilter{OlderThan: time.Duration(in.Older) * time.Second, Unused: time.Duration(in.Unused) * time.Second,
+	f := credentials.CredentialFilter{OlderThan: time.Duration(in.Older) * time.Second, Unused: time.Duration(in.Unused) * time.Second,
 		Ending: time.Duration(in.Ending) * time.Second, Never: in.Never, Two: in.Two}
 	if in.Kind != "" {
-		who, err := registry.ParseWho(in.Kind + ":x")
+		who, err := records.ParseWho(in.Kind + ":x")
 		if err != nil {
 			return nil, errs.E(errs.Invalid, "kind: unknown value %q", in.Kind)
 		}
 		f.Kind = who.Kind
 	}
-	all, next, err := s.registry.Credentials(ctx, actor, in.org(), f, in.page())
+	all, next, err := s.registry.Credentials.Credentials(ctx, actor, in.org(), f, in.page())
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // DeviceInfo says what a device is.
@@ -35,9 +37,9 @@ type DeviceInfoChange struct {
 }
 
 // detailsChange returns the change that info and metadata ask for, and whether they do.
-func detailsChange(info *DeviceInfoChange, metadata map[string]any) (c registry.DetailsChange, ok bool) {
+func detailsChange(info *DeviceInfoChange, metadata map[string]any) (c records.DetailsChange, ok bool) {
 	if info != nil {
-		c.Info, _ = json.Marshal(registry.DeviceInfoChange(*info)) // texts always marshal
+		c.Info, _ = json.Marshal(devices.DeviceInfoChange(*info)) // texts always marshal
 	}
 	if metadata != nil {
 		c.Metadata, _ = json.Marshal(metadata) // it was JSON
@@ -71,8 +73,8 @@ type ConnectionLine struct {
 	Message string    `json:"message"`
 }
 
-func (s *server) getConnection(ctx context.Context, actor registry.Actor, in *InDevice) (*body[Connection], error) {
-	d, err := s.registry.Device(ctx, actor, in.org(), in.Type, in.ID)
+func (s *server) getConnection(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Connection], error) {
+	d, err := s.registry.Devices.Device(ctx, actor, in.org(), in.Type, in.ID)
 	if err != nil {
 		return nil, err
 	}

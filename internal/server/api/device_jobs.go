@@ -6,7 +6,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/bulk"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // DeviceFilter chooses devices. What is absent does not matter.
@@ -54,7 +55,7 @@ func job(j bulk.Job) DeviceJob {
 		Total: j.Total, Done: j.Done, Failed: j.Failed}
 }
 
-func (s *server) listJobs(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listJobs(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 }) (*body[list[DeviceJob]], error) {
@@ -65,7 +66,7 @@ func (s *server) listJobs(ctx context.Context, actor registry.Actor, in *struct 
 	return newList(all, next(all, in.Limit, func(j bulk.Job) string { return j.ID }), job), nil
 }
 
-func (s *server) createJob(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createJob(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewDeviceJob
 }) (*created[DeviceJob], error) {
@@ -81,7 +82,7 @@ func (s *server) createJob(ctx context.Context, actor registry.Actor, in *struct
 		n.Filter = bulk.Filter(*b.Filter)
 	}
 	for _, d := range b.Devices {
-		n.Devices = append(n.Devices, registry.DeviceName(d))
+		n.Devices = append(n.Devices, records.DeviceName(d))
 	}
 	j, err := s.fleet.Begin(ctx, actor, in.org(), n)
 	if err != nil {
@@ -96,7 +97,7 @@ type InJob struct {
 	ID string `path:"id" maxLength:"36" doc:"The job."`
 }
 
-func (s *server) getJob(ctx context.Context, actor registry.Actor, in *InJob) (*body[DeviceJob], error) {
+func (s *server) getJob(ctx context.Context, actor iam.Actor, in *InJob) (*body[DeviceJob], error) {
 	j, failures, err := s.fleet.Job(ctx, actor, in.org(), in.ID)
 	if err != nil {
 		return nil, err
@@ -108,6 +109,6 @@ func (s *server) getJob(ctx context.Context, actor registry.Actor, in *InJob) (*
 	return &body[DeviceJob]{Body: out}, nil
 }
 
-func (s *server) cancelJob(ctx context.Context, actor registry.Actor, in *InJob) error {
+func (s *server) cancelJob(ctx context.Context, actor iam.Actor, in *InJob) error {
 	return s.fleet.Cancel(ctx, actor, in.org(), in.ID)
 }

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // Device is a device or gateway as the API shows it.
@@ -26,7 +28,7 @@ type Device struct {
 	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata."`
 }
 
-func device(d registry.Device) Device {
+func device(d records.Device) Device {
 	class := "d"
 	if d.Class == "Gateway" {
 		class = "g"
@@ -54,7 +56,7 @@ type InDevice struct {
 	ID string `path:"id" minLength:"1" maxLength:"36" doc:"The device id."`
 }
 
-func (s *server) listDevices(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listDevices(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 	Type     string `query:"type" maxLength:"36" doc:"Only devices of this type."`
@@ -62,12 +64,12 @@ func (s *server) listDevices(ctx context.Context, actor registry.Actor, in *stru
 	Gateway  string `query:"gateway" maxLength:"73" doc:"Only devices attached to this gateway, given as type:id."`
 	Disabled string `query:"disabled" enum:"true,false" doc:"Only disabled or only enabled devices."`
 }) (*body[list[Device]], error) {
-	f := registry.DeviceFilter{Type: in.Type, Prefix: in.Prefix, Gateway: in.Gateway}
+	f := devices.DeviceFilter{Type: in.Type, Prefix: in.Prefix, Gateway: in.Gateway}
 	if in.Disabled != "" {
 		v := in.Disabled == "true"
 		f.Disabled = &v
 	}
-	devices, next, err := s.registry.Devices(ctx, actor, in.org(), f, in.page())
+	devices, next, err := s.registry.Devices.Devices(ctx, actor, in.org(), f, in.page())
 	if err != nil {
 		return nil, err
 	}
@@ -87,18 +89,18 @@ type NewDevice struct {
 	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata; up to 8 KiB."`
 }
 
-func (s *server) createDevice(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createDevice(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewDevice
 }) (*created[DeviceWithToken], error) {
-	made := registry.Device{Org: in.org(), Type: in.Body.Type, ID: in.Body.ID, Gateway: in.Body.Gateway, Registers: in.Body.Registers}
+	made := records.Device{Org: in.org(), Type: in.Body.Type, ID: in.Body.ID, Gateway: in.Body.Gateway, Registers: in.Body.Registers}
 	if in.Body.Info != nil {
-		made.Info = registry.DeviceInfo(*in.Body.Info)
+		made.Info = records.DeviceInfo(*in.Body.Info)
 	}
 	if c, ok := detailsChange(nil, in.Body.Metadata); ok {
 		made.Metadata = string(c.Metadata)
 	}
-	d, token, err := s.registry.CreateDeviceWith(ctx, actor, made, secret.New(in.Body.Token))
+	d, token, err := s.registry.Devices.CreateDeviceWith(ctx, actor, made, secret.New(in.Body.Token))
 	if err != nil {
 		return nil, err
 	}
@@ -108,8 +110,8 @@ func (s *server) createDevice(ctx context.Context, actor registry.Actor, in *str
 	}, nil
 }
 
-func (s *server) getDevice(ctx context.Context, actor registry.Actor, in *InDevice) (*body[Device], error) {
-	d, err := s.registry.Device(ctx, actor, in.org(), in.Type, in.ID)
+func (s *server) getDevice(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Device], error) {
+	d, err := s.registry.Devices.Device(ctx, actor, in.org(), in.Type, in.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -127,28 +129,28 @@ type DeviceChange struct {
 	Metadata map[string]any    `json:"metadata,omitempty" doc:"Replaces the custom metadata; up to 8 KiB."`
 }
 
-func (s *server) updateDevice(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateDevice(ctx context.Context, actor iam.Actor, in *struct {
 	InDevice
 	Body DeviceChange
 }) (*body[Device], error) {
 	err := s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
 		if in.Body.Gateway != nil {
-			if err := s.registry.SetDeviceGateway(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Gateway); err != nil {
+			if err := s.registry.Devices.SetDeviceGateway(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Gateway); err != nil {
 				return err
 			}
 		}
 		if in.Body.Registers != nil {
-			if err := s.registry.SetDeviceRegisters(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Registers); err != nil {
+			if err := s.registry.Devices.SetDeviceRegisters(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Registers); err != nil {
 				return err
 			}
 		}
 		if in.Body.Disabled != nil {
-			if err := s.registry.SetDeviceDisabled(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Disabled); err != nil {
+			if err := s.registry.Devices.SetDeviceDisabled(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Disabled); err != nil {
 				return err
 			}
 		}
 		if c, ok := detailsChange(in.Body.Info, in.Body.Metadata); ok {
-			if _, err := s.registry.DescribeDevice(ctx, actor, in.org(), in.Type, in.ID, c); err != nil {
+			if _, err := s.registry.Devices.DescribeDevice(ctx, actor, in.org(), in.Type, in.ID, c); err != nil {
 				return err
 			}
 		}
@@ -160,15 +162,15 @@ func (s *server) updateDevice(ctx context.Context, actor registry.Actor, in *str
 	return s.getDevice(ctx, actor, &in.InDevice)
 }
 
-func (s *server) deleteDevice(ctx context.Context, actor registry.Actor, in *InDevice) error {
-	return s.registry.DeleteDevice(ctx, actor, in.org(), in.Type, in.ID)
+func (s *server) deleteDevice(ctx context.Context, actor iam.Actor, in *InDevice) error {
+	return s.registry.Devices.DeleteDevice(ctx, actor, in.org(), in.Type, in.ID)
 }
 
-func (s *server) rotateDeviceToken(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) rotateDeviceToken(ctx context.Context, actor iam.Actor, in *struct {
 	InDevice
 	Body *Rotation
 }) (*body[Token], error) {
-	token, err := s.registry.RotateToken(ctx, actor, in.who(), in.Body.of())
+	token, err := s.registry.Credentials.RotateToken(ctx, actor, in.who(), in.Body.of())
 	if err != nil {
 		return nil, err
 	}

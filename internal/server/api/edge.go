@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/edge/registermap"
 	"github.com/keepmq/keepmq/internal/edge/template"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -52,7 +52,7 @@ type EdgeConfiguration struct {
 	Comment string `json:"comment,omitempty" maxLength:"200"`
 }
 
-func (s *server) listEdgeDevices(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listEdgeDevices(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 }) (*body[list[hub.EdgeDevice]], error) {
@@ -60,7 +60,7 @@ func (s *server) listEdgeDevices(ctx context.Context, actor registry.Actor, in *
 	return &body[list[hub.EdgeDevice]]{list[hub.EdgeDevice]{all, next}}, err
 }
 
-func (s *server) getEdgeDevice(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) getEdgeDevice(ctx context.Context, actor iam.Actor, in *struct {
 	InEdge
 	Values bool `query:"values" doc:"The current values too."`
 }) (*body[hub.EdgeDevice], error) {
@@ -68,7 +68,7 @@ func (s *server) getEdgeDevice(ctx context.Context, actor registry.Actor, in *st
 	return &body[hub.EdgeDevice]{x}, err
 }
 
-func (s *server) createEdgeVersion(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createEdgeVersion(ctx context.Context, actor iam.Actor, in *struct {
 	InEdge
 	Body EdgeConfiguration
 }) (*body[hub.EdgeVersion], error) {
@@ -77,12 +77,12 @@ func (s *server) createEdgeVersion(ctx context.Context, actor registry.Actor, in
 	return &body[hub.EdgeVersion]{v}, err
 }
 
-func (s *server) listEdgeVersions(ctx context.Context, actor registry.Actor, in *InEdge) (*body[list[hub.EdgeVersion]], error) {
+func (s *server) listEdgeVersions(ctx context.Context, actor iam.Actor, in *InEdge) (*body[list[hub.EdgeVersion]], error) {
 	all, err := s.edge.Versions(ctx, actor, in.org(), in.Device)
 	return &body[list[hub.EdgeVersion]]{list[hub.EdgeVersion]{Items: all}}, err
 }
 
-func (s *server) getEdgeVersion(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) getEdgeVersion(ctx context.Context, actor iam.Actor, in *struct {
 	InEdge
 	Number string `path:"number" maxLength:"20" doc:"The version's number, or latest."`
 }) (*body[hub.EdgeVersion], error) {
@@ -94,7 +94,7 @@ func (s *server) getEdgeVersion(ctx context.Context, actor registry.Actor, in *s
 	return &body[hub.EdgeVersion]{v}, err
 }
 
-func (s *server) discoverEdgeSources(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) discoverEdgeSources(ctx context.Context, actor iam.Actor, in *struct {
 	InEdge
 	Body link.EdgeSearch
 }) (*body[EdgeConfiguration], error) {
@@ -111,7 +111,7 @@ type EdgeRegisterMap struct {
 // EdgeImport is the configuration for a register map.
 type EdgeImport registermap.Result
 
-func (s *server) importEdgeRegisterMap(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) importEdgeRegisterMap(ctx context.Context, actor iam.Actor, in *struct {
 	InEdge
 	Body EdgeRegisterMap
 }) (*body[EdgeImport], error) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/hub"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // Routes whose bodies may be larger than maxBody.
@@ -33,17 +33,17 @@ type EdgeVariableChanges struct {
 	CSV     string                   `json:"csv,omitempty" doc:"Instead of devices: up to 2 MiB with a column device, and one for each variable. An empty cell removes it."`
 }
 
-func (s *server) listEdgeFleets(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[hub.EdgeFleet]], error) {
+func (s *server) listEdgeFleets(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[hub.EdgeFleet]], error) {
 	all, err := s.edge.Fleets(ctx, actor, in.org())
 	return &body[list[hub.EdgeFleet]]{list[hub.EdgeFleet]{Items: all}}, err
 }
 
-func (s *server) getEdgeFleet(ctx context.Context, actor registry.Actor, in *InEdgeFleet) (*body[hub.EdgeFleet], error) {
+func (s *server) getEdgeFleet(ctx context.Context, actor iam.Actor, in *InEdgeFleet) (*body[hub.EdgeFleet], error) {
 	x, err := s.edge.Fleet(ctx, actor, in.org(), in.Name)
 	return &body[hub.EdgeFleet]{x}, err
 }
 
-func (s *server) applyEdgeFleet(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) applyEdgeFleet(ctx context.Context, actor iam.Actor, in *struct {
 	InEdgeFleet
 	Body hub.EdgeFleetChange
 }) (*body[hub.EdgeFleetResult], error) {
@@ -51,11 +51,11 @@ func (s *server) applyEdgeFleet(ctx context.Context, actor registry.Actor, in *s
 	return &body[hub.EdgeFleetResult]{result}, err
 }
 
-func (s *server) deleteEdgeFleet(ctx context.Context, actor registry.Actor, in *InEdgeFleet) error {
+func (s *server) deleteEdgeFleet(ctx context.Context, actor iam.Actor, in *InEdgeFleet) error {
 	return s.edge.DeleteFleet(ctx, actor, in.org(), in.Name)
 }
 
-func (s *server) controlEdgeFleet(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) controlEdgeFleet(ctx context.Context, actor iam.Actor, in *struct {
 	InEdgeFleet
 	Body hub.EdgeFleetControl
 }) (*body[hub.EdgeFleet], error) {
@@ -63,21 +63,21 @@ func (s *server) controlEdgeFleet(ctx context.Context, actor registry.Actor, in 
 	return &body[hub.EdgeFleet]{x}, err
 }
 
-func (s *server) listEdgeFleetDevices(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listEdgeFleetDevices(ctx context.Context, actor iam.Actor, in *struct {
 	InEdgeFleet
 	InPage
 	State string `query:"state" maxLength:"20" doc:"Only those in this state, or problems for all with a reason."`
 }) (*body[list[hub.EdgeFleetDevice]], error) {
-	all, next, err := s.edge.FleetDevices(ctx, actor, in.org(), in.Name, in.State, registry.Page{Limit: in.Limit, After: in.After})
+	all, next, err := s.edge.FleetDevices(ctx, actor, in.org(), in.Name, in.State, iam.Page{Limit: in.Limit, After: in.After})
 	return &body[list[hub.EdgeFleetDevice]]{list[hub.EdgeFleetDevice]{all, next}}, err
 }
 
-func (s *server) listEdgeFleetRevisions(ctx context.Context, actor registry.Actor, in *InEdgeFleet) (*body[list[hub.EdgeFleetRevision]], error) {
+func (s *server) listEdgeFleetRevisions(ctx context.Context, actor iam.Actor, in *InEdgeFleet) (*body[list[hub.EdgeFleetRevision]], error) {
 	all, err := s.edge.Revisions(ctx, actor, in.org(), in.Name)
 	return &body[list[hub.EdgeFleetRevision]]{list[hub.EdgeFleetRevision]{Items: all}}, err
 }
 
-func (s *server) getEdgeFleetRevision(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) getEdgeFleetRevision(ctx context.Context, actor iam.Actor, in *struct {
 	InEdgeFleet
 	Number string `path:"number" maxLength:"20" doc:"The revision's number, or latest."`
 }) (*body[hub.EdgeFleetRevision], error) {
@@ -89,7 +89,7 @@ func (s *server) getEdgeFleetRevision(ctx context.Context, actor registry.Actor,
 	return &body[hub.EdgeFleetRevision]{r}, err
 }
 
-func (s *server) setEdgeVariables(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) setEdgeVariables(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body EdgeVariableChanges
 }) (*body[hub.EdgeVariableResult], error) {
@@ -104,12 +104,12 @@ func (s *server) setEdgeVariables(ctx context.Context, actor registry.Actor, in 
 	return &body[hub.EdgeVariableResult]{result}, err
 }
 
-func (s *server) getEdgeVariables(ctx context.Context, actor registry.Actor, in *InEdge) (*body[hub.EdgeVariables], error) {
+func (s *server) getEdgeVariables(ctx context.Context, actor iam.Actor, in *InEdge) (*body[hub.EdgeVariables], error) {
 	x, err := s.edge.Variables(ctx, actor, in.org(), in.Device)
 	return &body[hub.EdgeVariables]{x}, err
 }
 
-func (s *server) previewEdgeConfiguration(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) previewEdgeConfiguration(ctx context.Context, actor iam.Actor, in *struct {
 	InEdge
 	Body EdgeTemplate
 }) (*body[EdgeConfiguration], error) {
@@ -117,7 +117,7 @@ func (s *server) previewEdgeConfiguration(ctx context.Context, actor registry.Ac
 	return &body[EdgeConfiguration]{EdgeConfiguration{Text: text}}, err
 }
 
-func (s *server) adoptEdgeDevice(ctx context.Context, actor registry.Actor, in *InEdge) (*body[hub.EdgeVariables], error) {
+func (s *server) adoptEdgeDevice(ctx context.Context, actor iam.Actor, in *InEdge) (*body[hub.EdgeVariables], error) {
 	x, err := s.edge.Adopt(ctx, actor, in.org(), in.Device)
 	return &body[hub.EdgeVariables]{x}, err
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // NewEnrolment says how long an enrolment token is good.
@@ -24,13 +25,13 @@ type Enrolment struct {
 	Expires time.Time `json:"expires"`
 }
 
-func (s *server) createEnrolment(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createEnrolment(ctx context.Context, actor iam.Actor, in *struct {
 	InDevice
 	Body NewEnrolment
 }) (*body[Enrolment], error) {
 	ttl := time.Duration(in.Body.TTL) * time.Second
 	expires := time.Now().Add(ttl)
-	token, err := s.registry.CreateEnrolment(ctx, actor, in.org(), in.Type, in.ID, ttl)
+	token, err := s.registry.Enrolment.CreateEnrolment(ctx, actor, in.org(), in.Type, in.ID, ttl)
 	if err != nil {
 		return nil, err
 	}
@@ -57,19 +58,19 @@ type Certificate struct {
 	Expires     time.Time `json:"expires"`
 }
 
-func (s *server) enrol(ctx context.Context, actor registry.Actor, in *struct{ Body EnrolRequest }) (*body[Certificate], error) {
+func (s *server) enrol(ctx context.Context, actor iam.Actor, in *struct{ Body EnrolRequest }) (*body[Certificate], error) {
 	csr, err := ParseCSR(in.Body.CSR)
 	if err != nil {
 		return nil, err
 	}
-	chain, err := s.registry.Enrol(ctx, secret.New(in.Body.Token), registry.DeviceName{Type: in.Body.Type, ID: in.Body.ID}, csr, actor.Address)
+	chain, err := s.registry.Enrolment.Enrol(ctx, secret.New(in.Body.Token), records.DeviceName{Type: in.Body.Type, ID: in.Body.ID}, csr, actor.Address)
 	if err != nil {
 		return nil, err
 	}
 	return certificate(chain)
 }
 
-func (s *server) renew(ctx context.Context, actor registry.Actor, in *struct{ Body CertificateRequest }) (*body[Certificate], error) {
+func (s *server) renew(ctx context.Context, actor iam.Actor, in *struct{ Body CertificateRequest }) (*body[Certificate], error) {
 	peer, err := peerOf(requestOf(ctx).raw)
 	if err != nil {
 		return nil, err
@@ -78,7 +79,7 @@ func (s *server) renew(ctx context.Context, actor registry.Actor, in *struct{ Bo
 	if err != nil {
 		return nil, err
 	}
-	chain, err := s.registry.RenewCertificate(ctx, peer, csr, actor.Address)
+	chain, err := s.registry.Verifier.RenewCertificate(ctx, peer, csr, actor.Address)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
 // status is the only translation of codes to HTTP.
@@ -63,10 +63,10 @@ func (s *server) problem(ctx context.Context, err error) *problem {
 	if st == http.StatusForbidden && actorOf(ctx).Scoped {
 		p.header.Set("WWW-Authenticate", `Bearer realm="keepmq", error="insufficient_scope"`) // RFC 6750 §3.1
 	}
-	if errors.Is(err, registry.ErrSecondFactor) {
+	if errors.Is(err, people.ErrSecondFactor) {
 		p.Type = "urn:keepmq:second-factor"
 	}
-	if errors.Is(err, registry.ErrMailedCode) {
+	if errors.Is(err, people.ErrMailedCode) {
 		p.Type = "urn:keepmq:mailed-code"
 	}
 	return p

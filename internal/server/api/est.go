@@ -13,7 +13,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // estBase is where enrolment over secure transport is (RFC 7030, section 3.2.2).
@@ -89,15 +89,15 @@ func (s *server) estEnrol(w http.ResponseWriter, r *http.Request) error {
 	if !ok || token == "" || len(token) > 512 {
 		return errs.E(errs.Unauthenticated, "send the enrolment token as the HTTP Basic password; for a batch token, the user name is TYPE/ID")
 	}
-	var name registry.DeviceName
+	var name records.DeviceName
 	if typ, id, ok := strings.Cut(user, "/"); ok {
-		name = registry.DeviceName{Type: typ, ID: id}
+		name = records.DeviceName{Type: typ, ID: id}
 	}
 	csr, err := estRequest(r)
 	if err != nil {
 		return err
 	}
-	chain, err := s.registry.Enrol(r.Context(), secret.New(token), name, csr, address(r))
+	chain, err := s.registry.Enrolment.Enrol(r.Context(), secret.New(token), name, csr, address(r))
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (s *server) estRenew(w http.ResponseWriter, r *http.Request) error {
 	if len(csr.Subject.Names) > 0 && !bytes.Equal(csr.RawSubject, peer.RawSubject) {
 		return errs.E(errs.Invalid, "the request's subject must match the certificate's, or be empty")
 	}
-	chain, err := s.registry.RenewCertificate(r.Context(), peer, der, address(r))
+	chain, err := s.registry.Verifier.RenewCertificate(r.Context(), peer, der, address(r))
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 )
@@ -18,24 +20,24 @@ type Explanation struct {
 	Reason  string `json:"reason" doc:"In words."`
 }
 
-func (s *server) explain(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) explain(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Who    string `query:"who" required:"true" minLength:"3" maxLength:"200" doc:"device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID."`
 	Action string `query:"action" required:"true" enum:"publish,subscribe,receive" doc:"What it would do."`
 	Topic  string `query:"topic" required:"true" minLength:"1" maxLength:"2048" doc:"The topic as the client writes it; a filter for subscribe."`
 	Client string `query:"client" maxLength:"256" doc:"Its client identifier; default: any that it may use."`
 }) (*body[Explanation], error) {
-	who, err := registry.ParseWho(in.Who)
+	who, err := records.ParseWho(in.Who)
 	if err != nil {
 		return nil, err
 	}
-	q := registry.Question{Org: in.org(), Who: who, Client: in.Client, Topic: in.Topic}
+	q := verify.Question{Org: in.org(), Who: who, Client: in.Client, Topic: in.Topic}
 	for _, a := range []auth.Action{auth.Publish, auth.Subscribe, auth.Receive} {
 		if a.String() == in.Action {
 			q.Action = a
 		}
 	}
-	e, err := s.registry.Explain(ctx, actor, q)
+	e, err := s.registry.Verifier.Explain(ctx, actor, q)
 	if err != nil {
 		return nil, err
 	}
@@ -49,16 +51,16 @@ type Reader struct {
 	Source string `json:"source" doc:"The source of the rule that allows it."`
 }
 
-func (s *server) listReaders(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listReaders(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Topic string `query:"topic" required:"true" minLength:"1" maxLength:"2048" doc:"A topic name of the organisation."`
 	After string `query:"after" maxLength:"1024" doc:"The next value of the previous page. Each page checks 1000 candidates, so a short or empty page may not be the last."`
 }) (*body[list[Reader]], error) {
-	all, next, err := s.registry.Readers(ctx, actor, in.org(), in.Topic, registry.Page{After: in.After})
+	all, next, err := s.registry.Verifier.Readers(ctx, actor, in.org(), in.Topic, iam.Page{After: in.After})
 	if err != nil {
 		return nil, err
 	}
-	return newList(all, next, func(r registry.Reader) Reader {
+	return newList(all, next, func(r verify.Reader) Reader {
 		return Reader{Who: r.Who.Kind.String() + ":" + r.Who.ID, Client: r.Client, Source: r.Source}
 	}), nil
 }
@@ -91,10 +93,10 @@ func (in InWho) who() (auth.Principal, error) {
 	if in.Who == "" {
 		return auth.Principal{}, nil
 	}
-	return registry.ParseWho(in.Who)
+	return records.ParseWho(in.Who)
 }
 
-func (s *server) listRefusals(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listRefusals(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InWho
 	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"The maximum number of results."`
@@ -103,18 +105,18 @@ func (s *server) listRefusals(ctx context.Context, actor registry.Actor, in *str
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.registry.RefusedLately(ctx, actor, in.org(), who)
+	all, err := s.registry.Verifier.RefusedLately(ctx, actor, in.org(), who)
 	if err != nil {
 		return nil, err
 	}
 	return newList(all[:min(len(all), in.Limit)], "", refused), nil
 }
 
-func (s *server) getRefusal(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) getRefusal(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The number in the refusal."`
 }) (*body[Refusal], error) {
-	r, err := s.registry.Refused(ctx, actor, in.org(), in.ID)
+	r, err := s.registry.Verifier.Refused(ctx, actor, in.org(), in.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -6,12 +6,12 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // A handler does one operation for one caller. Its input is checked against the
 // document, and its error is translated in one place.
-type handler[I, O any] func(ctx context.Context, actor registry.Actor, in *I) (*O, error)
+type handler[I, O any] func(ctx context.Context, actor iam.Actor, in *I) (*O, error)
 
 func get[I, O any](s *server, a huma.API, path, id, summary string, h handler[I, O]) {
 	register(s, a, http.MethodGet, path, id, summary, http.StatusOK, true, h)
@@ -39,16 +39,16 @@ func replace[I, O any](s *server, a huma.API, path, id, summary string, h handle
 	register(s, a, http.MethodPut, path, id, summary, http.StatusOK, true, h)
 }
 
-func remove[I any](s *server, a huma.API, path, id, summary string, h func(context.Context, registry.Actor, *I) error) {
+func remove[I any](s *server, a huma.API, path, id, summary string, h func(context.Context, iam.Actor, *I) error) {
 	register(s, a, http.MethodDelete, path, id, summary, http.StatusNoContent, true,
-		func(ctx context.Context, actor registry.Actor, in *I) (*nothing, error) {
+		func(ctx context.Context, actor iam.Actor, in *I) (*nothing, error) {
 			return nil, h(ctx, actor, in)
 		})
 }
 
-func end[I any](s *server, a huma.API, path, id, summary string, h func(context.Context, registry.Actor, *I) error) {
+func end[I any](s *server, a huma.API, path, id, summary string, h func(context.Context, iam.Actor, *I) error) {
 	register(s, a, http.MethodPost, path, id, summary, http.StatusNoContent, true,
-		func(ctx context.Context, actor registry.Actor, in *I) (*nothing, error) {
+		func(ctx context.Context, actor iam.Actor, in *I) (*nothing, error) {
 			return nil, h(ctx, actor, in)
 		})
 }

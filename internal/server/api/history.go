@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/usage"
 )
 
@@ -20,7 +20,7 @@ type HistoryPart struct {
 }
 
 // getHistory returns the last hour, day or month in equal parts, oldest first.
-func (s *server) getHistory(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) getHistory(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Over string `query:"over" enum:"hour,day,month" default:"hour" doc:"By minutes, quarters of an hour, or six hours."`
 }) (*body[list[HistoryPart]], error) {

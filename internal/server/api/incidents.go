@@ -7,7 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -24,7 +24,7 @@ type InIncident struct {
 	ID string `path:"id" maxLength:"100"`
 }
 
-func (s *server) explainReach(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) explainReach(ctx context.Context, actor iam.Actor, in *struct {
 	InIncidents
 	Credential string    `query:"credential" maxLength:"300" doc:"A device id, an API key, an MQTT user name, a member's e-mail address or a certificate's serial number."`
 	Since      time.Time `query:"since" doc:"Default: 24 hours before the end."`
@@ -34,7 +34,7 @@ func (s *server) explainReach(ctx context.Context, actor registry.Actor, in *str
 	return &body[exposure.Reach]{Body: r}, err
 }
 
-func (s *server) listIncidents(ctx context.Context, actor registry.Actor, in *InIncidents) (*body[list[incident.Incident]], error) {
+func (s *server) listIncidents(ctx context.Context, actor iam.Actor, in *InIncidents) (*body[list[incident.Incident]], error) {
 	all, err := s.incidents.List(ctx, actor, in.Org)
 	return &body[list[incident.Incident]]{Body: list[incident.Incident]{Items: all}}, err
 }
@@ -50,18 +50,18 @@ type NewIncident struct {
 	Since      time.Time `json:"since,omitzero" required:"false" doc:"When the exposure began. Default: 24 hours ago."`
 }
 
-func (s *server) openIncident(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) openIncident(ctx context.Context, actor iam.Actor, in *struct {
 	InIncidents
 	Body NewIncident
 }) (*body[incident.Incident], error) {
 	return anIncident(s.incidents.Open(ctx, actor, in.Org, in.Body.Title, in.Body.Credential, in.Body.Since))
 }
 
-func (s *server) getIncident(ctx context.Context, actor registry.Actor, in *InIncident) (*body[incident.Incident], error) {
+func (s *server) getIncident(ctx context.Context, actor iam.Actor, in *InIncident) (*body[incident.Incident], error) {
 	return anIncident(s.incidents.Get(ctx, actor, in.Org, in.ID))
 }
 
-func (s *server) getDossier(ctx context.Context, actor registry.Actor, in *InIncident) (*body[incident.Dossier], error) {
+func (s *server) getDossier(ctx context.Context, actor iam.Actor, in *InIncident) (*body[incident.Dossier], error) {
 	d, err := s.incidents.Show(ctx, actor, in.Org, in.ID)
 	return &body[incident.Dossier]{Body: d}, err
 }
@@ -72,14 +72,14 @@ type IncidentChange struct {
 	Since time.Time `json:"since,omitzero" required:"false"`
 }
 
-func (s *server) updateIncident(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateIncident(ctx context.Context, actor iam.Actor, in *struct {
 	InIncident
 	Body IncidentChange
 }) (*body[incident.Incident], error) {
 	return anIncident(s.incidents.Set(ctx, actor, in.Org, in.ID, in.Body.Lead, in.Body.Since))
 }
 
-func (s *server) containIncident(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) containIncident(ctx context.Context, actor iam.Actor, in *struct {
 	InIncident
 	Body incident.Measures
 }) (*body[incident.Containment], error) {
@@ -92,7 +92,7 @@ type IncidentUndo struct {
 	Step int `json:"step,omitempty" minimum:"0" doc:"Default: the last one."`
 }
 
-func (s *server) undoIncidentStep(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) undoIncidentStep(ctx context.Context, actor iam.Actor, in *struct {
 	InIncident
 	Body IncidentUndo
 }) (*body[incident.Step], error) {
@@ -110,19 +110,19 @@ type inIncidentText struct {
 	Body IncidentText
 }
 
-func (s *server) sendIncidentUpdate(ctx context.Context, actor registry.Actor, in *inIncidentText) (*body[incident.Incident], error) {
+func (s *server) sendIncidentUpdate(ctx context.Context, actor iam.Actor, in *inIncidentText) (*body[incident.Incident], error) {
 	return anIncident(s.incidents.Update(ctx, actor, in.Org, in.ID, in.Body.Text))
 }
 
-func (s *server) addIncidentNote(ctx context.Context, actor registry.Actor, in *inIncidentText) (*body[incident.Incident], error) {
+func (s *server) addIncidentNote(ctx context.Context, actor iam.Actor, in *inIncidentText) (*body[incident.Incident], error) {
 	return anIncident(s.incidents.Note(ctx, actor, in.Org, in.ID, in.Body.Text))
 }
 
-func (s *server) closeIncident(ctx context.Context, actor registry.Actor, in *inIncidentText) (*body[incident.Incident], error) {
+func (s *server) closeIncident(ctx context.Context, actor iam.Actor, in *inIncidentText) (*body[incident.Incident], error) {
 	return anIncident(s.incidents.Close(ctx, actor, in.Org, in.ID, in.Body.Text))
 }
 
-func (s *server) incidentReport(ctx context.Context, actor registry.Actor, in *InIncident) (*huma.StreamResponse, error) {
+func (s *server) incidentReport(ctx context.Context, actor iam.Actor, in *InIncident) (*huma.StreamResponse, error) {
 	if _, err := s.incidents.Get(ctx, actor, in.Org, in.ID); err != nil {
 		return nil, err
 	}

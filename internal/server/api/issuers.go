@@ -7,7 +7,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
 )
 
@@ -25,7 +26,7 @@ type Issuer struct {
 	Changed    time.Time       `json:"changed"`
 }
 
-func issuer(i registry.Issuer) Issuer {
+func issuer(i credentials.Issuer) Issuer {
 	keys, _ := i.Keys.Document() // they were read from one
 	return Issuer{Name: i.Name, Issuer: i.Issuer, Audience: i.Audience, Claim: i.Claim, Algorithms: i.Algorithms,
 		KeyIDs: i.Keys.IDs(), JWKS: keys, Version: i.Version, Created: utc(i.Created), Changed: utc(i.Changed)}
@@ -36,11 +37,11 @@ type InIssuer struct {
 	Name string `path:"name" minLength:"1" maxLength:"36" doc:"The issuer's name."`
 }
 
-func (s *server) listIssuers(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listIssuers(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 }) (*body[list[Issuer]], error) {
-	issuers, next, err := s.registry.Issuers(ctx, actor, in.org(), in.page())
+	issuers, next, err := s.registry.Credentials.Issuers(ctx, actor, in.org(), in.page())
 	if err != nil {
 		return nil, err
 	}
@@ -62,8 +63,8 @@ type NewIssuer struct {
 	IssuerSettings
 }
 
-func (s IssuerSettings) issuer(in InOrg, name string) (registry.Issuer, error) {
-	i := registry.Issuer{Org: in.org(), Name: name, Issuer: s.Issuer, Audience: s.Audience, Claim: s.Claim, Algorithms: s.Algorithms}
+func (s IssuerSettings) issuer(in InOrg, name string) (credentials.Issuer, error) {
+	i := credentials.Issuer{Org: in.org(), Name: name, Issuer: s.Issuer, Audience: s.Audience, Claim: s.Claim, Algorithms: s.Algorithms}
 	if s.JWKS == nil {
 		return i, nil
 	}
@@ -75,7 +76,7 @@ func (s IssuerSettings) issuer(in InOrg, name string) (registry.Issuer, error) {
 	return i, err
 }
 
-func (s *server) createIssuer(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createIssuer(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewIssuer
 }) (*created[Issuer], error) {
@@ -83,21 +84,21 @@ func (s *server) createIssuer(ctx context.Context, actor registry.Actor, in *str
 	if err != nil {
 		return nil, err
 	}
-	if i, err = s.registry.CreateIssuer(ctx, actor, i); err != nil {
+	if i, err = s.registry.Credentials.CreateIssuer(ctx, actor, i); err != nil {
 		return nil, err
 	}
 	return &created[Issuer]{Location: base + "/orgs/" + in.Org + "/issuers/" + url.PathEscape(i.Name), Body: issuer(i)}, nil
 }
 
-func (s *server) getIssuer(ctx context.Context, actor registry.Actor, in *InIssuer) (*body[Issuer], error) {
-	i, err := s.registry.Issuer(ctx, actor, in.org(), in.Name)
+func (s *server) getIssuer(ctx context.Context, actor iam.Actor, in *InIssuer) (*body[Issuer], error) {
+	i, err := s.registry.Credentials.Issuer(ctx, actor, in.org(), in.Name)
 	if err != nil {
 		return nil, err
 	}
 	return &body[Issuer]{Body: issuer(i)}, nil
 }
 
-func (s *server) updateIssuer(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateIssuer(ctx context.Context, actor iam.Actor, in *struct {
 	InIssuer
 	Body IssuerSettings
 }) (*body[Issuer], error) {
@@ -105,12 +106,12 @@ func (s *server) updateIssuer(ctx context.Context, actor registry.Actor, in *str
 	if err != nil {
 		return nil, err
 	}
-	if i, err = s.registry.UpdateIssuer(ctx, actor, i); err != nil {
+	if i, err = s.registry.Credentials.UpdateIssuer(ctx, actor, i); err != nil {
 		return nil, err
 	}
 	return &body[Issuer]{Body: issuer(i)}, nil
 }
 
-func (s *server) deleteIssuer(ctx context.Context, actor registry.Actor, in *InIssuer) error {
-	return s.registry.DeleteIssuer(ctx, actor, in.org(), in.Name)
+func (s *server) deleteIssuer(ctx context.Context, actor iam.Actor, in *InIssuer) error {
+	return s.registry.Credentials.DeleteIssuer(ctx, actor, in.org(), in.Name)
 }

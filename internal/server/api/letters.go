@@ -8,20 +8,21 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
 // openEnd is end for an operation that needs no caller.
-func openEnd[I any](s *server, a huma.API, path, id, summary string, h func(context.Context, registry.Actor, *I) error) {
+func openEnd[I any](s *server, a huma.API, path, id, summary string, h func(context.Context, iam.Actor, *I) error) {
 	register(s, a, http.MethodPost, path, id, summary, http.StatusNoContent, false,
-		func(ctx context.Context, actor registry.Actor, in *I) (*nothing, error) {
+		func(ctx context.Context, actor iam.Actor, in *I) (*nothing, error) {
 			return nil, h(ctx, actor, in)
 		})
 }
 
-func (s *server) confirmEmail(ctx context.Context, actor registry.Actor, in *struct{ Body Code }) (*body[Me], error) {
-	if _, err := s.registry.ConfirmAddress(ctx, actor, secret.New(in.Body.Code)); err != nil {
+func (s *server) confirmEmail(ctx context.Context, actor iam.Actor, in *struct{ Body Code }) (*body[Me], error) {
+	if _, err := s.registry.People.ConfirmAddress(ctx, actor, secret.New(in.Body.Code)); err != nil {
 		return nil, err
 	}
 	return s.me(ctx, actor, nil)
@@ -32,8 +33,8 @@ type Forgotten struct {
 	Email string `json:"email" minLength:"3" maxLength:"254"`
 }
 
-func (s *server) forgotPassword(ctx context.Context, actor registry.Actor, in *struct{ Body Forgotten }) error {
-	return s.registry.ForgotPassword(ctx, in.Body.Email, actor.Address)
+func (s *server) forgotPassword(ctx context.Context, actor iam.Actor, in *struct{ Body Forgotten }) error {
+	return s.registry.People.ForgotPassword(ctx, in.Body.Email, actor.Address)
 }
 
 // Reset is a new password for somebody who forgot theirs.
@@ -43,9 +44,9 @@ type Reset struct {
 	Code     string `json:"code,omitempty" maxLength:"32" doc:"A second-factor or recovery code. If one is needed, the error has the type urn:keepmq:second-factor."`
 }
 
-func (s *server) resetPassword(ctx context.Context, actor registry.Actor, in *struct{ Body Reset }) error {
-	x := registry.Reset{Link: secret.New(in.Body.Link), Password: secret.New(in.Body.Password), Code: secret.New(in.Body.Code)}
-	return s.registry.ResetPassword(ctx, x, actor.Address, requestOf(ctx).raw.UserAgent())
+func (s *server) resetPassword(ctx context.Context, actor iam.Actor, in *struct{ Body Reset }) error {
+	x := people.Reset{Link: secret.New(in.Body.Link), Password: secret.New(in.Body.Password), Code: secret.New(in.Body.Code)}
+	return s.registry.People.ResetPassword(ctx, x, actor.Address, requestOf(ctx).raw.UserAgent())
 }
 
 // Disown is the code of a link in a notice.
@@ -53,8 +54,8 @@ type Disown struct {
 	Link string `json:"link" minLength:"1" maxLength:"512" doc:"The one-time code at the end of the link in the notice."`
 }
 
-func (s *server) disown(ctx context.Context, actor registry.Actor, in *struct{ Body Disown }) error {
-	return s.registry.Disown(ctx, secret.New(in.Body.Link), actor.Address)
+func (s *server) disown(ctx context.Context, actor iam.Actor, in *struct{ Body Disown }) error {
+	return s.registry.People.Disown(ctx, secret.New(in.Body.Link), actor.Address)
 }
 
 // Letter is an e-mail to a person: not what it says.
@@ -79,11 +80,11 @@ func letterOf(l mailqueue.Sent) Letter {
 	return x
 }
 
-func (s *server) listLetters(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listLetters(ctx context.Context, actor iam.Actor, in *struct {
 	InPage
 	State string `query:"state" enum:"waiting,delivered,failed" doc:"Only e-mails in this state."`
 }) (*body[list[Letter]], error) {
-	all, err := s.registry.Letters(ctx, actor, in.State, in.After, in.Limit)
+	all, err := s.registry.People.Letters(ctx, actor, in.State, in.After, in.Limit)
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
@@ -22,7 +23,7 @@ type Limit struct {
 }
 
 // showLimits lists limits: what is set, what holds, and what is used.
-func (s *server) showLimits(ctx context.Context, org auth.OrgID, typ string, l registry.Limits) (*body[list[Limit]], error) {
+func (s *server) showLimits(ctx context.Context, org auth.OrgID, typ string, l limits.Limits) (*body[list[Limit]], error) {
 	used, err := s.usage(ctx, org, typ)
 	if err != nil {
 		return nil, err
@@ -50,8 +51,8 @@ func (s *server) showLimits(ctx context.Context, org auth.OrgID, typ string, l r
 	return out, nil
 }
 
-func (s *server) listLimits(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Limit]], error) {
-	l, err := s.registry.OrgLimits(ctx, actor, in.org())
+func (s *server) listLimits(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Limit]], error) {
+	l, err := s.registry.Limits.OrgLimits(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
@@ -61,30 +62,30 @@ func (s *server) listLimits(ctx context.Context, actor registry.Actor, in *InOrg
 // LimitChange is a change of limits, by name; those that are absent stay as they are.
 type LimitChange map[string]any
 
-func (s *server) updateLimits(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateLimits(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body LimitChange `doc:"Values by limit name; null unsets a limit."`
 }) (*body[list[Limit]], error) {
-	l, err := s.registry.SetOrgLimits(ctx, actor, in.org(), in.Body)
+	l, err := s.registry.Limits.SetOrgLimits(ctx, actor, in.org(), in.Body)
 	if err != nil {
 		return nil, err
 	}
 	return s.showLimits(ctx, in.org(), "", l)
 }
 
-func (s *server) listTypeLimits(ctx context.Context, actor registry.Actor, in *InType) (*body[list[Limit]], error) {
-	l, err := s.registry.TypeLimits(ctx, actor, in.org(), in.Type)
+func (s *server) listTypeLimits(ctx context.Context, actor iam.Actor, in *InType) (*body[list[Limit]], error) {
+	l, err := s.registry.Limits.TypeLimits(ctx, actor, in.org(), in.Type)
 	if err != nil {
 		return nil, err
 	}
 	return s.showLimits(ctx, in.org(), in.Type, l)
 }
 
-func (s *server) updateTypeLimits(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateTypeLimits(ctx context.Context, actor iam.Actor, in *struct {
 	InType
 	Body LimitChange `doc:"Values by limit name; null unsets a limit."`
 }) (*body[list[Limit]], error) {
-	l, err := s.registry.SetTypeLimits(ctx, actor, in.org(), in.Type, in.Body)
+	l, err := s.registry.Limits.SetTypeLimits(ctx, actor, in.org(), in.Type, in.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -99,27 +100,27 @@ type InKind struct {
 	Kind string `path:"kind" enum:"devices,gateways,applications" doc:"Whose limits."`
 }
 
-func (s *server) listKindLimits(ctx context.Context, actor registry.Actor, in *InKind) (*body[list[Limit]], error) {
-	kind, err := registry.ParseKind(in.Kind)
+func (s *server) listKindLimits(ctx context.Context, actor iam.Actor, in *InKind) (*body[list[Limit]], error) {
+	kind, err := limits.ParseKind(in.Kind)
 	if err != nil {
 		return nil, err
 	}
-	l, err := s.registry.TypeLimits(ctx, actor, in.org(), kind)
+	l, err := s.registry.Limits.TypeLimits(ctx, actor, in.org(), kind)
 	if err != nil {
 		return nil, err
 	}
 	return s.showLimits(ctx, in.org(), kind, l)
 }
 
-func (s *server) updateKindLimits(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateKindLimits(ctx context.Context, actor iam.Actor, in *struct {
 	InKind
 	Body LimitChange `doc:"Values by limit name; null unsets a limit."`
 }) (*body[list[Limit]], error) {
-	kind, err := registry.ParseKind(in.Kind)
+	kind, err := limits.ParseKind(in.Kind)
 	if err != nil {
 		return nil, err
 	}
-	l, err := s.registry.SetTypeLimits(ctx, actor, in.org(), kind, in.Body)
+	l, err := s.registry.Limits.SetTypeLimits(ctx, actor, in.org(), kind, in.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -131,11 +132,11 @@ type LimitPreset struct {
 	Name string `json:"name" minLength:"1" maxLength:"60" doc:"watson-standard: the limits of the Watson IoT Platform's Standard plan, the default for the profile iot-2. installation: the server's defaults."`
 }
 
-func (s *server) presetLimits(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) presetLimits(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body LimitPreset
 }) (*body[list[Limit]], error) {
-	l, err := s.registry.PresetLimits(ctx, actor, in.org(), in.Body.Name)
+	l, err := s.registry.Limits.PresetLimits(ctx, actor, in.org(), in.Body.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -143,8 +144,8 @@ func (s *server) presetLimits(ctx context.Context, actor registry.Actor, in *str
 }
 
 // clientLimits lists what holds for one client, and what it uses.
-func (s *server) clientLimits(ctx context.Context, actor registry.Actor, p auth.Principal) (*body[list[Limit]], error) {
-	l, err := s.registry.ClientLimits(ctx, actor, p)
+func (s *server) clientLimits(ctx context.Context, actor iam.Actor, p auth.Principal) (*body[list[Limit]], error) {
+	l, err := s.registry.Limits.ClientLimits(ctx, actor, p)
 	if err != nil {
 		return nil, err
 	}
@@ -167,24 +168,24 @@ func (s *server) clientLimits(ctx context.Context, actor registry.Actor, p auth.
 	return out, nil
 }
 
-func (s *server) listDeviceLimits(ctx context.Context, actor registry.Actor, in *InDevice) (*body[list[Limit]], error) {
-	d, err := s.registry.Device(ctx, actor, in.org(), in.Type, in.ID)
+func (s *server) listDeviceLimits(ctx context.Context, actor iam.Actor, in *InDevice) (*body[list[Limit]], error) {
+	d, err := s.registry.Devices.Device(ctx, actor, in.org(), in.Type, in.ID)
 	if err != nil {
 		return nil, err
 	}
 	return s.clientLimits(ctx, actor, d.Principal())
 }
 
-func (s *server) listAppLimits(ctx context.Context, actor registry.Actor, in *InApp) (*body[list[Limit]], error) {
-	p, err := s.registry.Application(ctx, actor, in.org(), in.Key)
+func (s *server) listAppLimits(ctx context.Context, actor iam.Actor, in *InApp) (*body[list[Limit]], error) {
+	p, err := s.registry.Applications.Application(ctx, actor, in.org(), in.Key)
 	if err != nil {
 		return nil, err
 	}
 	return s.clientLimits(ctx, actor, p.Principal())
 }
 
-func (s *server) listUserLimits(ctx context.Context, actor registry.Actor, in *InUser) (*body[list[Limit]], error) {
-	u, err := s.registry.User(ctx, actor, in.org(), in.Name)
+func (s *server) listUserLimits(ctx context.Context, actor iam.Actor, in *InUser) (*body[list[Limit]], error) {
+	u, err := s.registry.Users.User(ctx, actor, in.org(), in.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +204,7 @@ type LimitEvent struct {
 	Last      time.Time `json:"last"`
 }
 
-func (s *server) listLimitEvents(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listLimitEvents(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InWho
 	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"The maximum number of results."`
@@ -212,7 +213,7 @@ func (s *server) listLimitEvents(ctx context.Context, actor registry.Actor, in *
 	if err != nil {
 		return nil, err
 	}
-	events, err := s.registry.LimitEvents(ctx, actor, in.org(), who, s.limitEvents(in.org()))
+	events, err := s.registry.Limits.LimitEvents(ctx, actor, in.org(), who, s.limitEvents(in.org()))
 	if err != nil {
 		return nil, err
 	}

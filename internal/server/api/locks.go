@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -20,7 +21,7 @@ type Lock struct {
 	Expires *time.Time `json:"expires,omitempty" doc:"Absent: never."`
 }
 
-func lock(l registry.Lock) Lock {
+func lock(l records.Lock) Lock {
 	x := Lock{ID: l.ID, Kind: l.Kind, Target: l.Target, Reason: l.Reason, Maker: l.Maker, Created: utc(l.Created)}
 	if !l.Expires.IsZero() {
 		end := utc(l.Expires)
@@ -37,8 +38,8 @@ type NewLock struct {
 	Expires *time.Time `json:"expires,omitempty" doc:"Absent: never."`
 }
 
-func (n NewLock) of(org auth.OrgID) registry.Lock {
-	l := registry.Lock{Org: org, Kind: n.Kind, Target: n.Target, Reason: n.Reason}
+func (n NewLock) of(org auth.OrgID) records.Lock {
+	l := records.Lock{Org: org, Kind: n.Kind, Target: n.Target, Reason: n.Reason}
 	if n.Expires != nil {
 		l.Expires = *n.Expires
 	}
@@ -50,48 +51,48 @@ type InLock struct {
 	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The lock."`
 }
 
-func (s *server) locksOf(ctx context.Context, actor registry.Actor, org auth.OrgID) (*body[list[Lock]], error) {
-	all, err := s.registry.Locks(ctx, actor, org)
+func (s *server) locksOf(ctx context.Context, actor iam.Actor, org auth.OrgID) (*body[list[Lock]], error) {
+	all, err := s.registry.Locks.Locks(ctx, actor, org)
 	if err != nil {
 		return nil, err
 	}
 	return newList(all, "", lock), nil
 }
 
-func (s *server) lockOut(ctx context.Context, actor registry.Actor, l registry.Lock) (*body[Lock], error) {
-	l, err := s.registry.CreateLock(ctx, actor, l)
+func (s *server) lockOut(ctx context.Context, actor iam.Actor, l records.Lock) (*body[Lock], error) {
+	l, err := s.registry.Locks.CreateLock(ctx, actor, l)
 	if err != nil {
 		return nil, err
 	}
 	return &body[Lock]{Body: lock(l)}, nil
 }
 
-func (s *server) listLocks(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Lock]], error) {
+func (s *server) listLocks(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Lock]], error) {
 	return s.locksOf(ctx, actor, in.org())
 }
 
-func (s *server) createLock(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createLock(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewLock
 }) (*body[Lock], error) {
 	return s.lockOut(ctx, actor, in.Body.of(in.org()))
 }
 
-func (s *server) deleteLock(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) deleteLock(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InLock
 }) error {
-	return s.registry.DeleteLock(ctx, actor, in.org(), in.ID)
+	return s.registry.Locks.DeleteLock(ctx, actor, in.org(), in.ID)
 }
 
-func (s *server) listAllLocks(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[Lock]], error) {
+func (s *server) listAllLocks(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[Lock]], error) {
 	return s.locksOf(ctx, actor, "")
 }
 
-func (s *server) createLockOfAll(ctx context.Context, actor registry.Actor, in *struct{ Body NewLock }) (*body[Lock], error) {
+func (s *server) createLockOfAll(ctx context.Context, actor iam.Actor, in *struct{ Body NewLock }) (*body[Lock], error) {
 	return s.lockOut(ctx, actor, in.Body.of(""))
 }
 
-func (s *server) deleteLockOfAll(ctx context.Context, actor registry.Actor, in *InLock) error {
-	return s.registry.DeleteLock(ctx, actor, "", in.ID)
+func (s *server) deleteLockOfAll(ctx context.Context, actor iam.Actor, in *InLock) error {
+	return s.registry.Locks.DeleteLock(ctx, actor, "", in.ID)
 }

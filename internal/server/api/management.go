@@ -7,7 +7,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func (in InDevice) name() mgmt.Name { return mgmt.Name{Org: in.org(), Type: in.Type, ID: in.ID} }
@@ -31,7 +32,7 @@ type Managed struct {
 	Firmware Firmware   `json:"firmware"`
 }
 
-func (s *server) getManaged(ctx context.Context, actor registry.Actor, in *InDevice) (*body[Managed], error) {
+func (s *server) getManaged(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Managed], error) {
 	m, err := s.manage.Managed(ctx, actor, in.name())
 	if err != nil {
 		return nil, err
@@ -60,7 +61,7 @@ func location(l mgmt.Location) *body[Location] {
 	return &body[Location]{Body: Location{Place{l.Longitude, l.Latitude, l.Elevation, l.Accuracy, optional(l.Measured)}, utc(l.Updated)}}
 }
 
-func (s *server) getLocation(ctx context.Context, actor registry.Actor, in *InDevice) (*body[Location], error) {
+func (s *server) getLocation(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Location], error) {
 	l, err := s.manage.Location(ctx, actor, in.name())
 	if err != nil {
 		return nil, err
@@ -68,7 +69,7 @@ func (s *server) getLocation(ctx context.Context, actor registry.Actor, in *InDe
 	return location(l), nil
 }
 
-func (s *server) putLocation(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putLocation(ctx context.Context, actor iam.Actor, in *struct {
 	InDevice
 	Body Place
 }) (*body[Location], error) {
@@ -105,7 +106,7 @@ type Diagnostics struct {
 	ErrorCodes []ErrorCode `json:"error_codes"`
 }
 
-func (s *server) getDiagnostics(ctx context.Context, actor registry.Actor, in *InDevice) (*body[Diagnostics], error) {
+func (s *server) getDiagnostics(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Diagnostics], error) {
 	entries, err := s.manage.Log(ctx, actor, in.name())
 	if err != nil {
 		return nil, err
@@ -124,7 +125,7 @@ func (s *server) getDiagnostics(ctx context.Context, actor registry.Actor, in *I
 	return &body[Diagnostics]{Body: d}, nil
 }
 
-func (s *server) clearDiagnostics(ctx context.Context, actor registry.Actor, in *InDevice) error {
+func (s *server) clearDiagnostics(ctx context.Context, actor iam.Actor, in *InDevice) error {
 	if err := s.manage.ClearLog(ctx, actor, in.name()); err != nil {
 		return err
 	}
@@ -162,7 +163,7 @@ func askedOf(r mgmt.Request) Request {
 	return out
 }
 
-func (s *server) listRequests(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listRequests(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 }) (*body[list[Request]], error) {
@@ -173,7 +174,7 @@ func (s *server) listRequests(ctx context.Context, actor registry.Actor, in *str
 	return newList(all, next(all, in.Limit, func(r mgmt.Request) string { return r.ID }), askedOf), nil
 }
 
-func (s *server) createRequest(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createRequest(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewRequest
 }) (*body[Request], error) {
@@ -188,7 +189,7 @@ func (s *server) createRequest(ctx context.Context, actor registry.Actor, in *st
 	return &body[Request]{Body: askedOf(r)}, nil
 }
 
-func (s *server) getRequest(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) getRequest(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) (*body[Request], error) {
@@ -207,13 +208,13 @@ type Progress struct {
 	Updated time.Time `json:"updated"`
 }
 
-func (s *server) listProgress(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listProgress(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 	InPage
 }) (*body[list[Progress]], error) {
 	typ, id, _ := strings.Cut(in.After, ":")
-	all, err := s.manage.Progress(ctx, actor, in.org(), in.ID, registry.DeviceName{Type: typ, ID: id}, in.Limit)
+	all, err := s.manage.Progress(ctx, actor, in.org(), in.ID, records.DeviceName{Type: typ, ID: id}, in.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -223,14 +224,14 @@ func (s *server) listProgress(ctx context.Context, actor registry.Actor, in *str
 	}), nil
 }
 
-func (s *server) cancelRequest(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) cancelRequest(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) error {
 	return s.manage.Cancel(ctx, actor, in.org(), in.ID)
 }
 
-func (s *server) deleteRequest(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) deleteRequest(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) error {
@@ -271,7 +272,7 @@ func bundle(b mgmt.Bundle) NamedBundle {
 	return out
 }
 
-func (s *server) listBundles(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[NamedBundle]], error) {
+func (s *server) listBundles(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[NamedBundle]], error) {
 	all, err := s.manage.Bundles(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
@@ -279,7 +280,7 @@ func (s *server) listBundles(ctx context.Context, actor registry.Actor, in *InOr
 	return newList(all, "", bundle), nil
 }
 
-func (s *server) putBundle(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putBundle(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 	Body ActionBundle
@@ -305,7 +306,7 @@ func (s *server) putBundle(ctx context.Context, actor registry.Actor, in *struct
 	return &body[NamedBundle]{Body: bundle(made)}, nil
 }
 
-func (s *server) deleteBundle(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) deleteBundle(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) error {

@@ -6,7 +6,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -28,7 +29,7 @@ type Me struct {
 	Scope []string `json:"scope,omitempty" doc:"The scope of a signed access token. It never exceeds the holder's rights."`
 }
 
-func (s *server) who(ctx context.Context, a registry.Actor) (Me, error) {
+func (s *server) who(ctx context.Context, a iam.Actor) (Me, error) {
 	m := Me{Kind: a.Principal.Kind.String(), ID: a.Principal.ID, Org: string(a.Principal.Org), Admin: a.Admin, Verified: a.Verified}
 	if a.Scoped {
 		m.Scope = a.Scope.Names()
@@ -39,19 +40,19 @@ func (s *server) who(ctx context.Context, a registry.Actor) (Me, error) {
 	if a.Scoped {
 		m.Org = string(a.Within)
 	}
-	p, err := s.registry.Person(ctx, a, a.Principal.ID)
+	p, err := s.registry.People.Person(ctx, a, a.Principal.ID)
 	if err != nil {
 		return m, err
 	}
 	m.Name, m.Email, m.Confirmed = p.Name, p.Email, p.Confirmed
-	waits, err := s.registry.Pending(ctx, a)
+	waits, err := s.registry.People.Pending(ctx, a)
 	if waits != nil {
 		m.Pending, m.Problem = &waits.Email, waits.Problem
 	}
 	return m, err
 }
 
-func (s *server) me(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[Me], error) {
+func (s *server) me(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[Me], error) {
 	m, err := s.who(ctx, actor)
 	if err != nil {
 		return nil, err
@@ -70,8 +71,8 @@ type SignedIn struct {
 	Me    Me     `json:"me"`
 }
 
-func (s *server) signIn(ctx context.Context, actor registry.Actor, in *struct{ Body SignIn }) (*body[SignedIn], error) {
-	token, who, err := s.registry.SignIn(ctx, secret.New(in.Body.Code), actor.Address, requestOf(ctx).raw.UserAgent())
+func (s *server) signIn(ctx context.Context, actor iam.Actor, in *struct{ Body SignIn }) (*body[SignedIn], error) {
+	token, who, err := s.registry.People.SignIn(ctx, secret.New(in.Body.Code), actor.Address, requestOf(ctx).raw.UserAgent())
 	if err != nil {
 		return nil, err
 	}
@@ -82,12 +83,12 @@ func (s *server) signIn(ctx context.Context, actor registry.Actor, in *struct{ B
 	return &body[SignedIn]{Body: SignedIn{Token: token.Reveal(), Me: m}}, nil
 }
 
-func (s *server) signOut(ctx context.Context, _ registry.Actor, _ *struct{}) error {
+func (s *server) signOut(ctx context.Context, _ iam.Actor, _ *struct{}) error {
 	token, ok := bearer(requestOf(ctx).raw)
 	if !ok {
 		return errs.E(errs.Invalid, "only an access token can be ended; delete an API key instead")
 	}
-	return s.registry.SignOut(ctx, token)
+	return s.registry.People.SignOut(ctx, token)
 }
 
 // NewSignInCode says what a code is for.
@@ -101,14 +102,14 @@ type SignInCode struct {
 	Expires time.Time `json:"expires"`
 }
 
-func (s *server) createSignInCode(ctx context.Context, actor registry.Actor, in *struct{ Body NewSignInCode }) (*body[SignInCode], error) {
-	expires := time.Now().Add(registry.CodeLife)
+func (s *server) createSignInCode(ctx context.Context, actor iam.Actor, in *struct{ Body NewSignInCode }) (*body[SignInCode], error) {
+	expires := time.Now().Add(people.CodeLife)
 	var code secret.String
 	var err error
-	if in.Body.Purpose == registry.ForCLI {
-		code, err = s.registry.NewAccessCode(ctx, actor)
+	if in.Body.Purpose == people.ForCLI {
+		code, err = s.registry.People.NewAccessCode(ctx, actor)
 	} else {
-		code, err = s.registry.NewSignInCode(ctx, actor)
+		code, err = s.registry.People.NewSignInCode(ctx, actor)
 	}
 	if err != nil {
 		return nil, err
@@ -132,20 +133,20 @@ type Session struct {
 	UsedFrom  string    `json:"used_from,omitempty" doc:"And from where."`
 }
 
-func (s *server) listSessions(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[Session]], error) {
-	all, err := s.registry.Sessions(ctx, actor)
+func (s *server) listSessions(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[Session]], error) {
+	all, err := s.registry.People.Sessions(ctx, actor)
 	if err != nil {
 		return nil, err
 	}
-	return newList(all, "", func(x registry.Session) Session {
+	return newList(all, "", func(x people.Session) Session {
 		return Session{ID: x.ID, Purpose: x.Purpose, App: x.App, Scope: x.Scope.Names(), Created: utc(x.Created), Expires: utc(x.Expires),
 			Address: x.Address, UserAgent: x.UserAgent, Current: x.ID == actor.Session,
 			Verified: x.Verified, Used: utc(x.Used), UsedFrom: x.UsedFrom}
 	}), nil
 }
 
-func (s *server) deleteSession(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) deleteSession(ctx context.Context, actor iam.Actor, in *struct {
 	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The id of the session."`
 }) error {
-	return s.registry.RevokeSession(ctx, actor, in.ID)
+	return s.registry.People.RevokeSession(ctx, actor, in.ID)
 }

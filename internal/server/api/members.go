@@ -5,7 +5,10 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // Member is a person in an organisation.
@@ -24,7 +27,7 @@ type Member struct {
 	Created  time.Time  `json:"created"`
 }
 
-func member(m registry.Member) Member {
+func member(m records.Member) Member {
 	x := Member{Org: string(m.Org), Person: m.Person, Name: m.Name, Email: m.Email, Factor: m.SecondFactor, Role: m.Role, Limited: m.Limited, Groups: m.Groups, Teams: m.Teams,
 		Disabled: m.Disabled, Created: utc(m.Created)}
 	if !m.Expires.IsZero() {
@@ -39,19 +42,19 @@ type InMember struct {
 	Person string `path:"person" minLength:"1" maxLength:"64" doc:"The person's id."`
 }
 
-func (s *server) listMembers(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listMembers(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 }) (*body[list[Member]], error) {
-	all, next, err := s.registry.Members(ctx, actor, in.org(), in.page())
+	all, next, err := s.registry.Members.Members(ctx, actor, in.org(), in.page())
 	if err != nil {
 		return nil, err
 	}
 	return newList(all, next, member), nil
 }
 
-func (s *server) getMember(ctx context.Context, actor registry.Actor, in *InMember) (*body[Member], error) {
-	m, err := s.registry.Member(ctx, actor, in.org(), in.Person)
+func (s *server) getMember(ctx context.Context, actor iam.Actor, in *InMember) (*body[Member], error) {
+	m, err := s.registry.Members.Member(ctx, actor, in.org(), in.Person)
 	if err != nil {
 		return nil, err
 	}
@@ -67,19 +70,19 @@ type MemberChange struct {
 	Expires  *time.Time `json:"expires,omitempty" doc:"When the membership ends; the year 1 (0001-01-01T00:00:00Z): never."`
 }
 
-func (s *server) updateMember(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateMember(ctx context.Context, actor iam.Actor, in *struct {
 	InMember
 	Body MemberChange
 }) (*body[Member], error) {
-	m, err := s.registry.SetMember(ctx, actor, in.org(), in.Person, registry.MemberChange(in.Body))
+	m, err := s.registry.Members.SetMember(ctx, actor, in.org(), in.Person, members.MemberChange(in.Body))
 	if err != nil {
 		return nil, err
 	}
 	return &body[Member]{Body: member(m)}, nil
 }
 
-func (s *server) removeMember(ctx context.Context, actor registry.Actor, in *InMember) error {
-	return s.registry.RemoveMember(ctx, actor, in.org(), in.Person)
+func (s *server) removeMember(ctx context.Context, actor iam.Actor, in *InMember) error {
+	return s.registry.Members.RemoveMember(ctx, actor, in.org(), in.Person)
 }
 
 // Invitation lets a person become a member.
@@ -96,7 +99,7 @@ type Invitation struct {
 	Problem string    `json:"mail_problem,omitempty" doc:"Why the latest attempt to send it failed."`
 }
 
-func invitation(i registry.Invitation) Invitation {
+func invitation(i people.Invitation) Invitation {
 	return Invitation{Mail: i.State, Problem: i.Problem, ID: i.ID, Email: i.Email, Role: i.Role, Limited: i.Limited, Groups: i.Groups, Teams: i.Teams, Created: utc(i.Created), Expires: utc(i.Expires)}
 }
 
@@ -117,23 +120,23 @@ type InvitationWithCode struct {
 	Code string `json:"code,omitempty" doc:"Works once, for anyone who has it, and is shown only once. Absent: it was e-mailed."`
 }
 
-func (s *server) listInvitations(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Invitation]], error) {
-	all, err := s.registry.Invitations(ctx, actor, in.org())
+func (s *server) listInvitations(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Invitation]], error) {
+	all, err := s.registry.People.Invitations(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	return newList(all, "", invitation), nil
 }
 
-func (s *server) createInvitation(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createInvitation(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewInvitation
 }) (*body[InvitationWithCode], error) {
-	mailed := s.registry.SendsMail()
+	mailed := s.registry.People.SendsMail()
 	if in.Body.ByMail != nil {
 		mailed = *in.Body.ByMail
 	}
-	i, code, err := s.registry.Invite(ctx, actor, registry.Invitation{Mailed: mailed, Org: in.org(), Email: in.Body.Email, Role: in.Body.Role,
+	i, code, err := s.registry.People.Invite(ctx, actor, people.Invitation{Mailed: mailed, Org: in.org(), Email: in.Body.Email, Role: in.Body.Role,
 		Limited: in.Body.Limited, Groups: in.Body.Groups, Teams: in.Body.Teams}, time.Duration(in.Body.TTLSeconds)*time.Second)
 	if err != nil {
 		return nil, err
@@ -141,11 +144,11 @@ func (s *server) createInvitation(ctx context.Context, actor registry.Actor, in 
 	return &body[InvitationWithCode]{Body: InvitationWithCode{Invitation: invitation(i), Code: code.Reveal()}}, nil
 }
 
-func (s *server) deleteInvitation(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) deleteInvitation(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The invitation."`
 }) error {
-	return s.registry.Uninvite(ctx, actor, in.org(), in.ID)
+	return s.registry.People.Uninvite(ctx, actor, in.org(), in.ID)
 }
 
 // Accept is an invitation's code.
@@ -153,16 +156,16 @@ type Accept struct {
 	Code string `json:"code" minLength:"1" maxLength:"512" doc:"The code of the invitation."`
 }
 
-func (s *server) acceptInvitation(ctx context.Context, actor registry.Actor, in *struct{ Body Accept }) (*body[Member], error) {
-	m, err := s.registry.Accept(ctx, actor, secret.New(in.Body.Code))
+func (s *server) acceptInvitation(ctx context.Context, actor iam.Actor, in *struct{ Body Accept }) (*body[Member], error) {
+	m, err := s.registry.People.Accept(ctx, actor, secret.New(in.Body.Code))
 	if err != nil {
 		return nil, err
 	}
 	return &body[Member]{Body: member(m)}, nil
 }
 
-func (s *server) listMemberships(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[Member]], error) {
-	all, err := s.registry.Memberships(ctx, actor)
+func (s *server) listMemberships(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[Member]], error) {
+	all, err := s.registry.Members.Memberships(ctx, actor)
 	if err != nil {
 		return nil, err
 	}
@@ -175,8 +178,8 @@ type Join struct {
 	Name string `json:"name" minLength:"1" maxLength:"100" doc:"What the new person is called."`
 }
 
-func (s *server) joinOrg(ctx context.Context, actor registry.Actor, in *struct{ Body Join }) (*body[SignedIn], error) {
-	token, who, err := s.registry.Enter(ctx, secret.New(in.Body.Code), in.Body.Name, registry.ForCLI, actor.Address, requestOf(ctx).raw.UserAgent())
+func (s *server) joinOrg(ctx context.Context, actor iam.Actor, in *struct{ Body Join }) (*body[SignedIn], error) {
+	token, who, err := s.registry.People.Enter(ctx, secret.New(in.Body.Code), in.Body.Name, people.ForCLI, actor.Address, requestOf(ctx).raw.UserAgent())
 	if err != nil {
 		return nil, err
 	}
@@ -192,11 +195,11 @@ type PersonChange struct {
 	Disabled bool `json:"disabled" doc:"Signs the person out everywhere, and blocks them and the API keys they own."`
 }
 
-func (s *server) updatePerson(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updatePerson(ctx context.Context, actor iam.Actor, in *struct {
 	Person string `path:"person" minLength:"1" maxLength:"64" doc:"The person's id."`
 	Body   PersonChange
 }) (*body[PersonChange], error) {
-	if err := s.registry.SetPersonDisabled(ctx, actor, in.Person, in.Body.Disabled); err != nil {
+	if err := s.registry.People.SetPersonDisabled(ctx, actor, in.Person, in.Body.Disabled); err != nil {
 		return nil, err
 	}
 	return &body[PersonChange]{Body: in.Body}, nil

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
@@ -28,7 +28,7 @@ func (s *server) metricsFor(r *http.Request) (http.Handler, error) {
 		return nil, errs.E(errs.NotFound, "this server collects no metrics")
 	}
 	if token, ok := bearer(r); ok {
-		if err := s.registry.CheckMonitor(r.Context(), token); errs.CodeOf(err) != errs.Unauthenticated {
+		if err := s.registry.Applications.CheckMonitor(r.Context(), token); errs.CodeOf(err) != errs.Unauthenticated {
 			return s.numbers, err
 		}
 	}
@@ -58,9 +58,9 @@ func (n orgNumbers) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-func (s *server) orgMetrics(r *http.Request, actor registry.Actor) (http.Handler, error) {
+func (s *server) orgMetrics(r *http.Request, actor iam.Actor) (http.Handler, error) {
 	org := actor.Principal.Org
-	l, err := s.registry.OrgLimits(r.Context(), actor, org)
+	l, err := s.registry.Limits.OrgLimits(r.Context(), actor, org)
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/applications"
 )
 
 // Monitor is a program that reads the metrics.
@@ -21,24 +22,24 @@ type MonitorWithToken struct {
 	Token string `json:"token" doc:"For the header Authorization: Bearer of GET /metrics. Shown this once."`
 }
 
-func monitor(m registry.Monitor) Monitor {
+func monitor(m applications.Monitor) Monitor {
 	return Monitor{Name: m.Name, Created: utc(m.Created), Used: optional(m.Used)}
 }
 
-func (s *server) listMonitors(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[Monitor]], error) {
-	all, err := s.registry.Monitors(ctx, actor)
+func (s *server) listMonitors(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[Monitor]], error) {
+	all, err := s.registry.Applications.Monitors(ctx, actor)
 	if err != nil {
 		return nil, err
 	}
 	return newList(all, "", monitor), nil
 }
 
-func (s *server) createMonitor(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createMonitor(ctx context.Context, actor iam.Actor, in *struct {
 	Body struct {
 		Name string `json:"name" minLength:"1" maxLength:"36" doc:"What it is called, for example prometheus."`
 	}
 }) (*created[MonitorWithToken], error) {
-	m, token, err := s.registry.CreateMonitor(ctx, actor, in.Body.Name)
+	m, token, err := s.registry.Applications.CreateMonitor(ctx, actor, in.Body.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -46,8 +47,8 @@ func (s *server) createMonitor(ctx context.Context, actor registry.Actor, in *st
 		Body: MonitorWithToken{Monitor: monitor(m), Token: token.Reveal()}}, nil
 }
 
-func (s *server) deleteMonitor(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) deleteMonitor(ctx context.Context, actor iam.Actor, in *struct {
 	Name string `path:"name" minLength:"1" maxLength:"36" doc:"The monitor."`
 }) error {
-	return s.registry.DeleteMonitor(ctx, actor, in.Name)
+	return s.registry.Applications.DeleteMonitor(ctx, actor, in.Name)
 }

@@ -3,7 +3,9 @@ package api
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/networks"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // Network says from where clients may connect to an organisation's messaging. The
@@ -14,19 +16,19 @@ type Network struct {
 	Countries []string `json:"countries,omitempty" maxItems:"300" doc:"ISO 3166-1 alpha-2 codes. They need the server to have a database of countries."`
 }
 
-func (s *server) getNetwork(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Network], error) {
-	n, err := s.registry.Network(ctx, actor, in.org())
+func (s *server) getNetwork(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Network], error) {
+	n, err := s.registry.Networks.Network(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	return &body[Network]{Body: Network(n)}, nil
 }
 
-func (s *server) putNetwork(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putNetwork(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body Network
 }) (*body[Network], error) {
-	n, err := s.registry.SetNetwork(ctx, actor, in.org(), registry.Network(in.Body))
+	n, err := s.registry.Networks.SetNetwork(ctx, actor, in.org(), networks.Network(in.Body))
 	if err != nil {
 		return nil, err
 	}
@@ -39,11 +41,11 @@ type NetworkCut struct {
 	Refused   int64 `json:"refused" doc:"Those of them that the rules would refuse."`
 }
 
-func (s *server) previewNetwork(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) previewNetwork(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body Network
 }) (*body[NetworkCut], error) {
-	c, err := s.presence.CutOff(ctx, actor, in.org(), registry.Network(in.Body))
+	c, err := s.presence.CutOff(ctx, actor, in.org(), networks.Network(in.Body))
 	if err != nil {
 		return nil, err
 	}
@@ -57,19 +59,19 @@ type Policies struct {
 	Types   map[string]string `json:"types,omitempty" doc:"By device type. An empty value resets a type to the organisation's default."`
 }
 
-func (s *server) getPolicies(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Policies], error) {
-	p, err := s.registry.Policies(ctx, actor, in.org())
+func (s *server) getPolicies(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Policies], error) {
+	p, err := s.registry.Networks.Policies(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	return &body[Policies]{Body: Policies(p)}, nil
 }
 
-func (s *server) updatePolicies(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updatePolicies(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body Policies
 }) (*body[Policies], error) {
-	p, err := s.registry.SetPolicies(ctx, actor, in.org(), registry.Policies(in.Body))
+	p, err := s.registry.Networks.SetPolicies(ctx, actor, in.org(), networks.Policies(in.Body))
 	if err != nil {
 		return nil, err
 	}
@@ -84,24 +86,24 @@ type Compliance struct {
 	Without int64  `json:"without" doc:"Those that could not connect, because they lack the valid certificate that the policy requires."`
 }
 
-func (s *server) compliance(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) compliance(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body Policies `doc:"What would be changed; empty: nothing, as it is now."`
 }) (*body[list[Compliance]], error) {
-	all, err := s.registry.Compliance(ctx, actor, in.org(), registry.Policies(in.Body))
+	all, err := s.registry.Networks.Compliance(ctx, actor, in.org(), networks.Policies(in.Body))
 	if err != nil {
 		return nil, err
 	}
-	return newList(all, "", func(c registry.Compliance) Compliance { return Compliance(c) }), nil
+	return newList(all, "", func(c networks.Compliance) Compliance { return Compliance(c) }), nil
 }
 
-func (s *server) listNonCompliant(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listNonCompliant(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 }) (*body[list[DeviceName]], error) {
-	all, next, err := s.registry.NonCompliant(ctx, actor, in.org(), in.page())
+	all, next, err := s.registry.Networks.NonCompliant(ctx, actor, in.org(), in.page())
 	if err != nil {
 		return nil, err
 	}
-	return newList(all, next, func(d registry.DeviceName) DeviceName { return DeviceName(d) }), nil
+	return newList(all, next, func(d records.DeviceName) DeviceName { return DeviceName(d) }), nil
 }

@@ -10,8 +10,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/oauth"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
 )
 
@@ -37,7 +38,7 @@ func (s *server) oauthMetadata(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) tokenKeys(w http.ResponseWriter, r *http.Request) {
-	keys, err := s.registry.TokenKeys(r.Context())
+	keys, err := s.registry.OAuth.TokenKeys(r.Context())
 	if err != nil {
 		s.problem(r.Context(), err).write(w)
 		return
@@ -112,7 +113,7 @@ func (s *server) oauth(do func(context.Context, oauthForm) (any, error)) http.Ha
 
 // refuseOAuth answers with the code that the standards have for a refusal.
 func (s *server) refuseOAuth(ctx context.Context, w http.ResponseWriter, err error) {
-	name, message, st := registry.OAuthCode(err), errs.Message(err), http.StatusBadRequest
+	name, message, st := oauth.OAuthCode(err), errs.Message(err), http.StatusBadRequest
 	switch code := errs.CodeOf(err); {
 	case code == errs.Unauthenticated:
 		name, st = "invalid_client", http.StatusUnauthorized
@@ -155,29 +156,29 @@ type tokenAnswer struct {
 }
 
 func (s *server) token(ctx context.Context, f oauthForm) (any, error) {
-	var t registry.Tokens
+	var t oauth.Tokens
 	var err error
 	switch grant := f.Get("grant_type"); grant {
 	case "client_credentials":
 		var scope rbac.Set
-		if scope, err = registry.ReadScope(f.Get("scope")); err == nil {
-			t, err = s.registry.KeyTokens(ctx, f.client, f.secret, scope, f.issuer, f.address)
+		if scope, err = oauth.ReadScope(f.Get("scope")); err == nil {
+			t, err = s.registry.Verifier.KeyTokens(ctx, f.client, f.secret, scope, f.issuer, f.address)
 		}
 	case "authorization_code":
-		in := registry.Redemption{ClientID: f.client, Redirect: f.Get("redirect_uri"), Code: secret.New(f.Get("code")), Verifier: secret.New(f.Get("code_verifier"))}
-		t, err = s.registry.Redeem(ctx, in, f.issuer, f.address, f.agent)
+		in := oauth.Redemption{ClientID: f.client, Redirect: f.Get("redirect_uri"), Code: secret.New(f.Get("code")), Verifier: secret.New(f.Get("code_verifier"))}
+		t, err = s.registry.OAuth.Redeem(ctx, in, f.issuer, f.address, f.agent)
 	case "refresh_token":
 		var scope rbac.Set
-		if scope, err = registry.ReadScope(f.Get("scope")); err == nil {
-			t, err = s.registry.Refresh(ctx, f.client, secret.New(f.Get("refresh_token")), scope, f.issuer, f.address)
+		if scope, err = oauth.ReadScope(f.Get("scope")); err == nil {
+			t, err = s.registry.OAuth.Refresh(ctx, f.client, secret.New(f.Get("refresh_token")), scope, f.issuer, f.address)
 		}
 	case deviceGrant:
-		if f.client != registry.CommandLine {
-			return nil, errs.E(errs.Unauthenticated, "only %s signs in this way", registry.CommandLine)
+		if f.client != oauth.CommandLine {
+			return nil, errs.E(errs.Unauthenticated, "only %s signs in this way", oauth.CommandLine)
 		}
-		t, err = s.registry.TakeSignIn(ctx, secret.New(f.Get("device_code")), f.address, f.agent)
+		t, err = s.registry.OAuth.TakeSignIn(ctx, secret.New(f.Get("device_code")), f.address, f.agent)
 	default:
-		return nil, registry.UnsupportedGrant(grant)
+		return nil, oauth.UnsupportedGrant(grant)
 	}
 	if err != nil {
 		return nil, err
@@ -187,25 +188,25 @@ func (s *server) token(ctx context.Context, f oauthForm) (any, error) {
 
 // askDevice begins a sign-in that is approved on another screen (RFC 8628 §3.2).
 func (s *server) askDevice(_ context.Context, f oauthForm) (any, error) {
-	if f.client != registry.CommandLine {
-		return nil, errs.E(errs.Unauthenticated, "only %s signs in this way", registry.CommandLine)
+	if f.client != oauth.CommandLine {
+		return nil, errs.E(errs.Unauthenticated, "only %s signs in this way", oauth.CommandLine)
 	}
-	device, x, err := s.registry.AskSignIn(f.address, f.agent)
+	device, x, err := s.registry.OAuth.AskSignIn(f.address, f.agent)
 	if err != nil {
 		return nil, err
 	}
 	return map[string]any{"device_code": device.Reveal(), "user_code": x.Code, "verification_uri": f.issuer + "/device",
 		"verification_uri_complete": f.issuer + "/device?code=" + x.Code,
-		"expires_in":                int(registry.SignInRequestLife / time.Second), "interval": int(registry.SignInRequestPause / time.Second)}, nil
+		"expires_in":                int(oauth.SignInRequestLife / time.Second), "interval": int(oauth.SignInRequestPause / time.Second)}, nil
 }
 
 // asking returns who a client is that has a secret, and only its address for one
 // that has none.
-func (s *server) asking(ctx context.Context, f oauthForm) (registry.Actor, error) {
+func (s *server) asking(ctx context.Context, f oauthForm) (iam.Actor, error) {
 	if f.secret.Reveal() == "" {
-		return registry.Actor{Address: f.address}, nil
+		return iam.Actor{Address: f.address}, nil
 	}
-	return s.registry.ApplicationActor(ctx, f.client, f.secret, f.address)
+	return s.registry.Verifier.ApplicationActor(ctx, f.client, f.secret, f.address)
 }
 
 func (s *server) revokeToken(ctx context.Context, f oauthForm) (any, error) {
@@ -214,7 +215,7 @@ func (s *server) revokeToken(ctx context.Context, f oauthForm) (any, error) {
 		return nil, err
 	}
 	who.RequestID = requestID(ctx)
-	return nil, s.registry.RevokeToken(ctx, who, f.client, secret.New(f.Get("token")))
+	return nil, s.registry.OAuth.RevokeToken(ctx, who, f.client, secret.New(f.Get("token")))
 }
 
 // An introspection says of a token what it is, or no more than that it is not good
@@ -241,7 +242,7 @@ func (s *server) introspect(ctx context.Context, f oauthForm) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	x, ok, err := s.registry.Introspect(ctx, who, secret.New(f.Get("token")))
+	x, ok, err := s.registry.OAuth.Introspect(ctx, who, secret.New(f.Get("token")))
 	if err != nil || !ok {
 		return introspection{}, err
 	}

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/oauth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
 )
 
@@ -160,12 +160,12 @@ func TestAuthorizationCode(t *testing.T) {
 	to, err := url.Parse(c.AuthCodeURL("state", oauth2.S256ChallengeOption(verifier)))
 	must(t, err)
 	q := to.Query()
-	x, err := f.registry.ReadAuthorization(ctx, registry.AuthorizationRequest{Type: q.Get("response_type"), ClientID: q.Get("client_id"), Redirect: q.Get("redirect_uri"),
+	x, err := f.registry.OAuth.ReadAuthorization(ctx, oauth.AuthorizationRequest{Type: q.Get("response_type"), ClientID: q.Get("client_id"), Redirect: q.Get("redirect_uri"),
 		Scope: q.Get("scope"), Challenge: q.Get("code_challenge"), Method: q.Get("code_challenge_method")})
 	must(t, err)
-	who, err := f.registry.Session(ctx, secret.New(f.token), "127.0.0.1")
+	who, err := f.registry.People.Session(ctx, secret.New(f.token), "127.0.0.1")
 	must(t, err)
-	code, err := f.registry.Approve(ctx, who, x)
+	code, err := f.registry.OAuth.Approve(ctx, who, x)
 	must(t, err)
 	_, err = c.Exchange(ctx, code.Reveal(), oauth2.VerifierOption("wrong"+verifier))
 	if refused := new(oauth2.RetrieveError); !errors.As(err, &refused) || refused.ErrorCode != "invalid_grant" {

@@ -9,7 +9,7 @@ import (
 	"filippo.io/age/armor"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
@@ -31,8 +31,8 @@ type SealedRoot struct {
 	Root string `json:"root" doc:"Certificate and key in PEM, sealed with age."`
 }
 
-func (s *server) exportRoot(ctx context.Context, actor registry.Actor, in *struct{ Body RootExport }) (*body[SealedRoot], error) {
-	if err := s.registry.MayTakeKeys(ctx, actor); err != nil {
+func (s *server) exportRoot(ctx context.Context, actor iam.Actor, in *struct{ Body RootExport }) (*body[SealedRoot], error) {
+	if err := s.registry.People.MayTakeKeys(ctx, actor); err != nil {
 		return nil, err
 	}
 	to, err := age.ParseX25519Recipient(in.Body.Recipient)
@@ -66,7 +66,7 @@ type RootProof struct {
 	Proof []byte `json:"proof" minLength:"1" maxLength:"200" doc:"Made with the key: keepmq ca root export does it."`
 }
 
-func (s *server) removeRootKey(ctx context.Context, actor registry.Actor, in *struct{ Body RootProof }) error {
+func (s *server) removeRootKey(ctx context.Context, actor iam.Actor, in *struct{ Body RootProof }) error {
 	if err := actor.MayAdminister(); err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ type AuthorityText struct {
 	PEM string `json:"pem" minLength:"1" maxLength:"16384"`
 }
 
-func (s *server) requestAuthority(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[AuthorityText], error) {
+func (s *server) requestAuthority(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[AuthorityText], error) {
 	if err := actor.MayAdminister(); err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (s *server) requestAuthority(ctx context.Context, actor registry.Actor, _ *
 	return &body[AuthorityText]{Body: AuthorityText{PEM: string(text)}}, nil
 }
 
-func (s *server) installAuthority(ctx context.Context, actor registry.Actor, in *struct{ Body AuthorityText }) (*body[list[OwnAuthority]], error) {
+func (s *server) installAuthority(ctx context.Context, actor iam.Actor, in *struct{ Body AuthorityText }) (*body[list[OwnAuthority]], error) {
 	if err := actor.MayAdminister(); err != nil {
 		return nil, err
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/orgs"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -27,17 +29,17 @@ type Home struct {
 	V0        bool `json:"v0,omitempty" doc:"The topics of version 0 too."`
 }
 
-func org(o registry.Org) Org {
+func org(o records.Org) Org {
 	x := Org{ID: string(o.ID), Name: o.Name, Profile: o.Profile, Disabled: o.Disabled, Created: utc(o.Created), SecondFactor: o.SecondFactor}
-	if o.Profile == registry.ProfileHome {
+	if o.Profile == records.ProfileHome {
 		h := Home(o.Home)
 		x.Home = &h
 	}
 	return x
 }
 
-func (s *server) listOrgs(ctx context.Context, actor registry.Actor, in *struct{ InPage }) (*body[list[Org]], error) {
-	orgs, next, err := s.registry.Orgs(ctx, actor, in.page())
+func (s *server) listOrgs(ctx context.Context, actor iam.Actor, in *struct{ InPage }) (*body[list[Org]], error) {
+	orgs, next, err := s.registry.Orgs.Orgs(ctx, actor, in.page())
 	if err != nil {
 		return nil, err
 	}
@@ -52,17 +54,17 @@ type NewOrg struct {
 	Home    Home   `json:"home,omitempty" doc:"For the profile home only."`
 }
 
-func (s *server) createOrg(ctx context.Context, actor registry.Actor, in *struct{ Body NewOrg }) (*created[Org], error) {
-	o, err := s.registry.CreateOrg(ctx, actor, registry.Org{ID: auth.OrgID(in.Body.ID), Name: in.Body.Name, Profile: in.Body.Profile,
-		Home: registry.HomeOptions(in.Body.Home)})
+func (s *server) createOrg(ctx context.Context, actor iam.Actor, in *struct{ Body NewOrg }) (*created[Org], error) {
+	o, err := s.registry.Orgs.CreateOrg(ctx, actor, records.Org{ID: auth.OrgID(in.Body.ID), Name: in.Body.Name, Profile: in.Body.Profile,
+		Home: records.HomeOptions(in.Body.Home)})
 	if err != nil {
 		return nil, err
 	}
 	return &created[Org]{Location: base + "/orgs/" + string(o.ID), Body: org(o)}, nil
 }
 
-func (s *server) getOrg(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Org], error) {
-	o, err := s.registry.Org(ctx, actor, in.org())
+func (s *server) getOrg(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Org], error) {
+	o, err := s.registry.Orgs.Org(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
@@ -85,33 +87,33 @@ type HomeChange struct {
 	V0        *bool `json:"v0,omitempty" doc:"The topics of version 0 too."`
 }
 
-func (s *server) updateOrg(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateOrg(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body OrgChange
 }) (*body[Org], error) {
-	o, err := s.registry.Org(ctx, actor, in.org())
+	o, err := s.registry.Orgs.Org(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	err = s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
 		if in.Body.Name != nil {
 			o.Name = *in.Body.Name
-			if _, err := s.registry.UpdateOrg(ctx, actor, o); err != nil {
+			if _, err := s.registry.Orgs.UpdateOrg(ctx, actor, o); err != nil {
 				return err
 			}
 		}
 		if in.Body.Home != nil {
-			if _, err := s.registry.SetHome(ctx, actor, o.ID, registry.HomeChange(*in.Body.Home)); err != nil {
+			if _, err := s.registry.Orgs.SetHome(ctx, actor, o.ID, orgs.HomeChange(*in.Body.Home)); err != nil {
 				return err
 			}
 		}
 		if in.Body.SecondFactor != nil {
-			if err := s.registry.SetSecondFactor(ctx, actor, o.ID, *in.Body.SecondFactor); err != nil {
+			if err := s.registry.People.SetSecondFactor(ctx, actor, o.ID, *in.Body.SecondFactor); err != nil {
 				return err
 			}
 		}
 		if in.Body.Disabled != nil {
-			if err := s.registry.SetOrgDisabled(ctx, actor, o.ID, *in.Body.Disabled); err != nil {
+			if err := s.registry.Orgs.SetOrgDisabled(ctx, actor, o.ID, *in.Body.Disabled); err != nil {
 				return err
 			}
 		}
@@ -123,15 +125,15 @@ func (s *server) updateOrg(ctx context.Context, actor registry.Actor, in *struct
 	return s.getOrg(ctx, actor, &in.InOrg)
 }
 
-func (s *server) deleteOrg(ctx context.Context, actor registry.Actor, in *InOrg) error {
-	return s.registry.DeleteOrg(ctx, actor, in.org())
+func (s *server) deleteOrg(ctx context.Context, actor iam.Actor, in *InOrg) error {
+	return s.registry.Orgs.DeleteOrg(ctx, actor, in.org())
 }
 
 // restartOrg ends all connections and, with reset, deletes what is kept for them. It is
 // on the record before.
-func (s *server) restartOrg(reset bool) func(context.Context, registry.Actor, *InOrg) error {
-	return func(ctx context.Context, actor registry.Actor, in *InOrg) error {
-		if err := s.registry.RestartOrg(ctx, actor, in.org(), reset); err != nil {
+func (s *server) restartOrg(reset bool) func(context.Context, iam.Actor, *InOrg) error {
+	return func(ctx context.Context, actor iam.Actor, in *InOrg) error {
+		if err := s.registry.Orgs.RestartOrg(ctx, actor, in.org(), reset); err != nil {
 			return err
 		}
 		return s.restart(ctx, in.org(), reset)

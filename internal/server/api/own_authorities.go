@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
@@ -46,7 +47,7 @@ type OwnAuthority struct {
 	Devices int64     `json:"devices" doc:"For a root: how many devices depend on it."`
 }
 
-func (s *server) listOwnAuthorities(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[OwnAuthority]], error) {
+func (s *server) listOwnAuthorities(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[OwnAuthority]], error) {
 	if err := actor.MayAdminister(); err != nil {
 		return nil, err
 	}
@@ -64,7 +65,7 @@ type Succession struct {
 	Role string `json:"role" enum:"root,issuing" doc:"root: with the issuing authority below it."`
 }
 
-func (s *server) rotateAuthority(ctx context.Context, actor registry.Actor, in *struct{ Body Succession }) (*body[list[OwnAuthority]], error) {
+func (s *server) rotateAuthority(ctx context.Context, actor iam.Actor, in *struct{ Body Succession }) (*body[list[OwnAuthority]], error) {
 	if err := actor.MayAdminister(); err != nil {
 		return nil, err
 	}
@@ -74,7 +75,7 @@ func (s *server) rotateAuthority(ctx context.Context, actor registry.Actor, in *
 	return s.listOwnAuthorities(ctx, actor, nil)
 }
 
-func (s *server) retireAuthority(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) retireAuthority(ctx context.Context, actor iam.Actor, in *struct {
 	Serial string `path:"serial" minLength:"1" maxLength:"64" doc:"Of a former root."`
 }) error {
 	if err := actor.MayAdminister(); err != nil {
@@ -98,7 +99,7 @@ type OrgFall struct {
 	Devices      int64  `json:"devices" doc:"Those that have no other certificate, and must enrol again."`
 }
 
-func (s *server) revokeAuthority(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) revokeAuthority(ctx context.Context, actor iam.Actor, in *struct {
 	Body struct {
 		Serial  string `json:"serial,omitempty" maxLength:"64" doc:"Of an issuing authority, or of one of an organisation."`
 		All     bool   `json:"all,omitempty" doc:"All authorities except roots. Required if no serial is given."`
@@ -114,7 +115,7 @@ func (s *server) revokeAuthority(ctx context.Context, actor registry.Actor, in *
 	if b.All != (b.Serial == "") {
 		return nil, errs.E(errs.Invalid, "name an authority by its serial, or say all")
 	}
-	reason, err := registry.ReasonOf(b.Reason)
+	reason, err := certificates.ReasonOf(b.Reason)
 	if err != nil {
 		return nil, err
 	}
@@ -135,6 +136,6 @@ func (s *server) revokeAuthority(ctx context.Context, actor registry.Actor, in *
 }
 
 // eventOf is what an audit record says of who asked.
-func eventOf(a registry.Actor) audit.Event {
+func eventOf(a iam.Actor) audit.Event {
 	return audit.Event{Actor: a.Principal, Address: a.Address, RequestID: a.RequestID}
 }

@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -14,7 +14,7 @@ type InPage struct {
 	After string `query:"after" maxLength:"1024" doc:"The next value of the previous page; absent for the first."`
 }
 
-func (p InPage) page() registry.Page { return registry.Page{Limit: p.Limit, After: p.After} }
+func (p InPage) page() iam.Page { return iam.Page{Limit: p.Limit, After: p.After} }
 
 // A list is one page of something.
 type list[T any] struct {

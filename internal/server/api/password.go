@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
 // LogIn is what a person signs in with.
@@ -15,9 +16,9 @@ type LogIn struct {
 	Code     string `json:"code,omitempty" maxLength:"32" doc:"A second-factor or recovery code, or the code e-mailed for a sign-in from a new network or program. If one is needed, the error has the type urn:keepmq:second-factor or urn:keepmq:mailed-code."`
 }
 
-func (s *server) logIn(ctx context.Context, actor registry.Actor, in *struct{ Body LogIn }) (*body[SignedIn], error) {
-	l := registry.Login{Email: in.Body.Email, Password: secret.New(in.Body.Password), Code: secret.New(in.Body.Code), Purpose: registry.ForCLI}
-	token, who, err := s.registry.LogIn(ctx, l, actor.Address, requestOf(ctx).raw.UserAgent())
+func (s *server) logIn(ctx context.Context, actor iam.Actor, in *struct{ Body LogIn }) (*body[SignedIn], error) {
+	l := people.Login{Email: in.Body.Email, Password: secret.New(in.Body.Password), Code: secret.New(in.Body.Code), Purpose: people.ForCLI}
+	token, who, err := s.registry.People.LogIn(ctx, l, actor.Address, requestOf(ctx).raw.UserAgent())
 	if err != nil {
 		return nil, err
 	}
@@ -35,8 +36,8 @@ type MeChange struct {
 	Present string  `json:"present,omitempty" maxLength:"512" doc:"The current password, if there is one. Required to change the address."`
 }
 
-func (s *server) updateMe(ctx context.Context, actor registry.Actor, in *struct{ Body MeChange }) (*body[Me], error) {
-	if _, err := s.registry.SetMe(ctx, actor, registry.PersonChange{Name: in.Body.Name, Email: in.Body.Email, Present: secret.New(in.Body.Present)}); err != nil {
+func (s *server) updateMe(ctx context.Context, actor iam.Actor, in *struct{ Body MeChange }) (*body[Me], error) {
+	if _, err := s.registry.People.SetMe(ctx, actor, people.PersonChange{Name: in.Body.Name, Email: in.Body.Email, Present: secret.New(in.Body.Present)}); err != nil {
 		return nil, err
 	}
 	return s.me(ctx, actor, nil)
@@ -48,12 +49,12 @@ type NewPassword struct {
 	Present  string `json:"present,omitempty" maxLength:"512" doc:"The current password, if there is one."`
 }
 
-func (s *server) setPassword(ctx context.Context, actor registry.Actor, in *struct{ Body NewPassword }) error {
-	return s.registry.SetPassword(ctx, actor, secret.New(in.Body.Present), secret.New(in.Body.Password))
+func (s *server) setPassword(ctx context.Context, actor iam.Actor, in *struct{ Body NewPassword }) error {
+	return s.registry.People.SetPassword(ctx, actor, secret.New(in.Body.Present), secret.New(in.Body.Password))
 }
 
-func (s *server) deleteOtherSessions(ctx context.Context, actor registry.Actor, _ *struct{}) error {
-	return s.registry.EndOtherSessions(ctx, actor)
+func (s *server) deleteOtherSessions(ctx context.Context, actor iam.Actor, _ *struct{}) error {
+	return s.registry.People.EndOtherSessions(ctx, actor)
 }
 
 // Factor is a second factor: an authenticator or a passkey.
@@ -66,7 +67,7 @@ type Factor struct {
 	Used      *time.Time `json:"used,omitempty" doc:"When a passkey was last used."`
 }
 
-func factor(f registry.Factor) Factor {
+func factor(f people.Factor) Factor {
 	x := Factor{ID: f.ID, Kind: f.Kind, Name: f.Name, Confirmed: f.Confirmed, Created: utc(f.Created)}
 	if !f.Used.IsZero() {
 		used := utc(f.Used)
@@ -81,8 +82,8 @@ type Factors struct {
 	Recovery int      `json:"recovery_codes" doc:"How many recovery codes are left."`
 }
 
-func (s *server) listFactors(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[Factors], error) {
-	all, left, err := s.registry.Factors(ctx, actor)
+func (s *server) listFactors(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[Factors], error) {
+	all, left, err := s.registry.People.Factors(ctx, actor)
 	if err != nil {
 		return nil, err
 	}
@@ -100,8 +101,8 @@ type FactorWithURL struct {
 	URL string `json:"url" doc:"otpauth, for the authenticator: as a QR code, or to copy. It has the secret, and is shown this once."`
 }
 
-func (s *server) createFactor(ctx context.Context, actor registry.Actor, in *struct{ Body NewFactor }) (*body[FactorWithURL], error) {
-	f, url, err := s.registry.AddFactor(ctx, actor, in.Body.Name)
+func (s *server) createFactor(ctx context.Context, actor iam.Actor, in *struct{ Body NewFactor }) (*body[FactorWithURL], error) {
+	f, url, err := s.registry.People.AddFactor(ctx, actor, in.Body.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -130,29 +131,29 @@ func recoveryCodes(all []secret.String) *body[RecoveryCodes] {
 	return &b
 }
 
-func (s *server) confirmFactor(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) confirmFactor(ctx context.Context, actor iam.Actor, in *struct {
 	InFactor
 	Body Code
 }) (*body[RecoveryCodes], error) {
-	all, err := s.registry.ConfirmFactor(ctx, actor, in.ID, secret.New(in.Body.Code))
+	all, err := s.registry.People.ConfirmFactor(ctx, actor, in.ID, secret.New(in.Body.Code))
 	if err != nil {
 		return nil, err
 	}
 	return recoveryCodes(all), nil
 }
 
-func (s *server) deleteFactor(ctx context.Context, actor registry.Actor, in *InFactor) error {
-	return s.registry.DeleteFactor(ctx, actor, in.ID)
+func (s *server) deleteFactor(ctx context.Context, actor iam.Actor, in *InFactor) error {
+	return s.registry.People.DeleteFactor(ctx, actor, in.ID)
 }
 
-func (s *server) renewRecovery(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[RecoveryCodes], error) {
-	all, err := s.registry.RenewRecoveries(ctx, actor)
+func (s *server) renewRecovery(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[RecoveryCodes], error) {
+	all, err := s.registry.People.RenewRecoveries(ctx, actor)
 	if err != nil {
 		return nil, err
 	}
 	return recoveryCodes(all), nil
 }
 
-func (s *server) verifyMe(ctx context.Context, actor registry.Actor, in *struct{ Body Code }) error {
-	return s.registry.VerifySession(ctx, actor, secret.New(in.Body.Code))
+func (s *server) verifyMe(ctx context.Context, actor iam.Actor, in *struct{ Body Code }) error {
+	return s.registry.People.VerifySession(ctx, actor, secret.New(in.Body.Code))
 }

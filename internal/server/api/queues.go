@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/queueadmin"
 )
 
@@ -33,7 +33,7 @@ type InQueue struct {
 	ID string `path:"id" maxLength:"100" doc:"The queue's ID."`
 }
 
-func (s *server) listQueues(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listQueues(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"The maximum number of results."`
 }) (*body[list[Queue]], error) {
@@ -58,7 +58,7 @@ func (s *server) listQueues(ctx context.Context, actor registry.Actor, in *struc
 	return out, nil
 }
 
-func (s *server) clearQueue(ctx context.Context, actor registry.Actor, in *InQueue) (*body[ClearedQueue], error) {
+func (s *server) clearQueue(ctx context.Context, actor iam.Actor, in *InQueue) (*body[ClearedQueue], error) {
 	n, err := s.queues.Clear(ctx, actor, in.org(), in.ID)
 	if err != nil {
 		return nil, err
@@ -66,6 +66,6 @@ func (s *server) clearQueue(ctx context.Context, actor registry.Actor, in *InQue
 	return &body[ClearedQueue]{Body: ClearedQueue{n}}, nil
 }
 
-func (s *server) deleteQueue(ctx context.Context, actor registry.Actor, in *InQueue) error {
+func (s *server) deleteQueue(ctx context.Context, actor iam.Actor, in *InQueue) error {
 	return s.queues.Delete(ctx, actor, in.org(), in.ID)
 }

@@ -7,19 +7,19 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 // rated counts a request and says in the answer how many more there may be, in the words
 // of draft-ietf-httpapi-ratelimit-headers. It returns the refusal of one too many.
-func (s *server) rated(r *http.Request, w http.ResponseWriter, a registry.Actor, org auth.OrgID) *problem {
+func (s *server) rated(r *http.Request, w http.ResponseWriter, a iam.Actor, org auth.OrgID) *problem {
 	policy := "org"
 	if org == "" {
 		policy = "caller"
 	}
-	n, err := s.registry.CountRequest(r.Context(), a, org)
+	n, err := s.registry.Limits.CountRequest(r.Context(), a, org)
 	if n.Most > 0 {
 		head := w.Header()
 		head.Set("RateLimit-Policy", fmt.Sprintf(`"%s";q=%d;w=%d`, policy, quota.Burst(n.Most), int(quota.BurstTime/time.Second)))

@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -32,11 +32,11 @@ func recordingOf(s history.Settings, err error) (*body[Recording], error) {
 	return &body[Recording]{Body: Recording{&s.Enabled, s.Topics, s.Keep.Raw, s.Keep.Minutes, s.Keep.Hours, s.Keep.Days}}, err
 }
 
-func (s *server) getRecording(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Recording], error) {
+func (s *server) getRecording(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Recording], error) {
 	return recordingOf(s.history.Settings(ctx, actor, in.org()))
 }
 
-func (s *server) updateRecording(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateRecording(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body Recording
 }) (*body[Recording], error) {
@@ -124,7 +124,7 @@ func (in InReadings) period() (from, to time.Time) {
 	return from, to
 }
 
-func (s *server) listChannels(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listChannels(ctx context.Context, actor iam.Actor, in *struct {
 	InSource
 	Limit int `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of results."`
 	After int `query:"after" minimum:"0" doc:"The value of next on the page before."`
@@ -157,7 +157,7 @@ func (s *server) listChannels(ctx context.Context, actor registry.Actor, in *str
 	return out, nil
 }
 
-func (s *server) listReadings(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *struct {
 	InReadings
 	Step int64  `query:"step" minimum:"0" maximum:"31622400" doc:"Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves."`
 	Zone string `query:"zone" maxLength:"60" doc:"A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday."`
@@ -179,7 +179,7 @@ func (s *server) listReadings(ctx context.Context, actor registry.Actor, in *str
 	return out, err
 }
 
-func (s *server) exportReadings(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct {
 	InReadings
 	Format string `query:"format" enum:"csv,parquet" default:"csv"`
 }) (*huma.StreamResponse, error) {
@@ -238,7 +238,7 @@ func (r *rechecked) Write(p []byte) (int, error) {
 	return r.w.Write(p)
 }
 
-func (s *server) deleteReadings(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) deleteReadings(ctx context.Context, actor iam.Actor, in *struct {
 	InSource
 	Channel string `query:"channel" maxLength:"200" doc:"Default: all channels of the device."`
 }) error {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
@@ -19,7 +19,7 @@ type ReadingImport struct {
 	Texts   []string  `json:"texts,omitempty" doc:"None, or one for each time. One that is not empty replaces the value."`
 }
 
-func (s *server) importReadings(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) importReadings(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body ReadingImport
 }) error {
@@ -73,7 +73,7 @@ type ImportOutcome struct {
 	Count   int    `json:"count"`
 }
 
-func (s *server) startImport(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) startImport(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body ImportScope
 }) (*body[StartedImport], error) {
@@ -86,7 +86,7 @@ func (s *server) startImport(ctx context.Context, actor registry.Actor, in *stru
 	return &body[StartedImport]{Body: StartedImport{ID: id, Expires: expires.UTC()}}, nil
 }
 
-func (s *server) importBatch(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) importBatch(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	ID   string `path:"id" maxLength:"64"`
 	Body ImportBatch

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -34,7 +34,7 @@ type DeviceCapacity struct {
 	Available int    `json:"available" doc:"How many more channels the device may have."`
 }
 
-func (s *server) previewImport(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) previewImport(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body ImportPlan
 }) (*body[ImportPreview], error) {

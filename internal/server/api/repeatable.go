@@ -15,7 +15,8 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/idempotency"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -90,10 +91,10 @@ func (s *server) repeatable(ctx huma.Context, next func(huma.Context)) {
 		s.problem(ctx.Context(), err).write(w)
 		return
 	}
-	kept, err := s.registry.BeginRepeatable(ctx.Context(), actor, q)
+	kept, err := s.registry.Idempotency.BeginRepeatable(ctx.Context(), actor, q)
 	if err != nil {
 		p := s.problem(ctx.Context(), err)
-		if errors.Is(err, registry.ErrAtWork) {
+		if errors.Is(err, idempotency.ErrAtWork) {
 			p.header.Set("Retry-After", "1")
 		}
 		p.write(w)
@@ -115,12 +116,12 @@ func (s *server) repeatable(ctx huma.Context, next func(huma.Context)) {
 }
 
 // keep keeps an answer, also when the caller is gone: it is for them to ask for again.
-func (s *server) keep(ctx context.Context, actor registry.Actor, q registry.Repeatable, k keptResponse) {
+func (s *server) keep(ctx context.Context, actor iam.Actor, q idempotency.Repeatable, k keptResponse) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxTime)
 	defer cancel()
 	b, err := json.Marshal(k)
 	if err == nil {
-		err = s.registry.EndRepeatable(ctx, actor, q, b, k.Status >= 300)
+		err = s.registry.Idempotency.EndRepeatable(ctx, actor, q, b, k.Status >= 300)
 	}
 	if err != nil {
 		s.log.ErrorContext(ctx, "the answer to a request with an idempotency key is not kept", "request", requestID(ctx), "err", err)
@@ -128,16 +129,16 @@ func (s *server) keep(ctx context.Context, actor registry.Actor, q registry.Repe
 }
 
 // readRepeatable reads the whole request, which is there to be read again after it.
-func readRepeatable(w http.ResponseWriter, r *http.Request, keys []string) (registry.Repeatable, error) {
+func readRepeatable(w http.ResponseWriter, r *http.Request, keys []string) (idempotency.Repeatable, error) {
 	key := strings.TrimSuffix(strings.TrimPrefix(keys[0], `"`), `"`) // as a string of RFC 9651, or bare
 	if len(keys) != 1 || key == "" || len(key) > 255 || strings.ContainsFunc(key, func(c rune) bool { return c < ' ' || c > '~' }) {
-		return registry.Repeatable{}, errs.E(errs.Invalid, "%s must appear once, with 1 to 255 printable ASCII characters", idempotencyKey)
+		return idempotency.Repeatable{}, errs.E(errs.Invalid, "%s must appear once, with 1 to 255 printable ASCII characters", idempotencyKey)
 	}
 	body, err := readBody(w, r)
 	if err != nil {
-		return registry.Repeatable{}, err
+		return idempotency.Repeatable{}, err
 	}
-	return registry.Repeatable{Org: auth.OrgID(r.PathValue("org")), Key: key,
+	return idempotency.Repeatable{Org: auth.OrgID(r.PathValue("org")), Key: key,
 		Asked: append([]byte(r.Method+" "+r.URL.RequestURI()+"\n"+r.Header.Get("Content-Type")+"\n"), body...)}, nil
 }
 

@@ -3,8 +3,9 @@ package api
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // Role is a named set of permissions.
@@ -15,7 +16,7 @@ type Role struct {
 	Permissions []string `json:"permissions"`
 }
 
-func role(r registry.Role) Role {
+func role(r records.Role) Role {
 	return Role{Name: r.Name, Description: r.Description, Builtin: r.Builtin, Permissions: r.Set.Names()}
 }
 
@@ -24,8 +25,8 @@ type InRole struct {
 	Role string `path:"role" minLength:"1" maxLength:"64" doc:"The role's name."`
 }
 
-func (s *server) listRoles(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Role]], error) {
-	all, err := s.registry.Roles(ctx, actor, in.org())
+func (s *server) listRoles(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Role]], error) {
+	all, err := s.registry.Members.Roles(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +39,7 @@ type NewRole struct {
 	Permissions []string `json:"permissions" minItems:"1" maxItems:"64" doc:"Permission names. You cannot grant rights that you lack."`
 }
 
-func (s *server) putRole(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putRole(ctx context.Context, actor iam.Actor, in *struct {
 	InRole
 	Body NewRole
 }) (*body[Role], error) {
@@ -46,13 +47,13 @@ func (s *server) putRole(ctx context.Context, actor registry.Actor, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.registry.PutRole(ctx, actor, registry.Role{Org: in.org(), Name: in.Role, Description: in.Body.Description, Set: set})
+	r, err := s.registry.Members.PutRole(ctx, actor, records.Role{Org: in.org(), Name: in.Role, Description: in.Body.Description, Set: set})
 	if err != nil {
 		return nil, err
 	}
 	return &body[Role]{Body: role(r)}, nil
 }
 
-func (s *server) deleteRole(ctx context.Context, actor registry.Actor, in *InRole) error {
-	return s.registry.DeleteRole(ctx, actor, in.org(), in.Role)
+func (s *server) deleteRole(ctx context.Context, actor iam.Actor, in *InRole) error {
+	return s.registry.Members.DeleteRole(ctx, actor, in.org(), in.Role)
 }

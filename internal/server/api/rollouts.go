@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 )
 
@@ -16,7 +16,7 @@ type (
 	DeviceSoftware rollout.Software
 )
 
-func (s *server) listRollouts(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listRollouts(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Limit int `query:"limit" minimum:"1" maximum:"1000" default:"30" doc:"The maximum number of results."`
 }) (*body[list[rollout.Rollout]], error) {
@@ -24,7 +24,7 @@ func (s *server) listRollouts(ctx context.Context, actor registry.Actor, in *str
 	return pageWith(all, ""), err
 }
 
-func (s *server) startRollout(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) startRollout(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body rollout.Plan
 }) (*body[rollout.Rollout], error) {
@@ -32,7 +32,7 @@ func (s *server) startRollout(ctx context.Context, actor registry.Actor, in *str
 	return &body[rollout.Rollout]{r}, err
 }
 
-func (s *server) getRollout(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) getRollout(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 }) (*body[rollout.Rollout], error) {
@@ -40,7 +40,7 @@ func (s *server) getRollout(ctx context.Context, actor registry.Actor, in *struc
 	return &body[rollout.Rollout]{r}, err
 }
 
-func (s *server) controlRollout(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) controlRollout(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 	Body RolloutControl
@@ -49,12 +49,12 @@ func (s *server) controlRollout(ctx context.Context, actor registry.Actor, in *s
 	return &body[rollout.Rollout]{r}, err
 }
 
-func (s *server) listDeviceSoftware(ctx context.Context, actor registry.Actor, in *InDevice) (*body[list[DeviceSoftware]], error) {
+func (s *server) listDeviceSoftware(ctx context.Context, actor iam.Actor, in *InDevice) (*body[list[DeviceSoftware]], error) {
 	all, err := s.rollouts.SoftwareOf(ctx, actor, in.org(), in.Type, in.ID)
 	return newList(all, "", func(x rollout.Software) DeviceSoftware { return DeviceSoftware(x) }), err
 }
 
-func (s *server) listRolloutDevices(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listRolloutDevices(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InID
 	InPage

@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/hostnames"
 )
 
 // OrgServerCertificate is what the server shows to clients that ask for a name of
@@ -22,7 +23,7 @@ type OrgServerCertificate struct {
 	Changed time.Time  `json:"changed"`
 }
 
-func orgServerCertificate(c registry.ServerCertificate) OrgServerCertificate {
+func orgServerCertificate(c hostnames.ServerCertificate) OrgServerCertificate {
 	x := OrgServerCertificate{ID: c.ID, State: "requested", Names: c.Names, Request: string(c.Request), Created: utc(c.Created), Changed: utc(c.Changed)}
 	if len(c.Chain) > 0 {
 		leaf := c.Chain[0]
@@ -42,8 +43,8 @@ type OrgServerCertificates struct {
 	Items []OrgServerCertificate `json:"items"`
 }
 
-func (s *server) listOrgServerCertificates(ctx context.Context, actor registry.Actor, in *InOrg) (*body[OrgServerCertificates], error) {
-	all, names, err := s.registry.ServerCertificates(ctx, actor, in.org())
+func (s *server) listOrgServerCertificates(ctx context.Context, actor iam.Actor, in *InOrg) (*body[OrgServerCertificates], error) {
+	all, names, err := s.registry.Hostnames.ServerCertificates(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
@@ -60,16 +61,16 @@ type NewServerCertificate struct {
 	Key         string `json:"key,omitempty" maxLength:"50000" doc:"PEM. It is sealed, and never shown again."`
 }
 
-func (s *server) createOrgServerCertificate(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createOrgServerCertificate(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewServerCertificate
 }) (*created[OrgServerCertificate], error) {
-	var c registry.ServerCertificate
+	var c hostnames.ServerCertificate
 	var err error
 	if in.Body.Certificate == "" && in.Body.Key == "" {
-		c, err = s.registry.RequestServerCertificate(ctx, actor, in.org())
+		c, err = s.registry.Hostnames.RequestServerCertificate(ctx, actor, in.org())
 	} else {
-		c, err = s.registry.UploadServerCertificate(ctx, actor, in.org(), []byte(in.Body.Certificate), secret.New(in.Body.Key))
+		c, err = s.registry.Hostnames.UploadServerCertificate(ctx, actor, in.org(), []byte(in.Body.Certificate), secret.New(in.Body.Key))
 	}
 	if err != nil {
 		return nil, err
@@ -82,21 +83,21 @@ type InServerCertificate struct {
 	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The id of the server certificate."`
 }
 
-func (s *server) completeOrgServerCertificate(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) completeOrgServerCertificate(ctx context.Context, actor iam.Actor, in *struct {
 	InServerCertificate
 	Body struct {
 		Certificate string `json:"certificate" minLength:"1" maxLength:"200000" doc:"PEM: the signed certificate, then its chain."`
 	}
 }) (*body[OrgServerCertificate], error) {
-	c, err := s.registry.CompleteServerCertificate(ctx, actor, in.org(), in.ID, []byte(in.Body.Certificate))
+	c, err := s.registry.Hostnames.CompleteServerCertificate(ctx, actor, in.org(), in.ID, []byte(in.Body.Certificate))
 	if err != nil {
 		return nil, err
 	}
 	return &body[OrgServerCertificate]{Body: orgServerCertificate(c)}, nil
 }
 
-func (s *server) deleteOrgServerCertificate(ctx context.Context, actor registry.Actor, in *InServerCertificate) error {
-	return s.registry.DeleteServerCertificate(ctx, actor, in.org(), in.ID)
+func (s *server) deleteOrgServerCertificate(ctx context.Context, actor iam.Actor, in *InServerCertificate) error {
+	return s.registry.Hostnames.DeleteServerCertificate(ctx, actor, in.org(), in.ID)
 }
 
 type InServerName struct {
@@ -104,10 +105,10 @@ type InServerName struct {
 	Name string `path:"name" minLength:"1" maxLength:"253" doc:"A host name."`
 }
 
-func (s *server) giveServerName(ctx context.Context, actor registry.Actor, in *InServerName) error {
-	return s.registry.GiveServerName(ctx, actor, in.org(), in.Name)
+func (s *server) giveServerName(ctx context.Context, actor iam.Actor, in *InServerName) error {
+	return s.registry.Hostnames.GiveServerName(ctx, actor, in.org(), in.Name)
 }
 
-func (s *server) takeServerName(ctx context.Context, actor registry.Actor, in *InServerName) error {
-	return s.registry.TakeServerName(ctx, actor, in.org(), in.Name)
+func (s *server) takeServerName(ctx context.Context, actor iam.Actor, in *InServerName) error {
+	return s.registry.Hostnames.TakeServerName(ctx, actor, in.org(), in.Name)
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
 )
 
@@ -20,7 +20,7 @@ type ServerCertificate struct {
 	Problem string     `json:"problem,omitempty" doc:"Why a newer one is not in use."`
 }
 
-func (s *server) listServerCertificates(ctx context.Context, actor registry.Actor, _ *struct{}) (*body[list[ServerCertificate]], error) {
+func (s *server) listServerCertificates(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[ServerCertificate]], error) {
 	if err := actor.MayAdminister(); err != nil {
 		return nil, err
 	}

@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // Service is a service account.
@@ -23,7 +24,7 @@ type ServiceGives struct {
 	Groups      []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups. Not in lists."`
 }
 
-func service(x registry.Service) Service {
+func service(x records.Service) Service {
 	return Service{ID: x.ID, ServiceGives: ServiceGives{x.Description, x.Role, x.Limited, x.Groups}, Disabled: x.Disabled, Created: utc(x.Created)}
 }
 
@@ -32,27 +33,27 @@ type InService struct {
 	Service string `path:"service" minLength:"1" maxLength:"36" doc:"The service account."`
 }
 
-func (s *server) listServices(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Service]], error) {
-	all, err := s.registry.Services(ctx, actor, in.org())
+func (s *server) listServices(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Service]], error) {
+	all, err := s.registry.Members.Services(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	return newList(all, "", service), nil
 }
 
-func (s *server) getService(ctx context.Context, actor registry.Actor, in *InService) (*body[Service], error) {
-	x, err := s.registry.Service(ctx, actor, in.org(), in.Service)
+func (s *server) getService(ctx context.Context, actor iam.Actor, in *InService) (*body[Service], error) {
+	x, err := s.registry.Members.Service(ctx, actor, in.org(), in.Service)
 	if err != nil {
 		return nil, err
 	}
 	return &body[Service]{Body: service(x)}, nil
 }
 
-func (s *server) putService(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putService(ctx context.Context, actor iam.Actor, in *struct {
 	InService
 	Body ServiceGives
 }) (*body[Service], error) {
-	x, err := s.registry.PutService(ctx, actor, registry.Service{Org: in.org(), ID: in.Service, Description: in.Body.Description,
+	x, err := s.registry.Members.PutService(ctx, actor, records.Service{Org: in.org(), ID: in.Service, Description: in.Body.Description,
 		Role: in.Body.Role, Limited: in.Body.Limited, Groups: in.Body.Groups})
 	if err != nil {
 		return nil, err
@@ -60,16 +61,16 @@ func (s *server) putService(ctx context.Context, actor registry.Actor, in *struc
 	return &body[Service]{Body: service(x)}, nil
 }
 
-func (s *server) updateService(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateService(ctx context.Context, actor iam.Actor, in *struct {
 	InService
 	Body disable
 }) (*body[Service], error) {
-	if err := s.registry.SetServiceDisabled(ctx, actor, in.org(), in.Service, in.Body.Disabled); err != nil {
+	if err := s.registry.Members.SetServiceDisabled(ctx, actor, in.org(), in.Service, in.Body.Disabled); err != nil {
 		return nil, err
 	}
 	return s.getService(ctx, actor, &in.InService)
 }
 
-func (s *server) deleteService(ctx context.Context, actor registry.Actor, in *InService) error {
-	return s.registry.DeleteService(ctx, actor, in.org(), in.Service)
+func (s *server) deleteService(ctx context.Context, actor iam.Actor, in *InService) error {
+	return s.registry.Members.DeleteService(ctx, actor, in.org(), in.Service)
 }

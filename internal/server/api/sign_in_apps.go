@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/oauth"
 )
 
 // SignInApp is an application of an organisation that people sign in to.
@@ -18,12 +19,12 @@ type SignInApp struct {
 	Created     time.Time `json:"created"`
 }
 
-func signInApp(x registry.SignInApp) SignInApp {
+func signInApp(x oauth.SignInApp) SignInApp {
 	return SignInApp{ID: x.ID, ClientID: x.ClientID(), Name: x.Name, Redirects: x.Redirects, Permissions: x.Permissions, Disabled: x.Disabled, Created: utc(x.Created)}
 }
 
-func (s *server) listSignInApps(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[SignInApp]], error) {
-	all, err := s.registry.SignInApps(ctx, actor, in.org())
+func (s *server) listSignInApps(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[SignInApp]], error) {
+	all, err := s.registry.OAuth.SignInApps(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
@@ -43,18 +44,18 @@ type SignInAppSettings struct {
 	Disabled    bool     `json:"disabled,omitempty"`
 }
 
-func (s *server) putSignInApp(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putSignInApp(ctx context.Context, actor iam.Actor, in *struct {
 	InSignInApp
 	Body SignInAppSettings
 }) (*body[SignInApp], error) {
 	b := in.Body
-	x, err := s.registry.PutSignInApp(ctx, actor, registry.SignInApp{Org: in.org(), ID: in.ID, Name: b.Name, Redirects: b.Redirects, Permissions: b.Permissions, Disabled: b.Disabled})
+	x, err := s.registry.OAuth.PutSignInApp(ctx, actor, oauth.SignInApp{Org: in.org(), ID: in.ID, Name: b.Name, Redirects: b.Redirects, Permissions: b.Permissions, Disabled: b.Disabled})
 	if err != nil {
 		return nil, err
 	}
 	return &body[SignInApp]{Body: signInApp(x)}, nil
 }
 
-func (s *server) deleteSignInApp(ctx context.Context, actor registry.Actor, in *InSignInApp) error {
-	return s.registry.DeleteSignInApp(ctx, actor, in.org(), in.ID)
+func (s *server) deleteSignInApp(ctx context.Context, actor iam.Actor, in *InSignInApp) error {
+	return s.registry.OAuth.DeleteSignInApp(ctx, actor, in.org(), in.ID)
 }

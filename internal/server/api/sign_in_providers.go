@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
 // GroupRole says which role a group of a provider stands for.
@@ -31,7 +32,7 @@ type SignInProvider struct {
 	Changed      time.Time   `json:"changed"`
 }
 
-func signInProvider(p registry.SignInProvider) SignInProvider {
+func signInProvider(p people.SignInProvider) SignInProvider {
 	x := SignInProvider{Name: p.Name, Issuer: p.Issuer, ClientID: p.ClientID, HasSecret: p.HasSecret(), Scopes: orNone(p.Scopes), GroupsClaim: p.GroupsClaim,
 		SecondFactor: orNone(p.SecondFactor), Days: p.Days, Disabled: p.Disabled, Created: utc(p.Created), Changed: utc(p.Changed), Roles: []GroupRole{}}
 	for _, g := range p.Roles {
@@ -47,8 +48,8 @@ func orNone(s []string) []string {
 	return s
 }
 
-func (s *server) listSignInProviders(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[SignInProvider]], error) {
-	all, err := s.registry.SignInProviders(ctx, actor, in.org())
+func (s *server) listSignInProviders(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[SignInProvider]], error) {
+	all, err := s.registry.People.SignInProviders(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
@@ -73,23 +74,23 @@ type SignInSettings struct {
 	Disabled     bool        `json:"disabled,omitempty"`
 }
 
-func (s *server) putSignInProvider(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putSignInProvider(ctx context.Context, actor iam.Actor, in *struct {
 	InSignInProvider
 	Body SignInSettings
 }) (*body[SignInProvider], error) {
 	b := in.Body
-	p := registry.SignInProvider{Org: in.org(), Name: in.Name, Issuer: b.Issuer, ClientID: b.ClientID, Scopes: b.Scopes, GroupsClaim: b.GroupsClaim,
+	p := people.SignInProvider{Org: in.org(), Name: in.Name, Issuer: b.Issuer, ClientID: b.ClientID, Scopes: b.Scopes, GroupsClaim: b.GroupsClaim,
 		SecondFactor: b.SecondFactor, Days: b.Days, Disabled: b.Disabled}
 	for _, g := range b.Roles {
-		p.Roles = append(p.Roles, registry.GroupRole(g))
+		p.Roles = append(p.Roles, people.GroupRole(g))
 	}
-	p, err := s.registry.PutSignInProvider(ctx, actor, p, secret.New(b.Secret))
+	p, err := s.registry.People.PutSignInProvider(ctx, actor, p, secret.New(b.Secret))
 	if err != nil {
 		return nil, err
 	}
 	return &body[SignInProvider]{Body: signInProvider(p)}, nil
 }
 
-func (s *server) deleteSignInProvider(ctx context.Context, actor registry.Actor, in *InSignInProvider) error {
-	return s.registry.DeleteSignInProvider(ctx, actor, in.org(), in.Name)
+func (s *server) deleteSignInProvider(ctx context.Context, actor iam.Actor, in *InSignInProvider) error {
+	return s.registry.People.DeleteSignInProvider(ctx, actor, in.org(), in.Name)
 }

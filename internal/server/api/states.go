@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/twin"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // DeviceState is what is known about a device, as one logical interface has it.
@@ -22,7 +22,7 @@ func deviceState(x twin.Seen) DeviceState {
 	return DeviceState{Interface: x.Interface, Alias: x.Alias, Name: x.Name, Values: x.Values, Time: utc(x.Event), Changed: utc(x.Changed)}
 }
 
-func (s *server) listStates(ctx context.Context, actor registry.Actor, in *InDevice) (*body[list[DeviceState]], error) {
+func (s *server) listStates(ctx context.Context, actor iam.Actor, in *InDevice) (*body[list[DeviceState]], error) {
 	all, err := s.twin.States(ctx, actor, in.org(), in.Type, in.ID)
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (s *server) listStates(ctx context.Context, actor registry.Actor, in *InDev
 	return newList(all, "", deviceState), nil
 }
 
-func (s *server) resetState(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) resetState(ctx context.Context, actor iam.Actor, in *struct {
 	InDevice
 	Interface string `path:"interface" minLength:"1" maxLength:"36" doc:"The id or alias of a logical interface."`
 }) error {

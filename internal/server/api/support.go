@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/members"
 )
 
 // Support is that the installation's operator looks into an organisation.
@@ -22,7 +23,7 @@ type Support struct {
 	Expires  time.Time  `json:"expires"`
 }
 
-func support(s registry.Support) Support {
+func support(s members.Support) Support {
 	x := Support{ID: s.ID, Person: s.Person, Name: s.Name, Reason: s.Reason, Messages: s.Messages, State: s.State(time.Now()),
 		Asked: utc(s.Asked), Grantor: s.Grantor, Expires: utc(s.Expires)}
 	for _, t := range []struct {
@@ -37,8 +38,8 @@ func support(s registry.Support) Support {
 	return x
 }
 
-func (s *server) listSupport(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Support]], error) {
-	all, err := s.registry.Supports(ctx, actor, in.org())
+func (s *server) listSupport(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Support]], error) {
+	all, err := s.registry.Members.Supports(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
@@ -52,11 +53,11 @@ type NewSupport struct {
 	Messages   bool   `json:"messages,omitempty" doc:"Also request access to device messages."`
 }
 
-func (s *server) askSupport(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) askSupport(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewSupport
 }) (*body[Support], error) {
-	x, err := s.registry.AskSupport(ctx, actor, in.org(), in.Body.Reason, time.Duration(in.Body.TTLSeconds)*time.Second, in.Body.Messages)
+	x, err := s.registry.Members.AskSupport(ctx, actor, in.org(), in.Body.Reason, time.Duration(in.Body.TTLSeconds)*time.Second, in.Body.Messages)
 	if err != nil {
 		return nil, err
 	}
@@ -73,17 +74,17 @@ type GrantSupport struct {
 	Messages bool `json:"messages,omitempty" doc:"Also grant access to device messages, if that was requested."`
 }
 
-func (s *server) grantSupport(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) grantSupport(ctx context.Context, actor iam.Actor, in *struct {
 	InSupport
 	Body GrantSupport
 }) (*body[Support], error) {
-	x, err := s.registry.GrantSupport(ctx, actor, in.org(), in.ID, in.Body.Messages)
+	x, err := s.registry.Members.GrantSupport(ctx, actor, in.org(), in.ID, in.Body.Messages)
 	if err != nil {
 		return nil, err
 	}
 	return &body[Support]{Body: support(x)}, nil
 }
 
-func (s *server) endSupport(ctx context.Context, actor registry.Actor, in *InSupport) error {
-	return s.registry.EndSupport(ctx, actor, in.org(), in.ID)
+func (s *server) endSupport(ctx context.Context, actor iam.Actor, in *InSupport) error {
+	return s.registry.Members.EndSupport(ctx, actor, in.org(), in.ID)
 }

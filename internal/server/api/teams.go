@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // Team is members of an organisation who have a role together.
@@ -22,7 +23,7 @@ type TeamGives struct {
 	Groups      []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups. Not in lists."`
 }
 
-func team(t registry.Team) Team {
+func team(t records.Team) Team {
 	return Team{ID: t.ID, TeamGives: TeamGives{t.Description, t.Role, t.Limited, t.Groups}, Created: utc(t.Created)}
 }
 
@@ -31,27 +32,27 @@ type InTeam struct {
 	Team string `path:"team" minLength:"1" maxLength:"36" doc:"The team."`
 }
 
-func (s *server) listTeams(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[Team]], error) {
-	all, err := s.registry.Teams(ctx, actor, in.org())
+func (s *server) listTeams(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Team]], error) {
+	all, err := s.registry.Members.Teams(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	return newList(all, "", team), nil
 }
 
-func (s *server) getTeam(ctx context.Context, actor registry.Actor, in *InTeam) (*body[Team], error) {
-	t, err := s.registry.Team(ctx, actor, in.org(), in.Team)
+func (s *server) getTeam(ctx context.Context, actor iam.Actor, in *InTeam) (*body[Team], error) {
+	t, err := s.registry.Members.Team(ctx, actor, in.org(), in.Team)
 	if err != nil {
 		return nil, err
 	}
 	return &body[Team]{Body: team(t)}, nil
 }
 
-func (s *server) putTeam(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putTeam(ctx context.Context, actor iam.Actor, in *struct {
 	InTeam
 	Body TeamGives
 }) (*body[Team], error) {
-	t, err := s.registry.PutTeam(ctx, actor, registry.Team{Org: in.org(), ID: in.Team, Description: in.Body.Description,
+	t, err := s.registry.Members.PutTeam(ctx, actor, records.Team{Org: in.org(), ID: in.Team, Description: in.Body.Description,
 		Role: in.Body.Role, Limited: in.Body.Limited, Groups: in.Body.Groups})
 	if err != nil {
 		return nil, err
@@ -59,12 +60,12 @@ func (s *server) putTeam(ctx context.Context, actor registry.Actor, in *struct {
 	return &body[Team]{Body: team(t)}, nil
 }
 
-func (s *server) deleteTeam(ctx context.Context, actor registry.Actor, in *InTeam) error {
-	return s.registry.DeleteTeam(ctx, actor, in.org(), in.Team)
+func (s *server) deleteTeam(ctx context.Context, actor iam.Actor, in *InTeam) error {
+	return s.registry.Members.DeleteTeam(ctx, actor, in.org(), in.Team)
 }
 
-func (s *server) listTeamMembers(ctx context.Context, actor registry.Actor, in *InTeam) (*body[list[Member]], error) {
-	all, err := s.registry.TeamMembers(ctx, actor, in.org(), in.Team)
+func (s *server) listTeamMembers(ctx context.Context, actor iam.Actor, in *InTeam) (*body[list[Member]], error) {
+	all, err := s.registry.Members.TeamMembers(ctx, actor, in.org(), in.Team)
 	if err != nil {
 		return nil, err
 	}
@@ -77,11 +78,11 @@ type TeamChange struct {
 	Remove []string `json:"remove,omitempty" maxItems:"1000" doc:"The ids of members."`
 }
 
-func (s *server) updateTeamMembers(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateTeamMembers(ctx context.Context, actor iam.Actor, in *struct {
 	InTeam
 	Body TeamChange
 }) (*body[list[Member]], error) {
-	if err := s.registry.ChangeTeamMembers(ctx, actor, in.org(), in.Team, in.Body.Add, in.Body.Remove); err != nil {
+	if err := s.registry.Members.ChangeTeamMembers(ctx, actor, in.org(), in.Team, in.Body.Add, in.Body.Remove); err != nil {
 		return nil, err
 	}
 	return s.listTeamMembers(ctx, actor, &in.InTeam)

@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
 )
 
@@ -48,7 +48,7 @@ type InTrace struct {
 	ID string `path:"id" minLength:"1" maxLength:"40" doc:"The trace."`
 }
 
-func (s *server) listTraces(ctx context.Context, actor registry.Actor, in *struct{ InOrg }) (*body[list[Trace]], error) {
+func (s *server) listTraces(ctx context.Context, actor iam.Actor, in *struct{ InOrg }) (*body[list[Trace]], error) {
 	all, err := s.traces.List(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (s *server) listTraces(ctx context.Context, actor registry.Actor, in *struc
 	return newList(all, "", traceOf), nil
 }
 
-func (s *server) createTrace(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createTrace(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body TraceChoice
 }) (*created[Trace], error) {
@@ -67,7 +67,7 @@ func (s *server) createTrace(ctx context.Context, actor registry.Actor, in *stru
 	return &created[Trace]{Location: base + "/orgs/" + in.Org + "/traces/" + t.ID, Body: traceOf(t)}, nil
 }
 
-func (s *server) endTrace(ctx context.Context, actor registry.Actor, in *InTrace) error {
+func (s *server) endTrace(ctx context.Context, actor iam.Actor, in *InTrace) error {
 	return s.traces.Stop(ctx, actor, in.org(), in.ID)
 }
 
@@ -119,7 +119,7 @@ func traceEvent(e packettrace.Event) TraceEvent {
 
 // readTrace streams the events of a trace, one JSON object a line, from those that are
 // kept until the trace ends.
-func (s *server) readTrace(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) readTrace(ctx context.Context, actor iam.Actor, in *struct {
 	InTrace
 	After int64 `query:"after" minimum:"0" doc:"Start after the event with this number."`
 }) (*huma.StreamResponse, error) {

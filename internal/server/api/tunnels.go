@@ -9,7 +9,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/edge/link"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -19,12 +20,12 @@ type InTunnel struct {
 	ID string `path:"id" maxLength:"100" doc:"The tunnel."`
 }
 
-func (s *server) listTunnels(ctx context.Context, actor registry.Actor, in *InOrg) (*body[list[hub.Tunnel]], error) {
+func (s *server) listTunnels(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[hub.Tunnel]], error) {
 	all, err := s.edge.Tunnels(ctx, actor, in.org())
 	return &body[list[hub.Tunnel]]{list[hub.Tunnel]{Items: all}}, err
 }
 
-func (s *server) createTunnel(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createTunnel(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body hub.TunnelRequest
 }) (*body[hub.Tunnel], error) {
@@ -32,26 +33,26 @@ func (s *server) createTunnel(ctx context.Context, actor registry.Actor, in *str
 	return &body[hub.Tunnel]{t}, err
 }
 
-func (s *server) getTunnel(ctx context.Context, actor registry.Actor, in *InTunnel) (*body[hub.Tunnel], error) {
+func (s *server) getTunnel(ctx context.Context, actor iam.Actor, in *InTunnel) (*body[hub.Tunnel], error) {
 	t, err := s.edge.Tunnel(ctx, actor, in.org(), in.ID)
 	return &body[hub.Tunnel]{t}, err
 }
 
-func (s *server) approveTunnel(ctx context.Context, actor registry.Actor, in *InTunnel) (*body[hub.Tunnel], error) {
+func (s *server) approveTunnel(ctx context.Context, actor iam.Actor, in *InTunnel) (*body[hub.Tunnel], error) {
 	t, err := s.edge.Approve(ctx, actor, in.org(), in.ID)
 	return &body[hub.Tunnel]{t}, err
 }
 
-func (s *server) closeTunnel(ctx context.Context, actor registry.Actor, in *InTunnel) error {
+func (s *server) closeTunnel(ctx context.Context, actor iam.Actor, in *InTunnel) error {
 	return s.edge.Revoke(ctx, actor, in.org(), in.ID)
 }
 
-func (s *server) getTunnelPolicy(ctx context.Context, actor registry.Actor, in *InOrg) (*body[hub.TunnelPolicy], error) {
+func (s *server) getTunnelPolicy(ctx context.Context, actor iam.Actor, in *InOrg) (*body[hub.TunnelPolicy], error) {
 	p, err := s.edge.Policy(ctx, actor, in.org())
 	return &body[hub.TunnelPolicy]{p}, err
 }
 
-func (s *server) putTunnelPolicy(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) putTunnelPolicy(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body hub.TunnelPolicy
 }) (*body[hub.TunnelPolicy], error) {
@@ -61,7 +62,7 @@ func (s *server) putTunnelPolicy(ctx context.Context, actor registry.Actor, in *
 // tunnelStream is the WebSocket that carries a tunnel.
 func (s *server) tunnelStream(w http.ResponseWriter, r *http.Request) {
 	org := auth.OrgID(r.PathValue("org"))
-	caller := func(ctx context.Context) (registry.Actor, error) {
+	caller := func(ctx context.Context) (iam.Actor, error) {
 		actor, err := s.caller(r.WithContext(context.WithValue(ctx, requestKey{}, requestOf(r.Context()))))
 		return actor, cmp.Or(err, ownOrg(actor, org))
 	}
@@ -73,7 +74,7 @@ func (s *server) tunnelStream(w http.ResponseWriter, r *http.Request) {
 		}
 		err = s.edge.Relay(r.Context(), caller, org, r.PathValue("id"), func() (net.Conn, error) { return link.Accept(w, r) })
 		if errs.CodeOf(err) == errs.Denied {
-			s.noteRefusal(actor, org, registry.RefusedPermission)
+			s.noteRefusal(actor, org, refusals.RefusedPermission)
 		}
 	}
 	if err != nil {

@@ -5,7 +5,9 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // DeviceType is a device type as the API shows it.
@@ -18,7 +20,7 @@ type DeviceType struct {
 	CertificateHours int `json:"certificate_hours,omitempty" doc:"The lifetime of its devices' certificates; none: 24 hours."`
 }
 
-func deviceType(t registry.DeviceType) DeviceType {
+func deviceType(t records.DeviceType) DeviceType {
 	return DeviceType{ID: t.ID, Class: t.Class, Description: t.Description, Created: utc(t.Created), CertificateHours: t.CertificateHours}
 }
 
@@ -27,11 +29,11 @@ type InType struct {
 	Type string `path:"type" minLength:"1" maxLength:"36" doc:"The device type."`
 }
 
-func (s *server) listTypes(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listTypes(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 }) (*body[list[DeviceType]], error) {
-	types, next, err := s.registry.DeviceTypes(ctx, actor, in.org(), registry.TypeFilter{}, in.page())
+	types, next, err := s.registry.Devices.DeviceTypes(ctx, actor, in.org(), devices.TypeFilter{}, in.page())
 	if err != nil {
 		return nil, err
 	}
@@ -47,11 +49,11 @@ type NewDeviceType struct {
 	CertificateHours int `json:"certificate_hours,omitempty" minimum:"0" maximum:"2160" doc:"The lifetime of its devices' certificates; 0: 24 hours."`
 }
 
-func (s *server) createType(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createType(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewDeviceType
 }) (*created[DeviceType], error) {
-	t, err := s.registry.CreateDeviceType(ctx, actor, registry.DeviceType{
+	t, err := s.registry.Devices.CreateDeviceType(ctx, actor, records.DeviceType{
 		Org: in.org(), ID: in.Body.ID, Class: in.Body.Class, Description: in.Body.Description, CertificateHours: in.Body.CertificateHours,
 	})
 	if err != nil {
@@ -60,8 +62,8 @@ func (s *server) createType(ctx context.Context, actor registry.Actor, in *struc
 	return &created[DeviceType]{Location: base + "/orgs/" + in.Org + "/types/" + url.PathEscape(t.ID), Body: deviceType(t)}, nil
 }
 
-func (s *server) getType(ctx context.Context, actor registry.Actor, in *InType) (*body[DeviceType], error) {
-	t, err := s.registry.DeviceType(ctx, actor, in.org(), in.Type)
+func (s *server) getType(ctx context.Context, actor iam.Actor, in *InType) (*body[DeviceType], error) {
+	t, err := s.registry.Devices.DeviceType(ctx, actor, in.org(), in.Type)
 	if err != nil {
 		return nil, err
 	}
@@ -73,17 +75,17 @@ type TypeChange struct {
 	CertificateHours int `json:"certificate_hours" minimum:"0" maximum:"2160" doc:"The lifetime of new device certificates; 0: 24 hours."`
 }
 
-func (s *server) updateType(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateType(ctx context.Context, actor iam.Actor, in *struct {
 	InType
 	Body TypeChange
 }) (*body[DeviceType], error) {
-	t, err := s.registry.SetCertificateHours(ctx, actor, in.org(), in.Type, in.Body.CertificateHours)
+	t, err := s.registry.Devices.SetCertificateHours(ctx, actor, in.org(), in.Type, in.Body.CertificateHours)
 	if err != nil {
 		return nil, err
 	}
 	return &body[DeviceType]{Body: deviceType(t)}, nil
 }
 
-func (s *server) deleteType(ctx context.Context, actor registry.Actor, in *InType) error {
-	return s.registry.DeleteDeviceType(ctx, actor, in.org(), in.Type)
+func (s *server) deleteType(ctx context.Context, actor iam.Actor, in *InType) error {
+	return s.registry.Devices.DeleteDeviceType(ctx, actor, in.org(), in.Type)
 }

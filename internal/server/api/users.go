@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // User is an MQTT user as the API shows it.
@@ -28,19 +29,19 @@ type Rule struct {
 	Deny   bool   `json:"deny,omitempty"`
 }
 
-func registryRules(rules []Rule) []registry.Rule {
-	all := make([]registry.Rule, len(rules))
+func registryRules(rules []Rule) []records.Rule {
+	all := make([]records.Rule, len(rules))
 	for i, r := range rules {
-		all[i] = registry.Rule(r)
+		all[i] = records.Rule(r)
 	}
 	return all
 }
 
-func user(u registry.User) User {
+func user(u records.User) User {
 	return User{Name: u.Name, Username: string(u.Org) + "/" + u.Name, Disabled: u.Disabled, Created: utc(u.Created), Role: u.Role, Rules: rules(u.Rules), Clients: u.Clients, Imported: u.Imported}
 }
 
-func rules(of []registry.Rule) []Rule {
+func rules(of []records.Rule) []Rule {
 	all := make([]Rule, len(of))
 	for i, r := range of {
 		all[i] = Rule(r)
@@ -53,19 +54,19 @@ type Rules struct {
 	Rules []Rule `json:"rules" maxItems:"100" doc:"The rules for every user. A user's own rules override them."`
 }
 
-func (s *server) getRules(ctx context.Context, actor registry.Actor, in *InOrg) (*body[Rules], error) {
-	all, err := s.registry.OrgRules(ctx, actor, in.org())
+func (s *server) getRules(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Rules], error) {
+	all, err := s.registry.Users.OrgRules(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
 	return &body[Rules]{Body: Rules{Rules: rules(all)}}, nil
 }
 
-func (s *server) updateRules(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateRules(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body Rules
 }) (*body[Rules], error) {
-	if err := s.registry.SetOrgRules(ctx, actor, in.org(), registryRules(in.Body.Rules)); err != nil {
+	if err := s.registry.Users.SetOrgRules(ctx, actor, in.org(), registryRules(in.Body.Rules)); err != nil {
 		return nil, err
 	}
 	return s.getRules(ctx, actor, &in.InOrg)
@@ -87,11 +88,11 @@ type InUser struct {
 	Name string `path:"name" minLength:"1" maxLength:"64" doc:"The user's name."`
 }
 
-func (s *server) listUsers(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) listUsers(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
 }) (*body[list[User]], error) {
-	users, next, err := s.registry.Users(ctx, actor, in.org(), in.page())
+	users, next, err := s.registry.Users.Users(ctx, actor, in.org(), in.page())
 	if err != nil {
 		return nil, err
 	}
@@ -110,18 +111,18 @@ type NewUser struct {
 	PasswordHash string `json:"password_hash,omitempty" maxLength:"512" doc:"An existing password hash: bcrypt, PBKDF2 with SHA-512 (mosquitto_passwd) or argon2id. KeepMQ rehashes it at the first connect. Absent: a password is generated."`
 }
 
-func (s *server) createUser(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) createUser(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Body NewUser
 }) (*created[UserWithPassword], error) {
-	fresh := registry.User{Org: in.org(), Name: in.Body.Name, Rules: registryRules(in.Body.Rules), Clients: in.Body.Clients, Role: in.Body.Role}
-	var u registry.User
+	fresh := records.User{Org: in.org(), Name: in.Body.Name, Rules: registryRules(in.Body.Rules), Clients: in.Body.Clients, Role: in.Body.Role}
+	var u records.User
 	var password secret.String
 	var err error
 	if in.Body.PasswordHash != "" {
-		u, err = s.registry.ImportUser(ctx, actor, fresh, secret.New(in.Body.PasswordHash))
+		u, err = s.registry.Users.ImportUser(ctx, actor, fresh, secret.New(in.Body.PasswordHash))
 	} else {
-		u, password, err = s.registry.CreateUser(ctx, actor, fresh)
+		u, password, err = s.registry.Users.CreateUser(ctx, actor, fresh)
 	}
 	if err != nil {
 		return nil, err
@@ -132,8 +133,8 @@ func (s *server) createUser(ctx context.Context, actor registry.Actor, in *struc
 	}, nil
 }
 
-func (s *server) getUser(ctx context.Context, actor registry.Actor, in *InUser) (*body[User], error) {
-	u, err := s.registry.User(ctx, actor, in.org(), in.Name)
+func (s *server) getUser(ctx context.Context, actor iam.Actor, in *InUser) (*body[User], error) {
+	u, err := s.registry.Users.User(ctx, actor, in.org(), in.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -150,28 +151,28 @@ type UserChange struct {
 	Role *string `json:"role,omitempty" enum:"actor,provider,bridge" doc:"The user's role in a home."`
 }
 
-func (s *server) updateUser(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) updateUser(ctx context.Context, actor iam.Actor, in *struct {
 	InUser
 	Body UserChange
 }) (*body[User], error) {
 	err := s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
 		if in.Body.Rules != nil {
-			if err := s.registry.SetUserRules(ctx, actor, in.org(), in.Name, registryRules(*in.Body.Rules)); err != nil {
+			if err := s.registry.Users.SetUserRules(ctx, actor, in.org(), in.Name, registryRules(*in.Body.Rules)); err != nil {
 				return err
 			}
 		}
 		if in.Body.Role != nil {
-			if err := s.registry.SetUserRole(ctx, actor, in.org(), in.Name, *in.Body.Role); err != nil {
+			if err := s.registry.Users.SetUserRole(ctx, actor, in.org(), in.Name, *in.Body.Role); err != nil {
 				return err
 			}
 		}
 		if in.Body.Clients != nil {
-			if err := s.registry.SetUserClients(ctx, actor, in.org(), in.Name, *in.Body.Clients); err != nil {
+			if err := s.registry.Users.SetUserClients(ctx, actor, in.org(), in.Name, *in.Body.Clients); err != nil {
 				return err
 			}
 		}
 		if in.Body.Disabled != nil {
-			if err := s.registry.SetUserDisabled(ctx, actor, in.org(), in.Name, *in.Body.Disabled); err != nil {
+			if err := s.registry.Users.SetUserDisabled(ctx, actor, in.org(), in.Name, *in.Body.Disabled); err != nil {
 				return err
 			}
 		}
@@ -183,15 +184,15 @@ func (s *server) updateUser(ctx context.Context, actor registry.Actor, in *struc
 	return s.getUser(ctx, actor, &in.InUser)
 }
 
-func (s *server) deleteUser(ctx context.Context, actor registry.Actor, in *InUser) error {
-	return s.registry.DeleteUser(ctx, actor, in.org(), in.Name)
+func (s *server) deleteUser(ctx context.Context, actor iam.Actor, in *InUser) error {
+	return s.registry.Users.DeleteUser(ctx, actor, in.org(), in.Name)
 }
 
-func (s *server) rotateUserPassword(ctx context.Context, actor registry.Actor, in *struct {
+func (s *server) rotateUserPassword(ctx context.Context, actor iam.Actor, in *struct {
 	InUser
 	Body *Rotation
 }) (*body[Password], error) {
-	p, err := s.registry.RotateToken(ctx, actor, in.who(), in.Body.of())
+	p, err := s.registry.Credentials.RotateToken(ctx, actor, in.who(), in.Body.of())
 	if err != nil {
 		return nil, err
 	}

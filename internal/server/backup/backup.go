@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -97,8 +98,8 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 // installation identifies the master key.
 func (s Stores) installation() string { return hex.EncodeToString(s.Ring.MAC("backup owner")[:16]) }
 
-func system() registry.Actor {
-	return registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "backup"}, Admin: true}
+func system() iam.Actor {
+	return iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "backup"}, Admin: true}
 }
 
 // A Job is a backup, a check or a restore that an administrator asked for.
@@ -144,7 +145,7 @@ func text(err error) string {
 }
 
 // Job returns the state of a recent job.
-func (s *Service) Job(a registry.Actor, id string) (Job, error) {
+func (s *Service) Job(a iam.Actor, id string) (Job, error) {
 	if err := a.MayAdminister(); err != nil {
 		return Job{}, err
 	}

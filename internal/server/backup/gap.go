@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -14,7 +14,7 @@ type Gap struct{ From, To time.Time }
 
 func newGap(backup time.Time) Gap { return Gap{backup, time.Now()} }
 
-func (g Gap) record(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, lost []string) error {
+func (g Gap) record(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, lost []string) error {
 	const q = `INSERT INTO restore_gap (org, backup_at, restored_at) VALUES ($1, $2, $3)
 		ON CONFLICT (org) DO UPDATE SET backup_at = excluded.backup_at, restored_at = excluded.restored_at`
 	if _, err := tx.ExecContext(ctx, q, org, g.From.UnixMicro(), g.To.UnixMicro()); err != nil {

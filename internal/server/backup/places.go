@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -26,10 +26,10 @@ var (
 
 // Create starts a backup to a place, which it remembers, or with nil to every known place.
 // With takeOver it writes where another copy of this server has written.
-func (s *Service) Create(ctx context.Context, a registry.Actor, to *place.Access, takeOver bool) (Job, error) {
+func (s *Service) Create(ctx context.Context, a iam.Actor, to *place.Access, takeOver bool) (Job, error) {
 	status, err := s.Status(ctx, a)
 	if err == nil && (to != nil || takeOver) {
-		err = s.Registry.MayTakeKeys(ctx, a)
+		err = s.Registry.People.MayTakeKeys(ctx, a)
 	}
 	switch {
 	case err != nil:
@@ -53,7 +53,7 @@ func (s *Service) Create(ctx context.Context, a registry.Actor, to *place.Access
 }
 
 // Verify starts to check every backup in every place against its checksums.
-func (s *Service) Verify(a registry.Actor) (Job, error) {
+func (s *Service) Verify(a iam.Actor) (Job, error) {
 	if err := a.MayAdminister(); err != nil {
 		return Job{}, err
 	}
@@ -80,7 +80,7 @@ func (s *Service) each(ctx context.Context, do func(*settings, *target) error) e
 }
 
 // add remembers a place, or its new credentials, if it can be used.
-func (s *Service) add(ctx context.Context, a registry.Actor, to place.Access, takeOver bool) error {
+func (s *Service) add(ctx context.Context, a iam.Actor, to place.Access, takeOver bool) error {
 	dir, _ := filepath.EvalSymlinks(to.Address)
 	if data, err := filepath.EvalSymlinks(s.Dir); err == nil && strings.HasPrefix(dir+"/", data+"/") {
 		return errors.New("the place is inside the data folder; choose another disk")
@@ -108,7 +108,7 @@ func (s *Service) add(ctx context.Context, a registry.Actor, to place.Access, ta
 
 // revokeHostKeys makes a known place refuse the host keys that to revokes, also if to
 // cannot replace its credentials.
-func (s *Service) revokeHostKeys(ctx context.Context, a registry.Actor, to place.Access) error {
+func (s *Service) revokeHostKeys(ctx context.Context, a iam.Actor, to place.Access) error {
 	if len(to.RevokedKeys) == 0 {
 		return nil
 	}

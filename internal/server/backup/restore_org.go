@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -29,8 +29,8 @@ type OrgRestore struct {
 }
 
 // RestoreOrg starts r.
-func (s *Service) RestoreOrg(ctx context.Context, a registry.Actor, r OrgRestore) (Job, error) {
-	if err := s.Registry.MayTakeKeys(ctx, a); err != nil {
+func (s *Service) RestoreOrg(ctx context.Context, a iam.Actor, r OrgRestore) (Job, error) {
+	if err := s.Registry.People.MayTakeKeys(ctx, a); err != nil {
 		return Job{}, err
 	}
 	if len(r.Keys) != 2 {
@@ -71,7 +71,7 @@ func (s *Service) RestoreOrg(ctx context.Context, a registry.Actor, r OrgRestore
 }
 
 // restoreOrg fetches and checks everything before it touches running data.
-func (s *Service) restoreOrg(ctx context.Context, a registry.Actor, src *Source, file string) error {
+func (s *Service) restoreOrg(ctx context.Context, a iam.Actor, src *Source, file string) error {
 	org := src.Orgs()[0]
 	p := src.parts[string(org)]
 	if p.about.Installation != s.installation() {
@@ -124,7 +124,7 @@ func (s *Service) restoreOrg(ctx context.Context, a registry.Actor, src *Source,
 			begun = true
 			s.Registry.Restored(org)
 			// A backup from an older release has no history of rights.
-			return errors.Join(s.Registry.RecordRights(ctx), s.Series.Import(ctx, org, history))
+			return errors.Join(s.Registry.Ledger.RecordRights(ctx), s.Series.Import(ctx, org, history))
 		})
 	})
 	if begun {
@@ -133,7 +133,7 @@ func (s *Service) restoreOrg(ctx context.Context, a registry.Actor, src *Source,
 	return err
 }
 
-func (s *Service) replaceRows(ctx context.Context, a registry.Actor, src *Source, from *sqlite.DB) error {
+func (s *Service) replaceRows(ctx context.Context, a iam.Actor, src *Source, from *sqlite.DB) error {
 	org, gap := src.Orgs()[0], newGap(src.Time)
 	all, err := dump.ReadSchema(ctx, from)
 	if err != nil {

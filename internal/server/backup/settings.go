@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -143,7 +143,7 @@ func (s Stores) change(ctx context.Context, edit func(*store.Tx, *settings) erro
 }
 
 // note edits a place, and audits action unless that is empty.
-func (s *Service) note(ctx context.Context, a registry.Actor, address, action string, detail map[string]any, edit func(*target)) error {
+func (s *Service) note(ctx context.Context, a iam.Actor, address, action string, detail map[string]any, edit func(*target)) error {
 	return s.change(ctx, func(tx *store.Tx, set *settings) error {
 		t, err := set.find(address)
 		if err != nil {
@@ -157,7 +157,7 @@ func (s *Service) note(ctx context.Context, a registry.Actor, address, action st
 }
 
 // Status returns the settings and the last results. It contacts no place.
-func (s *Service) Status(ctx context.Context, a registry.Actor) (Status, error) {
+func (s *Service) Status(ctx context.Context, a iam.Actor) (Status, error) {
 	if err := a.MayAdminister(); err != nil {
 		return Status{}, err
 	}
@@ -173,8 +173,8 @@ func (s *Service) Status(ctx context.Context, a registry.Actor) (Status, error) 
 }
 
 // SetKey sets the public key for later backups. Its owner can read every key of the server.
-func (s *Service) SetKey(ctx context.Context, a registry.Actor, recipient string, replace bool) error {
-	if err := s.Registry.MayTakeKeys(ctx, a); err != nil {
+func (s *Service) SetKey(ctx context.Context, a iam.Actor, recipient string, replace bool) error {
+	if err := s.Registry.People.MayTakeKeys(ctx, a); err != nil {
 		return err
 	}
 	if _, err := archive.ParseRecipient(recipient); err != nil {
@@ -190,8 +190,8 @@ func (s *Service) SetKey(ctx context.Context, a registry.Actor, recipient string
 }
 
 // SetRetention sets which backups stay when the next one is made.
-func (s *Service) SetRetention(ctx context.Context, a registry.Actor, r archive.Retention) error {
-	if err := s.Registry.MayTakeKeys(ctx, a); err != nil {
+func (s *Service) SetRetention(ctx context.Context, a iam.Actor, r archive.Retention) error {
+	if err := s.Registry.People.MayTakeKeys(ctx, a); err != nil {
 		return err
 	}
 	return s.change(ctx, func(tx *store.Tx, set *settings) error {
@@ -201,8 +201,8 @@ func (s *Service) SetRetention(ctx context.Context, a registry.Actor, r archive.
 }
 
 // Forget stops using a place, and leaves its backups there.
-func (s *Service) Forget(ctx context.Context, a registry.Actor, address string) error {
-	if err := s.Registry.MayTakeKeys(ctx, a); err != nil {
+func (s *Service) Forget(ctx context.Context, a iam.Actor, address string) error {
+	if err := s.Registry.People.MayTakeKeys(ctx, a); err != nil {
 		return err
 	}
 	return s.change(ctx, func(tx *store.Tx, set *settings) error {
@@ -216,7 +216,7 @@ func (s *Service) Forget(ctx context.Context, a registry.Actor, address string) 
 }
 
 // NoteDrill records a drill, which ran where the private key is. An empty failure means it passed.
-func (s *Service) NoteDrill(ctx context.Context, a registry.Actor, address, failure string) error {
+func (s *Service) NoteDrill(ctx context.Context, a iam.Actor, address, failure string) error {
 	if err := a.MayAdminister(); err != nil {
 		return err
 	}

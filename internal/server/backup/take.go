@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -61,7 +61,7 @@ func (n *snapshot) close() {
 }
 
 // backUp checks a share of a claimed place, writes one backup there, and applies the retention.
-func (s *Service) backUp(ctx context.Context, a registry.Actor, set *settings, t *target, in archive.Archive) error {
+func (s *Service) backUp(ctx context.Context, a iam.Actor, set *settings, t *target, in archive.Archive) error {
 	survey, unchecked := s.scrub(ctx, t, in)
 	w := &archive.Writer{Archive: in, Ring: s.Ring, Recipient: set.Recipient, Pace: pacer(),
 		Delegated: []string{streamMessages, streamHistory, streamArtifacts},                        // their content is already sealed

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 )
@@ -125,8 +125,8 @@ func (s *Service) shred(ctx context.Context, t *target, in archive.Archive) erro
 }
 
 // Drop starts to delete the backup of a time from a place. The last one must stay.
-func (s *Service) Drop(ctx context.Context, a registry.Actor, address string, taken time.Time) (Job, error) {
-	if err := s.Registry.MayTakeKeys(ctx, a); err != nil {
+func (s *Service) Drop(ctx context.Context, a iam.Actor, address string, taken time.Time) (Job, error) {
+	if err := s.Registry.People.MayTakeKeys(ctx, a); err != nil {
 		return Job{}, err
 	}
 	set, err := s.settings(ctx)
@@ -153,7 +153,7 @@ func (s *Service) Drop(ctx context.Context, a registry.Actor, address string, ta
 	})
 }
 
-func (s *Service) drop(ctx context.Context, a registry.Actor, t *target, in archive.Archive, taken time.Time) error {
+func (s *Service) drop(ctx context.Context, a iam.Actor, t *target, in archive.Archive, taken time.Time) error {
 	if err := in.Drop(ctx, taken); err != nil {
 		return err
 	}

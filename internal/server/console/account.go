@@ -14,22 +14,24 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
 // An accountPage is what people see and change of themselves.
 type accountPage struct {
 	frame
-	Me        registry.Person
+	Me        records.Person
 	Session   string // the present one
 	Verified  bool
 	HasFactor bool
-	Factors   []registry.Factor
+	Factors   []people.Factor
 	Recovery  int
-	Sessions  []registry.Session
-	Mail      bool                     // the server sends e-mail
-	Pending   *registry.PendingAddress // an address that waits for its code
+	Sessions  []people.Session
+	Mail      bool                   // the server sends e-mail
+	Pending   *people.PendingAddress // an address that waits for its code
 	Alerts    []alert.Choice
 
 	Wrong string   // why something was not done
@@ -44,32 +46,32 @@ type newFactor struct {
 	QR      template.URL // of an image with the key
 }
 
-func (s *server) account(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) account(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showAccount(w, r, actor, accountPage{})
 }
 
 // showAccount completes p and shows it.
-func (s *server) showAccount(w http.ResponseWriter, r *http.Request, actor registry.Actor, p accountPage) (err error) {
+func (s *server) showAccount(w http.ResponseWriter, r *http.Request, actor iam.Actor, p accountPage) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Me, err = s.registry.Person(ctx, actor, actor.Principal.ID); err != nil {
+	if p.Me, err = s.registry.People.Person(ctx, actor, actor.Principal.ID); err != nil {
 		return err
 	}
-	if p.Factors, p.Recovery, err = s.registry.Factors(ctx, actor); err != nil {
+	if p.Factors, p.Recovery, err = s.registry.People.Factors(ctx, actor); err != nil {
 		return err
 	}
 	for _, f := range p.Factors {
 		p.HasFactor = p.HasFactor || f.Confirmed
 	}
-	if p.Sessions, err = s.registry.Sessions(ctx, actor); err != nil {
+	if p.Sessions, err = s.registry.People.Sessions(ctx, actor); err != nil {
 		return err
 	}
-	if p.Pending, err = s.registry.Pending(ctx, actor); err != nil {
+	if p.Pending, err = s.registry.People.Pending(ctx, actor); err != nil {
 		return err
 	}
-	if p.Mail = s.registry.SendsMail(); p.Mail {
+	if p.Mail = s.registry.People.SendsMail(); p.Mail {
 		if p.Alerts, err = s.alerts.Choices(ctx, actor); err != nil {
 			return err
 		}
@@ -84,8 +86,8 @@ func (s *server) showAccount(w http.ResponseWriter, r *http.Request, actor regis
 }
 
 // changeAccount makes one change and shows what came of it.
-func (s *server) changeAccount(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	change, ok := map[string]func(context.Context, *http.Request, registry.Actor, *accountPage) error{
+func (s *server) changeAccount(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	change, ok := map[string]func(context.Context, *http.Request, iam.Actor, *accountPage) error{
 		"me": s.changeMe, "address": s.changeAddress, "confirm-address": s.confirmAddress, "alerts": s.chooseAlerts, "password": s.changePassword, "factor": s.addFactor, "confirm": s.confirmFactor, "remove": s.removeFactor,
 		"recovery": s.renewRecovery, "verify": s.verify, "end": s.endSession, "others": s.endOthers,
 	}[r.PathValue("what")]
@@ -101,43 +103,43 @@ func (s *server) changeAccount(w http.ResponseWriter, r *http.Request, actor reg
 			return err
 		}
 	} else if token, err := token(r); err == nil { // what is known of the session may have changed
-		if now, err := s.registry.Session(r.Context(), token, address(r)); err == nil {
+		if now, err := s.registry.People.Session(r.Context(), token, address(r)); err == nil {
 			actor = now
 		}
 	}
 	return s.showAccount(w, r, actor, p)
 }
 
-func (s *server) changeMe(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
+func (s *server) changeMe(ctx context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
 	name := r.PostFormValue("name")
 	p.Done = "Saved"
-	_, err := s.registry.SetMe(ctx, actor, registry.PersonChange{Name: &name})
+	_, err := s.registry.People.SetMe(ctx, actor, people.PersonChange{Name: &name})
 	return err
 }
 
-func (s *server) changeAddress(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
+func (s *server) changeAddress(ctx context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
 	email := r.PostFormValue("email")
-	me, err := s.registry.SetMe(ctx, actor, registry.PersonChange{Email: &email, Present: secret.New(r.PostFormValue("present"))})
+	me, err := s.registry.People.SetMe(ctx, actor, people.PersonChange{Email: &email, Present: secret.New(r.PostFormValue("present"))})
 	p.Done = "Saved"
-	if s.registry.SendsMail() && email != "" && !(me.Confirmed && strings.EqualFold(me.Email, strings.TrimSpace(email))) {
+	if s.registry.People.SendsMail() && email != "" && !(me.Confirmed && strings.EqualFold(me.Email, strings.TrimSpace(email))) {
 		p.Done = "We are sending a code to the address. Enter it below"
 	}
 	return err
 }
 
-func (s *server) confirmAddress(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
+func (s *server) confirmAddress(ctx context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
 	p.Done = "The address is confirmed"
-	_, err := s.registry.ConfirmAddress(ctx, actor, secret.New(r.PostFormValue("code")))
+	_, err := s.registry.People.ConfirmAddress(ctx, actor, secret.New(r.PostFormValue("code")))
 	return err
 }
 
-func (s *server) changePassword(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
+func (s *server) changePassword(ctx context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
 	p.Done = "The password is set, and your other sessions have ended"
-	return s.registry.SetPassword(ctx, actor, secret.New(r.PostFormValue("present")), secret.New(r.PostFormValue("password")))
+	return s.registry.People.SetPassword(ctx, actor, secret.New(r.PostFormValue("present")), secret.New(r.PostFormValue("password")))
 }
 
-func (s *server) addFactor(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
-	f, url, err := s.registry.AddFactor(ctx, actor, r.PostFormValue("name"))
+func (s *server) addFactor(ctx context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
+	f, url, err := s.registry.People.AddFactor(ctx, actor, r.PostFormValue("name"))
 	if err != nil {
 		return err
 	}
@@ -157,8 +159,8 @@ func (s *server) addFactor(ctx context.Context, r *http.Request, actor registry.
 	return nil
 }
 
-func (s *server) confirmFactor(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
-	codes, err := s.registry.ConfirmFactor(ctx, actor, r.PostFormValue("id"), secret.New(r.PostFormValue("code")))
+func (s *server) confirmFactor(ctx context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
+	codes, err := s.registry.People.ConfirmFactor(ctx, actor, r.PostFormValue("id"), secret.New(r.PostFormValue("code")))
 	p.showCodes(codes)
 	p.Done = "The authenticator is active"
 	return err
@@ -170,29 +172,29 @@ func (p *accountPage) showCodes(codes []secret.String) {
 	}
 }
 
-func (s *server) removeFactor(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
+func (s *server) removeFactor(ctx context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
 	p.Done = "It is removed"
-	return s.registry.DeleteFactor(ctx, actor, r.PostFormValue("id"))
+	return s.registry.People.DeleteFactor(ctx, actor, r.PostFormValue("id"))
 }
 
-func (s *server) renewRecovery(ctx context.Context, _ *http.Request, actor registry.Actor, p *accountPage) error {
-	codes, err := s.registry.RenewRecoveries(ctx, actor)
+func (s *server) renewRecovery(ctx context.Context, _ *http.Request, actor iam.Actor, p *accountPage) error {
+	codes, err := s.registry.People.RenewRecoveries(ctx, actor)
 	p.showCodes(codes)
 	p.Done = "Your previous codes are invalid"
 	return err
 }
 
-func (s *server) verify(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
+func (s *server) verify(ctx context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
 	p.Done = "This session is verified"
-	return s.registry.VerifySession(ctx, actor, secret.New(r.PostFormValue("code")))
+	return s.registry.People.VerifySession(ctx, actor, secret.New(r.PostFormValue("code")))
 }
 
-func (s *server) endSession(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
+func (s *server) endSession(ctx context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
 	p.Done = "The session has ended"
-	return s.registry.RevokeSession(ctx, actor, r.PostFormValue("id"))
+	return s.registry.People.RevokeSession(ctx, actor, r.PostFormValue("id"))
 }
 
-func (s *server) endOthers(ctx context.Context, _ *http.Request, actor registry.Actor, p *accountPage) error {
+func (s *server) endOthers(ctx context.Context, _ *http.Request, actor iam.Actor, p *accountPage) error {
 	p.Done = "All other sessions have ended"
-	return s.registry.EndOtherSessions(ctx, actor)
+	return s.registry.People.EndOtherSessions(ctx, actor)
 }

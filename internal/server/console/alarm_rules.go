@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -37,7 +37,7 @@ func formDuration(d time.Duration) string {
 }
 
 // ruleForm returns the form for a rule, with what was posted in place of its values. A rule without a name is new.
-func (s *server) ruleForm(r *http.Request, actor registry.Actor, f frame, rule alarm.Rule) (x ruleForm, err error) {
+func (s *server) ruleForm(r *http.Request, actor iam.Actor, f frame, rule alarm.Rule) (x ruleForm, err error) {
 	if !f.MayForAll("alert:write") || !f.MayForAll("event:receive") {
 		return x, nil
 	}
@@ -101,7 +101,7 @@ type rulePage struct {
 }
 
 // showRule shows a rule. Its name is no part of the path, where dots and slashes have a meaning.
-func (s *server) showRule(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) showRule(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := rulePage{said: what}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -124,7 +124,7 @@ func (s *server) showRule(w http.ResponseWriter, r *http.Request, actor registry
 	return nil
 }
 
-func (s *server) changeRule(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeRule(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err

@@ -4,7 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
@@ -30,17 +31,17 @@ type alarmsPage struct {
 	Rules  []alarm.Rule
 }
 
-func (s *server) alarmsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) alarmsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showAlarms(w, r, actor, alarmsPage{said: newSaid(r)})
 }
 
-func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor registry.Actor, p alarmsPage) (err error) {
+func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor, p alarmsPage) (err error) {
 	ctx, after := r.Context(), r.URL.Query().Get("after")
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	var next string
-	p.Alarms, next, err = s.alarms.List(ctx, actor, p.Org.ID, alarm.Filter{Cleared: true}, registry.Page{Limit: alarmsPerPage, After: after})
+	p.Alarms, next, err = s.alarms.List(ctx, actor, p.Org.ID, alarm.Filter{Cleared: true}, iam.Page{Limit: alarmsPerPage, After: after})
 	if err != nil {
 		return err
 	}
@@ -63,7 +64,7 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor regist
 	return nil
 }
 
-func (s *server) oneAlarm(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) oneAlarm(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	p := alarmsPage{said: newSaid(r), One: true}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -77,7 +78,7 @@ func (s *server) oneAlarm(w http.ResponseWriter, r *http.Request, actor registry
 	return nil
 }
 
-func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx := r.Context()
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
@@ -115,7 +116,7 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor regi
 
 // standingAlarms returns the alarms of devices that have not cleared, by TYPE:ID. It returns
 // none to somebody who may not see them.
-func (s *server) standingAlarms(ctx context.Context, actor registry.Actor, org auth.OrgID, devices ...registry.Device) (map[string][]alarm.Alarm, error) {
+func (s *server) standingAlarms(ctx context.Context, actor iam.Actor, org auth.OrgID, devices ...records.Device) (map[string][]alarm.Alarm, error) {
 	var f alarm.Filter
 	for _, d := range devices {
 		f.Sources = append(f.Sources, d.Type+":"+d.ID)
@@ -124,7 +125,7 @@ func (s *server) standingAlarms(ctx context.Context, actor registry.Actor, org a
 	if len(f.Sources) == 0 {
 		return bySource, nil
 	}
-	all, _, err := s.alarms.List(ctx, actor, org, f, registry.Page{Limit: maxDeviceAlarms})
+	all, _, err := s.alarms.List(ctx, actor, org, f, iam.Page{Limit: maxDeviceAlarms})
 	for _, a := range all {
 		bySource[a.Source] = append(bySource[a.Source], a)
 	}

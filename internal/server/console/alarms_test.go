@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -55,7 +55,7 @@ func TestAlarmPages(t *testing.T) {
 	form.Del("equals")
 	f.post(t, "/alarm-rule", form).is(t, http.StatusSeeOther)
 
-	all, _, err := f.alarms.List(t.Context(), f.admin, f.first.Org.ID, alarm.Filter{}, registry.Page{Limit: 10})
+	all, _, err := f.alarms.List(t.Context(), f.admin, f.first.Org.ID, alarm.Filter{}, iam.Page{Limit: 10})
 	if err != nil || len(all) != 1 {
 		t.Fatalf("%+v, %v", all, err)
 	}

@@ -4,13 +4,13 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
 // chooseAlerts has somebody told of alerts as they choose.
-func (s *server) chooseAlerts(ctx context.Context, r *http.Request, actor registry.Actor, p *accountPage) error {
+func (s *server) chooseAlerts(ctx context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
 	p.Done = "Saved"
 	return s.alerts.Choose(ctx, actor, alert.Choice{Org: auth.OrgID(r.PostFormValue("org")), Severity: alert.Severity(r.PostFormValue("severity")), Often: r.PostFormValue("often")})
 }

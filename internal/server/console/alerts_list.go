@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
@@ -47,11 +47,11 @@ func alertTabs(org auth.OrgID, here string) []tab {
 	return all
 }
 
-func (s *server) alertsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) alertsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showAlerts(w, r, actor, newSaid(r))
 }
 
-func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx, q := r.Context(), r.URL.Query()
 	p := alertsPage{said: what, State: cmp.Or(q.Get("show"), alert.Open)}
 	if p.frame, err = s.watched(r, actor); err != nil {
@@ -77,7 +77,7 @@ func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor regist
 }
 
 // watched is the frame of a page about alerts.
-func (s *server) watched(r *http.Request, actor registry.Actor) (frame, error) {
+func (s *server) watched(r *http.Request, actor iam.Actor) (frame, error) {
 	if s.alerts == nil {
 		return frame{}, errs.E(errs.NotFound, "This server has no alerts.")
 	}
@@ -86,14 +86,14 @@ func (s *server) watched(r *http.Request, actor registry.Actor) (frame, error) {
 
 // whom returns whom an alert is about, with the name of a person as far as they are a
 // member still. names remembers them.
-func (s *server) whom(ctx context.Context, actor registry.Actor, org auth.OrgID, subject string, names map[string]string) string {
+func (s *server) whom(ctx context.Context, actor iam.Actor, org auth.OrgID, subject string, names map[string]string) string {
 	id, ok := strings.CutPrefix(subject, "person:")
 	if !ok {
 		return strings.Replace(subject, ":", " ", 1) // device sensor:sensor-1
 	}
 	if _, known := names[id]; !known {
 		names[id] = subject
-		if m, err := s.registry.Member(ctx, actor, org, id); err == nil {
+		if m, err := s.registry.Members.Member(ctx, actor, org, id); err == nil {
 			names[id] = m.Name
 		}
 	}
@@ -101,7 +101,7 @@ func (s *server) whom(ctx context.Context, actor registry.Actor, org auth.OrgID,
 }
 
 // changeAlert says how far somebody is with an alert.
-func (s *server) changeAlert(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeAlert(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.watched(r, actor)
 	if err != nil {
 		return err
@@ -161,14 +161,14 @@ func severityWords(s alert.Severity) string {
 	return ""
 }
 
-func (s *server) told(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) told(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showTold(w, r, actor, newSaid(r), nil)
 }
 
 // showTold shows who is told; with typed, the addresses that somebody wants instead.
-func (s *server) showTold(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said, typed *string) (err error) {
+func (s *server) showTold(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said, typed *string) (err error) {
 	ctx := r.Context()
-	p := toldPage{said: what, Mail: s.registry.SendsMail(), Rules: alert.Rules()}
+	p := toldPage{said: what, Mail: s.registry.People.SendsMail(), Rules: alert.Rules()}
 	if p.frame, err = s.watched(r, actor); err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func (s *server) showTold(w http.ResponseWriter, r *http.Request, actor registry
 }
 
 // tell has the person, or addresses of the organisation, told as the form says.
-func (s *server) tell(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) tell(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.watched(r, actor)
 	if err != nil {
 		return err

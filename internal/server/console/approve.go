@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/oauth"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 )
 
 // The pages to which others send people, who then may have to sign in first.
@@ -24,7 +25,7 @@ const (
 // asked makes a handler of a page to which others send people. The browser does not
 // send the session's cookie on a way that another site began, so whoever seems not to
 // be signed in goes on by way of the first page: that asks again, and has them sign in.
-func (s *server) asked(f func(http.ResponseWriter, *http.Request, registry.Actor) error) http.Handler {
+func (s *server) asked(f func(http.ResponseWriter, *http.Request, iam.Actor) error) http.Handler {
 	known := s.person(f)
 	return s.page(func(w http.ResponseWriter, r *http.Request) error {
 		if _, err := s.session(r); err == nil || errs.CodeOf(err) != errs.Unauthenticated {
@@ -73,7 +74,7 @@ func (s *server) lead(w http.ResponseWriter, r *http.Request, p leadPage) {
 // An authorizePage asks whether an application may work in somebody's name.
 type authorizePage struct {
 	Person string
-	App    registry.SignInApp
+	App    oauth.SignInApp
 	Host   string // where the browser goes then
 	May    []string
 	Fields []auditField // the request again, for the form
@@ -83,15 +84,15 @@ var authorizeFields = []string{"response_type", "client_id", "redirect_uri", "sc
 
 // readAuthorization reads a request of an application. What may be said to it is
 // answered there, and done is true.
-func (s *server) readAuthorization(w http.ResponseWriter, r *http.Request, q url.Values) (x registry.Authorization, done bool, err error) {
+func (s *server) readAuthorization(w http.ResponseWriter, r *http.Request, q url.Values) (x oauth.Authorization, done bool, err error) {
 	for _, name := range authorizeFields {
 		if len(q[name]) > 1 {
 			return x, false, errs.E(errs.Invalid, "The application's request is malformed: %s appears twice.", name)
 		}
 	}
-	x, err = s.registry.ReadAuthorization(r.Context(), registry.AuthorizationRequest{Type: q.Get("response_type"), ClientID: q.Get("client_id"),
+	x, err = s.registry.OAuth.ReadAuthorization(r.Context(), oauth.AuthorizationRequest{Type: q.Get("response_type"), ClientID: q.Get("client_id"),
 		Redirect: q.Get("redirect_uri"), Scope: q.Get("scope"), Challenge: q.Get("code_challenge"), Method: q.Get("code_challenge_method")})
-	if code := registry.OAuthCode(err); code != "" && x.Redirect != "" {
+	if code := oauth.OAuthCode(err); code != "" && x.Redirect != "" {
 		s.answerApp(w, r, x, url.Values{"error": {code}, "error_description": {errs.Message(err)}}, q.Get("state"))
 		return x, true, nil
 	}
@@ -102,7 +103,7 @@ func (s *server) readAuthorization(w http.ResponseWriter, r *http.Request, q url
 }
 
 // answerApp sends the browser back to an application.
-func (s *server) answerApp(w http.ResponseWriter, r *http.Request, x registry.Authorization, answer url.Values, state string) {
+func (s *server) answerApp(w http.ResponseWriter, r *http.Request, x oauth.Authorization, answer url.Values, state string) {
 	if state != "" {
 		answer.Set("state", state)
 	}
@@ -115,13 +116,13 @@ func (s *server) answerApp(w http.ResponseWriter, r *http.Request, x registry.Au
 }
 
 // authorize asks somebody who is signed in.
-func (s *server) authorize(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) authorize(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	q := r.URL.Query()
 	x, done, err := s.readAuthorization(w, r, q)
 	if err != nil || done {
 		return err
 	}
-	me, err := s.registry.Person(r.Context(), actor, actor.Principal.ID)
+	me, err := s.registry.People.Person(r.Context(), actor, actor.Principal.ID)
 	if err != nil {
 		return err
 	}
@@ -138,7 +139,7 @@ func (s *server) authorize(w http.ResponseWriter, r *http.Request, actor registr
 }
 
 // authorized takes the answer.
-func (s *server) authorized(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) authorized(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	if err := r.ParseForm(); err != nil {
 		return errs.E(errs.Invalid, "The request is not a form.")
 	}
@@ -151,7 +152,7 @@ func (s *server) authorized(w http.ResponseWriter, r *http.Request, actor regist
 		s.answerApp(w, r, x, url.Values{"error": {"access_denied"}}, state)
 		return nil
 	}
-	code, err := s.registry.Approve(r.Context(), actor, x)
+	code, err := s.registry.OAuth.Approve(r.Context(), actor, x)
 	if err != nil {
 		return err
 	}
@@ -162,21 +163,21 @@ func (s *server) authorized(w http.ResponseWriter, r *http.Request, actor regist
 // A devicePage signs a command line in.
 type devicePageData struct {
 	Person  string
-	Request registry.SignInRequest // without a code: it is asked for
+	Request oauth.SignInRequest // without a code: it is asked for
 	Typed   string
 	Wrong   string
 	Done    string
 }
 
 // device shows which command line waits under a code.
-func (s *server) device(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	me, err := s.registry.Person(r.Context(), actor, actor.Principal.ID)
+func (s *server) device(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	me, err := s.registry.People.Person(r.Context(), actor, actor.Principal.ID)
 	if err != nil {
 		return err
 	}
 	p, status := devicePageData{Person: me.Name, Typed: r.URL.Query().Get("code")}, http.StatusOK
 	if p.Typed != "" {
-		if p.Request, err = s.registry.SignInRequest(actor, p.Typed); err != nil {
+		if p.Request, err = s.registry.OAuth.SignInRequest(actor, p.Typed); err != nil {
 			p.Wrong, status = errs.Message(err), http.StatusNotFound
 		}
 	}
@@ -185,8 +186,8 @@ func (s *server) device(w http.ResponseWriter, r *http.Request, actor registry.A
 }
 
 // deviceDecided takes the answer.
-func (s *server) deviceDecided(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	me, err := s.registry.Person(r.Context(), actor, actor.Principal.ID)
+func (s *server) deviceDecided(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	me, err := s.registry.People.Person(r.Context(), actor, actor.Principal.ID)
 	if err != nil {
 		return err
 	}
@@ -195,7 +196,7 @@ func (s *server) deviceDecided(w http.ResponseWriter, r *http.Request, actor reg
 	if yes {
 		p.Done = "The command line is signed in. You can close this page."
 	}
-	if err := s.registry.DecideSignIn(actor, r.PostFormValue("code"), yes); err != nil {
+	if err := s.registry.OAuth.DecideSignIn(actor, r.PostFormValue("code"), yes); err != nil {
 		p.Done, p.Wrong, status = "", errs.Message(err), http.StatusNotFound
 	}
 	s.render(w, r, status, "device.html", p)

@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/oauth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -21,8 +22,8 @@ const pkceVerifier = "a-verifier-that-is-long-enough-for-anybody-who-asks"
 
 func (f *fixture) authorizeQuery(t *testing.T) url.Values {
 	t.Helper()
-	admin := registry.Actor{Principal: f.admin.Principal, Admin: true}
-	x, err := f.registry.PutSignInApp(context.Background(), admin, registry.SignInApp{Org: f.first.Org.ID, ID: "dash", Name: "<b>Dash</b>",
+	admin := iam.Actor{Principal: f.admin.Principal, Admin: true}
+	x, err := f.registry.OAuth.PutSignInApp(context.Background(), admin, oauth.SignInApp{Org: f.first.Org.ID, ID: "dash", Name: "<b>Dash</b>",
 		Redirects: []string{"https://dash.example/cb?a=1"}, Permissions: []string{"device:read"}})
 	must(t, err)
 	sum := sha256.Sum256([]byte(pkceVerifier))
@@ -57,7 +58,7 @@ func TestAuthorizePage(t *testing.T) {
 	if to.Query().Get("iss") != f.url {
 		t.Errorf("%v", to)
 	}
-	got, err := f.registry.Redeem(context.Background(), registry.Redemption{ClientID: q.Get("client_id"), Redirect: q.Get("redirect_uri"), Code: secret.New(to.Query().Get("code")),
+	got, err := f.registry.OAuth.Redeem(context.Background(), oauth.Redemption{ClientID: q.Get("client_id"), Redirect: q.Get("redirect_uri"), Code: secret.New(to.Query().Get("code")),
 		Verifier: secret.New(pkceVerifier)}, f.url, "192.0.2.1", "dash")
 	must(t, err)
 	if got.Refresh.Reveal() == "" {
@@ -115,12 +116,12 @@ func TestDevicePage(t *testing.T) {
 	f.signIn(t)
 	checkPage(t, "/device", f.do(t, "GET", "/device").is(t, 200).says(t, "Code shown in the terminal").body)
 	f.do(t, "GET", "/device?code=BCDF-GHJK").is(t, 404).says(t, "This code is wrong")
-	device, x, err := f.registry.AskSignIn("192.0.2.7", "<script>alert(1)</script>")
+	device, x, err := f.registry.OAuth.AskSignIn("192.0.2.7", "<script>alert(1)</script>")
 	must(t, err)
 	page := f.do(t, "GET", "/device?code="+strings.ToLower(x.Code)).is(t, 200).says(t, x.Code).says(t, "192.0.2.7").says(t, "&lt;script&gt;")
 	checkPage(t, "/device?code", page.body)
 	f.post(t, "/device", url.Values{"code": {x.Code}, "answer": {"yes"}}).is(t, 200).says(t, "is signed in")
-	_, err = f.registry.TakeSignIn(context.Background(), device, "192.0.2.7", "")
+	_, err = f.registry.OAuth.TakeSignIn(context.Background(), device, "192.0.2.7", "")
 	must(t, err)
 }
 
@@ -143,8 +144,8 @@ func TestOperatorLooksIn(t *testing.T) {
 		_, err := tx.ExecContext(ctx, `INSERT INTO person (id, name, admin, created_at) VALUES ('operator', 'Olga', TRUE, 1)`)
 		return err
 	}))
-	olga := registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "operator"}, Admin: true}
-	asked, err := f.registry.AskSupport(ctx, olga, org, "ticket 7", time.Hour, false)
+	olga := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "operator"}, Admin: true}
+	asked, err := f.registry.Members.AskSupport(ctx, olga, org, "ticket 7", time.Hour, false)
 	must(t, err)
 	paths := []string{"/", "/limits", "/credentials", "/bridges", "/compliance", "/audit"}
 	for _, path := range paths {
@@ -152,7 +153,7 @@ func TestOperatorLooksIn(t *testing.T) {
 			t.Errorf("%s says it before the organisation lets her", path)
 		}
 	}
-	_, err = f.registry.GrantSupport(ctx, f.admin, org, asked.ID, false)
+	_, err = f.registry.Members.GrantSupport(ctx, f.admin, org, asked.ID, false)
 	must(t, err)
 	for _, path := range paths {
 		a := f.do(t, "GET", path+"?org="+string(org)).is(t, 200).says(t, "Olga, who operates this server, can view this organisation, except for messages").says(t, "ticket 7")

@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 )
 
@@ -15,7 +15,7 @@ import (
 const uploadPath = "/artifacts/upload"
 
 // startUpload tells assets/upload.js at which byte the upload of a file continues.
-func (s *server) startUpload(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) startUpload(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	q := r.URL.Query()
 	org, err := s.org(r, actor, q.Get("org"))
 	if err != nil {
@@ -32,7 +32,7 @@ func (s *server) startUpload(w http.ResponseWriter, r *http.Request, actor regis
 }
 
 // continueUpload takes the rest of a file from assets/upload.js.
-func (s *server) continueUpload(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) continueUpload(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	q := r.URL.Query()
 	org, err := s.org(r, actor, q.Get("org"))
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 )
@@ -27,11 +27,11 @@ type artifactsPage struct {
 	Link        shown // with the token that was just made
 }
 
-func (s *server) showArtifacts(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) error {
+func (s *server) showArtifacts(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) error {
 	return s.renderArtifacts(w, r, actor, artifactsPage{said: what})
 }
 
-func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor registry.Actor, p artifactsPage) (err error) {
+func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor iam.Actor, p artifactsPage) (err error) {
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor r
 		return err
 	}
 	var next string
-	if p.Downloads, next, err = s.artifacts.Downloads(ctx, actor, org, "", "", registry.Page{Limit: 25, After: r.FormValue("after")}); err != nil {
+	if p.Downloads, next, err = s.artifacts.Downloads(ctx, actor, org, "", "", iam.Page{Limit: 25, After: r.FormValue("after")}); err != nil {
 		return err
 	}
 	p.Pager = pagerAfter(r, next, pageOf("/artifacts", org))
@@ -66,7 +66,7 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor r
 	return nil
 }
 
-func (s *server) changeArtifacts(r *http.Request, actor registry.Actor, org auth.OrgID) (err error) {
+func (s *server) changeArtifacts(r *http.Request, actor iam.Actor, org auth.OrgID) (err error) {
 	name, version := artifact.Split(posted(r, "artifact"))
 	switch ctx := r.Context(); posted(r, "do") {
 	case "quarantine":
@@ -106,7 +106,7 @@ func postedTerms(r *http.Request) (t artifact.TokenTerms, err error) {
 	return t, nil
 }
 
-func (s *server) createDownloadToken(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) createDownloadToken(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.ofOrg(r, actor)
 	if err != nil {
 		return err

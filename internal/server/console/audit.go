@@ -11,7 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
@@ -45,7 +45,7 @@ type auditRow struct {
 
 // audit shows the audit record of an organisation or, to an administrator who
 // names none, of the installation.
-func (s *server) audit(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) audit(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx := r.Context()
 	if s.record == nil {
 		return errs.E(errs.NotFound, "This server shows no audit log.")
@@ -55,7 +55,7 @@ func (s *server) audit(w http.ResponseWriter, r *http.Request, actor registry.Ac
 	if _, err := auth.ParseOrgID(org); org != "" && err != nil {
 		return errs.E(errs.NotFound, "There is no such organisation.")
 	}
-	scope, err := s.registry.MayReadAudit(ctx, actor, auth.OrgID(org))
+	scope, err := s.registry.Orgs.MayReadAudit(ctx, actor, auth.OrgID(org))
 	if err != nil {
 		return err
 	}

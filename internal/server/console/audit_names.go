@@ -10,13 +10,13 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 )
 
 // nameRecords adds the current names of people, API keys and organisations. Whatever is
 // deleted, or hidden from the reader, keeps its id.
-func (s *server) nameRecords(ctx context.Context, actor registry.Actor, f frame, rows []auditRow) {
+func (s *server) nameRecords(ctx context.Context, actor iam.Actor, f frame, rows []auditRow) {
 	names := map[string]string{actor.Principal.ID: f.Person}
 	for _, o := range f.Orgs {
 		names[string(o.ID)] = o.Name
@@ -25,11 +25,11 @@ func (s *server) nameRecords(ctx context.Context, actor registry.Actor, f frame,
 		switch _, known := names[id]; {
 		case known:
 		case strings.HasPrefix(id, "a-") && f.may.Has(rbac.ApplicationRead):
-			if key, err := s.registry.Application(ctx, actor, f.Org.ID, id); err == nil {
+			if key, err := s.registry.Applications.Application(ctx, actor, f.Org.ID, id); err == nil {
 				names[id] = key.Name
 			}
 		case uuid.Validate(id) == nil && f.may.Has(rbac.MemberRead):
-			if m, err := s.registry.Member(ctx, actor, f.Org.ID, id); err == nil {
+			if m, err := s.registry.Members.Member(ctx, actor, f.Org.ID, id); err == nil {
 				names[id] = m.Name
 			}
 		}

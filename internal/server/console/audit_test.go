@@ -10,7 +10,7 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -49,9 +49,9 @@ func TestAuditPage(t *testing.T) {
 	path := "/audit?org=" + org
 	f.do(t, "GET", path).is(t, http.StatusUnauthorized)
 	f.signIn(t)
-	_, err := f.registry.CreateDeviceType(context.Background(), f.admin, registry.DeviceType{Org: f.first.Org.ID, ID: "pump"})
+	_, err := f.registry.Devices.CreateDeviceType(context.Background(), f.admin, records.DeviceType{Org: f.first.Org.ID, ID: "pump"})
 	must(t, err)
-	_, err = f.registry.CreateOrg(context.Background(), f.admin, registry.Org{ID: "second"})
+	_, err = f.registry.Orgs.CreateOrg(context.Background(), f.admin, records.Org{ID: "second"})
 	must(t, err)
 	a := f.do(t, "GET", path).is(t, 200).says(t, "<code>type.create</code>").says(t, ">pump</td>").says(t, "What was done")
 	checkPage(t, path, a.body)

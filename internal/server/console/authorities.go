@@ -5,7 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
@@ -15,22 +16,22 @@ type authoritiesPage struct {
 	frame
 	said
 	Own    []ca.Standing // for administrators of the installation
-	Theirs []registry.ClientAuthority
+	Theirs []authorities.ClientAuthority
 	Form   []input
 	Proof  input
 	Now    time.Time
 }
 
-func (s *server) showAuthorities(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) showAuthorities(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.authorities(w, r, actor, newSaid(r))
 }
 
-func (s *server) authorities(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) authorities(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := authoritiesPage{said: what, Now: time.Now()}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Theirs, err = s.registry.Authorities(r.Context(), actor, p.Org.ID); err != nil {
+	if p.Theirs, err = s.registry.Authorities.Authorities(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
 	if actor.Admin && s.standings != nil {
@@ -50,7 +51,7 @@ func (s *server) authorities(w http.ResponseWriter, r *http.Request, actor regis
 }
 
 // changeAuthorities makes one change to the authorities that an organisation has brought.
-func (s *server) changeAuthorities(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeAuthorities(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx, id := r.Context(), r.PostFormValue("id")
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
@@ -59,22 +60,22 @@ func (s *server) changeAuthorities(w http.ResponseWriter, r *http.Request, actor
 	done := "saved"
 	switch r.PostFormValue("do") {
 	case "add":
-		x := registry.ClientAuthority{Org: org.ID, Name: strings.TrimSpace(r.PostFormValue("name")), Active: true, Unchecked: r.PostFormValue("unchecked") == "yes"}
+		x := authorities.ClientAuthority{Org: org.ID, Name: strings.TrimSpace(r.PostFormValue("name")), Active: true, Unchecked: r.PostFormValue("unchecked") == "yes"}
 		if x.Certificate, err = ca.ParseOutside([]byte(r.PostFormValue("certificate"))); err == nil {
-			_, err = s.registry.CreateAuthority(ctx, actor, x)
+			_, err = s.registry.Authorities.CreateAuthority(ctx, actor, x)
 		}
 		done = "authority"
 	case "prove":
 		proof, wrong := ca.ParseOutside([]byte(r.PostFormValue("proof")))
 		if err = wrong; err == nil {
-			_, err = s.registry.ProveAuthority(ctx, actor, org.ID, id, proof)
+			_, err = s.registry.Authorities.ProveAuthority(ctx, actor, org.ID, id, proof)
 		}
 		done = "proved"
 	case "on", "off":
 		active := r.PostFormValue("do") == "on"
-		_, err = s.registry.UpdateAuthority(ctx, actor, org.ID, id, registry.AuthorityChange{Active: &active})
+		_, err = s.registry.Authorities.UpdateAuthority(ctx, actor, org.ID, id, authorities.AuthorityChange{Active: &active})
 	case "delete":
-		done, err = "deleted", s.registry.DeleteAuthority(ctx, actor, org.ID, id)
+		done, err = "deleted", s.registry.Authorities.DeleteAuthority(ctx, actor, org.ID, id)
 	default:
 		return s.notFound(w, r)
 	}

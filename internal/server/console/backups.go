@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/backup"
 )
 
@@ -18,11 +18,11 @@ type backupsPage struct {
 	At time.Time
 }
 
-func (s *server) backupsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) backupsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showBackups(w, r, actor, newSaid(r))
 }
 
-func (s *server) showBackups(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) showBackups(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := backupsPage{said: what, At: time.Now()}
 	if p.Status, err = s.backups.Status(r.Context(), actor); err != nil {
 		return err
@@ -34,7 +34,7 @@ func (s *server) showBackups(w http.ResponseWriter, r *http.Request, actor regis
 	return nil
 }
 
-func (s *server) setBackupRetention(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) setBackupRetention(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	keep, err := postedRetention(r)
 	if err == nil {
 		err = s.backups.SetRetention(r.Context(), actor, keep)

@@ -8,7 +8,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/integration/bridge"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -22,17 +23,17 @@ type bridgesPage struct {
 }
 
 type bridgeRow struct {
-	registry.Bridge
+	applications.Bridge
 	State bridge.State
 }
 
-func (s *server) bridgesPage(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) bridgesPage(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx := r.Context()
 	p := bridgesPage{said: what}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	all, err := s.registry.Bridges(ctx, actor, p.Org.ID)
+	all, err := s.registry.Applications.Bridges(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -67,12 +68,12 @@ func bridgeForm(r *http.Request) []input {
 }
 
 // changeBridge creates, pauses, resumes or deletes a bridge.
-func (s *server) changeBridge(r *http.Request, actor registry.Actor, org auth.OrgID) error {
+func (s *server) changeBridge(r *http.Request, actor iam.Actor, org auth.OrgID) error {
 	switch do := posted(r, "do"); do {
 	case "enable", "disable":
-		return s.registry.SetBridgeDisabled(r.Context(), actor, org, posted(r, "bridge"), do == "disable")
+		return s.registry.Applications.SetBridgeDisabled(r.Context(), actor, org, posted(r, "bridge"), do == "disable")
 	case "delete":
-		return s.registry.DeleteBridge(r.Context(), actor, org, posted(r, "bridge"))
+		return s.registry.Applications.DeleteBridge(r.Context(), actor, org, posted(r, "bridge"))
 	}
 	if s.bridges == nil {
 		return errs.E(errs.NotFound, "this server runs no bridges")
@@ -82,12 +83,12 @@ func (s *server) changeBridge(r *http.Request, actor registry.Actor, org auth.Or
 		return errs.E(errs.Invalid, "the quality of service must be 0, 1 or 2")
 	}
 	pem := func(name string) string { return string(textfile.PEM([]byte(posted(r, name)))) }
-	b := registry.Bridge{Org: org, Name: posted(r, "name"), Password: secret.New(r.PostFormValue("password")), PrivateKey: secret.New(pem("key"))}
+	b := applications.Bridge{Org: org, Name: posted(r, "name"), Password: secret.New(r.PostFormValue("password")), PrivateKey: secret.New(pem("key"))}
 	b.Address, b.Client, b.Username = posted(r, "address"), posted(r, "client"), posted(r, "username")
 	b.Authority, b.Certificate = pem("authority"), pem("certificate")
 	for line := range strings.Lines(posted(r, "topics")) {
 		if filter := strings.TrimSpace(line); filter != "" {
-			b.Routes = append(b.Routes, registry.BridgeRoute{Direction: posted(r, "direction"), Filter: filter, QoS: byte(qos), Local: posted(r, "local"), Remote: posted(r, "remote")})
+			b.Routes = append(b.Routes, applications.BridgeRoute{Direction: posted(r, "direction"), Filter: filter, QoS: byte(qos), Local: posted(r, "local"), Remote: posted(r, "remote")})
 		}
 	}
 	_, err = s.bridges.Create(r.Context(), actor, b)

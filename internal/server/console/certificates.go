@@ -7,38 +7,39 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
 )
 
 // A certificatesPage shows how long certificates of devices are good, and which were
 // not renewed in time.
 type certificatesPage struct {
 	frame
-	Types []registry.CertificateStanding
-	Late  []registry.Ending
+	Types []certificates.CertificateStanding
+	Late  []certificates.Ending
 	Next  string // the address of the next page
 	Now   time.Time
 	Wrong string // why something was not done
 }
 
-func (s *server) certificates(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) certificates(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showCertificates(w, r, actor, certificatesPage{})
 }
 
 // showCertificates completes p and shows it.
-func (s *server) showCertificates(w http.ResponseWriter, r *http.Request, actor registry.Actor, p certificatesPage) error {
+func (s *server) showCertificates(w http.ResponseWriter, r *http.Request, actor iam.Actor, p certificatesPage) error {
 	ctx := r.Context()
 	var err error
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	p.Now = time.Now()
-	if p.Types, err = s.registry.CertificateStandings(ctx, actor, p.Org.ID); err != nil {
+	if p.Types, err = s.registry.Certificates.CertificateStandings(ctx, actor, p.Org.ID); err != nil {
 		return err
 	}
 	var next string
-	late := registry.EndingFilter{Within: 90 * 24 * time.Hour, Late: true}
-	if p.Late, next, err = s.registry.EndingCertificates(ctx, actor, p.Org.ID, late, registry.Page{After: r.URL.Query().Get("after")}); err != nil {
+	late := certificates.EndingFilter{Within: 90 * 24 * time.Hour, Late: true}
+	if p.Late, next, err = s.registry.Certificates.EndingCertificates(ctx, actor, p.Org.ID, late, iam.Page{After: r.URL.Query().Get("after")}); err != nil {
 		return err
 	}
 	if next != "" {
@@ -53,7 +54,7 @@ func (s *server) showCertificates(w http.ResponseWriter, r *http.Request, actor 
 }
 
 // setCertificateHours sets how long certificates of a device type are good.
-func (s *server) setCertificateHours(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) setCertificateHours(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
@@ -62,7 +63,7 @@ func (s *server) setCertificateHours(w http.ResponseWriter, r *http.Request, act
 	if err != nil {
 		err = errs.E(errs.Invalid, "hours must be a number")
 	} else {
-		_, err = s.registry.SetCertificateHours(r.Context(), actor, org.ID, r.PostFormValue("type"), hours)
+		_, err = s.registry.Devices.SetCertificateHours(r.Context(), actor, org.ID, r.PostFormValue("type"), hours)
 	}
 	switch errs.CodeOf(err) {
 	case errs.Invalid, errs.Denied, errs.NotFound:

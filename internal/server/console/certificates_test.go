@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func TestCertificatesPage(t *testing.T) {
@@ -29,13 +29,13 @@ func TestCertificatesPage(t *testing.T) {
 	a := f.do(t, "GET", path).is(t, 200).says(t, "Not renewed in time").says(t, "None.").says(t, "<code>sensor</code>").says(t, `value="24"`)
 	checkPage(t, path, a.body)
 
-	token, err := f.registry.CreateEnrolment(ctx, f.admin, org, "sensor", "sensor-1", time.Hour)
+	token, err := f.registry.Enrolment.CreateEnrolment(ctx, f.admin, org, "sensor", "sensor-1", time.Hour)
 	must(t, err)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	must(t, err)
-	_, err = f.registry.Enrol(ctx, token, registry.DeviceName{}, csr, "")
+	_, err = f.registry.Enrolment.Enrol(ctx, token, records.DeviceName{}, csr, "")
 	must(t, err)
 	f.do(t, "GET", path).is(t, 200).says(t, `<td class="number">1</td><td class="number">0</td>`)
 

@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // A clusterPage shows the nodes, the groups and their lag.
@@ -13,7 +13,7 @@ type clusterPage struct {
 	Cluster health.Cluster
 }
 
-func (s *server) clusterPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) clusterPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	if err := actor.MayAdminister(); err != nil {
 		return err
 	}

@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/networks"
 )
 
 // spans are the days that the page about policies can look back.
@@ -24,11 +25,11 @@ type compliancePage struct {
 
 // A complianceRow is one device type or, without a name, all that is no device.
 type complianceRow struct {
-	registry.Compliance
-	Refused registry.RefusedConnects
+	networks.Compliance
+	Refused networks.RefusedConnects
 }
 
-func (s *server) compliance(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) compliance(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	ctx, q := r.Context(), r.URL.Query()
 	p := compliancePage{Days: 7, Spans: spans}
 	if text := q.Get("days"); text != "" {
@@ -39,16 +40,16 @@ func (s *server) compliance(w http.ResponseWriter, r *http.Request, actor regist
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	types, err := s.registry.Compliance(ctx, actor, p.Org.ID, registry.Policies{})
+	types, err := s.registry.Networks.Compliance(ctx, actor, p.Org.ID, networks.Policies{})
 	if err != nil {
 		return err
 	}
 	now := time.Now()
-	refused, err := s.registry.RefusedConnects(ctx, actor, p.Org.ID, now.AddDate(0, 0, -p.Days), now)
+	refused, err := s.registry.Networks.RefusedConnects(ctx, actor, p.Org.ID, now.AddDate(0, 0, -p.Days), now)
 	if err != nil {
 		return err
 	}
-	of := map[string]registry.RefusedConnects{}
+	of := map[string]networks.RefusedConnects{}
 	for _, x := range refused {
 		of[x.Type] = x
 		p.Policy += x.Policy
@@ -60,7 +61,7 @@ func (s *server) compliance(w http.ResponseWriter, r *http.Request, actor regist
 	}
 	for _, x := range refused { // of types that are gone, and of what is no device
 		if _, left := of[x.Type]; left {
-			p.Rows = append(p.Rows, complianceRow{registry.Compliance{Type: x.Type}, x})
+			p.Rows = append(p.Rows, complianceRow{networks.Compliance{Type: x.Type}, x})
 		}
 	}
 	s.render(w, r, http.StatusOK, "compliance.html", p)

@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A connectPage tells how to connect to an organisation, with lines to copy.
@@ -18,7 +20,7 @@ type connectPage struct {
 	howTo
 	Server       Server
 	Fingerprints []string // of the authorities in Server.Authority
-	Rows         []registry.Device
+	Rows         []records.Device
 }
 
 // A howTo is how one client connects, with each kit: part "how to".
@@ -35,7 +37,7 @@ type filledIn struct {
 
 // connect shows how a device or an MQTT user connects: the one that the request names,
 // or the first. It knows no secret.
-func (s *server) connect(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) connect(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	p := connectPage{Server: s.reached()}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -50,10 +52,10 @@ func (s *server) connect(w http.ResponseWriter, r *http.Request, actor registry.
 	if err := copied(q.Get("type"), q.Get("id"), q.Get("user")); err != nil {
 		return err
 	}
-	if p.Org.Profile == registry.ProfileIoT2 {
+	if p.Org.Profile == records.ProfileIoT2 {
 		typ, id := q.Get("type"), q.Get("id")
 		if id == "" && p.May("device:read") {
-			if p.Rows, _, err = s.registry.Devices(r.Context(), actor, p.Org.ID, registry.DeviceFilter{}, registry.Page{Limit: 1}); err != nil {
+			if p.Rows, _, err = s.registry.Devices.Devices(r.Context(), actor, p.Org.ID, devices.DeviceFilter{}, iam.Page{Limit: 1}); err != nil {
 				return err
 			}
 			if len(p.Rows) > 0 {

@@ -5,7 +5,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -13,7 +14,7 @@ import (
 type credentialsPage struct {
 	frame
 	Show  string // the choice that is shown
-	Items []registry.Credential
+	Items []credentials.Credential
 	Next  string // the address of the next page
 	Now   time.Time
 }
@@ -28,7 +29,7 @@ func (credentialsPage) Choices() [][2]string {
 func (p credentialsPage) Days(t time.Time) int { return int(p.Now.Sub(t) / (24 * time.Hour)) }
 
 // credentials shows how old tokens are, when they end and when they were used.
-func (s *server) credentials(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) credentials(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	ctx := r.Context()
 	q := r.URL.Query()
 	p := credentialsPage{Now: time.Now(), Show: q.Get("show")}
@@ -36,10 +37,10 @@ func (s *server) credentials(w http.ResponseWriter, r *http.Request, actor regis
 		return err
 	}
 	const day = 24 * time.Hour
-	f := map[string]registry.CredentialFilter{"old": {OlderThan: 90 * day}, "unused": {Unused: 90 * day}, "never": {Never: true},
+	f := map[string]credentials.CredentialFilter{"old": {OlderThan: 90 * day}, "unused": {Unused: 90 * day}, "never": {Never: true},
 		"ending": {Ending: 30 * day}, "two": {Two: true}}[p.Show]
 	var next string
-	if p.Items, next, err = s.registry.Credentials(ctx, actor, p.Org.ID, f, registry.Page{After: q.Get("after")}); err != nil {
+	if p.Items, next, err = s.registry.Credentials.Credentials(ctx, actor, p.Org.ID, f, iam.Page{After: q.Get("after")}); err != nil {
 		return err
 	}
 	if next != "" {

@@ -7,7 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -19,10 +20,10 @@ func TestCredentialsPage(t *testing.T) {
 	f.signIn(t)
 	a := f.do(t, "GET", path).is(t, 200).says(t, "sensor:sensor-1").says(t, "<strong>All</strong>")
 	checkPage(t, path, a.body)
-	_, _, err := f.registry.CreateApplication(context.Background(), f.admin, registry.Application{Org: org, Name: "<script>alert(1)</script>"})
+	_, _, err := f.registry.Applications.CreateApplication(context.Background(), f.admin, records.Application{Org: org, Name: "<script>alert(1)</script>"})
 	must(t, err)
 	who := auth.Principal{Org: org, Kind: auth.Device, ID: "sensor:sensor-1"}
-	token, err := f.registry.RotateToken(context.Background(), f.admin, who, registry.Rotation{Overlap: time.Hour})
+	token, err := f.registry.Credentials.RotateToken(context.Background(), f.admin, who, credentials.Rotation{Overlap: time.Hour})
 	must(t, err)
 	a = f.do(t, "GET", path+"&show=two").is(t, 200).says(t, "valid until").says(t, "not used").says(t, `show=never`)
 	checkPage(t, path, a.body)

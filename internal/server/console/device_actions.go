@@ -8,41 +8,43 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/lastevent"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/enrolment"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // deviceChanges are what can be done with a device on its page. Each returns which part of
 // the page it belongs to, and what is said about it then.
-var deviceChanges = map[string]func(*server, *http.Request, registry.Actor, *devicePage) (show, done string, err error){
-	"disable": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
-		return "", "device-disabled", s.registry.SetDeviceDisabled(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, true)
+var deviceChanges = map[string]func(*server, *http.Request, iam.Actor, *devicePage) (show, done string, err error){
+	"disable": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
+		return "", "device-disabled", s.registry.Devices.SetDeviceDisabled(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, true)
 	},
-	"enable": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
-		return "", "device-enabled", s.registry.SetDeviceDisabled(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, false)
+	"enable": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
+		return "", "device-enabled", s.registry.Devices.SetDeviceDisabled(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, false)
 	},
 	"lock":   (*server).lockDevice,
 	"unlock": (*server).unlockDevice,
 	"rotate": (*server).rotateDevice,
 	"enrol":  (*server).enrolDevice,
-	"revoke": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
-		return "certificates", "revoked", s.registry.RevokeCertificate(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, r.PostFormValue("serial"))
+	"revoke": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
+		return "certificates", "revoked", s.registry.Certificates.RevokeCertificate(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, r.PostFormValue("serial"))
 	},
-	"restart": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+	"restart": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
 		return "diagnostics", "asked", s.initiate(r, a, p, mgmt.Reboot)
 	},
-	"reset": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+	"reset": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
 		return "diagnostics", "asked", s.initiate(r, a, p, mgmt.FactoryReset)
 	},
-	"clear": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+	"clear": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
 		return "diagnostics", "cleared", s.fleet.Manage.ClearLog(r.Context(), a, p.managed())
 	},
-	"keep": func(s *server, r *http.Request, a registry.Actor, p *devicePage) (string, string, error) {
+	"keep": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
 		return "", "kept", s.fleet.Latest.Choose(r.Context(), a, p.Org.ID, lastevent.Choice{Kept: true, Days: lastevent.DefaultDays})
 	},
 }
 
 // changeDevice does one thing with a device.
-func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx := r.Context()
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
@@ -50,12 +52,12 @@ func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor regi
 	}
 	var p devicePage
 	p.Org = org
-	if p.Device, err = s.registry.Device(ctx, actor, org.ID, r.PostFormValue("type"), r.PostFormValue("id")); err != nil {
+	if p.Device, err = s.registry.Devices.Device(ctx, actor, org.ID, r.PostFormValue("type"), r.PostFormValue("id")); err != nil {
 		return err
 	}
 	what := r.PathValue("what")
 	if what == "delete" {
-		if err := s.registry.DeleteDevice(ctx, actor, org.ID, p.Device.Type, p.Device.ID); err != nil {
+		if err := s.registry.Devices.DeleteDevice(ctx, actor, org.ID, p.Device.Type, p.Device.ID); err != nil {
 			return s.deviceRefused(w, r, actor, p, err)
 		}
 		leadTo(w, r, "/devices", org.ID, "deleted")
@@ -78,7 +80,7 @@ func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor regi
 }
 
 // deviceRefused shows the page again, with the reason why something was not done.
-func (s *server) deviceRefused(w http.ResponseWriter, r *http.Request, actor registry.Actor, p devicePage, err error) error {
+func (s *server) deviceRefused(w http.ResponseWriter, r *http.Request, actor iam.Actor, p devicePage, err error) error {
 	if err := p.refused(err); err != nil {
 		return err
 	}
@@ -123,22 +125,22 @@ func hours(s string) (time.Duration, error) {
 	return time.Duration(n) * time.Hour, nil
 }
 
-func (s *server) lockDevice(r *http.Request, actor registry.Actor, p *devicePage) (string, string, error) {
+func (s *server) lockDevice(r *http.Request, actor iam.Actor, p *devicePage) (string, string, error) {
 	d, err := hours(r.PostFormValue("hours"))
 	if err != nil {
 		return "", "", err
 	}
 	who := p.Device.Principal()
-	l := registry.Lock{Org: p.Org.ID, Kind: registry.LockPrincipal, Target: who.Kind.String() + ":" + who.ID, Reason: r.PostFormValue("reason")}
+	l := records.Lock{Org: p.Org.ID, Kind: records.LockPrincipal, Target: who.Kind.String() + ":" + who.ID, Reason: r.PostFormValue("reason")}
 	if d > 0 {
 		l.Expires = time.Now().Add(d)
 	}
-	_, err = s.registry.CreateLock(r.Context(), actor, l)
+	_, err = s.registry.Locks.CreateLock(r.Context(), actor, l)
 	return "", "locked", err
 }
 
-func (s *server) unlockDevice(r *http.Request, actor registry.Actor, p *devicePage) (string, string, error) {
-	locks, err := s.registry.Locks(r.Context(), actor, p.Org.ID)
+func (s *server) unlockDevice(r *http.Request, actor iam.Actor, p *devicePage) (string, string, error) {
+	locks, err := s.registry.Locks.Locks(r.Context(), actor, p.Org.ID)
 	if err != nil {
 		return "", "", err
 	}
@@ -146,19 +148,19 @@ func (s *server) unlockDevice(r *http.Request, actor registry.Actor, p *devicePa
 	if l == nil {
 		return "", "unlocked", nil
 	}
-	return "", "unlocked", s.registry.DeleteLock(r.Context(), actor, p.Org.ID, l.ID)
+	return "", "unlocked", s.registry.Locks.DeleteLock(r.Context(), actor, p.Org.ID, l.ID)
 }
 
 // rotateDevice gives it another token. The old one is good for as long as was chosen.
-func (s *server) rotateDevice(r *http.Request, actor registry.Actor, p *devicePage) (string, string, error) {
+func (s *server) rotateDevice(r *http.Request, actor iam.Actor, p *devicePage) (string, string, error) {
 	made, err := s.rotate(r, actor, p.Device.Principal())
 	p.New = made
 	return "", "", err
 }
 
 // enrolDevice makes a token with which the device gets its certificate.
-func (s *server) enrolDevice(r *http.Request, actor registry.Actor, p *devicePage) (string, string, error) {
-	token, err := s.registry.CreateEnrolment(r.Context(), actor, p.Org.ID, p.Device.Type, p.Device.ID, registry.DefaultEnrolment)
+func (s *server) enrolDevice(r *http.Request, actor iam.Actor, p *devicePage) (string, string, error) {
+	token, err := s.registry.Enrolment.CreateEnrolment(r.Context(), actor, p.Org.ID, p.Device.Type, p.Device.ID, enrolment.DefaultEnrolment)
 	if err == nil {
 		p.New = []shown{{"Enrolment token, valid once within an hour", token.Reveal()}}
 	}
@@ -166,7 +168,7 @@ func (s *server) enrolDevice(r *http.Request, actor registry.Actor, p *devicePag
 }
 
 // initiate asks the device to do something.
-func (s *server) initiate(r *http.Request, actor registry.Actor, p *devicePage, action string) error {
-	_, err := s.fleet.Manage.Initiate(r.Context(), actor, p.Org.ID, mgmt.NewRequest{Action: action, Devices: []registry.DeviceName{p.name()}})
+func (s *server) initiate(r *http.Request, actor iam.Actor, p *devicePage, action string) error {
+	_, err := s.fleet.Manage.Initiate(r.Context(), actor, p.Org.ID, mgmt.NewRequest{Action: action, Devices: []records.DeviceName{p.name()}})
 	return err
 }

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/device/bulk"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
@@ -30,7 +32,7 @@ type devicesPage struct {
 }
 
 // devices lists the devices that the request asks for.
-func (s *server) devices(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) devices(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	ctx, q := r.Context(), r.URL.Query()
 	p := devicesPage{said: newSaid(r), Filter: filterOf(q)}
 	if p.frame, err = s.frame(r, actor); err != nil {
@@ -40,11 +42,11 @@ func (s *server) devices(w http.ResponseWriter, r *http.Request, actor registry.
 	var next string
 	// No device has a name that none can have; who types one is not stopped for that.
 	if p.Filter.Prefix == "" || auth.CheckName("name", p.Filter.Prefix) == nil {
-		if p.Devices, next, err = s.fleet.Find(ctx, actor, p.Org.ID, p.Filter, registry.Page{Limit: devicesPerPage, After: q.Get("after")}); err != nil {
+		if p.Devices, next, err = s.fleet.Find(ctx, actor, p.Org.ID, p.Filter, iam.Page{Limit: devicesPerPage, After: q.Get("after")}); err != nil {
 			return err
 		}
 	}
-	var shown []registry.Device
+	var shown []records.Device
 	for _, row := range p.Devices {
 		shown = append(shown, row.Device)
 	}
@@ -80,7 +82,7 @@ func pageAfter(r *http.Request, next string) (p pager) {
 }
 
 // findForm is what devices can be found by.
-func (s *server) findForm(r *http.Request, actor registry.Actor, p devicesPage) ([]input, error) {
+func (s *server) findForm(r *http.Request, actor iam.Actor, p devicesPage) ([]input, error) {
 	form := []input{{Name: "name", Label: "Name begins with", Value: p.Filter.Prefix, Type: "search", Max: 36, Optional: true}}
 	types, err := s.typeChoices(r, actor, p.frame)
 	if err != nil {
@@ -95,7 +97,7 @@ func (s *server) findForm(r *http.Request, actor registry.Actor, p devicesPage) 
 	if !p.May("group:read") {
 		return form, nil
 	}
-	groups, more, err := s.registry.Groups(r.Context(), actor, p.Org.ID, registry.Page{Limit: maxChoices})
+	groups, more, err := s.registry.Devices.Groups(r.Context(), actor, p.Org.ID, iam.Page{Limit: maxChoices})
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +122,7 @@ func anyOf(all []choice) []choice {
 	return append([]choice{{"", "Any"}}, all...)
 }
 
-func nameOf(g registry.Group) string {
+func nameOf(g records.Group) string {
 	if g.Name != "" {
 		return g.Name
 	}
@@ -129,11 +131,11 @@ func nameOf(g registry.Group) string {
 
 // typeChoices returns the device types to choose from; none: they are too many, or not for
 // the person to see.
-func (s *server) typeChoices(r *http.Request, actor registry.Actor, f frame) (all []choice, err error) {
+func (s *server) typeChoices(r *http.Request, actor iam.Actor, f frame) (all []choice, err error) {
 	if !f.May("type:read") {
 		return nil, nil
 	}
-	types, more, err := s.registry.DeviceTypes(r.Context(), actor, f.Org.ID, registry.TypeFilter{}, registry.Page{Limit: maxChoices})
+	types, more, err := s.registry.Devices.DeviceTypes(r.Context(), actor, f.Org.ID, devices.TypeFilter{}, iam.Page{Limit: maxChoices})
 	if err != nil || more != "" {
 		return nil, err
 	}

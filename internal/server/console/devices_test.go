@@ -10,12 +10,14 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // connected has a device connect, or end its connection, as the broker tells of it.
-func (f *fixture) connected(t testing.TB, d registry.Device, is bool) {
+func (f *fixture) connected(t testing.TB, d records.Device, is bool) {
 	t.Helper()
 	f.presence.Note(presence.Event{Who: d.Principal(), Client: presence.ClientOf(d), Connected: is, Protocol: "5.0", Address: "192.0.2.7", Cause: presence.ByClient})
 	must(t, f.presence.Write(context.Background()))
@@ -29,21 +31,21 @@ func TestFindDevices(t *testing.T) {
 	f.do(t, "GET", path).is(t, http.StatusUnauthorized)
 	f.signIn(t)
 	ctx := context.Background()
-	_, err := f.registry.CreateDeviceType(ctx, f.admin, registry.DeviceType{Org: org, ID: "gw", Class: registry.ClassGateway})
+	_, err := f.registry.Devices.CreateDeviceType(ctx, f.admin, records.DeviceType{Org: org, ID: "gw", Class: records.ClassGateway})
 	must(t, err)
-	made := map[string]registry.Device{}
-	for _, d := range []registry.Device{{Type: "gw", ID: "cellar"}, {Type: "sensor", ID: "kitchen-1"}, {Type: "sensor", ID: "kitchen-2"}, {Type: "sensor", ID: "hall"}} {
+	made := map[string]records.Device{}
+	for _, d := range []records.Device{{Type: "gw", ID: "cellar"}, {Type: "sensor", ID: "kitchen-1"}, {Type: "sensor", ID: "kitchen-2"}, {Type: "sensor", ID: "hall"}} {
 		d.Org = org
-		made[d.ID], _, err = f.registry.CreateDevice(ctx, f.admin, d)
+		made[d.ID], _, err = f.registry.Devices.CreateDevice(ctx, f.admin, d)
 		must(t, err)
 	}
-	_, err = f.registry.CreateGroup(ctx, f.admin, registry.Group{Org: org, ID: "g1", Name: "<b>Ground floor"})
+	_, err = f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: org, ID: "g1", Name: "<b>Ground floor"})
 	must(t, err)
-	must(t, f.registry.ChangeGroupDevices(ctx, f.admin, org, "g1", []registry.DeviceName{{Type: "sensor", ID: "hall"}, {Type: "gw", ID: "cellar"}}, nil))
+	must(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "g1", []records.DeviceName{{Type: "sensor", ID: "hall"}, {Type: "gw", ID: "cellar"}}, nil))
 	f.connected(t, made["cellar"], true)
 	f.connected(t, made["hall"], true)
 	f.connected(t, made["hall"], false)
-	must(t, f.registry.SetDeviceDisabled(ctx, f.admin, org, "sensor", "kitchen-2", true))
+	must(t, f.registry.Devices.SetDeviceDisabled(ctx, f.admin, org, "sensor", "kitchen-2", true))
 
 	row := regexp.MustCompile(`<th scope="row"><a href="/devices/one\?[^"]*">([^<]+)</a>`)
 	for query, want := range map[string]string{
@@ -93,11 +95,11 @@ func TestPagesOfDevices(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	org := f.first.Org.ID
-	var all []registry.NewDevice
+	var all []devices.NewDevice
 	for i := range 119 {
-		all = append(all, registry.NewDevice{Device: registry.Device{Type: "sensor", ID: fmt.Sprintf("d%03d", i)}})
+		all = append(all, devices.NewDevice{Device: records.Device{Type: "sensor", ID: fmt.Sprintf("d%03d", i)}})
 	}
-	made, err := f.registry.CreateDevices(context.Background(), f.admin, org, all)
+	made, err := f.registry.Devices.CreateDevices(context.Background(), f.admin, org, all)
 	must(t, err)
 	for _, d := range made {
 		must(t, d.Err)
@@ -171,7 +173,7 @@ func TestDeviceTypes(t *testing.T) {
 	f.post(t, "/devices/types/delete", url.Values{"org": {org}, "type": {"sensor"}}).is(t, http.StatusUnprocessableEntity).says(t, "has devices")
 	f.post(t, "/devices/types/delete", url.Values{"org": {org}, "type": {"meter"}}).is(t, http.StatusSeeOther)
 	f.post(t, "/devices/types/other", url.Values{"org": {org}}).is(t, http.StatusNotFound)
-	if _, err := f.registry.DeviceType(context.Background(), f.admin, auth.OrgID(org), "meter"); err == nil {
+	if _, err := f.registry.Devices.DeviceType(context.Background(), f.admin, auth.OrgID(org), "meter"); err == nil {
 		t.Error("the type is there still")
 	}
 }
@@ -191,7 +193,7 @@ func TestReaderOfDevices(t *testing.T) {
 	f.do(t, "GET", "/devices/new?org="+string(org)).is(t, http.StatusForbidden)
 	f.post(t, "/devices/new", url.Values{"org": {string(org)}, "type": {"sensor"}, "id": {"x"}}).is(t, http.StatusForbidden)
 	f.post(t, "/devices/types/make", url.Values{"org": {string(org)}, "type": {"x"}}).is(t, http.StatusUnprocessableEntity).says(t, "requires the permission")
-	if _, err := f.registry.Device(context.Background(), f.admin, org, "sensor", "x"); err == nil {
+	if _, err := f.registry.Devices.Device(context.Background(), f.admin, org, "sensor", "x"); err == nil {
 		t.Error("a reader made a device")
 	}
 }
@@ -199,7 +201,7 @@ func TestReaderOfDevices(t *testing.T) {
 // becomes signs out, and somebody else in who has a role in org.
 func (f *fixture) becomes(t testing.TB, org auth.OrgID, role string) {
 	t.Helper()
-	_, code, err := f.registry.Invite(context.Background(), f.admin, registry.Invitation{Org: org, Email: "ann@example.com", Role: role}, 0)
+	_, code, err := f.registry.People.Invite(context.Background(), f.admin, people.Invitation{Org: org, Email: "ann@example.com", Role: role}, 0)
 	must(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/edge/plan"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 const edgePerPage = 50
@@ -39,7 +39,7 @@ type edgePage struct {
 	Import   edgeImport
 }
 
-func (s *server) edgePage(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) edgePage(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	p := edgePage{said: newSaid(r)}
 	if r.FormValue("device") != "" {
 		return s.showEdgeDevice(w, r, actor, p)
@@ -56,7 +56,7 @@ func (s *server) edgePage(w http.ResponseWriter, r *http.Request, actor registry
 	return nil
 }
 
-func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor, p edgePage) (err error) {
+func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, p edgePage) (err error) {
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor re
 	return nil
 }
 
-func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err

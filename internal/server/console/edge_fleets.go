@@ -11,7 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/hub"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 )
@@ -65,11 +65,11 @@ func (fleetsPage) Updated(f hub.EdgeFleet) int {
 	return f.Devices[hub.Healthy] + f.Devices[hub.Current] + f.Devices[hub.Watching]
 }
 
-func (s *server) edgeFleetsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) edgeFleetsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showEdgeFleets(w, r, actor, fleetsPage{said: newSaid(r)})
 }
 
-func (s *server) showEdgeFleets(w http.ResponseWriter, r *http.Request, actor registry.Actor, p fleetsPage) (err error) {
+func (s *server) showEdgeFleets(w http.ResponseWriter, r *http.Request, actor iam.Actor, p fleetsPage) (err error) {
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func fleetInputs(x hub.EdgeFleetSettings) []input {
 	}
 }
 
-func (s *server) readEdgeFleet(r *http.Request, actor registry.Actor, name string, p *fleetsPage) (err error) {
+func (s *server) readEdgeFleet(r *http.Request, actor iam.Actor, name string, p *fleetsPage) (err error) {
 	ctx, org := r.Context(), p.Org.ID
 	only, after := r.FormValue("state"), r.FormValue("after")
 	if p.Fleet, err = s.edge.Fleet(ctx, actor, org, name); err != nil {
@@ -125,7 +125,7 @@ func (s *server) readEdgeFleet(r *http.Request, actor registry.Actor, name strin
 	}
 	p.Editor.Value, p.Editor.Hint = revision.Text, fmt.Sprintf("From revision %d.", revision.Number)
 	var next string
-	if p.Devices, next, err = s.edge.FleetDevices(ctx, actor, org, name, only, registry.Page{Limit: edgePerPage, After: after}); err != nil {
+	if p.Devices, next, err = s.edge.FleetDevices(ctx, actor, org, name, only, iam.Page{Limit: edgePerPage, After: after}); err != nil {
 		return err
 	}
 	at := func(state, after string) string {
@@ -142,7 +142,7 @@ func (s *server) readEdgeFleet(r *http.Request, actor registry.Actor, name strin
 }
 
 // changeEdgeFleets serves all forms of the page.
-func (s *server) changeEdgeFleets(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeEdgeFleets(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.ofOrg(r, actor)
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func (s *server) changeEdgeFleets(w http.ResponseWriter, r *http.Request, actor 
 	return s.showEdgeFleets(w, r, actor, p)
 }
 
-func (s *server) applyEdgeFleet(r *http.Request, actor registry.Actor, org auth.OrgID, name string, dryRun bool) (hub.EdgeFleetResult, error) {
+func (s *server) applyEdgeFleet(r *http.Request, actor iam.Actor, org auth.OrgID, name string, dryRun bool) (hub.EdgeFleetResult, error) {
 	priority, err := strconv.Atoi(posted(r, "priority"))
 	if err != nil {
 		return hub.EdgeFleetResult{}, errs.E(errs.Invalid, "priority must be a whole number, such as 0")
@@ -218,7 +218,7 @@ type edgeMembership struct {
 	Preview, Mistake string // what the fleet's template gives the device, or why it gives nothing
 }
 
-func (s *server) readEdgeMembership(r *http.Request, actor registry.Actor, org auth.OrgID, device string) (m edgeMembership, err error) {
+func (s *server) readEdgeMembership(r *http.Request, actor iam.Actor, org auth.OrgID, device string) (m edgeMembership, err error) {
 	if m.EdgeVariables, err = s.edge.Variables(r.Context(), actor, org, device); err != nil {
 		return m, err
 	}
@@ -239,7 +239,7 @@ func (s *server) readEdgeMembership(r *http.Request, actor registry.Actor, org a
 }
 
 // replaceEdgeVariables makes the posted lines the variables of a device.
-func (s *server) replaceEdgeVariables(r *http.Request, actor registry.Actor, org auth.OrgID, device string) (hub.EdgeVariableResult, error) {
+func (s *server) replaceEdgeVariables(r *http.Request, actor iam.Actor, org auth.OrgID, device string) (hub.EdgeVariableResult, error) {
 	old, err := s.edge.Variables(r.Context(), actor, org, device)
 	if err != nil {
 		return hub.EdgeVariableResult{}, err

@@ -6,7 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/edge/registermap"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -39,7 +39,7 @@ func newEdgeImport(r *http.Request, result registermap.Result) edgeImport {
 	return edgeImport{Open: r.PostFormValue("do") == "import", Form: form, Result: result}
 }
 
-func (s *server) importRegisterMap(r *http.Request, actor registry.Actor, org auth.OrgID, device string) (registermap.Result, error) {
+func (s *server) importRegisterMap(r *http.Request, actor iam.Actor, org auth.OrgID, device string) (registermap.Result, error) {
 	options := registermap.Options{
 		Address: posted(r, "address"), Name: posted(r, "source"), Unit: posted(r, "unit"),
 		Numbering: posted(r, "numbering"), Table: posted(r, "table"), Scale: posted(r, "scale"), Order: posted(r, "order"),

@@ -13,7 +13,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -35,7 +36,7 @@ var (
 
 // events streams the readings of an organisation as server-sent events, through
 // a session of the engine like any other receiver.
-func (s *server) events(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) events(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	token, err := token(r)
 	if err != nil {
 		return err
@@ -46,15 +47,15 @@ func (s *server) events(w http.ResponseWriter, r *http.Request, actor registry.A
 	}
 	f := newFeed()
 	// The check is repeated while the stream runs, so the feed follows changes of groups.
-	may := func(ctx context.Context, a registry.Actor, org auth.OrgID) error {
-		devices, err := s.registry.Receivable(ctx, a, org)
+	may := func(ctx context.Context, a iam.Actor, org auth.OrgID) error {
+		devices, err := s.registry.Access.Receivable(ctx, a, org)
 		f.limit(devices) // to none after an error
 		return err
 	}
-	one := registry.DeviceName{Type: r.URL.Query().Get("type"), ID: r.URL.Query().Get("id")}
-	if one != (registry.DeviceName{}) {
-		may = func(ctx context.Context, a registry.Actor, org auth.OrgID) error {
-			return s.registry.MayReceiveFrom(ctx, a, org, one)
+	one := records.DeviceName{Type: r.URL.Query().Get("type"), ID: r.URL.Query().Get("id")}
+	if one != (records.DeviceName{}) {
+		may = func(ctx context.Context, a iam.Actor, org auth.OrgID) error {
+			return s.registry.Access.MayReceiveFrom(ctx, a, org, one)
 		}
 	}
 	if err := may(r.Context(), actor, org.ID); err != nil {
@@ -97,13 +98,13 @@ func (s *server) events(w http.ResponseWriter, r *http.Request, actor registry.A
 }
 
 // usualFilter returns what the messages of devices come on in an organisation.
-func usualFilter(org registry.Org) string {
+func usualFilter(org records.Org) string {
 	switch {
-	case org.Profile == registry.ProfilePlain:
+	case org.Profile == records.ProfilePlain:
 		return "#"
-	case org.Profile == registry.ProfileHome && org.Home.Prefix:
+	case org.Profile == records.ProfileHome && org.Home.Prefix:
 		return string(org.ID) + "/current/#"
-	case org.Profile == registry.ProfileHome:
+	case org.Profile == records.ProfileHome:
 		return "current/#"
 	}
 	return "iot-2/type/+/id/+/evt/+/fmt/+"
@@ -111,9 +112,9 @@ func usualFilter(org registry.Org) string {
 
 // subscribe claims a session of the console's own for f, which gets what one device sends
 // or, with the zero one, all.
-func (s *server) subscribe(ctx context.Context, org registry.Org, one registry.DeviceName, f *feed) (closeSession func(), err error) {
+func (s *server) subscribe(ctx context.Context, org records.Org, one records.DeviceName, f *feed) (closeSession func(), err error) {
 	pattern := usualFilter(org)
-	if one != (registry.DeviceName{}) {
+	if one != (records.DeviceName{}) {
 		pattern = "iot-2/type/" + one.Type + "/id/" + one.ID + "/evt/+/fmt/+"
 	}
 	filter, err := topic.ParseFilter(pattern)
@@ -143,11 +144,11 @@ func (s *server) subscribe(ctx context.Context, org registry.Org, one registry.D
 
 // A reader is who reads a stream about an organisation, and what they must be allowed.
 type reader struct {
-	actor   registry.Actor
+	actor   iam.Actor
 	token   secret.String
 	address string
 	org     auth.OrgID
-	may     func(context.Context, registry.Actor, auth.OrgID) error
+	may     func(context.Context, iam.Actor, auth.OrgID) error
 }
 
 // watch ends the stream as soon as its reader may not read any more, also while
@@ -192,7 +193,7 @@ func farewell(err error) error {
 func (s *server) allowed(ctx context.Context, who reader) error {
 	ctx, cancel := context.WithTimeout(ctx, checkEvery)
 	defer cancel()
-	now, err := s.registry.Session(ctx, who.token, who.address)
+	now, err := s.registry.People.Session(ctx, who.token, who.address)
 	if err != nil {
 		return err
 	}
@@ -202,7 +203,7 @@ func (s *server) allowed(ctx context.Context, who reader) error {
 	if err := who.may(ctx, now, who.org); err != nil {
 		return err
 	}
-	o, err := s.registry.Org(ctx, now, who.org)
+	o, err := s.registry.Orgs.Org(ctx, now, who.org)
 	if err != nil {
 		return err
 	}

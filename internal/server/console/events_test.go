@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/console"
 )
@@ -105,14 +105,14 @@ func TestReadingsOfOneDevice(t *testing.T) {
 	}
 	f.do(t, "GET", "/events?org="+string(org)+"&type=sensor&id=none").is(t, http.StatusNotFound)
 	f.do(t, "GET", "/events?org="+string(org)+"&type=%2B&id=%2B").is(t, http.StatusNotFound)
-	must(t, f.registry.DeleteDevice(context.Background(), f.admin, org, "sensor", "sensor-1"))
+	must(t, f.registry.Devices.DeleteDevice(context.Background(), f.admin, org, "sensor", "sensor-1"))
 	ends(t, events, 10*time.Second)
 }
 
 func TestReadingsArrive(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
-	_, err := f.registry.CreateOrg(context.Background(), f.admin, registry.Org{ID: "second", Name: "Second"})
+	_, err := f.registry.Orgs.CreateOrg(context.Background(), f.admin, records.Org{ID: "second", Name: "Second"})
 	must(t, err)
 	events := f.listen(t, string(f.first.Org.ID))
 	f.publish(t, "second", "iot-2/type/sensor/id/sensor-1/evt/secret/fmt/json", `{"other":1}`)
@@ -138,13 +138,13 @@ func TestReadingsArrive(t *testing.T) {
 func TestRevokedStreamEndsWithinASecond(t *testing.T) {
 	for name, revoke := range map[string]func(*testing.T, *fixture){
 		"signed out": func(t *testing.T, f *fixture) {
-			must(t, f.registry.SignOut(context.Background(), secret.New(f.token)))
+			must(t, f.registry.People.SignOut(context.Background(), secret.New(f.token)))
 		},
 		"organisation disabled": func(t *testing.T, f *fixture) {
-			must(t, f.registry.SetOrgDisabled(context.Background(), f.admin, f.first.Org.ID, true))
+			must(t, f.registry.Orgs.SetOrgDisabled(context.Background(), f.admin, f.first.Org.ID, true))
 		},
 		"organisation deleted": func(t *testing.T, f *fixture) {
-			must(t, f.registry.DeleteOrg(context.Background(), f.admin, f.first.Org.ID))
+			must(t, f.registry.Orgs.DeleteOrg(context.Background(), f.admin, f.first.Org.ID))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,7 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/oidc"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -85,7 +86,7 @@ type organisationPage struct {
 func (s *server) signInOrganisation(w http.ResponseWriter, r *http.Request) error {
 	p := organisationPage{Org: r.URL.Query().Get("org")}
 	if org, err := auth.ParseOrgID(p.Org); err == nil && s.oidc != nil {
-		if p.Names, err = s.registry.SignInNames(r.Context(), org); err != nil {
+		if p.Names, err = s.registry.People.SignInNames(r.Context(), org); err != nil {
 			return err
 		}
 	}
@@ -95,11 +96,11 @@ func (s *server) signInOrganisation(w http.ResponseWriter, r *http.Request) erro
 }
 
 // through returns a provider, and what package oidc has to know of it.
-func (s *server) through(ctx context.Context, org auth.OrgID, name, redirect string) (registry.SignInProvider, oidc.Provider, error) {
+func (s *server) through(ctx context.Context, org auth.OrgID, name, redirect string) (people.SignInProvider, oidc.Provider, error) {
 	if s.oidc == nil {
-		return registry.SignInProvider{}, oidc.Provider{}, errs.E(errs.NotFound, "there is no such sign-in")
+		return people.SignInProvider{}, oidc.Provider{}, errs.E(errs.NotFound, "there is no such sign-in")
 	}
-	p, key, err := s.registry.SignInThrough(ctx, org, name)
+	p, key, err := s.registry.People.SignInThrough(ctx, org, name)
 	return p, oidc.Provider{Issuer: p.Issuer, ClientID: p.ClientID, Secret: key, Scopes: p.Scopes, GroupsClaim: p.GroupsClaim, Redirect: redirect}, err
 }
 
@@ -166,7 +167,7 @@ func (s *server) signInCallback(w http.ResponseWriter, r *http.Request) error {
 		if code == errs.Unavailable || code == errs.Exhausted {
 			status = http.StatusServiceUnavailable
 		}
-		s.registry.NoteRefusal(registry.NotedRefusal{Class: registry.RefusedSession, Address: address(r)})
+		s.registry.Refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedSession, Address: address(r)})
 		s.render(w, r, status, "organisation.html", organisationPage{Org: string(x.Org), Wrong: errs.Message(err)})
 		return nil
 	}
@@ -185,6 +186,6 @@ func (s *server) finish(r *http.Request, x attempt) (secret.String, error) {
 	if err != nil {
 		return secret.String{}, err
 	}
-	token, _, err := s.registry.SignInExternal(r.Context(), p, registry.External(id), address(r), r.UserAgent())
+	token, _, err := s.registry.People.SignInExternal(r.Context(), p, people.External(id), address(r), r.UserAgent())
 	return token, err
 }

@@ -9,9 +9,10 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/oidc/oidctest"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -39,9 +40,9 @@ func TestSignInThroughProvider(t *testing.T) {
 	f := start(t)
 	ctx := context.Background()
 	org := f.first.Org.ID
-	admin := registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
-	p := registry.SignInProvider{Org: org, Name: "corp", Issuer: f.provider.URL, ClientID: oidctest.ClientID, Roles: []registry.GroupRole{{Group: "engineers", Role: rbac.Reader}}}
-	_, err := f.registry.PutSignInProvider(ctx, admin, p, secret.New(oidctest.Secret))
+	admin := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+	p := people.SignInProvider{Org: org, Name: "corp", Issuer: f.provider.URL, ClientID: oidctest.ClientID, Roles: []people.GroupRole{{Group: "engineers", Role: rbac.Reader}}}
+	_, err := f.registry.People.PutSignInProvider(ctx, admin, p, secret.New(oidctest.Secret))
 	must(t, err)
 
 	page := f.do(t, "GET", "/sign-in/organisation?org="+string(org)).is(t, http.StatusOK).body

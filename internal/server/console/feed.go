@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/profile"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -23,8 +23,8 @@ const (
 type feed struct {
 	*engine.Signals
 
-	mu      sync.Mutex          // guards what is below
-	devices *registry.DeviceSet // whose messages the browser may have; nil: all that arrive
+	mu      sync.Mutex        // guards what is below
+	devices *access.DeviceSet // whose messages the browser may have; nil: all that arrive
 	pending map[string]sample
 	skipped int // messages for which there was no room
 }
@@ -62,7 +62,7 @@ func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
 }
 
 // limit restricts the feed to the messages of devices, and drops those of others that wait.
-func (f *feed) limit(devices registry.DeviceSet) {
+func (f *feed) limit(devices access.DeviceSet) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.devices = &devices

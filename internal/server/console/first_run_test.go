@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -69,8 +71,8 @@ func TestFirstSteps(t *testing.T) {
 func TestFirstUser(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
-	for profile, topic := range map[string]string{registry.ProfilePlain: "home/ann/climate", registry.ProfileHome: "current/ann/climate"} {
-		org, err := f.registry.CreateOrg(context.Background(), f.admin, registry.Org{Name: profile, Profile: profile})
+	for profile, topic := range map[string]string{records.ProfilePlain: "home/ann/climate", records.ProfileHome: "current/ann/climate"} {
+		org, err := f.registry.Orgs.CreateOrg(context.Background(), f.admin, records.Org{Name: profile, Profile: profile})
 		must(t, err)
 		f.do(t, "GET", "/connect?org="+string(org.ID)).is(t, http.StatusOK).says(t, "As the user")
 		f.do(t, "GET", "/connect?user=ann%0Areboot&org="+string(org.ID)).is(t, http.StatusBadRequest)
@@ -85,7 +87,7 @@ func TestFirstStepsAskForRights(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	ctx, org := context.Background(), f.first.Org.ID
-	_, code, err := f.registry.Invite(ctx, f.admin, registry.Invitation{Org: org, Email: "ann@example.com", Role: "auditor"}, 0)
+	_, code, err := f.registry.People.Invite(ctx, f.admin, people.Invitation{Org: org, Email: "ann@example.com", Role: "auditor"}, 0)
 	must(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)
@@ -95,10 +97,10 @@ func TestFirstStepsAskForRights(t *testing.T) {
 	f.post(t, "/start/device", form).is(t, http.StatusUnprocessableEntity)
 	form.Set("name", "Mine")
 	f.post(t, "/start/device", form).is(t, http.StatusUnprocessableEntity)
-	if _, err := f.registry.Device(ctx, f.admin, org, "sensor", "mine"); err == nil {
+	if _, err := f.registry.Devices.Device(ctx, f.admin, org, "sensor", "mine"); err == nil {
 		t.Error("there is a device")
 	}
-	if o, err := f.registry.Org(ctx, registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}, org); err != nil || o.Name == "Mine" {
+	if o, err := f.registry.Orgs.Org(ctx, iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}, org); err != nil || o.Name == "Mine" {
 		t.Errorf("the organisation is called %q, %v", o.Name, err)
 	}
 }

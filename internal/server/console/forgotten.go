@@ -6,7 +6,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
 // A letterPage is a page to which a link in an e-mail leads, or from which one is
@@ -30,14 +31,14 @@ func (p *letterPage) refused(err error) (int, error) {
 }
 
 func (s *server) forgotten(w http.ResponseWriter, r *http.Request) error {
-	s.render(w, r, http.StatusOK, "forgotten.html", letterPage{Mail: s.registry.SendsMail()})
+	s.render(w, r, http.StatusOK, "forgotten.html", letterPage{Mail: s.registry.People.SendsMail()})
 	return nil
 }
 
 // askReset has a link sent. What it answers is the same for everybody.
 func (s *server) askReset(w http.ResponseWriter, r *http.Request) error {
-	p, status := letterPage{Mail: s.registry.SendsMail(), Done: true}, http.StatusOK
-	if err := s.registry.ForgotPassword(r.Context(), r.PostFormValue("email"), address(r)); err != nil {
+	p, status := letterPage{Mail: s.registry.People.SendsMail(), Done: true}, http.StatusOK
+	if err := s.registry.People.ForgotPassword(r.Context(), r.PostFormValue("email"), address(r)); err != nil {
 		p.Done = false
 		if status, err = p.refused(err); err != nil {
 			return err
@@ -51,12 +52,12 @@ func (s *server) askReset(w http.ResponseWriter, r *http.Request) error {
 func (s *server) resetAsk(w http.ResponseWriter, r *http.Request) error {
 	var p letterPage
 	status := http.StatusOK
-	factor, err := s.registry.CheckReset(r.Context(), secret.New(r.PathValue("code")))
+	factor, err := s.registry.People.CheckReset(r.Context(), secret.New(r.PathValue("code")))
 	if err != nil {
 		if status, err = p.refused(err); err != nil {
 			return err
 		}
-		s.render(w, r, status, "forgotten.html", letterPage{Mail: s.registry.SendsMail(), Wrong: p.Wrong})
+		s.render(w, r, status, "forgotten.html", letterPage{Mail: s.registry.People.SendsMail(), Wrong: p.Wrong})
 		return nil
 	}
 	p.Code = factor
@@ -65,11 +66,11 @@ func (s *server) resetAsk(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *server) reset(w http.ResponseWriter, r *http.Request) error {
-	x := registry.Reset{Link: secret.New(r.PathValue("code")), Password: secret.New(r.PostFormValue("password")), Code: secret.New(r.PostFormValue("code"))}
+	x := people.Reset{Link: secret.New(r.PathValue("code")), Password: secret.New(r.PostFormValue("password")), Code: secret.New(r.PostFormValue("code"))}
 	p, status := letterPage{Done: true}, http.StatusOK
-	if err := s.registry.ResetPassword(r.Context(), x, address(r), r.UserAgent()); err != nil {
+	if err := s.registry.People.ResetPassword(r.Context(), x, address(r), r.UserAgent()); err != nil {
 		p.Done = false
-		p.Code = x.Code.Reveal() != "" || errors.Is(err, registry.ErrSecondFactor)
+		p.Code = x.Code.Reveal() != "" || errors.Is(err, people.ErrSecondFactor)
 		if status, err = p.refused(err); err != nil {
 			return err
 		}
@@ -88,7 +89,7 @@ func (s *server) disownAsk(w http.ResponseWriter, r *http.Request) error {
 
 func (s *server) disown(w http.ResponseWriter, r *http.Request) error {
 	p, status := letterPage{Done: true}, http.StatusOK
-	if err := s.registry.Disown(r.Context(), secret.New(r.PathValue("code")), address(r)); err != nil {
+	if err := s.registry.People.Disown(r.Context(), secret.New(r.PathValue("code")), address(r)); err != nil {
 		p.Done = false
 		if status, err = p.refused(err); err != nil {
 			return err
@@ -100,7 +101,7 @@ func (s *server) disown(w http.ResponseWriter, r *http.Request) error {
 
 // A joinPage shows an invitation to whoever has its code.
 type joinPage struct {
-	registry.Invited
+	people.Invited
 	Wrong string
 }
 
@@ -109,7 +110,7 @@ func (s *server) joinAsk(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *server) showInvited(w http.ResponseWriter, r *http.Request, status int, wrong string) error {
-	x, err := s.registry.Invited(r.Context(), secret.New(r.PathValue("code")))
+	x, err := s.registry.People.Invited(r.Context(), secret.New(r.PathValue("code")))
 	if err != nil {
 		return badLink(err)
 	}
@@ -124,14 +125,14 @@ func (s *server) join(w http.ResponseWriter, r *http.Request) error {
 	var err error
 	if r.PostFormValue("new") != "" {
 		var token secret.String
-		if token, _, err = s.registry.Enter(r.Context(), code, r.PostFormValue("name"), registry.ForConsole, address(r), r.UserAgent()); err == nil {
+		if token, _, err = s.registry.People.Enter(r.Context(), code, r.PostFormValue("name"), people.ForConsole, address(r), r.UserAgent()); err == nil {
 			setCookie(w, token)
 			to = "/account" // to set a password
 		}
 	} else {
-		var actor registry.Actor
+		var actor iam.Actor
 		if actor, err = s.session(r); err == nil {
-			_, err = s.registry.Accept(r.Context(), actor, code)
+			_, err = s.registry.People.Accept(r.Context(), actor, code)
 		} else if errs.CodeOf(err) == errs.Unauthenticated {
 			err = errs.E(errs.Denied, "you are not signed in: sign in first, then open the link again")
 		}

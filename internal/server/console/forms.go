@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -81,19 +81,19 @@ func pageOf(path string, org auth.OrgID, more ...string) string {
 }
 
 // A view shows a page together with the outcome of its form.
-type view func(http.ResponseWriter, *http.Request, registry.Actor, said) error
+type view func(http.ResponseWriter, *http.Request, iam.Actor, said) error
 
 // shows returns the handler that displays a view.
-func shows(v view) func(http.ResponseWriter, *http.Request, registry.Actor) error {
-	return func(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func shows(v view) func(http.ResponseWriter, *http.Request, iam.Actor) error {
+	return func(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 		return v(w, r, actor, newSaid(r))
 	}
 }
 
 // submits returns the handler for a view's form. It redirects after a change, and shows
 // the view again with the reason after a refusal.
-func (s *server) submits(v view, change func(*http.Request, registry.Actor, auth.OrgID) error) func(http.ResponseWriter, *http.Request, registry.Actor) error {
-	return func(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) submits(v view, change func(*http.Request, iam.Actor, auth.OrgID) error) func(http.ResponseWriter, *http.Request, iam.Actor) error {
+	return func(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 		f, err := s.ofOrg(r, actor)
 		if err != nil {
 			return err

@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -19,10 +21,10 @@ const maxOrgs = 100 // in the list to choose from
 type frame struct {
 	Person   string // the name of who is signed in
 	Operator bool   // they administer the server
-	Org      registry.Org
-	Orgs     []registry.Org     // to choose from
-	More     bool               // there are more organisations than Orgs has
-	Support  []registry.Support // who of the operator may look into Org now
+	Org      records.Org
+	Orgs     []records.Org     // to choose from
+	More     bool              // there are more organisations than Orgs has
+	Support  []members.Support // who of the operator may look into Org now
 	Nav      []navSection
 	Here     string // the path of the page
 
@@ -51,13 +53,13 @@ func (f frame) MayForAll(name string) bool {
 
 // frame returns what is around a page: the organisation is the one that the request
 // names or, if it names none, the oldest of which the person is a member.
-func (s *server) frame(r *http.Request, actor registry.Actor) (frame, error) {
+func (s *server) frame(r *http.Request, actor iam.Actor) (frame, error) {
 	ctx := r.Context()
-	me, err := s.registry.Person(ctx, actor, actor.Principal.ID)
+	me, err := s.registry.People.Person(ctx, actor, actor.Principal.ID)
 	if err != nil {
 		return frame{}, err
 	}
-	orgs, more, err := s.registry.Orgs(ctx, actor, registry.Page{Limit: maxOrgs})
+	orgs, more, err := s.registry.Orgs.Orgs(ctx, actor, iam.Page{Limit: maxOrgs})
 	if err != nil {
 		return frame{}, err
 	}
@@ -71,13 +73,13 @@ func (s *server) frame(r *http.Request, actor registry.Actor) (frame, error) {
 		return frame{}, err
 	}
 	if f.Org.ID != "" {
-		if f.may, err = s.registry.Allowed(ctx, actor, f.Org.ID); err != nil {
+		if f.may, err = s.registry.Access.Allowed(ctx, actor, f.Org.ID); err != nil {
 			return frame{}, err
 		}
-		if f.mayForAll, err = s.registry.AllowedForAll(ctx, actor, f.Org.ID); err != nil {
+		if f.mayForAll, err = s.registry.Access.AllowedForAll(ctx, actor, f.Org.ID); err != nil {
 			return frame{}, err
 		}
-		f.Support, err = s.registry.OpenSupport(ctx, actor, f.Org.ID)
+		f.Support, err = s.registry.Members.OpenSupport(ctx, actor, f.Org.ID)
 		// Who may not see the organisation can have a page of their own all the same.
 		if err != nil && errs.CodeOf(err) != errs.Denied {
 			return frame{}, err
@@ -89,25 +91,25 @@ func (s *server) frame(r *http.Request, actor registry.Actor) (frame, error) {
 
 // firstOrg returns the oldest organisation of which the person is a member. An
 // administrator sees all organisations, and looks into their own.
-func (s *server) firstOrg(ctx context.Context, actor registry.Actor, orgs []registry.Org) (registry.Org, error) {
-	mine, err := s.registry.Memberships(ctx, actor)
+func (s *server) firstOrg(ctx context.Context, actor iam.Actor, orgs []records.Org) (records.Org, error) {
+	mine, err := s.registry.Members.Memberships(ctx, actor)
 	if err != nil {
-		return registry.Org{}, err
+		return records.Org{}, err
 	}
-	own := slices.DeleteFunc(slices.Clone(orgs), func(o registry.Org) bool {
-		return !slices.ContainsFunc(mine, func(m registry.Member) bool { return m.Org == o.ID })
+	own := slices.DeleteFunc(slices.Clone(orgs), func(o records.Org) bool {
+		return !slices.ContainsFunc(mine, func(m records.Member) bool { return m.Org == o.ID })
 	})
 	if len(own) == 0 {
-		return registry.Org{}, nil
+		return records.Org{}, nil
 	}
-	return slices.MinFunc(own, func(a, b registry.Org) int { return a.Created.Compare(b.Created) }), nil
+	return slices.MinFunc(own, func(a, b records.Org) int { return a.Created.Compare(b.Created) }), nil
 }
 
 // org returns the organisation that a request names.
-func (s *server) org(r *http.Request, actor registry.Actor, id string) (registry.Org, error) {
+func (s *server) org(r *http.Request, actor iam.Actor, id string) (records.Org, error) {
 	org, err := auth.ParseOrgID(id)
 	if err != nil {
-		return registry.Org{}, errs.E(errs.NotFound, "There is no such organisation.")
+		return records.Org{}, errs.E(errs.NotFound, "There is no such organisation.")
 	}
-	return s.registry.Org(r.Context(), actor, org)
+	return s.registry.Orgs.Org(r.Context(), actor, org)
 }

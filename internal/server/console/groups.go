@@ -7,7 +7,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/bulk"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -15,22 +16,22 @@ import (
 type groupsPage struct {
 	frame
 	said
-	Groups []registry.Group
+	Groups []records.Group
 	Pages  pager
 	Form   []input
 }
 
-func (s *server) groups(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	return s.showGroups(w, r, actor, groupsPage{said: newSaid(r)}, registry.Group{})
+func (s *server) groups(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	return s.showGroups(w, r, actor, groupsPage{said: newSaid(r)}, records.Group{})
 }
 
 // showGroups completes p and shows it, with what was typed before.
-func (s *server) showGroups(w http.ResponseWriter, r *http.Request, actor registry.Actor, p groupsPage, typed registry.Group) (err error) {
+func (s *server) showGroups(w http.ResponseWriter, r *http.Request, actor iam.Actor, p groupsPage, typed records.Group) (err error) {
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	var next string
-	if p.Groups, next, err = s.registry.Groups(r.Context(), actor, p.Org.ID, registry.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}); err != nil {
+	if p.Groups, next, err = s.registry.Devices.Groups(r.Context(), actor, p.Org.ID, iam.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}); err != nil {
 		return err
 	}
 	p.Pages = pageAfter(r, next)
@@ -40,20 +41,20 @@ func (s *server) showGroups(w http.ResponseWriter, r *http.Request, actor regist
 }
 
 // aboutGroup is the fields of what is said about a group.
-func aboutGroup(g registry.Group) []input {
+func aboutGroup(g records.Group) []input {
 	return []input{
 		{Name: "name", Label: "Name", Value: g.Name, Max: 100, Optional: true},
 		{Name: "description", Label: "Description", Value: g.Description, Max: 200, Optional: true},
 	}
 }
 
-func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
-	g := registry.Group{Org: org.ID, ID: r.PostFormValue("group"), Name: r.PostFormValue("name"), Description: r.PostFormValue("description")}
-	if _, err := s.registry.CreateGroup(r.Context(), actor, g); err != nil {
+	g := records.Group{Org: org.ID, ID: r.PostFormValue("group"), Name: r.PostFormValue("name"), Description: r.PostFormValue("description")}
+	if _, err := s.registry.Devices.CreateGroup(r.Context(), actor, g); err != nil {
 		var p groupsPage
 		if err := p.refused(err); err != nil {
 			return err
@@ -68,7 +69,7 @@ func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor registr
 type groupPage struct {
 	frame
 	said
-	Group   registry.Group
+	Group   records.Group
 	Devices []bulk.Row
 	Pages   pager
 	Form    []input
@@ -76,7 +77,7 @@ type groupPage struct {
 	Gateway bool // it is that of a gateway, and follows from what is attached to it
 }
 
-func (s *server) group(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) group(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.URL.Query().Get("org"))
 	if err != nil {
 		return err
@@ -85,16 +86,16 @@ func (s *server) group(w http.ResponseWriter, r *http.Request, actor registry.Ac
 }
 
 // showGroup completes p and shows it.
-func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor registry.Actor, p groupPage, org auth.OrgID, id string) (err error) {
+func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor iam.Actor, p groupPage, org auth.OrgID, id string) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Group, err = s.registry.Group(ctx, actor, org, id); err != nil {
+	if p.Group, err = s.registry.Devices.Group(ctx, actor, org, id); err != nil {
 		return err
 	}
 	var next string
-	if p.Devices, next, err = s.fleet.Find(ctx, actor, org, bulk.Filter{Group: id}, registry.Page{After: r.URL.Query().Get("after")}); err != nil {
+	if p.Devices, next, err = s.fleet.Find(ctx, actor, org, bulk.Filter{Group: id}, iam.Page{After: r.URL.Query().Get("after")}); err != nil {
 		return err
 	}
 	p.Pages, p.Form = pageAfter(r, next), aboutGroup(p.Group)
@@ -105,7 +106,7 @@ func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor registr
 }
 
 // changeGroup does one thing with a resource group.
-func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx := r.Context()
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
@@ -116,17 +117,17 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor regis
 	if err == nil {
 		switch r.PathValue("what") {
 		case "describe":
-			g, failed := s.registry.Group(ctx, actor, org.ID, id)
+			g, failed := s.registry.Devices.Group(ctx, actor, org.ID, id)
 			if err = failed; err == nil {
 				g.Name, g.Description = r.PostFormValue("name"), r.PostFormValue("description")
-				_, err = s.registry.DescribeGroup(ctx, actor, g)
+				_, err = s.registry.Devices.DescribeGroup(ctx, actor, g)
 			}
 		case "add":
-			err = s.registry.ChangeGroupDevices(ctx, actor, org.ID, id, names, nil)
+			err = s.registry.Devices.ChangeGroupDevices(ctx, actor, org.ID, id, names, nil)
 		case "remove":
-			err = s.registry.ChangeGroupDevices(ctx, actor, org.ID, id, nil, names)
+			err = s.registry.Devices.ChangeGroupDevices(ctx, actor, org.ID, id, nil, names)
 		case "delete":
-			if err = s.registry.DeleteGroup(ctx, actor, org.ID, id); err == nil {
+			if err = s.registry.Devices.DeleteGroup(ctx, actor, org.ID, id); err == nil {
 				leadTo(w, r, "/groups", org.ID, "deleted")
 				return nil
 			}
@@ -146,13 +147,13 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor regis
 }
 
 // deviceNames reads devices as type:name.
-func deviceNames(text string) (all []registry.DeviceName, err error) {
+func deviceNames(text string) (all []records.DeviceName, err error) {
 	for word := range strings.FieldsSeq(text) {
 		typ, id, ok := strings.Cut(word, ":")
 		if !ok || auth.CheckName("type", typ) != nil || auth.CheckName("name", id) != nil {
 			return nil, errs.E(errs.Invalid, "%q is not a device: write type:name", safetext.Chars(word, maxText))
 		}
-		all = append(all, registry.DeviceName{Type: typ, ID: id})
+		all = append(all, records.DeviceName{Type: typ, ID: id})
 	}
 	return all, nil
 }

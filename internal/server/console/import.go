@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
 )
@@ -30,7 +30,7 @@ type importAnswer struct {
 }
 
 // importReadings imports the file in the request's body.
-func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	q := r.URL.Query()
 	org, err := s.org(r, actor, q.Get("org"))
 	if err != nil {
@@ -43,7 +43,7 @@ func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor re
 	_ = control.SetWriteDeadline(time.Now().Add(2 * importTime))
 	upload := history.Upload{
 		Name: q.Get("name"), Content: r.Body,
-		Caller: func() (registry.Actor, error) { return s.session(r) },
+		Caller: func() (iam.Actor, error) { return s.session(r) },
 		Options: readingfile.Options{
 			Device: q.Get("device"), DeviceColumn: q.Get("device-column"), TimeColumn: q.Get("time-column"), Sheet: q.Get("sheet"),
 			Dates: q.Get("dates"), Decimal: q.Get("decimal"), RepeatedHour: q.Get("repeated-hour"), Now: time.Now(),

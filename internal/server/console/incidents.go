@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -30,7 +30,7 @@ type incidentsPage struct {
 
 // incidentFrame returns the frame of a page about incidents, and whose they are. Without
 // an organisation, an administrator gets the server's.
-func (s *server) incidentFrame(r *http.Request, actor registry.Actor) (frame, auth.OrgID, error) {
+func (s *server) incidentFrame(r *http.Request, actor iam.Actor) (frame, auth.OrgID, error) {
 	f, err := s.frame(r, actor)
 	if actor.Admin && r.FormValue("org") == "" {
 		return f, "", err
@@ -52,7 +52,7 @@ func reachTables(r exposure.Reach, x exposure.Exposure) []exposure.Table {
 }
 
 // incidentsPage serves both the page and its form.
-func (s *server) incidentsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) incidentsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	ctx, p := r.Context(), incidentsPage{said: newSaid(r)}
 	if p.frame, p.Of, err = s.incidentFrame(r, actor); err != nil {
 		return err
@@ -105,7 +105,7 @@ type incidentPage struct {
 }
 
 // incidentPage serves both the page and its forms.
-func (s *server) incidentPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) incidentPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	ctx, id, p := r.Context(), r.PathValue("id"), incidentPage{said: newSaid(r), Mode: r.FormValue("mode"), Text: posted(r, "text")}
 	var org auth.OrgID
 	if p.frame, org, err = s.incidentFrame(r, actor); err != nil {
@@ -143,7 +143,7 @@ func (s *server) incidentPage(w http.ResponseWriter, r *http.Request, actor regi
 	return nil
 }
 
-func (s *server) changeIncident(r *http.Request, actor registry.Actor, org auth.OrgID, m incident.Measures) (_ []incident.Step, err error) {
+func (s *server) changeIncident(r *http.Request, actor iam.Actor, org auth.OrgID, m incident.Measures) (_ []incident.Step, err error) {
 	ctx, id, text := r.Context(), r.PathValue("id"), posted(r, "text")
 	switch posted(r, "do") {
 	case "contain":
@@ -169,7 +169,7 @@ func (s *server) changeIncident(r *http.Request, actor registry.Actor, org auth.
 	return nil, err
 }
 
-func (s *server) incidentReport(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) incidentReport(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	x, err := s.incidents.Get(r.Context(), actor, auth.OrgID(r.FormValue("org")), r.PathValue("id"))
 	if err != nil {
 		return err

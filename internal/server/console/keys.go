@@ -7,15 +7,17 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A keyRow is an API key with what is known of its token.
 type keyRow struct {
-	registry.Application
-	Token registry.Credential // zero: the person may not know
+	records.Application
+	Token credentials.Credential // zero: the person may not know
 }
 
 // A badge is a state in a word: part "badge". Its State colours it.
@@ -25,7 +27,7 @@ type badge struct{ State, Words string }
 func (k keyRow) Standing() badge { return standing(k.Disabled, k.Token) }
 
 // standing is whether anybody is let in with a token.
-func standing(disabled bool, c registry.Credential) badge {
+func standing(disabled bool, c credentials.Credential) badge {
 	switch left := time.Until(c.Expires); {
 	case disabled:
 		return badge{"bad", "disabled"}
@@ -48,13 +50,13 @@ type keysPage struct {
 	Empty empty
 }
 
-func (s *server) keys(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) keys(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	ctx := r.Context()
 	p := keysPage{said: newSaid(r)}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	all, next, err := s.registry.Applications(ctx, actor, p.Org.ID, registry.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")})
+	all, next, err := s.registry.Applications.Applications(ctx, actor, p.Org.ID, iam.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")})
 	if err != nil {
 		return err
 	}
@@ -71,7 +73,7 @@ func (s *server) keys(w http.ResponseWriter, r *http.Request, actor registry.Act
 }
 
 // keyRows adds to API keys what is known of their tokens.
-func (s *server) keyRows(ctx context.Context, actor registry.Actor, f frame, all []registry.Application) ([]keyRow, error) {
+func (s *server) keyRows(ctx context.Context, actor iam.Actor, f frame, all []records.Application) ([]keyRow, error) {
 	ids := make([]string, len(all))
 	for i, a := range all {
 		ids[i] = a.Key
@@ -88,11 +90,11 @@ func (s *server) keyRows(ctx context.Context, actor registry.Actor, f frame, all
 }
 
 // tokens returns what is known of tokens, as far as the person may know it.
-func (s *server) tokens(ctx context.Context, actor registry.Actor, f frame, kind auth.Kind, ids []string) (map[string]registry.Credential, error) {
+func (s *server) tokens(ctx context.Context, actor iam.Actor, f frame, kind auth.Kind, ids []string) (map[string]credentials.Credential, error) {
 	if !f.May("credential:read") {
 		return nil, nil
 	}
-	all, err := s.registry.CredentialsOf(ctx, actor, f.Org.ID, kind, ids)
+	all, err := s.registry.Credentials.CredentialsOf(ctx, actor, f.Org.ID, kind, ids)
 	if err != nil && errs.CodeOf(err) == errs.Denied {
 		return nil, nil
 	}
@@ -113,12 +115,12 @@ type keyPage struct {
 // keyEnds are after how many days a token ends.
 var keyEnds = []choice{{"0", "when it is deleted"}, {"30", "in 30 days"}, {"90", "in 90 days"}, {"365", "in a year"}}
 
-func (s *server) newKey(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	return s.showNewKey(w, r, actor, keyPage{}, registry.Application{Role: rbac.Application})
+func (s *server) newKey(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	return s.showNewKey(w, r, actor, keyPage{}, records.Application{Role: rbac.Application})
 }
 
 // showNewKey asks for what a key is made of, with what was typed before.
-func (s *server) showNewKey(w http.ResponseWriter, r *http.Request, actor registry.Actor, p keyPage, a registry.Application) (err error) {
+func (s *server) showNewKey(w http.ResponseWriter, r *http.Request, actor iam.Actor, p keyPage, a records.Application) (err error) {
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
@@ -134,12 +136,12 @@ func (s *server) showNewKey(w http.ResponseWriter, r *http.Request, actor regist
 	return nil
 }
 
-func (s *server) makeKey(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) makeKey(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
-	a := registry.Application{Org: org.ID, Name: r.PostFormValue("name")}
+	a := records.Application{Org: org.ID, Name: r.PostFormValue("name")}
 	a.Role, a.Limited, a.Groups = given(r)
 	days, err := strconv.Atoi(r.PostFormValue("days"))
 	if err != nil || days < 0 || days > 3660 {
@@ -150,7 +152,7 @@ func (s *server) makeKey(w http.ResponseWriter, r *http.Request, actor registry.
 	}
 	var p keyPage
 	if err == nil {
-		made, token, failed := s.registry.CreateApplication(r.Context(), actor, a)
+		made, token, failed := s.registry.Applications.CreateApplication(r.Context(), actor, a)
 		if err = failed; err == nil {
 			p.New = []shown{{"API key, as the user name", made.Key}, {"Token, as the password: it is shown only once", token.Reveal()}}
 			return s.showKey(w, r, actor, p, org.ID, made.Key)
@@ -162,7 +164,7 @@ func (s *server) makeKey(w http.ResponseWriter, r *http.Request, actor registry.
 	return s.showNewKey(w, r, actor, p, a)
 }
 
-func (s *server) key(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) key(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.URL.Query().Get("org"))
 	if err != nil {
 		return err
@@ -171,16 +173,16 @@ func (s *server) key(w http.ResponseWriter, r *http.Request, actor registry.Acto
 }
 
 // showKey completes p and shows it.
-func (s *server) showKey(w http.ResponseWriter, r *http.Request, actor registry.Actor, p keyPage, org auth.OrgID, key string) (err error) {
+func (s *server) showKey(w http.ResponseWriter, r *http.Request, actor iam.Actor, p keyPage, org auth.OrgID, key string) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	a, err := s.registry.Application(ctx, actor, org, key)
+	a, err := s.registry.Applications.Application(ctx, actor, org, key)
 	if err != nil {
 		return err
 	}
-	rows, err := s.keyRows(ctx, actor, p.frame, []registry.Application{a})
+	rows, err := s.keyRows(ctx, actor, p.frame, []records.Application{a})
 	if err != nil {
 		return err
 	}
@@ -214,7 +216,7 @@ func (p keyPage) Changes() (all []confirm) {
 }
 
 // changeKey does one thing with an API key.
-func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx := r.Context()
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
@@ -224,16 +226,16 @@ func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor registr
 	key, done := r.PostFormValue("key"), "saved"
 	switch r.PathValue("what") {
 	case "rights":
-		a := registry.Application{Org: org.ID, Key: key}
+		a := records.Application{Org: org.ID, Key: key}
 		a.Role, a.Limited, a.Groups = given(r)
-		err = s.registry.SetApplicationRights(ctx, actor, a)
+		err = s.registry.Applications.SetApplicationRights(ctx, actor, a)
 	case "rotate":
 		p.New, err = s.rotate(r, actor, auth.Principal{Org: org.ID, Kind: auth.Application, ID: key})
 	case "enable", "disable":
 		done = "key-" + r.PathValue("what") + "d"
-		err = s.registry.SetApplicationDisabled(ctx, actor, org.ID, key, r.PathValue("what") == "disable")
+		err = s.registry.Applications.SetApplicationDisabled(ctx, actor, org.ID, key, r.PathValue("what") == "disable")
 	case "delete":
-		if err = s.registry.DeleteApplication(ctx, actor, org.ID, key); err == nil {
+		if err = s.registry.Applications.DeleteApplication(ctx, actor, org.ID, key); err == nil {
 			leadTo(w, r, "/keys", org.ID, "deleted")
 			return nil
 		}
@@ -256,12 +258,12 @@ func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor registr
 var overlapInput = input{Name: "hours", Label: "The old one stays valid", Value: "0", Choices: []choice{{"0", "no more"}, {"1", "for an hour"}, {"24", "for a day"}, {"168", "for a week"}}}
 
 // rotate gives somebody another token, and returns it to be shown.
-func (s *server) rotate(r *http.Request, actor registry.Actor, who auth.Principal) ([]shown, error) {
+func (s *server) rotate(r *http.Request, actor iam.Actor, who auth.Principal) ([]shown, error) {
 	overlap, err := hours(r.PostFormValue("hours"))
 	if err != nil {
 		return nil, err
 	}
-	token, err := s.registry.RotateToken(r.Context(), actor, who, registry.Rotation{Overlap: overlap})
+	token, err := s.registry.Credentials.RotateToken(r.Context(), actor, who, credentials.Rotation{Overlap: overlap})
 	if err != nil {
 		return nil, err
 	}

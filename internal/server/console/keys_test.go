@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -30,7 +30,7 @@ func TestKeys(t *testing.T) {
 		return q
 	}
 	checkPage(t, "/keys/new", f.do(t, "GET", "/keys/new?"+of().Encode()).is(t, 200).body)
-	_, err := f.registry.CreateGroup(ctx, f.admin, registry.Group{Org: org, ID: "hall"})
+	_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: org, ID: "hall"})
 	must(t, err)
 	f.post(t, "/keys/new", of("name", "x", "days", "a week")).is(t, http.StatusUnprocessableEntity).says(t, "1 to 3660 days")
 	f.post(t, "/keys/new", of("name", "x", "days", "0", "role", "none")).is(t, http.StatusUnprocessableEntity)
@@ -41,7 +41,7 @@ func TestKeys(t *testing.T) {
 		t.Fatalf("no key and token on the page: %s", a.body)
 	}
 	key, token := m[1], m[2]
-	made, err := f.registry.Application(ctx, f.admin, org, key)
+	made, err := f.registry.Applications.Application(ctx, f.admin, org, key)
 	must(t, err)
 	if made.Role != "PD_STANDARD_APP" || !made.Limited || len(made.Groups) != 1 {
 		t.Errorf("made %+v", made)
@@ -53,7 +53,7 @@ func TestKeys(t *testing.T) {
 	}
 
 	good := func(token string) bool {
-		_, err := f.registry.Verify(ctx, auth.Credentials{ClientID: "a:" + string(org) + ":x", HasUsername: true, Username: key, HasPassword: true, Password: secret.New(token),
+		_, err := f.registry.Verifier.Verify(ctx, auth.Credentials{ClientID: "a:" + string(org) + ":x", HasUsername: true, Username: key, HasPassword: true, Password: secret.New(token),
 			Remote: netip.MustParseAddrPort("192.0.2.1:1883")})
 		return err == nil
 	}
@@ -72,7 +72,7 @@ func TestKeys(t *testing.T) {
 		t.Error("an enabled key is not let in")
 	}
 	change("rights", "role", "PD_STANDARD_APP")
-	if now, err := f.registry.Application(ctx, f.admin, org, key); err != nil || now.Limited {
+	if now, err := f.registry.Applications.Application(ctx, f.admin, org, key); err != nil || now.Limited {
 		t.Errorf("%+v, %v", now, err)
 	}
 	next := regexp.MustCompile(`<code>([A-Za-z0-9]{32})</code>`).FindStringSubmatch(f.post(t, "/keys/one/rotate", of("key", key, "hours", "0")).is(t, 200).body)

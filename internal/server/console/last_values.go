@@ -4,8 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // maxOverviewValues bounds the stored values of one device on the overview.
@@ -14,7 +15,7 @@ const maxOverviewValues = 8
 // lastValues returns, for each device, the latest stored values of up to limit channels;
 // after an error, the remaining ones are empty. The values come from the history, so
 // showing them costs the publish path nothing more.
-func (s *server) lastValues(ctx context.Context, actor registry.Actor, f frame, limit int, devices ...registry.Device) ([]reading, error) {
+func (s *server) lastValues(ctx context.Context, actor iam.Actor, f frame, limit int, devices ...records.Device) ([]reading, error) {
 	all := make([]reading, len(devices))
 	if len(devices) == 0 || !f.may.Has(rbac.EventReceive) {
 		return all, nil

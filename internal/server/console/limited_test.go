@@ -7,19 +7,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // joinHall signs in a new member who is limited to the group "hall", which has sensor-1.
 func (f *fixture) joinHall(t *testing.T, role string) {
 	t.Helper()
 	ctx, org := t.Context(), f.first.Org.ID
-	_, err := f.registry.CreateGroup(ctx, f.admin, registry.Group{Org: org, ID: "hall"})
+	_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: org, ID: "hall"})
 	must(t, err)
-	must(t, f.registry.ChangeGroupDevices(ctx, f.admin, org, "hall", []registry.DeviceName{{Type: "sensor", ID: "sensor-1"}}, nil))
-	invitation := registry.Invitation{Org: org, Email: "ann@example.com", Role: role, Limited: true, Groups: []string{"hall"}}
-	_, code, err := f.registry.Invite(ctx, f.admin, invitation, 0)
+	must(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "hall", []records.DeviceName{{Type: "sensor", ID: "sensor-1"}}, nil))
+	invitation := people.Invitation{Org: org, Email: "ann@example.com", Role: role, Limited: true, Groups: []string{"hall"}}
+	_, code, err := f.registry.People.Invite(ctx, f.admin, invitation, 0)
 	must(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)
@@ -53,7 +54,7 @@ func TestReadingsWithinGroup(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	ctx, org := t.Context(), f.first.Org.ID
-	_, _, err := f.registry.CreateDevice(ctx, f.admin, registry.Device{Org: org, Type: "sensor", ID: "sensor-2"})
+	_, _, err := f.registry.Devices.CreateDevice(ctx, f.admin, records.Device{Org: org, Type: "sensor", ID: "sensor-2"})
 	must(t, err)
 	f.joinHall(t, "PD_VISUALIZATION_APP")
 	f.do(t, "GET", "/").is(t, http.StatusOK).says(t, `id="state"`)
@@ -77,8 +78,8 @@ func TestReadingsWithinGroup(t *testing.T) {
 		t.Fatalf("got %s", got)
 	}
 
-	one, two := []registry.DeviceName{{Type: "sensor", ID: "sensor-1"}}, []registry.DeviceName{{Type: "sensor", ID: "sensor-2"}}
-	must(t, f.registry.ChangeGroupDevices(ctx, f.admin, org, "hall", two, one))
+	one, two := []records.DeviceName{{Type: "sensor", ID: "sensor-1"}}, []records.DeviceName{{Type: "sensor", ID: "sensor-2"}}
+	must(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "hall", two, one))
 	for flushes := 0; !strings.Contains(next(), "sensor-2"); flushes++ {
 		if flushes == 50 {
 			t.Fatal("the stream does not follow the group")

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
@@ -34,7 +34,7 @@ type limitRow struct {
 
 // limits shows the limits of an organisation, those first of which is known what
 // is used.
-func (s *server) limits(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) limits(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx := r.Context()
 	if s.usage == nil || s.limitEvents == nil {
 		return errs.E(errs.NotFound, "This server does not record usage.")
@@ -43,7 +43,7 @@ func (s *server) limits(w http.ResponseWriter, r *http.Request, actor registry.A
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	set, err := s.registry.OrgLimits(ctx, actor, p.Org.ID)
+	set, err := s.registry.Limits.OrgLimits(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (s *server) limits(w http.ResponseWriter, r *http.Request, actor registry.A
 		return err
 	}
 	p.Limits = limitRows(set.Effective(s.base), set.Org, used, func(quota.Limit) bool { return true })
-	p.Events, err = s.registry.LimitEvents(ctx, actor, p.Org.ID, auth.Principal{}, s.limitEvents(p.Org.ID))
+	p.Events, err = s.registry.Limits.LimitEvents(ctx, actor, p.Org.ID, auth.Principal{}, s.limitEvents(p.Org.ID))
 	if p.Hidden = err != nil; p.Hidden && errs.CodeOf(err) != errs.Denied {
 		return err
 	}
@@ -93,7 +93,7 @@ func limitForm(r *http.Request) []input {
 }
 
 // setLimit sets or resets one limit of an organisation or a device type.
-func (s *server) setLimit(r *http.Request, actor registry.Actor, org auth.OrgID) (err error) {
+func (s *server) setLimit(r *http.Request, actor iam.Actor, org auth.OrgID) (err error) {
 	var value any
 	text := posted(r, "value")
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -103,9 +103,9 @@ func (s *server) setLimit(r *http.Request, actor registry.Actor, org auth.OrgID)
 	}
 	change := map[string]any{posted(r, "limit"): value}
 	if typ := posted(r, "type"); typ != "" {
-		_, err = s.registry.SetTypeLimits(r.Context(), actor, org, typ, change)
+		_, err = s.registry.Limits.SetTypeLimits(r.Context(), actor, org, typ, change)
 	} else {
-		_, err = s.registry.SetOrgLimits(r.Context(), actor, org, change)
+		_, err = s.registry.Limits.SetOrgLimits(r.Context(), actor, org, change)
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
@@ -18,9 +18,9 @@ func TestLimitsPage(t *testing.T) {
 	a := f.do(t, "GET", path).is(t, 200).says(t, "None since").says(t, "org.connections").says(t, ">1,000,000<").says(t, ">64 MiB/s<")
 	checkPage(t, path, a.body)
 	ctx := context.Background()
-	_, err := f.registry.SetOrgLimits(ctx, f.admin, f.first.Org.ID, map[string]any{"org.connections": 77})
+	_, err := f.registry.Limits.SetOrgLimits(ctx, f.admin, f.first.Org.ID, map[string]any{"org.connections": 77})
 	must(t, err)
-	_, err = f.registry.CreateOrg(ctx, f.admin, registry.Org{ID: "second"})
+	_, err = f.registry.Orgs.CreateOrg(ctx, f.admin, records.Org{ID: "second"})
 	must(t, err)
 	f.events.Add(quota.Event{Org: string(f.first.Org.ID), Principal: "device:x", Client: "<script>alert(1)</script>", Limit: quota.ClientQueue, Value: 9, Outcome: quota.Dropped, Count: 4321})
 	a = f.do(t, "GET", path).is(t, 200).says(t, `<td class="number">12</td><td class="number">77 <span class="dim">set</span>`).

@@ -8,7 +8,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A livePage shows messages as they come. Its script is an MQTT client, which connects
@@ -20,7 +21,7 @@ type livePage struct {
 	Publishes bool
 }
 
-func (s *server) live(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) live(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	p := livePage{}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -31,7 +32,7 @@ func (s *server) live(w http.ResponseWriter, r *http.Request, actor registry.Act
 	p.Filter = usualFilter(p.Org)
 	p.Publishes = p.May("event:publish") || p.May("command:publish")
 	p.Topic = "test/hello"
-	if p.Org.Profile == registry.ProfileIoT2 {
+	if p.Org.Profile == records.ProfileIoT2 {
 		p.Topic = "iot-2/type/TYPE/id/DEVICE/cmd/hello/fmt/json"
 	}
 	s.render(w, r, http.StatusOK, "live.html", p)
@@ -40,7 +41,7 @@ func (s *server) live(w http.ResponseWriter, r *http.Request, actor registry.Act
 
 // liveSocket is where the script of the live page speaks MQTT: at the console's own
 // address, which the browser trusts already.
-func (s *server) liveSocket(w http.ResponseWriter, r *http.Request, _ registry.Actor) error {
+func (s *server) liveSocket(w http.ResponseWriter, r *http.Request, _ iam.Actor) error {
 	if s.mqtt == nil || !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
 		return s.notFound(w, r)
 	}
@@ -50,12 +51,12 @@ func (s *server) liveSocket(w http.ResponseWriter, r *http.Request, _ registry.A
 
 // livePass gives the script of the live page what it connects with, once. The browser
 // keeps the session from scripts, and so it has nothing of its own.
-func (s *server) livePass(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) livePass(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
-	pass, err := s.registry.LivePass(r.Context(), actor, org.ID)
+	pass, err := s.registry.Verifier.LivePass(r.Context(), actor, org.ID)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func TestLivePage(t *testing.T) {
 		}
 		return auth.Credentials{ClientID: got.Client, HasUsername: true, Username: got.Username, HasPassword: true, Password: secret.New(got.Password)}
 	}
-	g, err := f.registry.Verify(t.Context(), pass())
+	g, err := f.registry.Verifier.Verify(t.Context(), pass())
 	must(t, err)
 	if g.Principal().Kind != auth.Person || g.Principal().Org != f.first.Org.ID {
 		t.Errorf("let in as %s", g.Principal())
@@ -40,7 +40,7 @@ func TestLivePage(t *testing.T) {
 	if strings.Contains(a.body, "Publish a message") {
 		t.Error("who may not publish is offered to")
 	}
-	_, err = f.registry.Renew(t.Context(), g.Ref())
+	_, err = f.registry.Verifier.Renew(t.Context(), g.Ref())
 	if err == nil {
 		t.Error("the connection of a session that has ended goes on")
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/bulk"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -75,7 +75,7 @@ type manyPage struct {
 }
 
 // many asks whether something is to be done with many devices.
-func (s *server) many(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) many(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showMany(w, r, actor, manyPage{}, r.URL.Query())
 }
 
@@ -101,7 +101,7 @@ func wanted(q url.Values) (n bulk.NewJob, err error) {
 	return n, err
 }
 
-func (s *server) showMany(w http.ResponseWriter, r *http.Request, actor registry.Actor, p manyPage, q url.Values) (err error) {
+func (s *server) showMany(w http.ResponseWriter, r *http.Request, actor iam.Actor, p manyPage, q url.Values) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (s *server) showMany(w http.ResponseWriter, r *http.Request, actor registry
 	case bulk.Lock:
 		p.Inputs = []input{{Name: "reason", Label: "Reason", Value: n.Action.Reason, Hint: "Shown to the devices.", Max: 200}, {Name: "hours", Label: "For", Value: cmp.Or(q.Get("hours"), "24"), Choices: lockTimes}}
 	case bulk.Group:
-		groups, more, err := s.registry.Groups(ctx, actor, p.Org.ID, registry.Page{Limit: maxChoices})
+		groups, more, err := s.registry.Devices.Groups(ctx, actor, p.Org.ID, iam.Page{Limit: maxChoices})
 		if err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (s *server) showMany(w http.ResponseWriter, r *http.Request, actor registry
 }
 
 // doMany begins the job that was asked for.
-func (s *server) doMany(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) doMany(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
@@ -213,7 +213,7 @@ type jobsPage struct {
 	Pages pager
 }
 
-func (s *server) jobs(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) jobs(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	var p jobsPage
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -247,7 +247,7 @@ type jobPage struct {
 // Needs is the permission that it takes to cancel the job.
 func (p jobPage) Needs() string { return bulk.Actions[p.Job.Action.Do].String() }
 
-func (s *server) job(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) job(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	p := jobPage{said: newSaid(r)}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -260,7 +260,7 @@ func (s *server) job(w http.ResponseWriter, r *http.Request, actor registry.Acto
 	return nil
 }
 
-func (s *server) cancelJob(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) cancelJob(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err

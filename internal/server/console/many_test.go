@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // Something is done with the devices that were chosen, or with all that are found: after a
@@ -20,7 +22,7 @@ func TestManyDevices(t *testing.T) {
 	f.signIn(t)
 	ctx, org := context.Background(), f.first.Org.ID
 	for _, id := range []string{"a1", "a2", "b1"} {
-		_, _, err := f.registry.CreateDevice(ctx, f.admin, registry.Device{Org: org, Type: "sensor", ID: id})
+		_, _, err := f.registry.Devices.CreateDevice(ctx, f.admin, records.Device{Org: org, Type: "sensor", ID: id})
 		must(t, err)
 	}
 	run, stop := context.WithCancel(ctx)
@@ -57,7 +59,7 @@ func TestManyDevices(t *testing.T) {
 	disabled := func() (all string) {
 		t.Helper()
 		yes := true
-		found, _, err := f.registry.Devices(ctx, f.admin, org, registry.DeviceFilter{Disabled: &yes}, registry.Page{})
+		found, _, err := f.registry.Devices.Devices(ctx, f.admin, org, devices.DeviceFilter{Disabled: &yes}, iam.Page{})
 		must(t, err)
 		for _, d := range found {
 			all += d.ID + " "
@@ -74,7 +76,7 @@ func TestManyDevices(t *testing.T) {
 	}
 	ask(url.Values{"do": {"restart"}, "device": {"sensor:a1"}}).says(t, "; 1 failed").says(t, ">failed<").says(t, ">a1</a>")
 	ask(url.Values{"do": {"lock"}, "device": {"sensor:a1"}}, "reason", "stolen", "hours", "0")
-	if locks, err := f.registry.Locks(ctx, f.admin, org); err != nil || len(locks) != 1 {
+	if locks, err := f.registry.Locks.Locks(ctx, f.admin, org); err != nil || len(locks) != 1 {
 		t.Errorf("locks: %+v, %v", locks, err)
 	}
 	f.do(t, "GET", "/devices/jobs?org="+string(org)).is(t, 200).says(t, "Disabling devices").says(t, "Locking devices out").says(t, "a1 and 1 more").says(t, "all with name a")

@@ -4,7 +4,9 @@ import (
 	"net/http"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -15,13 +17,13 @@ type answered struct {
 	Action string
 	Topic  string
 	Client string
-	registry.Explanation
+	verify.Explanation
 	Wrong string // why there is no answer
 }
 
 // ask answers whether who may do what, and says by which rule.
-func (s *server) ask(r *http.Request, actor registry.Actor, who auth.Principal, x answered) (answered, error) {
-	q := registry.Question{Org: who.Org, Who: who, Client: x.Client, Topic: x.Topic}
+func (s *server) ask(r *http.Request, actor iam.Actor, who auth.Principal, x answered) (answered, error) {
+	q := verify.Question{Org: who.Org, Who: who, Client: x.Client, Topic: x.Topic}
 	for _, a := range []auth.Action{auth.Publish, auth.Subscribe, auth.Receive} {
 		if a.String() == x.Action {
 			q.Action = a
@@ -31,7 +33,7 @@ func (s *server) ask(r *http.Request, actor registry.Actor, who auth.Principal, 
 		return x, errs.E(errs.Invalid, "ask whether it may publish, subscribe or receive")
 	}
 	asked := x.Topic
-	e, err := s.registry.Explain(r.Context(), actor, q)
+	e, err := s.registry.Verifier.Explain(r.Context(), actor, q)
 	if c := errs.CodeOf(err); err != nil && (c == errs.Invalid || c == errs.Denied || c == errs.NotFound) {
 		x.Wrong = errs.Message(err)
 		return x, nil
@@ -53,7 +55,7 @@ func asked(r *http.Request) *answered {
 }
 
 // answer answers what the request asks about somebody; nil: it asks nothing.
-func (s *server) answer(r *http.Request, actor registry.Actor, who auth.Principal) (*answered, error) {
+func (s *server) answer(r *http.Request, actor iam.Actor, who auth.Principal) (*answered, error) {
 	x := asked(r)
 	if x == nil {
 		return nil, nil
@@ -78,7 +80,7 @@ func askForm(x *answered) []input {
 func (p devicePage) Form() []input { return askForm(p.Asked)[:2] }
 
 // deviceRights is what it may do, and by which rules.
-func (s *server) deviceRights(r *http.Request, actor registry.Actor, p *devicePage) (err error) {
+func (s *server) deviceRights(r *http.Request, actor iam.Actor, p *devicePage) (err error) {
 	who := p.Device.Principal()
 	usual := []answered{
 		{About: "Send events", Action: "publish", Topic: "iot-2/evt/status/fmt/json"},
@@ -86,7 +88,7 @@ func (s *server) deviceRights(r *http.Request, actor registry.Actor, p *devicePa
 		{About: "Send events as another device", Action: "publish", Topic: "iot-2/type/" + p.Device.Type + "/id/another/evt/status/fmt/json"},
 		{About: "See what all others send", Action: "subscribe", Topic: "iot-2/type/+/id/+/evt/+/fmt/+"},
 	}
-	if p.Device.Class == registry.ClassGateway {
+	if p.Device.Class == records.ClassGateway {
 		name := "iot-2/type/" + p.Device.Type + "/id/" + p.Device.ID
 		usual[0].Topic, usual[1].Topic = name+"/evt/status/fmt/json", name+"/cmd/+/fmt/+"
 	}

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -13,13 +15,13 @@ import (
 type memberPage struct {
 	frame
 	said
-	Member registry.Member
+	Member records.Member
 	Rights rights
 	Until  input
 	Me     bool // it is the person who looks
 	Now    time.Time
 
-	UnlimitedTeams []registry.Team // that give a limited member all devices nevertheless
+	UnlimitedTeams []records.Team // that give a limited member all devices nevertheless
 }
 
 // Ends reports whether the membership is over.
@@ -27,17 +29,17 @@ func (p memberPage) Ended() bool {
 	return !p.Member.Expires.IsZero() && !p.Member.Expires.After(p.Now)
 }
 
-func (s *server) member(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) member(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showMember(w, r, actor, newSaid(r))
 }
 
-func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx := r.Context()
 	p := memberPage{said: what, Now: time.Now(), Me: actor.Principal.ID == r.PathValue("person")}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Member, err = s.registry.Member(ctx, actor, p.Org.ID, r.PathValue("person")); err != nil {
+	if p.Member, err = s.registry.Members.Member(ctx, actor, p.Org.ID, r.PathValue("person")); err != nil {
 		return err
 	}
 	m := p.Member
@@ -66,26 +68,26 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor regist
 }
 
 // changeMember makes one change to one member.
-func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
 	person, back, done := r.PathValue("person"), "/members/"+r.PathValue("person"), "saved"
 	yes, no := true, false
-	set := func(c registry.MemberChange) error {
-		_, err := s.registry.SetMember(r.Context(), actor, org.ID, person, c)
+	set := func(c members.MemberChange) error {
+		_, err := s.registry.Members.SetMember(r.Context(), actor, org.ID, person, c)
 		return err
 	}
 	switch r.PostFormValue("do") {
 	case "save":
 		err = s.saveMember(r, set)
 	case "suspend":
-		done, err = "suspended", set(registry.MemberChange{Disabled: &yes})
+		done, err = "suspended", set(members.MemberChange{Disabled: &yes})
 	case "resume":
-		done, err = "resumed", set(registry.MemberChange{Disabled: &no})
+		done, err = "resumed", set(members.MemberChange{Disabled: &no})
 	case "remove":
-		err = s.registry.RemoveMember(r.Context(), actor, org.ID, person)
+		err = s.registry.Members.RemoveMember(r.Context(), actor, org.ID, person)
 		back, done = "/members", "removed"
 		if actor.Principal == (auth.Principal{Kind: auth.Person, ID: person}) && err == nil { // who leaves sees it no more
 			http.Redirect(w, r, "/", http.StatusSeeOther)
@@ -106,9 +108,9 @@ func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor regi
 }
 
 // saveMember changes what a member may do, and until when.
-func (s *server) saveMember(r *http.Request, set func(registry.MemberChange) error) error {
+func (s *server) saveMember(r *http.Request, set func(members.MemberChange) error) error {
 	role, limited, groups := given(r)
-	c := registry.MemberChange{Role: &role, Limited: &limited, Groups: &groups, Expires: &time.Time{}}
+	c := members.MemberChange{Role: &role, Limited: &limited, Groups: &groups, Expires: &time.Time{}}
 	if text := r.PostFormValue("until"); text != "" {
 		day, err := time.Parse(time.DateOnly, text)
 		if err != nil {

@@ -10,7 +10,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A membersPage shows who belongs to an organisation, and who is invited.
@@ -18,29 +20,29 @@ type membersPage struct {
 	frame
 	said
 	Total       int64
-	Members     []registry.Member
-	Invitations []registry.Invitation
+	Members     []records.Member
+	Invitations []people.Invitation
 	Pages       pager
 	Now         time.Time
 	Me          string
 }
 
-func (s *server) members(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) members(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showMembers(w, r, actor, newSaid(r))
 }
 
-func (s *server) showMembers(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) showMembers(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx := r.Context()
 	p := membersPage{said: what, Now: time.Now(), Me: actor.Principal.ID}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Total, err = s.registry.CountMembers(ctx, actor, p.Org.ID); err != nil {
+	if p.Total, err = s.registry.Members.CountMembers(ctx, actor, p.Org.ID); err != nil {
 		return err
 	}
 	after := r.URL.Query().Get("after")
 	var next string
-	if p.Members, next, err = s.registry.Members(ctx, actor, p.Org.ID, registry.Page{After: after}); err != nil {
+	if p.Members, next, err = s.registry.Members.Members(ctx, actor, p.Org.ID, iam.Page{After: after}); err != nil {
 		return err
 	}
 	if after != "" {
@@ -49,7 +51,7 @@ func (s *server) showMembers(w http.ResponseWriter, r *http.Request, actor regis
 	if next != "" {
 		p.Pages.Next = pageOf("/members", p.Org.ID, "after", next)
 	}
-	if p.Invitations, err = s.registry.Invitations(ctx, actor, p.Org.ID); err != nil {
+	if p.Invitations, err = s.registry.People.Invitations(ctx, actor, p.Org.ID); err != nil {
 		return err
 	}
 	slices.Reverse(p.Invitations) // the latest first
@@ -70,12 +72,12 @@ type invitePage struct {
 	Link   *shown
 }
 
-func (s *server) inviteAsk(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	return s.showInvite(w, r, actor, invitePage{}, registry.Invitation{Role: "member"})
+func (s *server) inviteAsk(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	return s.showInvite(w, r, actor, invitePage{}, people.Invitation{Role: "member"})
 }
 
 // showInvite completes p and shows it, with what was typed before.
-func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor registry.Actor, p invitePage, i registry.Invitation) (err error) {
+func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor iam.Actor, p invitePage, i people.Invitation) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -83,13 +85,13 @@ func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor regist
 	if !p.May("member:write") {
 		return errs.E(errs.Denied, "Your role does not allow you to invite people.")
 	}
-	p.Mail = s.registry.SendsMail()
+	p.Mail = s.registry.People.SendsMail()
 	p.Email = input{Name: "email", Label: "E-mail address", Type: "email", Value: i.Email, Max: 254}
 	p.Days = input{Name: "days", Label: "The invitation is valid for", Value: r.PostFormValue("days"), Choices: []choice{{"7", "a week"}, {"1", "a day"}, {"30", "30 days"}}}
 	if p.Rights, err = s.rightsFor(ctx, actor, p.frame, i.Role, i.Limited, i.Groups); err != nil {
 		return err
 	}
-	teams, err := s.registry.Teams(ctx, actor, p.Org.ID)
+	teams, err := s.registry.Members.Teams(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -106,12 +108,12 @@ func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor regist
 }
 
 // invite invites somebody. Where the server sends no e-mail, the link is shown this once.
-func (s *server) invite(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) invite(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
-	i := registry.Invitation{Org: org.ID, Email: r.PostFormValue("email"), Mailed: s.registry.SendsMail()}
+	i := people.Invitation{Org: org.ID, Email: r.PostFormValue("email"), Mailed: s.registry.People.SendsMail()}
 	i.Role, i.Limited, i.Groups = given(r)
 	i.Teams = r.PostForm["team"]
 	days, err := strconv.Atoi(r.PostFormValue("days"))
@@ -123,7 +125,7 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request, actor registry.A
 	}
 	var code secret.String
 	if err == nil {
-		_, code, err = s.registry.Invite(r.Context(), actor, i, time.Duration(days)*24*time.Hour)
+		_, code, err = s.registry.People.Invite(r.Context(), actor, i, time.Duration(days)*24*time.Hour)
 	}
 	var p invitePage
 	if err != nil {
@@ -137,11 +139,11 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request, actor registry.A
 		return nil
 	}
 	p.Link = &shown{"Give this link to " + i.Email, s.reached().URL + "/join/" + code.Reveal()}
-	return s.showInvite(w, r, actor, p, registry.Invitation{Role: i.Role, Limited: i.Limited, Groups: i.Groups})
+	return s.showInvite(w, r, actor, p, people.Invitation{Role: i.Role, Limited: i.Limited, Groups: i.Groups})
 }
 
 // checkTeamsKeepLimit refuses an invitation whose limit to groups one of its teams would undo.
-func (s *server) checkTeamsKeepLimit(ctx context.Context, actor registry.Actor, i registry.Invitation) error {
+func (s *server) checkTeamsKeepLimit(ctx context.Context, actor iam.Actor, i people.Invitation) error {
 	if !i.Limited {
 		return nil
 	}
@@ -154,7 +156,7 @@ func (s *server) checkTeamsKeepLimit(ctx context.Context, actor registry.Actor, 
 }
 
 // changeMembers makes one change that concerns no single member.
-func (s *server) changeMembers(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeMembers(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx := r.Context()
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
@@ -163,11 +165,11 @@ func (s *server) changeMembers(w http.ResponseWriter, r *http.Request, actor reg
 	var done string
 	switch r.PostFormValue("do") {
 	case "withdraw":
-		done, err = "withdrawn", s.registry.Uninvite(ctx, actor, org.ID, r.PostFormValue("id"))
+		done, err = "withdrawn", s.registry.People.Uninvite(ctx, actor, org.ID, r.PostFormValue("id"))
 	case "need":
-		done, err = "needed", s.registry.SetSecondFactor(ctx, actor, org.ID, true)
+		done, err = "needed", s.registry.People.SetSecondFactor(ctx, actor, org.ID, true)
 	case "free":
-		done, err = "free", s.registry.SetSecondFactor(ctx, actor, org.ID, false)
+		done, err = "free", s.registry.People.SetSecondFactor(ctx, actor, org.ID, false)
 	default:
 		return s.notFound(w, r)
 	}

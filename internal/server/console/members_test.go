@@ -9,17 +9,17 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 )
 
 // joined makes somebody a member of the first organisation and returns their id.
 func (f *fixture) joined(t *testing.T, name, role string) string {
 	t.Helper()
 	ctx := context.Background()
-	_, code, err := f.registry.Invite(ctx, f.admin, registry.Invitation{Org: f.first.Org.ID, Email: "somebody@example.com", Role: role}, 0)
+	_, code, err := f.registry.People.Invite(ctx, f.admin, people.Invitation{Org: f.first.Org.ID, Email: "somebody@example.com", Role: role}, 0)
 	must(t, err)
-	_, a, err := f.registry.Enter(ctx, code, name, registry.ForConsole, "", "")
+	_, a, err := f.registry.People.Enter(ctx, code, name, people.ForConsole, "", "")
 	must(t, err)
 	return a.Principal.ID
 }
@@ -55,7 +55,7 @@ func TestMembers(t *testing.T) {
 	if strings.Contains(a.body, link[1]) {
 		t.Error("the list shows the link again")
 	}
-	_, _, err := f.registry.Enter(context.Background(), secret.New(strings.TrimPrefix(link[1], "/join/")), "<b>Ann</b>", registry.ForConsole, "", "")
+	_, _, err := f.registry.People.Enter(context.Background(), secret.New(strings.TrimPrefix(link[1], "/join/")), "<b>Ann</b>", people.ForConsole, "", "")
 	must(t, err)
 	a = f.do(t, "GET", "/members?org="+org).is(t, 200).says(t, "&lt;b&gt;Ann").says(t, "2 people belong")
 	ann := regexp.MustCompile(`/members/([0-9a-f-]{36})\?org=[^"]+">&lt;b&gt;Ann`).FindStringSubmatch(a.body)
@@ -66,7 +66,7 @@ func TestMembers(t *testing.T) {
 	a = f.do(t, "GET", at+"?org="+org).is(t, 200).says(t, `<option value="auditor" selected>`)
 	checkPage(t, at, a.body)
 	post(at, "do", "save", "role", "manager", "until", "2099-12-31").is(t, http.StatusSeeOther)
-	m, err := f.registry.Member(context.Background(), f.admin, f.first.Org.ID, ann[1])
+	m, err := f.registry.Members.Member(context.Background(), f.admin, f.first.Org.ID, ann[1])
 	if err != nil || m.Role != rbac.Manager || m.Expires.Format("2006-01-02 15:04") != "2100-01-01 00:00" {
 		t.Fatalf("member %+v, %v", m, err)
 	}
@@ -93,7 +93,7 @@ func TestMembersForWhoMayNotChangeThem(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	org, owner := string(f.first.Org.ID), f.first.Administrator.ID
-	_, code, err := f.registry.Invite(context.Background(), f.admin, registry.Invitation{Org: f.first.Org.ID, Email: "a@example.com", Role: "auditor"}, 0)
+	_, code, err := f.registry.People.Invite(context.Background(), f.admin, people.Invitation{Org: f.first.Org.ID, Email: "a@example.com", Role: "auditor"}, 0)
 	must(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)
@@ -135,7 +135,7 @@ func TestRoles(t *testing.T) {
 	f.post(t, path, url.Values{"org": {org}}).is(t, 422).says(t, "at least one")
 	f.post(t, path, url.Values{"org": {org}, "permission": {"device:read"}}).is(t, http.StatusSeeOther)
 	f.post(t, path, url.Values{"org": {org}, "do": {"delete"}}).is(t, 422).says(t, "is used by 1 members")
-	must(t, f.registry.RemoveMember(context.Background(), f.admin, f.first.Org.ID, ann))
+	must(t, f.registry.Members.RemoveMember(context.Background(), f.admin, f.first.Org.ID, ann))
 	f.post(t, path, url.Values{"org": {org}, "do": {"delete"}}).is(t, http.StatusSeeOther)
 	f.do(t, "GET", path+"?org="+org).is(t, 404)
 	f.do(t, "GET", "/roles/named/owner?org="+org).is(t, 200).says(t, "the same in every organisation")

@@ -8,7 +8,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 )
 
 // policy lets a page use what this server sends and nothing else: no inline
@@ -69,7 +70,7 @@ func (s *server) page(f func(http.ResponseWriter, *http.Request) error) http.Han
 
 // person makes a handler of a function for somebody who is signed in. Whoever
 // is not is shown how to.
-func (s *server) person(f func(http.ResponseWriter, *http.Request, registry.Actor) error) http.Handler {
+func (s *server) person(f func(http.ResponseWriter, *http.Request, iam.Actor) error) http.Handler {
 	return s.page(func(w http.ResponseWriter, r *http.Request) error {
 		actor, err := s.session(r)
 		if errs.CodeOf(err) == errs.Unauthenticated && err != nil && r.URL.Path == "/" {
@@ -81,7 +82,7 @@ func (s *server) person(f func(http.ResponseWriter, *http.Request, registry.Acto
 		}
 		err = f(w, r, actor)
 		if err != nil && errs.CodeOf(err) == errs.Denied {
-			s.registry.NoteRefusal(registry.NotedRefusal{Class: registry.RefusedPermission, Who: actor.Principal.String(), Address: actor.Address})
+			s.registry.Refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedPermission, Who: actor.Principal.String(), Address: actor.Address})
 		}
 		return err
 	})

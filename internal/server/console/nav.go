@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A navRow is one page of an organisation, for whoever has the permission.
@@ -30,7 +30,7 @@ func (f frame) offers(row navRow) bool {
 		return false
 	}
 	// Free topics belong to no group.
-	freeTopics := row.Needs == rbac.EventReceive && f.Org.Profile != registry.ProfileIoT2
+	freeTopics := row.Needs == rbac.EventReceive && f.Org.Profile != records.ProfileIoT2
 	if row.Scope == wholeOrg || freeTopics {
 		return f.mayForAll.Has(row.Needs)
 	}
@@ -52,9 +52,9 @@ func (f frame) Offers(path string) bool {
 
 // lacks lists the pages that a profile has no use for.
 var lacks = map[string][]string{
-	registry.ProfileIoT2:  {"/users", "/users/rules"},
-	registry.ProfilePlain: {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/edge/fleets", "/tunnels"},
-	registry.ProfileHome:  {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/edge/fleets", "/tunnels", "/users/rules"},
+	records.ProfileIoT2:  {"/users", "/users/rules"},
+	records.ProfilePlain: {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/edge/fleets", "/tunnels"},
+	records.ProfileHome:  {"/devices", "/devices/types", "/devices/jobs", "/groups", "/rollouts", "/edge", "/edge/fleets", "/tunnels", "/users/rules"},
 }
 
 // navigation groups an organisation's pages by subject. The sidebar shows the subjects;

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
 var navLink = regexp.MustCompile(`<a href="([^"]+)"( aria-current="\w+")?>([^<]+)</a>`)
@@ -64,7 +64,7 @@ func TestNavigation(t *testing.T) {
 		t.Fatalf("an owner is led to %v", all)
 	}
 
-	_, code, err := f.registry.Invite(context.Background(), f.admin, registry.Invitation{Org: f.first.Org.ID, Email: "ann@example.com", Role: "PD_READER_USER"}, 0)
+	_, code, err := f.registry.People.Invite(context.Background(), f.admin, people.Invitation{Org: f.first.Org.ID, Email: "ann@example.com", Role: "PD_READER_USER"}, 0)
 	must(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)

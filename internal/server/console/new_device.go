@@ -8,7 +8,9 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A newDevicePage makes a device or a gateway, and then shows its token this once.
@@ -17,28 +19,28 @@ type newDevicePage struct {
 	said
 	Form   []input
 	Types  []choice
-	Device registry.Device // that was made, or is to be
+	Device records.Device // that was made, or is to be
 	Made   []shown
 }
 
 // newDevice asks what device is to be made.
-func (s *server) newDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) newDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	q := r.URL.Query()
-	return s.showNewDevice(w, r, actor, newDevicePage{Device: registry.Device{Type: q.Get("type"), Gateway: q.Get("gateway")}})
+	return s.showNewDevice(w, r, actor, newDevicePage{Device: records.Device{Type: q.Get("type"), Gateway: q.Get("gateway")}})
 }
 
 // makeDevice makes a device, and its type if there is none of that name yet.
-func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
-	p := newDevicePage{Device: registry.Device{Org: org.ID, Class: r.PostFormValue("class"), Type: r.PostFormValue("type"), ID: r.PostFormValue("id"), Gateway: r.PostFormValue("gateway")}}
+	p := newDevicePage{Device: records.Device{Org: org.ID, Class: r.PostFormValue("class"), Type: r.PostFormValue("type"), ID: r.PostFormValue("id"), Gateway: r.PostFormValue("gateway")}}
 	err = s.typeFor(r.Context(), actor, p.Device)
-	var made registry.Device
+	var made records.Device
 	var token secret.String
 	if err == nil {
-		made, token, err = s.registry.CreateDevice(r.Context(), actor, p.Device)
+		made, token, err = s.registry.Devices.CreateDevice(r.Context(), actor, p.Device)
 	}
 	if err != nil {
 		if err := p.refused(err); err != nil {
@@ -52,21 +54,21 @@ func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor regist
 }
 
 // typeFor sees to it that there is a type for d, and one of its class.
-func (s *server) typeFor(ctx context.Context, actor registry.Actor, d registry.Device) error {
-	t, err := s.registry.DeviceType(ctx, actor, d.Org, d.Type)
+func (s *server) typeFor(ctx context.Context, actor iam.Actor, d records.Device) error {
+	t, err := s.registry.Devices.DeviceType(ctx, actor, d.Org, d.Type)
 	switch {
 	case errs.CodeOf(err) == errs.NotFound && err != nil:
-		_, err = s.registry.CreateDeviceType(ctx, actor, registry.DeviceType{Org: d.Org, ID: d.Type, Class: d.Class})
+		_, err = s.registry.Devices.CreateDeviceType(ctx, actor, records.DeviceType{Org: d.Org, ID: d.Type, Class: d.Class})
 		return err
 	case errs.CodeOf(err) == errs.Denied && err != nil:
 		return nil // who may not see types may make a device of one all the same
-	case err == nil && t.Class != cmp.Or(d.Class, registry.ClassDevice):
-		return errs.E(errs.Invalid, "type %q is one of %s; choose that, or another type", t.ID, map[string]string{registry.ClassDevice: "devices", registry.ClassGateway: "gateways"}[t.Class])
+	case err == nil && t.Class != cmp.Or(d.Class, records.ClassDevice):
+		return errs.E(errs.Invalid, "type %q is one of %s; choose that, or another type", t.ID, map[string]string{records.ClassDevice: "devices", records.ClassGateway: "gateways"}[t.Class])
 	}
 	return err
 }
 
-func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor, p newDevicePage) (err error) {
+func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, p newDevicePage) (err error) {
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
@@ -83,7 +85,7 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor reg
 	p.Form = []input{
 		{Name: "id", Label: "Name", Value: d.ID, Hint: "Letters, digits, dots, underscores and hyphens. It is part of each topic, and you cannot change it later.", Max: 36},
 		{Name: "type", Label: "Type", Value: d.Type, Hint: "Groups devices of one kind. It is created if it does not exist.", Max: 36, List: "types"},
-		{Name: "class", Label: "It is a", Value: d.Class, Choices: []choice{{registry.ClassDevice, "Device"}, {registry.ClassGateway, "Gateway, which also acts for other devices"}}},
+		{Name: "class", Label: "It is a", Value: d.Class, Choices: []choice{{records.ClassDevice, "Device"}, {records.ClassGateway, "Gateway, which also acts for other devices"}}},
 		{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name, if it does not connect itself.", Max: 73, Optional: true},
 	}
 	s.render(w, r, p.status(), "new_device.html", p)
@@ -94,28 +96,28 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor reg
 type typesPage struct {
 	frame
 	said
-	Types []registry.DeviceType
+	Types []records.DeviceType
 	Form  []input
 	Pages pager
 }
 
 // types lists the device types.
-func (s *server) types(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	return s.showTypes(w, r, actor, typesPage{said: newSaid(r)}, registry.DeviceType{})
+func (s *server) types(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	return s.showTypes(w, r, actor, typesPage{said: newSaid(r)}, records.DeviceType{})
 }
 
-func (s *server) showTypes(w http.ResponseWriter, r *http.Request, actor registry.Actor, p typesPage, typed registry.DeviceType) (err error) {
+func (s *server) showTypes(w http.ResponseWriter, r *http.Request, actor iam.Actor, p typesPage, typed records.DeviceType) (err error) {
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	var next string
-	if p.Types, next, err = s.registry.DeviceTypes(r.Context(), actor, p.Org.ID, registry.TypeFilter{}, registry.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}); err != nil {
+	if p.Types, next, err = s.registry.Devices.DeviceTypes(r.Context(), actor, p.Org.ID, devices.TypeFilter{}, iam.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}); err != nil {
 		return err
 	}
 	p.Pages = pageAfter(r, next)
 	p.Form = []input{
 		{Name: "type", Label: "Name", Value: typed.ID, Max: 36},
-		{Name: "class", Label: "It is for", Value: typed.Class, Choices: []choice{{registry.ClassDevice, "Devices"}, {registry.ClassGateway, "Gateways"}}},
+		{Name: "class", Label: "It is for", Value: typed.Class, Choices: []choice{{records.ClassDevice, "Devices"}, {records.ClassGateway, "Gateways"}}},
 		{Name: "description", Label: "Description", Value: typed.Description, Max: 500, Optional: true},
 	}
 	s.render(w, r, p.status(), "types.html", p)
@@ -123,18 +125,18 @@ func (s *server) showTypes(w http.ResponseWriter, r *http.Request, actor registr
 }
 
 // changeTypes makes a device type, or deletes one that has no devices.
-func (s *server) changeTypes(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeTypes(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
-	t := registry.DeviceType{Org: org.ID, ID: r.PostFormValue("type"), Class: r.PostFormValue("class"), Description: r.PostFormValue("description")}
+	t := records.DeviceType{Org: org.ID, ID: r.PostFormValue("type"), Class: r.PostFormValue("class"), Description: r.PostFormValue("description")}
 	switch r.PathValue("what") {
 	case "make":
-		_, err = s.registry.CreateDeviceType(r.Context(), actor, t)
+		_, err = s.registry.Devices.CreateDeviceType(r.Context(), actor, t)
 	case "delete":
-		err = s.registry.DeleteDeviceType(r.Context(), actor, org.ID, t.ID)
-		t = registry.DeviceType{}
+		err = s.registry.Devices.DeleteDeviceType(r.Context(), actor, org.ID, t.ID)
+		t = records.DeviceType{}
 	default:
 		return s.notFound(w, r)
 	}

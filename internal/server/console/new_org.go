@@ -4,7 +4,8 @@ import (
 	"net/http"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A newOrgPage lets an administrator create an organisation.
@@ -14,7 +15,7 @@ type newOrgPage struct {
 	Form []input
 }
 
-func (s *server) newOrg(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) newOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := newOrgPage{said: what}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -25,21 +26,21 @@ func (s *server) newOrg(w http.ResponseWriter, r *http.Request, actor registry.A
 	p.Form = refill(r,
 		input{Name: "name", Label: "Name", Max: 100},
 		input{Name: "profile", Label: "Profile", Hint: "It decides the topics and cannot be changed. With iot-2, a device starts with a limit of 10 messages a second.", Choices: []choice{
-			{registry.ProfileIoT2, "iot-2: devices and applications"},
-			{registry.ProfilePlain, "plain: MQTT users with topic rules"},
-			{registry.ProfileHome, "home: Hemtjänst"},
+			{records.ProfileIoT2, "iot-2: devices and applications"},
+			{records.ProfilePlain, "plain: MQTT users with topic rules"},
+			{records.ProfileHome, "home: Hemtjänst"},
 		}},
 	)
 	s.render(w, r, p.status(), "new_org.html", p)
 	return nil
 }
 
-func (s *server) createOrg(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	org := registry.Org{Name: posted(r, "name"), Profile: posted(r, "profile")}
+func (s *server) createOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	org := records.Org{Name: posted(r, "name"), Profile: posted(r, "profile")}
 	if org.Name == "" {
 		return s.newOrg(w, r, actor, said{Wrong: "the name must have 1 to 100 characters"})
 	}
-	org, err := s.registry.CreateOrg(r.Context(), actor, org)
+	org, err := s.registry.Orgs.CreateOrg(r.Context(), actor, org)
 	if err == nil {
 		leadTo(w, r, "/", org.ID, "")
 		return nil

@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -36,7 +37,7 @@ type summary struct {
 	Watched      bool          // there would be alerts
 	OwnAlarms    bool          // the person may see the alarms of some devices, but no alerts
 	Alarms       []alarm.Alarm // those that stand, unless Alerts has them
-	Certificates *registry.CertificateStanding
+	Certificates *certificates.CertificateStanding
 }
 
 // A share is how much of a limit is used.
@@ -53,7 +54,7 @@ func optional(err error) error {
 	return err
 }
 
-func (s *server) summary(ctx context.Context, actor registry.Actor, org auth.OrgID) (x summary, err error) {
+func (s *server) summary(ctx context.Context, actor iam.Actor, org auth.OrgID) (x summary, err error) {
 	if s.usageLog != nil {
 		x.Now, err = s.usageLog.Present(ctx, actor, org)
 		if x.Counted = err == nil; optional(err) != nil {
@@ -72,7 +73,7 @@ func (s *server) summary(ctx context.Context, actor registry.Actor, org auth.Org
 			x.Alerts = x.Alerts[:maxOpen]
 		}
 	}
-	x.Alarms, _, err = s.alarms.List(ctx, actor, org, alarm.Filter{}, registry.Page{Limit: maxOpen})
+	x.Alarms, _, err = s.alarms.List(ctx, actor, org, alarm.Filter{}, iam.Page{Limit: maxOpen})
 	if optional(err) != nil {
 		return x, err
 	}
@@ -80,26 +81,26 @@ func (s *server) summary(ctx context.Context, actor registry.Actor, org auth.Org
 	x.Alarms = slices.DeleteFunc(x.Alarms, func(a alarm.Alarm) bool {
 		return slices.ContainsFunc(x.Alerts, func(shown alert.Alert) bool { return shown.Alarm == a.ID })
 	})
-	all, err := s.registry.CertificateStandings(ctx, actor, org)
+	all, err := s.registry.Certificates.CertificateStandings(ctx, actor, org)
 	if err != nil {
 		return x, optional(err)
 	}
-	var sum registry.CertificateStanding
+	var sum certificates.CertificateStanding
 	for _, c := range all {
 		sum.Good, sum.Late, sum.Ended = sum.Good+c.Good, sum.Late+c.Late, sum.Ended+c.Ended
 	}
-	if sum != (registry.CertificateStanding{}) {
+	if sum != (certificates.CertificateStanding{}) {
 		x.Certificates = &sum
 	}
 	return x, nil
 }
 
 // tight returns the limits that an organisation is closest to, from 1% upwards.
-func (s *server) tight(ctx context.Context, actor registry.Actor, org auth.OrgID) ([]share, error) {
+func (s *server) tight(ctx context.Context, actor iam.Actor, org auth.OrgID) ([]share, error) {
 	if s.usage == nil {
 		return nil, nil
 	}
-	set, err := s.registry.OrgLimits(ctx, actor, org)
+	set, err := s.registry.Limits.OrgLimits(ctx, actor, org)
 	if err != nil {
 		return nil, optional(err)
 	}
@@ -130,7 +131,7 @@ type past struct {
 }
 
 // numbers returns what an organisation used in the last hour, day or month.
-func (s *server) numbers(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) numbers(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	if s.usageLog == nil {
 		return errs.E(errs.NotFound, "This server does not record usage.")
 	}
@@ -167,7 +168,7 @@ func columns(all []usage.Point, each time.Duration, now time.Time) past {
 }
 
 // liveNumbers streams what an organisation uses now as server-sent events.
-func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	token, err := token(r)
 	if err != nil {
 		return err
@@ -191,7 +192,7 @@ func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor regis
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer cancel(nil)
-	may := func(ctx context.Context, actor registry.Actor, org auth.OrgID) error {
+	may := func(ctx context.Context, actor iam.Actor, org auth.OrgID) error {
 		_, err := s.usageLog.Present(ctx, actor, org)
 		return err
 	}
@@ -206,7 +207,7 @@ func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor regis
 }
 
 // pumpNumbers sends the numbers of an organisation until ctx ends or the browser is gone.
-func (s *server) pumpNumbers(ctx context.Context, out *stream, actor registry.Actor, org auth.OrgID) {
+func (s *server) pumpNumbers(ctx context.Context, out *stream, actor iam.Actor, org auth.OrgID) {
 	next := time.NewTicker(numbersEvery)
 	defer next.Stop()
 	for {

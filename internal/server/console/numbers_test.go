@@ -8,14 +8,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func TestOverviewNumbers(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	org := string(f.first.Org.ID)
-	_, err := f.registry.SetOrgLimits(t.Context(), f.admin, f.first.Org.ID, map[string]any{"org.connections": 1000})
+	_, err := f.registry.Limits.SetOrgLimits(t.Context(), f.admin, f.first.Org.ID, map[string]any{"org.connections": 1000})
 	must(t, err)
 	f.do(t, "GET", "/").is(t, http.StatusOK).says(t, `<dd data-now="connections">4,321</dd>`).says(t, "12 of 1,000").says(t, "Choose a password")
 	var past struct {
@@ -70,9 +71,9 @@ func TestNumbersOfAGroupOnly(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	ctx, org := context.Background(), f.first.Org.ID
-	_, err := f.registry.CreateGroup(ctx, f.admin, registry.Group{Org: org, ID: "hall"})
+	_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: org, ID: "hall"})
 	must(t, err)
-	_, code, err := f.registry.Invite(ctx, f.admin, registry.Invitation{Org: org, Email: "ann@example.com", Role: "manager", Limited: true, Groups: []string{"hall"}}, 0)
+	_, code, err := f.registry.People.Invite(ctx, f.admin, people.Invitation{Org: org, Email: "ann@example.com", Role: "manager", Limited: true, Groups: []string{"hall"}}, 0)
 	must(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), map[string][]string{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)

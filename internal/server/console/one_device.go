@@ -10,7 +10,9 @@ import (
 	"github.com/keepmq/keepmq/internal/device/lastevent"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
@@ -32,8 +34,8 @@ type devicePage struct {
 	Alarms []alarm.Alarm // those that have not cleared
 
 	// Now
-	Session engine.Stats   // what the broker has for it
-	Lock    *registry.Lock // that locks it out
+	Session engine.Stats  // what the broker has for it
+	Lock    *records.Lock // that locks it out
 	Groups  []string
 	Runs    []rollout.Software
 	Live    bool // the person may see what it sends
@@ -41,7 +43,7 @@ type devicePage struct {
 	Events  []reading
 	Last    []reading // from the history, if there are no Events
 
-	Certificates []registry.Certificate
+	Certificates []devices.Certificate
 	Asked        *answered // about its rights
 	Usual        []answered
 
@@ -68,7 +70,7 @@ type devicePage struct {
 // deviceParts are the parts of a device's page, in their order, with the permission that each needs.
 var deviceParts = []struct {
 	Name, Words, Needs string
-	load               func(*server, *http.Request, registry.Actor, *devicePage) error
+	load               func(*server, *http.Request, iam.Actor, *devicePage) error
 }{
 	{"", "Now", "device:read", (*server).deviceNow},
 	{"history", "History", "event:receive", (*server).deviceHistory},
@@ -81,20 +83,20 @@ var deviceParts = []struct {
 
 // oneDevice shows a device. What names it is no part of the path, where dots have a
 // meaning of their own.
-func (s *server) oneDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) oneDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showDevice(w, r, actor, devicePage{said: newSaid(r), Show: r.URL.Query().Get("show")})
 }
 
 // showDevice completes p and shows it.
-func (s *server) showDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor, p devicePage) (err error) {
+func (s *server) showDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, p devicePage) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Device, err = s.registry.Device(ctx, actor, p.Org.ID, r.FormValue("type"), r.FormValue("id")); err != nil {
+	if p.Device, err = s.registry.Devices.Device(ctx, actor, p.Org.ID, r.FormValue("type"), r.FormValue("id")); err != nil {
 		return err
 	}
-	seen, err := s.fleet.Presence.Of(ctx, actor, p.Org.ID, []registry.Device{p.Device})
+	seen, err := s.fleet.Presence.Of(ctx, actor, p.Org.ID, []records.Device{p.Device})
 	if err != nil {
 		return err
 	}
@@ -124,8 +126,8 @@ func (s *server) showDevice(w http.ResponseWriter, r *http.Request, actor regist
 	return nil
 }
 
-func (p devicePage) name() registry.DeviceName {
-	return registry.DeviceName{Type: p.Device.Type, ID: p.Device.ID}
+func (p devicePage) name() records.DeviceName {
+	return records.DeviceName{Type: p.Device.Type, ID: p.Device.ID}
 }
 
 func (p devicePage) managed() mgmt.Name {
@@ -138,9 +140,9 @@ func (p devicePage) at(show string) string {
 }
 
 // deviceNow is whether it is connected, who it is, and what it said last.
-func (s *server) deviceNow(r *http.Request, actor registry.Actor, p *devicePage) (err error) {
+func (s *server) deviceNow(r *http.Request, actor iam.Actor, p *devicePage) (err error) {
 	ctx := r.Context()
-	if p.Groups, err = s.registry.GroupsOf(ctx, actor, p.Device); err != nil {
+	if p.Groups, err = s.registry.Devices.GroupsOf(ctx, actor, p.Device); err != nil {
 		return err
 	}
 	p.Runs, err = s.rollouts.SoftwareOf(ctx, actor, p.Org.ID, p.Device.Type, p.Device.ID)
@@ -151,13 +153,13 @@ func (s *server) deviceNow(r *http.Request, actor registry.Actor, p *devicePage)
 		return err
 	}
 	if p.May("lock:read") {
-		locks, err := s.registry.Locks(ctx, actor, p.Org.ID)
+		locks, err := s.registry.Locks.Locks(ctx, actor, p.Org.ID)
 		if err != nil && errs.CodeOf(err) != errs.Denied { // it is for who reaches all devices
 			return err
 		}
 		p.Lock = lockOf(locks, p.Device)
 	}
-	if err := s.registry.MayReceiveFrom(ctx, actor, p.Org.ID, p.name()); err != nil {
+	if err := s.registry.Access.MayReceiveFrom(ctx, actor, p.Org.ID, p.name()); err != nil {
 		return nil //nolint:nilerr // then nothing of it is shown
 	}
 	p.Live = true
@@ -190,9 +192,9 @@ func lastOf(e lastevent.Event) reading {
 }
 
 // lockOf returns the lock that is of d itself.
-func lockOf(all []registry.Lock, d registry.Device) *registry.Lock {
+func lockOf(all []records.Lock, d records.Device) *records.Lock {
 	for _, l := range all {
-		if who, err := registry.ParseWho(l.Target); l.Kind == registry.LockPrincipal && err == nil && who.ID == d.Type+":"+d.ID &&
+		if who, err := records.ParseWho(l.Target); l.Kind == records.LockPrincipal && err == nil && who.ID == d.Type+":"+d.ID &&
 			(who.Kind == auth.Device || who.Kind == auth.Gateway) {
 			return &l
 		}
@@ -201,9 +203,9 @@ func lockOf(all []registry.Lock, d registry.Device) *registry.Lock {
 }
 
 // deviceActivity is its connections, what it was refused, and what was done to it.
-func (s *server) deviceActivity(r *http.Request, actor registry.Actor, p *devicePage) (err error) {
+func (s *server) deviceActivity(r *http.Request, actor iam.Actor, p *devicePage) (err error) {
 	ctx := r.Context()
-	p.Refusals, err = s.registry.RefusedLately(ctx, actor, p.Org.ID, p.Device.Principal())
+	p.Refusals, err = s.registry.Verifier.RefusedLately(ctx, actor, p.Org.ID, p.Device.Principal())
 	if p.Explains = err == nil; err != nil && errs.CodeOf(err) != errs.Denied {
 		return err
 	}
@@ -211,7 +213,7 @@ func (s *server) deviceActivity(r *http.Request, actor registry.Actor, p *device
 	if s.record == nil || !p.May("audit:read") {
 		return nil
 	}
-	scope, err := s.registry.MayReadAudit(ctx, actor, p.Org.ID)
+	scope, err := s.registry.Orgs.MayReadAudit(ctx, actor, p.Org.ID)
 	if err != nil {
 		if errs.CodeOf(err) == errs.Denied {
 			return nil
@@ -226,13 +228,13 @@ func (s *server) deviceActivity(r *http.Request, actor registry.Actor, p *device
 	return err
 }
 
-func (s *server) deviceCertificates(r *http.Request, actor registry.Actor, p *devicePage) (err error) {
-	p.Certificates, err = s.registry.Certificates(r.Context(), actor, p.Org.ID, p.Device.Type, p.Device.ID)
+func (s *server) deviceCertificates(r *http.Request, actor iam.Actor, p *devicePage) (err error) {
+	p.Certificates, err = s.registry.Certificates.Certificates(r.Context(), actor, p.Org.ID, p.Device.Type, p.Device.ID)
 	return err
 }
 
 // deviceDiagnostics is what it says about itself, and what it was asked to do.
-func (s *server) deviceDiagnostics(r *http.Request, actor registry.Actor, p *devicePage) error {
+func (s *server) deviceDiagnostics(r *http.Request, actor iam.Actor, p *devicePage) error {
 	ctx, name := r.Context(), p.managed()
 	m, err := s.fleet.Manage.Managed(ctx, actor, name)
 	if err == nil {
@@ -258,12 +260,12 @@ func (s *server) deviceDiagnostics(r *http.Request, actor registry.Actor, p *dev
 }
 
 // deviceLimits is what it uses of its limits, and which it reached.
-func (s *server) deviceLimits(r *http.Request, actor registry.Actor, p *devicePage) error {
+func (s *server) deviceLimits(r *http.Request, actor iam.Actor, p *devicePage) error {
 	if s.clientUsage == nil || s.limitEvents == nil {
 		return errs.E(errs.NotFound, "This server does not record usage.")
 	}
 	ctx, who := r.Context(), p.Device.Principal()
-	set, err := s.registry.ClientLimits(ctx, actor, who)
+	set, err := s.registry.Limits.ClientLimits(ctx, actor, who)
 	if err != nil {
 		return err
 	}
@@ -272,13 +274,13 @@ func (s *server) deviceLimits(r *http.Request, actor registry.Actor, p *devicePa
 		return err
 	}
 	p.Limits = limitRows(set.Effective(s.base), set.Type.Over(set.Kind), used, quota.Limit.OfClient)
-	p.Reached, err = s.registry.LimitEvents(ctx, actor, who.Org, who, s.limitEvents(who.Org))
+	p.Reached, err = s.registry.Limits.LimitEvents(ctx, actor, who.Org, who, s.limitEvents(who.Org))
 	p.Reached = p.Reached[:min(len(p.Reached), maxEvents)]
 	return err
 }
 
 // Ending reports whether a certificate ends within a day.
-func (p devicePage) Ending(c registry.Certificate) bool { return time.Until(c.NotAfter) < 24*time.Hour }
+func (p devicePage) Ending(c devices.Certificate) bool { return time.Until(c.NotAfter) < 24*time.Hour }
 
 // Restarts reports whether it can be asked to restart, and to reset itself.
 func (p devicePage) Restarts() bool { return slices.Contains(p.Managed.Supports, mgmt.DeviceActions) }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/lastevent"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
@@ -36,10 +36,10 @@ func TestPageOfOneDevice(t *testing.T) {
 	for _, id := range []string{"sensor-1", "sensor-2"} {
 		who := "device:" + org + ":sensor:" + id
 		f.events.Add(quota.Event{Org: org, Principal: who, Client: id + "<script>alert(1)</script>", Limit: quota.ClientSubscriptions, Outcome: quota.Refused})
-		f.registry.Refusals.Note(refusal.Refusal{Org: org, Principal: who, Action: "publish", Topic: id + `"><img src=x>`, Reason: "no rule allows it"})
+		f.registry.RefusalLog.Note(refusal.Refusal{Org: org, Principal: who, Action: "publish", Topic: id + `"><img src=x>`, Reason: "no rule allows it"})
 	}
 	f.connected(t, f.first.Device, true)
-	must(t, f.registry.SetDeviceDisabled(context.Background(), f.admin, f.first.Org.ID, "sensor", "sensor-1", true))
+	must(t, f.registry.Devices.SetDeviceDisabled(context.Background(), f.admin, f.first.Org.ID, "sensor", "sensor-1", true))
 	for part, want := range map[string][]string{
 		"":             {"192.0.2.7", "disabled"},
 		"limits":       {"sensor-1&lt;script&gt;"},
@@ -66,7 +66,7 @@ func TestPageOfOneDevice(t *testing.T) {
 	}
 
 	// Dots are letters of a name like others.
-	_, _, err := f.registry.CreateDevice(context.Background(), f.admin, registry.Device{Org: auth.OrgID(org), Type: "sensor", ID: ".."})
+	_, _, err := f.registry.Devices.CreateDevice(context.Background(), f.admin, records.Device{Org: auth.OrgID(org), Type: "sensor", ID: ".."})
 	must(t, err)
 	f.do(t, "GET", "/devices/one?org="+org+"&type=sensor&id=..").is(t, 200).says(t, "<h1>..</h1>")
 }
@@ -103,8 +103,8 @@ func TestChangeADevice(t *testing.T) {
 		a := f.post(t, "/devices/one/"+what, q).is(t, http.StatusSeeOther)
 		return f.do(t, "GET", a.header.Get("Location")).is(t, 200)
 	}
-	device := func() registry.Device {
-		d, err := f.registry.Device(ctx, f.admin, org, "sensor", "sensor-1")
+	device := func() records.Device {
+		d, err := f.registry.Devices.Device(ctx, f.admin, org, "sensor", "sensor-1")
 		must(t, err)
 		return d
 	}
@@ -117,11 +117,11 @@ func TestChangeADevice(t *testing.T) {
 	f.post(t, "/devices/one/lock", of("hours", "24")).is(t, http.StatusUnprocessableEntity).says(t, "Reason must explain")
 	f.post(t, "/devices/one/lock", of("hours", "x", "reason", "y")).is(t, http.StatusUnprocessableEntity)
 	follow("lock", of("hours", "24", "reason", "<i>lost")).says(t, "&lt;i&gt;lost").says(t, "Unlock it")
-	if locks, err := f.registry.Locks(ctx, f.admin, org); err != nil || len(locks) != 1 || locks[0].Target != "device:sensor:sensor-1" || locks[0].Expires.IsZero() {
+	if locks, err := f.registry.Locks.Locks(ctx, f.admin, org); err != nil || len(locks) != 1 || locks[0].Target != "device:sensor:sensor-1" || locks[0].Expires.IsZero() {
 		t.Errorf("locks %+v, %v", locks, err)
 	}
 	follow("unlock", of())
-	if locks, _ := f.registry.Locks(ctx, f.admin, org); len(locks) != 0 {
+	if locks, _ := f.registry.Locks.Locks(ctx, f.admin, org); len(locks) != 0 {
 		t.Errorf("locks %+v", locks)
 	}
 
@@ -142,7 +142,7 @@ func TestChangeADevice(t *testing.T) {
 		t.Error("a reader is offered a change")
 	}
 	f.post(t, "/devices/one/delete", of()).is(t, http.StatusUnprocessableEntity).says(t, "requires the permission")
-	must(t, f.registry.DeleteDevice(ctx, f.admin, org, "sensor", "sensor-1"))
+	must(t, f.registry.Devices.DeleteDevice(ctx, f.admin, org, "sensor", "sensor-1"))
 	f.post(t, "/devices/one/disable", of()).is(t, 404)
 }
 

@@ -3,7 +3,9 @@ package console
 import (
 	"net/http"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 const maxDevices = 200 // on one page
@@ -14,14 +16,14 @@ type overviewPage struct {
 	New     bool // the person has nothing to sign in with again
 	Live    bool // the person may receive readings
 	Summary summary
-	Devices []registry.Device
+	Devices []records.Device
 	Last    []reading // one for each of Devices
 	Cursor  string    // of this page; "": the first
 	Next    string    // of the page after; "": this is the last
 }
 
 // overview shows the devices of an organisation.
-func (s *server) overview(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) overview(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	if s.goOn(w, r) {
 		return nil
 	}
@@ -37,7 +39,7 @@ func (s *server) overview(w http.ResponseWriter, r *http.Request, actor registry
 		if p.Summary, err = s.summary(r.Context(), actor, p.Org.ID); err != nil {
 			return err
 		}
-		p.Devices, p.Next, err = s.registry.Devices(r.Context(), actor, p.Org.ID, registry.DeviceFilter{}, registry.Page{Limit: maxDevices, After: p.Cursor})
+		p.Devices, p.Next, err = s.registry.Devices.Devices(r.Context(), actor, p.Org.ID, devices.DeviceFilter{}, iam.Page{Limit: maxDevices, After: p.Cursor})
 		if err != nil {
 			return err
 		}

@@ -11,7 +11,8 @@ import (
 
 	"github.com/pquerna/otp/totp"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/server/console"
 )
 
@@ -134,14 +135,14 @@ func TestOverviewShowsDevicesAndEscapes(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	ctx := context.Background()
-	_, err := f.registry.CreateOrg(ctx, f.admin, registry.Org{ID: "second", Name: `<script>alert(1)</script>`})
+	_, err := f.registry.Orgs.CreateOrg(ctx, f.admin, records.Org{ID: "second", Name: `<script>alert(1)</script>`})
 	must(t, err)
 	f.do(t, "GET", "/?org="+string(f.first.Org.ID)).is(t, 200).says(t, `data-source="sensor/sensor-1"`).says(t, `aria-current="true"`)
 	a := f.do(t, "GET", "/?org=second").is(t, 200).says(t, "&lt;script&gt;alert(1)").says(t, "No devices yet")
 	if strings.Contains(a.body, "<script>alert") {
 		t.Error("a name became markup")
 	}
-	must(t, f.registry.SetDeviceDisabled(ctx, f.admin, f.first.Org.ID, "sensor", "sensor-1", true))
+	must(t, f.registry.Devices.SetDeviceDisabled(ctx, f.admin, f.first.Org.ID, "sensor", "sensor-1", true))
 	f.do(t, "GET", "/?org="+string(f.first.Org.ID)).is(t, 200).says(t, "data-disabled")
 	f.do(t, "GET", "/?org=zzzzzz").is(t, 404)
 	f.do(t, "GET", "/?org="+string(f.first.Org.ID)+"&after=x").is(t, 400)
@@ -152,7 +153,7 @@ func TestOverviewPages(t *testing.T) {
 	f.signIn(t)
 	ctx := context.Background()
 	for i := range 201 {
-		_, _, err := f.registry.CreateDevice(ctx, f.admin, registry.Device{Org: f.first.Org.ID, Type: "sensor", ID: "x" + string(rune('a'+i/26)) + string(rune('a'+i%26))})
+		_, _, err := f.registry.Devices.CreateDevice(ctx, f.admin, records.Device{Org: f.first.Org.ID, Type: "sensor", ID: "x" + string(rune('a'+i/26)) + string(rune('a'+i%26))})
 		must(t, err)
 	}
 	org := string(f.first.Org.ID)
@@ -236,11 +237,11 @@ func TestOverviewOfAnAdministrator(t *testing.T) {
 	f.signIn(t)
 	org := f.first.Org.ID
 	ctx := context.Background()
-	_, code, err := f.registry.Invite(ctx, f.admin, registry.Invitation{Org: org, Email: "ann@example.com", Role: "owner"}, 0)
+	_, code, err := f.registry.People.Invite(ctx, f.admin, people.Invitation{Org: org, Email: "ann@example.com", Role: "owner"}, 0)
 	must(t, err)
-	_, _, err = f.registry.Enter(ctx, code, "Ann", registry.ForConsole, "", "")
+	_, _, err = f.registry.People.Enter(ctx, code, "Ann", people.ForConsole, "", "")
 	must(t, err)
-	must(t, f.registry.RemoveMember(ctx, f.admin, org, f.admin.Principal.ID))
+	must(t, f.registry.Members.RemoveMember(ctx, f.admin, org, f.admin.Principal.ID))
 	f.do(t, "GET", "/").is(t, http.StatusOK).says(t, "You are not a member of any organisation")
 	f.do(t, "GET", "/?org="+string(org)).is(t, http.StatusForbidden)
 }

@@ -10,8 +10,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/passkey"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 )
 
 const (
@@ -87,8 +89,8 @@ func (s *server) said(f func(http.ResponseWriter, *http.Request) error) func(htt
 }
 
 // saidTo is said for somebody who is signed in.
-func (s *server) saidTo(f func(http.ResponseWriter, *http.Request, registry.Actor) error) func(http.ResponseWriter, *http.Request, registry.Actor) error {
-	return func(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) saidTo(f func(http.ResponseWriter, *http.Request, iam.Actor) error) func(http.ResponseWriter, *http.Request, iam.Actor) error {
+	return func(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 		return s.said(func(w http.ResponseWriter, r *http.Request) error { return f(w, r, actor) })(w, r)
 	}
 }
@@ -101,8 +103,8 @@ func (s *server) party(r *http.Request) (*passkey.Party, error) {
 }
 
 // holder returns the person of actor, and the passkeys they have.
-func (s *server) holder(ctx context.Context, actor registry.Actor) (passkey.Holder, error) {
-	p, err := s.registry.Person(ctx, actor, actor.Principal.ID)
+func (s *server) holder(ctx context.Context, actor iam.Actor) (passkey.Holder, error) {
+	p, err := s.registry.People.Person(ctx, actor, actor.Principal.ID)
 	if err != nil {
 		return passkey.Holder{}, err
 	}
@@ -110,7 +112,7 @@ func (s *server) holder(ctx context.Context, actor registry.Actor) (passkey.Hold
 	if h.Name == "" {
 		h.Name = p.Name
 	}
-	all, err := s.registry.Passkeys(ctx, actor)
+	all, err := s.registry.People.Passkeys(ctx, actor)
 	for _, k := range all {
 		h.Records = append(h.Records, k.Record)
 	}
@@ -118,10 +120,10 @@ func (s *server) holder(ctx context.Context, actor registry.Actor) (passkey.Hold
 }
 
 // makePasskey begins to make a passkey for who is signed in.
-func (s *server) makePasskey(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) makePasskey(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	party, err := s.party(r)
 	if err == nil {
-		err = s.registry.MayAddPasskey(r.Context(), actor)
+		err = s.registry.People.MayAddPasskey(r.Context(), actor)
 	}
 	if err != nil {
 		return err
@@ -138,7 +140,7 @@ func (s *server) makePasskey(w http.ResponseWriter, r *http.Request, actor regis
 }
 
 // keepPasskey ends it, and answers with recovery codes, if there are new ones.
-func (s *server) keepPasskey(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) keepPasskey(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	party, err := s.party(r)
 	if err != nil {
 		return err
@@ -155,7 +157,7 @@ func (s *server) keepPasskey(w http.ResponseWriter, r *http.Request, actor regis
 	if err != nil {
 		return err
 	}
-	codes, err := s.registry.AddPasskey(r.Context(), actor, r.URL.Query().Get("name"), made.Credential, made.Record)
+	codes, err := s.registry.People.AddPasskey(r.Context(), actor, r.URL.Query().Get("name"), made.Credential, made.Record)
 	if err != nil {
 		return err
 	}
@@ -194,16 +196,16 @@ func (s *server) takePasskey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	var k registry.Passkey
+	var k people.Passkey
 	good, err := party.Answered(c.Kept, answer, func(credential []byte) (passkey.Holder, error) {
-		k, err = s.registry.FindPasskey(r.Context(), credential)
+		k, err = s.registry.People.FindPasskey(r.Context(), credential)
 		return passkey.Holder{ID: k.Person, Records: []string{k.Record}}, err
 	})
 	if err != nil {
-		s.registry.NoteRefusal(registry.NotedRefusal{Class: registry.RefusedSession, Address: address(r)})
+		s.registry.Refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedSession, Address: address(r)})
 		return err
 	}
-	token, _, err := s.registry.SignInPasskey(r.Context(), k, good.Record, good.Cloned, address(r), r.UserAgent())
+	token, _, err := s.registry.People.SignInPasskey(r.Context(), k, good.Record, good.Cloned, address(r), r.UserAgent())
 	if err != nil {
 		return err
 	}

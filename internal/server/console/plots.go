@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	recorded "github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -44,7 +44,7 @@ func pageOfCharts(r *http.Request, org auth.OrgID, all []history.Channel) charts
 }
 
 // deviceHistory plots every channel of a device.
-func (s *server) deviceHistory(r *http.Request, actor registry.Actor, p *devicePage) error {
+func (s *server) deviceHistory(r *http.Request, actor iam.Actor, p *devicePage) error {
 	reader, err := s.history.Reader(r.Context(), actor, p.Org.ID)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func plotStep(period time.Duration) time.Duration {
 }
 
 // plotData answers with the columns of one plot: seconds, average, minimum and maximum.
-func (s *server) plotData(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) plotData(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx, q := r.Context(), r.URL.Query()
 	org, err := s.org(r, actor, q.Get("org"))
 	if err != nil {
@@ -126,11 +126,11 @@ type dashboardsPage struct {
 	Recording bool
 }
 
-func (s *server) dashboards(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) dashboards(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showDashboards(w, r, actor, dashboardsPage{said: newSaid(r), Search: r.URL.Query().Get("q")})
 }
 
-func (s *server) showDashboards(w http.ResponseWriter, r *http.Request, actor registry.Actor, p dashboardsPage) (err error) {
+func (s *server) showDashboards(w http.ResponseWriter, r *http.Request, actor iam.Actor, p dashboardsPage) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -163,7 +163,7 @@ func (s *server) showDashboards(w http.ResponseWriter, r *http.Request, actor re
 	return nil
 }
 
-func (s *server) changeDashboard(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeDashboard(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err

@@ -7,7 +7,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -15,17 +16,17 @@ import (
 type providersPage struct {
 	frame
 	said
-	Providers []registry.SignInProvider
+	Providers []people.SignInProvider
 	Callback  string
 	Form      []input
 }
 
-func (s *server) providers(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) providers(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := providersPage{said: what, Callback: "https://" + r.Host + callbackPath}
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
 	}
-	if p.Providers, err = s.registry.SignInProviders(r.Context(), actor, p.Org.ID); err != nil {
+	if p.Providers, err = s.registry.People.SignInProviders(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
 	p.Form = refill(r,
@@ -43,11 +44,11 @@ func (s *server) providers(w http.ResponseWriter, r *http.Request, actor registr
 }
 
 // changeProvider adds or deletes a provider.
-func (s *server) changeProvider(r *http.Request, actor registry.Actor, org auth.OrgID) error {
+func (s *server) changeProvider(r *http.Request, actor iam.Actor, org auth.OrgID) error {
 	if posted(r, "do") == "delete" {
-		return s.registry.DeleteSignInProvider(r.Context(), actor, org, posted(r, "provider"))
+		return s.registry.People.DeleteSignInProvider(r.Context(), actor, org, posted(r, "provider"))
 	}
-	p := registry.SignInProvider{Org: org, Name: posted(r, "name"), Issuer: posted(r, "issuer"), ClientID: posted(r, "client"),
+	p := people.SignInProvider{Org: org, Name: posted(r, "name"), Issuer: posted(r, "issuer"), ClientID: posted(r, "client"),
 		GroupsClaim: posted(r, "claim"), Scopes: strings.Fields(posted(r, "scopes")), SecondFactor: strings.Fields(posted(r, "factors"))}
 	for line := range strings.Lines(posted(r, "roles")) {
 		if line = strings.TrimSpace(line); line == "" {
@@ -57,16 +58,16 @@ func (s *server) changeProvider(r *http.Request, actor registry.Actor, org auth.
 		if i < 0 {
 			return errs.E(errs.Invalid, "roles: write %.60q as GROUP=ROLE", line)
 		}
-		p.Roles = append(p.Roles, registry.GroupRole{Group: strings.TrimSpace(line[:i]), Role: strings.TrimSpace(line[i+1:])})
+		p.Roles = append(p.Roles, people.GroupRole{Group: strings.TrimSpace(line[:i]), Role: strings.TrimSpace(line[i+1:])})
 	}
-	all, err := s.registry.SignInProviders(r.Context(), actor, org)
+	all, err := s.registry.People.SignInProviders(r.Context(), actor, org)
 	if err != nil {
 		return err
 	}
 	// Replacing a provider by accident would sign its people out.
-	if slices.ContainsFunc(all, func(x registry.SignInProvider) bool { return x.Name == p.Name }) {
+	if slices.ContainsFunc(all, func(x people.SignInProvider) bool { return x.Name == p.Name }) {
 		return errs.E(errs.Conflict, "provider %q exists; choose another name", p.Name)
 	}
-	_, err = s.registry.PutSignInProvider(r.Context(), actor, p, secret.New(posted(r, "secret")))
+	_, err = s.registry.People.PutSignInProvider(r.Context(), actor, p, secret.New(posted(r, "secret")))
 	return err
 }

@@ -8,8 +8,9 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -41,9 +42,9 @@ func roleWords(name string) string {
 
 // rightsFor returns the form for what somebody has, of whom role, limited and groups are.
 // It offers what the person may give; whatever is given is checked again.
-func (s *server) rightsFor(ctx context.Context, actor registry.Actor, f frame, role string, limited bool, groups []string) (x rights, err error) {
+func (s *server) rightsFor(ctx context.Context, actor iam.Actor, f frame, role string, limited bool, groups []string) (x rights, err error) {
 	x.Role = input{Name: "role", Label: "Role", Value: role}
-	all, err := s.registry.Roles(ctx, actor, f.Org.ID)
+	all, err := s.registry.Members.Roles(ctx, actor, f.Org.ID)
 	if err != nil && errs.CodeOf(err) != errs.Denied {
 		return x, err
 	}
@@ -58,15 +59,15 @@ func (s *server) rightsFor(ctx context.Context, actor registry.Actor, f frame, r
 		x.Role.Choices = append(x.Role.Choices, choice{r.Name, words})
 	}
 	x.Limited = limited
-	var known []registry.Group
+	var known []records.Group
 	if f.May("group:read") {
-		if known, _, err = s.registry.Groups(ctx, actor, f.Org.ID, registry.Page{Limit: 1000}); err != nil {
+		if known, _, err = s.registry.Devices.Groups(ctx, actor, f.Org.ID, iam.Page{Limit: 1000}); err != nil {
 			return x, err
 		}
 	}
 	for _, id := range groups { // what somebody has stays, whether or not it can be seen
-		if !slices.ContainsFunc(known, func(g registry.Group) bool { return g.ID == id }) {
-			known = append(known, registry.Group{ID: id})
+		if !slices.ContainsFunc(known, func(g records.Group) bool { return g.ID == id }) {
+			known = append(known, records.Group{ID: id})
 		}
 	}
 	for _, g := range known {
@@ -76,7 +77,7 @@ func (s *server) rightsFor(ctx context.Context, actor registry.Actor, f frame, r
 }
 
 // roleAbout is what a role is for, without its name.
-func roleAbout(r registry.Role) string {
+func roleAbout(r records.Role) string {
 	about := r.Description
 	if _, rest, ok := strings.Cut(about, ": "); ok && r.Builtin {
 		about = rest
@@ -101,13 +102,13 @@ func given(r *http.Request) (role string, limited bool, groups []string) {
 }
 
 // unlimitedTeams returns those of the named teams whose role covers all devices.
-func (s *server) unlimitedTeams(ctx context.Context, actor registry.Actor, org auth.OrgID, names []string) ([]registry.Team, error) {
+func (s *server) unlimitedTeams(ctx context.Context, actor iam.Actor, org auth.OrgID, names []string) ([]records.Team, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
-	teams, err := s.registry.Teams(ctx, actor, org)
+	teams, err := s.registry.Members.Teams(ctx, actor, org)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(teams, func(t registry.Team) bool { return t.Limited || !slices.Contains(names, t.ID) }), nil
+	return slices.DeleteFunc(teams, func(t records.Team) bool { return t.Limited || !slices.Contains(names, t.ID) }), nil
 }

@@ -7,8 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A grantsFixture is a signed-in console whose organisation has the group "hall".
@@ -17,7 +20,7 @@ type grantsFixture struct{ *fixture }
 func startGrants(t *testing.T) grantsFixture {
 	f := start(t)
 	f.signIn(t)
-	_, err := f.registry.CreateGroup(t.Context(), f.admin, registry.Group{Org: f.first.Org.ID, ID: "hall"})
+	_, err := f.registry.Devices.CreateGroup(t.Context(), f.admin, records.Group{Org: f.first.Org.ID, ID: "hall"})
 	must(t, err)
 	return grantsFixture{f}
 }
@@ -40,35 +43,35 @@ func TestTickedGroupsLimitEveryForm(t *testing.T) {
 		"invitation": func(name, devices string) (bool, []string) {
 			email := name + "@example.com"
 			f.submit(t, "/members/invite", "role=member&days=7&email="+email+"&"+devices).is(t, http.StatusOK)
-			all, err := f.registry.Invitations(ctx, f.admin, org)
+			all, err := f.registry.People.Invitations(ctx, f.admin, org)
 			must(t, err)
-			i := all[slices.IndexFunc(all, func(i registry.Invitation) bool { return i.Email == email })]
+			i := all[slices.IndexFunc(all, func(i people.Invitation) bool { return i.Email == email })]
 			return i.Limited, i.Groups
 		},
 		"member": func(_, devices string) (bool, []string) {
 			f.submit(t, "/members/"+person, "do=save&role=member&"+devices).is(t, http.StatusSeeOther)
-			m, err := f.registry.Member(ctx, f.admin, org, person)
+			m, err := f.registry.Members.Member(ctx, f.admin, org, person)
 			must(t, err)
 			return m.Limited, m.Groups
 		},
 		"team": func(name, devices string) (bool, []string) {
 			f.submit(t, "/teams/new", "do=save&role=member&name="+name+"&"+devices).is(t, http.StatusSeeOther)
-			team, err := f.registry.Team(ctx, f.admin, org, name)
+			team, err := f.registry.Members.Team(ctx, f.admin, org, name)
 			must(t, err)
 			return team.Limited, team.Groups
 		},
 		"new key": func(name, devices string) (bool, []string) {
 			f.submit(t, "/keys/new", "role=PD_STANDARD_APP&days=0&name="+name+"&"+devices).is(t, http.StatusOK)
-			all, _, err := f.registry.Applications(ctx, f.admin, org, registry.Page{})
+			all, _, err := f.registry.Applications.Applications(ctx, f.admin, org, iam.Page{})
 			must(t, err)
-			listed := all[slices.IndexFunc(all, func(a registry.Application) bool { return a.Name == name })]
-			a, err := f.registry.Application(ctx, f.admin, org, listed.Key)
+			listed := all[slices.IndexFunc(all, func(a records.Application) bool { return a.Name == name })]
+			a, err := f.registry.Applications.Application(ctx, f.admin, org, listed.Key)
 			must(t, err)
 			return a.Limited, a.Groups
 		},
 		"key": func(_, devices string) (bool, []string) {
 			f.submit(t, "/keys/one/rights", "role=PD_STANDARD_APP&key="+key+"&"+devices).is(t, http.StatusSeeOther)
-			a, err := f.registry.Application(ctx, f.admin, org, key)
+			a, err := f.registry.Applications.Application(ctx, f.admin, org, key)
 			must(t, err)
 			return a.Limited, a.Groups
 		},
@@ -112,7 +115,7 @@ func TestLimitIsShownWithoutAnyGroup(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	person := f.joined(t, "Ann", "member")
-	_, err := f.registry.SetMember(t.Context(), f.admin, f.first.Org.ID, person, registry.MemberChange{Limited: new(true)})
+	_, err := f.registry.Members.SetMember(t.Context(), f.admin, f.first.Org.ID, person, members.MemberChange{Limited: new(true)})
 	must(t, err)
 	a := f.do(t, "GET", "/members/"+person+"?org="+string(f.first.Org.ID))
 	a.says(t, `name="limited" value="yes">`).says(t, `name="all" value="yes">`)
@@ -148,20 +151,20 @@ func TestClearingTheLastRightGrantsNothing(t *testing.T) {
 	ctx := t.Context()
 	f.submit(t, "/roles/new", "name=shift&permission=device:read").is(t, http.StatusSeeOther)
 	f.submit(t, "/roles/named/shift", "do=save").is(t, http.StatusUnprocessableEntity)
-	roles, err := f.registry.Roles(ctx, f.admin, f.first.Org.ID)
+	roles, err := f.registry.Members.Roles(ctx, f.admin, f.first.Org.ID)
 	must(t, err)
-	shift := roles[slices.IndexFunc(roles, func(r registry.Role) bool { return r.Name == "shift" })]
+	shift := roles[slices.IndexFunc(roles, func(r records.Role) bool { return r.Name == "shift" })]
 	if !rbac.Of(rbac.DeviceRead).Covers(shift.Set) {
 		t.Errorf("a role without ticks has %s", shift.Set)
 	}
 
-	plain, err := f.registry.CreateOrg(ctx, f.admin, registry.Org{Name: "Plain", Profile: "plain"})
+	plain, err := f.registry.Orgs.CreateOrg(ctx, f.admin, records.Org{Name: "Plain", Profile: "plain"})
 	must(t, err)
 	form := url.Values{"org": {string(plain.ID)}, "name": {"ann"}, "rules": {"allow publish hall/#"}}
 	f.post(t, "/users/new", form).is(t, http.StatusOK)
 	form.Set("rules", "")
 	f.post(t, "/users/one/rules", form).is(t, http.StatusSeeOther)
-	user, err := f.registry.User(ctx, f.admin, plain.ID, "ann")
+	user, err := f.registry.Users.User(ctx, f.admin, plain.ID, "ann")
 	must(t, err)
 	if len(user.Rules) > 0 {
 		t.Errorf("a user without rules has %v", user.Rules)

@@ -6,8 +6,10 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // subjects puts every permission under what it is about, for people who look for one.
@@ -58,7 +60,7 @@ type rolesPage struct {
 }
 
 type roleRow struct {
-	registry.Role
+	records.Role
 	Holders string // as "3 members, 1 team"
 }
 
@@ -66,17 +68,17 @@ type roleRow struct {
 func (x roleRow) Words() string { return roleWords(x.Name) }
 func (x roleRow) About() string { return sentence(roleAbout(x.Role)) }
 
-func (s *server) roles(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) roles(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	ctx := r.Context()
 	p := rolesPage{said: newSaid(r)}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	all, err := s.registry.Roles(ctx, actor, p.Org.ID)
+	all, err := s.registry.Members.Roles(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
-	counts, err := s.registry.RoleCounts(ctx, actor, p.Org.ID)
+	counts, err := s.registry.Members.RoleCounts(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -96,7 +98,7 @@ func (s *server) roles(w http.ResponseWriter, r *http.Request, actor registry.Ac
 }
 
 // holdersOf says how many have a role.
-func holdersOf(counts []registry.RoleCount, role string) string {
+func holdersOf(counts []members.RoleCount, role string) string {
 	var all []string
 	for _, c := range counts {
 		if c.Role == role {
@@ -117,10 +119,10 @@ func plural(n int, thing string) string {
 type rolePage struct {
 	frame
 	said
-	Role      registry.Role
+	Role      records.Role
 	New       bool
 	Abilities []ability
-	Holders   []registry.RoleHolder
+	Holders   []members.RoleHolder
 	Name      input
 	About     input
 }
@@ -133,17 +135,17 @@ func (p rolePage) Mine() bool { return !p.Role.Builtin && p.May("role:write") }
 
 // newRole shows the form for a role of the organisation's own, with what another allows
 // to begin with.
-func (s *server) newRole(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) newRole(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showRole(w, r, actor, rolePage{New: true}, r.URL.Query().Get("like"), nil)
 }
 
-func (s *server) role(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) role(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showRole(w, r, actor, rolePage{said: newSaid(r)}, r.PathValue("role"), nil)
 }
 
 // showRole completes p, about the role of that name, and shows it; with typed, that which
 // somebody wants instead.
-func (s *server) showRole(w http.ResponseWriter, r *http.Request, actor registry.Actor, p rolePage, name string, typed *registry.Role) (err error) {
+func (s *server) showRole(w http.ResponseWriter, r *http.Request, actor iam.Actor, p rolePage, name string, typed *records.Role) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -151,11 +153,11 @@ func (s *server) showRole(w http.ResponseWriter, r *http.Request, actor registry
 	if p.New && !p.May("role:write") {
 		return errs.E(errs.Denied, "Your role does not allow you to create roles.")
 	}
-	all, err := s.registry.Roles(ctx, actor, p.Org.ID)
+	all, err := s.registry.Members.Roles(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
-	n := slices.IndexFunc(all, func(x registry.Role) bool { return x.Name == name })
+	n := slices.IndexFunc(all, func(x records.Role) bool { return x.Name == name })
 	switch {
 	case n >= 0:
 		p.Role = all[n]
@@ -164,7 +166,7 @@ func (s *server) showRole(w http.ResponseWriter, r *http.Request, actor registry
 	}
 	if p.New {
 		p.Role.Builtin, p.Role.Name, p.Role.Description = false, "", ""
-	} else if p.Holders, err = s.registry.RoleHolders(ctx, actor, p.Org.ID, name); err != nil {
+	} else if p.Holders, err = s.registry.Members.RoleHolders(ctx, actor, p.Org.ID, name); err != nil {
 		return err
 	}
 	if typed != nil {
@@ -182,23 +184,23 @@ func (s *server) showRole(w http.ResponseWriter, r *http.Request, actor registry
 }
 
 // putRole makes a role, or changes one.
-func (s *server) putRole(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) putRole(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
-	x := registry.Role{Org: org.ID, Name: r.PathValue("role"), Description: r.PostFormValue("description")}
+	x := records.Role{Org: org.ID, Name: r.PathValue("role"), Description: r.PostFormValue("description")}
 	p := rolePage{New: x.Name == ""}
 	done := "saved"
 	if r.PostFormValue("do") == "delete" {
-		done, err = "deleted", s.registry.DeleteRole(r.Context(), actor, org.ID, x.Name)
+		done, err = "deleted", s.registry.Members.DeleteRole(r.Context(), actor, org.ID, x.Name)
 	} else if x.Set, err = rbac.Parse(r.PostForm["permission"]); err == nil {
 		if p.New {
 			x.Name = r.PostFormValue("name")
 			err = s.noRole(r, actor, x)
 		}
 		if err == nil {
-			_, err = s.registry.PutRole(r.Context(), actor, x)
+			_, err = s.registry.Members.PutRole(r.Context(), actor, x)
 		}
 	}
 	if err == nil {
@@ -215,9 +217,9 @@ func (s *server) putRole(w http.ResponseWriter, r *http.Request, actor registry.
 }
 
 // noRole refuses a new role that is called as one that there is: it would change that.
-func (s *server) noRole(r *http.Request, actor registry.Actor, x registry.Role) error {
-	all, err := s.registry.Roles(r.Context(), actor, x.Org)
-	if err == nil && slices.ContainsFunc(all, func(o registry.Role) bool { return o.Name == x.Name }) {
+func (s *server) noRole(r *http.Request, actor iam.Actor, x records.Role) error {
+	all, err := s.registry.Members.Roles(r.Context(), actor, x.Org)
+	if err == nil && slices.ContainsFunc(all, func(o records.Role) bool { return o.Name == x.Name }) {
 		err = errs.E(errs.Conflict, "there is a role %q already; choose another name, or change that one", x.Name)
 	}
 	return err

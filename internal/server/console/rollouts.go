@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 )
@@ -53,7 +53,7 @@ type rolloutsPage struct {
 	Form     []input // nil without an artifact
 }
 
-func (s *server) showRollouts(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) showRollouts(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := rolloutsPage{said: what}
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
@@ -90,7 +90,7 @@ func (s *server) showRollouts(w http.ResponseWriter, r *http.Request, actor regi
 }
 
 // changeRollouts starts a rollout, or gives one an order.
-func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.ofOrg(r, actor)
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ type rolloutPage struct {
 	Address string
 }
 
-func (s *server) showRollout(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) showRollout(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := rolloutPage{said: what}
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (s *server) showRollout(w http.ResponseWriter, r *http.Request, actor regis
 		return err
 	}
 	var next string
-	if p.Targets, next, err = s.rollouts.Targets(r.Context(), actor, p.Org.ID, id, only, registry.Page{Limit: 100, After: after}); err != nil {
+	if p.Targets, next, err = s.rollouts.Targets(r.Context(), actor, p.Org.ID, id, only, iam.Page{Limit: 100, After: after}); err != nil {
 		return err
 	}
 	at := func(state, after string) string {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // cookie is bound to this host and to TLS by its prefix, and is sent along by
@@ -13,14 +13,14 @@ import (
 const cookie = "__Host-keepmq"
 
 // session tells who is signed in, asking the registry anew for every request.
-func (s *server) session(r *http.Request) (registry.Actor, error) {
+func (s *server) session(r *http.Request) (iam.Actor, error) {
 	token, err := token(r)
 	if err != nil {
-		return registry.Actor{}, err
+		return iam.Actor{}, err
 	}
-	actor, err := s.registry.Session(r.Context(), token, address(r))
+	actor, err := s.registry.People.Session(r.Context(), token, address(r))
 	if err != nil {
-		return registry.Actor{}, err
+		return iam.Actor{}, err
 	}
 	actor.RequestID = request()
 	return actor, nil

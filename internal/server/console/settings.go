@@ -8,7 +8,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/networks"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -25,7 +27,7 @@ type settingsPage struct {
 
 // ofOrg is the frame of a page that is about one organisation. Of a form that is too large
 // nothing is known: not even which organisation it is about.
-func (s *server) ofOrg(r *http.Request, actor registry.Actor) (frame, error) {
+func (s *server) ofOrg(r *http.Request, actor iam.Actor) (frame, error) {
 	if err := r.ParseForm(); err != nil {
 		return frame{}, errs.E(errs.Invalid, "the form is larger than %d bytes, or malformed; use the command line or the API for large input", maxBody)
 	}
@@ -36,14 +38,14 @@ func (s *server) ofOrg(r *http.Request, actor registry.Actor) (frame, error) {
 	return f, err
 }
 
-func (s *server) settings(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) settings(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showSettings(w, r, actor, newSaid(r), "")
 }
 
 // showSettings shows the settings; typed is the name that somebody wants instead.
-func (s *server) showSettings(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said, typed string) (err error) {
+func (s *server) showSettings(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said, typed string) (err error) {
 	ctx := r.Context()
-	p := settingsPage{said: what, Mail: s.registry.SendsMail()}
+	p := settingsPage{said: what, Mail: s.registry.People.SendsMail()}
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
 	}
@@ -52,7 +54,7 @@ func (s *server) showSettings(w http.ResponseWriter, r *http.Request, actor regi
 		p.Name.Value = typed
 	}
 	if p.Admin = actor.Admin; p.Admin && p.Mail {
-		letters, err := s.registry.Letters(ctx, actor, "", "", 20)
+		letters, err := s.registry.People.Letters(ctx, actor, "", "", 20)
 		if err != nil {
 			return err
 		}
@@ -68,7 +70,7 @@ func (s *server) showSettings(w http.ResponseWriter, r *http.Request, actor regi
 }
 
 // changeSettings gives an organisation another name, or sends an administrator a test.
-func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.ofOrg(r, actor)
 	if err != nil {
 		return err
@@ -77,11 +79,11 @@ func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor re
 	switch {
 	case r.PostFormValue("do") == "mail":
 		done = "sent"
-		_, err = s.registry.TryMail(r.Context(), actor)
+		_, err = s.registry.People.TryMail(r.Context(), actor)
 	case name == "":
 		err = errs.E(errs.Invalid, "the name must have 1 to 100 characters")
 	default:
-		_, err = s.registry.UpdateOrg(r.Context(), actor, registry.Org{ID: f.Org.ID, Name: name})
+		_, err = s.registry.Orgs.UpdateOrg(r.Context(), actor, records.Org{ID: f.Org.ID, Name: name})
 	}
 	if err == nil {
 		leadTo(w, r, "/settings", f.Org.ID, done)
@@ -98,25 +100,25 @@ func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor re
 type networksPage struct {
 	frame
 	said
-	Network   registry.Network // as it is or, with Cut, as somebody wants it
+	Network   networks.Network // as it is or, with Cut, as somebody wants it
 	Cut       *presence.Cut    // whom the change would disconnect
 	Mode      input
 	Ranges    input
 	Countries input
 }
 
-var networkModes = []choice{{registry.NetworkOff, "from everywhere"}, {registry.NetworkAllow, "only from the listed networks"}, {registry.NetworkDeny, "from everywhere except the listed networks"}}
+var networkModes = []choice{{networks.NetworkOff, "from everywhere"}, {networks.NetworkAllow, "only from the listed networks"}, {networks.NetworkDeny, "from everywhere except the listed networks"}}
 
-func (s *server) networks(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) networks(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showNetworks(w, r, actor, networksPage{said: newSaid(r)})
 }
 
 // showNetworks completes p and shows it. A Network in it is what somebody typed.
-func (s *server) showNetworks(w http.ResponseWriter, r *http.Request, actor registry.Actor, p networksPage) (err error) {
+func (s *server) showNetworks(w http.ResponseWriter, r *http.Request, actor iam.Actor, p networksPage) (err error) {
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
 	}
-	now, err := s.registry.Network(r.Context(), actor, p.Org.ID)
+	now, err := s.registry.Networks.Network(r.Context(), actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -131,15 +133,15 @@ func (s *server) showNetworks(w http.ResponseWriter, r *http.Request, actor regi
 }
 
 // changeNetworks shows what network rules would do, and sets them when it is asked to.
-func (s *server) changeNetworks(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeNetworks(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.ofOrg(r, actor)
 	if err != nil {
 		return err
 	}
-	p := networksPage{Network: registry.Network{Mode: r.PostFormValue("mode"), Ranges: strings.Fields(r.PostFormValue("ranges")), Countries: strings.Fields(r.PostFormValue("countries"))}}
+	p := networksPage{Network: networks.Network{Mode: r.PostFormValue("mode"), Ranges: strings.Fields(r.PostFormValue("ranges")), Countries: strings.Fields(r.PostFormValue("countries"))}}
 	err = s.checkListsApply(r.Context(), actor, f.Org.ID, p.Network)
 	if err == nil && r.PostFormValue("do") == "set" {
-		if _, err = s.registry.SetNetwork(r.Context(), actor, f.Org.ID, p.Network); err == nil {
+		if _, err = s.registry.Networks.SetNetwork(r.Context(), actor, f.Org.ID, p.Network); err == nil {
 			leadTo(w, r, "/settings/networks", f.Org.ID, "saved")
 			return nil
 		}
@@ -159,12 +161,12 @@ func (s *server) changeNetworks(w http.ResponseWriter, r *http.Request, actor re
 
 // checkListsApply refuses new ranges or countries while clients may connect from
 // everywhere, where they would have no effect. Turning rules off may keep their lists.
-func (s *server) checkListsApply(ctx context.Context, actor registry.Actor, org auth.OrgID, typed registry.Network) error {
+func (s *server) checkListsApply(ctx context.Context, actor iam.Actor, org auth.OrgID, typed networks.Network) error {
 	entries := slices.Concat(typed.Ranges, typed.Countries)
-	if typed.Mode != registry.NetworkOff || len(entries) == 0 {
+	if typed.Mode != networks.NetworkOff || len(entries) == 0 {
 		return nil
 	}
-	stored, err := s.registry.Network(ctx, actor, org)
+	stored, err := s.registry.Networks.Network(ctx, actor, org)
 	if err != nil {
 		return err
 	}
@@ -188,23 +190,23 @@ type policiesPage struct {
 }
 
 type policyRow struct {
-	registry.Compliance
+	networks.Compliance
 	Choice input
 }
 
-var policyChoices = []choice{{registry.PolicyEither, "a token or a certificate"}, {registry.PolicyToken, "a token"}, {registry.PolicyCertificate, "a certificate"}, {registry.PolicyBoth, "a token and a certificate"}}
+var policyChoices = []choice{{networks.PolicyEither, "a token or a certificate"}, {networks.PolicyToken, "a token"}, {networks.PolicyCertificate, "a certificate"}, {networks.PolicyBoth, "a token and a certificate"}}
 
-func (s *server) policies(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	return s.showPolicies(w, r, actor, policiesPage{said: newSaid(r)}, registry.Policies{})
+func (s *server) policies(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	return s.showPolicies(w, r, actor, policiesPage{said: newSaid(r)}, networks.Policies{})
 }
 
 // showPolicies completes p and shows it, with the policies as they would be after change.
-func (s *server) showPolicies(w http.ResponseWriter, r *http.Request, actor registry.Actor, p policiesPage, change registry.Policies) (err error) {
+func (s *server) showPolicies(w http.ResponseWriter, r *http.Request, actor iam.Actor, p policiesPage, change networks.Policies) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
 	}
-	now, err := s.registry.Policies(ctx, actor, p.Org.ID)
+	now, err := s.registry.Networks.Policies(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -212,7 +214,7 @@ func (s *server) showPolicies(w http.ResponseWriter, r *http.Request, actor regi
 		now.Default = change.Default
 	}
 	p.Default = input{Name: "default", Label: "Devices present", Value: now.Default, Choices: policyChoices}
-	all, err := s.registry.Compliance(ctx, actor, p.Org.ID, change)
+	all, err := s.registry.Networks.Compliance(ctx, actor, p.Org.ID, change)
 	if err != nil {
 		return err
 	}
@@ -229,12 +231,12 @@ func (s *server) showPolicies(w http.ResponseWriter, r *http.Request, actor regi
 }
 
 // changePolicies shows what policies would do, and sets them when it is asked to.
-func (s *server) changePolicies(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changePolicies(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.ofOrg(r, actor)
 	if err != nil {
 		return err
 	}
-	change := registry.Policies{Default: r.PostFormValue("default"), Types: map[string]string{}}
+	change := networks.Policies{Default: r.PostFormValue("default"), Types: map[string]string{}}
 	for name := range r.PostForm {
 		if typ, ok := strings.CutPrefix(name, "type."); ok {
 			change.Types[typ] = r.PostForm.Get(name)
@@ -242,16 +244,16 @@ func (s *server) changePolicies(w http.ResponseWriter, r *http.Request, actor re
 	}
 	p := policiesPage{Looked: true}
 	if r.PostFormValue("do") == "set" {
-		_, err = s.registry.SetPolicies(r.Context(), actor, f.Org.ID, change)
+		_, err = s.registry.Networks.SetPolicies(r.Context(), actor, f.Org.ID, change)
 	} else {
-		_, err = s.registry.Compliance(r.Context(), actor, f.Org.ID, change)
+		_, err = s.registry.Networks.Compliance(r.Context(), actor, f.Org.ID, change)
 	}
 	if err != nil {
 		if err := p.refused(err); err != nil {
 			return err
 		}
 		p.Looked = false
-		return s.showPolicies(w, r, actor, p, registry.Policies{})
+		return s.showPolicies(w, r, actor, p, networks.Policies{})
 	}
 	if r.PostFormValue("do") == "set" {
 		leadTo(w, r, "/settings/policies", f.Org.ID, "saved")

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/networks"
 )
 
 func TestSettings(t *testing.T) {
@@ -37,7 +37,7 @@ func TestNetworksAreLookedAtFirst(t *testing.T) {
 	ctx, org := context.Background(), f.first.Org.ID
 	path := "/settings/networks?org=" + string(org)
 	checkPage(t, path, f.do(t, "GET", path).is(t, 200).says(t, "from everywhere").body)
-	d, err := f.registry.Device(ctx, f.admin, org, "sensor", "sensor-1")
+	d, err := f.registry.Devices.Device(ctx, f.admin, org, "sensor", "sensor-1")
 	must(t, err)
 	f.presence.Note(presence.Event{Who: d.Principal(), Client: presence.ClientOf(d), Connected: true, Address: "192.0.2.7"})
 	must(t, f.presence.Write(ctx))
@@ -47,13 +47,13 @@ func TestNetworksAreLookedAtFirst(t *testing.T) {
 	post("", "allow", "192.0.2.0/24").is(t, 200).says(t, "would disconnect nobody")
 	a := post("", "allow", "198.51.100.0/24\n2001:db8::/32").is(t, 200).says(t, "would disconnect 1 of 1").says(t, `value="198.51.100.0/24 2001:db8::/32 "`)
 	checkPage(t, path, a.body)
-	if n, err := f.registry.Network(ctx, f.admin, org); err != nil || n.Mode != registry.NetworkOff {
+	if n, err := f.registry.Networks.Network(ctx, f.admin, org); err != nil || n.Mode != networks.NetworkOff {
 		t.Errorf("looking changed the rules: %+v, %v", n, err)
 	}
 	post("", "allow", "<b>").is(t, 422).says(t, "must be an IP address").says(t, "&lt;b&gt;")
 	post("set", "maybe", "").is(t, 422)
 	post("set", "allow", "198.51.100.0/24 2001:db8::/32 ").is(t, http.StatusSeeOther)
-	if n, err := f.registry.Network(ctx, f.admin, org); err != nil || n.Mode != registry.NetworkAllow || len(n.Ranges) != 2 {
+	if n, err := f.registry.Networks.Network(ctx, f.admin, org); err != nil || n.Mode != networks.NetworkAllow || len(n.Ranges) != 2 {
 		t.Errorf("rules %+v, %v", n, err)
 	}
 }
@@ -70,13 +70,13 @@ func TestPoliciesAreLookedAtFirst(t *testing.T) {
 	a := post("look", "certificate", "").is(t, 200).says(t, "1 device would be refused").says(t, `<input type="hidden" name="default" value="certificate">`)
 	checkPage(t, path, a.body)
 	post("look", "certificate", "token").is(t, 200).says(t, "Every device meets this policy")
-	if p, err := f.registry.Policies(ctx, f.admin, org); err != nil || p.Default != registry.PolicyEither || len(p.Types) != 0 {
+	if p, err := f.registry.Networks.Policies(ctx, f.admin, org); err != nil || p.Default != networks.PolicyEither || len(p.Types) != 0 {
 		t.Errorf("looking changed the policies: %+v, %v", p, err)
 	}
 	post("look", "none", "").is(t, 422).says(t, "always requires TLS")
 	post("set", "both", "huge").is(t, 422)
 	post("set", "certificate", "token").is(t, http.StatusSeeOther)
-	if p, err := f.registry.Policies(ctx, f.admin, org); err != nil || p.Default != registry.PolicyCertificate || p.Types["sensor"] != registry.PolicyToken {
+	if p, err := f.registry.Networks.Policies(ctx, f.admin, org); err != nil || p.Default != networks.PolicyCertificate || p.Types["sensor"] != networks.PolicyToken {
 		t.Errorf("policies %+v, %v", p, err)
 	}
 }

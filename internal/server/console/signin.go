@@ -6,7 +6,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
 // signInHelp tells how to get a link.
@@ -34,7 +35,7 @@ func (s *server) signInAsk(w http.ResponseWriter, r *http.Request) error {
 
 // signIn uses the link up.
 func (s *server) signIn(w http.ResponseWriter, r *http.Request) error {
-	token, actor, err := s.registry.SignIn(r.Context(), secret.New(r.PathValue("code")), address(r), r.UserAgent())
+	token, actor, err := s.registry.People.SignIn(r.Context(), secret.New(r.PathValue("code")), address(r), r.UserAgent())
 	if err != nil {
 		status, message := http.StatusUnauthorized, errs.Message(err)
 		switch errs.CodeOf(err) {
@@ -62,16 +63,16 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) error {
 // logIn signs in with a password and, if there is one, a second factor. The
 // password is typed again with the code: it is kept nowhere meanwhile.
 func (s *server) logIn(w http.ResponseWriter, r *http.Request) error {
-	l := registry.Login{Email: r.PostFormValue("email"), Password: secret.New(r.PostFormValue("password")),
-		Code: secret.New(r.PostFormValue("code")), Purpose: registry.ForConsole}
-	token, _, err := s.registry.LogIn(r.Context(), l, address(r), r.UserAgent())
+	l := people.Login{Email: r.PostFormValue("email"), Password: secret.New(r.PostFormValue("password")),
+		Code: secret.New(r.PostFormValue("code")), Purpose: people.ForConsole}
+	token, _, err := s.registry.People.LogIn(r.Context(), l, address(r), r.UserAgent())
 	mailed := r.PostFormValue("mailed") != "" // for which code the page asked
 	switch code := errs.CodeOf(err); {
 	case err == nil:
-	case errors.Is(err, registry.ErrSecondFactor):
+	case errors.Is(err, people.ErrSecondFactor):
 		s.render(w, r, http.StatusUnauthorized, "signin.html", signInPage{Email: l.Email, Code: true, Wrong: "This account has a second factor. Type the password again, and its code"})
 		return nil
-	case errors.Is(err, registry.ErrMailedCode):
+	case errors.Is(err, people.ErrMailedCode):
 		s.render(w, r, http.StatusUnauthorized, "signin.html", signInPage{Email: l.Email, Mailed: true})
 		return nil
 	case code == errs.Unauthenticated, code == errs.Invalid, code == errs.Exhausted, code == errs.Denied:
@@ -90,12 +91,12 @@ func (s *server) logIn(w http.ResponseWriter, r *http.Request) error {
 }
 
 // signOut ends the session at the server too, not only in this browser.
-func (s *server) signOut(w http.ResponseWriter, r *http.Request, _ registry.Actor) error {
+func (s *server) signOut(w http.ResponseWriter, r *http.Request, _ iam.Actor) error {
 	token, err := token(r)
 	if err != nil {
 		return err
 	}
-	if err := s.registry.SignOut(r.Context(), token); err != nil {
+	if err := s.registry.People.SignOut(r.Context(), token); err != nil {
 		return err
 	}
 	dropCookie(w)

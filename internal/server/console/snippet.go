@@ -12,7 +12,7 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -44,7 +44,7 @@ type client struct {
 // hidden stands where a secret belongs.
 const hidden = "ITS-TOKEN"
 
-func newClient(at Server, org registry.Org) client {
+func newClient(at Server, org records.Org) client {
 	return client{Host: at.Host, Port: at.MQTTPort, Console: at.URL, PEM: string(at.Authority), Org: string(org.ID),
 		Password: hidden, Payload: `{"celsius": 21.5}`}
 }
@@ -60,9 +60,9 @@ func (c client) device(typ, id string) client {
 }
 
 // user returns how an MQTT user connects that may choose its topics, or is of a home.
-func (c client) user(name string, org registry.Org) client {
+func (c client) user(name string, org records.Org) client {
 	c.ID, c.User, c.Topic = name, c.Org+"/"+name, "home/"+name+"/climate"
-	if org.Profile == registry.ProfileHome {
+	if org.Profile == records.ProfileHome {
 		c.Topic = "current/" + name + "/climate"
 		if org.Home.Prefix {
 			c.Topic = c.Org + "/" + c.Topic

@@ -4,11 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func TestSnippetsWithAnIPAddress(t *testing.T) {
-	h, err := newHowTo(newClient(Server{Host: "192.0.2.5", MQTTPort: 8883}, registry.Org{ID: "abc123"}).device("pump", "p1"))
+	h, err := newHowTo(newClient(Server{Host: "192.0.2.5", MQTTPort: 8883}, records.Org{ID: "abc123"}).device("pump", "p1"))
 	if err != nil {
 		t.Fatal(err)
 	}

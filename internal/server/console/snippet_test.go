@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // What a snippet is filled in with stays inside its quotes, whatever it is, and secrets are
@@ -14,7 +14,7 @@ import (
 func TestSnippetsQuote(t *testing.T) {
 	hostile := "a\"; 'b' \\ $(reboot) `reboot`\nx"
 	at := Server{Host: "mq.example.com", MQTTPort: 8883, URL: "https://mq.example.com:8443", Authority: []byte("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")}
-	org := registry.Org{ID: "abc123", Profile: registry.ProfileIoT2}
+	org := records.Org{ID: "abc123", Profile: records.ProfileIoT2}
 	for _, authority := range [][]byte{at.Authority, nil} {
 		at.Authority = authority
 		c := newClient(at, org).device("pump", "p-1")
@@ -52,7 +52,7 @@ func TestNodeREDReadsIt(t *testing.T) {
 	const authority = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
 	k := kits[slices.IndexFunc(kits, func(k kit) bool { return k.Name == "node-red" })]
 	for _, pem := range []string{authority, ""} {
-		text, err := k.snippet(newClient(Server{Host: "localhost", MQTTPort: 8883, Authority: []byte(pem)}, registry.Org{ID: "abc123"}).device("pump", "p-1"))
+		text, err := k.snippet(newClient(Server{Host: "localhost", MQTTPort: 8883, Authority: []byte(pem)}, records.Org{ID: "abc123"}).device("pump", "p-1"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,7 +8,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -19,8 +22,8 @@ type startPage struct {
 	frame
 	howTo
 	Step    string // "you", "factor", "device" or "ready"
-	Me      registry.Person
-	Pending *registry.PendingAddress // an address that waits for its code
+	Me      records.Person
+	Pending *people.PendingAddress // an address that waits for its code
 	New     *newFactor
 	Codes   []string // new recovery codes
 	Wrong   string   // why something was not done
@@ -35,15 +38,15 @@ type startPage struct {
 const startPath = "/start"
 
 // isNew reports whether a has neither password nor passkey, and no provider to sign them in.
-func (s *server) isNew(ctx context.Context, a registry.Actor) (bool, error) {
+func (s *server) isNew(ctx context.Context, a iam.Actor) (bool, error) {
 	if a.Provider != "" {
 		return false, nil
 	}
-	me, err := s.registry.Person(ctx, a, a.Principal.ID)
+	me, err := s.registry.People.Person(ctx, a, a.Principal.ID)
 	if err != nil || me.Password {
 		return false, err
 	}
-	factors, _, err := s.registry.Factors(ctx, a)
+	factors, _, err := s.registry.People.Factors(ctx, a)
 	for _, f := range factors {
 		if f.Confirmed && f.Kind == "passkey" {
 			return false, err
@@ -53,9 +56,9 @@ func (s *server) isNew(ctx context.Context, a registry.Actor) (bool, error) {
 }
 
 // start leads to the first step that is not done.
-func (s *server) start(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) start(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	next := startPath + "/device"
-	factors, _, err := s.registry.Factors(r.Context(), actor)
+	factors, _, err := s.registry.People.Factors(r.Context(), actor)
 	if err != nil {
 		return err
 	}
@@ -74,7 +77,7 @@ func (s *server) start(w http.ResponseWriter, r *http.Request, actor registry.Ac
 }
 
 // startStep shows a step.
-func (s *server) startStep(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) startStep(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	p := startPage{Step: r.PathValue("step")}
 	switch p.Step {
 	case "you", "factor", "device":
@@ -86,13 +89,13 @@ func (s *server) startStep(w http.ResponseWriter, r *http.Request, actor registr
 }
 
 // showStart completes p and shows it.
-func (s *server) showStart(w http.ResponseWriter, r *http.Request, actor registry.Actor, p startPage) (err error) {
+func (s *server) showStart(w http.ResponseWriter, r *http.Request, actor iam.Actor, p startPage) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	needs := "user:write"
-	if p.Org.Profile == registry.ProfileIoT2 {
+	if p.Org.Profile == records.ProfileIoT2 {
 		needs = "device:write"
 	}
 	pointless := p.Wrong == "" && !p.MayForAll(needs) // after a refusal, the page gives the reason
@@ -101,10 +104,10 @@ func (s *server) showStart(w http.ResponseWriter, r *http.Request, actor registr
 		return nil
 	}
 	typed := p.Me
-	if p.Me, err = s.registry.Person(ctx, actor, actor.Principal.ID); err != nil {
+	if p.Me, err = s.registry.People.Person(ctx, actor, actor.Principal.ID); err != nil {
 		return err
 	}
-	if p.Pending, err = s.registry.Pending(ctx, actor); err != nil {
+	if p.Pending, err = s.registry.People.Pending(ctx, actor); err != nil {
 		return err
 	}
 	status := http.StatusOK
@@ -118,9 +121,9 @@ func (s *server) showStart(w http.ResponseWriter, r *http.Request, actor registr
 }
 
 // startDo does what a step asks for, and leads to the next.
-func (s *server) startDo(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) startDo(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	p := startPage{Step: r.PathValue("step")}
-	do, ok := map[string]func(http.ResponseWriter, *http.Request, registry.Actor, *startPage) error{
+	do, ok := map[string]func(http.ResponseWriter, *http.Request, iam.Actor, *startPage) error{
 		"you": s.startYou, "factor": s.startFactor, "device": s.startDevice, "token": s.startToken,
 	}[p.Step]
 	if !ok {
@@ -138,24 +141,24 @@ func (s *server) startDo(w http.ResponseWriter, r *http.Request, actor registry.
 }
 
 // startYou says who the person is, and gives them something to sign in with again.
-func (s *server) startYou(w http.ResponseWriter, r *http.Request, actor registry.Actor, p *startPage) error {
+func (s *server) startYou(w http.ResponseWriter, r *http.Request, actor iam.Actor, p *startPage) error {
 	ctx := r.Context()
 	if code := r.PostFormValue("code"); code != "" {
-		if _, err := s.registry.ConfirmAddress(ctx, actor, secret.New(code)); err != nil {
+		if _, err := s.registry.People.ConfirmAddress(ctx, actor, secret.New(code)); err != nil {
 			return err
 		}
 		http.Redirect(w, r, startPath+"/factor", http.StatusSeeOther)
 		return nil
 	}
-	p.Me = registry.Person{Name: r.PostFormValue("name"), Email: r.PostFormValue("email")}
-	if _, err := s.registry.SetMe(ctx, actor, registry.PersonChange{Name: &p.Me.Name, Email: &p.Me.Email, Present: secret.New(r.PostFormValue("present"))}); err != nil {
+	p.Me = records.Person{Name: r.PostFormValue("name"), Email: r.PostFormValue("email")}
+	if _, err := s.registry.People.SetMe(ctx, actor, people.PersonChange{Name: &p.Me.Name, Email: &p.Me.Email, Present: secret.New(r.PostFormValue("present"))}); err != nil {
 		return err
 	}
-	if err := s.registry.SetPassword(ctx, actor, secret.New(r.PostFormValue("present")), secret.New(r.PostFormValue("password"))); err != nil {
+	if err := s.registry.People.SetPassword(ctx, actor, secret.New(r.PostFormValue("present")), secret.New(r.PostFormValue("password"))); err != nil {
 		return err
 	}
 	next := startPath + "/factor"
-	if waits, err := s.registry.Pending(ctx, actor); err != nil || waits != nil {
+	if waits, err := s.registry.People.Pending(ctx, actor); err != nil || waits != nil {
 		next = startPath + "/you" // which asks for the code
 	}
 	http.Redirect(w, r, next, http.StatusSeeOther)
@@ -163,7 +166,7 @@ func (s *server) startYou(w http.ResponseWriter, r *http.Request, actor registry
 }
 
 // startFactor adds an authenticator, and then confirms it.
-func (s *server) startFactor(w http.ResponseWriter, r *http.Request, actor registry.Actor, p *startPage) error {
+func (s *server) startFactor(w http.ResponseWriter, r *http.Request, actor iam.Actor, p *startPage) error {
 	var a accountPage
 	if id := r.PostFormValue("id"); id != "" {
 		p.New = &newFactor{ID: id} // for another try: its key is not shown again
@@ -181,7 +184,7 @@ func (s *server) startFactor(w http.ResponseWriter, r *http.Request, actor regis
 }
 
 // startDevice creates a device or an MQTT user.
-func (s *server) startDevice(w http.ResponseWriter, r *http.Request, actor registry.Actor, p *startPage) error {
+func (s *server) startDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, p *startPage) error {
 	ctx := r.Context()
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
@@ -189,24 +192,24 @@ func (s *server) startDevice(w http.ResponseWriter, r *http.Request, actor regis
 	}
 	p.Type, p.ID = r.PostFormValue("type"), r.PostFormValue("id")
 	var token secret.String
-	if org.Profile == registry.ProfileIoT2 {
-		_, err := s.registry.CreateDeviceType(ctx, actor, registry.DeviceType{Org: org.ID, ID: p.Type})
+	if org.Profile == records.ProfileIoT2 {
+		_, err := s.registry.Devices.CreateDeviceType(ctx, actor, records.DeviceType{Org: org.ID, ID: p.Type})
 		if err != nil && errs.CodeOf(err) != errs.Conflict && errs.CodeOf(err) != errs.Denied { // that it is there already is fine
 			return err
 		}
-		if _, token, err = s.registry.CreateDevice(ctx, actor, registry.Device{Org: org.ID, Type: p.Type, ID: p.ID}); err != nil {
+		if _, token, err = s.registry.Devices.CreateDevice(ctx, actor, records.Device{Org: org.ID, Type: p.Type, ID: p.ID}); err != nil {
 			return err
 		}
 	} else {
-		u := registry.User{Org: org.ID, Name: p.ID}
-		if org.Profile == registry.ProfileHome {
+		u := records.User{Org: org.ID, Name: p.ID}
+		if org.Profile == records.ProfileHome {
 			u.Role = "provider"
 		} else {
 			for _, action := range []string{"publish", "subscribe", "receive"} {
-				u.Rules = append(u.Rules, registry.Rule{Action: action, Filter: "home/%u/#"})
+				u.Rules = append(u.Rules, records.Rule{Action: action, Filter: "home/%u/#"})
 			}
 		}
-		if _, token, err = s.registry.CreateUser(ctx, actor, u); err != nil {
+		if _, token, err = s.registry.Users.CreateUser(ctx, actor, u); err != nil {
 			return err
 		}
 	}
@@ -214,7 +217,7 @@ func (s *server) startDevice(w http.ResponseWriter, r *http.Request, actor regis
 }
 
 // startToken gives the device another token, for whoever has lost the first.
-func (s *server) startToken(w http.ResponseWriter, r *http.Request, actor registry.Actor, p *startPage) error {
+func (s *server) startToken(w http.ResponseWriter, r *http.Request, actor iam.Actor, p *startPage) error {
 	p.Step = "device"
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
@@ -222,14 +225,14 @@ func (s *server) startToken(w http.ResponseWriter, r *http.Request, actor regist
 	}
 	p.Type, p.ID = r.PostFormValue("type"), r.PostFormValue("id")
 	who := auth.Principal{Org: org.ID, Kind: auth.User, ID: p.ID}
-	if org.Profile == registry.ProfileIoT2 {
-		d, err := s.registry.Device(r.Context(), actor, org.ID, p.Type, p.ID)
+	if org.Profile == records.ProfileIoT2 {
+		d, err := s.registry.Devices.Device(r.Context(), actor, org.ID, p.Type, p.ID)
 		if err != nil {
 			return err
 		}
 		who = d.Principal()
 	}
-	token, err := s.registry.RotateToken(r.Context(), actor, who, registry.Rotation{})
+	token, err := s.registry.Credentials.RotateToken(r.Context(), actor, who, credentials.Rotation{})
 	if err != nil {
 		return err
 	}
@@ -238,7 +241,7 @@ func (s *server) startToken(w http.ResponseWriter, r *http.Request, actor regist
 
 // showReady tells how the device connects, and waits for what it says. Its token is there
 // only in the answer to the request that made it.
-func (s *server) showReady(w http.ResponseWriter, r *http.Request, actor registry.Actor, p startPage, token secret.String) (err error) {
+func (s *server) showReady(w http.ResponseWriter, r *http.Request, actor iam.Actor, p startPage, token secret.String) (err error) {
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
@@ -250,8 +253,8 @@ func (s *server) showReady(w http.ResponseWriter, r *http.Request, actor registr
 	if p.Fresh = token.Reveal() != ""; p.Fresh {
 		c.Password = token.Reveal()
 	}
-	if p.Org.Profile == registry.ProfileIoT2 {
-		if _, err := s.registry.Device(r.Context(), actor, p.Org.ID, p.Type, p.ID); err != nil {
+	if p.Org.Profile == records.ProfileIoT2 {
+		if _, err := s.registry.Devices.Device(r.Context(), actor, p.Org.ID, p.Type, p.ID); err != nil {
 			return err
 		}
 		c = c.device(p.Type, p.ID)

@@ -23,6 +23,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/edge/hub"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/oidc"
 	"github.com/keepmq/keepmq/internal/iam/oidc/oidctest"
 	"github.com/keepmq/keepmq/internal/iam/registry"
@@ -71,7 +72,7 @@ type fixture struct {
 	fleet    *bulk.Service
 	db       store.DB
 	record   *audit.Log
-	admin    registry.Actor
+	admin    iam.Actor
 	provider *oidctest.Provider
 	token    string
 }
@@ -226,7 +227,7 @@ func (f *fixture) signIn(t testing.TB) {
 	for _, c := range f.client.Jar.Cookies(u) {
 		f.token = c.Value
 	}
-	f.admin = registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: f.first.Administrator.ID}, Admin: true}
+	f.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: f.first.Administrator.ID}, Admin: true}
 }
 
 // publish sends a message into the engine as a device does through the broker.

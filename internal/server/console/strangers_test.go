@@ -10,7 +10,8 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A route needs somebody who is signed in; routes.go says so.
@@ -39,14 +40,14 @@ func TestEveryPageRefusesStrangers(t *testing.T) {
 	ctx := context.Background()
 	org := f.first.Org.ID
 	const hidden = "hidden-boiler"
-	_, _, err := f.registry.CreateDevice(ctx, f.admin, registry.Device{Org: org, Type: f.first.Device.Type, ID: hidden})
+	_, _, err := f.registry.Devices.CreateDevice(ctx, f.admin, records.Device{Org: org, Type: f.first.Device.Type, ID: hidden})
 	must(t, err)
 	f.do(t, "GET", "/?org="+string(org)).is(t, http.StatusOK).says(t, hidden)
 
 	// Somebody of another organisation, in the same browser.
-	other, err := f.registry.CreateOrg(ctx, f.admin, registry.Org{Name: "Other", Profile: registry.ProfileIoT2})
+	other, err := f.registry.Orgs.CreateOrg(ctx, f.admin, records.Org{Name: "Other", Profile: records.ProfileIoT2})
 	must(t, err)
-	_, code, err := f.registry.Invite(ctx, f.admin, registry.Invitation{Org: other.ID, Email: "ann@example.com", Role: "owner"}, 0)
+	_, code, err := f.registry.People.Invite(ctx, f.admin, people.Invitation{Org: other.ID, Email: "ann@example.com", Role: "owner"}, 0)
 	must(t, err)
 	owner := f.token
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
@@ -67,7 +68,7 @@ func TestEveryPageRefusesStrangers(t *testing.T) {
 	must(t, err)
 	cookies := f.client.Jar.Cookies(u)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
-	if err := f.registry.SignOut(ctx, secret.New(owner)); err == nil {
+	if err := f.registry.People.SignOut(ctx, secret.New(owner)); err == nil {
 		t.Error("the first session was there still")
 	}
 	for who, cookie := range map[string]string{"nobody": "", "a session that has ended": cookies[0].Name + "=" + cookies[0].Value} {

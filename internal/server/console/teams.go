@@ -6,22 +6,23 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A teamsPage shows the teams of an organisation.
 type teamsPage struct {
 	frame
 	said
-	Teams []registry.Team
+	Teams []records.Team
 }
 
-func (s *server) teams(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) teams(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	p := teamsPage{said: newSaid(r)}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Teams, err = s.registry.Teams(r.Context(), actor, p.Org.ID); err != nil {
+	if p.Teams, err = s.registry.Members.Teams(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
 	s.render(w, r, http.StatusOK, "teams.html", p)
@@ -33,30 +34,30 @@ type teamPage struct {
 	frame
 	said
 	New     bool
-	Team    registry.Team
-	Members []registry.Member
+	Team    records.Team
+	Members []records.Member
 	Others  []choice // who can be taken in
 	Name    input
 	About   input
 	Rights  rights
 }
 
-func (s *server) newTeam(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	return s.showTeam(w, r, actor, teamPage{New: true, Team: registry.Team{Role: "member"}})
+func (s *server) newTeam(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	return s.showTeam(w, r, actor, teamPage{New: true, Team: records.Team{Role: "member"}})
 }
 
-func (s *server) team(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) team(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showTeam(w, r, actor, teamPage{said: newSaid(r)})
 }
 
 // showTeam completes p and shows it. A Team in it is what somebody typed, and wants.
-func (s *server) showTeam(w http.ResponseWriter, r *http.Request, actor registry.Actor, p teamPage) (err error) {
+func (s *server) showTeam(w http.ResponseWriter, r *http.Request, actor iam.Actor, p teamPage) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	if !p.New {
-		t, err := s.registry.Team(ctx, actor, p.Org.ID, r.PathValue("team"))
+		t, err := s.registry.Members.Team(ctx, actor, p.Org.ID, r.PathValue("team"))
 		if err != nil {
 			return err
 		}
@@ -81,13 +82,13 @@ func (s *server) showTeam(w http.ResponseWriter, r *http.Request, actor registry
 }
 
 // whoIsOf fills in who is of the team of p, and who could be.
-func (s *server) whoIsOf(ctx context.Context, actor registry.Actor, p *teamPage) (err error) {
-	if p.Members, err = s.registry.TeamMembers(ctx, actor, p.Org.ID, p.Team.ID); err != nil || !p.May("member:write") {
+func (s *server) whoIsOf(ctx context.Context, actor iam.Actor, p *teamPage) (err error) {
+	if p.Members, err = s.registry.Members.TeamMembers(ctx, actor, p.Org.ID, p.Team.ID); err != nil || !p.May("member:write") {
 		return err
 	}
-	all, _, err := s.registry.Members(ctx, actor, p.Org.ID, registry.Page{Limit: 1000})
+	all, _, err := s.registry.Members.Members(ctx, actor, p.Org.ID, iam.Page{Limit: 1000})
 	for _, m := range all {
-		if !slices.ContainsFunc(p.Members, func(x registry.Member) bool { return x.Person == m.Person }) {
+		if !slices.ContainsFunc(p.Members, func(x records.Member) bool { return x.Person == m.Person }) {
 			words := m.Name
 			if m.Email != "" {
 				words += " (" + m.Email + ")"
@@ -99,14 +100,14 @@ func (s *server) whoIsOf(ctx context.Context, actor registry.Actor, p *teamPage)
 }
 
 // changeTeam makes a team, or one change to one.
-func (s *server) changeTeam(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeTeam(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx := r.Context()
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
 	p := teamPage{New: r.PathValue("team") == ""}
-	t := registry.Team{Org: org.ID, ID: r.PathValue("team"), Description: r.PostFormValue("description")}
+	t := records.Team{Org: org.ID, ID: r.PathValue("team"), Description: r.PostFormValue("description")}
 	if p.New {
 		t.ID = r.PostFormValue("name")
 	}
@@ -118,14 +119,14 @@ func (s *server) changeTeam(w http.ResponseWriter, r *http.Request, actor regist
 			err = s.noTeam(ctx, actor, t)
 		}
 		if err == nil {
-			_, err = s.registry.PutTeam(ctx, actor, t)
+			_, err = s.registry.Members.PutTeam(ctx, actor, t)
 		}
 	case "in":
-		err = s.registry.ChangeTeamMembers(ctx, actor, org.ID, t.ID, person, nil)
+		err = s.registry.Members.ChangeTeamMembers(ctx, actor, org.ID, t.ID, person, nil)
 	case "out":
-		err = s.registry.ChangeTeamMembers(ctx, actor, org.ID, t.ID, nil, person)
+		err = s.registry.Members.ChangeTeamMembers(ctx, actor, org.ID, t.ID, nil, person)
 	case "delete":
-		back, done, err = "/teams", "deleted", s.registry.DeleteTeam(ctx, actor, org.ID, t.ID)
+		back, done, err = "/teams", "deleted", s.registry.Members.DeleteTeam(ctx, actor, org.ID, t.ID)
 	default:
 		return s.notFound(w, r)
 	}
@@ -140,8 +141,8 @@ func (s *server) changeTeam(w http.ResponseWriter, r *http.Request, actor regist
 }
 
 // noTeam refuses a new team that is called as one that there is: it would change that.
-func (s *server) noTeam(ctx context.Context, actor registry.Actor, t registry.Team) error {
-	_, err := s.registry.Team(ctx, actor, t.Org, t.ID)
+func (s *server) noTeam(ctx context.Context, actor iam.Actor, t records.Team) error {
+	_, err := s.registry.Members.Team(ctx, actor, t.Org, t.ID)
 	switch {
 	case err == nil:
 		return errs.E(errs.Conflict, "there is a team %q already; choose another name, or change that one", t.ID)

@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
 )
@@ -41,11 +42,11 @@ var traceBy = []choice{
 	{"application", "an API key"}, {"user", "an MQTT user"}, {"topic", "a topic filter"},
 }
 
-func (s *server) tracesPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) tracesPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showTraces(w, r, actor, said{})
 }
 
-func (s *server) showTraces(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) showTraces(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := tracesPage{said: what, Payloads: r.FormValue("payloads") != ""}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -70,12 +71,12 @@ func (s *server) showTraces(w http.ResponseWriter, r *http.Request, actor regist
 }
 
 // rowOf describes a trace, with the name of who started it.
-func (s *server) rowOf(ctx context.Context, actor registry.Actor, t packettrace.Trace) (traceRow, error) {
+func (s *server) rowOf(ctx context.Context, actor iam.Actor, t packettrace.Trace) (traceRow, error) {
 	row := traceRow{Trace: t, About: aboutTrace(t.Choice), Over: !time.Now().Before(t.Ends)}
-	who := registry.ParseLogged(t.By)
+	who := records.ParseLogged(t.By)
 	row.By = who.Kind.String() + " " + who.ID
 	if who.Kind == auth.Person {
-		p, err := s.registry.Person(ctx, actor, who.ID)
+		p, err := s.registry.People.Person(ctx, actor, who.ID)
 		if err != nil && errs.CodeOf(err) != errs.NotFound && errs.CodeOf(err) != errs.Denied {
 			return row, err
 		}
@@ -120,7 +121,7 @@ func choiceOf(r *http.Request) packettrace.Choice {
 	return c
 }
 
-func (s *server) startTrace(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) startTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
@@ -137,7 +138,7 @@ func (s *server) startTrace(w http.ResponseWriter, r *http.Request, actor regist
 	return nil
 }
 
-func (s *server) endTrace(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) endTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
@@ -160,7 +161,7 @@ type tracePage struct {
 	Blank  sight // what the script makes lines of
 }
 
-func (s *server) oneTrace(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) oneTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	p := tracePage{}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -186,7 +187,7 @@ func (s *server) oneTrace(w http.ResponseWriter, r *http.Request, actor registry
 }
 
 // traceEvents streams what a trace sees as server-sent events.
-func (s *server) traceEvents(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) traceEvents(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	token, err := token(r)
 	if err != nil {
 		return err
@@ -217,7 +218,7 @@ func (s *server) traceEvents(w http.ResponseWriter, r *http.Request, actor regis
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer cancel(nil)
-	may := func(ctx context.Context, a registry.Actor, _ auth.OrgID) error { return s.traces.May(ctx, a, reading) }
+	may := func(ctx context.Context, a iam.Actor, _ auth.OrgID) error { return s.traces.May(ctx, a, reading) }
 	watch.Go(func() { s.watch(ctx, cancel, out, reader{actor, token, address(r), org.ID, may}, nil) })
 	w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
 	w.WriteHeader(http.StatusOK)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/hub"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // A tunnelsPage lists tunnels, takes the owner's consent, and sets the policy.
@@ -18,11 +18,11 @@ type tunnelsPage struct {
 	Form    []input
 }
 
-func (s *server) tunnelsPage(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) tunnelsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showTunnels(w, r, actor, tunnelsPage{said: newSaid(r)})
 }
 
-func (s *server) showTunnels(w http.ResponseWriter, r *http.Request, actor registry.Actor, p tunnelsPage) (err error) {
+func (s *server) showTunnels(w http.ResponseWriter, r *http.Request, actor iam.Actor, p tunnelsPage) (err error) {
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (s *server) showTunnels(w http.ResponseWriter, r *http.Request, actor regis
 	return nil
 }
 
-func (s *server) changeTunnels(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeTunnels(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 )
 
 // A usagePage shows what an organisation used on each day of a month.
@@ -73,7 +73,7 @@ func sizeWords(n int64) string {
 
 var sizeUnits = []string{"kB", "MB", "GB", "TB", "PB"}
 
-func (s *server) usagePage(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) usagePage(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	const month = "2006-01"
 	now := time.Now().UTC()
 	p := usagePage{Month: time.Date(now.Year(), now.Month(), 1, 0, 0, 0, 0, time.UTC)}

@@ -4,7 +4,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/users"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -18,20 +19,20 @@ type userRulesPage struct {
 	Asked  *answered
 }
 
-func (s *server) userRules(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) userRules(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showUserRules(w, r, actor, userRulesPage{said: newSaid(r)}, "")
 }
 
 // showUserRules completes p and shows it. typed are rules that were not taken.
-func (s *server) showUserRules(w http.ResponseWriter, r *http.Request, actor registry.Actor, p userRulesPage, typed string) (err error) {
+func (s *server) showUserRules(w http.ResponseWriter, r *http.Request, actor iam.Actor, p userRulesPage, typed string) (err error) {
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	rules, err := s.registry.OrgRules(r.Context(), actor, p.Org.ID)
+	rules, err := s.registry.Users.OrgRules(r.Context(), actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
-	p.Lines = registry.RuleLines(rules)
+	p.Lines = users.RuleLines(rules)
 	if typed == "" {
 		typed = strings.Join(p.Lines, "\n")
 	}
@@ -48,14 +49,14 @@ func (s *server) showUserRules(w http.ResponseWriter, r *http.Request, actor reg
 }
 
 // setUserRules replaces the rules that hold for every MQTT user.
-func (s *server) setUserRules(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) setUserRules(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
-	rules, err := registry.ParseRules(r.PostFormValue("rules"))
+	rules, err := users.ParseRules(r.PostFormValue("rules"))
 	if err == nil {
-		err = s.registry.SetOrgRules(r.Context(), actor, org.ID, rules)
+		err = s.registry.Users.SetOrgRules(r.Context(), actor, org.ID, rules)
 	}
 	if err != nil {
 		var p userRulesPage

@@ -6,21 +6,24 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/users"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A userRow is an MQTT user with what is known of its password.
 type userRow struct {
-	registry.User
-	Password registry.Credential // zero: the person may not know
+	records.User
+	Password credentials.Credential // zero: the person may not know
 }
 
 // Standing is whether the user is let in.
 func (u userRow) Standing() badge { return standing(u.Disabled, u.Password) }
 
 // Lines are the user's rules as people write them.
-func (u userRow) Lines() []string { return registry.RuleLines(u.Rules) }
+func (u userRow) Lines() []string { return users.RuleLines(u.Rules) }
 
 // A usersPage lists the MQTT users of an organisation that may choose their topics.
 type usersPage struct {
@@ -33,21 +36,21 @@ type usersPage struct {
 	Empty empty
 }
 
-func (s *server) users(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) users(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	ctx, prefix := r.Context(), strings.TrimSpace(r.URL.Query().Get("name"))
 	p := usersPage{said: newSaid(r), Find: input{Name: "name", Label: "Name begins with", Value: prefix, Type: "search", Max: 64, Optional: true}}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	var all []registry.User
+	var all []records.User
 	if prefix == "" {
 		var next string
-		if all, next, err = s.registry.Users(ctx, actor, p.Org.ID, registry.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}); err != nil {
+		if all, next, err = s.registry.Users.Users(ctx, actor, p.Org.ID, iam.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}); err != nil {
 			return err
 		}
 		p.Pages = pageAfter(r, next)
 	} else {
-		all, err = s.registry.UsersFrom(ctx, actor, p.Org.ID, prefix, 0, devicesPerPage+1)
+		all, err = s.registry.Users.UsersFrom(ctx, actor, p.Org.ID, prefix, 0, devicesPerPage+1)
 		if err != nil && errs.CodeOf(err) != errs.Invalid { // nobody has a name that none can have
 			return err
 		}
@@ -67,7 +70,7 @@ func (s *server) users(w http.ResponseWriter, r *http.Request, actor registry.Ac
 func (p usersPage) nothing(asked bool) empty {
 	e := empty{Title: "No MQTT users yet", Text: "Anything that speaks MQTT connects as one, and uses the topics that its rules allow."}
 	switch {
-	case p.Org.Profile == registry.ProfileIoT2:
+	case p.Org.Profile == records.ProfileIoT2:
 		return empty{Title: "This organisation has devices", Text: "MQTT users need an organisation with the plain or home profile.", Action: "Go to the devices", Address: pageOf("/devices", p.Org.ID)}
 	case asked:
 		return empty{Title: "No matching users", Text: "Search by the start of the name.", Action: "Show all", Address: pageOf("/users", p.Org.ID)}
@@ -78,7 +81,7 @@ func (p usersPage) nothing(asked bool) empty {
 }
 
 // userRows adds to users what is known of their passwords.
-func (s *server) userRows(ctx context.Context, actor registry.Actor, f frame, all []registry.User) ([]userRow, error) {
+func (s *server) userRows(ctx context.Context, actor iam.Actor, f frame, all []records.User) ([]userRow, error) {
 	names := make([]string, len(all))
 	for i, u := range all {
 		names[i] = u.Name
@@ -112,23 +115,23 @@ type userPage struct {
 }
 
 // typed returns the fields of u, with its rules as they were typed if they were.
-func (p *userPage) typed(u registry.User, rules string) {
-	if p.Org.Profile == registry.ProfileHome {
+func (p *userPage) typed(u records.User, rules string) {
+	if p.Org.Profile == records.ProfileHome {
 		p.Typed = []input{{Name: "role", Label: "Role", Value: u.Role, Choices: userRoles}}
 		return
 	}
 	if rules == "" {
-		rules = strings.Join(registry.RuleLines(u.Rules), "\n")
+		rules = strings.Join(users.RuleLines(u.Rules), "\n")
 	}
 	p.Typed = []input{{Name: "rules", Label: "Rules", Value: rules, Type: "area", Hint: rulesHint, Max: 8000, Optional: true}}
 	p.IDs = input{Name: "clients", Label: "Client identifiers", Value: strings.Join(u.Clients, "\n"), Type: "area", Hint: "One per line. %c stands for them in rules, and no other user has them.", Max: 8000, Optional: true}
 }
 
-func (s *server) newUser(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
-	return s.showNewUser(w, r, actor, userPage{}, registry.User{}, "allow write home/%u/#\nallow read home/%u/#")
+func (s *server) newUser(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	return s.showNewUser(w, r, actor, userPage{}, records.User{}, "allow write home/%u/#\nallow read home/%u/#")
 }
 
-func (s *server) showNewUser(w http.ResponseWriter, r *http.Request, actor registry.Actor, p userPage, u registry.User, rules string) (err error) {
+func (s *server) showNewUser(w http.ResponseWriter, r *http.Request, actor iam.Actor, p userPage, u records.User, rules string) (err error) {
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
@@ -141,16 +144,16 @@ func (s *server) showNewUser(w http.ResponseWriter, r *http.Request, actor regis
 	return nil
 }
 
-func (s *server) makeUser(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) makeUser(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
 		return err
 	}
-	u, text := registry.User{Org: org.ID, Name: r.PostFormValue("name"), Role: r.PostFormValue("role")}, r.PostFormValue("rules")
-	u.Rules, err = registry.ParseRules(text)
+	u, text := records.User{Org: org.ID, Name: r.PostFormValue("name"), Role: r.PostFormValue("role")}, r.PostFormValue("rules")
+	u.Rules, err = users.ParseRules(text)
 	var p userPage
 	if err == nil {
-		made, password, failed := s.registry.CreateUser(r.Context(), actor, u)
+		made, password, failed := s.registry.Users.CreateUser(r.Context(), actor, u)
 		if err = failed; err == nil {
 			p.New = []shown{{"User name", string(org.ID) + "/" + made.Name}, {"Password: it is shown only once", password.Reveal()}}
 			return s.showUser(w, r, actor, p, org.ID, made.Name, "")
@@ -162,7 +165,7 @@ func (s *server) makeUser(w http.ResponseWriter, r *http.Request, actor registry
 	return s.showNewUser(w, r, actor, p, u, text)
 }
 
-func (s *server) user(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) user(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org, err := s.org(r, actor, r.URL.Query().Get("org"))
 	if err != nil {
 		return err
@@ -171,16 +174,16 @@ func (s *server) user(w http.ResponseWriter, r *http.Request, actor registry.Act
 }
 
 // showUser completes p and shows it. rules are those that were typed, and not taken.
-func (s *server) showUser(w http.ResponseWriter, r *http.Request, actor registry.Actor, p userPage, org auth.OrgID, name, rules string) (err error) {
+func (s *server) showUser(w http.ResponseWriter, r *http.Request, actor iam.Actor, p userPage, org auth.OrgID, name, rules string) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	u, err := s.registry.User(ctx, actor, org, name)
+	u, err := s.registry.Users.User(ctx, actor, org, name)
 	if err != nil {
 		return err
 	}
-	rows, err := s.userRows(ctx, actor, p.frame, []registry.User{u})
+	rows, err := s.userRows(ctx, actor, p.frame, []records.User{u})
 	if err != nil {
 		return err
 	}
@@ -213,7 +216,7 @@ func (p userPage) Changes() (all []confirm) {
 }
 
 // changeUser does one thing with an MQTT user.
-func (s *server) changeUser(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeUser(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx := r.Context()
 	org, err := s.org(r, actor, r.PostFormValue("org"))
 	if err != nil {
@@ -223,21 +226,21 @@ func (s *server) changeUser(w http.ResponseWriter, r *http.Request, actor regist
 	name, done := r.PostFormValue("name"), "saved"
 	switch what := r.PathValue("what"); what {
 	case "rules":
-		var rules []registry.Rule
-		if rules, err = registry.ParseRules(r.PostFormValue("rules")); err == nil {
-			err = s.registry.SetUserRules(ctx, actor, org.ID, name, rules)
+		var rules []records.Rule
+		if rules, err = users.ParseRules(r.PostFormValue("rules")); err == nil {
+			err = s.registry.Users.SetUserRules(ctx, actor, org.ID, name, rules)
 		}
 	case "role":
-		err = s.registry.SetUserRole(ctx, actor, org.ID, name, r.PostFormValue("role"))
+		err = s.registry.Users.SetUserRole(ctx, actor, org.ID, name, r.PostFormValue("role"))
 	case "clients":
-		err = s.registry.SetUserClients(ctx, actor, org.ID, name, strings.Fields(r.PostFormValue("clients")))
+		err = s.registry.Users.SetUserClients(ctx, actor, org.ID, name, strings.Fields(r.PostFormValue("clients")))
 	case "rotate":
 		p.New, err = s.rotate(r, actor, auth.Principal{Org: org.ID, Kind: auth.User, ID: name})
 	case "enable", "disable":
 		done = "device-" + what + "d"
-		err = s.registry.SetUserDisabled(ctx, actor, org.ID, name, what == "disable")
+		err = s.registry.Users.SetUserDisabled(ctx, actor, org.ID, name, what == "disable")
 	case "delete":
-		if err = s.registry.DeleteUser(ctx, actor, org.ID, name); err == nil {
+		if err = s.registry.Users.DeleteUser(ctx, actor, org.ID, name); err == nil {
 			leadTo(w, r, "/users", org.ID, "deleted")
 			return nil
 		}

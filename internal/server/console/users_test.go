@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // changing returns what posts a change of something to path, and follows where it leads.
@@ -37,7 +37,7 @@ func TestUsers(t *testing.T) {
 	f.signIn(t)
 	ctx := context.Background()
 	f.do(t, "GET", "/users").is(t, 200).says(t, "This organisation has devices")
-	_, err := f.registry.CreateOrg(ctx, f.admin, registry.Org{ID: "plain0", Name: "<b>Home", Profile: registry.ProfilePlain})
+	_, err := f.registry.Orgs.CreateOrg(ctx, f.admin, records.Org{ID: "plain0", Name: "<b>Home", Profile: records.ProfilePlain})
 	must(t, err)
 	of := url.Values{"org": {"plain0"}}
 	f.do(t, "GET", "/users?org=plain0").is(t, 200).says(t, "No MQTT users yet")
@@ -84,9 +84,9 @@ func TestRulesForEverybody(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	ctx := context.Background()
-	_, err := f.registry.CreateOrg(ctx, f.admin, registry.Org{ID: "plain0", Profile: registry.ProfilePlain})
+	_, err := f.registry.Orgs.CreateOrg(ctx, f.admin, records.Org{ID: "plain0", Profile: records.ProfilePlain})
 	must(t, err)
-	_, _, err = f.registry.CreateUser(ctx, f.admin, registry.User{Org: "plain0", Name: "anna", Rules: []registry.Rule{{Action: "publish", Filter: "a"}}})
+	_, _, err = f.registry.Users.CreateUser(ctx, f.admin, records.User{Org: "plain0", Name: "anna", Rules: []records.Rule{{Action: "publish", Filter: "a"}}})
 	must(t, err)
 	change := f.changing(t, "/users/rules", url.Values{"org": {"plain0"}})
 	change("", "rules", "deny").is(t, http.StatusUnprocessableEntity).says(t, "Line 1")
@@ -103,7 +103,7 @@ func TestRulesForEverybody(t *testing.T) {
 func TestUsersOfAHome(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
-	_, err := f.registry.CreateOrg(context.Background(), f.admin, registry.Org{ID: "home00", Profile: registry.ProfileHome})
+	_, err := f.registry.Orgs.CreateOrg(context.Background(), f.admin, records.Org{ID: "home00", Profile: records.ProfileHome})
 	must(t, err)
 	of := url.Values{"org": {"home00"}, "name": {"hue"}}
 	f.changing(t, "/users/new", of)("", "role", "provider").is(t, 200).says(t, "home00/hue")

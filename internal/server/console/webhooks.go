@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
@@ -23,7 +23,7 @@ type webhooksPage struct {
 // Gets says which alerts are sent to a webhook.
 func (webhooksPage) Gets(h alert.Webhook) string { return severityWords(h.Severity) }
 
-func (s *server) webhooks(w http.ResponseWriter, r *http.Request, actor registry.Actor) (err error) {
+func (s *server) webhooks(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	p := webhooksPage{said: newSaid(r)}
 	if p.frame, err = s.watched(r, actor); err != nil {
 		return err
@@ -74,17 +74,17 @@ func deliveryBadge(d alert.Delivery) string {
 	return map[string]string{alert.Delivered: "good", alert.Failed: "bad", alert.Waiting: "wait"}[d.State]
 }
 
-func (s *server) newWebhook(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) newWebhook(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showWebhook(w, r, actor, webhookPage{New: true})
 }
 
-func (s *server) webhook(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) webhook(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showWebhook(w, r, actor, webhookPage{said: newSaid(r), Webhook: alert.Webhook{ID: r.PathValue("id")}})
 }
 
 // showWebhook completes p and shows it. Of the Webhook in it the id decides; the rest is
 // what somebody typed, and wants.
-func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor registry.Actor, p webhookPage) (err error) {
+func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor iam.Actor, p webhookPage) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.watched(r, actor); err != nil {
 		return err
@@ -125,7 +125,7 @@ func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor regis
 }
 
 // makeWebhook makes a webhook, and shows its secret this once.
-func (s *server) makeWebhook(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) makeWebhook(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.watched(r, actor)
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func typedWebhook(r *http.Request, org auth.OrgID) alert.Webhook {
 }
 
 // changeWebhook makes one change to a webhook, or has a test sent to it.
-func (s *server) changeWebhook(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) changeWebhook(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.watched(r, actor)
 	if err != nil {
 		return err
@@ -230,11 +230,11 @@ func (p deliveryPage) Due() bool { return !p.Hook.Disabled && due(p.Sent.Deliver
 // Millis is how long an attempt took.
 func (deliveryPage) Millis(d time.Duration) int64 { return d.Milliseconds() }
 
-func (s *server) delivery(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) delivery(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showDelivery(w, r, actor, newSaid(r))
 }
 
-func (s *server) showDelivery(w http.ResponseWriter, r *http.Request, actor registry.Actor, what said) (err error) {
+func (s *server) showDelivery(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := deliveryPage{said: what}
 	if p.frame, err = s.watched(r, actor); err != nil {
 		return err
@@ -250,7 +250,7 @@ func (s *server) showDelivery(w http.ResponseWriter, r *http.Request, actor regi
 }
 
 // resend has something sent to a webhook again.
-func (s *server) resend(w http.ResponseWriter, r *http.Request, actor registry.Actor) error {
+func (s *server) resend(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	f, err := s.watched(r, actor)
 	if err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/broker"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
@@ -45,17 +45,17 @@ func (n *Node) keepAudit(ctx context.Context) {
 
 // noteRefused has a CONNECT that the broker refused counted for the audit record.
 func (n *Node) noteRefused(r broker.Refused) {
-	noted := registry.NotedRefusal{Org: r.Who.Org, Who: r.Client, Address: r.Address}
+	noted := refusals.NotedRefusal{Org: r.Who.Org, Who: r.Client, Address: r.Address}
 	if noted.Org != "" {
 		noted.Who = r.Who.String()
 	}
 	switch r.Reason {
 	case broker.RefusedLimit:
-		noted.Class = registry.RefusedLimit
+		noted.Class = refusals.RefusedLimit
 	case broker.RefusedAttempts:
-		noted.Class = registry.RefusedAttempts
+		noted.Class = refusals.RefusedAttempts
 	default:
-		noted.Class = registry.RefusedMalformed
+		noted.Class = refusals.RefusedMalformed
 	}
-	n.registry.NoteRefusal(noted)
+	n.registry.Refusals.NoteRefusal(noted)
 }

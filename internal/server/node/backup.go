@@ -54,7 +54,7 @@ func (n *Node) readmit(ctx context.Context, org auth.OrgID, cert *x509.Certifica
 	}
 	p, err := ca.PrincipalOf(cert)
 	if err == nil && p.Org == org {
-		err = n.registry.Readmit(ctx, p, cert, gap.From, n.ca.Adopt)
+		err = n.registry.Certificates.Readmit(ctx, p, cert, gap.From, n.ca.Adopt)
 	}
 	if err != nil {
 		n.log.Warn("cannot accept a certificate from after the restored backup", "org", org, "err", err)

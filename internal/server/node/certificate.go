@@ -106,7 +106,7 @@ func (a rollover) Rotate(ctx context.Context, by audit.Event, root bool) error {
 func (a rollover) RevokeAuthority(ctx context.Context, by audit.Event, serial string, reason int) (ca.Fall, error) {
 	f, err := a.CA.RevokeAuthority(ctx, by, serial, reason)
 	// Whatever err is: the commit may have happened.
-	if err := errors.Join(err, a.n.registry.Fallen(ctx, f.Orgs)); err != nil {
+	if err := errors.Join(err, a.n.registry.Certificates.Fallen(ctx, f.Orgs)); err != nil {
 		return f, err
 	}
 	return f, a.n.renewCertificate(ctx)
@@ -130,7 +130,7 @@ func (a rollover) Retire(ctx context.Context, by audit.Event, serial string) err
 // authority.
 func (n *Node) openCertificates(ctx context.Context) (err error) {
 	t := n.config.TLS
-	c := servercert.Config{CertificateFile: t.Certificate, KeyFile: t.Key, DB: n.db, Ring: n.ring, Log: n.log, Organisations: n.registry.ShownCertificates, Chosen: n.reconfigure}
+	c := servercert.Config{CertificateFile: t.Certificate, KeyFile: t.Key, DB: n.db, Ring: n.ring, Log: n.log, Organisations: n.registry.Hostnames.ShownCertificates, Chosen: n.reconfigure}
 	if a := t.ACME; a.Directory != "" {
 		c.ACME = &servercert.ACME{Directory: a.Directory, Names: a.Names, Email: a.Email, KeyID: a.EABKeyID}
 		if c.ACME.Roots, err = authorities("tls.acme.ca", a.CA); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -87,7 +88,7 @@ func (m *Member) fetchWelcome(ctx context.Context, rescue bool) (clusterWelcome,
 func (m *Member) ready(w clusterWelcome) Ready {
 	r := Ready{Host: m.config.Domain, DeviceHost: m.config.Domain, MQTT: m.front.listener.Addr(), HTTPS: m.web.Addr(),
 		MQTTPort: m.front.port(), HTTPSPort: m.web.Addr().(*net.TCPAddr).Port, CAFile: m.folder.join(trustFiles[0]), Public: w.Trust == "",
-		First: registry.BootstrapResult{Org: registry.Org{ID: w.Org}, ConsoleCode: secret.New(w.ConsoleCode), CLICode: secret.New(w.CLICode)},
+		First: registry.BootstrapResult{Org: records.Org{ID: w.Org}, ConsoleCode: secret.New(w.ConsoleCode), CLICode: secret.New(w.CLICode)},
 		Node:  m.cluster.ID(), folder: m.folder}
 	if w.Trust == serverCAFile {
 		r.CAFile = m.folder.join(serverCAFile)

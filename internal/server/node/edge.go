@@ -14,7 +14,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -98,17 +99,17 @@ func (n *Node) loopback(port int) string {
 // enrolment token for it.
 func (n *Node) edgeToken(ctx context.Context) (secret.String, error) {
 	org := n.first.Org.ID
-	actor := registry.Actor{Principal: auth.Principal{Org: org, Kind: auth.System, ID: "edge"}}
+	actor := iam.Actor{Principal: auth.Principal{Org: org, Kind: auth.System, ID: "edge"}}
 	id := edgeID()
-	_, err := n.registry.CreateDeviceType(ctx, actor, registry.DeviceType{Org: org, ID: edgeType, Class: "Device", Description: "Computers that read their own sensors"})
+	_, err := n.registry.Devices.CreateDeviceType(ctx, actor, records.DeviceType{Org: org, ID: edgeType, Class: "Device", Description: "Computers that read their own sensors"})
 	if err != nil && errs.CodeOf(err) != errs.Conflict {
 		return secret.String{}, err
 	}
-	_, _, err = n.registry.CreateDevice(ctx, actor, registry.Device{Org: org, Type: edgeType, ID: id})
+	_, _, err = n.registry.Devices.CreateDevice(ctx, actor, records.Device{Org: org, Type: edgeType, ID: id})
 	if err != nil && errs.CodeOf(err) != errs.Conflict {
 		return secret.String{}, err
 	}
-	return n.registry.CreateEnrolment(ctx, actor, org, edgeType, id, edgeTokenTTL)
+	return n.registry.Enrolment.CreateEnrolment(ctx, actor, org, edgeType, id, edgeTokenTTL)
 }
 
 // edgeID returns this machine's name as a device id.

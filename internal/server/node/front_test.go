@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
@@ -31,7 +31,7 @@ type halves struct {
 	ctx     context.Context
 	control *Node
 	front   *front
-	admin   registry.Actor
+	admin   iam.Actor
 	deposed atomic.Bool              // control grants no lease
 	cutOff  atomic.Bool              // the front cannot dial
 	link    atomic.Pointer[net.Conn] // the latest
@@ -63,7 +63,7 @@ func startHalves(t *testing.T) *halves {
 	h.must(err)
 	h.control, err = openControl(ctx, c, "test", log, &placement{folder: f, engine: e, mqttPort: h.front.port, leading: func() bool { return !h.deposed.Load() }})
 	h.must(err)
-	h.admin = registry.Actor{Principal: auth.Principal{Kind: auth.Person, ID: h.control.first.Administrator.ID}, Admin: true}
+	h.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: h.control.first.Administrator.ID}, Admin: true}
 	parts.Go(func() { _ = h.front.run(ctx) })
 	t.Cleanup(func() { parts.Wait(); h.must(errors.Join(e.Close(), f.close())) })
 	_, err = h.front.link.Sealer(ctx, h.control.first.Org.ID)
@@ -131,7 +131,7 @@ func TestFrontReportsToControl(t *testing.T) {
 	h.must(device.Publish(ctx, client.Message{Topic: "iotdevice-1/mgmt/manage", Payload: []byte(`{"reqId":"1"}`), QoS: 1}))
 	refused := fmt.Sprint(device.Publish(ctx, client.Message{Topic: "forbidden", QoS: 1}))
 	h.until("the refusal in "+refused, func() bool {
-		return slices.ContainsFunc(n.registry.Refusals.List(string(org)), func(r refusal.Refusal) bool { return strings.Contains(refused, r.ID) })
+		return slices.ContainsFunc(n.registry.RefusalLog.List(string(org)), func(r refusal.Refusal) bool { return strings.Contains(refused, r.ID) })
 	})
 	var events string
 	h.until("the trace", func() bool {
@@ -151,7 +151,7 @@ func TestFrontReportsToControl(t *testing.T) {
 	}
 	c := h.device(0)
 	login := auth.Credentials{ClientID: c.ClientID, HasUsername: true, Username: c.Username, HasPassword: true, Password: c.Password}
-	direct, err := n.registry.Verify(ctx, login)
+	direct, err := n.registry.Verifier.Verify(ctx, login)
 	h.must(err)
 	one, _ := h.front.link.Verify(ctx, login)
 	two, _ := h.front.link.Verify(ctx, login)
@@ -181,7 +181,7 @@ func TestFrontNeedsItsLease(t *testing.T) {
 	cut()
 	h.awaitPresence(false)
 	d := n.first.Device
-	h.must(n.registry.SetDeviceDisabled(h.ctx, h.admin, d.Org, d.Type, d.ID, true))
+	h.must(n.registry.Devices.SetDeviceDisabled(h.ctx, h.admin, d.Org, d.Type, d.ID, true))
 	h.cutOff.Store(false)
 	h.until("the revocation", ended)
 

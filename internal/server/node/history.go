@@ -46,7 +46,7 @@ func (n *Node) openSeries() (tsdb.Database, error) {
 
 // historyQuota returns the bytes that an organisation's history may take.
 func (n *Node) historyQuota(ctx context.Context, org auth.OrgID) (int64, error) {
-	own, err := n.registry.Limits(ctx, org, "")
+	own, err := n.registry.Limits.Limits(ctx, org, "")
 	limits := own.Over(n.config.Limits.Over(quota.Defaults()))
 	return limits.Get(quota.OrgHistoryBytes), err
 }

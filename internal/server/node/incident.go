@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
@@ -24,7 +24,7 @@ func (n *Node) openIncidents() {
 
 // recordRights only logs a failure, since the server must start on a full disk too.
 func (n *Node) recordRights(ctx context.Context) {
-	if err := n.registry.RecordRights(ctx); err != nil && ctx.Err() == nil {
+	if err := n.registry.Ledger.RecordRights(ctx); err != nil && ctx.Err() == nil {
 		n.log.Error("cannot update the history of rights; retrying in a day", "err", err)
 	}
 }
@@ -76,7 +76,7 @@ func (n *Node) noteUse(u broker.Use) {
 }
 
 // noteRequest records that a person or an API key used a permission.
-func (n *Node) noteRequest(a registry.Actor, org auth.OrgID, p rbac.Permission) {
+func (n *Node) noteRequest(a iam.Actor, org auth.OrgID, p rbac.Permission) {
 	if a.Principal.Kind == auth.System || a.Address == "" {
 		return
 	}

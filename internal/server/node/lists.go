@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
+	iamauthorities "github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
@@ -26,7 +27,7 @@ func (n *Node) fetchLists(c *registry.Config) error {
 	c.Ask = func(ctx context.Context, url string, request []byte) ([]byte, error) {
 		return client.Ask(ctx, url, safehttp.Question{Type: "application/ocsp-request", Body: request}, ocsp.MaxAnswer)
 	}
-	c.ListMissing = func(m registry.MissingList) { n.alerts.NoteMissingList(m) }
+	c.ListMissing = func(m iamauthorities.MissingList) { n.alerts.NoteMissingList(m) }
 	return nil
 }
 
@@ -49,7 +50,7 @@ func (n *Node) orOutside(s tls.ConnectionState, err error) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	if err := n.registry.VerifyOutside(ctx, s.PeerCertificates[0]); !errors.Is(err, auth.ErrUnknownAuthority) {
+	if err := n.registry.Authorities.VerifyOutside(ctx, s.PeerCertificates[0]); !errors.Is(err, auth.ErrUnknownAuthority) {
 		return err
 	}
 	return err // unknown to our authorities too, or theirs and not good

@@ -12,7 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -37,7 +37,7 @@ type moment struct {
 	engine  engine.Stats
 	cluster health.Cluster
 	// certificates is nil while they cannot be counted: then there are no numbers.
-	certificates *registry.CertificateTotals
+	certificates *certificates.CertificateTotals
 }
 
 func describe(name, help, label string, kind prometheus.ValueType, values []string, read func(moment) []uint64) number {
@@ -134,7 +134,7 @@ func (x counted) Collect(c chan<- prometheus.Metric) {
 	m := moment{broker: x.n.broker.Snapshot(), engine: stats, cluster: x.n.clusterStatus()}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	if t, err := x.n.registry.CertificateTotals(ctx); err == nil {
+	if t, err := x.n.registry.Certificates.CertificateTotals(ctx); err == nil {
 		m.certificates = &t
 	} else {
 		x.n.log.Error("certificates of devices are not counted", "err", err)

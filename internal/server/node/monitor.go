@@ -5,7 +5,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/integration/connevents"
 	"github.com/keepmq/keepmq/internal/integration/quickstart"
@@ -15,11 +15,13 @@ import (
 
 // openMonitor builds what tells applications who is connected.
 func (n *Node) openMonitor() {
-	n.monitor = connevents.New(connevents.Config{Engine: n.engine, Log: n.log, Port: n.MQTTPort, Exists: n.registry.Exists,
-		Orgs: func(ctx context.Context) ([]auth.OrgID, error) { return n.registry.OrgsWith(ctx, registry.ProfileIoT2) },
+	n.monitor = connevents.New(connevents.Config{Engine: n.engine, Log: n.log, Port: n.MQTTPort, Exists: n.registry.Access.Exists,
+		Orgs: func(ctx context.Context) ([]auth.OrgID, error) {
+			return n.registry.Orgs.OrgsWith(ctx, records.ProfileIoT2)
+		},
 		Has: func(ctx context.Context, org auth.OrgID) (bool, error) {
-			profile, err := n.registry.ProfileOf(ctx, org)
-			return profile == registry.ProfileIoT2, err
+			profile, err := n.registry.Orgs.ProfileOf(ctx, org)
+			return profile == records.ProfileIoT2, err
 		},
 	})
 }
@@ -28,9 +30,9 @@ func (n *Node) openMonitor() {
 func (n *Node) verifier() auth.Verifier {
 	if n.config.MQTT.Quickstart {
 		n.log.Warn("anybody can connect to the organisation quickstart (mqtt.quickstart); it reaches no other")
-		return quickstart.Beside(n.registry)
+		return quickstart.Beside(n.registry.Verifier)
 	}
-	return n.registry
+	return n.registry.Verifier
 }
 
 // noteConnect has it looked at that a client connected.

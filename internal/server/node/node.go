@@ -33,6 +33,8 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/iam/geoip"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
@@ -241,8 +243,8 @@ func (n *Node) openState(ctx context.Context) (err error) {
 		CertificatesChanged: func(ctx context.Context) error { return n.certificates.Changed(ctx) },
 		OrgCreated:          func(ctx context.Context, org auth.OrgID) { n.history.Created(ctx, org) },
 		Permitted:           n.noteRequest,
-		SignedIn:            func(s registry.Session, before []registry.Session) { n.alerts.NoteSession(s, before) },
-		Refused:             func(r registry.NotedRefusal) { n.alerts.NoteRefusal(r) }}
+		SignedIn:            func(s people.Session, before []people.Session) { n.alerts.NoteSession(s, before) },
+		Refused:             func(r refusals.NotedRefusal) { n.alerts.NoteRefusal(r) }}
 	if err := n.openPost(); err != nil {
 		return err
 	}
@@ -257,7 +259,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 		c.Country = n.countries.Of
 	}
 	n.registry = registry.New(c)
-	n.ca.WhenFallen(n.registry.VerifyAgain)
+	n.ca.WhenFallen(n.registry.Verifier.VerifyAgain)
 	if err := n.openAlerts(); err != nil {
 		return err
 	}
@@ -281,7 +283,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 
 // openFaces builds what clients and people talk to.
 func (n *Node) openFaces(version string) (err error) {
-	n.homes = home.New(home.Config{Engine: n.engine, Log: n.log, Orgs: n.registry.Homes})
+	n.homes = home.New(home.Config{Engine: n.engine, Log: n.log, Orgs: n.registry.Orgs.Homes})
 	n.manage = mgmt.New(mgmt.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Log: n.log})
 	n.presence = presence.New(presence.Config{DB: n.db, Registry: n.registry, Log: n.log,
 		Carried: func() iter.Seq2[auth.OrgID, int64] { return n.broker.Carried() }})
@@ -422,17 +424,17 @@ func (n *Node) Run(ctx context.Context) error {
 	part("device states", func() error { n.twin.Run(ctx); return nil })
 	part("traces", func() error { n.trace.Run(ctx); return nil })
 	part("actions and connectors", func() error { n.outlet.Run(ctx); return nil })
-	part("refusals", func() error { n.registry.KeepRefusals(ctx); return nil })
-	part("credentials", func() error { n.registry.KeepUses(ctx); return nil })
-	part("revocation lists", func() error { n.registry.KeepLists(ctx); return nil })
-	part("certificates' status", func() error { n.registry.KeepStatuses(ctx); return nil })
-	part("locks", func() error { n.registry.EndLocks(ctx); return nil })
+	part("refusals", func() error { n.registry.Refusals.KeepRefusals(ctx); return nil })
+	part("credentials", func() error { n.registry.Credentials.KeepUses(ctx); return nil })
+	part("revocation lists", func() error { n.registry.Authorities.KeepLists(ctx); return nil })
+	part("certificates' status", func() error { n.registry.Authorities.KeepStatuses(ctx); return nil })
+	part("locks", func() error { n.registry.Locks.EndLocks(ctx); return nil })
 	part("unusual activity", func() error { n.alerts.Watch(ctx, n.broker.Traffic); return nil })
 	part("ending certificates", func() error { n.alerts.WatchCertificates(ctx); return nil })
 	part("alerts", func() error { n.alerts.Run(ctx); return nil })
 	if n.post != nil {
 		part("letters", func() error { n.post.Run(ctx); return nil })
-		part("lost passwords", func() error { n.registry.AnswerForgotten(ctx); return nil })
+		part("lost passwords", func() error { n.registry.People.AnswerForgotten(ctx); return nil })
 	}
 	part("data folder", func() error { n.tendFolder(ctx); return nil })
 	part("backups", func() error { n.backups.Run(ctx); return nil })
@@ -472,7 +474,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) writeLast(ctx context.Context) {
 	last, stopLast := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer stopLast()
-	if e := n.registry.StoreUses(last); e != nil { // nobody connects any more
+	if e := n.registry.Credentials.StoreUses(last); e != nil { // nobody connects any more
 		n.log.Error("cannot store when tokens were last used", "err", e)
 	}
 	if e := n.presence.Close(last); e != nil {

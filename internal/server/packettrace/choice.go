@@ -9,7 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/profile"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -62,7 +62,7 @@ func (c Choice) parse(org auth.OrgID) (*chosen, error) {
 		return nil, wrong("client", "must have 512 bytes at most")
 	}
 	if c.Who != "" {
-		if x.who, err = registry.ParseWho(c.Who); err != nil {
+		if x.who, err = records.ParseWho(c.Who); err != nil {
 			return nil, err
 		}
 		x.who.Org = org
@@ -135,8 +135,8 @@ func (s *Service) claims(org auth.OrgID, x *chosen) func(client, address, answer
 			return false
 		}
 		var who auth.Principal
-		if r, ok := s.Registry.Refusals.Find(string(org), refusalIn(answer)); ok {
-			who = registry.ParseLogged(r.Principal)
+		if r, ok := s.Registry.RefusalLog.Find(string(org), refusalIn(answer)); ok {
+			who = records.ParseLogged(r.Principal)
 		} else {
 			c, err := profile.ParseClientID(client)
 			if err != nil || c.Org != org {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -93,7 +93,7 @@ type Reading struct {
 
 // Read begins to read a trace, behind event number after. Who reads is put on the audit
 // record, once for each address. Payloads are in it for who may see them.
-func (s *Service) Read(ctx context.Context, a registry.Actor, org auth.OrgID, id string, after int64) (*Reading, error) {
+func (s *Service) Read(ctx context.Context, a iam.Actor, org auth.OrgID, id string, after int64) (*Reading, error) {
 	of, err := s.may(ctx, a, org, false)
 	if err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func (s *Service) Read(ctx context.Context, a registry.Actor, org auth.OrgID, id
 }
 
 // May checks that a may still read r as it was begun.
-func (s *Service) May(ctx context.Context, a registry.Actor, r *Reading) error {
+func (s *Service) May(ctx context.Context, a iam.Actor, r *Reading) error {
 	_, err := s.may(ctx, a, r.Org, r.payloads && r.Payloads)
 	return err
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -83,7 +84,7 @@ type running struct {
 }
 
 // Start starts a trace of what c chooses. With payloads it takes a permission more.
-func (s *Service) Start(ctx context.Context, a registry.Actor, org auth.OrgID, c Choice) (Trace, error) {
+func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, c Choice) (Trace, error) {
 	ctx, err := s.may(ctx, a, org, c.Payloads)
 	if err != nil {
 		return Trace{}, err
@@ -125,20 +126,20 @@ func (s *Service) explain(org auth.OrgID, e *Event) {
 		return
 	}
 	if id := refusalIn(e.Reason); id != "" {
-		if r, ok := s.Registry.Refusals.Find(string(org), id); ok {
+		if r, ok := s.Registry.RefusalLog.Find(string(org), id); ok {
 			e.Reason = safetext.Ellipsis(r.Reason, maxText) + " (refusal " + id + ")"
 		}
 	}
 }
 
 // may checks that a may trace clients of org, and see payloads.
-func (s *Service) may(ctx context.Context, a registry.Actor, org auth.OrgID, payloads bool) (context.Context, error) {
-	of, reach, err := s.Registry.Reach(ctx, a, org, rbac.Trace)
+func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID, payloads bool) (context.Context, error) {
+	of, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.Trace)
 	if err == nil {
 		err = reach.All()
 	}
 	if err == nil && payloads {
-		if _, reach, err = s.Registry.Reach(ctx, a, org, rbac.TracePayload); err == nil {
+		if _, reach, err = s.Registry.Devices.Reach(ctx, a, org, rbac.TracePayload); err == nil {
 			err = reach.All()
 		}
 	}
@@ -184,7 +185,7 @@ func (s *Service) forget(id string) {
 }
 
 // record puts something about a trace on the audit record.
-func (s *Service) record(ctx context.Context, a registry.Actor, t *Trace, action string, detail map[string]any) error {
+func (s *Service) record(ctx context.Context, a iam.Actor, t *Trace, action string, detail map[string]any) error {
 	err := s.DB.Update(ctx, func(tx *store.Tx) error {
 		return a.Record(ctx, tx, t.Org, action, t.ID, detail)
 	})
@@ -192,7 +193,7 @@ func (s *Service) record(ctx context.Context, a registry.Actor, t *Trace, action
 }
 
 // List returns the traces of org that can be read, the latest first.
-func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID) ([]Trace, error) {
+func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Trace, error) {
 	if _, err := s.may(ctx, a, org, false); err != nil {
 		return nil, err
 	}
@@ -219,7 +220,7 @@ func (s *Service) find(org auth.OrgID, id string) (*running, error) {
 }
 
 // Stop ends a trace before its time. It can still be read.
-func (s *Service) Stop(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) Stop(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, err := s.may(ctx, a, org, false)
 	if err != nil {
 		return err
@@ -232,7 +233,7 @@ func (s *Service) Stop(ctx context.Context, a registry.Actor, org auth.OrgID, id
 }
 
 // end ends t, once.
-func (s *Service) end(ctx context.Context, a registry.Actor, t *running, at time.Time) error {
+func (s *Service) end(ctx context.Context, a iam.Actor, t *running, at time.Time) error {
 	s.mu.Lock()
 	stop := t.stop
 	t.stop = nil
@@ -292,7 +293,7 @@ func (s *Service) endAll(ctx context.Context, over func(*running) bool) {
 	s.mu.Lock()
 	all := slices.DeleteFunc(slices.Collect(maps.Values(s.traces)), func(t *running) bool { return t.stop == nil || !over(t) })
 	s.mu.Unlock()
-	clock := registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "trace"}}
+	clock := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "trace"}}
 	for _, t := range all {
 		if err := s.end(store.ForOrg(ctx, string(t.Org)), clock, t, s.Now()); err != nil {
 			s.Log.Error("the end of a trace is not in the audit log", "org", t.Org, "trace", t.ID, "err", err)

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -28,7 +30,7 @@ const (
 	theirs auth.OrgID = "theirs"
 )
 
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 // A world is a Service of two organisations, and what it wants to see.
 type world struct {
@@ -54,7 +56,7 @@ func start(t *testing.T) *world {
 	log := slog.New(slog.DiscardHandler)
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
 	for _, org := range []auth.OrgID{ours, theirs} {
-		_, err := r.CreateOrg(ctx, root, registry.Org{ID: org})
+		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
 	}
 	w := &world{record: record, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), watches: map[int]Watch{}}
@@ -120,7 +122,7 @@ func publish(org auth.OrgID, topic, payload string) *Sight {
 
 func (w *world) actions(t *testing.T) string {
 	t.Helper()
-	scope, err := w.Registry.MayReadAudit(context.Background(), root, ours)
+	scope, err := w.Registry.Orgs.MayReadAudit(context.Background(), root, ours)
 	must(t, err)
 	all, _, err := w.record.Search(context.Background(), scope, audit.Filter{Action: "trace."}, audit.Page{Limit: 100})
 	must(t, err)
@@ -132,15 +134,15 @@ func (w *world) actions(t *testing.T) string {
 }
 
 // holder returns an API key of ours that may do what p says.
-func (w *world) holder(t *testing.T, p ...rbac.Permission) registry.Actor {
+func (w *world) holder(t *testing.T, p ...rbac.Permission) iam.Actor {
 	t.Helper()
 	ctx := context.Background()
 	name := "r" + strings.ToLower(strings.NewReplacer(":", "", " ", "").Replace(rbac.Of(p...).String()))
-	_, err := w.Registry.PutRole(ctx, root, registry.Role{Org: ours, Name: name, Set: rbac.Of(p...)})
+	_, err := w.Registry.Members.PutRole(ctx, root, records.Role{Org: ours, Name: name, Set: rbac.Of(p...)})
 	must(t, err)
-	app, token, err := w.Registry.CreateApplication(ctx, root, registry.Application{Org: ours, Role: name})
+	app, token, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: ours, Role: name})
 	must(t, err)
-	a, err := w.Registry.ApplicationActor(ctx, app.Key, token, "127.0.0.1")
+	a, err := w.Registry.Verifier.ApplicationActor(ctx, app.Key, token, "127.0.0.1")
 	must(t, err)
 	return a
 }

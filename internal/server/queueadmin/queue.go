@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -42,15 +43,15 @@ func ID(q engine.Queue) string { return strconv.FormatUint(q.ID, 36) }
 func Client(q engine.Queue) string { return strings.ReplaceAll(q.Session.Client, "\x00", " over ") }
 
 // may requires access to all devices besides p, because queues name any of them.
-func (s *Service) may(ctx context.Context, a registry.Actor, org auth.OrgID, p rbac.Permission) error {
-	if err := s.Registry.MayAlert(ctx, a, org, p); err != nil {
+func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
+	if err := s.Registry.Access.May(ctx, a, org, p, rbac.WholeOrg); err != nil {
 		return err
 	}
-	return s.Registry.MayAlert(ctx, a, org, rbac.DeviceRead)
+	return s.Registry.Access.May(ctx, a, org, rbac.DeviceRead, rbac.WholeOrg)
 }
 
 // List returns the fullest queues of an organisation, at most limit of them.
-func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, limit int) ([]engine.Queue, error) {
+func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, limit int) ([]engine.Queue, error) {
 	if err := s.may(ctx, a, org, rbac.LimitRead); err != nil {
 		return nil, err
 	}
@@ -73,7 +74,7 @@ func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, li
 }
 
 // Clear drops the waiting messages of a queue, and returns how many.
-func (s *Service) Clear(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (int64, error) {
+func (s *Service) Clear(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (int64, error) {
 	q, err := s.record(ctx, a, org, id, "queue.clear")
 	if err != nil {
 		return 0, err
@@ -82,7 +83,7 @@ func (s *Service) Clear(ctx context.Context, a registry.Actor, org auth.OrgID, i
 }
 
 // Delete ends the session of a queue, with its subscriptions and messages.
-func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, id string) error {
+func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	q, err := s.record(ctx, a, org, id, "queue.delete")
 	if err != nil {
 		return err
@@ -92,7 +93,7 @@ func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, 
 
 // record authorises an action on a queue and writes it to the audit record. That
 // comes first, so that no message is dropped off the record.
-func (s *Service) record(ctx context.Context, a registry.Actor, org auth.OrgID, id, action string) (engine.Queue, error) {
+func (s *Service) record(ctx context.Context, a iam.Actor, org auth.OrgID, id, action string) (engine.Queue, error) {
 	var q engine.Queue
 	if err := s.may(ctx, a, org, rbac.OrgWrite); err != nil {
 		return q, err

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -36,7 +36,7 @@ type recent struct {
 
 // Present returns what an organisation uses now. Rates are those since it was asked for
 // last, and 0 when nobody has for a while.
-func (s *Service) Present(ctx context.Context, a registry.Actor, org auth.OrgID) (Moment, error) {
+func (s *Service) Present(ctx context.Context, a iam.Actor, org auth.OrgID) (Moment, error) {
 	if _, err := s.may(ctx, a, org); err != nil {
 		return Moment{}, err
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -36,7 +36,7 @@ type Point struct {
 
 // Over returns the Points of the last hour, day or month, and how long each is. The last
 // one is not over yet.
-func (s *Service) Over(ctx context.Context, a registry.Actor, org auth.OrgID, name string) ([]Point, time.Duration, error) {
+func (s *Service) Over(ctx context.Context, a iam.Actor, org auth.OrgID, name string) ([]Point, time.Duration, error) {
 	ctx, err := s.may(ctx, a, org)
 	if err != nil {
 		return nil, 0, err
@@ -51,8 +51,8 @@ func (s *Service) Over(ctx context.Context, a registry.Actor, org auth.OrgID, na
 }
 
 // may is for who may see all that an organisation uses.
-func (s *Service) may(ctx context.Context, a registry.Actor, org auth.OrgID) (context.Context, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.LimitRead)
+func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID) (context.Context, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.LimitRead)
 	if err == nil {
 		err = reach.All()
 	}

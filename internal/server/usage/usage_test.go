@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -33,7 +35,7 @@ const (
 	theirs auth.OrgID = "theirs"
 )
 
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 // A world is the history of two organisations, whose counters the test sets.
 type world struct {
@@ -71,7 +73,7 @@ func start(t *testing.T) *world {
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
 	for _, org := range []auth.OrgID{ours, theirs} {
-		_, err := r.CreateOrg(ctx, root, registry.Org{ID: org})
+		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
 	}
 	w := &world{now: time.Date(2026, 5, 6, 7, 59, 0, 0, time.UTC), counters: map[auth.OrgID]Counters{}}
@@ -188,15 +190,15 @@ func TestStoreFails(t *testing.T) {
 
 func TestWhoSees(t *testing.T) {
 	w, ctx := start(t), context.Background()
-	_, err := w.Registry.CreateGroup(ctx, root, registry.Group{Org: ours, ID: "hall"})
+	_, err := w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "hall"})
 	must(t, err)
-	key := func(org auth.OrgID, role string, groups ...string) registry.Actor {
-		a, _, err := w.Registry.CreateApplication(ctx, root, registry.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})
+	key := func(org auth.OrgID, role string, groups ...string) iam.Actor {
+		a, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})
 		must(t, err)
-		return registry.Actor{Principal: a.Principal()}
+		return iam.Actor{Principal: a.Principal()}
 	}
 	for name, x := range map[string]struct {
-		who  registry.Actor
+		who  iam.Actor
 		code errs.Code
 	}{
 		"an owner":             {key(ours, rbac.Owner), 0},

@@ -5,8 +5,10 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -14,14 +16,14 @@ import (
 
 // devicesInReach returns a query for the devices that reach covers, as TYPE:ID, and args
 // with its own arguments appended. The first argument must be the organisation.
-func devicesInReach(reach registry.Reach, args ...any) (string, []any) {
+func devicesInReach(reach devices.Reach, args ...any) (string, []any) {
 	where, args := reach.Where("d", args)
 	return `SELECT d.type || ':' || d.id FROM device d WHERE d.org = $1 AND ` + where, args
 }
 
 // withinReach is devicesInReach as a condition on the table alarm. Without a limit it also
 // holds for topics and deleted devices.
-func withinReach(reach registry.Reach, args ...any) (string, []any) {
+func withinReach(reach devices.Reach, args ...any) (string, []any) {
 	if reach.All() == nil {
 		return "TRUE", args
 	}
@@ -31,7 +33,7 @@ func withinReach(reach registry.Reach, args ...any) (string, []any) {
 
 // rulesWithinReach removes the rules for a device, a type or a group that cover no device
 // within reach. It also removes the names of groups that a may not see.
-func (s *Service) rulesWithinReach(ctx context.Context, a registry.Actor, org auth.OrgID, reach registry.Reach, rules []Rule) (kept []Rule, err error) {
+func (s *Service) rulesWithinReach(ctx context.Context, a iam.Actor, org auth.OrgID, reach devices.Reach, rules []Rule) (kept []Rule, err error) {
 	if reach.All() == nil {
 		return rules, nil
 	}
@@ -60,7 +62,7 @@ func (s *Service) rulesWithinReach(ctx context.Context, a registry.Actor, org au
 		if r.Group == "" {
 			continue
 		}
-		if _, err := s.Registry.Group(ctx, a, org, r.Group); err != nil {
+		if _, err := s.Registry.Devices.Group(ctx, a, org, r.Group); err != nil {
 			kept[i].Group = withheld
 		}
 	}
@@ -78,24 +80,24 @@ func (r *Rule) withholdText() {
 }
 
 // receivable returns the devices whose readings a may see, which may be none.
-func (s *Service) receivable(ctx context.Context, a registry.Actor, org auth.OrgID) (registry.DeviceSet, error) {
-	set, err := s.Registry.Receivable(ctx, a, org)
+func (s *Service) receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (access.DeviceSet, error) {
+	set, err := s.Registry.Access.Receivable(ctx, a, org)
 	if errs.CodeOf(err) == errs.Denied {
-		return registry.DeviceSet{}, nil
+		return access.DeviceSet{}, nil
 	}
 	return set, err
 }
 
 // redact removes the quoted reading, unless the alarm's device is in receivable.
-func (a *Alarm) redact(receivable registry.DeviceSet) {
+func (a *Alarm) redact(receivable access.DeviceSet) {
 	if !receivable.Has(a.Source) {
 		a.Summary = alert.WithoutReading(a.Summary)
 	}
 }
 
 // mayRead reports whether a has alert:read for an alarm. If the check fails, the answer is no.
-func (s *Service) mayRead(ctx context.Context, a registry.Actor, x Alarm) bool {
-	ctx, reach, err := s.Registry.Reach(ctx, a, x.org, rbac.AlertRead)
+func (s *Service) mayRead(ctx context.Context, a iam.Actor, x Alarm) bool {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, x.org, rbac.AlertRead)
 	if err != nil {
 		return false
 	}

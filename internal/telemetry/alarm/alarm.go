@@ -15,6 +15,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -120,8 +121,8 @@ func (s *Service) selectAlarms(ctx context.Context, where string, args ...any) (
 }
 
 // Acknowledge notes that somebody has seen an alarm. It stands until its condition ends.
-func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.OrgID, id, comment string) (x Alarm, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.AlertWrite)
+func (s *Service) Acknowledge(ctx context.Context, a iam.Actor, org auth.OrgID, id, comment string) (x Alarm, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.AlertWrite)
 	if err != nil {
 		return x, err
 	}
@@ -161,7 +162,7 @@ func (s *Service) Acknowledge(ctx context.Context, a registry.Actor, org auth.Or
 
 // followAlert acknowledges a standing alarm because its alert was, or takes that back. The
 // caller has checked the permission.
-func (s *Service) followAlert(ctx context.Context, tx *store.Tx, a registry.Actor, org auth.OrgID, id string, acknowledged bool) error {
+func (s *Service) followAlert(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, id string, acknowledged bool) error {
 	action, from, to := "alarm.acknowledge", Active, Acknowledged
 	at, by := s.now().UnixMicro(), a.Principal.String()
 	if !acknowledged {

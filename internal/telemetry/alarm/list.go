@@ -8,8 +8,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -84,8 +84,8 @@ func (f Filter) where(after string, args []any) (string, []any, error) {
 
 // List returns a page of the standing alarms and then, if asked, the cleared ones, each
 // newest first. A caller who is limited to resource groups gets those of the devices in them.
-func (s *Service) List(ctx context.Context, a registry.Actor, org auth.OrgID, f Filter, p registry.Page) (all []Alarm, next string, err error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.AlertRead)
+func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, p iam.Page) (all []Alarm, next string, err error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.AlertRead)
 	if err != nil {
 		return nil, "", err
 	}
@@ -117,11 +117,11 @@ func noAlarm(id string) error {
 }
 
 // Get returns one alarm.
-func (s *Service) Get(ctx context.Context, a registry.Actor, org auth.OrgID, id string) (Alarm, error) {
+func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Alarm, error) {
 	if id == "" || !safetext.IsLine(id, 100) {
 		return Alarm{}, noAlarm(id)
 	}
-	all, _, err := s.List(ctx, a, org, Filter{Cleared: true, id: strings.ToLower(id)}, registry.Page{Limit: 1})
+	all, _, err := s.List(ctx, a, org, Filter{Cleared: true, id: strings.ToLower(id)}, iam.Page{Limit: 1})
 	if err != nil {
 		return Alarm{}, err
 	}

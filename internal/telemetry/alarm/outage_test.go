@@ -10,6 +10,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -25,13 +27,13 @@ import (
 
 func TestEngineOutage(t *testing.T) {
 	const org auth.OrgID = "ours00"
-	root := registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+	root := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
 	db, local := dbtest.Open(t, dir), remotetest.Open(t)
 	ring := must(keyring.Open(ctx, dir, db))
 	must(audit.Open(ctx, db, ring))
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
-	must(r.CreateOrg(ctx, root, registry.Org{ID: org, Profile: registry.ProfilePlain}))
+	must(r.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfilePlain}))
 	c := must(local.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User, ID: "u"}}, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
 	must(c.Session.Subscribe(ctx, []engine.Subscription{{Filter: must(topic.ParseFilter("+/alarm")), QoS: 1}}))
 	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }}))

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -19,7 +19,7 @@ import (
 // The real recorder reports what the other tests pretend: its progress advances while it is
 // idle, stops at an event that it cannot record, and ends with the history.
 func TestRecorderProgress(t *testing.T) {
-	w := newWorld(t, registry.ProfilePlain)
+	w := newWorld(t, records.ProfilePlain)
 	h := w.History
 	w.configure(history.Change{Enabled: new(false)})
 	if _, running := h.Progress(w.org); running {

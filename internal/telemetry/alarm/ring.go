@@ -7,7 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -20,7 +21,7 @@ const (
 	applyChunk  = 50     // changes in one transaction, so that a storm delays no revocation
 )
 
-var self = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: auth.AlarmService}}
+var self = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: auth.AlarmService}}
 
 // apply stores changes. The caller holds the board's lock.
 func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) error {
@@ -59,7 +60,7 @@ func (c change) stillApplies(ctx context.Context, tx *store.Tx, org auth.OrgID) 
 		applies = true
 	default:
 		const q = `SELECT EXISTS (SELECT 1 FROM org WHERE id = $1 AND (profile <> $2 OR EXISTS (SELECT 1 FROM device WHERE org = $1 AND type = $3 AND id = $4)))`
-		err = tx.QueryRowContext(ctx, q, org, registry.ProfileIoT2, typ, id).Scan(&applies)
+		err = tx.QueryRowContext(ctx, q, org, records.ProfileIoT2, typ, id).Scan(&applies)
 	}
 	return applies, err
 }

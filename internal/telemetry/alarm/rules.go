@@ -9,8 +9,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -22,8 +22,8 @@ const maxRules = 500 // of an organisation
 // Rules returns an organisation's rules by name. A caller who is limited to resource
 // groups gets those that apply to the devices in them. One who may see all readings
 // also gets their warnings.
-func (s *Service) Rules(ctx context.Context, a registry.Actor, org auth.OrgID) ([]Rule, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, rbac.AlertRead)
+func (s *Service) Rules(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Rule, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.AlertRead)
 	if err != nil {
 		return nil, err
 	}
@@ -76,8 +76,8 @@ func (s *Service) rule(ctx context.Context, org auth.OrgID, name string) (Rule, 
 
 // mayDefine checks that a may create and edit rules. Alarms quote readings, so that takes
 // the right to read all of them.
-func (s *Service) mayDefine(ctx context.Context, a registry.Actor, org auth.OrgID) (*history.Reader, error) {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertWrite); err != nil {
+func (s *Service) mayDefine(ctx context.Context, a iam.Actor, org auth.OrgID) (*history.Reader, error) {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	reader, err := s.History.Reader(ctx, a, org)
@@ -116,7 +116,7 @@ func (r Rule) auditDetail() map[string]any {
 }
 
 // Create adds a rule, which judges the current values before it returns.
-func (s *Service) Create(ctx context.Context, a registry.Actor, org auth.OrgID, r Rule) (Rule, error) {
+func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, r Rule) (Rule, error) {
 	reader, err := s.mayDefine(ctx, a, org)
 	if err != nil {
 		return r, err
@@ -159,7 +159,7 @@ func (s *Service) Create(ctx context.Context, a registry.Actor, org auth.OrgID, 
 
 // Update changes a rule, except for its name. Its alarms stay as long as they meet the new
 // rule, unless it has another channel or another kind of condition: then they all clear.
-func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, name string, edit func(*Rule)) (r Rule, err error) {
+func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name string, edit func(*Rule)) (r Rule, err error) {
 	reader, err := s.mayDefine(ctx, a, org)
 	if err != nil {
 		return r, err
@@ -201,8 +201,8 @@ func (s *Service) Update(ctx context.Context, a registry.Actor, org auth.OrgID, 
 }
 
 // Delete removes a rule, and clears its standing alarms.
-func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, name string) error {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.AlertWrite); err != nil {
+func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return err
 	}
 	return s.changeRules(ctx, org, func(ctx context.Context) error {

@@ -8,14 +8,15 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 func TestNewRuleJudgesTheCurrentValue(t *testing.T) {
-	w := newWorld(t, registry.ProfilePlain)
+	w := newWorld(t, records.ProfilePlain)
 	w.send("warm", 20)
 	w.load("warm", 50, 5)
 	w.send("cold", 5)
@@ -32,7 +33,7 @@ func TestNewRuleJudgesTheCurrentValue(t *testing.T) {
 
 // Readings are judged before they are stored. A rule that is made in between sees them too.
 func TestNewRuleDuringABatch(t *testing.T) {
-	w := newWorld(t, registry.ProfilePlain)
+	w := newWorld(t, records.ProfilePlain)
 	w.send("cooling", 20)
 	w.send("warming", 5)
 	w.second++
@@ -44,7 +45,7 @@ func TestNewRuleDuringABatch(t *testing.T) {
 }
 
 func TestEdit(t *testing.T) {
-	w := newWorld(t, registry.ProfileIoT2)
+	w := newWorld(t, records.ProfileIoT2)
 	w.create(Rule{Above: new(8.0)})
 	w.send("fridge:a", 9)
 	w.send("fridge:b", 20)
@@ -75,7 +76,7 @@ func TestEdit(t *testing.T) {
 }
 
 func TestBadRules(t *testing.T) {
-	w := newWorld(t, registry.ProfileIoT2)
+	w := newWorld(t, records.ProfileIoT2)
 	w.create(Rule{Above: new(8.0)})
 	for want, edit := range map[string]func(*Rule){
 		"give one condition":         func(r *Rule) { r.Equals = "ON" },
@@ -97,17 +98,17 @@ func TestBadRules(t *testing.T) {
 }
 
 func TestRuleForAGroup(t *testing.T) {
-	w, ctx := newWorld(t, registry.ProfileIoT2), t.Context()
+	w, ctx := newWorld(t, records.ProfileIoT2), t.Context()
 	w.group("hall", "fridge:a", "pump:c")
 	w.create(Rule{Group: "hall", Above: new(8.0)})
 	w.send("fridge:a", 20)
 	w.send("fridge:b", 20)
 	w.want("fridge:a active")
-	w.check(w.Registry.ChangeGroupDevices(ctx, w.admin, w.org, "hall", names("fridge:b"), names("fridge:a", "pump:c")))
+	w.check(w.Registry.Devices.ChangeGroupDevices(ctx, w.admin, w.org, "hall", names("fridge:b"), names("fridge:a", "pump:c")))
 	w.send("pump:c", 20) // before the board has noticed
 	w.pass(3)
 	w.want("fridge:a cleared", "fridge:b active")
-	w.check(w.Registry.DeleteGroup(ctx, w.admin, w.org, "hall"))
+	w.check(w.Registry.Devices.DeleteGroup(ctx, w.admin, w.org, "hall"))
 	w.pass(3)
 	w.send("fridge:a", 21)
 	w.want("fridge:a cleared", "fridge:b cleared")
@@ -118,7 +119,7 @@ func TestRuleForAGroup(t *testing.T) {
 }
 
 func TestWhatOthersSeeOfRules(t *testing.T) {
-	w, ctx := newWorld(t, registry.ProfileIoT2), t.Context()
+	w, ctx := newWorld(t, records.ProfileIoT2), t.Context()
 	w.group("hall", "fridge:a")
 	w.group("yard", "pump:c")
 	w.group("both", "fridge:a", "pump:c")
@@ -148,7 +149,7 @@ func TestWhatOthersSeeOfRules(t *testing.T) {
 	}
 
 	blind := w.key(nil, rbac.AlertRead, rbac.AlertWrite)
-	alarms, _, err := w.List(ctx, blind, w.org, Filter{}, registry.Page{Limit: 100})
+	alarms, _, err := w.List(ctx, blind, w.org, Filter{}, iam.Page{Limit: 100})
 	w.check(err)
 	seen := fmt.Sprint(alarms, must(w.Rules(ctx, blind, w.org)), must(w.Alerts.Alerts(ctx, blind, w.org, "", "", 100)))
 	if len(alarms) != 8 || strings.Contains(strings.ToLower(seen), "ajar") {
@@ -161,7 +162,7 @@ func TestWhatOthersSeeOfRules(t *testing.T) {
 
 // An auditor may read alarms and the audit log, but no readings.
 func TestAuditLogHidesTheTextOfARule(t *testing.T) {
-	w := newWorld(t, registry.ProfilePlain)
+	w := newWorld(t, records.ProfilePlain)
 	w.create(Rule{Channel: "state", Equals: "door ajar"})
 	w.edit(func(r *Rule) { r.Equals = "lid ajar" })
 	w.sendText("fridge", "lid ajar")
@@ -177,7 +178,7 @@ func TestAuditLogHidesTheTextOfARule(t *testing.T) {
 }
 
 func TestWarnings(t *testing.T) {
-	w := newWorld(t, registry.ProfileIoT2)
+	w := newWorld(t, records.ProfileIoT2)
 	w.send("fridge:a", 5)
 	w.sendText("pump:c", "OFF")
 	for i, c := range []struct {
@@ -201,7 +202,7 @@ func TestWarnings(t *testing.T) {
 }
 
 func TestOneAcknowledgement(t *testing.T) {
-	w, ctx := newWorld(t, registry.ProfilePlain), t.Context()
+	w, ctx := newWorld(t, records.ProfilePlain), t.Context()
 	w.create(Rule{Above: new(8.0)})
 	w.send("fridge", 20)
 	first := func() alert.Alert {
@@ -235,19 +236,19 @@ func TestOneAcknowledgement(t *testing.T) {
 func byAge(a, b alert.Alert) int { return strings.Compare(a.ID, b.ID) }
 
 func TestPages(t *testing.T) {
-	w, ctx := newWorld(t, registry.ProfileIoT2), t.Context()
+	w, ctx := newWorld(t, records.ProfileIoT2), t.Context()
 	w.create(Rule{Above: new(8.0)})
 	for _, value := range []float64{20, 5, 20, 5, 20} {
 		w.send("fridge:a", value)
 		w.send("pump:c", value)
 	}
-	whole, next, err := w.List(ctx, w.admin, w.org, Filter{Cleared: true}, registry.Page{Limit: 6})
+	whole, next, err := w.List(ctx, w.admin, w.org, Filter{Cleared: true}, iam.Page{Limit: 6})
 	if err != nil || len(whole) != 6 || next != "" || whole[1].State != Active || whole[2].State != Cleared {
 		t.Fatalf("%+v, %q, %v", whole, next, err)
 	}
 	for limit := 1; limit < 6; limit++ {
 		var paged []Alarm
-		for p := (registry.Page{Limit: limit}); len(paged) < 10; {
+		for p := (iam.Page{Limit: limit}); len(paged) < 10; {
 			some, next, err := w.List(ctx, w.admin, w.org, Filter{Cleared: true}, p)
 			w.check(err)
 			paged, p.After = append(paged, some...), next
@@ -260,13 +261,13 @@ func TestPages(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"c", "pump:c"} {
-		some, _, err := w.List(ctx, w.admin, w.org, Filter{Sources: []string{name}}, registry.Page{Limit: 6})
+		some, _, err := w.List(ctx, w.admin, w.org, Filter{Sources: []string{name}}, iam.Page{Limit: 6})
 		if err != nil || len(some) != 1 || some[0].Source != "pump:c" {
 			t.Errorf("%s: %+v, %v", name, some, err)
 		}
 	}
 	for _, after := range []string{"x", "2.1.a", "0.x.a", "0.1.\x00"} {
-		if _, _, err := w.List(ctx, w.admin, w.org, Filter{}, registry.Page{Limit: 1, After: after}); errs.CodeOf(err) != errs.Invalid {
+		if _, _, err := w.List(ctx, w.admin, w.org, Filter{}, iam.Page{Limit: 1, After: after}); errs.CodeOf(err) != errs.Invalid {
 			t.Errorf("after %q: %v", after, err)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -90,7 +90,7 @@ func (s *Service) eachOrg(ctx context.Context, query string, fn func(context.Con
 }
 
 func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
-	profile, err := s.Registry.ProfileOf(ctx, org)
+	profile, err := s.Registry.Orgs.ProfileOf(ctx, org)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
 	}
 	for _, a := range all {
 		name := a.Source + "/alarm"
-		if typ, id, _ := strings.Cut(a.Source, ":"); profile == registry.ProfileIoT2 {
+		if typ, id, _ := strings.Cut(a.Source, ":"); profile == records.ProfileIoT2 {
 			name = "iot-2/type/" + typ + "/id/" + id + "/alarm"
 		}
 		overtaken := a.published == "" && a.State != Active

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
 
 func silentWorld(t *testing.T) *world {
-	w := newWorld(t, registry.ProfilePlain)
+	w := newWorld(t, records.ProfilePlain)
 	w.create(Rule{Silent: 20 * time.Second})
 	w.send("pump", 1)
 	return w
@@ -131,14 +131,14 @@ func TestSilenceOfWhatIsNoLongerRecorded(t *testing.T) {
 }
 
 func TestSilenceOfADeletedDevice(t *testing.T) {
-	w := newWorld(t, registry.ProfileIoT2)
+	w := newWorld(t, records.ProfileIoT2)
 	w.create(Rule{Silent: 20 * time.Second})
 	w.send("fridge:a", 1)
 	w.send("fridge:b", 1)
-	w.check(w.Registry.DeleteDevice(t.Context(), w.admin, w.org, "fridge", "a"))
+	w.check(w.Registry.Devices.DeleteDevice(t.Context(), w.admin, w.org, "fridge", "a"))
 	w.pass(21)
 	w.want("fridge:b active")
-	w.check(w.Registry.DeleteDevice(t.Context(), w.admin, w.org, "fridge", "b"))
+	w.check(w.Registry.Devices.DeleteDevice(t.Context(), w.admin, w.org, "fridge", "b"))
 	w.pass(60)
 	w.restart(1)
 	w.pass(30)
@@ -146,7 +146,7 @@ func TestSilenceOfADeletedDevice(t *testing.T) {
 }
 
 func TestSilenceBeforeTheFirstReading(t *testing.T) {
-	w := newWorld(t, registry.ProfileIoT2)
+	w := newWorld(t, records.ProfileIoT2)
 	w.create(Rule{Source: "a", Silent: 20 * time.Second})
 	w.pass(19)
 	w.want()
@@ -155,7 +155,7 @@ func TestSilenceBeforeTheFirstReading(t *testing.T) {
 }
 
 func TestDelayCountsAcrossARestart(t *testing.T) {
-	w := newWorld(t, registry.ProfilePlain)
+	w := newWorld(t, records.ProfilePlain)
 	w.create(Rule{Above: new(8.0), For: 30 * time.Second})
 	for range 4 {
 		w.send("warm", 20)
@@ -171,7 +171,7 @@ func TestDelayCountsAcrossARestart(t *testing.T) {
 
 // A value does not hold through a time in which the next one could not be heard.
 func TestDelayAcrossAnOutage(t *testing.T) {
-	w := newWorld(t, registry.ProfilePlain)
+	w := newWorld(t, records.ProfilePlain)
 	w.create(Rule{Above: new(8.0), For: 30 * time.Second})
 	for _, interrupt := range []func(){
 		func() { w.restart(3600) },
@@ -193,7 +193,7 @@ func TestDelayAcrossAnOutage(t *testing.T) {
 // The server crashes, or fails to store, between judging readings and storing them. The
 // recorder then passes them again. That changes nothing.
 func TestReadingsSeenAgain(t *testing.T) {
-	w := newWorld(t, registry.ProfilePlain)
+	w := newWorld(t, records.ProfilePlain)
 	w.create(Rule{Above: new(8.0)})
 	w.create(Rule{Name: "delayed", Above: new(8.0), For: 25 * time.Second})
 	rnd := rand.New(rand.NewPCG(1, 38))
@@ -237,7 +237,7 @@ func TestReadingsSeenAgain(t *testing.T) {
 }
 
 func TestRestartJudgesOnlyCurrentReadings(t *testing.T) {
-	w := newWorld(t, registry.ProfilePlain)
+	w := newWorld(t, records.ProfilePlain)
 	w.create(Rule{Above: new(8.0)})
 	w.second = 100
 	w.load("imported", 100, 20)

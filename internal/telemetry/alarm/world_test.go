@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -27,7 +29,7 @@ type world struct {
 	*Service
 	t     *testing.T
 	org   auth.OrgID
-	admin registry.Actor
+	admin iam.Actor
 
 	second   float64 // since epoch
 	recorder history.Progress
@@ -38,12 +40,12 @@ type world struct {
 // newWorld returns an organisation with history on. With devices, it has fridge:a, fridge:b and pump:c.
 func newWorld(t *testing.T, profile string) *world {
 	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	w := &world{t: t, org: "ours00", admin: registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}}
+	w := &world{t: t, org: "ours00", admin: iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}}
 	db := dbtest.Open(t, dir)
 	ring := must(keyring.Open(ctx, dir, db))
 	must(audit.Open(ctx, db, ring))
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
-	must(r.CreateOrg(ctx, w.admin, registry.Org{ID: w.org, Profile: profile}))
+	must(r.Orgs.CreateOrg(ctx, w.admin, records.Org{ID: w.org, Profile: profile}))
 	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }}))
 	t.Cleanup(func() { readings.Close() })
 	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Log: log})
@@ -52,22 +54,22 @@ func newWorld(t *testing.T, profile string) *world {
 	remotetest.Run(t, h.Run)
 	w.start(Config{DB: db, Registry: r, History: h, Engine: e, Alerts: alerts, Log: log})
 	w.configure(history.Change{Enabled: new(true)})
-	if profile == registry.ProfileIoT2 {
+	if profile == records.ProfileIoT2 {
 		for _, typ := range []string{"fridge", "pump"} {
-			must(r.CreateDeviceType(ctx, w.admin, registry.DeviceType{Org: w.org, ID: typ}))
+			must(r.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: w.org, ID: typ}))
 		}
 		for _, d := range names("fridge:a", "fridge:b", "pump:c") {
-			_, _, err := r.CreateDevice(ctx, w.admin, registry.Device{Org: w.org, Type: d.Type, ID: d.ID})
+			_, _, err := r.Devices.CreateDevice(ctx, w.admin, records.Device{Org: w.org, Type: d.Type, ID: d.ID})
 			w.check(err)
 		}
 	}
 	return w
 }
 
-func names(sources ...string) (all []registry.DeviceName) {
+func names(sources ...string) (all []records.DeviceName) {
 	for _, source := range sources {
 		typ, id, _ := strings.Cut(source, ":")
-		all = append(all, registry.DeviceName{Type: typ, ID: id})
+		all = append(all, records.DeviceName{Type: typ, ID: id})
 	}
 	return all
 }
@@ -192,14 +194,14 @@ func (w *world) want(states ...string) {
 }
 
 func (w *world) group(id string, sources ...string) {
-	must(w.Registry.CreateGroup(w.t.Context(), w.admin, registry.Group{Org: w.org, ID: id}))
-	w.check(w.Registry.ChangeGroupDevices(w.t.Context(), w.admin, w.org, id, names(sources...), nil))
+	must(w.Registry.Devices.CreateGroup(w.t.Context(), w.admin, records.Group{Org: w.org, ID: id}))
+	w.check(w.Registry.Devices.ChangeGroupDevices(w.t.Context(), w.admin, w.org, id, names(sources...), nil))
 }
 
 // key returns an API key with the given permissions, limited to groups if there are any.
-func (w *world) key(groups []string, ps ...rbac.Permission) registry.Actor {
-	app := registry.Application{Org: w.org, Role: rbac.Owner, Permissions: rbac.Of(ps...).Names(), Limited: groups != nil, Groups: groups}
-	app, _, err := w.Registry.CreateApplication(w.t.Context(), w.admin, app)
+func (w *world) key(groups []string, ps ...rbac.Permission) iam.Actor {
+	app := records.Application{Org: w.org, Role: rbac.Owner, Permissions: rbac.Of(ps...).Names(), Limited: groups != nil, Groups: groups}
+	app, _, err := w.Registry.Applications.CreateApplication(w.t.Context(), w.admin, app)
 	w.check(err)
-	return registry.Actor{Principal: app.Principal()}
+	return iam.Actor{Principal: app.Principal()}
 }

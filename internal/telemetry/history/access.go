@@ -6,8 +6,9 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -20,24 +21,24 @@ type Reader struct {
 	Settings
 	s     *Service
 	org   auth.OrgID
-	reach registry.Reach
+	reach devices.Reach
 }
 
 // Reader admits whoever may receive the organisation's events, for the devices that right covers.
-func (s *Service) Reader(ctx context.Context, a registry.Actor, org auth.OrgID) (*Reader, error) {
+func (s *Service) Reader(ctx context.Context, a iam.Actor, org auth.OrgID) (*Reader, error) {
 	return s.reader(ctx, a, org, rbac.EventReceive, rbac.CommandReceive)
 }
 
 // reader requires p. Free topics carry commands too, so there it also requires forTopics.
-func (s *Service) reader(ctx context.Context, a registry.Actor, org auth.OrgID, p, forTopics rbac.Permission) (*Reader, error) {
-	ctx, reach, err := s.Registry.Reach(ctx, a, org, p)
+func (s *Service) reader(ctx context.Context, a iam.Actor, org auth.OrgID, p, forTopics rbac.Permission) (*Reader, error) {
+	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
 	if err != nil {
 		return nil, err
 	}
 	all, err := s.readSettings(ctx, org)
 	if err == nil && !all[org].Devices {
 		if err = reach.All(); err == nil {
-			err = s.Registry.MayAlert(ctx, a, org, forTopics)
+			err = s.Registry.Access.May(ctx, a, org, forTopics, rbac.WholeOrg)
 		}
 	}
 	if err != nil {
@@ -52,11 +53,11 @@ func (r *Reader) Org() auth.OrgID { return r.org }
 // All refuses a caller whose rights cover only some devices.
 func (r *Reader) All() error { return r.reach.All() }
 
-func (s *Service) mayManage(ctx context.Context, a registry.Actor, org auth.OrgID) error {
-	if err := s.Registry.MayAlert(ctx, a, org, rbac.OrgWrite); err != nil {
+func (s *Service) mayManage(ctx context.Context, a iam.Actor, org auth.OrgID) error {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg); err != nil {
 		return err
 	}
-	return s.Registry.MayAlert(ctx, a, org, rbac.EventReceive)
+	return s.Registry.Access.May(ctx, a, org, rbac.EventReceive, rbac.WholeOrg)
 }
 
 // devices returns the devices within reach that have an ID or, with "", all of them.

@@ -3,7 +3,7 @@ package history
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -24,7 +24,7 @@ type SourceCapacity struct {
 // Capacity tells whoever may import how many channels an import would add to each source,
 // and how many more the organisation may have. It stores and reserves nothing.
 func (s *Service) Capacity(
-	ctx context.Context, a registry.Actor, org auth.OrgID, wanted []SourceChannels,
+	ctx context.Context, a iam.Actor, org auth.OrgID, wanted []SourceChannels,
 ) (sources []SourceCapacity, available int, err error) {
 	r, err := s.importer(ctx, a, org)
 	if err != nil {

@@ -3,7 +3,7 @@ package history
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -11,7 +11,7 @@ import (
 )
 
 // Delete removes a channel with all its data or, with "", all channels of the source.
-func (s *Service) Delete(ctx context.Context, a registry.Actor, org auth.OrgID, source, channel string) error {
+func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, source, channel string) error {
 	if err := s.mayManage(ctx, a, org); err != nil {
 		return err
 	}

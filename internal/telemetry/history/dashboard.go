@@ -7,7 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -26,7 +26,7 @@ type Dashboard struct {
 }
 
 // Dashboards returns the caller's dashboards by name.
-func (s *Service) Dashboards(ctx context.Context, a registry.Actor, org auth.OrgID) (all []Dashboard, err error) {
+func (s *Service) Dashboards(ctx context.Context, a iam.Actor, org auth.OrgID) (all []Dashboard, err error) {
 	if _, err := s.Reader(ctx, a, org); err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func dashboardsIn(ctx context.Context, tx *store.Tx, org auth.OrgID, person stri
 
 // Pin adds a plot to one of the caller's dashboards, or removes it. A dashboard
 // exists as long as it has a plot.
-func (s *Service) Pin(ctx context.Context, a registry.Actor, org auth.OrgID, name string, plot tsdb.Name, add bool) error {
+func (s *Service) Pin(ctx context.Context, a iam.Actor, org auth.OrgID, name string, plot tsdb.Name, add bool) error {
 	r, err := s.Reader(ctx, a, org)
 	if err != nil {
 		return err

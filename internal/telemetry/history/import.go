@@ -15,8 +15,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -37,13 +37,13 @@ type ImportScope struct {
 }
 
 // importer admits whoever may publish the organisation's events, for the devices that right covers.
-func (s *Service) importer(ctx context.Context, a registry.Actor, org auth.OrgID) (*Reader, error) {
+func (s *Service) importer(ctx context.Context, a iam.Actor, org auth.OrgID) (*Reader, error) {
 	return s.reader(ctx, a, org, rbac.EventPublish, rbac.CommandPublish)
 }
 
 // StartImport writes the one audit record of an import, and returns the ID for its batches.
 // The import is in the database, so any node can continue it, also after a restart.
-func (s *Service) StartImport(ctx context.Context, a registry.Actor, org auth.OrgID, scope ImportScope) (id string, expires time.Time, err error) {
+func (s *Service) StartImport(ctx context.Context, a iam.Actor, org auth.OrgID, scope ImportScope) (id string, expires time.Time, err error) {
 	r, err := s.importer(ctx, a, org)
 	if err != nil {
 		return "", expires, err
@@ -79,7 +79,7 @@ func (s *Service) StartImport(ctx context.Context, a registry.Actor, org auth.Or
 	return id, expires, err
 }
 
-func importEvent(a registry.Actor, org auth.OrgID, scope ImportScope, sources []string) audit.Event {
+func importEvent(a iam.Actor, org auth.OrgID, scope ImportScope, sources []string) audit.Event {
 	detail := map[string]any{"readings": scope.Readings, "first": scope.First.UTC(), "last": scope.Last.UTC()}
 	if scope.File != "" {
 		detail["file"] = safetext.Line(scope.File, 200)
@@ -96,7 +96,7 @@ func importEvent(a registry.Actor, org auth.OrgID, scope ImportScope, sources []
 
 // ImportBatch adds readings in the form of reading.ParseBatch to an import that the caller has
 // started, and returns the outcome of each. The caller's rights are checked anew each time.
-func (s *Service) ImportBatch(ctx context.Context, a registry.Actor, org auth.OrgID, id, batch string) ([]reading.Outcome, error) {
+func (s *Service) ImportBatch(ctx context.Context, a iam.Actor, org auth.OrgID, id, batch string) ([]reading.Outcome, error) {
 	r, err := s.importer(ctx, a, org)
 	if err != nil {
 		return nil, err
@@ -146,7 +146,7 @@ func (r *Reader) resolve(ctx context.Context, rows []reading.Row) ([]tsdb.Readin
 
 // chargeImport refuses readings that an import's audit record does not cover, and counts the
 // others. The batch that was charged last is free, so that it can be retried.
-func (s *Service) chargeImport(ctx context.Context, a registry.Actor, org auth.OrgID, id string, readings []tsdb.Reading, digest string) error {
+func (s *Service) chargeImport(ctx context.Context, a iam.Actor, org auth.OrgID, id string, readings []tsdb.Reading, digest string) error {
 	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		// One statement reads and counts, so that concurrent batches cannot both take the rest.
 		const charge = `UPDATE reading_import SET remaining = CASE WHEN last_batch = $1 THEN remaining ELSE remaining - $2 END, last_batch = $1
@@ -206,7 +206,7 @@ func (s *Service) appendImported(ctx context.Context, org auth.OrgID, readings [
 
 // Import adds past readings of a source in one step, with an audit record of its own. Readings
 // that are there already stay, so repeating it is harmless. Alarms ignore it.
-func (s *Service) Import(ctx context.Context, a registry.Actor, org auth.OrgID, source string, values []reading.Value) error {
+func (s *Service) Import(ctx context.Context, a iam.Actor, org auth.OrgID, source string, values []reading.Value) error {
 	r, err := s.importer(ctx, a, org)
 	if err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
@@ -26,12 +26,12 @@ type Upload struct {
 	Content io.Reader
 	Options readingfile.Options
 	// Caller authenticates the request again, so that a revoked credential stops the import.
-	Caller func() (registry.Actor, error)
+	Caller func() (iam.Actor, error)
 }
 
 // ImportFile checks a whole file, and then imports it under one audit record. Its error may be
 // a *readingfile.Question or readingfile.Mistakes. The report counts what was stored before an error.
-func (s *Service) ImportFile(ctx context.Context, a registry.Actor, org auth.OrgID, u Upload) (report readingfile.Report, err error) {
+func (s *Service) ImportFile(ctx context.Context, a iam.Actor, org auth.OrgID, u Upload) (report readingfile.Report, err error) {
 	if _, err := s.importer(ctx, a, org); err != nil {
 		return report, err
 	}
@@ -107,7 +107,7 @@ func (c cancellable) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 // checkCapacity refuses a file with an unknown device, or with more new channels than fit.
-func (s *Service) checkCapacity(ctx context.Context, a registry.Actor, org auth.OrgID, file *readingfile.File) error {
+func (s *Service) checkCapacity(ctx context.Context, a iam.Actor, org auth.OrgID, file *readingfile.File) error {
 	channels := file.Channels()
 	var wanted []SourceChannels
 	for _, device := range file.Devices() {

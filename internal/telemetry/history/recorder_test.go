@@ -18,6 +18,8 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -50,7 +52,7 @@ func newRecording(t *testing.T, remote bool) *recording {
 	local := remotetest.Open(t)
 	h := &recording{t: t, local: local}
 	h.quota.Store(math.MaxInt64)
-	root := registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+	root := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
@@ -60,7 +62,7 @@ func newRecording(t *testing.T, remote bool) *recording {
 	issuer, err := ca.Open(ctx, db, ring)
 	h.check(err)
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: issuer, Log: log})
-	_, err = r.CreateOrg(ctx, root, registry.Org{ID: recordedOrg, Profile: registry.ProfilePlain})
+	_, err = r.Orgs.CreateOrg(ctx, root, records.Org{ID: recordedOrg, Profile: records.ProfilePlain})
 	h.check(err)
 	quota := func(context.Context, auth.OrgID) (int64, error) { return h.quota.Load(), nil }
 	readings, err := tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log,

@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -93,7 +94,7 @@ func settingsIn(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.Or
 		if err := rows.Scan(&org, &profile, &set.Enabled, &topics, &set.Keep.Raw, &set.Keep.Minutes, &set.Keep.Hours, &set.Keep.Days); err != nil {
 			return nil, err
 		}
-		set.Devices, set.Topics = profile == registry.ProfileIoT2, strings.FieldsFunc(topics, func(r rune) bool { return r == '\n' })
+		set.Devices, set.Topics = profile == records.ProfileIoT2, strings.FieldsFunc(topics, func(r rune) bool { return r == '\n' })
 		set.Keep = over(set.Keep, tsdb.Retention{Raw: 90, Minutes: 400, Hours: 1830, Days: maxDays})
 		all[org] = set
 	}
@@ -101,8 +102,8 @@ func settingsIn(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.Or
 }
 
 // Settings returns an organisation's settings.
-func (s *Service) Settings(ctx context.Context, a registry.Actor, org auth.OrgID) (Settings, error) {
-	if err := s.Registry.May(ctx, a, org, rbac.OrgRead); err != nil {
+func (s *Service) Settings(ctx context.Context, a iam.Actor, org auth.OrgID) (Settings, error) {
+	if err := s.Registry.Access.May(ctx, a, org, rbac.OrgRead, rbac.SomeDevices); err != nil {
 		return Settings{}, err
 	}
 	all, err := s.readSettings(store.ForOrg(ctx, string(org)), org)
@@ -111,7 +112,7 @@ func (s *Service) Settings(ctx context.Context, a registry.Actor, org auth.OrgID
 
 // Configure changes the settings, and returns once they apply. Turning history off
 // keeps what was recorded.
-func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgID, c Change) (set Settings, err error) {
+func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, c Change) (set Settings, err error) {
 	if err := s.mayManage(ctx, a, org); err != nil {
 		return set, err
 	}
@@ -154,6 +155,6 @@ func (s *Service) Configure(ctx context.Context, a registry.Actor, org auth.OrgI
 	return set, err
 }
 
-func event(a registry.Actor, org auth.OrgID, action, target string, detail map[string]any) audit.Event {
+func event(a iam.Actor, org auth.OrgID, action, target string, detail map[string]any) audit.Event {
 	return audit.Event{Org: org, Actor: a.Principal, Action: action, Target: target, Detail: detail, Address: a.Address, RequestID: a.RequestID}
 }

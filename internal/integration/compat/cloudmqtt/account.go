@@ -8,7 +8,8 @@ import (
 	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -23,7 +24,7 @@ type instance struct {
 }
 
 // instanceOf shows an id that is a number as one: clients count on it.
-func (s *server) instanceOf(o registry.Org) instance {
+func (s *server) instanceOf(o records.Org) instance {
 	i := instance{ID: string(o.ID), Name: o.Name, URL: s.Broker(), Ready: true}
 	if n, err := strconv.Atoi(string(o.ID)); err == nil && strconv.Itoa(n) == string(o.ID) {
 		i.ID = json.Number(o.ID)
@@ -53,7 +54,7 @@ func (s *server) createInstance(ctx context.Context, c *compat.Call) (any, error
 		if err != nil {
 			return nil, err
 		}
-		o, err := s.Registry.CreateOrg(ctx, c.Actor, registry.Org{ID: id, Name: in.Name, Profile: registry.ProfilePlain})
+		o, err := s.Registry.Orgs.CreateOrg(ctx, c.Actor, records.Org{ID: id, Name: in.Name, Profile: records.ProfilePlain})
 		if errs.CodeOf(err) == errs.Conflict && n < attempts {
 			continue
 		}
@@ -66,9 +67,9 @@ func (s *server) createInstance(ctx context.Context, c *compat.Call) (any, error
 
 // find returns the organisation of the path. One with other topics is no instance, and
 // safe from whoever deletes these.
-func (s *server) find(ctx context.Context, c *compat.Call) (registry.Org, error) {
-	o, err := s.Registry.Org(ctx, c.Actor, auth.OrgID(c.Path("id")))
-	if err == nil && o.Profile != registry.ProfilePlain {
+func (s *server) find(ctx context.Context, c *compat.Call) (records.Org, error) {
+	o, err := s.Registry.Orgs.Org(ctx, c.Actor, auth.OrgID(c.Path("id")))
+	if err == nil && o.Profile != records.ProfilePlain {
 		err = errs.E(errs.NotFound, "organisation %q is not an instance", string(o.ID))
 	}
 	return o, err
@@ -77,13 +78,13 @@ func (s *server) find(ctx context.Context, c *compat.Call) (registry.Org, error)
 // listInstances lists the organisations that are instances.
 func (s *server) listInstances(ctx context.Context, c *compat.Call) (any, error) {
 	all := []instance{}
-	for p := (registry.Page{Limit: 1000}); ; {
-		orgs, next, err := s.Registry.Orgs(ctx, c.Actor, p)
+	for p := (iam.Page{Limit: 1000}); ; {
+		orgs, next, err := s.Registry.Orgs.Orgs(ctx, c.Actor, p)
 		if err != nil {
 			return nil, err
 		}
 		for _, o := range orgs {
-			if o.Profile == registry.ProfilePlain {
+			if o.Profile == records.ProfilePlain {
 				all = append(all, s.instanceOf(o))
 			}
 		}
@@ -110,7 +111,7 @@ func (s *server) updateInstance(ctx context.Context, c *compat.Call) (any, error
 	o, err := s.find(ctx, c)
 	if err == nil && in.Name != "" && in.Name != o.Name {
 		o.Name = in.Name
-		o, err = s.Registry.UpdateOrg(ctx, c.Actor, o)
+		o, err = s.Registry.Orgs.UpdateOrg(ctx, c.Actor, o)
 	}
 	if err != nil {
 		return nil, err
@@ -123,5 +124,5 @@ func (s *server) deleteInstance(ctx context.Context, c *compat.Call) (any, error
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.Registry.DeleteOrg(ctx, c.Actor, o.ID)
+	return nil, s.Registry.Orgs.DeleteOrg(ctx, c.Actor, o.ID)
 }

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // An instance is made, looked at, renamed and deleted as the platform's client does it:
@@ -26,12 +26,12 @@ func TestInstances(t *testing.T) {
 	f.ask(t, f.admin, "DELETE", path, "").is(t, 404)
 
 	f.ask(t, f.admin, "GET", ofAccount+"/ours00", "").is(t, 200).says(t, `{"id":"ours00","name":"ours00","url":"mqtts://example.com:8883","ready":true}`)
-	_, err := f.registry.CreateOrg(context.Background(), root, registry.Org{ID: "fleet1"})
+	_, err := f.registry.Orgs.CreateOrg(context.Background(), root, records.Org{ID: "fleet1"})
 	must(t, err)
 	f.ask(t, f.admin, "DELETE", ofAccount+"/fleet1", "").is(t, 404) // it has devices, and is no instance
 	f.ask(t, f.admin, "GET", ofAccount, "").is(t, 200).says(t, `[{"id":"ours00","name":"ours00","url":"mqtts://example.com:8883","ready":true},{"id":"theirs","name":"theirs","url":"mqtts://example.com:8883","ready":true}]`)
 	f.ask(t, f.admin, "PATCH", ofAccount, "").is(t, 405)
-	if _, err := f.registry.Org(context.Background(), root, "fleet1"); err != nil {
+	if _, err := f.registry.Orgs.Org(context.Background(), root, "fleet1"); err != nil {
 		t.Error(err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -81,24 +82,24 @@ func (s *server) password(r *http.Request) (string, error) {
 
 // key authenticates an API key, which is one word here: the key, a hyphen and its
 // token. Its organisation is the one that a request is about.
-func (s *server) key(r *http.Request, address string) (registry.Actor, auth.OrgID, error) {
+func (s *server) key(r *http.Request, address string) (iam.Actor, auth.OrgID, error) {
 	word, err := s.password(r)
 	if err != nil {
-		return registry.Actor{}, "", err
+		return iam.Actor{}, "", err
 	}
 	at := max(strings.LastIndexByte(word, '-'), 0) // a token has none
-	a, err := s.Registry.ApplicationActor(r.Context(), word[:at], secret.New(strings.TrimPrefix(word[at:], "-")), address)
+	a, err := s.Registry.Verifier.ApplicationActor(r.Context(), word[:at], secret.New(strings.TrimPrefix(word[at:], "-")), address)
 	return a, a.Principal.Org, wrongKey(err)
 }
 
 // administrator authenticates an administrator of the installation by the token of a
 // session: API keys are of one organisation, and make none.
-func (s *server) administrator(r *http.Request, address string) (registry.Actor, auth.OrgID, error) {
+func (s *server) administrator(r *http.Request, address string) (iam.Actor, auth.OrgID, error) {
 	word, err := s.password(r)
 	if err != nil {
-		return registry.Actor{}, "", err
+		return iam.Actor{}, "", err
 	}
-	a, err := s.Registry.Bearer(r.Context(), secret.New(word), address)
+	a, err := s.Registry.OAuth.Bearer(r.Context(), secret.New(word), address)
 	return a, "", wrongKey(err)
 }
 

@@ -17,7 +17,7 @@ type Connection struct {
 
 func (s *server) listConnections(ctx context.Context, c *compat.Call) (any, error) {
 	// The list has every client, so it is not for a key that is limited to resource groups.
-	if err := s.Registry.MayAlert(ctx, c.Actor, c.Org, rbac.UserRead); err != nil {
+	if err := s.Registry.Access.May(ctx, c.Actor, c.Org, rbac.UserRead, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	if all := s.Connections(c.Org); all != nil {
@@ -30,7 +30,7 @@ func (s *server) listConnections(ctx context.Context, c *compat.Call) (any, erro
 // messages and retained ones. Users and rules stay.
 func (s *server) restart(reset bool) func(context.Context, *compat.Call) (any, error) {
 	return func(ctx context.Context, c *compat.Call) (any, error) {
-		if err := s.Registry.RestartOrg(ctx, c.Actor, c.Org, reset); err != nil {
+		if err := s.Registry.Orgs.RestartOrg(ctx, c.Actor, c.Org, reset); err != nil {
 			return nil, err
 		}
 		return nil, s.Restart(ctx, c.Org, reset)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
@@ -16,7 +16,7 @@ import (
 // grant returns what a user gets who connects with a password; nil: nothing.
 func (f *fixture) grant(t *testing.T, org auth.OrgID, name, password string) *auth.Grant {
 	t.Helper()
-	g, err := f.registry.Verify(t.Context(), auth.Credentials{ClientID: "c", HasUsername: true, Username: string(org) + "/" + name, HasPassword: true, Password: secret.New(password)})
+	g, err := f.registry.Verifier.Verify(t.Context(), auth.Credentials{ClientID: "c", HasUsername: true, Username: string(org) + "/" + name, HasPassword: true, Password: secret.New(password)})
 	if err != nil {
 		return nil
 	}
@@ -98,7 +98,7 @@ func TestUserAndRules(t *testing.T) {
 func TestRulesThatDeny(t *testing.T) {
 	f := start(t)
 	word, _ := f.key(t, f.ours, rbac.All)
-	_, _, err := f.registry.CreateUserWith(context.Background(), root, registry.User{Org: f.ours, Name: "ann", Rules: []registry.Rule{
+	_, _, err := f.registry.Users.CreateUserWith(context.Background(), root, records.User{Org: f.ours, Name: "ann", Rules: []records.Rule{
 		{Action: "publish", Filter: "a"}, {Action: "publish", Filter: "secret/#", Deny: true}}}, secret.New("password-of-ann"))
 	must(t, err)
 	f.ask(t, word, "POST", ofInstance+"/acl", `{"username":"ann","pattern":"#","write":true}`).is(t, 204)
@@ -117,10 +117,10 @@ func TestListOfUsers(t *testing.T) {
 	word, _ := f.key(t, f.ours, rbac.All)
 	f.ask(t, word, "GET", ofInstance+"/user", "").is(t, 200).says(t, "[]")
 	for i := range 5 {
-		_, _, err := f.registry.CreateUser(context.Background(), root, registry.User{Org: f.ours, Name: fmt.Sprint("u", i)})
+		_, _, err := f.registry.Users.CreateUser(context.Background(), root, records.User{Org: f.ours, Name: fmt.Sprint("u", i)})
 		must(t, err)
 	}
-	_, _, err := f.registry.CreateUser(context.Background(), root, registry.User{Org: f.ours, Name: "Z"})
+	_, _, err := f.registry.Users.CreateUser(context.Background(), root, records.User{Org: f.ours, Name: "Z"})
 	must(t, err)
 	for query, want := range map[string]string{
 		"": "Z u0 u1 u2 u3 u4", "?limit=2": "Z u0", "?limit=2&page=3": "u3 u4", "?limit=2&page=4": "", "?query=u&limit=5000&page=1": "u0 u1 u2 u3 u4",

@@ -9,7 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 var placeholder = regexp.MustCompile(`\{[^}]*\}`)
@@ -19,13 +19,13 @@ var placeholder = regexp.MustCompile(`\{[^}]*\}`)
 // sees nor changes anything of ours.
 func TestEveryRouteRefusesStrangers(t *testing.T) {
 	f, ctx := start(t), context.Background()
-	rules := []registry.Rule{{Action: "publish", Filter: "secretive"}}
-	_, _, err := f.registry.CreateUserWith(ctx, root, registry.User{Org: f.ours, Name: "secretive", Rules: rules}, secret.New("of-nobody-else"))
+	rules := []records.Rule{{Action: "publish", Filter: "secretive"}}
+	_, _, err := f.registry.Users.CreateUserWith(ctx, root, records.User{Org: f.ours, Name: "secretive", Rules: rules}, secret.New("of-nobody-else"))
 	must(t, err)
-	must(t, f.registry.SetOrgRules(ctx, root, f.ours, rules))
+	must(t, f.registry.Users.SetOrgRules(ctx, root, f.ours, rules))
 	stranger, _ := f.key(t, f.theirs, rbac.All)
 	disabled, key := f.key(t, f.ours, rbac.All)
-	must(t, f.registry.SetApplicationDisabled(ctx, root, f.ours, key, true))
+	must(t, f.registry.Applications.SetApplicationDisabled(ctx, root, f.ours, key, true))
 	good, _ := f.key(t, f.ours, rbac.All)
 	routes := (&server{}).routes()
 	for _, r := range routes {
@@ -112,7 +112,7 @@ func TestRequestRate(t *testing.T) {
 	f := start(t)
 	ours, _ := f.key(t, f.ours, rbac.All)
 	theirs, _ := f.key(t, f.theirs, rbac.All)
-	_, err := f.registry.SetOrgLimits(context.Background(), root, f.ours, map[string]any{"org.request_rate": 1})
+	_, err := f.registry.Limits.SetOrgLimits(context.Background(), root, f.ours, map[string]any{"org.request_rate": 1})
 	must(t, err)
 	refused := 0
 	for range 50 { // two at once, and then one a second

@@ -5,7 +5,8 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 )
 
@@ -14,7 +15,7 @@ const maxListed = 100_000
 
 // anywhere lets a user subscribe to every topic. On that platform everybody may, and
 // receives of it what they may read.
-var anywhere = registry.Rule{Action: "subscribe", Filter: "#"}
+var anywhere = records.Rule{Action: "subscribe", Filter: "#"}
 
 // An access is what may be done on the topics of a pattern.
 type access struct {
@@ -25,7 +26,7 @@ type access struct {
 
 // accessIn returns what rules allow. Of rules for the same pattern the last counts;
 // those that deny have no place there.
-func accessIn(rules []registry.Rule) []access {
+func accessIn(rules []records.Rule) []access {
 	all := []access{}
 	for _, r := range rules {
 		i := slices.IndexFunc(all, func(a access) bool { return a.Pattern == r.Filter })
@@ -44,22 +45,22 @@ func accessIn(rules []registry.Rule) []access {
 }
 
 // without returns rules without those that allow something on the pattern.
-func without(rules []registry.Rule, pattern string) []registry.Rule {
-	return slices.DeleteFunc(rules, func(r registry.Rule) bool { return r.Filter == pattern && !r.Deny && r != anywhere })
+func without(rules []records.Rule, pattern string) []records.Rule {
+	return slices.DeleteFunc(rules, func(r records.Rule) bool { return r.Filter == pattern && !r.Deny && r != anywhere })
 }
 
 // with returns rules that allow a, and on its pattern nothing else. What is new stands
 // before all that denies something, which so still decides.
-func with(rules []registry.Rule, a access) ([]registry.Rule, error) {
+func with(rules []records.Rule, a access) ([]records.Rule, error) {
 	rules = without(rules, a.Pattern)
-	var more []registry.Rule
+	var more []records.Rule
 	if a.Write {
-		more = append(more, registry.Rule{Action: "publish", Filter: a.Pattern})
+		more = append(more, records.Rule{Action: "publish", Filter: a.Pattern})
 	}
 	if a.Read {
-		more = append(more, registry.Rule{Action: "receive", Filter: a.Pattern})
+		more = append(more, records.Rule{Action: "receive", Filter: a.Pattern})
 		if !slices.Contains(rules, anywhere) {
-			more = append(more, registry.Rule{Action: "subscribe", Filter: a.Pattern})
+			more = append(more, records.Rule{Action: "subscribe", Filter: a.Pattern})
 		}
 	}
 	at := len(rules)
@@ -86,19 +87,19 @@ type rule struct {
 }
 
 func (s *server) listRules(ctx context.Context, c *compat.Call) (any, error) {
-	patterns, err := s.Registry.OrgRules(ctx, c.Actor, c.Org)
+	patterns, err := s.Registry.Users.OrgRules(ctx, c.Actor, c.Org)
 	if err != nil {
 		return nil, err
 	}
 	items := []rule{}
-	add := func(typ string, of *string, rules []registry.Rule) {
+	add := func(typ string, of *string, rules []records.Rule) {
 		for _, a := range accessIn(rules) {
 			items = append(items, rule{ID: len(items) + 1, Type: typ, Pattern: a.Pattern, Read: a.Read, Write: a.Write, User: of})
 		}
 	}
 	add("pattern", nil, patterns)
-	for p := (registry.Page{Limit: 1000}); ; {
-		users, next, err := s.Registry.Users(ctx, c.Actor, c.Org, p)
+	for p := (iam.Page{Limit: 1000}); ; {
+		users, next, err := s.Registry.Users.Users(ctx, c.Actor, c.Org, p)
 		if err != nil {
 			return nil, err
 		}
@@ -151,7 +152,7 @@ func (s *server) createRule(ctx context.Context, c *compat.Call) (any, error) {
 	case !in.Read && !in.Write:
 		return nil, errs.E(errs.Invalid, "read or write must be true: what no rule allows is refused")
 	}
-	return nil, s.changeRules(ctx, c, in.User, func(rules []registry.Rule) ([]registry.Rule, error) {
+	return nil, s.changeRules(ctx, c, in.User, func(rules []records.Rule) ([]records.Rule, error) {
 		return with(rules, access{in.Pattern, in.Read, in.Write})
 	})
 }
@@ -162,7 +163,7 @@ func (s *server) deleteRule(ctx context.Context, c *compat.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.changeRules(ctx, c, in.User, func(rules []registry.Rule) ([]registry.Rule, error) {
+	return nil, s.changeRules(ctx, c, in.User, func(rules []records.Rule) ([]records.Rule, error) {
 		rest := without(rules, in.Pattern)
 		if len(rest) == len(rules) {
 			return nil, errs.E(errs.NotFound, "there is no such rule")
@@ -171,9 +172,9 @@ func (s *server) deleteRule(ctx context.Context, c *compat.Call) (any, error) {
 	})
 }
 
-func (s *server) changeRules(ctx context.Context, c *compat.Call, user string, to func([]registry.Rule) ([]registry.Rule, error)) error {
+func (s *server) changeRules(ctx context.Context, c *compat.Call, user string, to func([]records.Rule) ([]records.Rule, error)) error {
 	if user == "" {
-		return s.Registry.ChangeOrgRules(ctx, c.Actor, c.Org, to)
+		return s.Registry.Users.ChangeOrgRules(ctx, c.Actor, c.Org, to)
 	}
-	return s.Registry.ChangeUserRules(ctx, c.Actor, c.Org, user, to)
+	return s.Registry.Users.ChangeUserRules(ctx, c.Actor, c.Org, user, to)
 }

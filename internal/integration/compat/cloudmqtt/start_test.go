@@ -13,7 +13,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -56,7 +58,7 @@ func (l *lockedBuffer) String() string {
 }
 
 // root is a part of KeepMQ itself, which may do everything.
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 func start(t testing.TB) *fixture {
 	t.Helper()
@@ -72,12 +74,12 @@ func start(t testing.TB) *fixture {
 	logger := slog.New(slog.NewTextHandler(f.log, nil))
 	f.registry = registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: logger})
 	for _, id := range []auth.OrgID{f.ours, f.theirs} {
-		_, err := f.registry.CreateOrg(ctx, root, registry.Org{ID: id, Profile: registry.ProfilePlain})
+		_, err := f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: id, Profile: records.ProfilePlain})
 		must(t, err)
 	}
 	first, err := f.registry.Bootstrap(ctx)
 	must(t, err)
-	token, _, err := f.registry.SignIn(ctx, first.CLICode, "192.0.2.1", "test")
+	token, _, err := f.registry.People.SignIn(ctx, first.CLICode, "192.0.2.1", "test")
 	must(t, err)
 	f.admin = token.Reveal()
 	f.handler = New(Config{Registry: f.registry, Log: logger, Broker: func() string { return "mqtts://example.com:8883" },
@@ -104,7 +106,7 @@ func must(t testing.TB, err error) {
 // key returns the word for a new API key of org that may do ps, and the key.
 func (f *fixture) key(t testing.TB, org auth.OrgID, ps rbac.Set) (word, key string) {
 	t.Helper()
-	a, token, err := f.registry.CreateApplication(context.Background(), root, registry.Application{Org: org, Role: rbac.Owner, Permissions: ps.Names()})
+	a, token, err := f.registry.Applications.CreateApplication(context.Background(), root, records.Application{Org: org, Role: rbac.Owner, Permissions: ps.Names()})
 	must(t, err)
 	return a.Key + "-" + token.Reveal(), a.Key
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 )
 
@@ -38,7 +38,7 @@ func (s *server) listUsers(ctx context.Context, c *compat.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.Registry.UsersFrom(ctx, c.Actor, c.Org, c.Query("query"), (page-1)*limit, limit)
+	all, err := s.Registry.Users.UsersFrom(ctx, c.Actor, c.Org, c.Query("query"), (page-1)*limit, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (s *server) listUsers(ctx context.Context, c *compat.Call) (any, error) {
 }
 
 func (s *server) getUser(ctx context.Context, c *compat.Call) (any, error) {
-	u, err := s.Registry.User(ctx, c.Actor, c.Org, c.Path("user"))
+	u, err := s.Registry.Users.User(ctx, c.Actor, c.Org, c.Path("user"))
 	if err != nil {
 		return nil, err
 	}
@@ -82,8 +82,8 @@ func (s *server) createUser(ctx context.Context, c *compat.Call) (any, error) {
 	if err := in.check(); err != nil {
 		return nil, err
 	}
-	u := registry.User{Org: c.Org, Name: in.Name, Rules: []registry.Rule{anywhere}}
-	_, _, err := s.Registry.CreateUserWith(ctx, c.Actor, u, secret.New(in.Password))
+	u := records.User{Org: c.Org, Name: in.Name, Rules: []records.Rule{anywhere}}
+	_, _, err := s.Registry.Users.CreateUserWith(ctx, c.Actor, u, secret.New(in.Password))
 	return nil, err
 }
 
@@ -100,9 +100,9 @@ func (s *server) setPassword(ctx context.Context, c *compat.Call) (any, error) {
 	if name := c.Path("user"); name != "" {
 		in.Name = name
 	}
-	return nil, s.Registry.SetUserPassword(ctx, c.Actor, c.Org, in.Name, secret.New(in.Password))
+	return nil, s.Registry.Users.SetUserPassword(ctx, c.Actor, c.Org, in.Name, secret.New(in.Password))
 }
 
 func (s *server) deleteUser(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.DeleteUser(ctx, c.Actor, c.Org, c.Path("user"))
+	return nil, s.Registry.Users.DeleteUser(ctx, c.Actor, c.Org, c.Path("user"))
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -26,16 +26,16 @@ import (
 func (f *fixture) devices(t testing.TB, class, typ string, ids ...string) {
 	t.Helper()
 	ctx := context.Background()
-	must(t, second(f.registry.CreateDeviceType(ctx, root, registry.DeviceType{Org: f.ours, ID: typ, Class: class})))
+	must(t, second(f.registry.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: f.ours, ID: typ, Class: class})))
 	for _, id := range ids {
-		_, _, err := f.registry.CreateDeviceWith(ctx, root, registry.Device{Org: f.ours, Type: typ, ID: id}, secret.New("token-of-"+id))
+		_, _, err := f.registry.Devices.CreateDeviceWith(ctx, root, records.Device{Org: f.ours, Type: typ, ID: id}, secret.New("token-of-"+id))
 		must(t, err)
 	}
 }
 
 // connects reports why a device would not be let in.
 func (f *fixture) connects(client, token string) error {
-	_, err := f.registry.Verify(context.Background(), auth.Credentials{ClientID: client, HasUsername: true, Username: "use-token-auth", HasPassword: true, Password: secret.New(token)})
+	_, err := f.registry.Verifier.Verify(context.Background(), auth.Credentials{ClientID: client, HasUsername: true, Username: "use-token-auth", HasPassword: true, Password: secret.New(token)})
 	return err
 }
 
@@ -116,7 +116,7 @@ func TestDeviceRights(t *testing.T) {
 	f := start(t)
 	who := f.key(t, f.ours, rbac.All)
 	f.devices(t, "", "pump", "p1")
-	f.devices(t, registry.ClassGateway, "gw", "g1")
+	f.devices(t, records.ClassGateway, "gw", "g1")
 	const pump, gateway = "/authorization/devices/d:ours00:pump:p1", "/authorization/devices/g:ours00:gw:g1"
 	must(t, f.connects("d:ours00:pump:p1", "token-of-p1"))
 	f.ask(t, who, "PUT", pump, `{"status":0}`).is(t, 200)
@@ -133,7 +133,7 @@ func TestDeviceRights(t *testing.T) {
 		if !strings.Contains(a.body, `"rolesToGroups":{"`+x.role+`":["gw_def_res_grp:ours00:gw:g1"]}`) {
 			t.Errorf("%s: %s", x.path, a.body)
 		}
-		d, err := f.registry.Device(context.Background(), root, f.ours, "gw", "g1")
+		d, err := f.registry.Devices.Device(context.Background(), root, f.ours, "gw", "g1")
 		if must(t, err); d.Registers != (x.role == privilegedGateway) {
 			t.Errorf("%s: registers is %v", x.role, d.Registers)
 		}
@@ -141,7 +141,7 @@ func TestDeviceRights(t *testing.T) {
 	// The group of a gateway has as many devices as are attached to it.
 	f.ask(t, who, "POST", "/device/types", `{"id":"leaf"}`).is(t, 201)
 	for _, id := range []string{"a", "b"} {
-		_, _, err := f.registry.CreateDevice(context.Background(), root, registry.Device{Org: f.ours, Type: "leaf", ID: id, Gateway: "gw:g1"})
+		_, _, err := f.registry.Devices.CreateDevice(context.Background(), root, records.Device{Org: f.ours, Type: "leaf", ID: id, Gateway: "gw:g1"})
 		must(t, err)
 	}
 	got, bookmark := "", ""
@@ -218,7 +218,7 @@ func TestUsers(t *testing.T) {
 	f.ask(t, who, "POST", "/authorization/users/multiple", `[{"email":"ann@example.com","roles":["PD_ADMIN_USER"]},{"email":"bob@example.com","roles":["PD_READER_USER"]}]`).is(t, 201).into(t, &out)
 	ids := []string{}
 	for _, x := range out {
-		_, a, err := f.registry.Enter(ctx, secret.New(x.Code), x.Email, "cli", "192.0.2.1", "test")
+		_, a, err := f.registry.People.Enter(ctx, secret.New(x.Code), x.Email, "cli", "192.0.2.1", "test")
 		must(t, err)
 		ids = append(ids, a.Principal.ID)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
@@ -25,7 +25,7 @@ type authority struct {
 	Code string `json:"code,omitempty"`
 }
 
-func authorityOf(x registry.ClientAuthority) authority {
+func authorityOf(x authorities.ClientAuthority) authority {
 	out := authority{ID: x.ID, Comments: x.Name, Subject: x.Certificate.Subject.String(), Active: x.Active && !x.Proved.IsZero(),
 		Certificate: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: x.Certificate.Raw})),
 		Expires:     utc(x.Certificate.NotAfter), Created: utc(x.Created)}
@@ -36,7 +36,7 @@ func authorityOf(x registry.ClientAuthority) authority {
 }
 
 func (s *server) listAuthorities(ctx context.Context, c *compat.Call) (any, error) {
-	all, err := s.Registry.Authorities(ctx, c.Actor, c.Org)
+	all, err := s.Registry.Authorities.Authorities(ctx, c.Actor, c.Org)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (s *server) createAuthority(ctx context.Context, c *compat.Call) (any, erro
 	if err != nil {
 		return nil, err
 	}
-	x, err := s.Registry.CreateAuthority(ctx, c.Actor, registry.ClientAuthority{Org: c.Org, Name: in.Comments, Certificate: cert, Active: true})
+	x, err := s.Registry.Authorities.CreateAuthority(ctx, c.Actor, authorities.ClientAuthority{Org: c.Org, Name: in.Comments, Certificate: cert, Active: true})
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (s *server) createAuthority(ctx context.Context, c *compat.Call) (any, erro
 }
 
 func (s *server) getAuthority(ctx context.Context, c *compat.Call) (any, error) {
-	all, err := s.Registry.Authorities(ctx, c.Actor, c.Org)
+	all, err := s.Registry.Authorities.Authorities(ctx, c.Actor, c.Org)
 	if err != nil {
 		return nil, err
 	}
@@ -76,5 +76,5 @@ func (s *server) getAuthority(ctx context.Context, c *compat.Call) (any, error) 
 }
 
 func (s *server) deleteAuthority(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.DeleteAuthority(ctx, c.Actor, c.Org, c.Path("id"))
+	return nil, s.Registry.Authorities.DeleteAuthority(ctx, c.Actor, c.Org, c.Path("id"))
 }

@@ -5,7 +5,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 )
 
@@ -41,15 +42,15 @@ type deviceRights struct {
 	In     []string            `json:"groups,omitempty"` // the groups that it is in
 }
 
-func rightsOfDevice(d registry.Device) deviceRights {
+func rightsOfDevice(d records.Device) deviceRights {
 	r := deviceRights{ID: clientID(d), Type: d.Type, Device: d.ID, Status: stateOf(d.Disabled), Roles: []role{}, Groups: map[string][]string{}}
-	if d.Class == registry.ClassGateway {
+	if d.Class == records.ClassGateway {
 		name := standardGateway
 		if d.Registers {
 			name = privilegedGateway
 		}
 		r.Roles = append(r.Roles, role{name, active})
-		r.Groups[name] = []string{registry.GatewayGroup(d)}
+		r.Groups[name] = []string{devices.GatewayGroup(d)}
 	}
 	return r
 }
@@ -73,23 +74,23 @@ func (s *server) listDeviceRights(ctx context.Context, c *compat.Call) (any, err
 	if err != nil {
 		return nil, err
 	}
-	all, next, err := s.Registry.Devices(ctx, c.Actor, c.Org, registry.DeviceFilter{}, p.Page)
+	all, next, err := s.Registry.Devices.Devices(ctx, c.Actor, c.Org, devices.DeviceFilter{}, p.Page)
 	if err != nil {
 		return nil, err
 	}
 	return newList(p, all, next, rightsOfDevice, func() (int64, error) {
-		return s.Registry.CountDevices(ctx, c.Actor, c.Org, registry.DeviceFilter{})
+		return s.Registry.Devices.CountDevices(ctx, c.Actor, c.Org, devices.DeviceFilter{})
 	})
 }
 
 // client returns the device that the client identifier in the path names.
-func (s *server) client(ctx context.Context, c *compat.Call) (registry.Device, error) {
+func (s *server) client(ctx context.Context, c *compat.Call) (records.Device, error) {
 	id := strings.Split(c.Path("client"), ":")
 	none := errs.E(errs.NotFound, "there is no such device; its name here is its client identifier, as in d:%s:TYPE:DEVICE", string(c.Org))
 	if len(id) != 4 || id[1] != string(c.Org) {
-		return registry.Device{}, none
+		return records.Device{}, none
 	}
-	d, err := s.Registry.Device(ctx, c.Actor, c.Org, id[2], id[3])
+	d, err := s.Registry.Devices.Device(ctx, c.Actor, c.Org, id[2], id[3])
 	if err == nil && clientID(d) != c.Path("client") {
 		err = none
 	}
@@ -102,7 +103,7 @@ func (s *server) getDeviceRights(ctx context.Context, c *compat.Call) (any, erro
 		return nil, err
 	}
 	r := rightsOfDevice(d)
-	r.In, err = s.Registry.GroupsOf(ctx, c.Actor, d)
+	r.In, err = s.Registry.Devices.GroupsOf(ctx, c.Actor, d)
 	return r, err
 }
 
@@ -128,7 +129,7 @@ func (s *server) updateDeviceRights(ctx context.Context, c *compat.Call) (any, e
 			return nil, err
 		}
 		if off != d.Disabled {
-			if err := s.Registry.SetDeviceDisabled(ctx, c.Actor, c.Org, d.Type, d.ID, off); err != nil {
+			if err := s.Registry.Devices.SetDeviceDisabled(ctx, c.Actor, c.Org, d.Type, d.ID, off); err != nil {
 				return nil, err
 			}
 		}
@@ -141,20 +142,20 @@ func (s *server) updateDeviceRights(ctx context.Context, c *compat.Call) (any, e
 	return s.getDeviceRights(ctx, c)
 }
 
-func checkRole(d registry.Device, roles roleNames) error {
-	if d.Class != registry.ClassGateway || len(roles) != 1 || roles[0] != privilegedGateway && roles[0] != standardGateway {
+func checkRole(d records.Device, roles roleNames) error {
+	if d.Class != records.ClassGateway || len(roles) != 1 || roles[0] != privilegedGateway && roles[0] != standardGateway {
 		return errs.E(errs.Invalid, "roles must be one of %s and %s, which only gateways have", standardGateway, privilegedGateway)
 	}
 	return nil
 }
 
 // giveRole says whether a gateway may make devices known.
-func (s *server) giveRole(ctx context.Context, c *compat.Call, d registry.Device, roles roleNames) error {
+func (s *server) giveRole(ctx context.Context, c *compat.Call, d records.Device, roles roleNames) error {
 	if err := checkRole(d, roles); err != nil {
 		return err
 	}
 	if registers := roles[0] == privilegedGateway; registers != d.Registers {
-		return s.Registry.SetDeviceRegisters(ctx, c.Actor, c.Org, d.Type, d.ID, registers)
+		return s.Registry.Devices.SetDeviceRegisters(ctx, c.Actor, c.Org, d.Type, d.ID, registers)
 	}
 	return nil
 }

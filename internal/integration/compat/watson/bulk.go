@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 )
 
@@ -62,7 +62,7 @@ func (s *server) addDevices(ctx context.Context, c *compat.Call) (any, error) {
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
-	out, want, place, at := make([]bulkResult, len(in)), []registry.NewDevice{}, []int{}, make([]*location, len(in))
+	out, want, place, at := make([]bulkResult, len(in)), []devices.NewDevice{}, []int{}, make([]*location, len(in))
 	for i, x := range in {
 		out[i].deviceName = deviceName{x.Type, x.ID}
 		d, token, err := x.device(c.Org)
@@ -73,9 +73,9 @@ func (s *server) addDevices(ctx context.Context, c *compat.Call) (any, error) {
 			out[i].Message = errs.Message(err)
 			continue
 		}
-		want, place = append(want, registry.NewDevice{Device: d, Token: token}), append(place, i)
+		want, place = append(want, devices.NewDevice{Device: d, Token: token}), append(place, i)
 	}
-	made, err := s.Registry.CreateDevices(ctx, c.Actor, c.Org, want)
+	made, err := s.Registry.Devices.CreateDevices(ctx, c.Actor, c.Org, want)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (s *server) removeDevices(ctx context.Context, c *compat.Call) (any, error)
 		return nil, err
 	}
 	return each(ctx, c, in, func(d deviceName) deviceName { return d }, func(d deviceName) error {
-		err := s.Registry.DeleteDevice(ctx, c.Actor, c.Org, d.Type, d.ID)
+		err := s.Registry.Devices.DeleteDevice(ctx, c.Actor, c.Org, d.Type, d.ID)
 		if errs.CodeOf(err) == errs.NotFound {
 			return nil
 		}
@@ -135,7 +135,7 @@ func (s *server) updateDevices(ctx context.Context, c *compat.Call) (any, error)
 		return nil, err
 	}
 	return each(ctx, c, in, func(x change) deviceName { return x.deviceName }, func(x change) error {
-		_, err := s.Registry.DescribeDevice(ctx, c.Actor, c.Org, x.Type, x.ID, x.details())
+		_, err := s.Registry.Devices.DescribeDevice(ctx, c.Actor, c.Org, x.Type, x.ID, x.details())
 		return err
 	})
 }

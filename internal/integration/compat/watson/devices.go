@@ -9,19 +9,20 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 type device struct {
-	Client     string              `json:"clientId"`
-	Type       string              `json:"typeId"`
-	ID         string              `json:"deviceId"`
-	Info       registry.DeviceInfo `json:"deviceInfo"`
-	Metadata   json.RawMessage     `json:"metadata"`
-	Extensions json.RawMessage     `json:"extensions,omitempty"`
-	Refs       refs                `json:"refs"`
+	Client     string             `json:"clientId"`
+	Type       string             `json:"typeId"`
+	ID         string             `json:"deviceId"`
+	Info       records.DeviceInfo `json:"deviceInfo"`
+	Metadata   json.RawMessage    `json:"metadata"`
+	Extensions json.RawMessage    `json:"extensions,omitempty"`
+	Refs       refs               `json:"refs"`
 
 	Registration registration `json:"registration"`
 	Status       deviceStatus `json:"status"`
@@ -56,7 +57,7 @@ type deviceStatus struct {
 	} `json:"alert"`
 }
 
-func deviceOf(d registry.Device) device {
+func deviceOf(d records.Device) device {
 	at := base + "/device/types/" + url.PathEscape(d.Type) + "/devices/" + url.PathEscape(d.ID)
 	out := device{Client: clientID(d), Type: d.Type, ID: d.ID, Info: d.Info, Metadata: object(d.Metadata),
 		Refs: refs{Location: at + "/location", Management: at + "/mgmt"}, Registration: registration{Date: utc(d.Created)}}
@@ -82,9 +83,9 @@ func makerType(k auth.Kind) string {
 }
 
 // clientID returns the client identifier with which d connects.
-func clientID(d registry.Device) string {
+func clientID(d records.Device) string {
 	class := "d:"
-	if d.Class == registry.ClassGateway {
+	if d.Class == records.ClassGateway {
 		class = "g:"
 	}
 	return class + string(d.Org) + ":" + d.Type + ":" + d.ID
@@ -92,29 +93,29 @@ func clientID(d registry.Device) string {
 
 // listDevices lists devices of all types.
 func (s *server) listDevices(ctx context.Context, c *compat.Call) (any, error) {
-	return s.devices(ctx, c, registry.DeviceFilter{Type: c.Query("typeId")}, "typeId")
+	return s.devices(ctx, c, devices.DeviceFilter{Type: c.Query("typeId")}, "typeId")
 }
 
 func (s *server) listDevicesOfType(ctx context.Context, c *compat.Call) (any, error) {
-	if _, err := s.Registry.DeviceType(ctx, c.Actor, c.Org, c.Path("type")); err != nil {
+	if _, err := s.Registry.Devices.DeviceType(ctx, c.Actor, c.Org, c.Path("type")); err != nil {
 		return nil, err
 	}
-	return s.devices(ctx, c, registry.DeviceFilter{Type: c.Path("type")})
+	return s.devices(ctx, c, devices.DeviceFilter{Type: c.Path("type")})
 }
 
 // listAttached lists the devices that are attached to a gateway.
 func (s *server) listAttached(ctx context.Context, c *compat.Call) (any, error) {
-	g, err := s.Registry.Device(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"))
+	g, err := s.Registry.Devices.Device(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"))
 	if err != nil {
 		return nil, err
 	}
-	if g.Class != registry.ClassGateway {
+	if g.Class != records.ClassGateway {
 		return nil, errs.E(errs.NotFound, "%q is not a gateway", g.ID)
 	}
-	return s.devices(ctx, c, registry.DeviceFilter{Gateway: g.Type + ":" + g.ID})
+	return s.devices(ctx, c, devices.DeviceFilter{Gateway: g.Type + ":" + g.ID})
 }
 
-func (s *server) devices(ctx context.Context, c *compat.Call, f registry.DeviceFilter, filters ...string) (any, error) {
+func (s *server) devices(ctx context.Context, c *compat.Call, f devices.DeviceFilter, filters ...string) (any, error) {
 	sorts := []string{"typeId,deviceId", "typeId"}
 	if f.Type != "" {
 		sorts = append(sorts, "deviceId")
@@ -124,11 +125,11 @@ func (s *server) devices(ctx context.Context, c *compat.Call, f registry.DeviceF
 	if err != nil {
 		return nil, err
 	}
-	all, next, err := s.Registry.Devices(ctx, c.Actor, c.Org, f, p.Page)
+	all, next, err := s.Registry.Devices.Devices(ctx, c.Actor, c.Org, f, p.Page)
 	if err != nil {
 		return nil, err
 	}
-	return newList(p, all, next, deviceOf, func() (int64, error) { return s.Registry.CountDevices(ctx, c.Actor, c.Org, f) })
+	return newList(p, all, next, deviceOf, func() (int64, error) { return s.Registry.Devices.CountDevices(ctx, c.Actor, c.Org, f) })
 }
 
 // A newDevice is what a device is made from.
@@ -151,8 +152,8 @@ func (n newDevice) place() (*location, error) {
 }
 
 // device returns what is to be made, and with which token.
-func (n newDevice) device(org auth.OrgID) (registry.Device, secret.String, error) {
-	d := registry.Device{Org: org, Type: n.Type, ID: n.ID, Details: registry.Details{Metadata: string(given(n.Metadata))}}
+func (n newDevice) device(org auth.OrgID) (records.Device, secret.String, error) {
+	d := records.Device{Org: org, Type: n.Type, ID: n.ID, Details: records.Details{Metadata: string(given(n.Metadata))}}
 	return d, secret.New(n.Token), readInfo(n.Info, &d.Info)
 }
 
@@ -170,7 +171,7 @@ func (s *server) createDevice(ctx context.Context, c *compat.Call) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	d, token, err = s.Registry.CreateDeviceWith(ctx, c.Actor, d, token)
+	d, token, err = s.Registry.Devices.CreateDeviceWith(ctx, c.Actor, d, token)
 	if err != nil {
 		return nil, err
 	}
@@ -182,7 +183,7 @@ func (s *server) createDevice(ctx context.Context, c *compat.Call) (any, error) 
 
 // locate says where a new device is, and reports whether that is kept. That it is not is
 // no reason to hold back the token, which is told once: the location can be set again.
-func (s *server) locate(ctx context.Context, c *compat.Call, d registry.Device, at *location) bool {
+func (s *server) locate(ctx context.Context, c *compat.Call, d records.Device, at *location) bool {
 	if at == nil {
 		return true
 	}
@@ -194,7 +195,7 @@ func (s *server) locate(ctx context.Context, c *compat.Call, d registry.Device, 
 }
 
 func (s *server) getDevice(ctx context.Context, c *compat.Call) (any, error) {
-	d, err := s.Registry.Device(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"))
+	d, err := s.Registry.Devices.Device(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"))
 	if err != nil {
 		return nil, err
 	}
@@ -213,8 +214,8 @@ type deviceChange struct {
 	} `json:"status"`
 }
 
-func (x deviceChange) details() registry.DetailsChange {
-	return registry.DetailsChange{Info: given(x.Info), Metadata: given(x.Metadata), Extensions: given(x.Extensions), Alert: x.Status.Alert.Enabled}
+func (x deviceChange) details() records.DetailsChange {
+	return records.DetailsChange{Info: given(x.Info), Metadata: given(x.Metadata), Extensions: given(x.Extensions), Alert: x.Status.Alert.Enabled}
 }
 
 func (s *server) updateDevice(ctx context.Context, c *compat.Call) (any, error) {
@@ -222,7 +223,7 @@ func (s *server) updateDevice(ctx context.Context, c *compat.Call) (any, error) 
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
-	d, err := s.Registry.DescribeDevice(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"), in.details())
+	d, err := s.Registry.Devices.DescribeDevice(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"), in.details())
 	if err != nil {
 		return nil, err
 	}
@@ -230,5 +231,5 @@ func (s *server) updateDevice(ctx context.Context, c *compat.Call) (any, error) 
 }
 
 func (s *server) deleteDevice(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.DeleteDevice(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"))
+	return nil, s.Registry.Devices.DeleteDevice(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"))
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -22,7 +22,7 @@ type group struct {
 	Created     time.Time `json:"created"`
 }
 
-func groupOf(g registry.Group) group {
+func groupOf(g records.Group) group {
 	if g.Name == "" {
 		g.Name = g.ID
 	}
@@ -34,12 +34,12 @@ func (s *server) listGroups(ctx context.Context, c *compat.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, next, err := s.Registry.Groups(ctx, c.Actor, c.Org, p.Page)
+	all, next, err := s.Registry.Devices.Groups(ctx, c.Actor, c.Org, p.Page)
 	if err != nil {
 		return nil, err
 	}
 	if tag := c.Query("searchTags"); tag != "" {
-		some := []registry.Group{}
+		some := []records.Group{}
 		for _, g := range all {
 			if strings.Contains("\n"+strings.Join(g.Tags, "\n")+"\n", "\n"+tag+"\n") {
 				some = append(some, g)
@@ -47,10 +47,10 @@ func (s *server) listGroups(ctx context.Context, c *compat.Call) (any, error) {
 		}
 		all = some
 	}
-	return newList(p, all, next, groupOf, func() (int64, error) { return s.Registry.CountGroups(ctx, c.Actor, c.Org) })
+	return newList(p, all, next, groupOf, func() (int64, error) { return s.Registry.Devices.CountGroups(ctx, c.Actor, c.Org) })
 }
 
-func (s *server) readGroup(c *compat.Call) (registry.Group, error) {
+func (s *server) readGroup(c *compat.Call) (records.Group, error) {
 	var in struct {
 		Name        string   `json:"name"`
 		Description string   `json:"description"`
@@ -60,7 +60,7 @@ func (s *server) readGroup(c *compat.Call) (registry.Group, error) {
 	if err == nil && in.Name == "" {
 		err = errs.E(errs.Invalid, "name is needed")
 	}
-	return registry.Group{Org: c.Org, Name: in.Name, Description: in.Description, Tags: in.Tags}, err
+	return records.Group{Org: c.Org, Name: in.Name, Description: in.Description, Tags: in.Tags}, err
 }
 
 // createGroup makes a group whose id is its name, where that can be one.
@@ -72,14 +72,14 @@ func (s *server) createGroup(ctx context.Context, c *compat.Call) (any, error) {
 	if g.ID = g.Name; auth.CheckName("group id", g.ID) != nil {
 		g.ID = strings.ToLower(rand.Text())
 	}
-	if g, err = s.Registry.CreateGroup(ctx, c.Actor, g); err != nil {
+	if g, err = s.Registry.Devices.CreateGroup(ctx, c.Actor, g); err != nil {
 		return nil, err
 	}
 	return groupOf(g), nil
 }
 
 func (s *server) getGroup(ctx context.Context, c *compat.Call) (any, error) {
-	g, err := s.Registry.Group(ctx, c.Actor, c.Org, c.Path("group"))
+	g, err := s.Registry.Devices.Group(ctx, c.Actor, c.Org, c.Path("group"))
 	if err != nil {
 		return nil, err
 	}
@@ -92,14 +92,14 @@ func (s *server) updateGroup(ctx context.Context, c *compat.Call) (any, error) {
 		return nil, err
 	}
 	g.ID = c.Path("group")
-	if g, err = s.Registry.DescribeGroup(ctx, c.Actor, g); err != nil {
+	if g, err = s.Registry.Devices.DescribeGroup(ctx, c.Actor, g); err != nil {
 		return nil, err
 	}
 	return groupOf(g), nil
 }
 
 func (s *server) deleteGroup(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.DeleteGroup(ctx, c.Actor, c.Org, c.Path("group"))
+	return nil, s.Registry.Devices.DeleteGroup(ctx, c.Actor, c.Org, c.Path("group"))
 }
 
 // groupDevices lists the devices of a group: on one page, unless it is that of a gateway
@@ -109,13 +109,13 @@ func (s *server) groupDevices(ctx context.Context, c *compat.Call) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	names, err := s.Registry.GroupDevices(ctx, c.Actor, c.Org, c.Path("group"))
+	names, err := s.Registry.Devices.GroupDevices(ctx, c.Actor, c.Org, c.Path("group"))
 	if err != nil {
 		return nil, err
 	}
 	total := int64(len(names))
 	typ, id, _ := strings.Cut(p.After, ":")
-	names = slices.DeleteFunc(names, func(n registry.DeviceName) bool {
+	names = slices.DeleteFunc(names, func(n records.DeviceName) bool {
 		return p.After != "" && cmp.Or(strings.Compare(n.Type, typ), strings.Compare(n.ID, id)) <= 0
 	})
 	next := ""
@@ -123,9 +123,9 @@ func (s *server) groupDevices(ctx context.Context, c *compat.Call) (any, error) 
 		names = names[:most]
 		next = names[most-1].Type + ":" + names[most-1].ID
 	}
-	all := make([]registry.Device, 0, len(names))
+	all := make([]records.Device, 0, len(names))
 	for _, n := range names {
-		d, err := s.Registry.Device(ctx, c.Actor, c.Org, n.Type, n.ID)
+		d, err := s.Registry.Devices.Device(ctx, c.Actor, c.Org, n.Type, n.ID)
 		if errs.CodeOf(err) == errs.NotFound { // deleted meanwhile
 			continue
 		}
@@ -138,11 +138,11 @@ func (s *server) groupDevices(ctx context.Context, c *compat.Call) (any, error) 
 }
 
 func (s *server) groupIDs(ctx context.Context, c *compat.Call) (any, error) {
-	names, err := s.Registry.GroupDevices(ctx, c.Actor, c.Org, c.Path("group"))
+	names, err := s.Registry.Devices.GroupDevices(ctx, c.Actor, c.Org, c.Path("group"))
 	if err != nil {
 		return nil, err
 	}
-	return newList(page{total: -1}, names, "", func(n registry.DeviceName) deviceName { return deviceName{n.Type, n.ID} }, nil)
+	return newList(page{total: -1}, names, "", func(n records.DeviceName) deviceName { return deviceName{n.Type, n.ID} }, nil)
 }
 
 func (s *server) addToGroup(ctx context.Context, c *compat.Call) (any, error) {
@@ -163,21 +163,21 @@ func (s *server) removeFromGroup(ctx context.Context, c *compat.Call) (any, erro
 
 // changeGroup puts devices into a group, or takes them out. Those in that of a gateway are
 // the ones that it speaks for.
-func (s *server) changeGroup(ctx context.Context, c *compat.Call, in, out []registry.DeviceName) error {
-	if ok, err := s.Registry.ChangeGatewayGroup(ctx, c.Actor, c.Org, c.Path("group"), in, out); ok || err != nil {
+func (s *server) changeGroup(ctx context.Context, c *compat.Call, in, out []records.DeviceName) error {
+	if ok, err := s.Registry.Devices.ChangeGatewayGroup(ctx, c.Actor, c.Org, c.Path("group"), in, out); ok || err != nil {
 		return err
 	}
-	return s.Registry.ChangeGroupDevices(ctx, c.Actor, c.Org, c.Path("group"), in, out)
+	return s.Registry.Devices.ChangeGroupDevices(ctx, c.Actor, c.Org, c.Path("group"), in, out)
 }
 
-func readNames(c *compat.Call) ([]registry.DeviceName, error) {
+func readNames(c *compat.Call) ([]records.DeviceName, error) {
 	var in []deviceName
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
-	all := make([]registry.DeviceName, len(in))
+	all := make([]records.DeviceName, len(in))
 	for i, d := range in {
-		all[i] = registry.DeviceName{Type: d.Type, ID: d.ID}
+		all[i] = records.DeviceName{Type: d.Type, ID: d.ID}
 	}
 	return all, nil
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 )
 
@@ -17,7 +17,7 @@ type apiKey struct {
 	rights
 }
 
-func keyOf(a registry.Application) apiKey {
+func keyOf(a records.Application) apiKey {
 	return apiKey{Key: a.Key, Comment: a.Name, Status: stateOf(a.Disabled), Created: utc(a.Created), rights: rightsOf(a.Role, a.Limited, a.Groups)}
 }
 
@@ -26,18 +26,18 @@ func (s *server) listKeys(ctx context.Context, c *compat.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, next, err := s.Registry.Applications(ctx, c.Actor, c.Org, p.Page)
+	all, next, err := s.Registry.Applications.Applications(ctx, c.Actor, c.Org, p.Page)
 	if err != nil {
 		return nil, err
 	}
 	for i, a := range all {
 		if a.Limited { // a list has no groups
-			if all[i], err = s.Registry.Application(ctx, c.Actor, c.Org, a.Key); err != nil {
+			if all[i], err = s.Registry.Applications.Application(ctx, c.Actor, c.Org, a.Key); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return newList(p, all, next, keyOf, func() (int64, error) { return s.Registry.CountApplications(ctx, c.Actor, c.Org) })
+	return newList(p, all, next, keyOf, func() (int64, error) { return s.Registry.Applications.CountApplications(ctx, c.Actor, c.Org) })
 }
 
 func (s *server) createKey(ctx context.Context, c *compat.Call) (any, error) {
@@ -48,12 +48,12 @@ func (s *server) createKey(ctx context.Context, c *compat.Call) (any, error) {
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
-	a := registry.Application{Org: c.Org, Name: in.Comment}
+	a := records.Application{Org: c.Org, Name: in.Comment}
 	var err error
 	if a.Role, a.Limited, a.Groups, err = in.read("", false, nil); err != nil {
 		return nil, err
 	}
-	made, token, err := s.Registry.CreateApplication(ctx, c.Actor, a)
+	made, token, err := s.Registry.Applications.CreateApplication(ctx, c.Actor, a)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (s *server) createKey(ctx context.Context, c *compat.Call) (any, error) {
 }
 
 func (s *server) getKey(ctx context.Context, c *compat.Call) (any, error) {
-	a, err := s.Registry.Application(ctx, c.Actor, c.Org, c.Path("key"))
+	a, err := s.Registry.Applications.Application(ctx, c.Actor, c.Org, c.Path("key"))
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (s *server) updateKey(ctx context.Context, c *compat.Call) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := s.Registry.SetApplicationDisabled(ctx, c.Actor, c.Org, c.Path("key"), off); err != nil {
+		if err := s.Registry.Applications.SetApplicationDisabled(ctx, c.Actor, c.Org, c.Path("key"), off); err != nil {
 			return nil, err
 		}
 	}
@@ -91,11 +91,11 @@ func (s *server) updateKey(ctx context.Context, c *compat.Call) (any, error) {
 }
 
 func (s *server) deleteKey(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.DeleteApplication(ctx, c.Actor, c.Org, c.Path("key"))
+	return nil, s.Registry.Applications.DeleteApplication(ctx, c.Actor, c.Org, c.Path("key"))
 }
 
 func (s *server) getKeyRoles(ctx context.Context, c *compat.Call) (any, error) {
-	a, err := s.Registry.Application(ctx, c.Actor, c.Org, c.Path("key"))
+	a, err := s.Registry.Applications.Application(ctx, c.Actor, c.Org, c.Path("key"))
 	if err != nil {
 		return nil, err
 	}
@@ -107,14 +107,14 @@ func (s *server) updateKeyRoles(ctx context.Context, c *compat.Call) (any, error
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
-	a, err := s.Registry.Application(ctx, c.Actor, c.Org, c.Path("key"))
+	a, err := s.Registry.Applications.Application(ctx, c.Actor, c.Org, c.Path("key"))
 	if err != nil {
 		return nil, err
 	}
 	if a.Role, a.Limited, a.Groups, err = in.read(a.Role, a.Limited, a.Groups); err != nil {
 		return nil, err
 	}
-	if err := s.Registry.SetApplicationRights(ctx, c.Actor, a); err != nil {
+	if err := s.Registry.Applications.SetApplicationRights(ctx, c.Actor, a); err != nil {
 		return nil, err
 	}
 	return s.getKeyRoles(ctx, c)

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 )
 
@@ -131,7 +131,7 @@ func (s *server) initiate(ctx context.Context, c *compat.Call) (any, error) {
 	}
 	n.Timeout = time.Duration(in.Timeout) * time.Second
 	for _, d := range in.Devices {
-		n.Devices = append(n.Devices, registry.DeviceName{Type: d.Type, ID: d.ID})
+		n.Devices = append(n.Devices, records.DeviceName{Type: d.Type, ID: d.ID})
 	}
 	r, err := s.Manage.Initiate(ctx, c.Actor, c.Org, n)
 	if err != nil {
@@ -183,7 +183,7 @@ func (s *server) listStatus(ctx context.Context, c *compat.Call) (any, error) {
 	}
 	typ, id, _ := strings.Cut(p.After, ":")
 	size := first(p.Limit, usualPage)
-	all, err := s.Manage.Progress(ctx, c.Actor, c.Org, c.Path("id"), registry.DeviceName{Type: typ, ID: id}, size+1)
+	all, err := s.Manage.Progress(ctx, c.Actor, c.Org, c.Path("id"), records.DeviceName{Type: typ, ID: id}, size+1)
 	if err != nil {
 		return nil, err
 	}

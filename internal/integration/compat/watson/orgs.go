@@ -17,7 +17,7 @@ type org struct {
 }
 
 func (s *server) getOrg(ctx context.Context, c *compat.Call) (any, error) {
-	o, err := s.Registry.Org(ctx, c.Actor, c.Org)
+	o, err := s.Registry.Orgs.Org(ctx, c.Actor, c.Org)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 )
 
@@ -22,7 +23,7 @@ type list[T any] struct {
 // A page is what of a list a request asks for. Counting is as dear as the list is
 // long, so that the first page counts, and its bookmark carries the number along.
 type page struct {
-	registry.Page
+	iam.Page
 	total int64 // -1: this is the first page
 }
 
@@ -62,9 +63,9 @@ var infoFilters = []string{"deviceInfo.serialNumber", "deviceInfo.manufacturer",
 	"deviceInfo.fwVersion", "deviceInfo.hwVersion", "deviceInfo.descriptiveLocation"}
 
 // infoOf reads infoFilters.
-func infoOf(c *compat.Call) registry.DeviceInfo {
+func infoOf(c *compat.Call) records.DeviceInfo {
 	q := c.Query
-	return registry.DeviceInfo{SerialNumber: q(infoFilters[0]), Manufacturer: q(infoFilters[1]), Model: q(infoFilters[2]), DeviceClass: q(infoFilters[3]),
+	return records.DeviceInfo{SerialNumber: q(infoFilters[0]), Manufacturer: q(infoFilters[1]), Model: q(infoFilters[2]), DeviceClass: q(infoFilters[3]),
 		Description: q(infoFilters[4]), FirmwareVersion: q(infoFilters[5]), HardwareVersion: q(infoFilters[6]), DescriptiveLocation: q(infoFilters[7])}
 }
 

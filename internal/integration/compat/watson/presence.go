@@ -88,7 +88,7 @@ func (s *server) connectionLog(ctx context.Context, c *compat.Call) (any, error)
 	if typ == "" || id == "" {
 		return nil, errs.E(errs.Invalid, "typeId and deviceId are needed")
 	}
-	d, err := s.Registry.Device(ctx, c.Actor, c.Org, typ, id)
+	d, err := s.Registry.Devices.Device(ctx, c.Actor, c.Org, typ, id)
 	if err != nil {
 		return nil, err
 	}

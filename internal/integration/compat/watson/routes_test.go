@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 var placeholder = regexp.MustCompile(`\{[^}]*\}`)
@@ -17,12 +17,12 @@ var placeholder = regexp.MustCompile(`\{[^}]*\}`)
 // nothing of ours.
 func TestEveryRouteRefusesStrangers(t *testing.T) {
 	f, ctx := start(t), context.Background()
-	must(t, second(f.registry.CreateDeviceType(ctx, root, registry.DeviceType{Org: f.ours, ID: "secretive", Class: registry.ClassGateway})))
-	_, _, err := f.registry.CreateDevice(ctx, root, registry.Device{Org: f.ours, Type: "secretive", ID: "secretive"})
+	must(t, second(f.registry.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: f.ours, ID: "secretive", Class: records.ClassGateway})))
+	_, _, err := f.registry.Devices.CreateDevice(ctx, root, records.Device{Org: f.ours, Type: "secretive", ID: "secretive"})
 	must(t, err)
 
 	stranger, disabled := f.key(t, f.theirs, rbac.All), f.key(t, f.ours, rbac.All)
-	must(t, f.registry.SetApplicationDisabled(ctx, root, f.ours, disabled.key, true))
+	must(t, f.registry.Applications.SetApplicationDisabled(ctx, root, f.ours, disabled.key, true))
 	without := map[rbac.Permission]key{}
 	routes := (&server{}).routes()
 	for _, r := range routes {

@@ -18,7 +18,9 @@ import (
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/device/twin"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/forwarding"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -68,7 +70,7 @@ func (l *lockedBuffer) String() string {
 }
 
 // root is a part of KeepMQ itself, which may do everything.
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 func start(t testing.TB) *fixture {
 	t.Helper()
@@ -84,7 +86,7 @@ func start(t testing.TB) *fixture {
 	logger := slog.New(slog.NewTextHandler(f.log, nil))
 	f.registry = registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: logger})
 	for _, id := range []auth.OrgID{f.ours, f.theirs} {
-		_, err := f.registry.CreateOrg(ctx, root, registry.Org{ID: id, Name: "Organisation " + string(id)})
+		_, err := f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: id, Name: "Organisation " + string(id)})
 		must(t, err)
 	}
 	f.presence = presence.New(presence.Config{DB: db, Registry: f.registry, Log: logger})
@@ -123,7 +125,7 @@ var nobody = key{}
 // key returns a new API key of org that may do ps.
 func (f *fixture) key(t testing.TB, org auth.OrgID, ps rbac.Set) key {
 	t.Helper()
-	a, token, err := f.registry.CreateApplication(context.Background(), root, registry.Application{Org: org, Role: rbac.Owner, Permissions: ps.Names()})
+	a, token, err := f.registry.Applications.CreateApplication(context.Background(), root, records.Application{Org: org, Role: rbac.Owner, Permissions: ps.Names()})
 	must(t, err)
 	return key{a.Key, token.Reveal()}
 }

@@ -93,5 +93,5 @@ func TestThings(t *testing.T) {
 	f.ask(t, who, "DELETE", "/draft/thing/types/room/logicalinterfaces/"+state.ID, nil).is(t, 204)
 	f.ask(t, who, "DELETE", "/draft/thing/types/room", nil).is(t, 204)
 	f.ask(t, who, "GET", "/draft/thing/types/room", nil).is(t, 404)
-	must(t, second(f.registry.DeviceType(t.Context(), root, f.ours, "pump")))
+	must(t, second(f.registry.Devices.DeviceType(t.Context(), root, f.ours, "pump")))
 }

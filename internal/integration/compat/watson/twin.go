@@ -87,7 +87,7 @@ func (s *server) typesWith(ctx context.Context, c *compat.Call) (any, error) {
 	}
 	all := make([]deviceType, 0, len(names))
 	for _, name := range names {
-		t, err := s.Registry.DeviceType(ctx, c.Actor, c.Org, name)
+		t, err := s.Registry.Devices.DeviceType(ctx, c.Actor, c.Org, name)
 		if err != nil {
 			return nil, err
 		}

@@ -8,21 +8,22 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/twin"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 )
 
 type deviceType struct {
-	ID          string              `json:"id"`
-	Class       string              `json:"classId"`
-	Description string              `json:"description,omitempty"`
-	Info        registry.DeviceInfo `json:"deviceInfo"`
-	Metadata    json.RawMessage     `json:"metadata"`
-	Created     time.Time           `json:"createdDateTime"`
-	Updated     time.Time           `json:"updatedDateTime"`
+	ID          string             `json:"id"`
+	Class       string             `json:"classId"`
+	Description string             `json:"description,omitempty"`
+	Info        records.DeviceInfo `json:"deviceInfo"`
+	Metadata    json.RawMessage    `json:"metadata"`
+	Created     time.Time          `json:"createdDateTime"`
+	Updated     time.Time          `json:"updatedDateTime"`
 }
 
-func typeOf(t registry.DeviceType) deviceType {
+func typeOf(t records.DeviceType) deviceType {
 	return deviceType{ID: t.ID, Class: t.Class, Description: t.Description, Info: t.Info, Metadata: object(t.Metadata),
 		Created: utc(t.Created), Updated: utc(later(t.Created, t.Updated))}
 }
@@ -47,12 +48,12 @@ func (s *server) listTypes(ctx context.Context, c *compat.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := registry.TypeFilter{ID: c.Query("id"), Class: c.Query("classId"), Info: infoOf(c)}
-	all, next, err := s.Registry.DeviceTypes(ctx, c.Actor, c.Org, f, p.Page)
+	f := devices.TypeFilter{ID: c.Query("id"), Class: c.Query("classId"), Info: infoOf(c)}
+	all, next, err := s.Registry.Devices.DeviceTypes(ctx, c.Actor, c.Org, f, p.Page)
 	if err != nil {
 		return nil, err
 	}
-	return newList(p, all, next, typeOf, func() (int64, error) { return s.Registry.CountDeviceTypes(ctx, c.Actor, c.Org, f) })
+	return newList(p, all, next, typeOf, func() (int64, error) { return s.Registry.Devices.CountDeviceTypes(ctx, c.Actor, c.Org, f) })
 }
 
 // A typeChange is what a type is made from, and changed by. What is absent or null
@@ -79,7 +80,7 @@ func (s *server) createType(ctx context.Context, c *compat.Call) (any, error) {
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
-	t := registry.DeviceType{Org: c.Org, ID: in.ID, Class: in.Class, Details: registry.Details{Metadata: string(given(in.Metadata))}}
+	t := records.DeviceType{Org: c.Org, ID: in.ID, Class: in.Class, Details: records.Details{Metadata: string(given(in.Metadata))}}
 	if in.Description != nil {
 		t.Description = *in.Description
 	}
@@ -91,20 +92,20 @@ func (s *server) createType(ctx context.Context, c *compat.Call) (any, error) {
 			return nil, err
 		}
 	}
-	t, err := s.Registry.CreateDeviceType(ctx, c.Actor, t)
+	t, err := s.Registry.Devices.CreateDeviceType(ctx, c.Actor, t)
 	if err != nil {
 		return nil, err
 	}
 	if in.Physical != "" {
 		if _, err := s.Twin.SetPhysical(ctx, c.Actor, c.Org, t.ID, in.Physical); err != nil {
 			// It has no devices yet, and who is refused shall find nothing half made.
-			return nil, errors.Join(err, s.Registry.DeleteDeviceType(ctx, c.Actor, c.Org, t.ID))
+			return nil, errors.Join(err, s.Registry.Devices.DeleteDeviceType(ctx, c.Actor, c.Org, t.ID))
 		}
 	}
 	return typeOf(t), nil
 }
 
-func readInfo(from json.RawMessage, to *registry.DeviceInfo) error {
+func readInfo(from json.RawMessage, to *records.DeviceInfo) error {
 	if from == nil {
 		return nil
 	}
@@ -115,7 +116,7 @@ func readInfo(from json.RawMessage, to *registry.DeviceInfo) error {
 }
 
 func (s *server) getType(ctx context.Context, c *compat.Call) (any, error) {
-	t, err := s.Registry.DeviceType(ctx, c.Actor, c.Org, c.Path("type"))
+	t, err := s.Registry.Devices.DeviceType(ctx, c.Actor, c.Org, c.Path("type"))
 	if err != nil {
 		return nil, err
 	}
@@ -127,8 +128,8 @@ func (s *server) updateType(ctx context.Context, c *compat.Call) (any, error) {
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
-	t, err := s.Registry.DescribeDeviceType(ctx, c.Actor, c.Org, c.Path("type"),
-		registry.DetailsChange{Description: in.Description, Info: given(in.Info), Metadata: given(in.Metadata)})
+	t, err := s.Registry.Devices.DescribeDeviceType(ctx, c.Actor, c.Org, c.Path("type"),
+		records.DetailsChange{Description: in.Description, Info: given(in.Info), Metadata: given(in.Metadata)})
 	if err != nil {
 		return nil, err
 	}
@@ -141,5 +142,5 @@ func (s *server) updateType(ctx context.Context, c *compat.Call) (any, error) {
 }
 
 func (s *server) deleteType(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.DeleteDeviceType(ctx, c.Actor, c.Org, c.Path("type"))
+	return nil, s.Registry.Devices.DeleteDeviceType(ctx, c.Actor, c.Org, c.Path("type"))
 }

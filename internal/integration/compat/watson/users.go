@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 )
 
@@ -18,7 +20,7 @@ type user struct {
 	rights
 }
 
-func userOf(m registry.Member) user {
+func userOf(m records.Member) user {
 	u := user{ID: m.Person, Name: m.Name, Status: stateOf(m.Disabled), Added: utc(m.Created), rights: rightsOf(m.Role, m.Limited, m.Groups)}
 	if !m.Expires.IsZero() {
 		at := utc(m.Expires)
@@ -32,18 +34,18 @@ func (s *server) listUsers(ctx context.Context, c *compat.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, next, err := s.Registry.Members(ctx, c.Actor, c.Org, p.Page)
+	all, next, err := s.Registry.Members.Members(ctx, c.Actor, c.Org, p.Page)
 	if err != nil {
 		return nil, err
 	}
 	for i, m := range all {
 		if m.Limited { // a list has no groups
-			if all[i], err = s.Registry.Member(ctx, c.Actor, c.Org, m.Person); err != nil {
+			if all[i], err = s.Registry.Members.Member(ctx, c.Actor, c.Org, m.Person); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return newList(p, all, next, userOf, func() (int64, error) { return s.Registry.CountMembers(ctx, c.Actor, c.Org) })
+	return newList(p, all, next, userOf, func() (int64, error) { return s.Registry.Members.CountMembers(ctx, c.Actor, c.Org) })
 }
 
 // An invited is somebody who may become a user. Where the server sends no e-mail, code
@@ -67,10 +69,10 @@ func (s *server) inviteUsers(ctx context.Context, c *compat.Call) (any, error) {
 	out := make([]invited, len(in))
 	for i, x := range in {
 		out[i].Email = x.Email
-		n := registry.Invitation{Org: c.Org, Email: x.Email, Mailed: s.Registry.SendsMail()}
+		n := people.Invitation{Org: c.Org, Email: x.Email, Mailed: s.Registry.People.SendsMail()}
 		var err error
 		if n.Role, n.Limited, n.Groups, err = x.read("", false, nil); err == nil {
-			made, code, e := s.Registry.Invite(ctx, c.Actor, n, 0)
+			made, code, e := s.Registry.People.Invite(ctx, c.Actor, n, 0)
 			if err = e; err == nil && !made.Mailed {
 				out[i].Code = code.Reveal()
 			}
@@ -86,7 +88,7 @@ func (s *server) inviteUsers(ctx context.Context, c *compat.Call) (any, error) {
 }
 
 func (s *server) getUser(ctx context.Context, c *compat.Call) (any, error) {
-	m, err := s.Registry.Member(ctx, c.Actor, c.Org, c.Path("user"))
+	m, err := s.Registry.Members.Member(ctx, c.Actor, c.Org, c.Path("user"))
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +103,7 @@ func (s *server) updateUser(ctx context.Context, c *compat.Call) (any, error) {
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
-	change := registry.MemberChange{Expires: in.Expires}
+	change := members.MemberChange{Expires: in.Expires}
 	if in.Status != nil {
 		off, err := disabled(*in.Status)
 		if err != nil {
@@ -109,7 +111,7 @@ func (s *server) updateUser(ctx context.Context, c *compat.Call) (any, error) {
 		}
 		change.Disabled = &off
 	}
-	m, err := s.Registry.SetMember(ctx, c.Actor, c.Org, c.Path("user"), change)
+	m, err := s.Registry.Members.SetMember(ctx, c.Actor, c.Org, c.Path("user"), change)
 	if err != nil {
 		return nil, err
 	}
@@ -117,11 +119,11 @@ func (s *server) updateUser(ctx context.Context, c *compat.Call) (any, error) {
 }
 
 func (s *server) removeUser(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.RemoveMember(ctx, c.Actor, c.Org, c.Path("user"))
+	return nil, s.Registry.Members.RemoveMember(ctx, c.Actor, c.Org, c.Path("user"))
 }
 
 func (s *server) getUserRoles(ctx context.Context, c *compat.Call) (any, error) {
-	m, err := s.Registry.Member(ctx, c.Actor, c.Org, c.Path("user"))
+	m, err := s.Registry.Members.Member(ctx, c.Actor, c.Org, c.Path("user"))
 	if err != nil {
 		return nil, err
 	}
@@ -133,14 +135,14 @@ func (s *server) updateUserRoles(ctx context.Context, c *compat.Call) (any, erro
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
-	m, err := s.Registry.Member(ctx, c.Actor, c.Org, c.Path("user"))
+	m, err := s.Registry.Members.Member(ctx, c.Actor, c.Org, c.Path("user"))
 	if err != nil {
 		return nil, err
 	}
 	if m.Role, m.Limited, m.Groups, err = in.read(m.Role, m.Limited, m.Groups); err != nil {
 		return nil, err
 	}
-	m, err = s.Registry.SetMember(ctx, c.Actor, c.Org, m.Person, registry.MemberChange{Role: &m.Role, Limited: &m.Limited, Groups: &m.Groups})
+	m, err = s.Registry.Members.SetMember(ctx, c.Actor, c.Org, m.Person, members.MemberChange{Role: &m.Role, Limited: &m.Limited, Groups: &m.Groups})
 	if err != nil {
 		return nil, err
 	}

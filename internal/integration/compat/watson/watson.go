@@ -20,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/device/twin"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/integration/forwarding"
@@ -56,27 +57,27 @@ func Face(c Config) compat.Face {
 
 // who authenticates an API key: by its token, or by an access token that it got for
 // it. Its organisation is the one that a request is about.
-func (s *server) who(r *http.Request, address string) (registry.Actor, auth.OrgID, error) {
-	var a registry.Actor
+func (s *server) who(r *http.Request, address string) (iam.Actor, auth.OrgID, error) {
+	var a iam.Actor
 	err := errs.E(errs.Unauthenticated, "an API key and its token are needed, as user name and password")
 	if len(r.Header.Values("Authorization")) != 1 {
 		return a, "", err
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if key, password, ok := r.BasicAuth(); ok {
-		a, err = s.Registry.ApplicationActor(r.Context(), key, secret.New(password), address)
+		a, err = s.Registry.Verifier.ApplicationActor(r.Context(), key, secret.New(password), address)
 	} else if strings.EqualFold(scheme, "Bearer") && token != "" {
-		a, err = s.Registry.Bearer(r.Context(), secret.New(token), address)
+		a, err = s.Registry.OAuth.Bearer(r.Context(), secret.New(token), address)
 	}
 	switch errs.CodeOf(err) {
 	case errs.Unauthenticated, errs.NotFound, errs.Invalid:
-		return registry.Actor{}, "", errs.Wrap(errs.Unauthenticated, err, "the API key or its token is wrong")
+		return iam.Actor{}, "", errs.Wrap(errs.Unauthenticated, err, "the API key or its token is wrong")
 	}
 	if err != nil {
-		return registry.Actor{}, "", err
+		return iam.Actor{}, "", err
 	}
 	if a.Principal.Kind != auth.Application || a.Principal.Org == "" {
-		return registry.Actor{}, "", errs.E(errs.Unauthenticated, "only an API key may be used here")
+		return iam.Actor{}, "", errs.E(errs.Unauthenticated, "only an API key may be used here")
 	}
 	return a, a.Principal.Org, nil
 }

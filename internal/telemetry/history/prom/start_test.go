@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -26,7 +28,7 @@ func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 // now is the time of the tests' queries, in seconds. It is a whole hour.
 const now = 1_800_000_000
 
-var root = registry.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 // A fixture is an API over a real history.
 type fixture struct {
@@ -62,7 +64,7 @@ func (f *fixture) org(readings ...tsdb.Reading) *history.Reader {
 	ctx := f.t.Context()
 	f.orgs++
 	id := auth.OrgID(fmt.Sprintf("org%03d", f.orgs))
-	must(f.registry.CreateOrg(ctx, root, registry.Org{ID: id, Profile: registry.ProfileIoT2}))
+	must(f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: id, Profile: records.ProfileIoT2}))
 	must(f.history.Store.Append(ctx, id, readings, nil))
 	return must(f.history.Reader(ctx, root, id))
 }

@@ -1,6 +1,4 @@
-// Package core is what all parts of the registry share: the actor, paging, row helpers,
-// and the transaction that commits a change with its audit record and then announces it.
-package core
+package iam
 
 import (
 	"context"

@@ -1,0 +1,13 @@
+package rbac
+
+// A Scope says for which devices a caller must hold a permission.
+type Scope uint8
+
+const (
+	// WholeOrg refuses a caller whose rights are limited to resource groups. It is for what
+	// concerns all devices, or cannot be told apart by device.
+	WholeOrg Scope = iota
+	// SomeDevices admits a limited caller too. Whatever then reads or changes a device must
+	// check that the caller reaches it.
+	SomeDevices
+)
