@@ -76,18 +76,18 @@ func (s *Service) do(ctx context.Context, j Job, devices []records.DeviceName) (
 func (s *Service) one(ctx context.Context, j Job, d records.DeviceName) error {
 	switch j.Action.Do {
 	case Disable, Enable:
-		return s.Registry.Devices.SetDeviceDisabled(ctx, j.by, j.Org, d.Type, d.ID, j.Action.Do == Disable)
+		return s.Devices.SetDeviceDisabled(ctx, j.by, j.Org, d.Type, d.ID, j.Action.Do == Disable)
 	case Delete:
-		return s.Registry.Devices.DeleteDevice(ctx, j.by, j.Org, d.Type, d.ID)
+		return s.Devices.DeleteDevice(ctx, j.by, j.Org, d.Type, d.ID)
 	case Group:
-		return s.Registry.Devices.ChangeGroupDevices(ctx, j.by, j.Org, j.Action.Group, []records.DeviceName{d}, nil)
+		return s.Devices.ChangeGroupDevices(ctx, j.by, j.Org, j.Action.Group, []records.DeviceName{d}, nil)
 	}
-	at, err := s.Registry.Devices.Device(ctx, j.by, j.Org, d.Type, d.ID)
+	at, err := s.Devices.Device(ctx, j.by, j.Org, d.Type, d.ID)
 	if err != nil {
 		return err
 	}
 	who := at.Principal()
-	_, err = s.Registry.Locks.CreateLock(ctx, j.by, records.Lock{Org: j.Org, Kind: records.LockPrincipal, Target: who.Kind.String() + ":" + who.ID, Reason: j.Action.Reason, Expires: j.Action.Until})
+	_, err = s.Locks.CreateLock(ctx, j.by, records.Lock{Org: j.Org, Kind: records.LockPrincipal, Target: who.Kind.String() + ":" + who.ID, Reason: j.Action.Reason, Expires: j.Action.Until})
 	return err
 }
 

@@ -92,7 +92,7 @@ func (s *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, f Filte
 	if f.Gateway != "" && f.State != "" {
 		p.Limit = maxPage // few of them may be chosen
 	}
-	devices, next, err := s.Registry.Devices.Devices(ctx, a, org, of, p)
+	devices, next, err := s.Devices.Devices(ctx, a, org, of, p)
 	if err != nil {
 		return nil, "", err
 	}
@@ -123,7 +123,7 @@ func (s *Service) inGroup(ctx context.Context, a iam.Actor, org auth.OrgID, f Fi
 	if err != nil {
 		return nil, "", err
 	}
-	names, err := s.Registry.Devices.GroupDevices(ctx, a, org, f.Group)
+	names, err := s.Devices.GroupDevices(ctx, a, org, f.Group)
 	if err != nil {
 		return nil, "", err
 	}
@@ -132,7 +132,7 @@ func (s *Service) inGroup(ctx context.Context, a iam.Actor, org auth.OrgID, f Fi
 	})
 	slices.SortFunc(names, compare)
 	names, next := cut(names, maxPage)
-	devices, err := s.Registry.Devices.DevicesNamed(ctx, a, org, names)
+	devices, err := s.Devices.DevicesNamed(ctx, a, org, names)
 	if err != nil {
 		return nil, "", err
 	}
@@ -158,7 +158,7 @@ func (s *Service) byState(ctx context.Context, a iam.Actor, org auth.OrgID, f Fi
 		seen[names[i]] = x
 	}
 	names, next := cut(names, limit)
-	devices, err := s.Registry.Devices.DevicesNamed(ctx, a, org, names)
+	devices, err := s.Devices.DevicesNamed(ctx, a, org, names)
 	if err != nil {
 		return nil, "", err
 	}

@@ -13,14 +13,18 @@ import (
 	"github.com/keepmq/keepmq/internal/device/lastevent"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/locks"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // A Config is what a Service works with. All fields are required except Now.
 type Config struct {
 	DB       store.DB
-	Registry *registry.Registry // decides who may do what with which devices
+	Access   access.Checker
+	Devices  *devices.Service
+	Locks    *locks.Service // decides who may do what with which devices
 	Presence *presence.Service
 	Manage   *mgmt.Service
 	Latest   *lastevent.Service

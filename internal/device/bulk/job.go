@@ -115,7 +115,7 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	if err := n.check(); err != nil {
 		return Job{}, err
 	}
-	if err := s.Registry.Access.May(ctx, a, org, n.Action.needs(), rbac.SomeDevices); err != nil {
+	if err := s.Access.May(ctx, a, org, n.Action.needs(), rbac.SomeDevices); err != nil {
 		return Job{}, err
 	}
 	total, err := s.Count(ctx, a, org, n)
@@ -157,7 +157,7 @@ func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 		yes := true
 		of.Disabled = &yes
 	}
-	return s.Registry.Devices.CountDevices(ctx, a, org, of)
+	return s.Devices.CountDevices(ctx, a, org, of)
 }
 
 func (s *Service) insert(ctx context.Context, tx *store.Tx, a iam.Actor, j Job) error {
@@ -204,7 +204,7 @@ func noJob(id string) error {
 // the page before, or "". Who reaches some devices only sees what they have begun
 // themselves: others' jobs name other devices.
 func (s *Service) Jobs(ctx context.Context, a iam.Actor, org auth.OrgID, before string, limit int) (all []Job, err error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return nil, err
 	}
@@ -226,7 +226,7 @@ func (s *Service) Jobs(ctx context.Context, a iam.Actor, org auth.OrgID, before 
 // Job returns a job, with the devices with which it could not be done: the first of them,
 // by name.
 func (s *Service) Job(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (j Job, failures []Failure, err error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return j, nil, err
 	}
@@ -257,7 +257,7 @@ func (s *Service) Cancel(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 	if err != nil {
 		return err
 	}
-	if err := s.Registry.Access.May(ctx, a, org, j.Action.needs(), rbac.SomeDevices); err != nil {
+	if err := s.Access.May(ctx, a, org, j.Action.needs(), rbac.SomeDevices); err != nil {
 		return err
 	}
 	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {

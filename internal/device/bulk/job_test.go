@@ -47,7 +47,8 @@ func must(t testing.TB, err error) {
 // A world has two organisations: ours has the devices t:d000 and so on, theirs the first.
 type world struct {
 	*Service
-	record *audit.Log
+	record   *audit.Log
+	Registry *registry.Registry
 }
 
 func newWorld(t testing.TB, devices int) *world {
@@ -81,15 +82,15 @@ func newWorld(t testing.TB, devices int) *world {
 			must(t, d.Err)
 		}
 	}
-	return &world{New(Config{DB: db, Registry: r, Log: log, Manage: mgmt.New(mgmt.Config{DB: db, Registry: r, Engine: e, Log: log}),
-		Presence: presence.New(presence.Config{DB: db, Registry: r, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})}), record}
+	return &world{New(Config{DB: db, Access: r.Access, Devices: r.Devices, Locks: r.Locks, Log: log, Manage: mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Engine: e, Log: log}),
+		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})}), record, r}
 }
 
 // disabled returns how many devices of an organisation are.
 func (w *world) disabled(t *testing.T, org auth.OrgID) int64 {
 	t.Helper()
 	yes := true
-	n, err := w.Registry.Devices.CountDevices(t.Context(), root, org, iamdevices.DeviceFilter{Disabled: &yes})
+	n, err := w.Devices.CountDevices(t.Context(), root, org, iamdevices.DeviceFilter{Disabled: &yes})
 	must(t, err)
 	return n
 }
@@ -150,7 +151,7 @@ func TestJob(t *testing.T) {
 // Each action does what it is called.
 func TestActions(t *testing.T) {
 	w, ctx := newWorld(t, 3), t.Context()
-	_, err := w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g"})
+	_, err := w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g"})
 	must(t, err)
 	do := func(a Action) (Job, []Failure) {
 		t.Helper()
@@ -170,11 +171,11 @@ func TestActions(t *testing.T) {
 		t.Errorf("%d are disabled still", n)
 	}
 	do(Action{Do: Group, Group: "g"})
-	if in, err := w.Registry.Devices.GroupDevices(ctx, root, ours, "g"); err != nil || !slices.Equal(in, names("d000", "d001")) {
+	if in, err := w.Devices.GroupDevices(ctx, root, ours, "g"); err != nil || !slices.Equal(in, names("d000", "d001")) {
 		t.Errorf("in the group: %v, %v", in, err)
 	}
 	do(Action{Do: Lock, Reason: "stolen", Until: time.Now().Add(time.Hour)})
-	if locks, err := w.Registry.Locks.Locks(ctx, root, ours); err != nil || len(locks) != 2 || locks[0].Reason != "stolen" || locks[0].Expires.IsZero() {
+	if locks, err := w.Locks.Locks(ctx, root, ours); err != nil || len(locks) != 2 || locks[0].Reason != "stolen" || locks[0].Expires.IsZero() {
 		t.Errorf("locks: %+v, %v", locks, err)
 	}
 	if j, failures := do(Action{Do: Restart}); j.Failed != 2 || len(failures) != 2 || !strings.Contains(failures[0].Message, "managed") {
@@ -249,9 +250,9 @@ func TestJobOfSomebody(t *testing.T) {
 // Who reaches some devices only does things with those, and sees no jobs of others.
 func TestJobWithinAGroup(t *testing.T) {
 	w, ctx := newWorld(t, 5), t.Context()
-	_, err := w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g"})
+	_, err := w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g"})
 	must(t, err)
-	must(t, w.Registry.Devices.ChangeGroupDevices(ctx, root, ours, "g", names("d001", "d002"), nil))
+	must(t, w.Devices.ChangeGroupDevices(ctx, root, ours, "g", names("d001", "d002"), nil))
 	app, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: ours, Role: "owner", Limited: true, Groups: []string{"g"}})
 	must(t, err)
 	limited := iam.Actor{Principal: app.Principal()}

@@ -32,7 +32,7 @@ type Event struct {
 
 // Choice returns what an organisation has chosen: nothing is kept unless it asks.
 func (s *Service) Choice(ctx context.Context, a iam.Actor, org auth.OrgID) (c Choice, err error) {
-	ctx, _, err = s.Registry.Devices.Reach(ctx, a, org, rbac.OrgRead)
+	ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.OrgRead)
 	if err != nil {
 		return c, err
 	}
@@ -54,7 +54,7 @@ func readChoice(ctx context.Context, tx *store.Tx, org auth.OrgID) (Choice, erro
 
 // Choose changes what is kept. What was kept goes when nothing is to be kept any more.
 func (s *Service) Choose(ctx context.Context, a iam.Actor, org auth.OrgID, c Choice) error {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.OrgWrite)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.OrgWrite)
 	if err == nil {
 		err = reach.All()
 	}
@@ -93,7 +93,7 @@ func (s *Service) Choose(ctx context.Context, a iam.Actor, org auth.OrgID, c Cho
 // Events returns the latest events of a device by name, to who may receive them. name
 // chooses one; empty: all. errs.NotFound: nothing is kept, or none of that name.
 func (s *Service) Events(ctx context.Context, a iam.Actor, org auth.OrgID, typ, device, event string) (all []Event, err error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.EventReceive)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.EventReceive)
 	if err != nil {
 		return nil, err
 	}

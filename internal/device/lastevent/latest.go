@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -41,12 +41,12 @@ const (
 
 // A Config is what a Service works with. All fields are required except Now.
 type Config struct {
-	DB       store.DB
-	Registry *registry.Registry // decides who may do what
-	Engine   engine.Engine
-	Ring     *keyring.Ring
-	Log      *slog.Logger
-	Now      func() time.Time // nil: time.Now
+	DB      store.DB
+	Devices *devices.Service // decides who may do what
+	Engine  engine.Engine
+	Ring    *keyring.Ring
+	Log     *slog.Logger
+	Now     func() time.Time // nil: time.Now
 }
 
 // A Service keeps the latest events of one store. Its methods may be called from any

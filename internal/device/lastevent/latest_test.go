@@ -40,8 +40,9 @@ var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, A
 // "t:d" each.
 type world struct {
 	*Service
-	now    time.Time
-	broken error
+	now      time.Time
+	broken   error
+	Registry *registry.Registry
 }
 
 // breakable is a database whose changes can be told to fail.
@@ -81,8 +82,8 @@ func start(t *testing.T) *world {
 		_, _, err = r.Devices.CreateDevice(ctx, root, records.Device{Org: org, Type: "t", ID: "d"})
 		must(t, err)
 	}
-	w := &world{now: time.Now()}
-	w.Service = New(Config{DB: breakable{db, w}, Registry: r, Engine: e, Ring: ring, Log: log, Now: func() time.Time { return w.now }})
+	w := &world{Registry: r, now: time.Now()}
+	w.Service = New(Config{DB: breakable{db, w}, Devices: r.Devices, Engine: e, Ring: ring, Log: log, Now: func() time.Time { return w.now }})
 	return w
 }
 
@@ -222,7 +223,7 @@ func TestFollow(t *testing.T) {
 func TestWhoReadsEvents(t *testing.T) {
 	w, ctx := start(t), context.Background()
 	must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
-	_, err := w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "empty"})
+	_, err := w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "empty"})
 	must(t, err)
 	key := func(org auth.OrgID, role string, groups ...string) iam.Actor {
 		a, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})

@@ -257,7 +257,7 @@ func (s *Service) manage(ctx context.Context, d Name, x said) error {
 		asks, err := readAsks(ctx, tx, d)
 		old = err == nil && len(asks) == 0 && slices.Equal(m.Supports, supports) && m.lives(life, s.now())
 		if old && (about.Info != nil || about.Metadata != nil) { // most say it each time
-			old, err = s.Registry.Devices.Described(ctx, tx, d.Org, d.Type, d.ID, about)
+			old, err = s.Devices.Described(ctx, tx, d.Org, d.Type, d.ID, about)
 		}
 		return err
 	})
@@ -292,7 +292,7 @@ func (s *Service) managed(ctx context.Context, tx *store.Tx, by iam.Actor, d Nam
 	if err := s.noteFirmware(ctx, tx, d, about); err != nil {
 		return err
 	}
-	if err := s.Registry.Devices.Describe(ctx, tx, d.Org, d.Type, d.ID, about); err != nil {
+	if err := s.Devices.Describe(ctx, tx, d.Org, d.Type, d.ID, about); err != nil {
 		return err
 	}
 	m, err := s.readManaged(ctx, tx, d)

@@ -77,7 +77,7 @@ func (s *Service) noteFirmware(ctx context.Context, tx *store.Tx, d Name, about 
 	if err != nil {
 		return err
 	}
-	known, err := s.Registry.Devices.Described(ctx, tx, d.Org, d.Type, d.ID, records.DetailsChange{Info: version})
+	known, err := s.Devices.Described(ctx, tx, d.Org, d.Type, d.ID, records.DetailsChange{Info: version})
 	if err != nil || known {
 		return err
 	}

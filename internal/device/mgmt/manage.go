@@ -22,8 +22,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -31,11 +31,11 @@ import (
 
 // A Config is what a Service works with. All fields are required except Now, Grant and FirmwareChanged.
 type Config struct {
-	DB       store.DB
-	Registry *registry.Registry // decides who may do what
-	Engine   engine.Engine      // carries what devices are told
-	Log      *slog.Logger
-	Now      func() time.Time // nil: time.Now
+	DB      store.DB
+	Devices *devices.Service // decides who may do what
+	Engine  engine.Engine    // carries what devices are told
+	Log     *slog.Logger
+	Now     func() time.Time // nil: time.Now
 	// Grant returns the secret that lets d download during a request. It is appended to a
 	// firmware URI that ends in GrantQuery when that is sent, and is never stored.
 	Grant func(d Name, request string) string
@@ -76,7 +76,7 @@ func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microseco
 
 // view runs fn for a, who must be allowed to see the device.
 func (s *Service) view(ctx context.Context, a iam.Actor, d Name, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, d.Org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, d.Org, rbac.DeviceRead)
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (s *Service) view(ctx context.Context, a iam.Actor, d Name, fn func(context
 // change runs fn for a, who must be allowed to change the device, and the record of
 // it in one transaction.
 func (s *Service) change(ctx context.Context, a iam.Actor, d Name, action string, detail map[string]any, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, d.Org, rbac.DeviceWrite)
+	ctx, reach, err := s.Devices.Reach(ctx, a, d.Org, rbac.DeviceWrite)
 	if err != nil {
 		return err
 	}

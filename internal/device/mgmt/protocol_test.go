@@ -43,7 +43,7 @@ func TestManage(t *testing.T) {
 	if code := a.ask("mgmt/manage", `{"supports":{},"deviceInfo":{"serialNumber":"s1","fwVersion":"1.0"},"metadata":{"hall":3}}`); code != codeOK {
 		t.Errorf("code %d", code)
 	}
-	d, err := w.Registry.Devices.Device(t.Context(), w.admin, w.org, "sensor", "one")
+	d, err := w.Devices.Device(t.Context(), w.admin, w.org, "sensor", "one")
 	must(t, err)
 	if d.Info.SerialNumber != "s1" || d.Info.FirmwareVersion != "1.0" || d.Metadata != `{"hall":3}` {
 		t.Errorf("details of the device are %+v", d.Details)

@@ -73,7 +73,7 @@ func (n *NewRequest) check() error {
 // does not support it, or is busy. It returns when the request is kept; the devices
 // are asked then.
 func (s *Service) Initiate(ctx context.Context, a iam.Actor, org auth.OrgID, n NewRequest) (Request, error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceManage)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage)
 	if err != nil {
 		return Request{}, err
 	}
@@ -298,7 +298,7 @@ func noRequest(id string) error {
 
 // seen returns the context for what a, who must reach all devices, sees of requests.
 func (s *Service) seen(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, p)
 	if err == nil {
 		err = reach.All()
 	}

@@ -41,8 +41,9 @@ type world struct {
 	org    auth.OrgID
 	one    Name
 
-	mu  sync.Mutex // guards now
-	now time.Time
+	mu       sync.Mutex // guards now
+	now      time.Time
+	Registry *registry.Registry
 }
 
 func (w *world) time() time.Time {
@@ -84,10 +85,11 @@ func (w *world) open(t *testing.T) {
 	must(t, err)
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log, Now: w.time})
+	w.Registry = r
 	w.engine, err = embedded.Open(t.Context(), embedded.Options{Dir: filepath.Join(w.dir, "messages"), Log: log,
 		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
 	must(t, err)
-	w.Service = New(Config{DB: w.db, Registry: r, Engine: w.engine, Log: log, Now: w.time})
+	w.Service = New(Config{DB: w.db, Devices: r.Devices, Engine: w.engine, Log: log, Now: w.time})
 }
 
 // run has the service send what is to be sent.
@@ -155,14 +157,14 @@ func (w *world) newOrg(t *testing.T) auth.OrgID {
 	t.Helper()
 	o, err := w.Registry.Orgs.CreateOrg(t.Context(), w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
 	must(t, err)
-	_, err = w.Registry.Devices.CreateDeviceType(t.Context(), w.admin, records.DeviceType{Org: o.ID, ID: "sensor"})
+	_, err = w.Devices.CreateDeviceType(t.Context(), w.admin, records.DeviceType{Org: o.ID, ID: "sensor"})
 	must(t, err)
 	return o.ID
 }
 
 func (w *world) device(t *testing.T, id string) Name {
 	t.Helper()
-	_, _, err := w.Registry.Devices.CreateDevice(t.Context(), w.admin, records.Device{Org: w.org, Type: "sensor", ID: id})
+	_, _, err := w.Devices.CreateDevice(t.Context(), w.admin, records.Device{Org: w.org, Type: "sensor", ID: id})
 	must(t, err)
 	return Name{w.org, "sensor", id}
 }
@@ -170,9 +172,9 @@ func (w *world) device(t *testing.T, id string) Name {
 // reader returns an API key that may see the devices of one resource group.
 func (w *world) reader(t *testing.T, role string, devices ...records.DeviceName) iam.Actor {
 	t.Helper()
-	_, err := w.Registry.Devices.CreateGroup(t.Context(), w.admin, records.Group{Org: w.org, ID: "group-" + role})
+	_, err := w.Devices.CreateGroup(t.Context(), w.admin, records.Group{Org: w.org, ID: "group-" + role})
 	must(t, err)
-	must(t, w.Registry.Devices.ChangeGroupDevices(t.Context(), w.admin, w.org, "group-"+role, devices, nil))
+	must(t, w.Devices.ChangeGroupDevices(t.Context(), w.admin, w.org, "group-"+role, devices, nil))
 	app, _, err := w.Registry.Applications.CreateApplication(t.Context(), w.admin, records.Application{Org: w.org, Name: role, Role: role, Limited: true, Groups: []string{"group-" + role}})
 	must(t, err)
 	return iam.Actor{Principal: auth.Principal{Org: w.org, Kind: auth.Application, ID: app.Key}}

@@ -21,14 +21,14 @@ type Cut struct {
 // CutOff returns whom network rules would disconnect, if they were set: a look before the
 // change.
 func (s *Service) CutOff(ctx context.Context, a iam.Actor, org auth.OrgID, n networks.Network) (c Cut, err error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.NetworkRead)
+	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.NetworkRead)
 	if err == nil {
 		err = reach.All()
 	}
 	if err != nil {
 		return Cut{}, err
 	}
-	admits, err := s.Registry.Networks.Admits(n)
+	admits, err := s.Networks.Admits(n)
 	if err != nil {
 		return Cut{}, err
 	}

@@ -19,7 +19,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -53,10 +54,11 @@ type Event struct {
 
 // A Config is what a Service works with. All fields are required except Now.
 type Config struct {
-	DB       store.DB
-	Registry *registry.Registry // decides who may see what
-	Log      *slog.Logger
-	Now      func() time.Time // nil: time.Now
+	DB             store.DB
+	DeviceRegistry *devices.Service // decides who may see what
+	Networks       *networks.Service
+	Log            *slog.Logger
+	Now            func() time.Time // nil: time.Now
 	// Carried returns how many bytes organisations have sent and received since it was
 	// called last. It has one caller.
 	Carried func() iter.Seq2[auth.OrgID, int64]

@@ -39,9 +39,10 @@ var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, A
 // A world is the presence of two organisations with a device each, "t:d".
 type world struct {
 	*Service
-	now     time.Time
-	carried map[auth.OrgID]int64
-	broken  error
+	now      time.Time
+	carried  map[auth.OrgID]int64
+	broken   error
+	Registry *registry.Registry
 }
 
 // breakable is a database whose changes can be told to fail.
@@ -77,8 +78,8 @@ func start(t *testing.T) *world {
 		_, _, err = r.Devices.CreateDevice(ctx, root, records.Device{Org: org, Type: "t", ID: "d"})
 		must(t, err)
 	}
-	w := &world{now: time.Date(2026, 5, 6, 7, 8, 9, 0, time.UTC), carried: map[auth.OrgID]int64{}}
-	w.Service = New(Config{DB: breakable{db, w}, Registry: r, Log: log, Now: func() time.Time { return w.now },
+	w := &world{Registry: r, now: time.Date(2026, 5, 6, 7, 8, 9, 0, time.UTC), carried: map[auth.OrgID]int64{}}
+	w.Service = New(Config{DB: breakable{db, w}, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Now: func() time.Time { return w.now },
 		Carried: func() iter.Seq2[auth.OrgID, int64] { return maps.All(w.carried) }})
 	return w
 }

@@ -110,7 +110,7 @@ func (f Filter) where(org auth.OrgID, after string, reach devices.Reach) (string
 
 // Count returns how many clients f chooses, as far as a may see them.
 func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter) (n int64, err error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return 0, err
 	}
@@ -125,7 +125,7 @@ func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, f Filt
 // Who reaches some devices only sees those, and no applications: not even as the place
 // where the next page begins.
 func (s *Service) States(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, after string, limit int) (all []State, next string, err error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return nil, "", err
 	}
@@ -163,7 +163,7 @@ func list(ctx context.Context, tx *store.Tx, q string, args ...any) (all []State
 // State returns the state of one client. errs.NotFound: it was never connected, or is
 // not there for a.
 func (s *Service) State(ctx context.Context, a iam.Actor, org auth.OrgID, client string) (x State, err error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead)
 	if err != nil {
 		return x, err
 	}

@@ -140,7 +140,7 @@ func TestWhoMay(t *testing.T) {
 	w, ctx := start(t), t.Context()
 	x := w.configure(ours, Never, map[string]string{"count": "1"})
 	w.activate(ours)
-	_, err := w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "empty"})
+	_, err := w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "empty"})
 	must(t, err)
 	key := func(org auth.OrgID, role string, groups ...string) iam.Actor {
 		a, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})

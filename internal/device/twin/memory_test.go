@@ -129,7 +129,7 @@ func TestActiveTypesAreBoundedInMemory(t *testing.T) {
 
 	for i := range 5 {
 		typ := fmt.Sprint("heavy", i)
-		_, err := w.Registry.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: ours, ID: typ})
+		_, err := w.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: ours, ID: typ})
 		must(t, err)
 		_, err = w.SetPhysical(ctx, root, ours, typ, x.physical)
 		must(t, err)

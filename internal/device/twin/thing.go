@@ -59,7 +59,7 @@ func (t *Thing) check() error {
 // changeThing runs fn for who may change devices, and all of them: a thing tells about
 // each of its parts.
 func (s *Service) changeThing(ctx context.Context, a iam.Actor, org auth.OrgID, action string, t *Thing, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceWrite)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceWrite)
 	if err == nil {
 		err = reach.All()
 	}
@@ -257,7 +257,7 @@ func readThing(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string
 
 // viewThings runs fn for who may see devices, and all of them.
 func (s *Service) viewThings(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
 	if err == nil {
 		err = reach.All()
 	}

@@ -103,7 +103,7 @@ func TestThings(t *testing.T) {
 	if err != nil || s.Values["changes"] != 0.0 {
 		t.Errorf("after it was reset: %+v, %v", s, err)
 	}
-	must(t, w.Registry.Devices.DeleteDevice(ctx, root, ours, "t", "e"))
+	must(t, w.Devices.DeleteDevice(ctx, root, ours, "t", "e"))
 	if r, err := w.Thing(ctx, root, ours, "room", "r1"); err != nil || len(r.Parts) != 1 || r.Parts["one"].ID != "d" {
 		t.Errorf("after a part was deleted: %+v, %v", r, err)
 	}
@@ -191,7 +191,7 @@ func TestWhoMaySeeThings(t *testing.T) {
 	room := w.makeThings("room", "thermo", "temperature")
 	_, err := w.CreateThing(ctx, root, ours, Thing{Type: "room", ID: "r"})
 	must(t, err)
-	_, err = w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "some"})
+	_, err = w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "some"})
 	must(t, err)
 	key := func(a records.Application) iam.Actor {
 		a, _, err := w.Registry.Applications.CreateApplication(ctx, root, a)

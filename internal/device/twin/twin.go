@@ -28,8 +28,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -38,12 +38,12 @@ import (
 
 // A Config is what a Service works with. All fields are required except Now.
 type Config struct {
-	DB       store.DB
-	Registry *registry.Registry // decides who may do what
-	Engine   engine.Engine      // has the events, and tells of states
-	Ring     *keyring.Ring
-	Log      *slog.Logger
-	Now      func() time.Time // nil: time.Now
+	DB      store.DB
+	Devices *devices.Service // decides who may do what
+	Engine  engine.Engine    // has the events, and tells of states
+	Ring    *keyring.Ring
+	Log     *slog.Logger
+	Now     func() time.Time // nil: time.Now
 }
 
 // A Service has the states of the devices of one store. Its methods may be called from
@@ -75,7 +75,7 @@ func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microseco
 
 // view runs fn for a, who must be allowed to see the types of org.
 func (s *Service) view(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(context.Context, *store.Tx) error) error {
-	ctx, _, err := s.Registry.Devices.Reach(ctx, a, org, rbac.TypeRead)
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.TypeRead)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (s *Service) view(ctx context.Context, a iam.Actor, org auth.OrgID, fn func
 // change runs fn for a, who must be allowed to change the types of org, and the record
 // of it in one transaction. fn returns what is to be said there.
 func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, action, target string, fn func(context.Context, *store.Tx) (map[string]any, error)) error {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.TypeWrite)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.TypeWrite)
 	if err == nil {
 		err = reach.All()
 	}

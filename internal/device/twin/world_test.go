@@ -54,10 +54,11 @@ type world struct {
 	audit  *audit.Log
 	stop   func()
 
-	mu     sync.Mutex // guards the fields below
-	now    time.Time
-	broken error
-	told   []string
+	mu       sync.Mutex // guards the fields below
+	now      time.Time
+	broken   error
+	told     []string
+	Registry *registry.Registry
 }
 
 // breakable is a database whose changes of states can be told to fail.
@@ -102,6 +103,7 @@ func start(t *testing.T) *world {
 	w.audit, err = audit.Open(ctx, w.db, w.ring)
 	must(t, err)
 	r := registry.New(registry.Config{DB: w.db, Ring: w.ring, Issuer: authority, Log: slog.New(slog.DiscardHandler)})
+	w.Registry = r
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
@@ -112,7 +114,7 @@ func start(t *testing.T) *world {
 			must(t, err)
 		}
 	}
-	w.Service = &Service{Config: Config{Registry: r}}
+	w.Service = &Service{Config: Config{Devices: r.Devices}}
 	w.open()
 	t.Cleanup(func() { w.close() })
 	return w
@@ -126,7 +128,7 @@ func (w *world) open() {
 		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return w.ring.Sealer(ctx, org) }})
 	must(w.t, err)
 	w.engine = e
-	w.Service = New(Config{DB: breakable{w.db, w}, Registry: w.Registry, Engine: e, Ring: w.ring, Log: log, Now: w.clock})
+	w.Service = New(Config{DB: breakable{w.db, w}, Devices: w.Registry.Devices, Engine: e, Ring: w.ring, Log: log, Now: w.clock})
 	for _, org := range []auth.OrgID{ours, theirs} {
 		c, err := e.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.System, ID: "listener"}, Client: "l"}, Clean: true, Sink: listener{w, org}})
 		must(w.t, err)

@@ -36,7 +36,7 @@ func (s *Service) Attach(ctx context.Context, c auth.Credentials, upgrade Upgrad
 	if c.Certificate == nil {
 		return stranger
 	}
-	grant, err := s.Registry.Verifier.Verify(ctx, c)
+	grant, err := s.Verifier.Verify(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (s *Service) agentOf(d device) (*agent, error) {
 func (s *Service) guard(a *agent) {
 	for ends := time.After(time.Until(a.ref.Expires)); ; poke(a.wake) {
 		// The first check covers changes between Verify and enter.
-		if _, err := s.Registry.Verifier.Renew(a.life, a.ref); err != nil {
+		if _, err := s.Verifier.Renew(a.life, a.ref); err != nil {
 			return
 		}
 		select {

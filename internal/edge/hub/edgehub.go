@@ -19,9 +19,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota/fairqueue"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -31,7 +32,9 @@ import (
 // A Config is what a Service works with. All fields are required but the last two.
 type Config struct {
 	DB        store.DB
-	Registry  *registry.Registry
+	Access    access.Checker
+	Devices   *devices.Service
+	Verifier  *verify.Service
 	Alerts    *alert.Service
 	Log       *slog.Logger
 	MaxAgents int // connected at once; one organisation may take three quarters
@@ -72,7 +75,7 @@ func (s *Service) Run(ctx context.Context) {
 		s.Log.Error("the end of tunnels from before the restart is not recorded", "err", err)
 	}
 	for ctx.Err() == nil {
-		changes := s.Registry.Verifier.Changes(ctx)
+		changes := s.Verifier.Changes(ctx)
 		for _, a := range s.setRunning(true) { // changes may have been missed
 			poke(a.recheck)
 		}
@@ -137,7 +140,7 @@ func (d device) args(more ...any) []any { return append([]any{d.org, d.typ, d.id
 // find returns the device called ID or TYPE:ID, if the actor may do p with it. The
 // context it returns is confined to the organisation.
 func (s *Service) find(ctx context.Context, a iam.Actor, org auth.OrgID, name string, p rbac.Permission) (context.Context, device, error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, p)
 	if err != nil {
 		return ctx, device{}, err
 	}

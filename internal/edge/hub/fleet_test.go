@@ -243,7 +243,7 @@ func TestJoiningAndLeaving(t *testing.T) {
 	w.wants("1 2 2")
 
 	// A later group with the same ID may be another customer's.
-	w.must(w.Registry.Devices.DeleteGroup(w.ctx, w.admin, w.org, "north"))
+	w.must(w.Devices.DeleteGroup(w.ctx, w.admin, w.org, "north"))
 	w.group("north", []int{0}, nil)
 	w.is("pumps", "halted:")
 	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))

@@ -30,7 +30,7 @@ func readPolicy(ctx context.Context, tx *store.Tx, org auth.OrgID) (p TunnelPoli
 
 // Policy returns an organisation's rules for remote access.
 func (s *Service) Policy(ctx context.Context, a iam.Actor, org auth.OrgID) (p TunnelPolicy, err error) {
-	if ctx, _, err = s.Registry.Devices.Reach(ctx, a, org, rbac.DeviceRead); err != nil {
+	if ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead); err != nil {
 		return p, err
 	}
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
@@ -42,7 +42,7 @@ func (s *Service) Policy(ctx context.Context, a iam.Actor, org auth.OrgID) (p Tu
 
 // SetPolicy replaces the rules, and ends the tunnels that break the new ones.
 func (s *Service) SetPolicy(ctx context.Context, a iam.Actor, org auth.OrgID, p TunnelPolicy) error {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg); err != nil {
 		return err
 	}
 	if p.MaxSeconds < 1 || p.MaxSeconds > int64(tunnel.MaxTime.Seconds()) {

@@ -28,12 +28,13 @@ func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 // Tests play the agents' reports; test/edge has the real agent.
 type world struct {
 	*Service
-	t      testing.TB
-	ctx    context.Context
-	runner fleetRunner
-	admin  iam.Actor
-	org    auth.OrgID
-	now    time.Time
+	t        testing.TB
+	ctx      context.Context
+	runner   fleetRunner
+	admin    iam.Actor
+	org      auth.OrgID
+	now      time.Time
+	Registry *registry.Registry
 }
 
 // pumps returns a template whose revisions differ in the register.
@@ -55,8 +56,9 @@ func newWorld(t testing.TB, devices int) *world {
 	authority, err := ca.Open(ctx, db, ring)
 	w.must(err)
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
-	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Log: log}) // never run, so nothing is sent
-	w.Service = New(Config{DB: db, Registry: r, Alerts: alerts, Log: log, Now: func() time.Time { return w.now }})
+	w.Registry = r
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log}) // never run, so nothing is sent
+	w.Service = New(Config{DB: db, Access: r.Access, Devices: r.Devices, Verifier: r.Verifier, Alerts: alerts, Log: log, Now: func() time.Time { return w.now }})
 	w.runner.Service = w.Service
 	w.exec(`INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
 	o, err := r.Orgs.CreateOrg(ctx, w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
@@ -197,11 +199,11 @@ func (w *world) group(id string, in, out []int) {
 		}
 		return all
 	}
-	if _, err := w.Registry.Devices.Group(w.ctx, w.admin, w.org, id); err != nil {
-		_, err = w.Registry.Devices.CreateGroup(w.ctx, w.admin, records.Group{Org: w.org, ID: id})
+	if _, err := w.Devices.Group(w.ctx, w.admin, w.org, id); err != nil {
+		_, err = w.Devices.CreateGroup(w.ctx, w.admin, records.Group{Org: w.org, ID: id})
 		w.must(err)
 	}
-	w.must(w.Registry.Devices.ChangeGroupDevices(w.ctx, w.admin, w.org, id, names(in), names(out)))
+	w.must(w.Devices.ChangeGroupDevices(w.ctx, w.admin, w.org, id, names(in), names(out)))
 }
 
 // is settles, and checks the states of a fleet and of its devices, as in "running: trial waiting".

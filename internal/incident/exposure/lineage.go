@@ -67,7 +67,7 @@ func (s *Service) Follow(ctx context.Context, org auth.OrgID, credential string,
 	seeds := map[string][]Exposure{}
 	for _, x := range first.Credentials {
 		if person, ok := strings.CutPrefix(x.Credential, "person:"); ok {
-			orgs, err := s.Registry.Ledger.PastOrgs(ctx, person, x.Since)
+			orgs, err := s.Ledger.PastOrgs(ctx, person, x.Since)
 			if err != nil {
 				return nil, err
 			}

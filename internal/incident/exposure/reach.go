@@ -13,10 +13,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/timeset"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/ledger"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota/fairqueue"
@@ -98,7 +98,8 @@ type Moment struct {
 
 // A Service answers questions about reach. All exported fields but Plant are required.
 type Service struct {
-	Registry *registry.Registry
+	Access   access.Checker
+	Ledger   *ledger.Service
 	Audit    *audit.Log
 	Activity *accesslog.Log
 	Now      func() time.Time
@@ -113,7 +114,7 @@ func (s *Service) May(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	if org == "" {
 		return a.MayAdminister()
 	}
-	return s.Registry.Access.May(ctx, a, org, rbac.AuditRead, rbac.WholeOrg)
+	return s.Access.May(ctx, a, org, rbac.AuditRead, rbac.WholeOrg)
 }
 
 // Period completes and checks the period of a question. Either time may be zero.
@@ -137,7 +138,7 @@ func (s *Service) Explain(ctx context.Context, a iam.Actor, org auth.OrgID, cred
 	if err != nil {
 		return Reach{}, err
 	}
-	who, err := s.Registry.Ledger.FindCredential(ctx, org, credential)
+	who, err := s.Ledger.FindCredential(ctx, org, credential)
 	if err != nil {
 		return Reach{}, err
 	}
@@ -181,7 +182,7 @@ func (s *Service) complete(ctx context.Context, l *Lineage, during timeset.Perio
 		if !ok {
 			continue
 		}
-		rights, err := s.Registry.Ledger.PastRights(ctx, who, timeset.Period{From: x.Since, Until: during.Until})
+		rights, err := s.Ledger.PastRights(ctx, who, timeset.Period{From: x.Since, Until: during.Until})
 		if err != nil {
 			return err
 		}
@@ -204,7 +205,7 @@ func (s *Service) complete(ctx context.Context, l *Lineage, during timeset.Perio
 		return err
 	}
 	t.endAll(t.until, true)
-	rightsFrom, err := s.Registry.Ledger.RightsKnownSince(ctx, l.Org)
+	rightsFrom, err := s.Ledger.RightsKnownSince(ctx, l.Org)
 	if err != nil {
 		return err
 	}

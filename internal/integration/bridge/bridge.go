@@ -22,15 +22,16 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
 
 // A Config is what a Service works with. All fields are required.
 type Config struct {
-	Registry *registry.Registry
-	Log      *slog.Logger
+	Applications *applications.Service
+	Verifier     *verify.Service
+	Log          *slog.Logger
 	// Local says how to connect to this server.
 	Local func() client.Config
 	// Dial connects to other brokers, and Check refuses addresses that it does not
@@ -62,7 +63,7 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, b applications.Bridge
 			return applications.Bridge{}, errs.E(errs.Invalid, "address must name a host on the public internet, or one that the server's operator allows (bridges.allow)")
 		}
 	}
-	return s.cfg.Registry.Applications.CreateBridge(ctx, a, b)
+	return s.cfg.Applications.CreateBridge(ctx, a, b)
 }
 
 // State returns how a bridge is doing.
@@ -124,7 +125,7 @@ func (s *Service) Run(ctx context.Context) {
 // to this server by that, and the other with it; here it is found out what goes on.
 func (s *Service) watch(ctx context.Context) {
 	for ctx.Err() == nil {
-		changes := s.cfg.Registry.Verifier.Changes(ctx)
+		changes := s.cfg.Verifier.Changes(ctx)
 		s.look("") // whatever was missed
 		for ch, err := range changes {
 			if err != nil {
@@ -140,7 +141,7 @@ func (s *Service) watch(ctx context.Context) {
 // settle starts and stops bridges of org as the registry has them, and has those try
 // again at once that wait.
 func (s *Service) settle(ctx context.Context, parts *sync.WaitGroup, org auth.OrgID) error {
-	all, err := s.cfg.Registry.Applications.RunningBridges(ctx, org)
+	all, err := s.cfg.Applications.RunningBridges(ctx, org)
 	if err != nil {
 		return err
 	}

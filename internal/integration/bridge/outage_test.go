@@ -24,7 +24,7 @@ func TestEngineOutage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := Config{Registry: registry.New(registry.Config{DB: db, Ring: ring, Log: log}), Log: log}
+	c := Config{Applications: registry.New(registry.Config{DB: db, Ring: ring, Log: log}).Applications, Verifier: registry.New(registry.Config{DB: db, Ring: ring, Log: log}).Verifier, Log: log}
 	synctest.Test(t, func(t *testing.T) {
 		dials := 0
 		c.Local = func() client.Config {

@@ -111,7 +111,7 @@ var errAgain = errors.New("the other broker takes fewer messages at a time")
 // connected passes messages on until one of the connections ends, and says why. This
 // server comes first: who may not connect here does not connect there.
 func (r *run) connected(ctx context.Context) error {
-	out, in, err := plans(r.b, r.cfg.Registry.Applications.BridgeMark(r.b.Org))
+	out, in, err := plans(r.b, r.cfg.Applications.BridgeMark(r.b.Org))
 	if err != nil {
 		return err
 	}
@@ -170,14 +170,14 @@ func keep(ctx context.Context, near *client.Client, out plan) error {
 func (r *run) near(ctx context.Context) (*client.Client, error) {
 	c := r.cfg.Local()
 	c.ClientID = "a:" + string(r.b.Org) + ":" + r.b.Name
-	c.Username, c.Password = r.b.Key, r.cfg.Registry.Verifier.BridgePass(r.b)
+	c.Username, c.Password = r.b.Key, r.cfg.Verifier.BridgePass(r.b)
 	return dial(ctx, c, r.most)
 }
 
 // far connects to the other broker, which sends no more messages ahead, and no larger
 // ones, than this server takes.
 func (r *run) far(ctx context.Context, takes client.Server) (*client.Client, error) {
-	b, err := r.cfg.Registry.Applications.OpenBridge(ctx, r.b)
+	b, err := r.cfg.Applications.OpenBridge(ctx, r.b)
 	if err != nil {
 		return nil, err
 	}

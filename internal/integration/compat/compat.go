@@ -26,9 +26,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -53,7 +54,9 @@ type Route struct {
 type Face struct {
 	Base     string // the path below which it is, without a slash at its end
 	Routes   []Route
-	Registry *registry.Registry
+	Access   access.Checker
+	Limits   *limits.Service
+	Refusals *refusals.Service
 	Log      *slog.Logger
 	// Who tells who makes a request, and of which organisation: never by its path or
 	// its host.
@@ -123,7 +126,7 @@ func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 		return
 	}
 	actor.RequestID = w.Header().Get("X-Request-Id")
-	if _, err := f.Registry.Limits.CountRequest(ctx, actor, org); err != nil {
+	if _, err := f.Limits.CountRequest(ctx, actor, org); err != nil {
 		f.refuse(w, r, err)
 		return
 	}
@@ -132,7 +135,7 @@ func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 	if x.Admin {
 		err = actor.MayAdminister()
 	} else {
-		err = f.Registry.Access.May(ctx, actor, org, x.Needs, rbac.SomeDevices)
+		err = f.Access.May(ctx, actor, org, x.Needs, rbac.SomeDevices)
 	}
 	if err == nil {
 		most := x.Body
@@ -144,7 +147,7 @@ func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 	}
 	if err != nil {
 		if errs.CodeOf(err) == errs.Denied {
-			f.Registry.Refusals.NoteRefusal(refusals.NotedRefusal{Org: org, Class: refusals.RefusedPermission, Who: actor.Principal.String(), Address: address})
+			f.Refusals.NoteRefusal(refusals.NotedRefusal{Org: org, Class: refusals.RefusedPermission, Who: actor.Principal.String(), Address: address})
 		}
 		f.refuse(w, r, err)
 		return

@@ -100,10 +100,10 @@ func missing(kind, id string) error {
 // change runs fn for a, who must be allowed to have messages leave org, to receive them
 // and to reach all devices, and the record of it in one transaction.
 func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, action string, r record, fn func(context.Context, work) error) error {
-	if _, _, err := s.Registry.Devices.Reach(ctx, a, org, rbac.EventReceive); err != nil {
+	if _, _, err := s.Devices.Reach(ctx, a, org, rbac.EventReceive); err != nil {
 		return err
 	}
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.BridgeWrite)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.BridgeWrite)
 	if err == nil {
 		err = reach.All()
 	}
@@ -244,7 +244,7 @@ func (s *Service) remove(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 
 // see runs fn for a, who must be allowed to see what leaves org.
 func (s *Service) see(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(context.Context, work) error) error {
-	ctx, _, err := s.Registry.Devices.Reach(ctx, a, org, rbac.BridgeRead)
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.BridgeRead)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -34,7 +34,7 @@ const lookEvery = 10 * time.Second
 // A Config is what a Service works with. All fields are required except Now.
 type Config struct {
 	DB       store.DB
-	Registry *registry.Registry // decides who may do what
+	Devices  *devices.Service // decides who may do what
 	Engine   engine.Engine
 	Ring     *keyring.Ring
 	Web      *safehttp.Client

@@ -116,7 +116,7 @@ func (w *world) open() {
 	must(w.t, err)
 	w.engine = e
 	guard := webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
-	w.Service = New(Config{DB: w.db, Registry: w.registry, Engine: e, Ring: w.ring, Web: safehttp.New(w.receiver.Client()), CheckURL: guard.CheckURL, Log: slog.New(slog.NewTextHandler(w.t.Output(), nil))})
+	w.Service = New(Config{DB: w.db, Devices: w.registry.Devices, Engine: e, Ring: w.ring, Web: safehttp.New(w.receiver.Client()), CheckURL: guard.CheckURL, Log: slog.New(slog.NewTextHandler(w.t.Output(), nil))})
 	var run sync.WaitGroup
 	run.Go(func() { w.Run(ctx) })
 	w.settled() // it has begun

@@ -25,8 +25,11 @@ import (
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -48,11 +51,14 @@ const (
 // A Config is what a Service works with. All fields are required except Mail,
 // Recipients, Server and Now.
 type Config struct {
-	DB       store.DB
-	Ring     *keyring.Ring
-	Registry *registry.Registry // decides who may do what
-	Webhooks *webhook.Client
-	Mail     *mail.Sender // nil: no e-mail is sent
+	DB           store.DB
+	Ring         *keyring.Ring
+	Access       access.Checker
+	Certificates *certificates.Service
+	Members      *members.Service
+	People       *people.Service // decides who may do what
+	Webhooks     *webhook.Client
+	Mail         *mail.Sender // nil: no e-mail is sent
 	// Recipients get the alerts of all organisations by e-mail.
 	Recipients []string
 	// Server returns the console's address, for links in notifications. Needed with
@@ -297,7 +303,7 @@ func collect[T any, P interface {
 // Alerts lists the alerts of an organisation, the latest first; with a state,
 // those that are in it. before is the id of the last of the page before, or "".
 func (s *Service) Alerts(ctx context.Context, a iam.Actor, org auth.OrgID, state, before string, limit int) ([]Alert, error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	if before == "" {
@@ -336,7 +342,7 @@ const outage errs.Outage = "alerts cannot be read or changed now; try again"
 // SetState acknowledges, resolves or reopens an alert. If an alarm raised it, the first two
 // acknowledge the alarm, and the last makes it active again.
 func (s *Service) SetState(ctx context.Context, a iam.Actor, org auth.OrgID, id, state string) (Alert, error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return Alert{}, err
 	}
 	if state != Open && state != Acknowledged && state != Resolved {

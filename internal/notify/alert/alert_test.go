@@ -44,8 +44,9 @@ type world struct {
 	admin iam.Actor
 	org   auth.OrgID
 
-	mu  sync.Mutex // guards now
-	now time.Time
+	mu       sync.Mutex // guards now
+	now      time.Time
+	Registry *registry.Registry
 }
 
 func (w *world) time() time.Time {
@@ -77,8 +78,9 @@ func (w *world) open(t *testing.T, roots *x509.CertPool) {
 	must(t, err)
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	w.Registry = r
 	guard := webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
-	w.Service = New(Config{DB: db, Ring: ring, Registry: r, Webhooks: webhook.New(guard, roots), Log: log, Now: w.time})
+	w.Service = New(Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Webhooks: webhook.New(guard, roots), Log: log, Now: w.time})
 }
 
 func newWorld(t *testing.T, roots *x509.CertPool) *world {

@@ -71,10 +71,10 @@ func readDelivery(ctx context.Context, tx *store.Tx, org auth.OrgID, hook, id st
 
 // OneDelivery returns what was or is to be sent to a webhook, with every attempt.
 func (s *Service) OneDelivery(ctx context.Context, a iam.Actor, org auth.OrgID, hook, id string) (x Sent, err error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return Sent{}, err
 	}
-	allowed, err := s.Registry.Access.AllowedForAll(ctx, a, org)
+	allowed, err := s.Access.AllowedForAll(ctx, a, org)
 	if err != nil {
 		return Sent{}, err
 	}
@@ -113,7 +113,7 @@ func (s *Service) shownBody(d Delivery, h Webhook, orgName string, allowed rbac.
 // Resend has something sent to a webhook again: now, with the same id, and with as many
 // attempts as if it were new.
 func (s *Service) Resend(ctx context.Context, a iam.Actor, org auth.OrgID, hook, id string) (d Delivery, err error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return Delivery{}, err
 	}
 	err = s.change(ctx, a, org, "webhook.resend", hook, map[string]any{"delivery": safetext.Printable(id, maxText)}, func(tx *store.Tx) error {

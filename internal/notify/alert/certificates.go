@@ -35,7 +35,7 @@ func (s *Service) WatchCertificates(ctx context.Context) {
 // after since, and returns from when to look the next time.
 func (s *Service) raiseLate(ctx context.Context, since time.Time) (next time.Time, err error) {
 	now := s.Now()
-	all, err := s.Registry.Certificates.Late(ctx, since, now)
+	all, err := s.Certificates.Late(ctx, since, now)
 	if err != nil {
 		return since, err
 	}

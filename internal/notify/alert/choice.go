@@ -57,7 +57,7 @@ func (s *Service) Choices(ctx context.Context, a iam.Actor) ([]Choice, error) {
 	if !a.Self() {
 		return nil, errs.E(errs.Denied, "only people can get e-mail")
 	}
-	member, err := s.Registry.Members.Memberships(ctx, a)
+	member, err := s.Members.Memberships(ctx, a)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (s *Service) MailWarning(ctx context.Context, a iam.Actor, org auth.OrgID) 
 	if s.Mail == nil {
 		return "this server sends no e-mail; its operator can set up alerts.mail", nil
 	}
-	me, err := s.Registry.People.Person(ctx, a, a.Principal.ID)
+	me, err := s.People.Person(ctx, a, a.Principal.ID)
 	if err != nil {
 		return "", err
 	}
@@ -97,7 +97,7 @@ func (s *Service) MailWarning(ctx context.Context, a iam.Actor, org auth.OrgID) 
 	if !me.Confirmed {
 		return "you get no alerts by e-mail until you confirm " + me.Email + "; request a code under Your account or with keepmq me set --email", nil
 	}
-	_, err = s.Registry.Access.AlertReader(ctx, org, me.ID)
+	_, err = s.Access.AlertReader(ctx, org, me.ID)
 	if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Denied {
 		return "you get no alerts of this organisation by e-mail: that takes a membership with alert:read for all devices, and a second factor if one is required", nil
 	}
@@ -117,7 +117,7 @@ func (s *Service) Choose(ctx context.Context, a iam.Actor, c Choice) error {
 	}
 	// Who may read them no more may still have an end of it.
 	if c.Often != Never {
-		if err := s.Registry.Access.May(ctx, a, c.Org, rbac.AlertRead, rbac.WholeOrg); err != nil {
+		if err := s.Access.May(ctx, a, c.Org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 			return err
 		}
 		if s.Mail == nil {
@@ -246,7 +246,7 @@ func (s *Service) sendPerson(ctx context.Context, d Delivery) error {
 	if len(wanted) == 0 {
 		return errs.E(errs.NotFound, "the recipient has unsubscribed")
 	}
-	to, err := s.Registry.Access.AlertReader(ctx, d.Org, d.Target)
+	to, err := s.Access.AlertReader(ctx, d.Org, d.Target)
 	if err != nil {
 		return err
 	}
@@ -314,7 +314,7 @@ func (x *Told) scan(row scanner) error {
 
 // Told lists the members who are told of an organisation's alerts.
 func (s *Service) Told(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Told, error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	const q = `SELECT c.org, c.person, c.severity, c.often, p.name, p.confirmed FROM alert_choice c JOIN person p ON p.id = c.person WHERE c.org = $1 ORDER BY p.name, c.person LIMIT 1000`

@@ -97,7 +97,7 @@ func insertDelivery(ctx context.Context, tx *store.Tx, d Delivery) (Delivery, er
 
 // Deliveries lists what was and is to be sent to a webhook, the latest first.
 func (s *Service) Deliveries(ctx context.Context, a iam.Actor, org auth.OrgID, hook, before string, limit int) ([]Delivery, error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	if before == "" {

@@ -29,7 +29,7 @@ type EmailList struct {
 
 // Emails returns to which addresses the alerts of an organisation go.
 func (s *Service) Emails(ctx context.Context, a iam.Actor, org auth.OrgID) (list EmailList, err error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return EmailList{}, err
 	}
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
@@ -55,7 +55,7 @@ func readEmails(ctx context.Context, tx *store.Tx, org auth.OrgID) (EmailList, e
 
 // SetEmails replaces to which addresses the alerts of an organisation go.
 func (s *Service) SetEmails(ctx context.Context, a iam.Actor, org auth.OrgID, all []string) (EmailList, error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return EmailList{}, err
 	}
 	if len(all) > maxEmails {

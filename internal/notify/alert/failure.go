@@ -119,7 +119,7 @@ func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now 
 
 // sendOwner e-mails an owner who still may read the organisation's alerts.
 func (s *Service) sendOwner(ctx context.Context, d Delivery) error {
-	to, err := s.Registry.Access.AlertReader(ctx, d.Org, d.Target)
+	to, err := s.Access.AlertReader(ctx, d.Org, d.Target)
 	if err != nil {
 		return err
 	}

@@ -112,7 +112,7 @@ func (s *Service) secrets(ctx context.Context, h Webhook, now time.Time) ([]secr
 // CreateWebhook makes a webhook. Its secret is not shown again.
 func (s *Service) CreateWebhook(ctx context.Context, a iam.Actor, h Webhook) (Webhook, secret.String, error) {
 	none := secret.String{}
-	if err := s.Registry.Access.May(ctx, a, h.Org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, h.Org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return Webhook{}, none, err
 	}
 	h.Severity = cmp.Or(h.Severity, Low)
@@ -120,7 +120,7 @@ func (s *Service) CreateWebhook(ctx context.Context, a iam.Actor, h Webhook) (We
 	if err := checkWebhook(h); err != nil {
 		return Webhook{}, none, err
 	}
-	allowed, err := s.Registry.Access.AllowedForAll(ctx, a, h.Org)
+	allowed, err := s.Access.AllowedForAll(ctx, a, h.Org)
 	if err != nil {
 		return Webhook{}, none, err
 	}
@@ -167,7 +167,7 @@ func (s *Service) CreateWebhook(ctx context.Context, a iam.Actor, h Webhook) (We
 
 // OneWebhook returns a webhook.
 func (s *Service) OneWebhook(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (h Webhook, err error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return Webhook{}, err
 	}
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
@@ -179,7 +179,7 @@ func (s *Service) OneWebhook(ctx context.Context, a iam.Actor, org auth.OrgID, i
 
 // AllWebhooks lists the webhooks of an organisation.
 func (s *Service) AllWebhooks(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Webhook, error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	return view[Webhook](store.ForOrg(ctx, string(org)), s.DB, `SELECT `+webhookColumns+` FROM webhook WHERE org = $1 ORDER BY id`, org)
@@ -210,10 +210,10 @@ type WebhookChange struct {
 // UpdateWebhook changes a webhook. Whoever changes its URL must be allowed to read its
 // events, and from then on it gets no details of alerts that they may not read.
 func (s *Service) UpdateWebhook(ctx context.Context, a iam.Actor, org auth.OrgID, id string, c WebhookChange) (Webhook, error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return Webhook{}, err
 	}
-	allowed, err := s.Registry.Access.AllowedForAll(ctx, a, org)
+	allowed, err := s.Access.AllowedForAll(ctx, a, org)
 	if err != nil {
 		return Webhook{}, err
 	}
@@ -270,7 +270,7 @@ func (s *Service) UpdateWebhook(ctx context.Context, a iam.Actor, org auth.OrgID
 
 // DeleteWebhook deletes a webhook. What was to be sent to it is not.
 func (s *Service) DeleteWebhook(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return err
 	}
 	return s.change(ctx, a, org, "webhook.delete", id, nil, func(tx *store.Tx) error {
@@ -289,7 +289,7 @@ func (s *Service) DeleteWebhook(ctx context.Context, a iam.Actor, org auth.OrgID
 // day, so that the receiver can change over without losing anything.
 func (s *Service) RotateSecret(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (secret.String, error) {
 	none := secret.String{}
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return none, err
 	}
 	plain := webhook.NewSecret()
@@ -313,7 +313,7 @@ func (s *Service) RotateSecret(ctx context.Context, a iam.Actor, org auth.OrgID,
 
 // Test has a message of no meaning sent to a webhook, and returns its delivery.
 func (s *Service) Test(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Delivery, error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return Delivery{}, err
 	}
 	now := s.Now().UTC().Truncate(time.Microsecond)

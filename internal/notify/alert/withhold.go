@@ -71,7 +71,7 @@ func withheldFrom(allowed rbac.Set) rbac.Set {
 
 // withheld is withheldFrom for what a may do in org now.
 func (s *Service) withheld(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error) {
-	allowed, err := s.Registry.Access.AllowedForAll(ctx, a, org)
+	allowed, err := s.Access.AllowedForAll(ctx, a, org)
 	if err != nil {
 		return 0, err
 	}

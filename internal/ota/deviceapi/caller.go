@@ -49,7 +49,7 @@ func (s server) authenticate(r *http.Request) (c caller, err error) {
 			if c.device, err = s.Rollouts.Granted(ctx, org, grant); err != nil {
 				return err
 			}
-			return s.Registry.Verifier.AdmitLink(ctx, c.device, from.Addr().Unmap())
+			return s.Verifier.AdmitLink(ctx, c.device, from.Addr().Unmap())
 		}
 	case device == "" && token != "":
 		c.valid = func() (err error) {
@@ -116,12 +116,12 @@ func answersTo(device auth.Principal, name string) bool {
 // admit authenticates a device or a gateway as the broker would.
 func (s server) admit(ctx context.Context, p auth.Principal, shown auth.Credentials) (caller, error) {
 	shown.ClientID = p.Kind.String()[:1] + ":" + string(p.Org) + ":" + p.ID
-	grant, err := s.Registry.Verifier.Verify(ctx, shown)
+	grant, err := s.Verifier.Verify(ctx, shown)
 	if err != nil {
 		return caller{}, err
 	}
 	return caller{org: p.Org, device: grant.Principal(), itself: true, valid: func() error {
-		_, err := s.Registry.Verifier.Renew(ctx, grant.Ref())
+		_, err := s.Verifier.Renew(ctx, grant.Ref())
 		return err
 	}}, nil
 }

@@ -64,7 +64,7 @@ func (s server) withGatewaysToken(r *http.Request, org auth.OrgID, name string, 
 	if device.Kind == auth.Gateway {
 		return s.admit(ctx, device, credentials(r, token, from))
 	}
-	gateway, err := s.Registry.Verifier.AttachedTo(ctx, device)
+	gateway, err := s.Verifier.AttachedTo(ctx, device)
 	if err != nil {
 		return caller{}, err
 	}
@@ -79,14 +79,14 @@ func (s server) withGatewaysToken(r *http.Request, org auth.OrgID, name string, 
 		if err := itself.valid(); err != nil {
 			return err
 		}
-		current, err := s.Registry.Verifier.AttachedTo(ctx, device)
+		current, err := s.Verifier.AttachedTo(ctx, device)
 		if err != nil {
 			return err
 		}
 		if current != gateway {
 			return errGatewayToken
 		}
-		return s.Registry.Verifier.AdmitLink(ctx, device, from.Addr().Unmap())
+		return s.Verifier.AdmitLink(ctx, device, from.Addr().Unmap())
 	}
 	return caller{org: org, device: device, itself: true, valid: valid}, valid()
 }

@@ -17,7 +17,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/textfile"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 )
@@ -26,7 +26,7 @@ const maxBody = 256 << 10 // SWUpdate sends its log
 
 // A Config names the parts behind the face. All are required.
 type Config struct {
-	Registry  *registry.Registry
+	Verifier  *verify.Service
 	Artifacts *artifact.Service
 	Rollouts  *rollout.Service
 	Log       *slog.Logger

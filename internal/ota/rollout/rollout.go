@@ -24,8 +24,8 @@ import (
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -53,7 +53,7 @@ var self = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "rollout"}
 type Config struct {
 	DB       store.DB
 	Ring     *keyring.Ring
-	Registry *registry.Registry
+	Devices  *devices.Service
 	Manage   *mgmt.Service
 	Presence *presence.Service
 	Alerts   *alert.Service
@@ -174,7 +174,7 @@ func (r Rollout) waitsFor(now time.Time) string {
 }
 
 func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
-	_, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
+	_, reach, err := s.Devices.Reach(ctx, a, org, p)
 	return cmp.Or(err, reach.All())
 }
 

@@ -25,7 +25,7 @@ func (x *Software) fields() []any { return []any{&x.Name, &x.Version, store.Time
 
 // SoftwareOf returns what a device runs, to anybody who may see that device.
 func (s *Service) SoftwareOf(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) ([]Software, error) {
-	_, err := s.Registry.Devices.Device(ctx, a, org, typ, id)
+	_, err := s.Devices.Device(ctx, a, org, typ, id)
 	if err != nil {
 		return nil, err
 	}
@@ -141,5 +141,5 @@ func (s *Service) updateFirmwareVersion(ctx context.Context, tx *store.Tx, org a
 	if err != nil {
 		return err
 	}
-	return s.Registry.Devices.Describe(ctx, tx, org, d.Type, d.ID, records.DetailsChange{Info: change})
+	return s.Devices.Describe(ctx, tx, org, d.Type, d.ID, records.DetailsChange{Info: change})
 }

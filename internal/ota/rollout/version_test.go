@@ -150,7 +150,7 @@ var versions = map[string]func(*world){
 		ctx := w.t.Context()
 		w.exec(`UPDATE device SET info = CASE id WHEN '0' THEN '{"fwVersion":"v1","model":"m"}' ELSE '{"fwVersion":"modem 7"}' END`)
 		page := func(id string) string {
-			d, err := w.Registry.Devices.Device(ctx, w.admin, w.org, "pump", id)
+			d, err := w.Devices.Device(ctx, w.admin, w.org, "pump", id)
 			w.must(err)
 			all, err := w.SoftwareOf(ctx, w.admin, w.org, "pump", id)
 			w.must(err)

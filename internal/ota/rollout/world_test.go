@@ -37,6 +37,7 @@ type world struct {
 	org       auth.OrgID
 	now       time.Time
 	name, id  string // of the artifact and the rollout in question
+	Registry  *registry.Registry
 }
 
 func (w *world) must(err error) {
@@ -66,10 +67,11 @@ func newWorld(t testing.TB) *world {
 	blobs, err := blob.Open(dir+"/artifacts", ring)
 	w.must(err)
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
-	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Webhooks: webhook.New(webhook.Guard{}, nil), Log: log}) // never run, so nothing is sent
+	w.Registry = r
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Webhooks: webhook.New(webhook.Guard{}, nil), Log: log}) // never run, so nothing is sent
 	w.artifacts = artifact.New(artifact.Config{DB: db, Ring: ring, Registry: r, Blobs: blobs, Alerts: alerts, Log: log, InUse: InUse, Now: now})
-	w.Service = New(Config{DB: db, Ring: ring, Registry: r, Alerts: alerts, Log: log, Now: now, URL: func() string { return "https://localhost" },
-		Manage: mgmt.New(mgmt.Config{DB: db, Registry: r, Log: log, Now: now}), Presence: presence.New(presence.Config{DB: db, Registry: r, Log: log, Now: now})})
+	w.Service = New(Config{DB: db, Ring: ring, Devices: r.Devices, Alerts: alerts, Log: log, Now: now, URL: func() string { return "https://localhost" },
+		Manage: mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Log: log, Now: now}), Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Now: now})})
 	w.exec(`INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
 	return w
 }
@@ -91,7 +93,7 @@ func (w *world) fleet(n int) {
 	w.must(err)
 	w.org, w.now = o.ID, w.now.Truncate(24*time.Hour).Add(24*time.Hour)
 	w.restart()
-	_, err = w.Registry.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: o.ID, ID: "pump"})
+	_, err = w.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: o.ID, ID: "pump"})
 	w.must(err)
 	w.exec(`WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < $2)
 		INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) SELECT $1, 'pump', CAST(i AS TEXT), CAST(i AS TEXT), 'Device', $3, 1, 1 FROM n`, w.org, n, []byte{0})

@@ -85,12 +85,12 @@ func start(t testing.TB) *fixture {
 	must(t, err)
 
 	f.watched = make(chan packettrace.Watch, 9)
-	traces := packettrace.New(packettrace.Config{DB: db, Registry: f.registry, Log: logger, Observe: func(w packettrace.Watch) func() {
+	traces := packettrace.New(packettrace.Config{DB: db, Devices: f.registry.Devices, RefusalLog: f.registry.RefusalLog, Log: logger, Observe: func(w packettrace.Watch) func() {
 		f.watched <- w
 		return func() {}
 	}})
-	present, managed := presence.New(presence.Config{DB: db, Registry: f.registry, Log: logger}), mgmt.New(mgmt.Config{DB: db, Registry: f.registry, Log: logger})
-	f.fleet = bulk.New(bulk.Config{DB: db, Registry: f.registry, Presence: present, Manage: managed, Log: logger})
+	present, managed := presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Networks: f.registry.Networks, Log: logger}), mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Log: logger})
+	f.fleet = bulk.New(bulk.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Locks: f.registry.Locks, Presence: present, Manage: managed, Log: logger})
 	f.engine, err = embedded.Open(ctx, embedded.Options{Dir: dir + "/messages", Log: logger,
 		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
 	must(t, err)
@@ -98,8 +98,8 @@ func start(t testing.TB) *fixture {
 	readings, err := tsdb.Open(tsdb.Options{Dir: dir + "/history", Log: logger,
 		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }})
 	must(t, err)
-	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: f.registry, Webhooks: webhook.New(webhook.Guard{}, nil), Log: logger})
-	past := history.New(history.Config{DB: db, Registry: f.registry, Engine: f.engine, Store: readings, Log: logger})
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: f.registry.Access, Certificates: f.registry.Certificates, Members: f.registry.Members, People: f.registry.People, Webhooks: webhook.New(webhook.Guard{}, nil), Log: logger})
+	past := history.New(history.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Engine: f.engine, Store: readings, Log: logger})
 	t.Cleanup(func() {
 		past.Run(t.Context()) // which has ended, so it only stops
 		must(t, readings.Close())
@@ -107,13 +107,13 @@ func start(t testing.TB) *fixture {
 	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
 	must(t, err)
 	s := httptest.NewUnstartedServer(api.Published(authority, logger, api.New(api.Config{
-		Registry: f.registry, Audit: log, Trace: traces, Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past, Alerts: alerts, Log: logger}), Queues: &queueadmin.Service{DB: db, Registry: f.registry, Engine: f.engine},
-		Edge:      hub.New(hub.Config{DB: db, Registry: f.registry}),
-		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Registry: f.registry}),
-		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &exposure.Service{Registry: f.registry, Now: time.Now}}),
+		Registry: f.registry, Audit: log, Trace: traces, Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Orgs: f.registry.Orgs, History: past, Alerts: alerts, Log: logger}), Queues: &queueadmin.Service{DB: db, Access: f.registry.Access, Limits: f.registry.Limits, Verifier: f.registry.Verifier, Engine: f.engine},
+		Edge:      hub.New(hub.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Verifier: f.registry.Verifier}),
+		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Devices: f.registry.Devices}),
+		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &exposure.Service{Access: f.registry.Access, Ledger: f.registry.Ledger, Now: time.Now}}),
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }
-		}, Twin: twin.New(twin.Config{DB: db, Registry: f.registry, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: logger}), Manage: managed,
+		}, Twin: twin.New(twin.Config{DB: db, Devices: f.registry.Devices, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, UsageLog: usage.New(usage.Config{DB: db, Devices: f.registry.Devices, Log: logger}), Manage: managed,
 		Alerts: alerts,
 		CA:     authority, Log: logger, Version: "test",
 		Usage: func(_ context.Context, _ auth.OrgID, typ string) (map[quota.Limit]int64, error) {

@@ -111,13 +111,13 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	must(t, err)
 	f.db, f.record = db, record
 	f.provider = oidctest.New(t)
-	f.alerts = alert.New(alert.Config{DB: db, Ring: ring, Registry: f.registry, Webhooks: webhook.New(webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}, nil), Log: log})
-	f.presence = presence.New(presence.Config{DB: db, Registry: f.registry, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})
-	f.fleet = bulk.New(bulk.Config{DB: db, Registry: f.registry, Presence: f.presence, Log: log,
-		Manage: mgmt.New(mgmt.Config{DB: db, Registry: f.registry, Engine: e, Log: log}), Latest: lastevent.New(lastevent.Config{DB: db, Registry: f.registry, Engine: e, Ring: ring, Log: log})})
+	f.alerts = alert.New(alert.Config{DB: db, Ring: ring, Access: f.registry.Access, Certificates: f.registry.Certificates, Members: f.registry.Members, People: f.registry.People, Webhooks: webhook.New(webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}, nil), Log: log})
+	f.presence = presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Networks: f.registry.Networks, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})
+	f.fleet = bulk.New(bulk.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Locks: f.registry.Locks, Presence: f.presence, Log: log,
+		Manage: mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Engine: e, Log: log}), Latest: lastevent.New(lastevent.Config{DB: db, Devices: f.registry.Devices, Engine: e, Ring: ring, Log: log})})
 	f.latest = f.fleet.Latest
 	f.watched = make(chan packettrace.Watch, 9)
-	traces := packettrace.New(packettrace.Config{DB: db, Registry: f.registry, Log: log, Observe: func(w packettrace.Watch) func() {
+	traces := packettrace.New(packettrace.Config{DB: db, Devices: f.registry.Devices, RefusalLog: f.registry.RefusalLog, Log: log, Observe: func(w packettrace.Watch) func() {
 		f.watched <- w
 		return func() {}
 	}})
@@ -125,17 +125,17 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }})
 	must(t, err)
 	t.Cleanup(func() { must(t, readings.Close()) })
-	past := history.New(history.Config{DB: db, Registry: f.registry, Engine: e, Store: readings, Log: log})
-	f.alarms = alarm.New(alarm.Config{DB: db, Registry: f.registry, History: past, Alerts: f.alerts, Log: log})
+	past := history.New(history.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Engine: e, Store: readings, Log: log})
+	f.alarms = alarm.New(alarm.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Orgs: f.registry.Orgs, History: past, Alerts: f.alerts, Log: log})
 	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
 	must(t, err)
 	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: f.alarms, Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
-		Edge:      hub.New(hub.Config{DB: db, Registry: f.registry}),
-		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Registry: f.registry}),
-		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &exposure.Service{Registry: f.registry, Now: time.Now}}),
-		Bridges:   bridge.New(bridge.Config{Registry: f.registry, Log: log}), // never run, so nothing is dialled
+		Edge:      hub.New(hub.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Verifier: f.registry.Verifier}),
+		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Devices: f.registry.Devices}),
+		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &exposure.Service{Access: f.registry.Access, Ledger: f.registry.Ledger, Now: time.Now}}),
+		Bridges:   bridge.New(bridge.Config{Applications: f.registry.Applications, Verifier: f.registry.Verifier, Log: log}), // never run, so nothing is dialled
 		Registry:  f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: record, Log: log, Stop: f.stop,
-		UsageLog: usage.New(usage.Config{DB: db, Registry: f.registry, Log: log, Synced: func() engine.Tally { return engine.Tally{} },
+		UsageLog: usage.New(usage.Config{DB: db, Devices: f.registry.Devices, Log: log, Synced: func() engine.Tally { return engine.Tally{} },
 			One: func(auth.OrgID) usage.Counters { return usage.Counters{Connections: 4321} }}),
 		Usage: func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error) {
 			return map[quota.Limit]int64{quota.OrgConnections: 12}, nil

@@ -27,7 +27,7 @@ func (n *Node) openAlerts() error {
 	if err != nil {
 		return err
 	}
-	a := alert.Config{DB: n.db, Ring: n.ring, Registry: n.registry, Webhooks: webhook.New(guard, roots), Recipients: c.Recipients, Server: n.URL, Log: n.log}
+	a := alert.Config{DB: n.db, Ring: n.ring, Access: n.registry.Access, Certificates: n.registry.Certificates, Members: n.registry.Members, People: n.registry.People, Webhooks: webhook.New(guard, roots), Recipients: c.Recipients, Server: n.URL, Log: n.log}
 	if n.post != nil {
 		a.Mail = n.post.Mail
 	}

@@ -57,7 +57,7 @@ func (n *Node) openUpdates() {
 			gap, _ := n.backups.Gap(org)
 			return gap.To
 		}})
-	n.rollouts = rollout.New(rollout.Config{DB: n.db, Ring: n.ring, Registry: n.registry, Manage: n.manage, Presence: n.presence, Alerts: n.alerts, Log: n.log,
+	n.rollouts = rollout.New(rollout.Config{DB: n.db, Ring: n.ring, Devices: n.registry.Devices, Manage: n.manage, Presence: n.presence, Alerts: n.alerts, Log: n.log,
 		URL: func() string { return strings.TrimSuffix(n.reached().URL, "/") },
 		Restored: func(org auth.OrgID) time.Time {
 			gap, _ := n.backups.Gap(org)

@@ -21,7 +21,7 @@ func (n *Node) openBridges() error {
 	if err != nil {
 		return err
 	}
-	n.bridges = bridge.New(bridge.Config{Registry: n.registry, Log: n.log, Local: n.ownClient, Dial: guard.Dialer(bridgeDial).DialContext, Check: guard.Check})
+	n.bridges = bridge.New(bridge.Config{Applications: n.registry.Applications, Verifier: n.registry.Verifier, Log: n.log, Local: n.ownClient, Dial: guard.Dialer(bridgeDial).DialContext, Check: guard.Check})
 	return nil
 }
 

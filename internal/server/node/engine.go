@@ -27,7 +27,10 @@ func (n *Node) openEngine(ctx context.Context) (err error) {
 			MakeRoom: reserve.Release,
 		})
 	}
-	n.queues = &queueadmin.Service{DB: n.db, Registry: n.registry, Engine: n.engine, Alerts: n.alerts, Warnings: warnings, Limits: n.config.Limits, Log: n.log}
+	n.queues = &queueadmin.Service{
+		DB: n.db, Access: n.registry.Access, OrgLimits: n.registry.Limits, Verifier: n.registry.Verifier,
+		Engine: n.engine, Alerts: n.alerts, Warnings: warnings, Limits: n.config.Limits, Log: n.log,
+	}
 	return err
 }
 

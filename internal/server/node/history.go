@@ -17,12 +17,12 @@ const historyFolder = "history"
 // openHistory opens the store of readings, and builds what records and watches them.
 func (n *Node) openHistory() (err error) {
 	n.series, err = n.openSeries()
-	n.history = history.New(history.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Store: n.series, Alerts: n.alerts, Log: n.log,
+	n.history = history.New(history.Config{DB: n.db, Access: n.registry.Access, Devices: n.registry.Devices, Engine: n.engine, Store: n.series, Alerts: n.alerts, Log: n.log,
 		Quota: n.historyQuota,
 		Observe: func(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) error {
 			return n.alarms.Observe(ctx, org, readings)
 		}})
-	n.alarms = alarm.New(alarm.Config{DB: n.db, Registry: n.registry, History: n.history, Engine: n.engine, Alerts: n.alerts, Log: n.log})
+	n.alarms = alarm.New(alarm.Config{DB: n.db, Access: n.registry.Access, Devices: n.registry.Devices, Orgs: n.registry.Orgs, History: n.history, Engine: n.engine, Alerts: n.alerts, Log: n.log})
 	return err
 }
 

@@ -284,18 +284,18 @@ func (n *Node) openState(ctx context.Context) (err error) {
 // openFaces builds what clients and people talk to.
 func (n *Node) openFaces(version string) (err error) {
 	n.homes = home.New(home.Config{Engine: n.engine, Log: n.log, Orgs: n.registry.Orgs.Homes})
-	n.manage = mgmt.New(mgmt.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Log: n.log})
-	n.presence = presence.New(presence.Config{DB: n.db, Registry: n.registry, Log: n.log,
+	n.manage = mgmt.New(mgmt.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Log: n.log})
+	n.presence = presence.New(presence.Config{DB: n.db, DeviceRegistry: n.registry.Devices, Networks: n.registry.Networks, Log: n.log,
 		Carried: func() iter.Seq2[auth.OrgID, int64] { return n.broker.Carried() }})
-	n.usageLog = usage.New(usage.Config{DB: n.db, Registry: n.registry, Log: n.log, All: n.counted, One: n.countedOf, Synced: func() engine.Tally { return n.engine.Synced() }})
+	n.usageLog = usage.New(usage.Config{DB: n.db, Devices: n.registry.Devices, Log: n.log, All: n.counted, One: n.countedOf, Synced: func() engine.Tally { return n.engine.Synced() }})
 	n.openMonitor()
 	n.openUpdates()
-	n.edges = hub.New(hub.Config{DB: n.db, Registry: n.registry, Alerts: n.alerts, Log: n.log, MaxAgents: maxHTTPS() / 2, Restored: n.rollouts.Restored})
+	n.edges = hub.New(hub.Config{DB: n.db, Access: n.registry.Access, Devices: n.registry.Devices, Verifier: n.registry.Verifier, Alerts: n.alerts, Log: n.log, MaxAgents: maxHTTPS() / 2, Restored: n.rollouts.Restored})
 	n.openIncidents()
-	n.latest = lastevent.New(lastevent.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Ring: n.ring, Log: n.log})
-	n.fleet = bulk.New(bulk.Config{DB: n.db, Registry: n.registry, Presence: n.presence, Manage: n.manage, Latest: n.latest, Log: n.log})
-	n.twin = twin.New(twin.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Ring: n.ring, Log: n.log})
-	n.trace = packettrace.New(packettrace.Config{DB: n.db, Registry: n.registry, Log: n.log, Observe: n.observe})
+	n.latest = lastevent.New(lastevent.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Ring: n.ring, Log: n.log})
+	n.fleet = bulk.New(bulk.Config{DB: n.db, Access: n.registry.Access, Devices: n.registry.Devices, Locks: n.registry.Locks, Presence: n.presence, Manage: n.manage, Latest: n.latest, Log: n.log})
+	n.twin = twin.New(twin.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Ring: n.ring, Log: n.log})
+	n.trace = packettrace.New(packettrace.Config{DB: n.db, Devices: n.registry.Devices, RefusalLog: n.registry.RefusalLog, Log: n.log, Observe: n.observe})
 	if err := n.openBroker(); err != nil {
 		return err
 	}
@@ -329,7 +329,7 @@ func (n *Node) openFaces(version string) (err error) {
 	mux.Handle("/cloudmqtt/", forCloudMQTT)
 	mux.Handle("/api/instances", forCloudMQTT)
 	mux.Handle("/api/instances/", forCloudMQTT)
-	updates := deviceapi.New(deviceapi.Config{Registry: n.registry, Artifacts: n.artifacts, Rollouts: n.rollouts, Log: n.log, Conn: connOf})
+	updates := deviceapi.New(deviceapi.Config{Verifier: n.registry.Verifier, Artifacts: n.artifacts, Rollouts: n.rollouts, Log: n.log, Conn: connOf})
 	mux.Handle("/ota/", updates)
 	mux.Handle("/hawkbit/", updates)
 	mux.Handle("/oauth/", rest)

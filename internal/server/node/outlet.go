@@ -17,6 +17,6 @@ func (n *Node) openOutlets() error {
 	if err != nil {
 		return err
 	}
-	n.outlet = forwarding.New(forwarding.Config{DB: n.db, Registry: n.registry, Engine: n.engine, Ring: n.ring, Web: safehttp.New(webhook.HTTP(guard, roots)), CheckURL: guard.CheckURL, Log: n.log})
+	n.outlet = forwarding.New(forwarding.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Ring: n.ring, Web: safehttp.New(webhook.HTTP(guard, roots)), CheckURL: guard.CheckURL, Log: n.log})
 	return nil
 }

@@ -135,7 +135,7 @@ func (s *Service) claims(org auth.OrgID, x *chosen) func(client, address, answer
 			return false
 		}
 		var who auth.Principal
-		if r, ok := s.Registry.RefusalLog.Find(string(org), refusalIn(answer)); ok {
+		if r, ok := s.RefusalLog.Find(string(org), refusalIn(answer)); ok {
 			who = records.ParseLogged(r.Principal)
 		} else {
 			c, err := profile.ParseClientID(client)

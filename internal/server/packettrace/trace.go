@@ -22,9 +22,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -40,10 +41,11 @@ const (
 
 // A Config is what a Service works with. All fields are required except Now.
 type Config struct {
-	DB       store.DB
-	Registry *registry.Registry // decides who may see what, and knows why somebody was refused
-	Log      *slog.Logger
-	Now      func() time.Time // nil: time.Now
+	DB         store.DB
+	Devices    *devices.Service
+	RefusalLog *refusal.Log // decides who may see what, and knows why somebody was refused
+	Log        *slog.Logger
+	Now        func() time.Time // nil: time.Now
 	// Observe has w see what passes, until stop is called.
 	Observe func(w Watch) (stop func())
 }
@@ -126,7 +128,7 @@ func (s *Service) explain(org auth.OrgID, e *Event) {
 		return
 	}
 	if id := refusalIn(e.Reason); id != "" {
-		if r, ok := s.Registry.RefusalLog.Find(string(org), id); ok {
+		if r, ok := s.RefusalLog.Find(string(org), id); ok {
 			e.Reason = safetext.Ellipsis(r.Reason, maxText) + " (refusal " + id + ")"
 		}
 	}
@@ -134,12 +136,12 @@ func (s *Service) explain(org auth.OrgID, e *Event) {
 
 // may checks that a may trace clients of org, and see payloads.
 func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID, payloads bool) (context.Context, error) {
-	of, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.Trace)
+	of, reach, err := s.Devices.Reach(ctx, a, org, rbac.Trace)
 	if err == nil {
 		err = reach.All()
 	}
 	if err == nil && payloads {
-		if _, reach, err = s.Registry.Devices.Reach(ctx, a, org, rbac.TracePayload); err == nil {
+		if _, reach, err = s.Devices.Reach(ctx, a, org, rbac.TracePayload); err == nil {
 			err = reach.All()
 		}
 	}

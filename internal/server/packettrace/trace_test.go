@@ -37,10 +37,11 @@ type world struct {
 	*Service
 	record *audit.Log
 
-	mu      sync.Mutex // guards the fields below
-	now     time.Time
-	watches map[int]Watch
-	next    int
+	mu       sync.Mutex // guards the fields below
+	now      time.Time
+	watches  map[int]Watch
+	next     int
+	Registry *registry.Registry
 }
 
 func start(t *testing.T) *world {
@@ -59,8 +60,8 @@ func start(t *testing.T) *world {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
 	}
-	w := &world{record: record, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), watches: map[int]Watch{}}
-	w.Service = New(Config{DB: db, Registry: r, Log: log, Now: w.clock, Observe: w.observe})
+	w := &world{Registry: r, record: record, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), watches: map[int]Watch{}}
+	w.Service = New(Config{DB: db, Devices: r.Devices, RefusalLog: r.RefusalLog, Log: log, Now: w.clock, Observe: w.observe})
 	return w
 }
 

@@ -43,7 +43,7 @@ const everyOrg auth.OrgID = ""
 func (s *Service) watchLimits(ctx context.Context, changed chan<- auth.OrgID) {
 	defer close(changed)
 	for ctx.Err() == nil {
-		changes := s.Registry.Verifier.Changes(ctx)
+		changes := s.Verifier.Changes(ctx)
 		changed <- everyOrg // the configuration may have changed, or a change was missed
 		for change, err := range changes {
 			if err == nil && change.Limits {
@@ -82,12 +82,12 @@ func (s *Service) applyPolicy(ctx context.Context, org auth.OrgID) error {
 	if err := s.Engine.EachQueue(ctx, org, func(q engine.Queue) { drops[q.Session.Owner.LimitGroup()] = false }); err != nil {
 		return err
 	}
-	ofOrg, err := s.Registry.Limits.Limits(ctx, org, "")
+	ofOrg, err := s.OrgLimits.Limits(ctx, org, "")
 	if err != nil {
 		return err
 	}
 	for group := range drops {
-		limits, err := s.Registry.Limits.Limits(ctx, org, group)
+		limits, err := s.OrgLimits.Limits(ctx, org, group)
 		if err != nil {
 			return err
 		}

@@ -15,8 +15,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -26,13 +28,15 @@ import (
 
 // A Service manages the queues of all organisations. Every field is required.
 type Service struct {
-	DB       store.DB
-	Registry *registry.Registry
-	Engine   engine.Managed
-	Alerts   *alert.Service
-	Warnings Warnings
-	Limits   quota.Limits // of the installation
-	Log      *slog.Logger
+	DB        store.DB
+	Access    access.Checker
+	OrgLimits *limits.Service
+	Verifier  *verify.Service
+	Engine    engine.Managed
+	Alerts    *alert.Service
+	Warnings  Warnings
+	Limits    quota.Limits // of the installation
+	Log       *slog.Logger
 }
 
 // ID returns the name of a queue in the API and on the command line. Client
@@ -44,10 +48,10 @@ func Client(q engine.Queue) string { return strings.ReplaceAll(q.Session.Client,
 
 // may requires access to all devices besides p, because queues name any of them.
 func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
-	if err := s.Registry.Access.May(ctx, a, org, p, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, p, rbac.WholeOrg); err != nil {
 		return err
 	}
-	return s.Registry.Access.May(ctx, a, org, rbac.DeviceRead, rbac.WholeOrg)
+	return s.Access.May(ctx, a, org, rbac.DeviceRead, rbac.WholeOrg)
 }
 
 // List returns the fullest queues of an organisation, at most limit of them.

@@ -52,7 +52,7 @@ func (s *Service) Over(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 
 // may is for who may see all that an organisation uses.
 func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID) (context.Context, error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.LimitRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.LimitRead)
 	if err == nil {
 		err = reach.All()
 	}

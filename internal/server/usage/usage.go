@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -38,10 +38,10 @@ type Counters struct {
 
 // A Config is what a Service works with. All fields are required except Now.
 type Config struct {
-	DB       store.DB
-	Registry *registry.Registry // decides who may see what
-	Log      *slog.Logger
-	Now      func() time.Time // nil: time.Now
+	DB      store.DB
+	Devices *devices.Service // decides who may see what
+	Log     *slog.Logger
+	Now     func() time.Time // nil: time.Now
 	// All returns the Counters of every organisation that has been active, One those of one.
 	All func() iter.Seq2[auth.OrgID, Counters]
 	One func(auth.OrgID) Counters

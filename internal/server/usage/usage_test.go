@@ -45,6 +45,7 @@ type world struct {
 	synced   engine.Durations
 	asked    int
 	broken   error
+	Registry *registry.Registry
 }
 
 // breakable is a database whose changes can be told to fail.
@@ -76,8 +77,8 @@ func start(t *testing.T) *world {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
 	}
-	w := &world{now: time.Date(2026, 5, 6, 7, 59, 0, 0, time.UTC), counters: map[auth.OrgID]Counters{}}
-	w.Service = New(Config{DB: breakable{db, w}, Registry: r, Log: log, Now: func() time.Time { return w.now }, Synced: w.synced.Tally,
+	w := &world{Registry: r, now: time.Date(2026, 5, 6, 7, 59, 0, 0, time.UTC), counters: map[auth.OrgID]Counters{}}
+	w.Service = New(Config{DB: breakable{db, w}, Devices: r.Devices, Log: log, Now: func() time.Time { return w.now }, Synced: w.synced.Tally,
 		All: func() iter.Seq2[auth.OrgID, Counters] { return maps.All(w.counters) },
 		One: func(org auth.OrgID) Counters { w.asked++; return w.counters[org] }})
 	return w
@@ -190,7 +191,7 @@ func TestStoreFails(t *testing.T) {
 
 func TestWhoSees(t *testing.T) {
 	w, ctx := start(t), context.Background()
-	_, err := w.Registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "hall"})
+	_, err := w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "hall"})
 	must(t, err)
 	key := func(org auth.OrgID, role string, groups ...string) iam.Actor {
 		a, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: org, Role: role, Limited: groups != nil, Groups: groups})

@@ -62,7 +62,7 @@ func (s *Service) rulesWithinReach(ctx context.Context, a iam.Actor, org auth.Or
 		if r.Group == "" {
 			continue
 		}
-		if _, err := s.Registry.Devices.Group(ctx, a, org, r.Group); err != nil {
+		if _, err := s.Devices.Group(ctx, a, org, r.Group); err != nil {
 			kept[i].Group = withheld
 		}
 	}
@@ -81,7 +81,7 @@ func (r *Rule) withholdText() {
 
 // receivable returns the devices whose readings a may see, which may be none.
 func (s *Service) receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (access.DeviceSet, error) {
-	set, err := s.Registry.Access.Receivable(ctx, a, org)
+	set, err := s.Access.Receivable(ctx, a, org)
 	if errs.CodeOf(err) == errs.Denied {
 		return access.DeviceSet{}, nil
 	}
@@ -97,7 +97,7 @@ func (a *Alarm) redact(receivable access.DeviceSet) {
 
 // mayRead reports whether a has alert:read for an alarm. If the check fails, the answer is no.
 func (s *Service) mayRead(ctx context.Context, a iam.Actor, x Alarm) bool {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, x.org, rbac.AlertRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, x.org, rbac.AlertRead)
 	if err != nil {
 		return false
 	}

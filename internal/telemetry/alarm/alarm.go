@@ -16,8 +16,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/orgs"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -34,12 +36,14 @@ const (
 
 // A Config is what a Service works with. All fields are required.
 type Config struct {
-	DB       store.DB
-	Registry *registry.Registry
-	History  *history.Service
-	Engine   engine.Engine
-	Alerts   *alert.Service
-	Log      *slog.Logger
+	DB      store.DB
+	Access  access.Checker
+	Devices *devices.Service
+	Orgs    *orgs.Service
+	History *history.Service
+	Engine  engine.Engine
+	Alerts  *alert.Service
+	Log     *slog.Logger
 }
 
 // A Service is the alarms of all organisations. It is safe for concurrent use.
@@ -122,7 +126,7 @@ func (s *Service) selectAlarms(ctx context.Context, where string, args ...any) (
 
 // Acknowledge notes that somebody has seen an alarm. It stands until its condition ends.
 func (s *Service) Acknowledge(ctx context.Context, a iam.Actor, org auth.OrgID, id, comment string) (x Alarm, err error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.AlertWrite)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertWrite)
 	if err != nil {
 		return x, err
 	}

@@ -85,7 +85,7 @@ func (f Filter) where(after string, args []any) (string, []any, error) {
 // List returns a page of the standing alarms and then, if asked, the cleared ones, each
 // newest first. A caller who is limited to resource groups gets those of the devices in them.
 func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, p iam.Page) (all []Alarm, next string, err error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.AlertRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead)
 	if err != nil {
 		return nil, "", err
 	}

@@ -38,13 +38,13 @@ func TestEngineOutage(t *testing.T) {
 	must(c.Session.Subscribe(ctx, []engine.Subscription{{Filter: must(topic.ParseFilter("+/alarm")), QoS: 1}}))
 	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }}))
 	t.Cleanup(func() { readings.Close() })
-	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Log: log})
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 
 	// History and alarms have a link each, so that each of them meets the outage.
 	in, events := remotetest.Away(t, local)
 	out, changes := remotetest.Away(t, local)
-	h := history.New(history.Config{DB: db, Registry: r, Engine: events, Store: &lostAnswer{Database: readings}, Alerts: alerts, Log: log})
-	s := New(Config{DB: db, Registry: r, History: h, Engine: changes, Alerts: alerts, Log: log})
+	h := history.New(history.Config{DB: db, Access: r.Access, Devices: r.Devices, Engine: events, Store: &lostAnswer{Database: readings}, Alerts: alerts, Log: log})
+	s := New(Config{DB: db, Access: r.Access, Devices: r.Devices, Orgs: r.Orgs, History: h, Engine: changes, Alerts: alerts, Log: log})
 	var seen atomic.Int64
 	h.Observe = func(ctx context.Context, org auth.OrgID, all []tsdb.Reading) error {
 		seen.Add(int64(len(all)))

@@ -23,7 +23,7 @@ const maxRules = 500 // of an organisation
 // groups gets those that apply to the devices in them. One who may see all readings
 // also gets their warnings.
 func (s *Service) Rules(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Rule, error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, rbac.AlertRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (s *Service) rule(ctx context.Context, org auth.OrgID, name string) (Rule, 
 // mayDefine checks that a may create and edit rules. Alarms quote readings, so that takes
 // the right to read all of them.
 func (s *Service) mayDefine(ctx context.Context, a iam.Actor, org auth.OrgID) (*history.Reader, error) {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	reader, err := s.History.Reader(ctx, a, org)
@@ -202,7 +202,7 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 
 // Delete removes a rule, and clears its standing alarms.
 func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return err
 	}
 	return s.changeRules(ctx, org, func(ctx context.Context) error {

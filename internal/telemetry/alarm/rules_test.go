@@ -104,11 +104,11 @@ func TestRuleForAGroup(t *testing.T) {
 	w.send("fridge:a", 20)
 	w.send("fridge:b", 20)
 	w.want("fridge:a active")
-	w.check(w.Registry.Devices.ChangeGroupDevices(ctx, w.admin, w.org, "hall", names("fridge:b"), names("fridge:a", "pump:c")))
+	w.check(w.Devices.ChangeGroupDevices(ctx, w.admin, w.org, "hall", names("fridge:b"), names("fridge:a", "pump:c")))
 	w.send("pump:c", 20) // before the board has noticed
 	w.pass(3)
 	w.want("fridge:a cleared", "fridge:b active")
-	w.check(w.Registry.Devices.DeleteGroup(ctx, w.admin, w.org, "hall"))
+	w.check(w.Devices.DeleteGroup(ctx, w.admin, w.org, "hall"))
 	w.pass(3)
 	w.send("fridge:a", 21)
 	w.want("fridge:a cleared", "fridge:b cleared")

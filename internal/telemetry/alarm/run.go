@@ -90,7 +90,7 @@ func (s *Service) eachOrg(ctx context.Context, query string, fn func(context.Con
 }
 
 func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
-	profile, err := s.Registry.Orgs.ProfileOf(ctx, org)
+	profile, err := s.Orgs.ProfileOf(ctx, org)
 	if err != nil {
 		return err
 	}

@@ -35,6 +35,7 @@ type world struct {
 	recorder history.Progress
 	off      bool // the recorder does not run
 	stalled  bool // it runs, but events wait in its queue
+	Registry *registry.Registry
 }
 
 // newWorld returns an organisation with history on. With devices, it has fridge:a, fridge:b and pump:c.
@@ -45,14 +46,15 @@ func newWorld(t *testing.T, profile string) *world {
 	ring := must(keyring.Open(ctx, dir, db))
 	must(audit.Open(ctx, db, ring))
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
+	w.Registry = r
 	must(r.Orgs.CreateOrg(ctx, w.admin, records.Org{ID: w.org, Profile: profile}))
 	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }}))
 	t.Cleanup(func() { readings.Close() })
-	alerts := alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Log: log})
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 	e := remotetest.Open(t)
-	h := history.New(history.Config{DB: db, Registry: r, Engine: e, Store: readings, Alerts: alerts, Log: log})
+	h := history.New(history.Config{DB: db, Access: r.Access, Devices: r.Devices, Engine: e, Store: readings, Alerts: alerts, Log: log})
 	remotetest.Run(t, h.Run)
-	w.start(Config{DB: db, Registry: r, History: h, Engine: e, Alerts: alerts, Log: log})
+	w.start(Config{DB: db, Access: r.Access, Devices: r.Devices, Orgs: r.Orgs, History: h, Engine: e, Alerts: alerts, Log: log})
 	w.configure(history.Change{Enabled: new(true)})
 	if profile == records.ProfileIoT2 {
 		for _, typ := range []string{"fridge", "pump"} {
@@ -194,8 +196,8 @@ func (w *world) want(states ...string) {
 }
 
 func (w *world) group(id string, sources ...string) {
-	must(w.Registry.Devices.CreateGroup(w.t.Context(), w.admin, records.Group{Org: w.org, ID: id}))
-	w.check(w.Registry.Devices.ChangeGroupDevices(w.t.Context(), w.admin, w.org, id, names(sources...), nil))
+	must(w.Devices.CreateGroup(w.t.Context(), w.admin, records.Group{Org: w.org, ID: id}))
+	w.check(w.Devices.ChangeGroupDevices(w.t.Context(), w.admin, w.org, id, names(sources...), nil))
 }
 
 // key returns an API key with the given permissions, limited to groups if there are any.

@@ -31,14 +31,14 @@ func (s *Service) Reader(ctx context.Context, a iam.Actor, org auth.OrgID) (*Rea
 
 // reader requires p. Free topics carry commands too, so there it also requires forTopics.
 func (s *Service) reader(ctx context.Context, a iam.Actor, org auth.OrgID, p, forTopics rbac.Permission) (*Reader, error) {
-	ctx, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, p)
 	if err != nil {
 		return nil, err
 	}
 	all, err := s.readSettings(ctx, org)
 	if err == nil && !all[org].Devices {
 		if err = reach.All(); err == nil {
-			err = s.Registry.Access.May(ctx, a, org, forTopics, rbac.WholeOrg)
+			err = s.Access.May(ctx, a, org, forTopics, rbac.WholeOrg)
 		}
 	}
 	if err != nil {
@@ -54,10 +54,10 @@ func (r *Reader) Org() auth.OrgID { return r.org }
 func (r *Reader) All() error { return r.reach.All() }
 
 func (s *Service) mayManage(ctx context.Context, a iam.Actor, org auth.OrgID) error {
-	if err := s.Registry.Access.May(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg); err != nil {
 		return err
 	}
-	return s.Registry.Access.May(ctx, a, org, rbac.EventReceive, rbac.WholeOrg)
+	return s.Access.May(ctx, a, org, rbac.EventReceive, rbac.WholeOrg)
 }
 
 // devices returns the devices within reach that have an ID or, with "", all of them.

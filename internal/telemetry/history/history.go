@@ -14,7 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota/fairqueue"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -25,12 +26,13 @@ import (
 
 // A Config is what a Service works with. All fields are required.
 type Config struct {
-	DB       store.DB
-	Registry *registry.Registry
-	Engine   engine.Engine
-	Store    tsdb.Database
-	Alerts   *alert.Service
-	Log      *slog.Logger
+	DB      store.DB
+	Access  access.Checker
+	Devices *devices.Service
+	Engine  engine.Engine
+	Store   tsdb.Database
+	Alerts  *alert.Service
+	Log     *slog.Logger
 	// Quota returns the bytes that an organisation may use, as Store has been told.
 	Quota func(context.Context, auth.OrgID) (int64, error)
 	// Observe sees readings from events before they are stored. After an error or

@@ -75,8 +75,8 @@ func newRecording(t *testing.T, remote bool) *recording {
 	if remote {
 		events = remotetest.Serve(t, local).Client(t)
 	}
-	h.Service = New(Config{DB: db, Registry: r, Engine: events, Store: readings, Quota: quota, Log: log,
-		Alerts:  alert.New(alert.Config{DB: db, Ring: ring, Registry: r, Log: log}),
+	h.Service = New(Config{DB: db, Access: r.Access, Devices: r.Devices, Engine: events, Store: readings, Quota: quota, Log: log,
+		Alerts:  alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log}),
 		Observe: func(context.Context, auth.OrgID, []tsdb.Reading) error { return nil }})
 	t.Cleanup(h.stop)
 	_, err = h.Configure(ctx, root, recordedOrg, Change{Enabled: new(true)})

@@ -48,8 +48,8 @@ type server struct {
 // Faces returns the API of one instance and that of the account, with their tables of routes.
 func Faces(c Config) (instance, account compat.Face) {
 	s := &server{Config: c, foreign: http.NewCrossOriginProtection()}
-	instance = compat.Face{Base: ofInstance, Routes: s.routes(), Registry: c.Registry, Log: c.Log, Who: s.key, Refuse: refuse}
-	account = compat.Face{Base: ofAccount, Routes: s.accountRoutes(), Registry: c.Registry, Log: c.Log, Who: s.administrator, Refuse: refuse}
+	instance = compat.Face{Base: ofInstance, Routes: s.routes(), Access: c.Registry.Access, Limits: c.Registry.Limits, Refusals: c.Registry.Refusals, Log: c.Log, Who: s.key, Refuse: refuse}
+	account = compat.Face{Base: ofAccount, Routes: s.accountRoutes(), Access: c.Registry.Access, Limits: c.Registry.Limits, Refusals: c.Registry.Refusals, Log: c.Log, Who: s.administrator, Refuse: refuse}
 	return instance, account
 }
 

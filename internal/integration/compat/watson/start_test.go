@@ -89,14 +89,14 @@ func start(t testing.TB) *fixture {
 		_, err := f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: id, Name: "Organisation " + string(id)})
 		must(t, err)
 	}
-	f.presence = presence.New(presence.Config{DB: db, Registry: f.registry, Log: logger})
+	f.presence = presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Networks: f.registry.Networks, Log: logger})
 	e, err := embedded.Open(ctx, embedded.Options{Dir: t.TempDir(), Log: logger, Ended: func(engine.SessionID) {},
 		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
 	must(t, err)
 	t.Cleanup(func() { must(t, e.Close()) })
-	f.manage = mgmt.New(mgmt.Config{DB: db, Registry: f.registry, Engine: e, Log: logger})
-	f.twin = twin.New(twin.Config{DB: db, Registry: f.registry, Engine: e, Ring: ring, Log: logger})
-	f.outlet = forwarding.New(forwarding.Config{DB: db, Registry: f.registry, Engine: e, Ring: ring, Web: safehttp.New(http.DefaultClient), CheckURL: webhook.Guard{}.CheckURL, Log: logger})
+	f.manage = mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Engine: e, Log: logger})
+	f.twin = twin.New(twin.Config{DB: db, Devices: f.registry.Devices, Engine: e, Ring: ring, Log: logger})
+	f.outlet = forwarding.New(forwarding.Config{DB: db, Devices: f.registry.Devices, Engine: e, Ring: ring, Web: safehttp.New(http.DefaultClient), CheckURL: webhook.Guard{}.CheckURL, Log: logger})
 	running, stop := context.WithCancel(ctx)
 	var run sync.WaitGroup
 	run.Go(func() { f.outlet.Run(running) })
@@ -105,7 +105,7 @@ func start(t testing.TB) *fixture {
 		run.Wait()
 	})
 	f.handler = New(Config{Outlet: f.outlet, Registry: f.registry, Manage: f.manage, Presence: f.presence,
-		Latest: lastevent.New(lastevent.Config{DB: db, Registry: f.registry, Engine: e, Ring: ring, Log: logger}),
+		Latest: lastevent.New(lastevent.Config{DB: db, Devices: f.registry.Devices, Engine: e, Ring: ring, Log: logger}),
 		Twin:   f.twin, Log: logger, Domain: "example.com", Ready: func(context.Context) error { return f.notReady }})
 	return f
 }

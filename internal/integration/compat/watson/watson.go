@@ -52,7 +52,7 @@ func New(c Config) http.Handler { return Face(c).Handler() }
 // Face returns the API with its table of routes.
 func Face(c Config) compat.Face {
 	s := &server{Config: c}
-	return compat.Face{Base: base, Routes: s.routes(), Registry: c.Registry, Log: c.Log, Who: s.who, Refuse: refuse}
+	return compat.Face{Base: base, Routes: s.routes(), Access: c.Registry.Access, Limits: c.Registry.Limits, Refusals: c.Registry.Refusals, Log: c.Log, Who: s.who, Refuse: refuse}
 }
 
 // who authenticates an API key: by its token, or by an access token that it got for

@@ -56,7 +56,7 @@ func start(t testing.TB) *fixture {
 	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }
 	store := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
 	t.Cleanup(func() { store.Close() })
-	return &fixture{API: New(), t: t, registry: r, history: history.New(history.Config{DB: db, Registry: r, Store: store, Log: log})}
+	return &fixture{API: New(), t: t, registry: r, history: history.New(history.Config{DB: db, Access: r.Access, Devices: r.Devices, Store: store, Log: log})}
 }
 
 // org creates an organisation with the given readings.
