@@ -35,7 +35,8 @@ func main() {
 	connections := flag.Float64("connections", 100e6, "number of connections")
 	orgs := flag.Int("orgs", 100_000, "number of organisations; their sizes follow Zipf's law")
 	period := flag.Float64("period", 60, "seconds between a connection's durable messages")
-	if flag.Parse(); *nodes < 3 || *connections < 1 || *orgs < 1 || *period <= 0 {
+	flag.Parse()
+	if *nodes < 3 || *connections < 1 || *orgs < 1 || *period <= 0 {
 		log.Fatal("-nodes must be at least 3, and the other numbers positive")
 	}
 	sizes := zipf(*orgs, *connections)

@@ -34,7 +34,8 @@ func (b *Broker) adoptWills(ctx context.Context, e engine.Engine) error {
 	if err != nil || len(left) > 0 {
 		b.insist(e, "recover wills", func(ctx context.Context) error {
 			still, err := b.recoverWills(ctx, e, left)
-			if left = still; engine.InDoubt(err) {
+			left = still
+			if engine.InDoubt(err) {
 				return nil // the next engine is adopted in its turn
 			} else if err == nil && len(left) > 0 {
 				return fmt.Errorf("%d are unreadable or in use", len(left))

@@ -165,7 +165,8 @@ func (d *direction) await(write func() error) {
 }
 
 func (d *direction) fail() {
-	if d.failed = true; d.onFailure != nil {
+	d.failed = true
+	if d.onFailure != nil {
 		d.onFailure()
 	}
 }

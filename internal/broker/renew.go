@@ -94,7 +94,8 @@ func (b *Broker) renewSome(ctx context.Context, conns []*conn) (left []*conn, an
 	within, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	answers, err := b.cfg.RenewSome(within, refs)
-	if answered = err == nil || within.Err() == nil; err != nil {
+	answered = err == nil || within.Err() == nil
+	if err != nil {
 		answers = slices.Repeat([]Renewal{{Err: err}}, len(conns))
 	}
 	for i, answer := range answers {

@@ -40,7 +40,8 @@ func majorityClock(seen []*sighting) reading {
 		if s.err != nil {
 			continue
 		}
-		if all = append(all, s.clock); agreed.IsZero() && s.Agreed != 0 {
+		all = append(all, s.clock)
+		if agreed.IsZero() && s.Agreed != 0 {
 			agreed = reading{time.UnixMilli(s.Agreed), s.clock.at}.now()
 		}
 	}

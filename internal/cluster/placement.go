@@ -30,7 +30,8 @@ func (c *Cluster) tend(ctx context.Context) {
 		want, now := c.roster.get().staying(), c.Status()
 		for n, g := range c.groups {
 			g.Reconcile(want)
-			if idle[n] += tendEvery; n == Control || len(now.Problems) > 0 || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
+			idle[n] += tendEvery
+			if n == Control || len(now.Problems) > 0 || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
 				idle[n] = 0
 			}
 			if to := relief(now, n); to != 0 {

@@ -93,7 +93,8 @@ func TestDeedsMatchBruteForce(t *testing.T) {
 			for _, x := range must(w.Reach.Explain(w.ctx, w.admin, w.org, k.who.ID, times[since], time.Time{})).Orgs[0].Credentials {
 				got[x.Credential] = 0
 				for _, d := range x.Did {
-					if got[x.Credential] += d.Count; d.Action == "publish" {
+					got[x.Credential] += d.Count
+					if d.Action == "publish" {
 						got[x.Credential+d.What]++
 					}
 				}

@@ -51,7 +51,8 @@ func (s *Service) entries(ctx context.Context, x Incident) (all []exposure.Momen
 			var text []byte
 			err := rows.Scan(&at, &m.Kind, &m.Who, &m.Text, &text)
 			m.Time = timeOf(at)
-			if all = append(all, m); err != nil || len(text) == 0 {
+			all = append(all, m)
+			if err != nil || len(text) == 0 {
 				return err
 			}
 			var step Step

@@ -34,7 +34,8 @@ func (o *org) awaitRollout(t *testing.T, path, state, reason string) {
 	t.Helper()
 	eventually(t, func() error {
 		var r keepmq.Rollout
-		if o.call(t, http.MethodGet, path, nil, &r); r.State != state || !strings.Contains(r.Reason, reason) {
+		o.call(t, http.MethodGet, path, nil, &r)
+		if r.State != state || !strings.Contains(r.Reason, reason) {
 			return fmt.Errorf("the rollout is %s (%s) with %v", r.State, r.Reason, r.Devices)
 		}
 		return nil
@@ -67,7 +68,8 @@ func TestRolloutToWatsonSDK(t *testing.T) {
 	same(t, "a used link", res.StatusCode, "403")
 	for _, stored := range []string{"/requests", "/devices/sensor/one/management"} {
 		var text json.RawMessage
-		if o.call(t, http.MethodGet, o.path(stored), nil, &text); strings.Contains(string(text), link[len(link)-20:]) {
+		o.call(t, http.MethodGet, o.path(stored), nil, &text)
+		if strings.Contains(string(text), link[len(link)-20:]) {
 			t.Errorf("%s holds the link's secret", stored)
 		}
 	}

@@ -141,7 +141,8 @@ func (s *site) crashAll() {
 	}
 	for i, n := range s.nodes {
 		n.kill()
-		if n.start(); i == 0 {
+		n.start()
+		if i == 0 {
 			n.checkMinority()
 		}
 	}

@@ -58,7 +58,8 @@ func (h *history) settled() (ops []porcupine.Operation, stored []int) {
 			}
 			op.Input, op.Return = event{put, e.number}, math.MaxInt64
 		}
-		if ops = append(ops, op); e.verb == put || e.verb == offered {
+		ops = append(ops, op)
+		if e.verb == put || e.verb == offered {
 			stored = append(stored, e.number)
 		}
 	}

@@ -128,7 +128,8 @@ func (x *stream) order(n int) {
 
 func (x *stream) publish(c *conn) {
 	for _, m := range x.flight { // [MQTT-4.4.0-1]
-		if m.Dup = true; m.released {
+		m.Dup = true
+		if m.released {
 			c.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: m.PacketID})
 		} else {
 			c.send(&m.Publish)

@@ -126,7 +126,8 @@ func (s *site) join() *node {
 }
 
 func (s *site) setNodes(nodes []*node) {
-	if s.nodes = nodes; s.load != nil {
+	s.nodes = nodes
+	if s.load != nil {
 		s.load.nodes.Store(&nodes)
 	}
 }
@@ -222,7 +223,8 @@ func (s *site) outage(what string, fault func(), nodes ...*node) {
 func (s *site) within(limit time.Duration, began time.Time, what string) {
 	s.t.Helper()
 	took := time.Since(began).Round(time.Millisecond)
-	if s.t.Logf("%s %s after %v", began.Format("15:04:05.000"), what, took); took >= limit {
+	s.t.Logf("%s %s after %v", began.Format("15:04:05.000"), what, took)
+	if took >= limit {
 		s.t.Errorf("%s after %v; the limit is %v", what, took, limit)
 	}
 }

@@ -94,7 +94,8 @@ func (d *desk) killDuringPush(image string) {
 	d.must(w.Close())
 	pushing.Wait()
 	d.start()
-	if d.typed("artifact show half", "not found"); partial() {
+	d.typed("artifact show half", "not found")
+	if partial() {
 		d.t.Error("half an upload is left")
 	}
 }
@@ -177,7 +178,8 @@ func TestArtifactDownloads(t *testing.T) {
 		t.Errorf("a truncated push: %s", got)
 	}
 	stored, err := os.ReadFile(d.blobs()[0])
-	if d.must(err); bytes.Contains(stored, []byte(image[:32])) {
+	d.must(err)
+	if bytes.Contains(stored, []byte(image[:32])) {
 		t.Error("the file is stored in the clear")
 	}
 	stored[90_000]++
@@ -206,7 +208,8 @@ func TestArtifactDownloads(t *testing.T) {
 }
 
 func TestArtifactsOnAFullDisk(t *testing.T) {
-	if t.Parallel(); !root(t) {
+	t.Parallel()
+	if !root(t) {
 		return
 	}
 	d := newDesk(t, ramDisk(t, 200))

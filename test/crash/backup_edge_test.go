@@ -40,7 +40,8 @@ func (d *desk) renewEdge() bool {
 	d.must(err)
 	defer res.Body.Close()
 	var out struct{ Certificate, Chain string }
-	if d.must(json.NewDecoder(res.Body).Decode(&out)); out.Certificate != "" {
+	d.must(json.NewDecoder(res.Body).Decode(&out))
+	if out.Certificate != "" {
 		d.file("edge/certificate.pem", out.Certificate+"\n"+out.Chain)
 	}
 	return out.Certificate != ""

@@ -106,7 +106,8 @@ func TestBackupAndRestore(t *testing.T) {
 			c.has(25, "[1 2 3 4]")
 			c.keepmq("active.*Too many", "alarm", "list")
 			c.keepmq("org.restore", "audit", "list")
-			if c.s.Stop(); c.args != nil {
+			c.s.Stop()
+			if c.args != nil {
 				d.keepmq("database is not empty", append([]string{"restore", "--from", usb, "--data", "again"}, c.args...)...)
 			}
 

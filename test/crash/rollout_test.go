@@ -96,7 +96,8 @@ func TestEdgeUpdatesItself(t *testing.T) {
 		t.Helper()
 		defer d.daemon(agent(trusted))()
 		d.awaitRollout(state)
-		if d.typed("rollout status", reason); d.read("running") != running {
+		d.typed("rollout status", reason)
+		if d.read("running") != running {
 			t.Fatalf("version %s runs, want %s", d.read("running"), running)
 		}
 	}

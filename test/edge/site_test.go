@@ -166,7 +166,8 @@ func (s *site) start(input string, args ...string) *process {
 	s.must(p.Start())
 	s.Cleanup(func() {
 		cancel()
-		if _ = p.Wait(); s.Failed() {
+		_ = p.Wait()
+		if s.Failed() {
 			s.Logf("%v:\n%.3000s", args[1:], p.output())
 		}
 	})
@@ -256,7 +257,8 @@ type cable struct {
 func (s *site) cable(to string) *cable {
 	x := &cable{}
 	x.address = s.listen(func(c net.Conn) {
-		if x.conns.Store(c, nil); x.pulled.Load() {
+		x.conns.Store(c, nil)
+		if x.pulled.Load() {
 			return
 		}
 		if far, err := net.Dial("tcp", to); err == nil {
@@ -303,7 +305,8 @@ func (s *site) machines() machines {
 		c.Stderr = &complaints
 		simulator.input, _ = c.StdinPipe()
 		out, _ := c.StdoutPipe()
-		if s.must(c.Start()); json.NewDecoder(out).Decode(&simulator.machines) != nil {
+		s.must(c.Start())
+		if json.NewDecoder(out).Decode(&simulator.machines) != nil {
 			s.Fatal(c.Wait(), &complaints)
 		}
 	})

@@ -36,7 +36,8 @@ func TestSize(t *testing.T) {
 	began, before := time.Now(), len(s.recorded("m.register_999", 1))
 	s.mqtt.pull()
 	for tick := time.Tick(time.Second); time.Since(began) < *measure; <-tick {
-		if page(); time.Since(began) > *measure/4 {
+		page()
+		if time.Since(began) > *measure/4 {
 			s.mqtt.plug()
 		}
 		_, err := c.Write(make([]byte, 1<<20))

@@ -39,11 +39,13 @@ func TestLateAnswerGrantsNoLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lapsed := false
 		f, u := NewFront(FrontConfig{Log: slog.New(slog.DiscardHandler), Lapsed: func(error) { lapsed = true }}), new(uplink)
-		if f.extend(u, pong{}, leaseTime); f.Lease() != nil || lapsed {
+		f.extend(u, pong{}, leaseTime)
+		if f.Lease() != nil || lapsed {
 			t.Fatal("no lease")
 		}
 		time.Sleep(time.Second)
-		if f.extend(u, pong{}, pingHold+leaseTime); f.Lease() == nil || !lapsed {
+		f.extend(u, pong{}, pingHold+leaseTime)
+		if f.Lease() == nil || !lapsed {
 			t.Error("clients are still served")
 		}
 	})

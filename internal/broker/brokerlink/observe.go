@@ -167,7 +167,8 @@ func (v *viewer) claims(d *broker.Decided) bool {
 			v.Passed(*s.connect)
 		}
 	}
-	if v.strangers[d.Connection] = (stranger{claimed: s.claimed}); !s.claimed || d.On == broker.OnEnd {
+	v.strangers[d.Connection] = (stranger{claimed: s.claimed})
+	if !s.claimed || d.On == broker.OnEnd {
 		delete(v.strangers, d.Connection)
 	}
 	return s.claimed

@@ -60,7 +60,8 @@ func (p *peer) renewSome(ctx context.Context, refs []auth.Ref) (answers []renewa
 	began, rules := time.Now(), 0
 	for _, r := range refs {
 		v, err := p.verdict(p.hub.cfg.Broker.Verifier.Renew(ctx, r))
-		if answers = append(answers, renewal{v, rpc.ErrorOf(err)}); v.Grant != nil {
+		answers = append(answers, renewal{v, rpc.ErrorOf(err)})
+		if v.Grant != nil {
 			rules += len(v.Grant.Rules)
 		}
 		if rules > batchRules || time.Since(began) > batchTime {

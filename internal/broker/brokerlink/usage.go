@@ -118,7 +118,8 @@ func (h *Hub) collect(only auth.OrgID) map[auth.OrgID]broker.Totals {
 	defer h.ledger.mu.Unlock()
 	totals := map[auth.OrgID]broker.Totals{}
 	for org, t := range h.ledger.totals {
-		if t.Connections = connections[org]; only == "" || org == only {
+		t.Connections = connections[org]
+		if only == "" || org == only {
 			totals[org] = t
 		}
 	}

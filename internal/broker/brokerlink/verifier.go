@@ -121,7 +121,8 @@ func (x *exchange) Step(ctx context.Context, data []byte) ([]byte, *auth.Grant, 
 		return nil, nil, err
 	}
 	v, err := nextStep.Call(ctx, x.link.conn, step{x.id, data})
-	if x.id = v.Exchange; err != nil || v.Grant == nil {
+	x.id = v.Exchange
+	if err != nil || v.Grant == nil {
 		return v.Reply, nil, err
 	}
 	g, err := x.front.grant(ctx, x.link, v)
@@ -168,7 +169,8 @@ func (p *peer) step(ctx context.Context, s step) (verdict, error) {
 	}
 	reply, g, err := x.Step(ctx, s.Data)
 	v, err := p.verdict(g, err)
-	if v.Reply = reply; err == nil && g == nil {
+	v.Reply = reply
+	if err == nil && g == nil {
 		v.Exchange, err = p.exchanges.put(x, stepTime)
 	}
 	return v, err

@@ -48,7 +48,8 @@ func TestTrimmedConnectionsWork(t *testing.T) {
 				t.Fatal(err)
 			}
 			c := nc.(*tls.Conn)
-			if err = c.Handshake(); len(c.ConnectionState().PeerCertificates) != certificates {
+			err = c.Handshake()
+			if len(c.ConnectionState().PeerCertificates) != certificates {
 				t.Errorf("version %x: want %d certificates: %v", version, certificates, err)
 			}
 			var got, spare bytes.Buffer
@@ -60,7 +61,8 @@ func TestTrimmedConnectionsWork(t *testing.T) {
 				spare.Reset()
 				clear(spare.Bytes()[:spare.Cap()]) // as another connection would overwrite it
 			}
-			if Conn(c); !bytes.Equal(got.Bytes(), want) || records(c).Cap()+handshake(c).Cap()+len(*chain(c)) != 0 {
+			Conn(c)
+			if !bytes.Equal(got.Bytes(), want) || records(c).Cap()+handshake(c).Cap()+len(*chain(c)) != 0 {
 				t.Errorf("version %x: read %d bytes, %v; buffers of %d and %d", version, got.Len(), err, records(c).Cap(), handshake(c).Cap())
 			}
 			c.Close()

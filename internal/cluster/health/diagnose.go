@@ -22,7 +22,8 @@ func (c *Cluster) Diagnose(minority error) {
 	}
 	versions := map[string]bool{}
 	for _, n := range c.Nodes {
-		if c.diagnoseNode(n); n.State != Unreachable {
+		c.diagnoseNode(n)
+		if n.State != Unreachable {
 			versions[n.Version] = true
 		}
 	}

@@ -70,7 +70,8 @@ func TestPowerCut(t *testing.T) {
 		c := base(i - 1)
 		c.State, c.Entries = &pb.HardState{Vote: &i}, entry(i, string(bytes.Repeat([]byte{'x'}, 9000)))
 		must(t, l.Append(c.State, c.Entries))
-		if confirmed = i; i%4 == 0 {
+		confirmed = i
+		if i%4 == 0 {
 			must(t, l.Rewrite(c))
 		}
 	}

@@ -30,7 +30,8 @@ func (e echo) Ready(w *netpoll.Worker) bool {
 		}
 		e.Inline(true)
 		_, _ = e.Write(b[:n]) // the other end compares
-		if e.Inline(false); e.Pending() {
+		e.Inline(false)
+		if e.Pending() {
 			w.Block()
 			_ = e.Drain()
 		}

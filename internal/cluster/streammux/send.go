@@ -9,7 +9,8 @@ func (s *Session) queue(kind byte, st *stream, n int) {
 	if s.sending || s.closed {
 		return
 	}
-	if s.sending = true; s.wire != nil && s.wire.Polled() {
+	s.sending = true
+	if s.wire != nil && s.wire.Polled() {
 		s.wire.Later(s)
 	} else {
 		go s.send(nil)

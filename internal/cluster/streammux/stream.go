@@ -99,7 +99,8 @@ func (st *stream) read(take func()) (int, error) {
 
 func (st *stream) Read(b []byte) (int, error) {
 	return st.read(func() {
-		if copy(b, st.in.Next(len(b))); st.in.Len() == 0 {
+		copy(b, st.in.Next(len(b)))
+		if st.in.Len() == 0 {
 			st.in.Reset()
 			buffers.Put(st.in)
 			st.in = nil
@@ -117,7 +118,8 @@ func (st *stream) WriteTo(w io.Writer) (total int64, _ error) {
 			return total, err
 		}
 		n, err := b.WriteTo(w)
-		if total += n; err != nil {
+		total += n
+		if err != nil {
 			return total, err
 		}
 		buffers.Put(b)
@@ -209,7 +211,8 @@ func (st *stream) SetReadDeadline(t time.Time) error { return st.change(func() {
 func (st *stream) SetWriteDeadline(t time.Time) error {
 	st.s.mu.Lock()
 	defer st.s.mu.Unlock()
-	if st.writeBy = t; st.writers > 0 {
+	st.writeBy = t
+	if st.writers > 0 {
 		st.changed.Broadcast()
 	}
 	return nil

@@ -134,7 +134,8 @@ func (s *Session) receive(w *netpoll.Worker, kind byte, id uint64, n int, data [
 	default:
 		return false
 	}
-	if st.changed.Broadcast(); !announced && st.readable() && st.Polled() {
+	st.changed.Broadcast()
+	if !announced && st.readable() && st.Polled() {
 		w.Then(&st.Reader)
 	}
 	return true

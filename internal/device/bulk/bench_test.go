@@ -36,7 +36,8 @@ func BenchmarkSearch(b *testing.B) {
 				for _, typ := range []string{"", "t99"} {
 					f, began := Filter{Type: typ, Prefix: prefix, State: state}, time.Now()
 					rows, _, err := w.Find(ctx, root, ours, f, iam.Page{})
-					if took[f] += time.Since(began); err != nil || (len(rows) == 0) != (prefix == "zzz" || state == Disabled) {
+					took[f] += time.Since(began)
+					if err != nil || (len(rows) == 0) != (prefix == "zzz" || state == Disabled) {
 						b.Fatalf("%+v: %d devices, %v", f, len(rows), err)
 					}
 				}

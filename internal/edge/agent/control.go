@@ -102,7 +102,8 @@ func (s *station) serve(ctx context.Context, c net.Conn) {
 func (s *station) answer(ctx context.Context, q link.Request) (a link.Answer, err error) {
 	switch q.Op {
 	case link.OpStatus:
-		if a.Report = s.report(); !q.Values {
+		a.Report = s.report()
+		if !q.Values {
 			a.Report.Values = nil
 		}
 	case link.OpWatch:

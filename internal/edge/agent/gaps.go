@@ -58,7 +58,8 @@ func (s *spool) account(g segment, p position) {
 	var last []byte
 	for offset := int64(len(segmentMagic)); offset < g.size; {
 		some, next, err := readSegment(s.disk, g, offset, g.first, math.MaxUint64, backlogTurn)
-		if offset = next; err != nil {
+		offset = next
+		if err != nil {
 			lost = p.owes(g.first, g.last)
 			gap.Readings = int64(lost)
 			break
@@ -67,10 +68,12 @@ func (s *spool) account(g segment, p position) {
 			if p.owes(r.seq, r.seq) == 0 {
 				continue
 			}
-			if lost += weight(r); r.source != sourceDropped {
+			lost += weight(r)
+			if r.source != sourceDropped {
 				gap.Readings++
 			}
-			if last = r.payload; gap.From.IsZero() {
+			last = r.payload
+			if gap.From.IsZero() {
 				gap.From = timeOf(last)
 			}
 		}

@@ -99,7 +99,8 @@ tried. Without one, it searches the USB serial ports and the machine itself.`,
 			"  keepmq edge discover opc.tcp://192.168.1.30:4840",
 		RunE: func(cmd *cobra.Command, a []string) (err error) {
 			var text string
-			if q.Addresses = a; device != "" {
+			q.Addresses = a
+			if device != "" {
 				text, err = remote(cmd.Context(), device, q)
 			} else {
 				text, err = new(plant.Plant).Discover(cmd.Context(), q, agent.Files(dir))

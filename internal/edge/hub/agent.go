@@ -105,7 +105,8 @@ func (s *Service) enter(a *agent) {
 	if old := s.agents[a.org][a.device]; old != nil {
 		old.stop()
 	}
-	if s.agents[a.org][a.device] = a; !s.running {
+	s.agents[a.org][a.device] = a
+	if !s.running {
 		a.stop()
 	}
 }
@@ -114,7 +115,8 @@ func (s *Service) leave(a *agent) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.agents[a.org][a.device] == a {
-		if delete(s.agents[a.org], a.device); len(s.agents[a.org]) == 0 {
+		delete(s.agents[a.org], a.device)
+		if len(s.agents[a.org]) == 0 {
 			delete(s.agents, a.org)
 		}
 	}

@@ -33,7 +33,8 @@ func (s *Service) follow(a *agent) {
 		}
 		state := last.Report.State
 		known, err := s.stored(a.life, a.device)
-		if within = time.Hour; err == nil {
+		within = time.Hour
+		if err == nil {
 			err = s.steer(a, state, known)
 		}
 		if debt := max(time.Until(paidUp), 0); debt > storeBurst*storeEvery {

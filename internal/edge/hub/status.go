@@ -125,7 +125,8 @@ func (s *Service) Status(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	if agent, offline := s.agentOf(d); err == nil && offline == nil {
 		if answer, silent := agent.ask(ctx, 10*time.Second, link.Request{Op: link.OpStatus, Values: values}); silent == nil {
 			x.show(answer.Report.State)
-			if x.Online, x.Reported, x.Uplink = true, time.Now().UTC(), &answer.Report.Uplink; values {
+			x.Online, x.Reported, x.Uplink = true, time.Now().UTC(), &answer.Report.Uplink
+			if values {
 				x.Values = answer.Report.Values
 			}
 		}

@@ -133,7 +133,8 @@ func (s *Service) Request(ctx context.Context, a iam.Actor, org auth.OrgID, q Tu
 		if t.Seconds = cmp.Or(q.Seconds, min(3600, p.MaxSeconds)); t.Seconds < 0 || t.Seconds > p.MaxSeconds {
 			return errs.E(errs.Invalid, "this organisation allows tunnels of at most %s; ask for less time", Tunnel{Seconds: p.MaxSeconds}.Duration())
 		}
-		if t.State, t.Ends = Ready, t.Requested.Add(openWithin); p.Consent {
+		t.State, t.Ends = Ready, t.Requested.Add(openWithin)
+		if p.Consent {
 			t.State, t.Ends = Waiting, t.Requested.Add(consentWithin)
 			if err := s.Alerts.Follow(ctx, tx, consentAlert(t), alert.Open); err != nil {
 				return err

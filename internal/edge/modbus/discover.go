@@ -42,7 +42,8 @@ func (b *Bus) Discover(ctx context.Context, s plan.Source, first, last int) (fou
 			for ; err == nil && at < q.first+q.count; at++ {
 				v := decode(&plan.Point{Table: table, Register: at}, data, q.first).Value
 				f := plan.Finding{Name: fmt.Sprint(table, "_", at), Keys: fmt.Sprint(table, ": ", at), Value: v, Idle: v == uint64(0) || v == false}
-				if zeros++; !f.Idle {
+				zeros++
+				if !f.Idle {
 					zeros = 0
 				}
 				if zeros > 1 {

@@ -26,7 +26,8 @@ func TestSignIn(t *testing.T) {
 			t.Helper()
 			r, w := httptest.NewRequest(method, path, strings.NewReader("password="+password)), httptest.NewRecorder()
 			r.Header = header
-			if h.ServeHTTP(w, r); w.Code != code {
+			h.ServeHTTP(w, r)
+			if w.Code != code {
 				t.Fatalf("%s: %d, want %d", path, w.Code, code)
 			}
 			if c := w.Header().Get("Set-Cookie"); c != "" {

@@ -118,7 +118,8 @@ func (s *Source) checkAddress(m *mistakes) {
 }
 
 func (s *Source) check(m *mistakes) {
-	if s.checkAddress(m); s.Protocol == "" {
+	s.checkAddress(m)
+	if s.Protocol == "" {
 		return
 	}
 	switch {

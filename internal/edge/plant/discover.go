@@ -145,7 +145,8 @@ func (s *search) explore(ctx context.Context, address string, named bool) error 
 		found, err = server.Discover(ctx)
 		source = server.Source
 	}
-	if s.draft.add(source, found); err == nil && found == nil {
+	s.draft.add(source, found)
+	if err == nil && found == nil {
 		err = errors.New("it answers, but shows no values")
 	}
 	return err
@@ -160,7 +161,8 @@ func (s *search) exploreUnits(ctx context.Context, source plan.Source) error {
 	for unit := s.units[0]; unit <= s.units[1]; unit++ {
 		source.Name, source.Unit = fmt.Sprint("unit", unit), new(plan.Int(unit))
 		found, err := bus.Discover(ctx, source, s.registers[0], s.registers[1])
-		if s.draft.add(source, found); ctx.Err() != nil || modbus.Unreachable(err) {
+		s.draft.add(source, found)
+		if ctx.Err() != nil || modbus.Unreachable(err) {
 			return err
 		}
 		if err == nil && found == nil {

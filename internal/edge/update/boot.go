@@ -69,7 +69,8 @@ func Boot(c Config) (*Updater, error) {
 		return nil, fmt.Errorf("the root for updates is not a TUF root.json: %w", err)
 	}
 	dir, err := filepath.Abs(c.Dir)
-	if c.Dir = dir; err != nil {
+	c.Dir = dir
+	if err != nil {
 		return nil, err
 	}
 	u := &Updater{Config: c, loader: os.Getenv(loaderVariable), connected: make(chan struct{}, 1)}

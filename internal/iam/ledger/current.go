@@ -140,7 +140,8 @@ func (w writer) holder(ctx context.Context, s scope) (v value, err error) {
 		if app, err = records.ReadApplication(ctx, w.tx, s.org, s.name); err == nil {
 			held[0], err = app.Own(ctx, w.tx)
 		}
-		if v.Disabled = app.Disabled; app.Maker.Kind != auth.System {
+		v.Disabled = app.Disabled
+		if app.Maker.Kind != auth.System {
 			v.Maker = app.Maker.Kind.String() + ":" + app.Maker.ID
 		}
 	}

@@ -76,7 +76,8 @@ func (x *replay) facts(s scope) []fact {
 	q := s.where()
 	q.And("(ended_at = 0 OR ended_at > %s)", iam.Micros(x.during.From))
 	rows, err := x.tx.QueryContext(x.ctx, `SELECT name, began_at, ended_at, value FROM rights_fact WHERE `+strings.Join(q.Where, " AND "), q.Args...)
-	if x.err = err; err != nil {
+	x.err = err
+	if err != nil {
 		return nil
 	}
 	x.err = iam.Each(rows, func() error {

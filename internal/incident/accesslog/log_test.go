@@ -34,7 +34,8 @@ func TestOutageAndPruning(t *testing.T) {
 	// read counts as a restarted server would, from the store alone.
 	read := func() (kept, lost uint64, pruned time.Time) {
 		pruned, err := New(l.Config).Read(ctx, "abc123", time.Unix(0, 0), func(e *Event) {
-			if lost += e.Sent; e.Kind == Publish {
+			lost += e.Sent
+			if e.Kind == Publish {
 				kept++
 			}
 		})

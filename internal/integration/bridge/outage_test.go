@@ -35,7 +35,8 @@ func TestEngineOutage(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second-time.Millisecond)
 		defer cancel()
-		if newRun(c, applications.Bridge{Org: "ours00", Name: "b", Key: "k"}).run(ctx); dials != 20 {
+		newRun(c, applications.Bridge{Org: "ours00", Name: "b", Key: "k"}).run(ctx)
+		if dials != 20 {
 			t.Errorf("%d attempts in 20 seconds, want one a second", dials)
 		}
 	})

@@ -5,7 +5,8 @@ func (n Name) MarshalBinary() ([]byte, error) { return []byte(n.s), nil }
 
 // UnmarshalBinary is ParseName, except that no bytes give the zero Name.
 func (n *Name) UnmarshalBinary(b []byte) (err error) {
-	if *n = (Name{}); len(b) > 0 {
+	*n = (Name{})
+	if len(b) > 0 {
 		*n, err = ParseName(string(b))
 	}
 	return err
@@ -16,7 +17,8 @@ func (f Filter) MarshalBinary() ([]byte, error) { return []byte(f.s), nil }
 
 // UnmarshalBinary is ParseFilter, except that no bytes give the zero Filter.
 func (f *Filter) UnmarshalBinary(b []byte) (err error) {
-	if *f = (Filter{}); len(b) > 0 {
+	*f = (Filter{})
+	if len(b) > 0 {
 		*f, err = ParseFilter(string(b))
 	}
 	return err

@@ -85,7 +85,8 @@ func (s *Service) begin(ctx context.Context, x Artifact, d Download, request Req
 			}
 		}
 		fresh, err := uuid.NewV7()
-		if id = fresh.String(); err == nil && token.ID != "" {
+		id = fresh.String()
+		if err == nil && token.ID != "" {
 			err = spend(ctx, tx, x.Org, token)
 		}
 		if err == nil {

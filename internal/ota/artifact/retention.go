@@ -75,7 +75,8 @@ func (s *Service) expire(ctx context.Context, tx *store.Tx, org auth.OrgID) erro
 			used, err = s.InUse(ctx, tx, org, r.Name, true)
 		}
 		for _, x := range old {
-			if x.State, x.Reason = Deleted, "retention"; err == nil && !slices.Contains(used, x.Version) {
+			x.State, x.Reason = Deleted, "retention"
+			if err == nil && !slices.Contains(used, x.Version) {
 				err = s.save(ctx, tx, self, x)
 			}
 		}
@@ -102,7 +103,8 @@ func (s *Service) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		began, wait := time.Now(), tidyEvery
 		if err := s.tidy(ctx); err != nil && ctx.Err() == nil {
-			if wait = 10 * time.Second; !errors.Is(err, blob.ErrBusy) {
+			wait = 10 * time.Second
+			if !errors.Is(err, blob.ErrBusy) {
 				wait = time.Minute
 				s.Log.Error("cannot clean up the artifact store", "err", err)
 			}

@@ -144,7 +144,8 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request, q Request) error
 	}
 	defer file.Close()
 	d := Download{Who: q.Who.Kind.String() + ":" + q.Who.ID, Agent: safetext.Printable(r.UserAgent(), 100), Bytes: part.length}
-	if d.Address, _, _ = net.SplitHostPort(r.RemoteAddr); q.Token.ID != "" {
+	d.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
+	if q.Token.ID != "" {
 		d.Who = "token:" + q.Token.ID
 	}
 	if d.ID, err = s.begin(ctx, x, d, q, part); err != nil {

@@ -101,7 +101,8 @@ func (s *Service) sign(ctx context.Context, org auth.OrgID) (out signed, err err
 	if err == nil {
 		key, err = sealer.Open(nil, key, []byte(keyPurpose))
 	}
-	if out.at = s.Now(); err == nil {
+	out.at = s.Now()
+	if err == nil {
 		out.Proof, err = tuf.Sign(out.Roots, key, out.version, out.at, files)
 	}
 	return out, err

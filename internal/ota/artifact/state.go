@@ -91,7 +91,8 @@ func (s *Service) unreadable(ctx context.Context, x Artifact, cause error) error
 	}
 	err := s.update(ctx, x.Org, func(tx *store.Tx) error {
 		x, err := Usable(ctx, tx, x.Org, x.Name, x.Version)
-		if x.State, x.Reason = Quarantined, damaged; err == nil && broken {
+		x.State, x.Reason = Quarantined, damaged
+		if err == nil && broken {
 			err = s.save(ctx, tx, self, x)
 		}
 		if err != nil {

@@ -35,7 +35,8 @@ func (s server) authenticate(r *http.Request) (c caller, err error) {
 	if user, password, ok := r.BasicAuth(); ok {
 		// Basic authentication splits TYPE:ID:TOKEN at its first colon.
 		id, rest, isDevice := strings.Cut(password, ":")
-		if token = password; isDevice {
+		token = password
+		if isDevice {
 			device, token = cmp.Or(device, user+":"+id), rest
 		}
 	}

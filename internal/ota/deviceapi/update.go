@@ -57,7 +57,8 @@ func parseReport(body io.Reader) (rollout.Result, error) {
 
 func (s server) report(w http.ResponseWriter, r *http.Request, c caller) error {
 	x, err := parseReport(r.Body)
-	if x.Device, x.Name = c.device, r.PathValue("name"); err == nil {
+	x.Device, x.Name = c.device, r.PathValue("name")
+	if err == nil {
 		err = s.Rollouts.Report(r.Context(), x)
 	}
 	if err == nil {

@@ -127,7 +127,8 @@ func (s *Service) reopen(ctx context.Context, tx *store.Tx, r Rollout) error {
 
 // enter moves a rollout and its devices to a state, and records and announces that.
 func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, r *Rollout, state, reason string) (err error) {
-	if r.State, r.Reason, r.Changed = state, reason, s.Now().UTC(); state != Running {
+	r.State, r.Reason, r.Changed = state, reason, s.Now().UTC()
+	if state != Running {
 		tx.Raise(store.Urgent) // a full disk must not keep bad firmware flowing
 	}
 	switch state {

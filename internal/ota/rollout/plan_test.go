@@ -33,7 +33,8 @@ func FuzzPlan(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if p.window.open(time.Time{}); p.phases[0].ceil(7) < 1 || p.phases[len(p.phases)-1].ceil(7) != 7 || p.failures.floor(7) < 0 || p.soak < 0 {
+		p.window.open(time.Time{})
+		if p.phases[0].ceil(7) < 1 || p.phases[len(p.phases)-1].ceil(7) != 7 || p.failures.floor(7) < 0 || p.soak < 0 {
 			t.Errorf("accepted %+v", p)
 		}
 	})

@@ -44,7 +44,8 @@ var scenarios = map[string]func(*world){
 		for i := range 4 {
 			all.Go(func() { offers.Add(int64(len(w.next(i, "1")))) })
 		}
-		if all.Wait(); offers.Load() != 1 {
+		all.Wait()
+		if offers.Load() != 1 {
 			w.t.Errorf("%d offers", offers.Load())
 		}
 		w.after(2*time.Hour, "running 1 [waiting:4]") // it never downloaded

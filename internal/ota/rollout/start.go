@@ -65,7 +65,8 @@ func (r *Rollout) resolve(ctx context.Context, tx *store.Tx) error {
 		return err
 	}
 	x, err := artifact.Usable(ctx, tx, r.org, name, version)
-	if r.name, r.version, r.Plan.Artifact = x.Name, x.Version, x.String(); err != nil || r.Plan.Fallback == "" {
+	r.name, r.version, r.Plan.Artifact = x.Name, x.Version, x.String()
+	if err != nil || r.Plan.Fallback == "" {
 		return err
 	}
 	fallback, err := storedVersion(ctx, tx, r.org, name, safetext.Printable(strings.TrimPrefix(r.Plan.Fallback, name+"@"), 100))

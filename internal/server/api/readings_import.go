@@ -29,7 +29,8 @@ func (s *server) importReadings(ctx context.Context, actor iam.Actor, in *struct
 	}
 	values := make([]reading.Value, len(b.Times))
 	for i, t := range b.Times {
-		if values[i] = (reading.Value{Channel: b.Channel, Time: t, Number: b.Values[i]}); len(b.Texts) > 0 {
+		values[i] = (reading.Value{Channel: b.Channel, Time: t, Number: b.Values[i]})
+		if len(b.Texts) > 0 {
 			values[i].Text = b.Texts[i]
 		}
 	}

@@ -99,7 +99,8 @@ func (s *Service) add(ctx context.Context, a iam.Actor, to place.Access, takeOve
 			t = &target{Place: Place{Address: to.Address, Added: time.Now()}}
 			set.Targets = append(set.Targets, t)
 		}
-		if t.Access = to; len(set.Targets) > maxPlaces {
+		t.Access = to
+		if len(set.Targets) > maxPlaces {
 			return fmt.Errorf("a server has at most %d places; drop one with keepmq backup forget", maxPlaces)
 		}
 		return a.Record(ctx, tx, "", "backup.place", to.Address, nil)
@@ -157,7 +158,8 @@ func (s *Service) claim(ctx context.Context, t *target, in archive.Archive, take
 	expect := func(tokens ...string) error {
 		t.Tokens = tokens
 		return s.note(ctx, system(), t.Address, "", nil, func(stored *target) {
-			if stored.Tokens = tokens; takeOver { // it may be an older disk
+			stored.Tokens = tokens
+			if takeOver { // it may be an older disk
 				stored.Shredded = nil
 			}
 		})

@@ -149,7 +149,8 @@ func (s *Service) note(ctx context.Context, a iam.Actor, address, action string,
 		if err != nil {
 			return err
 		}
-		if edit(t); action == "" {
+		edit(t)
+		if action == "" {
 			return nil
 		}
 		return a.Record(ctx, tx, "", action, address, detail)

@@ -82,7 +82,8 @@ func artifactPull(e *env) *cobra.Command {
 				return usage(c.Command, "--out must name a regular file")
 			}
 			req, err := c.remote.request(c.Context(), http.MethodGet, join(c.path+"/artifacts", x.Name, x.Version, "content"), nil)
-			if c.remote.http.Timeout = 0; err == nil {
+			c.remote.http.Timeout = 0
+			if err == nil {
 				err = pull.File(c.remote.http, req, out, signed.Size, signed.SHA256)
 			}
 			if err == nil {

@@ -106,7 +106,8 @@ func (e *env) printReach(r exposure.Reach, most int) error {
 			}
 			for _, t := range r.Tables(x, time.Local, most) {
 				e.paragraph("%s", t.Title)
-				if err = cmp.Or(err, e.table([]string{strings.ToUpper(strings.Join(t.Head, "\t"))}, t.Rows)); t.More > 0 {
+				err = cmp.Or(err, e.table([]string{strings.ToUpper(strings.Join(t.Head, "\t"))}, t.Rows))
+				if t.More > 0 {
 					err = cmp.Or(err, e.done("%d more; add --full.", t.More))
 				}
 			}

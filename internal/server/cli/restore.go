@@ -92,7 +92,8 @@ func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Sou
 
 func (e *env) restoreFolder(ctx context.Context, src *backup.Source, data, file string) error {
 	c, err := config.Load(file)
-	if c.Data = data; err == nil {
+	c.Data = data
+	if err == nil {
 		err = c.Validate()
 	}
 	if err != nil {

@@ -28,7 +28,8 @@ func rolloutStart(e *env) *cobra.Command {
 		Example: "  keepmq rollout start firmware@2.4.0 --group greenhouses --phases 1%,10%,100%\n" +
 			"  keepmq rollout start firmware@2.4.0 --type pump --max-failures 2% --window \"Mon-Fri 22:00-04:00 Europe/Berlin\"",
 		RunE: e.withOrg(func(c orgCall, a []string) error {
-			if p.Artifact = strings.Join(a, "@"); !p.All && p.Type == "" && len(p.Groups)+len(p.Devices) == 0 {
+			p.Artifact = strings.Join(a, "@")
+			if !p.All && p.Type == "" && len(p.Groups)+len(p.Devices) == 0 {
 				return usage(c.Command, "choose the devices with --group, --type, --device or --all")
 			}
 			if p.Parallel < 1 || p.Reconnects < 1 {
@@ -122,7 +123,8 @@ func rolloutStatus(e *env) *cobra.Command {
 			var r client.Rollout
 			for err == nil {
 				r = client.Rollout{}
-				if err = c.remote.call(c.Context(), http.MethodGet, path, nil, &r); !wait || r.WaitsFor == "" {
+				err = c.remote.call(c.Context(), http.MethodGet, path, nil, &r)
+				if !wait || r.WaitsFor == "" {
 					break
 				}
 				time.Sleep(time.Second)
@@ -149,7 +151,8 @@ func (e *env) rolloutProblems(c orgCall, path string) error {
 		for _, d := range l.Items {
 			rows = append(rows, []string{d.Type + ":" + d.ID, spaced(d.State), d.Reason})
 		}
-		if fmt.Fprintln(e.out); l.Next != "" {
+		fmt.Fprintln(e.out)
+		if l.Next != "" {
 			defer e.note("there are more: keepmq rollout devices --state problems")
 		}
 		return e.table([]string{"DEVICE", "STATE", "REASON"}, rows)

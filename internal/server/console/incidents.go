@@ -127,14 +127,16 @@ func (s *server) incidentPage(w http.ResponseWriter, r *http.Request, actor iam.
 		return err
 	}
 	p.Leads = (org == "" || p.may.Has(rbac.LockWrite)) && p.Incident.Credential != exposure.Name(actor.Principal)
-	if m.DryRun = true; p.Leads && p.Incident.Closed.IsZero() {
+	m.DryRun = true
+	if p.Leads && p.Incident.Closed.IsZero() {
 		if p.Plan, err = s.incidents.Contain(ctx, actor, org, id, m); err != nil {
 			return err
 		}
 	}
 	for _, step := range p.Plan.Steps {
 		if step.State == incident.Planned {
-			if p.Pending = true; step.Credential != p.Incident.Credential && !slices.Contains(p.Derived, step.Credential) {
+			p.Pending = true
+			if step.Credential != p.Incident.Credential && !slices.Contains(p.Derived, step.Credential) {
 				p.Derived = append(p.Derived, step.Credential)
 			}
 		}

@@ -64,7 +64,8 @@ func RequestCluster(ctx context.Context, data string, r InitRequest) (done bool,
 		if c, err := ConnectCluster(ctx, data); err == nil {
 			return true, c.Close()
 		}
-		if gone++; f.inUse() {
+		gone++
+		if f.inUse() {
 			gone = 0
 		}
 	}

@@ -55,7 +55,8 @@ func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) err
 		switch wait = time.Minute; {
 		case ready == nil:
 		case err != nil:
-			if wait = 100 * time.Millisecond; time.Since(warned) > 10*time.Second {
+			wait = 100 * time.Millisecond
+			if time.Since(warned) > 10*time.Second {
 				warned = time.Now()
 				m.log.Warn("waiting for the cluster; see keepmq cluster status", "err", err)
 			}

@@ -156,7 +156,8 @@ func (f *front) configure(s brokerlink.Settings) error {
 	if err == nil {
 		err = f.folder.write(certificatesFile, sealed, 0o600)
 	}
-	if f.saved = s.Certificates; err != nil { // a full disk must not keep clients out
+	f.saved = s.Certificates
+	if err != nil { // a full disk must not keep clients out
 		f.log.Warn("cannot save the server certificates", "err", err)
 	}
 	return nil

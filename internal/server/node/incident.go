@@ -81,7 +81,8 @@ func (n *Node) noteRequest(a iam.Actor, org auth.OrgID, p rbac.Permission) {
 		return
 	}
 	e := accesslog.Event{Kind: accesslog.Request, Who: a.Principal, Address: exposure.Host(a.Address), What: p.String()}
-	if e.Who.Org = org; a.Session != "" {
+	e.Who.Org = org
+	if a.Session != "" {
 		e.Proof = "session:" + a.Session
 	}
 	n.activity.Note(e)

@@ -32,7 +32,8 @@ type microseconds struct{ t *time.Time }
 func (m microseconds) Scan(column any) error {
 	var n sql.NullInt64
 	err := n.Scan(column)
-	if *m.t = (time.Time{}); n.Int64 != 0 {
+	*m.t = (time.Time{})
+	if n.Int64 != 0 {
 		*m.t = time.UnixMicro(n.Int64).UTC()
 	}
 	return err

@@ -105,7 +105,8 @@ func (s *Store) Import(ctx context.Context, id auth.OrgID, records func(func(key
 				rebuild[lastNumber(k)] = true
 				return nil
 			}
-			if _ = b.Set(k, value, nil); b.Len() < 2<<20 {
+			_ = b.Set(k, value, nil)
+			if b.Len() < 2<<20 {
 				return nil
 			}
 			full := b

@@ -138,7 +138,8 @@ func (s *Store) Read(ctx context.Context, f Ref, offset int64) (io.ReadCloser, e
 		return nil, err
 	}
 	plain := unseal(sealer, f, start, stored)
-	if err = ErrDamaged; size == sealedSize(f.Size) {
+	err = ErrDamaged
+	if size == sealedSize(f.Size) {
 		err = plain.fill()
 	}
 	if err != nil {

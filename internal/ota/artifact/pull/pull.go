@@ -78,7 +78,8 @@ func complete(c *http.Client, req *http.Request, f *os.File, size int64) (int64,
 	have, err := f.Seek(0, io.SeekEnd)
 	for failures := 0; err == nil && have < size; {
 		n, failed := appendRest(c, req, f, have, size)
-		if have, failures = have+n, failures+1; n > 0 {
+		have, failures = have+n, failures+1
+		if n > 0 {
 			failures = 0
 		}
 		refusal, refused := errors.AsType[*Refusal](failed)

@@ -133,7 +133,8 @@ func Serve(ctx context.Context, nc net.Conn) {
 	conn := rpc.Open(nc, m)
 	<-conn.Done()
 	cancel()
-	if conn.Wait(); v.place != nil {
+	conn.Wait()
+	if v.place != nil {
 		v.place.Close()
 	}
 }

@@ -151,14 +151,16 @@ func (s *Snapshot) Check(ctx context.Context, id auth.OrgID) (queued, retained i
 	each(keyTotals, func(_ parsedKey, v []byte) (err error) { want, err = parseTotals(v); return err })
 	each(keyRetained, func(_ parsedKey, v []byte) error {
 		r, err := parseSealed(v)
-		if retained++; err == nil {
+		retained++
+		if err == nil {
 			_, err = o.unseal(ctx, r.message, r.sealed)
 		}
 		return err
 	})
 	each(keyCursor, func(k parsedKey, v []byte) error {
 		c, err := parseCursor(v)
-		if queued += c.count; err != nil {
+		queued += c.count
+		if err != nil {
 			return err
 		}
 		return s.checkQueue(ctx, &session{o: o, number: k.number}, c)

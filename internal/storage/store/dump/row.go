@@ -23,7 +23,8 @@ func appendRow(b []byte, values []any) ([]byte, error) {
 		case nil:
 			b = append(b, tagNull, 0)
 		case bool:
-			if b = append(b, tagNumber, 0); v {
+			b = append(b, tagNumber, 0)
+			if v {
 				b = binary.AppendVarint(b[:len(b)-1], 1)
 			}
 		case int64:

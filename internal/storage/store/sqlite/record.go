@@ -65,7 +65,8 @@ func (r *recording) note(text string, args []driver.NamedValue, result driver.Re
 	// After other errors, SQLite may have ended the transaction. Later statements
 	// would then commit on this node only.
 	verb, _, _ := strings.Cut(strings.TrimSpace(text), " ")
-	if r.failed = err; err != nil || verb == "SELECT" {
+	r.failed = err
+	if err != nil || verb == "SELECT" {
 		return
 	}
 	s := step{Args: make([]any, len(args)), Rows: uncounted}

@@ -84,7 +84,8 @@ func TestReplicasStayEqual(t *testing.T) {
 	for i, db := range []*DB{p.leader, p.follower} {
 		err = errors.Join(err, db.read.QueryRow(`SELECT group_concat(typeof(v) || hex(v)) FROM x`).Scan(&rows[i]))
 	}
-	if p.refuse = nil; err != nil || rows[0] != rows[1] {
+	p.refuse = nil
+	if err != nil || rows[0] != rows[1] {
 		t.Errorf("%q, %v", rows, err)
 	}
 	if err := errors.Join(run(p.follower, `DELETE FROM x WHERE v = 7`), run(p, `DELETE FROM x`)); err == nil || !strings.Contains(err.Error(), "differs") {

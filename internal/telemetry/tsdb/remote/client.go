@@ -76,7 +76,8 @@ func (c *Client) do(ctx context.Context, m rpc.Method[request, none], q request)
 func (c *Client) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed = true; c.conn != nil {
+	c.closed = true
+	if c.conn != nil {
 		c.conn.Close()
 		c.conn.Wait()
 	}

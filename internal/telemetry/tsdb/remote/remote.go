@@ -103,7 +103,8 @@ func (all *sources) close(handle any) error {
 	s := found.(*source)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.read = nil; s.free == nil {
+	s.read = nil
+	if s.free == nil {
 		return nil
 	}
 	return s.free()
