@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,34 +11,6 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
-
-// subjects say what the operations with each tag are about.
-var subjects = map[string]string{
-	"API keys":              "The credentials of programs, and what each may do.",
-	"MQTT users":            "The clients of an organisation with the profile plain or home.",
-	"alerts":                "Alerts and their recipients.",
-	"audit":                 "The log of every change, and proof that it is intact.",
-	"bridges":               "Connections that pass messages on between an organisation and another broker.",
-	"certificates":          "The certificates of devices and servers, and the authorities that sign them.",
-	"credentials":           "Every password, token and certificate of an organisation: how old it is, and when it was last used.",
-	"device management":     "Status reports from devices, and requests to them.",
-	"device types":          "Kinds of devices and gateways.",
-	"devices":               "The devices of an organisation with the profile iot-2.",
-	"explanations":          "Who may do what, by which rule, and why something was refused.",
-	"identity providers":    "Issuers whose signed tokens clients may connect with.",
-	"limits":                "How much an organisation and its clients may use, and what they use.",
-	"locks":                 "Who is locked out, whatever their rights.",
-	"members":               "The people of an organisation, and their roles.",
-	"networks and policies": "Where clients may connect from, and with which credentials.",
-	"organisations":         "Tenants, isolated from each other.",
-	"resource groups":       "Groups of devices to which rights can be limited.",
-	"roles":                 "Sets of permissions that can be given.",
-	"service accounts":      "Accounts that own API keys on behalf of programs.",
-	"sign-in":               "The caller's own account and sessions.",
-	"support access":        "Temporary access that an organisation grants to the server's operator.",
-	"teams":                 "People who share a role.",
-	"traces":                "What passes between chosen clients and the server.",
-}
 
 // examples are bodies of requests, by operation. A test sends each.
 var examples = map[string]any{
@@ -84,12 +55,8 @@ func forgetResponses(d *huma.OpenAPI) {
 // publish completes the document and returns it as programs read it.
 func publish(d *huma.OpenAPI) ([]byte, error) {
 	d.Info.License = &huma.License{Name: "Apache-2.0", Identifier: "Apache-2.0"}
-	used := map[string]bool{}
 	for _, item := range d.Paths {
 		for _, o := range operations(item) {
-			for _, t := range o.Tags {
-				used[t] = true
-			}
 			for _, p := range o.Parameters {
 				p.Description = cmp.Or(p.Description, "The "+strings.ReplaceAll(p.Name, "_", " ")+".")
 			}
@@ -98,8 +65,8 @@ func publish(d *huma.OpenAPI) ([]byte, error) {
 			}
 		}
 	}
-	for _, t := range slices.Sorted(maps.Keys(used)) {
-		d.Tags = append(d.Tags, &huma.Tag{Name: t, Description: cmp.Or(subjects[t], "Everything about "+t+".")})
+	for _, s := range subjects {
+		d.Tags = append(d.Tags, &huma.Tag{Name: s.name, Description: s.about})
 	}
 	if p := d.Components.Schemas.Map()["ErrorModel"]; p != nil {
 		p.Description = "A refusal (RFC 9457)."

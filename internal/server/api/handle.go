@@ -77,7 +77,7 @@ func register[I, O any](s *server, a huma.API, method, path, id, summary string,
 func (s *server) operation(method, path, id, summary string, status int, secured bool) huma.Operation {
 	op := huma.Operation{
 		OperationID: id, Method: method, Path: path, Summary: summary, DefaultStatus: status,
-		MaxBodyBytes: bodyLimit(path), BodyReadTimeout: maxTime, Tags: []string{tag(path)},
+		MaxBodyBytes: bodyLimit(path), BodyReadTimeout: maxTime, Tags: []string{subjectOf(path).name},
 		Errors: []int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound,
 			http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType,
 			http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusServiceUnavailable},
@@ -104,26 +104,4 @@ func (s *server) operation(method, path, id, summary string, status int, secured
 		op.Security = []map[string][]string{} // said, and not forgotten
 	}
 	return op
-}
-
-// tag groups operations in the document by the resource they are about.
-func tag(path string) string {
-	for _, p := range []struct{ prefix, tag string }{
-		{"/orgs/{org}/recording", "history"}, {"/orgs/{org}/channels", "history"}, {"/orgs/{org}/readings", "history"}, {"/orgs/{org}/alarm", "alarms"}, {"/orgs/{org}/queues", "limits"},
-		{"/orgs/{org}/artifact", "artifacts"}, {"/orgs/{org}/rollouts", "rollouts"},
-		{"/orgs/{org}/revocations", "certificates"}, {"/orgs/{org}/authorities", "certificates"},
-		{"/orgs/{org}/edge", "edge"}, {"/orgs/{org}/tunnel", "edge"},
-		{"/orgs/{org}/types", "device types"}, {"/orgs/{org}/devices", "devices"}, {"/orgs/{org}/enrolments", "certificates"}, {"/orgs/{org}/requests", "device management"}, {"/orgs/{org}/action-bundles", "device management"}, {"/orgs/{org}/certificates", "certificates"}, {"/orgs/{org}/recovery", "certificates"}, {"/orgs/{org}/apps", "API keys"},
-		{"/orgs/{org}/users", "MQTT users"}, {"/orgs/{org}/credentials", "credentials"}, {"/orgs/{org}/teams", "teams"}, {"/orgs/{org}/services", "service accounts"}, {"/orgs/{org}/limit", "limits"},
-		{"/orgs/{org}/network", "networks and policies"}, {"/orgs/{org}/policies", "networks and policies"},
-		{"/orgs/{org}/compliance", "networks and policies"}, {"/orgs/{org}/support", "support access"}, {"/orgs/{org}/locks", "locks"}, {"/locks", "locks"}, {"/orgs/{org}/explain", "explanations"}, {"/orgs/{org}/readers", "explanations"}, {"/orgs/{org}/refusals", "explanations"}, {"/orgs/{org}/traces", "traces"},
-		{"/orgs/{org}/bridges", "bridges"}, {"/orgs/{org}/issuers", "identity providers"}, {"/orgs/{org}/alert", "alerts"}, {"/me/alerts", "alerts"}, {"/orgs/{org}/webhooks", "alerts"}, {"/orgs/{org}/roles", "roles"}, {"/orgs/{org}/groups", "resource groups"},
-		{"/orgs/{org}/members", "members"}, {"/orgs/{org}/invitations", "members"}, {"/me/memberships", "members"}, {"/join", "members"}, {"/people", "members"}, {"/orgs", "organisations"}, {"/audit", "audit"},
-		{"/enrol", "certificates"}, {"/renew", "certificates"},
-	} {
-		if len(path) >= len(p.prefix) && path[:len(p.prefix)] == p.prefix {
-			return p.tag
-		}
-	}
-	return "sign-in"
 }
