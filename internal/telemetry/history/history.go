@@ -3,7 +3,7 @@
 //
 // It reads events through a persistent session, and acknowledges them after it has
 // stored them together with its place in the queue. So an event with QoS 1 or 2 is
-// recorded exactly once, also across a crash. Package series does the storing.
+// recorded exactly once, also across a crash. Package tsdb does the storing.
 package history
 
 import (

@@ -18,7 +18,7 @@
 // Lock order: org.retained or session.mu, then loop.mu. Nothing waits for the
 // disk under any of them.
 //
-// Open checks every file first (package salvage), repairs damage, and reports
+// Open checks every file first (package dbrepair), repairs damage, and reports
 // what it cost.
 //
 // What it does not do: share its folder with another process, or ask who may do
