@@ -1,4 +1,4 @@
-# KeepMQ. `make run` starts it, `make test` proves it; `make help` lists the rest.
+# KeepMQ. `make run` starts it, `make check` tests a change, `make test` proves it all; `make help` lists the rest.
 
 GO      ?= go
 DATA    ?= data
@@ -68,6 +68,23 @@ QUICK = '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false '-gcflags=moder
 # which it slows down several times over. It watches all of our own code. Add to this list with
 # care: the linker may share an unwatched copy of a generic, such as sync.Map, and races look real.
 UNWATCHED = $(foreach p,crypto/internal/fips140/... modernc.org/sqlite/lib,'-gcflags=$(p)=-dwarf=false -race=false')
+
+.PHONY: check
+check: build ## build, lint and run the package tests on SQLite; installs nothing
+	@scripts/check-format
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -short -skip InBulk $(CHECKED)
+	@if [ -n "$(wildcard bin/test/golangci-lint-*)" ]; then scripts/golangci-lint run ./...; \
+	else echo "golangci-lint is missing; make lint installs it. Running go vet instead."; $(GO) vet ./...; fi
+
+# The tests of the PostgreSQL driver need its server.
+CHECKED = $(filter-out %/store/postgres,$(shell $(GO) list ./internal/... ./client/...))
+
+.PHONY: cover
+cover: ## report how much of each package its own tests cover; details in bin/cover.html
+	@mkdir -p bin
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -short -skip 'InBulk|Allocate' -coverprofile bin/cover.out $(CHECKED)
+	@$(GO) tool cover -html bin/cover.out -o bin/cover.html
+	@$(GO) tool cover -func bin/cover.out | tail -n 1
 
 .PHONY: setup-test
 setup-test:

@@ -15,6 +15,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/server"
 )
 
@@ -54,7 +55,7 @@ func (d *desk) minio() (s3 *minio.Client, address, cert string) {
 	t, ctx := d.t, context.Background()
 	program, err := exec.LookPath("../../bin/test/minio/bin/minio")
 	if err != nil {
-		t.Skip("MinIO is missing; scripts/setup-test installs it")
+		testtool.Missing(t, "MinIO")
 	}
 	address, cert = fmt.Sprint("127.0.0.1:", server.FreePort(d.t)), filepath.Join(d.home, "public.crt")
 	d.must(exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=s3", "-addext", "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", d.home+"/private.key").Run())
@@ -90,7 +91,7 @@ func TestBackupToS3(t *testing.T) {
 func TestBackupToSFTP(t *testing.T) {
 	const sshd = "/usr/sbin/sshd"
 	if _, err := os.Stat(sshd); err != nil {
-		t.Skip("sshd is missing; scripts/setup-test installs it")
+		testtool.Missing(t, "sshd")
 	}
 	d := newBackupDesk(t)
 	for _, name := range []string{"host", "user"} {

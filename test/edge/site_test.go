@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/server"
 )
@@ -296,7 +297,7 @@ var simulator struct {
 func (s *site) machines() machines {
 	const python = "../../bin/test/plant/bin/python"
 	if _, err := os.Stat(python); err != nil {
-		s.Skip("pymodbus and asyncua are missing; scripts/setup-test installs them")
+		testtool.Missing(s, "pymodbus")
 	}
 	simulator.Do(func() {
 		s.certificate()

@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/server"
 )
 
@@ -39,7 +40,7 @@ func testImage(t *testing.T, dist string) {
 func testChart(t *testing.T, dist string) {
 	helm, err := exec.LookPath("../../bin/test/helm/bin/helm")
 	if err != nil {
-		t.Skip("helm is missing: run scripts/setup-test with micromamba")
+		testtool.Missing(t, "helm")
 	}
 	const render = `"$1" template mq "$2/keepmq-1.2.3.tgz" --set image.repository=example.com/keepmq $3`
 	has(t, sh(t, ".", `! `+render+` 2>&1`, helm, dist), "set domain")

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
 func must(t *testing.T, err error) {
@@ -25,6 +26,9 @@ func must(t *testing.T, err error) {
 // reads the next line that the server prints.
 func aiosmtpd(t *testing.T, mechanisms, dropAt, from string) (*Sender, func() string) {
 	t.Helper()
+	if exec.Command("/usr/bin/python3", "-c", "import aiosmtpd").Run() != nil {
+		testtool.Missing(t, "aiosmtpd")
+	}
 	web := httptest.NewTLSServer(nil) // for its certificate
 	web.Close()
 	key, err := x509.MarshalPKCS8PrivateKey(web.TLS.Certificates[0].PrivateKey)

@@ -24,6 +24,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -73,7 +74,7 @@ const scripts = "../../../test/edge/opcua/"
 
 func nodeOPCUA(t *testing.T, args ...string) *plc {
 	if _, err := os.Stat(scripts + "node_modules/.installed-lock"); err != nil {
-		t.Skip("node-opcua is missing; scripts/setup-test installs it")
+		testtool.Missing(t, "node-opcua")
 	}
 	return startPLC(t, "node", append([]string{must(filepath.Abs(scripts + "server.cjs"))}, args...)...)
 }
@@ -81,7 +82,7 @@ func nodeOPCUA(t *testing.T, args ...string) *plc {
 func asyncua(t *testing.T) *plc {
 	python := must(filepath.Abs("../../../bin/test/plant/bin/python"))
 	if _, err := os.Stat(python); err != nil {
-		t.Skip("asyncua is missing; scripts/setup-test installs it")
+		testtool.Missing(t, "asyncua")
 	}
 	return startPLC(t, python, must(filepath.Abs(scripts+"server.py")))
 }

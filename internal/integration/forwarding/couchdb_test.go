@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/safehttp"
+	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
 // couchDB starts a CouchDB on loopback, behind a proxy that adds TLS.
@@ -46,14 +47,12 @@ u = hidden-1
 [log]
 level = error
 `, dir, at.Port()), 0o600))
+	testtool.Need(t, home+"/bin/couchdb")
 	c := exec.CommandContext(t.Context(), home+"/bin/couchdb")
 	c.Env = append(os.Environ(), "HOME="+dir, "COUCHDB_ARGS_FILE="+dir+"/vm.args", "COUCHDB_INI_FILES="+home+"/etc/default.ini "+dir+"/local.ini")
 	c.Stdout, c.WaitDelay = t.Output(), time.Second
 	if err := c.Start(); err != nil {
-		if _, missing := exec.LookPath("micromamba"); missing != nil {
-			t.Skip("install micromamba and run scripts/setup-test to get CouchDB")
-		}
-		t.Fatalf("run scripts/setup-test: %v", err)
+		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Wait() })
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -26,7 +27,7 @@ import (
 func shell(t *testing.T, dir string) func(script string) (string, bool) {
 	t.Helper()
 	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Fatal("openssl is missing: run scripts/setup-test")
+		testtool.Missing(t, "openssl")
 	}
 	return func(script string) (string, bool) {
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)

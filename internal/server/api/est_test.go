@@ -6,15 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
 // TestEST is a device with curl and openssl and nothing of ours.
 func TestEST(t *testing.T) {
-	for _, name := range []string{"curl", "openssl"} {
-		if _, err := exec.LookPath(name); err != nil {
-			t.Fatalf("%s is missing: run scripts/setup-test", name)
-		}
-	}
+	testtool.Need(t, "curl", "openssl")
 	f := start(t)
 	dir := t.TempDir()
 	sh := func(script string) string {

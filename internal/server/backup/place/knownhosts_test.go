@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ssh/knownhosts"
+
+	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
 func must(t *testing.T, err error) {
@@ -33,7 +35,7 @@ type sshServer struct {
 func startSSH(t *testing.T) sshServer {
 	const sshd = "/usr/sbin/sshd"
 	if _, err := os.Stat(sshd); err != nil {
-		t.Skip("sshd is missing; scripts/setup-test installs it")
+		testtool.Missing(t, "sshd")
 	}
 	s := sshServer{t: t, dir: t.TempDir()}
 	for name, kind := range map[string]string{"host": "ed25519", "user": "ed25519", "ca": "ed25519", "other": "ed25519", "rsa": "rsa"} {

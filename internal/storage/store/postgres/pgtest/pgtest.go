@@ -26,6 +26,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres"
 )
 
@@ -70,10 +71,7 @@ var shared = sync.OnceValues(func() (*Server, error) {
 func Shared(t testing.TB) *Server {
 	t.Helper()
 	if _, err := program("postgres"); err != nil {
-		if testing.Short() {
-			t.Skip("short mode: PostgreSQL is not installed (Debian: scripts/setup-test installs it)")
-		}
-		t.Fatal("PostgreSQL is not installed; run scripts/setup-test")
+		testtool.Missing(t, "PostgreSQL")
 	}
 	s, err := shared()
 	if err != nil {
