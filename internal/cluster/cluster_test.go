@@ -2,18 +2,13 @@ package cluster
 
 import (
 	"bytes"
-	"context"
-	"crypto/tls"
 	"errors"
 	"io"
-	"log/slog"
 	"net"
 	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
@@ -33,33 +28,9 @@ func refused(t *testing.T, err error, want string) {
 	}
 }
 
-// founder runs a cluster of one node, whose leaders echo.
-func founder(t *testing.T) (*Cluster, *Client) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	dir := t.TempDir()
-	must(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(int, string) error { return nil }))
-	c, err := Open(Config{Dir: dir, Log: slog.New(slog.DiscardHandler), Secret: []byte("master key"),
-		StoreOptions: func(int) *pebble.Options { return &pebble.Options{} }, Clients: func(int) int { return 0 },
-		Lead: func(ctx context.Context, l *Leader) error {
-			l.Audit = func(context.Context, uint64, string, string) error { return nil }
-			defer l.Offer(map[string]Handler{"echo": Trunked(func(nc net.Conn) { _, _ = io.Copy(nc, nc) })})()
-			<-ctx.Done()
-			return nil
-		}})
-	must(t, err)
-	ended := make(chan error)
-	go func() { ended <- c.Run(t.Context(), tls.NewListener(ln, c.TLS())) }()
-	t.Cleanup(func() { must(t, <-ended) })
-	_, err = c.Await(t.Context(), Control)
-	must(t, err)
-	client, err := Connect(t.Context(), dir)
-	must(t, err)
-	return c, client
-}
-
 func TestOnlyInvitedNodesGetIn(t *testing.T) {
-	c, client := founder(t)
+	c := found(t)
+	client := c.client
 	ctx := t.Context()
 	address, code, err := client.Invite(ctx)
 	must(t, err)
@@ -105,7 +76,7 @@ func TestOnlyInvitedNodesGetIn(t *testing.T) {
 }
 
 func TestTrunkEndsWithItsLeader(t *testing.T) {
-	c, _ := founder(t)
+	c := found(t)
 	trunk := c.Trunk(1, "echo")
 	for range 2 {
 		var open, closed sync.WaitGroup

@@ -1,0 +1,198 @@
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/keepmq/keepmq/internal/cluster/health"
+)
+
+// A testNode is a running node. Its leaders offer "echo", and "name", which sends the node's ID.
+type testNode struct {
+	*Cluster
+	dir    string
+	client *Client
+	stop   func() error // returns what Run did
+}
+
+func listen(t *testing.T) net.Listener {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	return ln
+}
+
+func leadForTests(ctx context.Context, l *Leader) error {
+	l.Audit = func(context.Context, uint64, string, string) error { return nil }
+	withdraw := l.Offer(map[string]Handler{
+		"echo": Trunked(func(nc net.Conn) { _, _ = io.Copy(nc, nc) }),
+		"name": func(_ context.Context, _ uint64, nc net.Conn) { _ = writeValue(nc, l.c.ID()) },
+	})
+	defer withdraw()
+	<-ctx.Done()
+	return nil
+}
+
+// runNode runs the node in dir until it is stopped or the test ends.
+func runNode(t *testing.T, dir string, ln net.Listener) *testNode {
+	t.Helper()
+	c, err := Open(Config{
+		Dir:          dir,
+		Log:          slog.New(slog.DiscardHandler),
+		Secret:       []byte("master key"),
+		StoreOptions: func(int) *pebble.Options { return &pebble.Options{} },
+		Clients:      func(int) int { return 0 },
+		Lead:         leadForTests,
+	})
+	must(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- c.Run(ctx, tls.NewListener(ln, c.TLS())) }()
+	n := &testNode{Cluster: c, dir: dir}
+	n.stop = sync.OnceValue(func() error {
+		cancel()
+		return <-ended
+	})
+	t.Cleanup(func() { _ = n.stop() })
+	await(t, "the node answers commands", func() (err error) {
+		n.client, err = Connect(t.Context(), dir)
+		return err
+	})
+	t.Cleanup(func() { _ = n.client.Close() })
+	return n
+}
+
+// found runs a cluster of one node with one message group.
+func found(t *testing.T) *testNode {
+	t.Helper()
+	ln, dir := listen(t), t.TempDir()
+	must(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(int, string) error { return nil }))
+	n := runNode(t, dir, ln)
+	n.leaderOf(t, Control)
+	return n
+}
+
+// threeNodes runs a cluster, and waits until all nodes vote in all groups.
+func threeNodes(t *testing.T) []*testNode {
+	t.Helper()
+	nodes := []*testNode{found(t)}
+	for range 2 {
+		address, code, err := nodes[0].client.Invite(t.Context())
+		must(t, err)
+		ln, dir := listen(t), t.TempDir()
+		newcomer := Newcomer{Address: ln.Addr().String(), Store: "sqlite"}
+		must(t, Join(t.Context(), dir, address, code, newcomer, func([]byte) error { return nil }))
+		nodes = append(nodes, runNode(t, dir, ln))
+		for _, n := range nodes {
+			n.awaitMembers(t, len(nodes))
+		}
+	}
+	return nodes
+}
+
+// await repeats try until it succeeds.
+func await(t *testing.T, what string, try func() error) {
+	t.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for err := try(); err != nil; err = try() {
+		if time.Now().After(deadline) {
+			t.Fatalf("%s: %v", what, err)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// awaitMembers waits until n sees that many nodes, all of them up.
+func (n *testNode) awaitMembers(t *testing.T, count int) {
+	t.Helper()
+	await(t, "all nodes are up", func() error {
+		nodes := n.Status().Nodes
+		if len(nodes) != count || slices.ContainsFunc(nodes, func(x health.Node) bool { return x.State != health.Up }) {
+			return fmt.Errorf("node %d sees %+v", n.ID(), nodes)
+		}
+		return nil
+	})
+}
+
+// leaderOf returns the ID of the node that answers when n dials a group.
+func (n *testNode) leaderOf(t *testing.T, group int) (id uint64) {
+	t.Helper()
+	await(t, "the group has a leader", func() error {
+		nc, err := n.Dial(t.Context(), group, "name")
+		if err != nil {
+			return err
+		}
+		defer nc.Close()
+		id, err = readValue[uint64](nc)
+		return err
+	})
+	return id
+}
+
+// without returns the node with an ID, and the others.
+func without(nodes []*testNode, id uint64) (*testNode, []*testNode) {
+	i := slices.IndexFunc(nodes, func(n *testNode) bool { return n.ID() == id })
+	return nodes[i], slices.Delete(slices.Clone(nodes), i, i+1)
+}
+
+func TestMajorityServesAndMinorityRefuses(t *testing.T) {
+	t.Parallel()
+	nodes := threeNodes(t)
+	first, others := without(nodes, nodes[2].leaderOf(t, 1))
+	must(t, first.stop())
+	for _, n := range others {
+		for group := range 2 {
+			if n.leaderOf(t, group) == first.ID() {
+				t.Errorf("node %d reaches group %d on the stopped node", n.ID(), group)
+			}
+		}
+	}
+
+	last := others[0]
+	must(t, others[1].stop())
+	await(t, "the last node knows that it is alone", func() error {
+		if problems := last.Status().Problems; last.minority() == nil || last.leader(Control) != nil || last.leader(1) != nil {
+			return fmt.Errorf("its problems are %+v", problems)
+		}
+		return nil
+	})
+	_, err := last.Dial(t.Context(), 1, "name")
+	refused(t, err, "no majority: this node reaches 1 of 3")
+	_, _, err = last.client.Invite(t.Context())
+	refused(t, err, "no majority")
+
+	// The operator declares the others lost.
+	must(t, last.stop())
+	must(t, Recover(last.dir))
+	alone := runNode(t, last.dir, listen(t))
+	alone.awaitMembers(t, 1)
+	if id := alone.leaderOf(t, 1); id != last.ID() {
+		t.Errorf("after the recovery node %d leads, want %d", id, last.ID())
+	}
+}
+
+func TestRemovedLeaderHandsOverAndStaysOut(t *testing.T) {
+	t.Parallel()
+	nodes := threeNodes(t)
+	leaving, others := without(nodes, nodes[0].leaderOf(t, Control))
+	must(t, others[0].client.Remove(t.Context(), leaving.Address()))
+	for _, n := range others {
+		n.awaitMembers(t, 2)
+		if n.leaderOf(t, Control) == leaving.ID() {
+			t.Errorf("node %d still reaches the removed leader", n.ID())
+		}
+	}
+
+	<-leaving.life.Done()
+	refused(t, leaving.stop(), "was removed from its cluster")
+}
