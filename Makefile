@@ -121,6 +121,8 @@ test-source:
 test-packages:
 	@echo "The packages, with the race detector, on PostgreSQL:"
 	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -p 4 -skip $(UNRACED) $(RACED)
+	@echo "The whole program, with the race detector:"
+	@KEEPMQ_TEST_STORE=SQLite GO="$(GO)" scripts/test-race-program $(RACE)
 
 # The packages that keep state, on SQLite, and what the race detector skips.
 test-rest:

@@ -28,6 +28,8 @@ var (
 	long = flag.Duration("long", 0, "how long TestRandomFaults runs")
 	logs = flag.String("logs", "", "a folder that gets the whole log of every node")
 	seed = flag.Uint64("seed", 1, "the seed of TestRandomFaults")
+
+	untimed = flag.Bool("untimed", false, "only log how long recovery takes, for a program that the race detector slows down")
 )
 
 const (

@@ -224,7 +224,7 @@ func (s *site) within(limit time.Duration, began time.Time, what string) {
 	s.t.Helper()
 	took := time.Since(began).Round(time.Millisecond)
 	s.t.Logf("%s %s after %v", began.Format("15:04:05.000"), what, took)
-	if took >= limit {
+	if took >= limit && !*untimed {
 		s.t.Errorf("%s after %v; the limit is %v", what, took, limit)
 	}
 }
