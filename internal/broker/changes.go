@@ -25,7 +25,8 @@ const maxSweeps = renewAttempts - 2
 
 // watchChanges follows the changes of grants, of which the first are in seq.
 func (b *Broker) watchChanges(seq iter.Seq2[auth.Change, error]) {
-	var pause time.Duration
+	retry := sleep.Backoff{Min: 10 * time.Millisecond, Max: changesPause}
+	var pause time.Duration // the first retry is immediate
 	for {
 		for ch, err := range seq {
 			b.countChange()
@@ -37,6 +38,7 @@ func (b *Broker) watchChanges(seq iter.Seq2[auth.Change, error]) {
 				break
 			}
 			pause = 0
+			retry.Reset()
 			b.changed(ch)
 		}
 		if b.watch.Err() != nil {
@@ -49,7 +51,7 @@ func (b *Broker) watchChanges(seq iter.Seq2[auth.Change, error]) {
 		if !sleep.For(b.watch, pause) {
 			return
 		}
-		pause = min(max(2*pause, 10*time.Millisecond), changesPause)
+		pause = retry.Next()
 	}
 }
 

@@ -201,7 +201,7 @@ func (p *peer) mayTry(ctx context.Context, client string, waits func(time.Durati
 }
 
 func (b *Broker) accept(ln net.Listener) error {
-	var pause time.Duration
+	retry := sleep.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		nc, err := ln.Accept()
 		if err != nil {
@@ -210,16 +210,15 @@ func (b *Broker) accept(ln net.Listener) error {
 			}
 			if ne := net.Error(nil); errors.As(err, &ne) && !errors.Is(err, net.ErrClosed) {
 				// Out of files, most likely. Waiting helps, ending would not.
-				pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 				b.log.Error("cannot accept a connection", "err", err)
-				if sleep.For(b.watch, pause) {
+				if retry.Wait(b.watch) {
 					continue
 				}
 				return nil
 			}
 			return fmt.Errorf("accept: %w", err)
 		}
-		pause = 0
+		retry.Reset()
 		b.metrics.accepted.Add(1)
 		if tc, ok := nc.(*tls.Conn); ok {
 			nc = tc.NetConn() // the handshake is ours, and has not begun

@@ -7,6 +7,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
 const longestPause = 50 * time.Millisecond
@@ -26,8 +28,9 @@ func Wait(c net.Conn, stall time.Duration, check func() error) error {
 		return nil //nolint:nilerr // it is not TCP, or not Linux
 	}
 	goal, moved := acked+queued, time.Now()
-	for pause := time.Millisecond; queued > 0 && acked < goal; pause = min(2*pause, longestPause) {
-		time.Sleep(pause)
+	poll := sleep.Backoff{Min: time.Millisecond, Max: longestPause}
+	for queued > 0 && acked < goal {
+		time.Sleep(poll.Next())
 		err = check()
 		if err != nil {
 			return err

@@ -25,6 +25,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/edge/sources"
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
 )
@@ -235,7 +236,8 @@ func (d *device) run(ctx context.Context, c Config) error {
 	sample.sources = st.watchHost(sample.sources)
 	up := newUplink(s, p, uplink{
 		liveFirst: st.supervisor.liveFirst.Load, note: st.noteUplink, refused: &st.supervisor.refused,
-		dial: d.dial, reset: d.reset, topic: d.identity.topic, renewed: renewed, log: log, backoff: backoff{least: leastWait, most: mostWait},
+		dial: d.dial, reset: d.reset, topic: d.identity.topic, renewed: renewed, log: log,
+		backoff: sleep.Backoff{Min: leastWait, Max: mostWait, Jitter: true},
 	})
 	fresh := &renewer{current: &d.current, renewed: renewed, log: log, renew: func(ctx context.Context, old *tls.Certificate) (*tls.Certificate, error) {
 		d.replacing.Lock()

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
 
@@ -29,7 +30,8 @@ func TestUplinkPauses(t *testing.T) {
 				tried = append(tried, time.Now())
 				return nil, why
 			},
-			renewed: renewed, log: slog.New(slog.NewTextHandler(log, nil)), backoff: backoff{least: leastWait, most: mostWait},
+			renewed: renewed, log: slog.New(slog.NewTextHandler(log, nil)),
+			backoff: sleep.Backoff{Min: leastWait, Max: mostWait, Jitter: true},
 		})
 		ctx, cancel := context.WithCancel(context.Background())
 		var done sync.WaitGroup

@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
@@ -269,7 +270,7 @@ func (b *testBroker) start(s *spool, p position) (stop func() *uplink) {
 	u := newUplink(s, p, uplink{
 		dial: b.dial, topic: func(source string) string { return "iot-2/evt/" + source + "/fmt/json" },
 		liveFirst: func() bool { return b.liveFirst },
-		renewed:   make(chan struct{}), log: quiet(), backoff: backoff{least: time.Millisecond, most: 2 * time.Millisecond},
+		renewed:   make(chan struct{}), log: quiet(), backoff: sleep.Backoff{Min: time.Millisecond, Max: 2 * time.Millisecond, Jitter: true},
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup

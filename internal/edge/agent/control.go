@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
 )
@@ -23,12 +24,12 @@ const (
 
 // keepLink stays connected to the server, and answers its requests until ctx ends.
 func (s *station) keepLink(ctx context.Context) {
-	b, told := backoff{least: leastWait, most: mostWait}, ""
+	b, told := sleep.Backoff{Min: leastWait, Max: mostWait, Jitter: true}, ""
 	for {
 		began := time.Now()
 		err := s.serveLink(ctx)
 		if time.Since(began) > mostWait {
-			b.reset()
+			b.Reset()
 			told = ""
 		}
 		if ctx.Err() == nil && err.Error() != told {
@@ -39,7 +40,7 @@ func (s *station) keepLink(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-s.reconnected:
-		case <-time.After(b.next()):
+		case <-time.After(b.Next()):
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
 const (
@@ -35,7 +37,7 @@ func renewAt(c *x509.Certificate, chance float64) time.Time {
 // organisation may let a device renew that was away for long. Meanwhile the agent
 // keeps readings.
 func (r *renewer) run(ctx context.Context) {
-	b := backoff{least: renewRetry, most: renewMost}
+	b := sleep.Backoff{Min: renewRetry, Max: renewMost, Jitter: true}
 	due := renewAt(r.current.Load().Leaf, rand.Float64())
 	for {
 		now := time.Now().Round(0) // the wall clock: a suspended machine's other one stands still
@@ -45,7 +47,7 @@ func (r *renewer) run(ctx context.Context) {
 				return
 			}
 			if err == nil {
-				b.reset()
+				b.Reset()
 				r.current.Store(next)
 				due = renewAt(next.Leaf, rand.Float64())
 				r.log.Info("the device's certificate is renewed", "expires", next.Leaf.NotAfter)
@@ -57,25 +59,23 @@ func (r *renewer) run(ctx context.Context) {
 				due = now.Add(r.retry(&b, cert.Leaf.NotAfter, now, err))
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, min(renewLook, max(due.Sub(now), time.Second))) {
 			return
-		case <-time.After(min(renewLook, max(due.Sub(now), time.Second))):
 		}
 	}
 }
 
 // retry tells of a failure, and returns when to try again: sooner as the end comes
 // nearer.
-func (r *renewer) retry(b *backoff, end, now time.Time, err error) time.Duration {
+func (r *renewer) retry(b *sleep.Backoff, end, now time.Time, err error) time.Duration {
 	left := end.Sub(now)
 	if left <= 0 {
-		wait := b.next()
+		wait := b.Next()
 		r.log.Error("the device's certificate has expired and is not renewed; readings are kept on disk. If this persists: "+askForToken,
 			"expired", end, "retry_in", wait, "err", err)
 		return wait
 	}
-	wait := min(b.next(), max(left/10, renewRetry))
+	wait := min(b.Next(), max(left/10, renewRetry))
 	r.log.Warn("the device's certificate is not renewed yet", "expires", end, "retry_in", wait, "err", err)
 	return wait
 }

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
@@ -27,7 +27,7 @@ type uplink struct {
 	topic    func(source string) string
 	renewed  <-chan struct{} // there is a newer certificate: connect again
 	log      *slog.Logger
-	backoff  backoff
+	backoff  sleep.Backoff
 
 	refused   *refusedDevices // nil: nobody else asks
 	liveFirst func() bool     // nil: never
@@ -67,10 +67,10 @@ func (u *uplink) run(ctx context.Context) {
 		u.note(err)
 		_ = u.fence() // on a full disk, the next failure tries again
 		if u.position.Completed != before {
-			u.backoff.reset()
+			u.backoff.Reset()
 			told = ""
 		}
-		pause := u.backoff.next()
+		pause := u.backoff.Next()
 		if text := err.Error(); text != told { // the same once, not once a minute
 			u.log.Warn("uplink: not connected; readings are kept on disk", "retry_in", pause, "err", err)
 			told = text
@@ -110,19 +110,4 @@ func (u *uplink) connected(ctx context.Context) error {
 		return errors.Join(f.settle(), c.Close(context.WithoutCancel(ctx)))
 	}
 	return errors.Join(err, f.settle())
-}
-
-// backoff counts pauses between attempts.
-type backoff struct {
-	least, most time.Duration
-	last        time.Duration
-}
-
-func (b *backoff) reset() { b.last = 0 }
-
-// next returns a pause that doubles each time, half of it by chance, so that
-// devices that lost the server together do not come back together.
-func (b *backoff) next() time.Duration {
-	b.last = min(max(2*b.last, b.least), b.most)
-	return b.last/2 + rand.N(b.last/2+1)
 }

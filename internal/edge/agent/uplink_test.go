@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -329,22 +328,6 @@ func TestPositionOnFullDisk(t *testing.T) {
 	got := b.waitFor(3)
 	stop()
 	wantDelivered(t, got, 3)
-}
-
-func TestBackoff(t *testing.T) {
-	b := backoff{least: time.Second, most: time.Minute}
-	most := time.Duration(0)
-	for i := range 20 {
-		limit := min(time.Second<<i, time.Minute)
-		d := b.next()
-		if d < limit/2 || d > limit {
-			t.Errorf("pause %d is %v, want %v..%v", i, d, limit/2, limit)
-		}
-		most = max(most, d)
-	}
-	if b.reset(); b.next() > time.Second {
-		t.Error("reset does not")
-	}
 }
 
 func TestPacketID(t *testing.T) {

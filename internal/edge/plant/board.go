@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -45,24 +46,23 @@ var localPort = regexp.MustCompile(`\S+:\d+->`)
 
 // run reads the source, and starts over after a rest when it fails.
 func (b *board) run(ctx context.Context) {
-	for rest := leastRest; ctx.Err() == nil; rest = min(2*rest, mostRest) {
+	retry := sleep.Backoff{Min: leastRest, Max: mostRest}
+	for ctx.Err() == nil {
 		err := guarded(func() error { return b.read(ctx, b.report) })
 		if ctx.Err() != nil {
 			return
 		}
 		b.mu.Lock()
 		if b.up {
-			b.up, rest = false, leastRest
+			b.up = false
+			retry.Reset()
 		}
 		began := b.fault.set(localPort.ReplaceAllString(err.Error(), ""), time.Now())
 		b.mu.Unlock()
 		if began {
 			b.log.Warn("a source is failing; the others are still being read", "address", b.place(), "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(rest):
-		}
+		retry.Wait(ctx)
 	}
 }
 

@@ -6,12 +6,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
@@ -61,7 +61,8 @@ func (r *run) poke() {
 // run keeps the bridge connected until ctx ends.
 func (r *run) run(ctx context.Context) {
 	log := r.cfg.Log.With("org", string(r.b.Org), "bridge", r.b.Name)
-	pause, told := minPause, ""
+	retry := sleep.Backoff{Min: minPause, Max: maxPause, Jitter: true}
+	told := ""
 	for ctx.Err() == nil {
 		r.state.now(Connecting)
 		began := time.Now()
@@ -78,10 +79,9 @@ func (r *run) run(ctx context.Context) {
 			told = text
 		}
 		if time.Since(began) > steady || errors.Is(err, errAway) {
-			pause = minPause
+			retry.Reset()
 		}
-		r.rest(ctx, began, pause/2+rand.N(pause/2)) // bridges that lost a broker together do not come back together
-		pause = min(2*pause, maxPause)
+		r.rest(ctx, began, retry.Next())
 	}
 }
 

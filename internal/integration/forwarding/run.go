@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -262,10 +263,10 @@ func (w *worker) run() {
 				w.s.Log.Error("an action or connector cannot read its queue; retrying", "org", string(w.name.org), "outlet", w.name.id, "err", err)
 			}
 			if engine.Away(err) {
-				w.pause(engine.RetryAfter)
+				sleep.For(w.own, engine.RetryAfter)
 				continue
 			} else if err != nil {
-				w.pause(lastTry)
+				sleep.For(w.own, lastTry)
 				continue
 			}
 			if !w.bring(w.messages(entries)) {
@@ -320,13 +321,6 @@ func batchLength(all []message) int {
 		}
 	}
 	return len(all)
-}
-
-func (w *worker) pause(d time.Duration) {
-	select {
-	case <-w.own.Done():
-	case <-time.After(d):
-	}
 }
 
 // note remembers how a request went. over: it is not tried again.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
 // A request is an HTTP request, with what is needed to understand its answer.
@@ -53,7 +54,7 @@ type outcome struct {
 
 // deliver sends r until all of it is taken or refused for good, or the worker stops.
 func (w *worker) deliver(r request) {
-	wait := firstTry
+	retry := sleep.Backoff{Min: firstTry, Max: lastTry}
 	for queue := []request{r}; len(queue) > 0; {
 		o := w.send(queue[0])
 		if w.own.Err() != nil {
@@ -62,15 +63,14 @@ func (w *worker) deliver(r request) {
 		queue = slices.Concat(o.next, queue[1:])
 		if o.taken {
 			w.note(nil, true)
-			wait = firstTry
+			retry.Reset()
 		}
 		for _, err := range o.refused {
 			w.note(err, true)
 		}
 		if o.err != nil {
 			w.note(o.err, false)
-			w.pause(max(wait, o.pause))
-			wait = min(2*wait, lastTry)
+			sleep.For(w.own, max(retry.Next(), o.pause))
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/pinnedtls"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
 const (
@@ -59,22 +60,15 @@ func (c *caller) ask(ctx context.Context, path string, in, out any) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	wait := firstWait
+	retry := sleep.Backoff{Min: firstWait, Max: callTime}
 	for i := range attempts {
 		if err = c.once(ctx, path, body, out); err == nil || refused(err) {
 			c.failed.Store(0)
 			return err
 		}
-		if i == attempts-1 {
+		if i == attempts-1 || !retry.Wait(ctx) {
 			break
 		}
-		select {
-		case <-time.After(wait):
-			wait *= 2
-			continue
-		case <-ctx.Done():
-		}
-		break
 	}
 	if !errors.Is(ctx.Err(), context.Canceled) { // a caller that gives up says nothing about the authority
 		c.failed.Store(time.Now().UnixNano())

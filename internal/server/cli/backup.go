@@ -16,6 +16,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 )
@@ -41,13 +42,12 @@ func (e *env) backupJob(ctx context.Context, path string, in any) (j client.Back
 		return j, err
 	}
 	err = r.call(ctx, http.MethodPost, path, in, &j)
-	for pause := 50 * time.Millisecond; err == nil && !j.Done; pause = min(2*pause, time.Second) {
-		select {
-		case <-ctx.Done():
+	poll := sleep.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
+	for err == nil && !j.Done {
+		if !poll.Wait(ctx) {
 			return j, hint("keepmq backup list shows the result", "stopped waiting; the server carries on")
-		case <-time.After(pause):
-			err = r.call(ctx, http.MethodGet, "/backups/jobs/"+j.ID, nil, &j)
 		}
+		err = r.call(ctx, http.MethodGet, "/backups/jobs/"+j.ID, nil, &j)
 	}
 	if j.Error != "" {
 		return j, errors.New(j.Error)

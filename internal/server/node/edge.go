@@ -14,6 +14,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -33,7 +34,7 @@ const (
 // keepEdge runs the edge agent of this machine until ctx ends, and starts it
 // again when it ends by itself.
 func (n *Node) keepEdge(ctx context.Context) {
-	pause := edgeMinPause
+	retry := sleep.Backoff{Min: edgeMinPause, Max: edgeMaxPause}
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := n.runEdge(ctx)
@@ -41,14 +42,11 @@ func (n *Node) keepEdge(ctx context.Context) {
 			return
 		}
 		if time.Since(began) > edgeMaxPause {
-			pause = edgeMinPause
+			retry.Reset()
 		}
+		pause := retry.Next()
 		n.log.Warn("the edge agent exited; restarting it", "err", err, "pause", pause)
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
-		pause = min(2*pause, edgeMaxPause)
+		sleep.For(ctx, pause)
 	}
 }
 

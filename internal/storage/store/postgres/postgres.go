@@ -23,6 +23,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -142,7 +143,7 @@ func (db *DB) Update(ctx context.Context, fn func(*store.Tx) error) error {
 	}
 	defer func() { <-db.turn }()
 	opts := &sql.TxOptions{Isolation: sql.LevelSerializable}
-	pause := time.Millisecond
+	retry := sleep.Backoff{Min: time.Millisecond, Max: time.Second}
 	for n := 1; ; n++ {
 		err := store.Transact(ctx, db.write, opts, func(tx *store.Tx) error {
 			if err := db.holder.confirm(ctx, tx, true); err != nil {
@@ -153,10 +154,7 @@ func (db *DB) Update(ctx context.Context, fn func(*store.Tx) error) error {
 		if !again(err) || n == attempts {
 			return explain(err)
 		}
-		select {
-		case <-time.After(pause):
-			pause *= 2
-		case <-ctx.Done():
+		if !retry.Wait(ctx) {
 			return fmt.Errorf("repeat an update: %w", ctx.Err())
 		}
 	}
