@@ -2,12 +2,22 @@ package textfile
 
 import (
 	"bytes"
+	"encoding/csv"
 	"errors"
+	"iter"
+	"regexp"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
 )
+
+// Separators are those that spreadsheets write between cells.
+const Separators = ",;\t|"
+
+// MaxTitleRows is how far down a sheet's header may be.
+const MaxTitleRows = 50
 
 // Sheet returns a file that a spreadsheet saved as UTF-8 with Unix line endings.
 func Sheet(file []byte) (text string, err error) {
@@ -32,8 +42,8 @@ func OversizedRow(text string) (line, columns int) {
 		if len(row) < maxSheetColumns {
 			continue
 		}
-		for _, separator := range []string{",", ";", "\t", "|"} {
-			if n := countColumns(row, separator); n > maxSheetColumns {
+		for _, separator := range Separators {
+			if n := countColumns(row, string(separator)); n > maxSheetColumns {
 				return line, n
 			}
 		}
@@ -52,3 +62,76 @@ func countColumns(row, separator string) int {
 	}
 	return columns
 }
+
+// NewCSVReader returns a reader of a result of Sheet. Rows may differ in length.
+func NewCSVReader(text string, separator rune) *csv.Reader {
+	r := csv.NewReader(strings.NewReader(text))
+	r.Comma = separator
+	r.FieldsPerRecord = -1
+	r.TrimLeadingSpace = separator != '\t'
+	return r
+}
+
+// A Header is the line with the titles of the columns.
+type Header struct {
+	Line      int
+	Titles    []string
+	Separator rune
+	Rows      iter.Seq2[Row, error] // those below it; see Rows
+}
+
+// FindHeader returns the first line that isHeader accepts, split by the separator that gives
+// the most titles. It reads each line by itself, so a stray quote above does no harm.
+func FindHeader(text string, isHeader func(titles []string) bool) (h Header, found bool) {
+	for number := 1; number <= MaxTitleRows && !found; number++ {
+		var line string
+		line, text, _ = strings.Cut(text, "\n")
+		for _, separator := range Separators {
+			titles, err := NewCSVReader(line, separator).Read()
+			if err == nil && len(titles) > len(h.Titles) && isHeader(titles) {
+				h = Header{number, titles, separator, Rows(NewCSVReader(text, separator), number)}
+				found = true
+			}
+		}
+	}
+	return h, found
+}
+
+// A Row is a record of a sheet.
+type Row struct {
+	Line  int // on which it starts
+	Cells []string
+}
+
+// Rows consumes r, whose text starts after skippedLines, and yields the rows that are not
+// blank. For a row with a misplaced quote it yields the line and an error, and goes on.
+func Rows(r *csv.Reader, skippedLines int) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) {
+		for more := true; more; {
+			cells, err := r.Read()
+			syntax, malformed := errors.AsType[*csv.ParseError](err)
+			switch {
+			case malformed:
+				more = yield(Row{Line: skippedLines + syntax.StartLine}, syntax.Err)
+			case err != nil:
+				return // the end: a string cannot fail otherwise
+			case strings.TrimSpace(strings.Join(cells, "")) != "":
+				line, _ := r.FieldPos(0)
+				more = yield(Row{skippedLines + line, cells}, nil)
+			}
+		}
+	}
+}
+
+// TitleKey reduces a title to its lower-case letters and digits.
+func TitleKey(title string) string {
+	return strings.Map(func(c rune) rune {
+		if unicode.IsLetter(c) || unicode.IsDigit(c) {
+			return unicode.ToLower(c)
+		}
+		return -1
+	}, title)
+}
+
+// Rounded matches what a spreadsheet makes of a long number, such as an IMEI.
+var Rounded = regexp.MustCompile(`^\d([.,]\d+)?E\+\d+$`)

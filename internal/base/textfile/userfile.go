@@ -1,5 +1,5 @@
 // Package textfile normalises files as editors and other tools save them: byte order
-// marks, UTF-16, DER in place of PEM, and "~" in their names.
+// marks, UTF-16, DER in place of PEM, and "~" in their names. It also reads CSV files.
 //
 // It validates nothing. What it does not recognise it returns unchanged, for the
 // caller's parser to refuse.

@@ -6,7 +6,6 @@ package csvimport
 
 import (
 	"cmp"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"regexp"
@@ -57,25 +56,23 @@ func Parse(file []byte, defaultType string) (List, error) {
 		return List{}, err
 	}
 	if defaultType == "" && !slices.Contains(h.fields, "type") {
-		return List{}, fmt.Errorf(`line %d: there is no column "type"; add one, or give --type`, h.line)
+		return List{}, fmt.Errorf(`line %d: there is no column "type"; add one, or give --type`, h.Line)
 	}
 	l := List{Ignored: h.ignored}
 	var bad []error
 	seen := map[string]int{}
-	for r := newReader(text[h.end:], h.separator); len(bad) < maxMistakes; {
-		cells, err := r.Read()
-		if syntax := new(csv.ParseError); errors.As(err, &syntax) {
-			bad = append(bad, fmt.Errorf("line %d: %w", h.line+syntax.StartLine, syntax.Err))
-			continue
-		} else if err != nil {
-			break // the end: a string cannot fail otherwise
+	for row, err := range h.Rows {
+		if len(bad) == maxMistakes {
+			break
 		}
-		if strings.TrimSpace(strings.Join(cells, "")) == "" || slices.Equal(cells, h.titles) {
+		if slices.Equal(row.Cells, h.Titles) {
 			continue
 		}
-		d, err := h.device(cells, defaultType)
-		line, _ := r.FieldPos(0)
-		d.Line = h.line + line
+		var d Device
+		if err == nil {
+			d, err = h.device(row.Cells, defaultType)
+		}
+		d.Line = row.Line
 		name := d.Type + ":" + d.ID
 		if err == nil && seen[name] > 0 {
 			err = fmt.Errorf("%s is already in line %d", name, seen[name])
@@ -93,7 +90,7 @@ func Parse(file []byte, defaultType string) (List, error) {
 		return List{}, errors.Join(bad...)
 	}
 	if len(l.Devices) == 0 {
-		return List{}, fmt.Errorf("there are no devices below the header in line %d", h.line)
+		return List{}, fmt.Errorf("there are no devices below the header in line %d", h.Line)
 	}
 	return l, nil
 }
@@ -103,15 +100,6 @@ func tooManyColumns(line, columns int) error {
 		line, columns, maxColumns)
 }
 
-func newReader(text string, separator rune) *csv.Reader {
-	r := csv.NewReader(strings.NewReader(text))
-	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
-	return r
-}
-
-// rounded matches what a spreadsheet makes of a long number, such as an IMEI.
-var rounded = regexp.MustCompile(`^[0-9]([.,][0-9]+)?E\+[0-9]+$`)
-
 // device reads one row.
 func (h header) device(cells []string, defaultType string) (Device, error) {
 	values := map[string]string{}
@@ -119,9 +107,9 @@ func (h header) device(cells []string, defaultType string) (Device, error) {
 		switch cell = strings.TrimSpace(cell); {
 		case cell == "":
 		case i >= len(h.fields):
-			return Device{}, fmt.Errorf("there are more cells than the header's %d; put quotes around text that contains %q", len(h.fields), h.separator)
+			return Device{}, fmt.Errorf("there are more cells than the header's %d; put quotes around text that contains %q", len(h.fields), h.Separator)
 		case h.fields[i] == "":
-		case rounded.MatchString(cell):
+		case textfile.Rounded.MatchString(cell):
 			return Device{}, fmt.Errorf("%s was rounded by the spreadsheet; format the column as text and enter it again", h.fields[i])
 		case utf8.RuneCountInString(cell) > maxInfo:
 			return Device{}, fmt.Errorf("%s has more than %d characters", h.fields[i], maxInfo)

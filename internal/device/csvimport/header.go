@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
-)
 
-// maxTitleLines is how far down the header may be.
-const maxTitleLines = 50
+	"github.com/keepmq/keepmq/internal/base/textfile"
+)
 
 // columns maps a title, reduced to its lower-case letters and digits, to a field.
 var columns = map[string]string{
@@ -23,47 +21,36 @@ var columns = map[string]string{
 
 // A header is the row with the titles of the columns.
 type header struct {
-	line      int
-	end       int // offset of the next line
-	separator rune
-	titles    []string
-	fields    []string // for each column; empty: it is ignored
-	ignored   []string
+	textfile.Header
+	fields  []string // for each column; empty: it is ignored
+	ignored []string
 }
 
 // findHeader finds the first line that has a column "id" with one of the separators.
 func findHeader(text string) (header, error) {
-	var h header
-	for line := range strings.Lines(text) {
-		if h.line, h.end = h.line+1, h.end+len(line); h.line > maxTitleLines {
-			break
-		}
-		for _, separator := range ",;\t|" {
-			titles, err := newReader(line, separator).Read()
-			if err == nil && len(titles) > len(h.titles) && slices.ContainsFunc(titles, func(t string) bool { return fieldOf(t) == "id" }) {
-				h.separator, h.titles = separator, titles
-			}
-		}
-		if h.titles != nil {
-			err := h.mapColumns()
-			return h, err
-		}
+	found, ok := textfile.FindHeader(text, func(titles []string) bool {
+		return slices.ContainsFunc(titles, func(t string) bool { return fieldOf(t) == "id" })
+	})
+	if !ok {
+		return header{}, fmt.Errorf(`no header in the first %d lines; add a row with the columns "type" and "id"`, textfile.MaxTitleRows)
 	}
-	return h, fmt.Errorf(`no header in the first %d lines; add a row with the columns "type" and "id"`, maxTitleLines)
+	h := header{Header: found}
+	err := h.mapColumns()
+	return h, err
 }
 
 func (h *header) mapColumns() error {
 	titled := 0
-	for _, title := range h.titles {
+	for _, title := range h.Titles {
 		if strings.TrimSpace(title) != "" {
 			titled++
 		}
 		if titled > maxColumns {
-			return tooManyColumns(h.line, len(h.titles))
+			return tooManyColumns(h.Line, len(h.Titles))
 		}
 		field := fieldOf(title)
 		if field != "" && slices.Contains(h.fields, field) {
-			return fmt.Errorf("line %d: two columns mean %s; rename or remove one", h.line, field)
+			return fmt.Errorf("line %d: two columns mean %s; rename or remove one", h.Line, field)
 		}
 		if title = strings.TrimSpace(title); field == "" && title != "" {
 			h.ignored = append(h.ignored, title)
@@ -73,11 +60,4 @@ func (h *header) mapColumns() error {
 	return nil
 }
 
-func fieldOf(title string) string {
-	return columns[strings.Map(func(c rune) rune {
-		if unicode.IsLetter(c) || unicode.IsDigit(c) {
-			return unicode.ToLower(c)
-		}
-		return -1
-	}, title)]
-}
+func fieldOf(title string) string { return columns[textfile.TitleKey(title)] }

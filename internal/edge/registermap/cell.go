@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -88,7 +89,7 @@ func (a address) modicon() (table plan.Table, register int, ok bool) {
 func parseTable(cell string) (plan.Table, error) {
 	codes := strings.FieldsFunc(cell, func(c rune) bool { return strings.ContainsRune(",;/ ", c) })
 	for _, key := range append([]string{cell}, codes...) {
-		key = strings.TrimSuffix(titleKey(key), "s")
+		key = strings.TrimSuffix(textfile.TitleKey(key), "s")
 		switch strings.TrimPrefix(strings.TrimPrefix(key, "fc"), "0x0") {
 		case "holding", "holdingregister", "hr", "h", "4x", "3", "03", "03h":
 			return plan.Holding, nil
@@ -106,7 +107,7 @@ func parseTable(cell string) (plan.Table, error) {
 // scaleFactorType is the type of SunSpec's scale factors.
 const scaleFactorType = "sunssf"
 
-// typeNames has the spellings of each type, as titleKey reduces them. A type without a
+// typeNames has the spellings of each type, as textfile.TitleKey reduces them. A type without a
 // size takes it from the row.
 var typeNames = map[string]string{
 	"uint16":  "uint16 u16 word uword ushort unsigned16 unsignedshort int16u 16bitunsigned unsigned16bit enum16 bitfield16 bitmap16 acc16 bitmap enum",
@@ -131,7 +132,7 @@ func parseType(cell string, size int) (string, error) {
 	if cell == "" && size > 1 {
 		return "", fmt.Errorf("it has %d registers and no type; add one, such as uint32 or float32", size)
 	}
-	key := cmp.Or(titleKey(cell), "uint16")
+	key := cmp.Or(textfile.TitleKey(cell), "uint16")
 	if strings.HasPrefix(key, "str") || strings.HasPrefix(key, "char") || strings.HasPrefix(key, "ascii") {
 		key = strings.TrimRight(key, "0123456789") // vendors count bytes or registers there
 	}

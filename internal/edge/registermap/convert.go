@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -213,12 +214,12 @@ var errDamagedAddress = errors.New("its address has a fraction, but it is no bit
 
 // point returns the keys of a row's point in YAML, or "" for a scale factor, which is read with its values.
 func (c *converter) point(r row) (string, error) {
-	switch access := titleKey(r.cells[accessField]); {
+	switch access := textfile.TitleKey(r.cells[accessField]); {
 	case r.extra:
 		return "", fmt.Errorf("it has more cells than the header; put quotes around a cell that contains %q", c.sheet.separator)
 	case access == "w" || access == "wo" || access == "write" || access == "writeonly":
 		return "", errors.New("it can only be written")
-	case strings.HasPrefix(titleKey(r.label()), "reserved"):
+	case strings.HasPrefix(textfile.TitleKey(r.label()), "reserved"):
 		return "", errors.New("it is reserved")
 	}
 	table, a, err := c.locate(r)

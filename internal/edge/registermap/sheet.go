@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode"
 
 	"golang.org/x/text/width"
 
@@ -15,9 +14,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 )
-
-// maxTitleRows is how far down the header may be.
-const maxTitleRows = 50
 
 // A field is what a column means.
 type field int
@@ -40,7 +36,7 @@ const (
 	fieldCount
 )
 
-// titles has the usual titles of each field, as titleKey reduces them, the most specific first.
+// titles has the usual titles of each field, as textfile.TitleKey reduces them, the most specific first.
 var titles = [fieldCount]string{
 	addressField: "pduaddress protocoladdress addressdec addressdecimal registerdec registeraddressdec registeraddress modbusaddress " +
 		"startaddress startingaddress address adrdec addr adr adresse registeradresse addressregister modbusregister registernumber regnumber registerno " +
@@ -64,7 +60,7 @@ var titles = [fieldCount]string{
 
 // A sheet is the rows of a register map.
 type sheet struct {
-	titles    [fieldCount]string // as titleKey reduces them; "" if there is no such column
+	titles    [fieldCount]string // as textfile.TitleKey reduces them; "" if there is no such column
 	ignored   []string           // the titles of the other columns
 	separator rune
 	rows      []row
@@ -91,16 +87,6 @@ func (r row) remark() string {
 	return "  # " + comment(safetext.Ellipsis(description, 60))
 }
 
-// titleKey reduces a title to its lower-case letters and digits.
-func titleKey(title string) string {
-	return strings.Map(func(c rune) rune {
-		if unicode.IsLetter(c) || unicode.IsDigit(c) {
-			return unicode.ToLower(c)
-		}
-		return -1
-	}, title)
-}
-
 // A header says which column has each field, or -1.
 type header struct {
 	cells   []string
@@ -112,7 +98,7 @@ func newHeader(cells []string) header {
 	h := header{cells: cells}
 	keys := make([]string, len(cells))
 	for i, cell := range cells {
-		keys[i] = titleKey(cell)
+		keys[i] = textfile.TitleKey(cell)
 	}
 	for f := range fieldCount {
 		h.columns[f] = -1
@@ -129,17 +115,11 @@ func newHeader(cells []string) header {
 
 func (h header) valid() bool { return h.known >= 2 && h.columns[addressField] >= 0 }
 
-func newReader(text string, separator rune) *csv.Reader {
-	r := csv.NewReader(strings.NewReader(text))
-	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
-	return r
-}
-
 // findHeader returns the first row that names an address and one more field, and a reader
-// of the rows after it.
+// of the rows after it. Unlike textfile.FindHeader, it allows titles that span lines.
 func findHeader(text string, separator rune) (header, *csv.Reader) {
-	r := newReader(text, separator)
-	for range maxTitleRows {
+	r := textfile.NewCSVReader(text, separator)
+	for range textfile.MaxTitleRows {
 		cells, err := r.Read()
 		if errors.Is(err, io.EOF) {
 			break
@@ -158,17 +138,18 @@ func readSheet(text string) (*sheet, error) {
 	s := new(sheet)
 	var best header
 	var rest *csv.Reader
-	for _, separator := range ",;\t|" {
+	for _, separator := range textfile.Separators {
 		if h, r := findHeader(text, separator); h.known > best.known {
 			best, rest, s.separator = h, r, separator
 		}
 	}
 	if rest == nil {
-		return nil, errs.E(errs.Invalid, `no header in the first %d rows; add a row with titles such as "Address", "Name", "Type", "Scale" and "Unit"`, maxTitleRows)
+		return nil, errs.E(errs.Invalid,
+			`no header in the first %d rows; add a row with titles such as "Address", "Name", "Type", "Scale" and "Unit"`, textfile.MaxTitleRows)
 	}
 	for i, title := range best.cells {
 		if f := slices.Index(best.columns[:], i); f >= 0 {
-			s.titles[f] = titleKey(title)
+			s.titles[f] = textfile.TitleKey(title)
 		} else if strings.TrimSpace(title) != "" {
 			s.ignored = append(s.ignored, safetext.JoinLines(title))
 		}
@@ -177,20 +158,16 @@ func readSheet(text string) (*sheet, error) {
 }
 
 func (s *sheet) readRows(h header, r *csv.Reader) error {
-	for {
-		cells, err := r.Read()
-		if errors.Is(err, io.EOF) {
-			return nil
+	for record, err := range textfile.Rows(r, 0) {
+		if err != nil {
+			return errs.E(errs.Invalid, "line %d: %v; put quotes around such a cell, and double those in it", record.Line, err)
 		}
-		if syntax := new(csv.ParseError); errors.As(err, &syntax) {
-			return errs.E(errs.Invalid, "line %d: %v; put quotes around such a cell, and double those in it", syntax.StartLine, syntax.Err)
-		}
+		cells := record.Cells
 		filled := len(slices.DeleteFunc(slices.Clone(cells), func(cell string) bool { return strings.TrimSpace(cell) == "" }))
-		if filled == 0 || slices.Equal(cells, h.cells) {
-			continue // an empty row, or the header of the next page
+		if slices.Equal(cells, h.cells) {
+			continue // the header of the next page
 		}
-		var x row
-		x.line, _ = r.FieldPos(0)
+		x := row{line: record.Line}
 		x.extra = len(cells) > len(h.cells) && strings.TrimSpace(strings.Join(cells[len(h.cells):], "")) != ""
 		for f, column := range h.columns {
 			if column >= 0 && column < len(cells) {
@@ -205,6 +182,7 @@ func (s *sheet) readRows(h header, r *csv.Reader) error {
 		}
 		s.rows = append(s.rows, x)
 	}
+	return nil
 }
 
 // cleanCell returns a cell as one line, or "" for what tables put into an empty one.

@@ -1,10 +1,6 @@
 package template
 
 import (
-	"encoding/csv"
-	"errors"
-	"io"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -18,7 +14,6 @@ const (
 	MaxSheetSize  = 2 << 20
 	maxSheetRows  = 20_000
 	maxSheetCells = 200_000
-	maxTitleLines = 50 // above the header
 )
 
 // A Row is the values of one device in a file.
@@ -30,14 +25,9 @@ type Row struct {
 
 // A header is the row with the titles.
 type header struct {
-	line, end int // end is the offset of the next line
-	separator rune
-	titles    []string
-	id, typ   int // columns; typ is -1 if there is none
+	textfile.Header
+	id, typ int // columns; typ is -1 if there is none
 }
-
-// roundedPattern matches what a spreadsheet makes of a long number.
-var roundedPattern = regexp.MustCompile(`^\d([.,]\d+)?E\+\d+$`)
 
 // ReadSheet reads a CSV file as spreadsheets save it. It has a column "device" or "id",
 // may have a column "type", and has a column for each variable.
@@ -58,20 +48,12 @@ func ReadSheet(file []byte) ([]Row, error) {
 	}
 	var rows []Row
 	lines := map[string]int{}
-	for r := newReader(text[h.end:], h.separator); ; {
-		cells, err := r.Read()
-		if errors.Is(err, io.EOF) {
-			break
+	for record, err := range h.Rows {
+		line := record.Line
+		if err != nil {
+			return nil, errs.E(errs.Invalid, "line %d: %v", line, err)
 		}
-		if syntax, ok := errors.AsType[*csv.ParseError](err); ok {
-			return nil, errs.E(errs.Invalid, "line %d: %v", h.line+syntax.StartLine, syntax.Err)
-		}
-		if strings.TrimSpace(strings.Join(cells, "")) == "" {
-			continue
-		}
-		line, _ := r.FieldPos(0)
-		line += h.line
-		row, err := h.row(cells)
+		row, err := h.row(record.Cells)
 		switch {
 		case err != nil:
 			return nil, errs.E(errs.Invalid, "line %d: %s", line, errs.Message(err))
@@ -84,17 +66,9 @@ func ReadSheet(file []byte) ([]Row, error) {
 		rows = append(rows, row)
 	}
 	if len(rows) == 0 {
-		return nil, errs.E(errs.Invalid, "there are no devices below the header in line %d", h.line)
+		return nil, errs.E(errs.Invalid, "there are no devices below the header in line %d", h.Line)
 	}
 	return rows, nil
-}
-
-func newReader(text string, separator rune) *csv.Reader {
-	r := csv.NewReader(strings.NewReader(text))
-	r.Comma = separator
-	r.FieldsPerRecord = -1
-	r.TrimLeadingSpace = separator != '\t'
-	return r
 }
 
 // column returns the first column with one of the names, in any case, or -1.
@@ -106,45 +80,35 @@ func column(titles []string, names ...string) int {
 
 // findHeader finds the first line that names the column of the devices, and its separator.
 func findHeader(text string) (header, error) {
-	var h header
-	for line := range strings.Lines(text) {
-		h.line++
-		h.end += len(line)
-		if h.line > maxTitleLines {
-			break
-		}
-		for _, separator := range ",;\t|" {
-			titles, _ := newReader(line, separator).Read() // what cannot be read is no header
-			id := column(titles, "device", "id", "deviceid")
-			if id >= 0 && len(titles) > 1 {
-				h.separator, h.titles, h.id = separator, titles, id
-				h.typ = column(titles, "type", "devicetype")
-				return h, h.check()
-			}
-		}
+	idNames := []string{"device", "id", "deviceid"}
+	found, ok := textfile.FindHeader(text, func(titles []string) bool { return len(titles) > 1 && column(titles, idNames...) >= 0 })
+	if !ok {
+		return header{}, errs.E(errs.Invalid,
+			`no header in the first %d lines; add a row with the column "device" and a column for each variable`, textfile.MaxTitleRows)
 	}
-	return h, errs.E(errs.Invalid, `no header in the first %d lines; add a row with the column "device" and a column for each variable`, maxTitleLines)
+	h := header{Header: found, id: column(found.Titles, idNames...), typ: column(found.Titles, "type", "devicetype")}
+	return h, h.check()
 }
 
 // check trims the titles in place, and checks them.
 func (h header) check() error {
 	seen := map[string]bool{}
-	for i := range h.titles {
-		title := strings.TrimSpace(h.titles[i])
-		h.titles[i] = title
+	for i := range h.Titles {
+		title := strings.TrimSpace(h.Titles[i])
+		h.Titles[i] = title
 		if i == h.id || i == h.typ || title == "" {
 			continue
 		}
 		if err := CheckVariable(title, ""); err != nil {
-			return errs.E(errs.Invalid, "line %d: %s", h.line, errs.Message(err))
+			return errs.E(errs.Invalid, "line %d: %s", h.Line, errs.Message(err))
 		}
 		if seen[title] {
-			return errs.E(errs.Invalid, "line %d: two columns are called %s", h.line, title)
+			return errs.E(errs.Invalid, "line %d: two columns are called %s", h.Line, title)
 		}
 		seen[title] = true
 	}
 	if len(seen) > MaxVariables {
-		return errs.E(errs.Invalid, "line %d has %d variables, and a device may have %d", h.line, len(seen), MaxVariables)
+		return errs.E(errs.Invalid, "line %d has %d variables, and a device may have %d", h.Line, len(seen), MaxVariables)
 	}
 	return nil
 }
@@ -154,7 +118,7 @@ func (h header) row(cells []string) (Row, error) {
 	var typ string
 	for i, cell := range cells {
 		cell = strings.TrimSpace(cell)
-		if roundedPattern.MatchString(cell) {
+		if textfile.Rounded.MatchString(cell) {
 			return row, errs.E(errs.Invalid, "the spreadsheet has rounded a number to %.30s; format the column as text", cell)
 		}
 		cell = csvcell.Unescape(cell)
@@ -163,17 +127,17 @@ func (h header) row(cells []string) (Row, error) {
 			row.Device = cell
 		case i == h.typ:
 			typ = cell
-		case i >= len(h.titles) || h.titles[i] == "":
+		case i >= len(h.Titles) || h.Titles[i] == "":
 			if cell != "" {
 				return row, errs.E(errs.Invalid, "%.40q is in a column without a title; put quotes around a value that has the separator", cell)
 			}
 		case cell == "":
-			row.Unset = append(row.Unset, h.titles[i])
+			row.Unset = append(row.Unset, h.Titles[i])
 		default:
-			if err := CheckVariable(h.titles[i], cell); err != nil {
+			if err := CheckVariable(h.Titles[i], cell); err != nil {
 				return row, err
 			}
-			row.Values[h.titles[i]] = cell
+			row.Values[h.Titles[i]] = cell
 		}
 	}
 	if row.Device == "" {

@@ -1,0 +1,45 @@
+package textfile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestFindHeader(t *testing.T) {
+	for _, test := range []struct{ name, text, want string }{
+		{"empty", "", "none"},
+		{"one column", "id\na", `',' 1["id"] 2["a"]`},
+		{"title and blank rows", "Plant 3\n\nid;x\n ; \na; 1,5\n", `';' 3["id" "x"] 5["a" "1,5"]`},
+		{"most titles", "id,a;id;b", `';' 1["id,a" "id" "b"]`},
+		{"empty cell between tabs", "id\tx\ty\na\t\tb", `'\t' 1["id" "x" "y"] 2["a" "" "b"]`},
+		{"cell of two lines", "id|x\na|\"1\n2\"\nb|3", `'|' 1["id" "x"] 2["a" "1\n2"] 4["b" "3"]`},
+		{"misplaced quote", "t\nid,x\na,5\"\nb,6", `',' 2["id" "x"] 3:error 4["b" "6"]`},
+		{"open quote above", "\"Plant 3\nid,x\na,1", `',' 2["id" "x"] 3["a" "1"]`},
+		{"last possible line", strings.Repeat("\n", MaxTitleRows-1) + "id,x", `',' 50["id" "x"]`},
+		{"too far down", strings.Repeat("\n", MaxTitleRows) + "id,x", "none"},
+	} {
+		got := "none"
+		h, found := FindHeader(test.text, func(titles []string) bool { return slices.Contains(titles, "id") })
+		if found {
+			got = describe(h)
+		}
+		if got != test.want {
+			t.Errorf("%s: got %s, want %s", test.name, got, test.want)
+		}
+	}
+}
+
+// describe returns the separator, the titles and the rows, with their lines.
+func describe(h Header) string {
+	text := fmt.Sprintf("%q %d%q", h.Separator, h.Line, h.Titles)
+	for row, err := range h.Rows {
+		if err != nil {
+			text += fmt.Sprintf(" %d:error", row.Line)
+		} else {
+			text += fmt.Sprintf(" %d%q", row.Line, row.Cells)
+		}
+	}
+	return text
+}
