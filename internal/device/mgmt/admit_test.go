@@ -173,8 +173,7 @@ func TestTooOften(t *testing.T) {
 		t.Errorf("after two minutes: %d times more", done)
 	}
 	w.move(2 * atOnce * onceMore)
-	must(t, w.end(t.Context()))
-	if len(w.often.until) != 0 {
-		t.Error("it is never forgotten")
+	if done := change(); done != atOnce {
+		t.Errorf("after a long pause: %d times more, want %d", done, atOnce)
 	}
 }

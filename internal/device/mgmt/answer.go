@@ -205,7 +205,7 @@ func (s *Service) hear(ctx context.Context, d Name, about string, x said) error 
 		}
 		switch about {
 		case "mgmt/unmanage":
-			if err := s.often.again(d, s.now()); err != nil {
+			if err := s.countChange(d, s.now()); err != nil {
 				return err
 			}
 			return s.unmanage(ctx, tx, x.by, d, "device.unmanage")
@@ -303,7 +303,7 @@ func (s *Service) managed(ctx context.Context, tx *store.Tx, by iam.Actor, d Nam
 	changed := fresh || !slices.Equal(m.Supports, supports)
 	now := s.now()
 	if changed {
-		if err := s.often.again(d, now); err != nil {
+		if err := s.countChange(d, now); err != nil {
 			return err
 		}
 	}

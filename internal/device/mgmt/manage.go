@@ -21,6 +21,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -47,9 +48,9 @@ type Config struct {
 // any goroutine.
 type Service struct {
 	Config
-	log   *slog.Logger
-	wake  chan struct{} // has room for one
-	often often
+	log     *slog.Logger
+	wake    chan struct{} // has room for one
+	changes ratelimit.Limiter[Name]
 
 	mu    sync.Mutex // guards turns
 	turns map[auth.OrgID]*turn

@@ -216,7 +216,6 @@ func (s *Service) end(ctx context.Context) error {
 		}
 	}
 	now := s.Now()
-	s.often.forget(now)
 	return s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		if _, err := tx.ExecContext(ctx, `DELETE FROM management_request WHERE expires_at < $1`, now.Add(-keepRequest).UnixMicro()); err != nil {
 			return fmt.Errorf("delete old requests: %w", err)

@@ -2,52 +2,19 @@ package limits
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
-// rates count the requests about each organisation, and those of each caller that are
-// about none. The zero value is ready.
-type rates struct {
-	mu  sync.Mutex // guards the fields below
-	all map[string]*rate
-	old int // how many were left at the last sweep
-}
-
-type rate struct {
-	quota.Bucket
-	used quota.Moment
-}
-
-// of returns the bucket of name. One that was not used for as long as it takes to be
-// full is as good as a new one, and forgotten.
-func (r *rates) of(name string, now quota.Moment) *rate {
-	const few = 1024
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.all) > max(2*r.old, few) {
-		for n, x := range r.all {
-			if time.Duration(now-x.used) > quota.BurstTime {
-				delete(r.all, n)
-			}
-		}
-		r.old = len(r.all)
-	}
-	x := r.all[name]
-	if x == nil {
-		if r.all == nil {
-			r.all = map[string]*rate{}
-		}
-		x = &rate{}
-		r.all[name] = x
-	}
-	x.used = now
-	return x
+// A requestKey names the bucket of an organisation, or of a caller's requests about none.
+type requestKey struct {
+	name string
+	most int64 // so that a raised limit allows its whole burst at once
 }
 
 // A RequestRate says how many requests there may be, and how many more there may be now.
@@ -71,12 +38,13 @@ func (r *Service) CountRequest(ctx context.Context, a iam.Actor, org auth.OrgID)
 		}
 		limits = set.Over(limits)
 	}
-	n, now := RequestRate{Most: limits.Get(quota.OrgRequestRate)}, quota.Now()
-	b := r.requests.of(name, now)
-	wait, ok := b.Take(1, n.Most, now, 0)
-	n.Left, n.Full = b.Left(n.Most, now)
-	if !ok {
-		n.Wait = wait
+	n, now := RequestRate{Most: limits.Get(quota.OrgRequestRate)}, time.Now()
+	b := ratelimit.Bucket[requestKey]{Key: requestKey{name, n.Most}, Every: time.Second / time.Duration(n.Most), Burst: int(quota.Burst(n.Most))}
+	n.Wait = r.requests.Take(now, b)
+	tokens := r.requests.Tokens(now, b)
+	n.Left = int64(tokens)
+	n.Full = time.Duration((float64(b.Burst) - tokens) * float64(b.Every))
+	if n.Wait > 0 {
 		return n, errs.E(errs.Exhausted, "there are more than %d requests a second (%s); wait before the next", n.Most, quota.OrgRequestRate)
 	}
 	return n, nil

@@ -3,6 +3,7 @@
 package limits
 
 import (
+	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -15,7 +16,7 @@ type Service struct {
 	base   quota.Limits // the installation's limits
 
 	cached   limitCache
-	requests rates // to the APIs
+	requests ratelimit.Limiter[requestKey] // to the APIs
 }
 
 // New returns a Service that works on the store of c.

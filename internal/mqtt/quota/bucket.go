@@ -57,12 +57,6 @@ func (b *Bucket) Take(n, rate int64, now Moment, patience time.Duration) (wait t
 	}
 }
 
-// Left returns how much can be taken at once, and after which time the bucket is full.
-func (b *Bucket) Left(rate int64, now Moment) (n int64, full time.Duration) {
-	missing := min(max(time.Duration(b.empty.Load()-int64(now)), 0), burst)
-	return int64(float64(burst-missing) / float64(time.Second) * float64(rate)), missing
-}
-
 // Return puts n back that were taken.
 func (b *Bucket) Return(n, rate int64) {
 	if n > 0 {
