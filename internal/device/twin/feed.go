@@ -11,7 +11,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -38,7 +37,7 @@ type feed struct {
 	org     auth.OrgID
 	name    string  // of the session
 	version version // of what is used; of follow only
-	session engine.Session
+	claimed engine.Claimed
 
 	ask  chan request
 	end  chan struct{}
@@ -46,9 +45,8 @@ type feed struct {
 	turn chan struct{} // has room for one: who has it works on states
 
 	// Of run only:
-	models  map[string]*model
-	filters map[topic.Filter]bool // that the session is subscribed to
-	after   engine.Offset         // the last entry that was worked off
+	models map[string]*model
+	after  engine.Offset // the last entry that was worked off
 
 	mu      sync.Mutex // guards the fields below
 	waiting []arrived
@@ -109,10 +107,7 @@ func (s *Service) open(ctx context.Context, org auth.OrgID) (*feed, error) {
 		if err != nil {
 			return nil, fmt.Errorf("claim session: %w", err)
 		}
-		f.session, f.filters = c.Session, map[topic.Filter]bool{}
-		for _, x := range c.Subscriptions {
-			f.filters[x.Filter] = true
-		}
+		f.claimed = c
 		// A session without subscriptions may be a new one, left by an interrupted attempt.
 		if len(c.Subscriptions) > 0 || position == 0 {
 			f.Wake()
@@ -178,43 +173,18 @@ func (f *feed) stop(ctx context.Context) {
 	}
 }
 
-// filterFor is for the events of a device type that can be read.
-func filterFor(typ string) (topic.Filter, error) {
-	return topic.ParseFilter("iot-2/type/" + typ + "/id/+/evt/+/fmt/json")
-}
-
 // subscribe has f receive the events of the types in models, and of no others.
 func (f *feed) subscribe(ctx context.Context, models map[string]*model) error {
-	wanted := map[topic.Filter]bool{}
-	var missing []engine.Subscription
+	var filters []string
 	for typ := range models {
-		if isThing(typ) {
-			continue // which follow the states of their parts
-		}
-		filter, err := filterFor(typ)
-		if err != nil {
-			return fmt.Errorf("subscribe: %w", err)
-		}
-		wanted[filter] = true
-		if !f.filters[filter] {
-			missing = append(missing, engine.Subscription{Filter: filter, QoS: 1})
+		if !isThing(typ) { // things follow the states of their parts
+			filters = append(filters, "iot-2/type/"+typ+"/id/+/evt/+/fmt/json")
 		}
 	}
-	for filter := range f.filters {
-		if wanted[filter] {
-			continue
-		}
-		if _, err := f.session.Unsubscribe(ctx, filter, ""); err != nil {
-			return fmt.Errorf("unsubscribe: %w", err)
-		}
-		delete(f.filters, filter)
+	if err := f.claimed.SetFilters(ctx, filters); err != nil {
+		return err
 	}
-	if len(missing) > 0 {
-		if _, err := f.session.Subscribe(ctx, missing); err != nil {
-			return fmt.Errorf("subscribe: %w", err)
-		}
-	}
-	f.models, f.filters = models, wanted
+	f.models = models
 	return nil
 }
 
@@ -296,7 +266,7 @@ func (f *feed) work(ctx context.Context) (more bool, err error) {
 		f.back(direct[n:])
 		more = n == atOnce || n < len(direct)
 	}
-	entries, err := f.session.Read(ctx, f.after, make([]engine.Entry, 0, atOnce))
+	entries, err := f.claimed.Session.Read(ctx, f.after, make([]engine.Entry, 0, atOnce))
 	if err != nil || len(entries) == 0 {
 		return more, errs.While("read events", err)
 	}
@@ -312,7 +282,7 @@ func (f *feed) work(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	for _, x := range entries[:n] {
-		f.session.Ack(x.Offset)
+		f.claimed.Session.Ack(x.Offset)
 	}
 	f.after = entries[n-1].Offset
 	return more || n == atOnce || n < len(entries), nil

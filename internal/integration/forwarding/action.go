@@ -17,7 +17,6 @@ import (
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 // An Action is a request that is made when a rule tells that its condition holds.
@@ -347,16 +346,3 @@ func (s *Service) NewTrigger(a iam.Actor, t Trigger) Trigger {
 
 // ChangedTrigger notes who has changed t.
 func (s *Service) ChangedTrigger(a iam.Actor, t *Trigger) { t.by(a, s.now()) }
-
-func parseFilters(all []string) (out []topic.Filter, err error) {
-	for _, s := range all {
-		f, err := topic.ParseFilter(s)
-		if err != nil {
-			return nil, fmt.Errorf("subscribe: %w", err)
-		}
-		if !slices.Contains(out, f) {
-			out = append(out, f)
-		}
-	}
-	return out, nil
-}

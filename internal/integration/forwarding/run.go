@@ -13,7 +13,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -181,40 +180,11 @@ func (s *Service) open(ctx context.Context, n name, version int64, before *worke
 		return nil, fmt.Errorf("outlet %s: claim session: %w", n.id, err)
 	}
 	w.session = c.Session
-	if err := w.subscribe(ctx, c.Subscriptions); err != nil {
+	if err := c.SetFilters(ctx, w.job.filters()); err != nil {
 		return nil, errors.Join(err, c.Session.Close(ctx, engine.Close{Expiry: engine.Forever}))
 	}
 	w.Wake()
 	return w, nil
-}
-
-// subscribe has w receive what its job is for, and nothing else.
-func (w *worker) subscribe(ctx context.Context, now []engine.Subscription) error {
-	wanted, err := parseFilters(w.job.filters())
-	if err != nil {
-		return err
-	}
-	there := map[topic.Filter]bool{}
-	for _, x := range now {
-		there[x.Filter] = true
-	}
-	var missing []engine.Subscription
-	for _, f := range wanted {
-		if !there[f] {
-			missing = append(missing, engine.Subscription{Filter: f, QoS: 1})
-		}
-		delete(there, f)
-	}
-	for f := range there {
-		if _, err := w.session.Unsubscribe(ctx, f, ""); err != nil {
-			return fmt.Errorf("unsubscribe: %w", err)
-		}
-	}
-	if len(missing) == 0 {
-		return nil
-	}
-	_, err = w.session.Subscribe(ctx, missing)
-	return errs.While("subscribe", err)
 }
 
 // end stops w. Its session stays.

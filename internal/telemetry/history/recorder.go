@@ -11,7 +11,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -106,22 +105,8 @@ func (r *recorder) claim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	wanted := slices.Clone(r.settings.filters())
-	for _, sub := range c.Subscriptions {
-		if i := slices.Index(wanted, sub.Filter.String()); i >= 0 {
-			wanted = slices.Delete(wanted, i, i+1)
-		} else if _, err := c.Session.Unsubscribe(ctx, sub.Filter, ""); err != nil {
-			return err
-		}
-	}
-	for _, text := range wanted {
-		filter, err := topic.ParseFilter(text)
-		if err == nil {
-			_, err = c.Session.Subscribe(ctx, []engine.Subscription{{Filter: filter, QoS: 1}})
-		}
-		if err != nil {
-			return err
-		}
+	if err := c.SetFilters(ctx, r.settings.filters()); err != nil {
+		return err
 	}
 	r.session, r.read = c.Session, 0
 	r.listening()
