@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"maps"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -25,7 +24,10 @@ func endAway(why error) ending {
 // It publishes none of their wills: those stay in the engine for the next Adopt. It does
 // not wait for the connections to end.
 func (b *Broker) Release(left func(auth.OrgID) bool, why error) {
-	end, gone := endAway(cmp.Or(why, errMoved)), map[auth.OrgID]bool{}
+	if why == nil {
+		why = errMoved
+	}
+	end, gone := endAway(why), map[auth.OrgID]bool{}
 	for _, t := range b.allTenants() {
 		if !left(t.org) {
 			continue

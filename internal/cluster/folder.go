@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"crypto/ed25519"
 	"crypto/rand"
 	"errors"
@@ -63,7 +62,13 @@ func makeKey(dir string) (*identity, error) {
 	}
 	seed := make([]byte, ed25519.SeedSize)
 	_, _ = rand.Read(seed) // never fails
-	if err := cmp.Or(os.MkdirAll(dir, 0o700), syncDir(filepath.Dir(dir)), writeFile(filepath.Join(dir, keyName), seed)); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	if err := syncDir(filepath.Dir(dir)); err != nil {
+		return nil, err
+	}
+	if err := writeFile(filepath.Join(dir, keyName), seed); err != nil {
 		return nil, err
 	}
 	return readKey(dir)
@@ -133,10 +138,20 @@ func writeFile(path string, b []byte) error {
 		return err
 	}
 	_, err = f.Write(b)
-	if err = cmp.Or(err, f.Sync(), f.Close()); err != nil {
+	if err == nil {
+		err = f.Sync()
+	}
+	closeErr := f.Close()
+	if err != nil {
 		return err
 	}
-	return cmp.Or(os.Rename(f.Name(), path), syncDir(filepath.Dir(path)))
+	if closeErr != nil {
+		return closeErr
+	}
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	return syncDir(filepath.Dir(path))
 }
 
 func syncDir(path string) error {

@@ -81,7 +81,10 @@ func Join(ctx context.Context, dir, address string, code secret.String, n Newcom
 	}
 	_ = nc.SetDeadline(time.Now().Add(4 * leaderWait))
 	a, err := exchange[admission](nc, application{Newcomer: n, Token: token})
-	if err = cmp.Or(err, a.Error.Err()); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := a.Error.Err(); err != nil {
 		return err
 	}
 	r, err := parseRoster(a.Roster)

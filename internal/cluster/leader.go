@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -109,8 +108,11 @@ func (c *Cluster) Await(ctx context.Context, group int) (uint64, error) {
 		if s, _ := c.groups[group].Status(); c.serves(s.Leader, group) {
 			return s.Leader, nil
 		}
-		if err := c.minority(); err != nil || time.Since(began) > leaderWait || !sleep.For(ctx, retryPause/2) {
-			return 0, cmp.Or(err, errNoLeader)
+		if err := c.minority(); err != nil {
+			return 0, err
+		}
+		if time.Since(began) > leaderWait || !sleep.For(ctx, retryPause/2) {
+			return 0, errNoLeader
 		}
 	}
 }

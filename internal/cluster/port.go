@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/tls"
@@ -146,12 +145,13 @@ func dial(ctx context.Context, p *netpoll.Poller, self *identity, to member, ser
 	nc := conn{tls.Client(p.Wrap(raw), config)}
 	defer closeWith(ctx, nc)()
 	a, err := exchange[answer](nc, hello{protocol, service, group})
-	if a.Removed {
+	switch {
+	case a.Removed:
 		err = errRemoved
-	} else if err != nil {
-		err = cmp.Or(ctx.Err(), err)
-	} else {
+	case err == nil:
 		err = a.Error.Err()
+	case ctx.Err() != nil:
+		err = ctx.Err()
 	}
 	if err != nil {
 		nc.Close()

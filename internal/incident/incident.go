@@ -150,8 +150,11 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 	}
 	id = safetext.Printable(id, 40)
 	all, err := s.find(ctx, org, `org = $1 AND id = $2`, org, strings.ToLower(id))
-	if len(all) == 0 || err != nil {
-		return Incident{}, cmp.Or(err, error(errs.E(errs.NotFound, "incident %q not found", id)))
+	if err != nil {
+		return Incident{}, err
+	}
+	if len(all) == 0 {
+		return Incident{}, errs.E(errs.NotFound, "incident %q not found", id)
 	}
 	return all[0], nil
 }
@@ -197,8 +200,11 @@ func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, title, 
 	if err := s.mayLead(ctx, a, org); err != nil {
 		return Incident{}, err
 	}
+	if err := checkText("title", &title, maxTitle); err != nil {
+		return Incident{}, err
+	}
 	during, err := s.Reach.Period(since, time.Time{})
-	if err = cmp.Or(checkText("title", &title, maxTitle), err); err != nil {
+	if err != nil {
 		return Incident{}, err
 	}
 	who, err := s.Registry.Ledger.FindCredential(ctx, org, credential)
@@ -259,8 +265,12 @@ func (s *Service) Set(ctx context.Context, a iam.Actor, org auth.OrgID, id, lead
 	}
 	if lead != "" {
 		who, err := s.Registry.Ledger.FindCredential(ctx, org, "person:"+strings.TrimPrefix(lead, "person:"))
-		if x.Lead, x.LeadName = exposure.Name(who), lead; err != nil || x.Lead == x.Credential {
-			return Incident{}, errs.Wrap(errs.Invalid, cmp.Or(err, error(errSelf)), "lead must be the e-mail address or id of a member who is not the subject of the incident")
+		x.Lead, x.LeadName = exposure.Name(who), lead
+		if err == nil && x.Lead == x.Credential {
+			err = errSelf
+		}
+		if err != nil {
+			return Incident{}, errs.Wrap(errs.Invalid, err, "lead must be the e-mail address or id of a member who is not the subject of the incident")
 		}
 	}
 	return s.change(ctx, a, x, func(tx *store.Tx) error {
@@ -275,8 +285,11 @@ func (s *Service) Set(ctx context.Context, a iam.Actor, org auth.OrgID, id, lead
 // fade as old records are dropped. Locks stay, and revoked tokens are gone for good.
 func (s *Service) Close(ctx context.Context, a iam.Actor, org auth.OrgID, id, text string) (Incident, error) {
 	x, err := s.toChange(ctx, a, org, id)
+	if err != nil {
+		return Incident{}, err
+	}
 	text = cmp.Or(text, "The incident is resolved.")
-	if err = cmp.Or(err, checkText("text", &text, maxText)); err != nil {
+	if err := checkText("text", &text, maxText); err != nil {
 		return Incident{}, err
 	}
 	defer s.takeTurn(org)()

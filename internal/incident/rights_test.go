@@ -1,7 +1,6 @@
 package incident
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -108,7 +107,10 @@ func (h *history) fleetChanges() {
 		},
 		func() error {
 			_, err := r.Members.PutTeam(ctx, root, records.Team{Org: org, ID: "crew", Role: role()})
-			return cmp.Or(err, r.Members.ChangeTeamMembers(ctx, root, org, "crew", []string{h.ann.Principal.ID}, nil))
+			if err != nil {
+				return err
+			}
+			return r.Members.ChangeTeamMembers(ctx, root, org, "crew", []string{h.ann.Principal.ID}, nil)
 		},
 		func() error {
 			g := groups()

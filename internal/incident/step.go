@@ -1,7 +1,6 @@
 package incident
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -160,12 +159,15 @@ func (s *Service) setLocked(ctx context.Context, a iam.Actor, who auth.Principal
 		return err
 	}
 	all, err := s.Registry.Locks.Locks(ctx, a, who.Org)
+	if err != nil {
+		return err
+	}
 	for _, l := range all {
 		if l.Target == target && l.Reason == lockReason {
 			return s.Registry.Locks.DeleteLock(ctx, a, who.Org, l.ID)
 		}
 	}
-	return cmp.Or(err, error(errs.E(errs.NotFound, "%s is not locked", target)))
+	return errs.E(errs.NotFound, "%s is not locked", target)
 }
 
 func (s *Service) setDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, kind, id string, disabled bool) (err error) {

@@ -75,7 +75,10 @@ func findStep(steps []Step, number int) (int, bool) {
 // Note adds an internal note to the timeline, also of a closed incident.
 func (s *Service) Note(ctx context.Context, a iam.Actor, org auth.OrgID, id, text string) (Incident, error) {
 	x, err := s.toChange(ctx, a, org, id)
-	if err = cmp.Or(err, checkText("text", &text, maxText)); err != nil {
+	if err != nil {
+		return Incident{}, err
+	}
+	if err := checkText("text", &text, maxText); err != nil {
 		return Incident{}, err
 	}
 	return s.change(ctx, a, x, func(tx *store.Tx) error { return s.enter(ctx, tx, a, x, "note", text, nil) })

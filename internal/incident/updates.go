@@ -1,7 +1,6 @@
 package incident
 
 import (
-	"cmp"
 	"context"
 	"crypto/hmac"
 	"encoding/hex"
@@ -27,7 +26,10 @@ const RemindEvery = 15 * time.Minute
 // Update sends a text to the people affected, and puts it on the status page.
 func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, id, text string) (Incident, error) {
 	x, err := s.toChange(ctx, a, org, id)
-	if err = cmp.Or(err, checkText("text", &text, maxText)); err != nil {
+	if err != nil {
+		return Incident{}, err
+	}
+	if err := checkText("text", &text, maxText); err != nil {
 		return Incident{}, err
 	}
 	return s.announce(ctx, a, x, "update", text, nil)
@@ -156,8 +158,11 @@ func (s *Service) Status(ctx context.Context, id, proof string) (Status, error) 
 		return Status{}, none
 	}
 	all, err := s.find(ctx, "", `id = $1`, id)
-	if err != nil || len(all) != 1 {
-		return Status{}, cmp.Or(err, error(none))
+	if err != nil {
+		return Status{}, err
+	}
+	if len(all) != 1 {
+		return Status{}, none
 	}
 	page := Status{Title: all[0].Title, State: all[0].State(), Opened: all[0].Opened}
 	entries, _, err := s.entries(ctx, all[0])

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -234,8 +233,12 @@ func (n *node) do(token, method, path string, in, out any) error {
 		return err
 	}
 	defer res.Body.Close()
-	if body, err = io.ReadAll(res.Body); err != nil || res.StatusCode >= 300 || out == nil {
-		return cmp.Or(err, expect(res.StatusCode < 300, "%s %s on %v: %s: %s", method, path, n, res.Status, body))
+	body, err = io.ReadAll(res.Body)
+	if err != nil {
+		return err
+	}
+	if res.StatusCode >= 300 || out == nil {
+		return expect(res.StatusCode < 300, "%s %s on %v: %s: %s", method, path, n, res.Status, body)
 	}
 	return json.Unmarshal(body, out)
 }

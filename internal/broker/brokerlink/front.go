@@ -179,7 +179,10 @@ func (f *Front) leased(ctx context.Context) (*uplink, error) {
 		}
 		return u.leased.Load() || lapsed != nil && u.overdue.Load()
 	})
-	return u, cmp.Or(err, lapsed)
+	if err != nil {
+		return u, err
+	}
+	return u, lapsed
 }
 
 // ask calls control about a client.
@@ -201,7 +204,10 @@ func (f *Front) Sealer(ctx context.Context, org auth.OrgID) (*keyring.Sealer, er
 			f.failFast.Store(int64(time.Since(f.epoch) + time.Second))
 		}
 		if u == nil {
-			return nil, cmp.Or(err, errNoLease)
+			if err != nil {
+				return nil, err
+			}
+			return nil, errNoLease
 		}
 		return u.conn, nil
 	}, org)

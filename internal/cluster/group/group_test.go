@@ -3,7 +3,6 @@ package group
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -68,7 +67,10 @@ func (c *counter) Checkpoint(dir string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	b, _ := json.Marshal(c)
-	return cmp.Or(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "count"), b, 0o600))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "count"), b, 0o600)
 }
 
 func (c *counter) Sync() error  { return c.Checkpoint(c.dir) }

@@ -2,7 +2,6 @@ package group
 
 import (
 	"archive/tar"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -118,7 +117,10 @@ func unpack(dir string, r io.Reader) error {
 		case h.Typeflag == tar.TypeDir:
 			err = os.MkdirAll(path, 0o700)
 		default:
-			err = cmp.Or(os.MkdirAll(dir, 0o700), receiveFile(path, archive, h.Size))
+			err = os.MkdirAll(dir, 0o700)
+			if err == nil {
+				err = receiveFile(path, archive, h.Size)
+			}
 		}
 		if err != nil {
 			return err
@@ -136,7 +138,13 @@ func receiveFile(path string, r io.Reader, size int64) error {
 	}
 	for ; size > 0 && err == nil; size -= syncEvery {
 		_, err = io.CopyN(f, r, min(size, syncEvery))
-		err = cmp.Or(err, f.Sync())
+		if err == nil {
+			err = f.Sync()
+		}
 	}
-	return cmp.Or(err, f.Close())
+	closeErr := f.Close()
+	if err != nil {
+		return err
+	}
+	return closeErr
 }

@@ -8,7 +8,6 @@
 package raftlog
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -135,7 +134,15 @@ func (l *Log) Rewrite(c Contents) (err error) {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(l.fs.Rename(next, l.path), dir.Sync(), dir.Close())
+	err = l.fs.Rename(next, l.path)
+	if err == nil {
+		err = dir.Sync()
+	}
+	closeErr := dir.Close()
+	if err != nil {
+		return err
+	}
+	return closeErr
 }
 
 // Append durably adds entries and the current state. After an error from Append or

@@ -1,7 +1,6 @@
 package remoteengine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -94,7 +93,10 @@ func (e *Engine) Import(ctx context.Context, org auth.OrgID, records engine.Reco
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	im.over = true
-	return cmp.Or(im.refusal, translate(err))
+	if im.refusal != nil {
+		return im.refusal
+	}
+	return translate(err)
 }
 
 // during runs fn unless the Import has returned, and keeps it from returning meanwhile.

@@ -1,7 +1,6 @@
 package remoteengine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +39,11 @@ func openLink(nc net.Conn) *link {
 	})
 	noteLost.Handle(m, func(e event[rpc.Error]) {
 		if s := l.sessions.take(e.To); s != nil {
-			s.sink.Lost(cmp.Or(e.Arg.Err(), engine.ErrLost))
+			why := e.Arg.Err()
+			if why == nil {
+				why = engine.ErrLost
+			}
+			s.sink.Lost(why)
 		}
 	})
 	l.handleImports(m)

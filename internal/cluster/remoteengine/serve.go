@@ -1,7 +1,6 @@
 package remoteengine
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -125,7 +124,11 @@ func method[In, Out any](s *server, m rpc.Method[request[In], Out], fn func(cont
 		if err = s.flush(ctx, &t.in); err == nil {
 			out, err = fn(ctx, r)
 		}
-		return out, cmp.Or(err, s.flush(ctx, &t.out))
+		flushErr := s.flush(ctx, &t.out) // a call that failed may have caused events too
+		if err != nil {
+			return out, err
+		}
+		return out, flushErr
 	})
 }
 

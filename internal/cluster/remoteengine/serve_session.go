@@ -2,7 +2,6 @@ package remoteengine
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -162,7 +161,11 @@ func (s *server) handleSessions() {
 				return err
 			}
 		}
-		return cmp.Or(sendAll(entries, send), err)
+		// What was read before an error is sent too.
+		if sendErr := sendAll(entries, send); sendErr != nil {
+			return sendErr
+		}
+		return err
 	})
 	method(s, callClose, func(ctx context.Context, r request[engine.Close]) (none, error) {
 		return none{}, s.with(r.Handle, func(x engine.Session) error { return x.Close(ctx, r.Arg) })

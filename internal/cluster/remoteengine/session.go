@@ -1,7 +1,6 @@
 package remoteengine
 
 import (
-	"cmp"
 	"context"
 	"math"
 
@@ -51,7 +50,10 @@ func (s *session) free() {
 
 func (s *session) Subscribe(ctx context.Context, subs []engine.Subscription) ([]engine.Subscribed, error) {
 	got, err := callSubscribe.Call(ctx, s.link.conn, about(s, 0, subs))
-	return got.Results, cmp.Or(translate(err), got.Error.Err())
+	if err != nil {
+		return got.Results, translate(err)
+	}
+	return got.Results, got.Error.Err()
 }
 
 func (s *session) Unsubscribe(ctx context.Context, f topic.Filter, group string) (bool, error) {

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,11 +89,19 @@ func (c *Control) Sync() error { return c.history.Sync() }
 
 // Checkpoint implements group.Machine.
 func (c *Control) Checkpoint(dir string) error {
-	return cmp.Or(os.Mkdir(dir, 0o700),
-		c.database.CopyTo(filepath.Join(dir, DatabaseFile)),
-		c.history.Checkpoint(filepath.Join(dir, HistoryFolder)),
-		c.files.checkpoint(filepath.Join(dir, FilesFolder)),
-		os.WriteFile(filepath.Join(dir, rosterFile), c.roster.Encoded(), 0o600))
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	if err := c.database.CopyTo(filepath.Join(dir, DatabaseFile)); err != nil {
+		return err
+	}
+	if err := c.history.Checkpoint(filepath.Join(dir, HistoryFolder)); err != nil {
+		return err
+	}
+	if err := c.files.checkpoint(filepath.Join(dir, FilesFolder)); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, rosterFile), c.roster.Encoded(), 0o600)
 }
 
 // Close implements group.Machine.

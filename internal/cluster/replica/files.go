@@ -44,7 +44,10 @@ func openFiles(dir string) (*files, error) {
 	if len(b) == 8 {
 		f.applied = binary.BigEndian.Uint64(b)
 	}
-	return f, cmp.Or(unlessMissing(err), os.MkdirAll(dir, 0o700))
+	if err := unlessMissing(err); err != nil {
+		return f, err
+	}
+	return f, os.MkdirAll(dir, 0o700)
 }
 
 func (f *files) apply(index uint64, change []byte) error {
@@ -71,7 +74,13 @@ func (f *files) apply(index uint64, change []byte) error {
 	default:
 		err = os.RemoveAll(path)
 	}
-	if err = cmp.Or(err, syncPath(folder), syncPath(f.dir)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := syncPath(folder); err != nil {
+		return err
+	}
+	if err := syncPath(f.dir); err != nil {
 		return err
 	}
 	if err = saveApplied(f.dir, index); err == nil {
@@ -83,11 +92,17 @@ func (f *files) apply(index uint64, change []byte) error {
 func (f *files) checkpoint(dir string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return cmp.Or(LinkTree(f.dir, dir), saveApplied(dir, f.applied))
+	if err := LinkTree(f.dir, dir); err != nil {
+		return err
+	}
+	return saveApplied(dir, f.applied)
 }
 
 func saveApplied(dir string, index uint64) error {
-	return cmp.Or(writeAt(dir+appliedSuffix, binary.BigEndian.AppendUint64(nil, index), 0, 8), syncPath(filepath.Dir(dir)))
+	if err := writeAt(dir+appliedSuffix, binary.BigEndian.AppendUint64(nil, index), 0, 8); err != nil {
+		return err
+	}
+	return syncPath(filepath.Dir(dir))
 }
 
 // writeAt gives the file its final size at once, so that it does not grow while a
@@ -98,7 +113,17 @@ func writeAt(path string, b []byte, offset, size int64) error {
 		return err
 	}
 	_, err = f.WriteAt(b, offset)
-	return cmp.Or(err, f.Truncate(size), f.Sync(), f.Close())
+	if err == nil {
+		err = f.Truncate(size)
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	closeErr := f.Close()
+	if err != nil {
+		return err
+	}
+	return closeErr
 }
 
 // LinkTree copies the folder from, if it exists, by making hard links.

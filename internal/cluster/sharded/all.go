@@ -1,7 +1,6 @@
 package sharded
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -19,7 +18,12 @@ func gather[T any](e *Engine, fn func(group int, r *route) (T, error)) ([]T, err
 		wg.Go(func() { results[group], failures[group] = fn(group, e.routes[group].Load()) })
 	}
 	wg.Wait()
-	return results, cmp.Or(failures...)
+	for _, err := range failures {
+		if err != nil {
+			return results, err
+		}
+	}
+	return results, nil
 }
 
 // Wills implements engine.Engine.
@@ -57,7 +61,9 @@ func (e *Engine) Stats(ctx context.Context, who auth.Principal) (sum engine.Stat
 		sum.QueuedBytes += s.QueuedBytes
 		sum.Retained += s.Retained
 		sum.RetainedBytes += s.RetainedBytes
-		sum.Err = cmp.Or(sum.Err, s.Err)
+		if sum.Err == nil {
+			sum.Err = s.Err
+		}
 	}
 	return sum, err
 }

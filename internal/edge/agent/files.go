@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"crypto"
 	"crypto/rand"
 	"crypto/rsa"
@@ -94,9 +93,12 @@ func makeSelfSigned(d disk, name string, newKey func() (crypto.Signer, error)) (
 	if host, err := os.Hostname(); err == nil && host == url.PathEscape(host) {
 		t.DNSNames = append(t.DNSNames, host)
 	}
-	der, err1 := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
-	private, err2 := x509.MarshalPKCS8PrivateKey(key)
-	if err := cmp.Or(err1, err2); err != nil {
+	der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
+	if err != nil {
+		return nil, err
+	}
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
 		return nil, err
 	}
 	if err := writeAtomic(d, name+".der", der); err != nil {

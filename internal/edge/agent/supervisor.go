@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -191,7 +190,10 @@ func (s *supervisor) try(ctx context.Context, v link.Version, old *plant.Plant, 
 		passed := err == nil && (age > leastTrial && !x.Starting() || age > p.Trial/2)
 		s.show(v, passed)
 		if age > p.Trial {
-			return nil, cmp.Or(err, fmt.Errorf("the device did not reach the server within %v", p.Trial))
+			if err != nil {
+				return nil, err
+			}
+			return nil, fmt.Errorf("the device did not reach the server within %v", p.Trial)
 		}
 		select {
 		case <-ctx.Done():

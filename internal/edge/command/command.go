@@ -4,7 +4,6 @@ package command
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +42,10 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) 
 			return nil
 		}
 		path, err := textfile.Path(dir.Value.String())
-		return cmp.Or(err, dir.Value.Set(path))
+		if err != nil {
+			return err
+		}
+		return dir.Value.Set(path)
 	}
 	cmd.SetArgs(args)
 	cmd.SetIn(in)

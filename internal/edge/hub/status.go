@@ -94,8 +94,11 @@ func (s *Service) stored(ctx context.Context, d device) (EdgeDevice, error) {
 // List returns a page of the devices that have an agent or a configuration, and where the next begins.
 func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, after string, limit int) (all []EdgeDevice, next string, err error) {
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
-	if err != nil || !oneLine(after) {
-		return nil, "", cmp.Or(err, errs.E(errs.Invalid, "after must be the last device of the previous page"))
+	if err != nil {
+		return nil, "", err
+	}
+	if !oneLine(after) {
+		return nil, "", errs.E(errs.Invalid, "after must be the last device of the previous page")
 	}
 	typ, id, _ := strings.Cut(after, ":")
 	where, args := reach.Where("d", []any{org, typ, id, limit + 1})

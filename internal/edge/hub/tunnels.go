@@ -155,8 +155,11 @@ func insertTunnel(ctx context.Context, tx *store.Tx, t Tunnel) error {
 	}
 	var n int
 	err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM edge_tunnel WHERE`+ofDevice+`AND state <> 'closed' AND ends_at > $4`, d.args(now)...).Scan(&n)
-	if err != nil || n >= maxTunnels {
-		return cmp.Or(err, errs.E(errs.Conflict, "%s has %d tunnels open or requested; end one with keepmq edge tunnel close", d, n))
+	if err != nil {
+		return err
+	}
+	if n >= maxTunnels {
+		return errs.E(errs.Conflict, "%s has %d tunnels open or requested; end one with keepmq edge tunnel close", d, n)
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO edge_tunnel (org, type, device, id, target, reason, seconds, certificate, state, requested_by, requester, requested_at, ends_at)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
@@ -194,8 +197,11 @@ func (s *Service) tunnel(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 			break
 		}
 	}
-	if err != nil || len(all) == 0 {
-		return Tunnel{}, cmp.Or(err, errs.E(errs.NotFound, "tunnel %.40q not found; keepmq edge tunnel list shows the IDs", id))
+	if err != nil {
+		return Tunnel{}, err
+	}
+	if len(all) == 0 {
+		return Tunnel{}, errs.E(errs.NotFound, "tunnel %.40q not found; keepmq edge tunnel list shows the IDs", id)
 	}
 	return all[0], nil
 }
@@ -214,8 +220,11 @@ func (s *Service) advance(ctx context.Context, a iam.Actor, t *Tunnel, from, act
 		moved, err := store.Column[string](ctx, tx, `UPDATE edge_tunnel SET state = $3, ends_at = $4, approved_by = $5
 			WHERE org = $1 AND id = $2 AND state = $6 AND ends_at > $7 RETURNING id`,
 			t.device.org, t.ID, t.State, t.Ends.UnixMicro(), t.ApprovedBy, from, time.Now().UnixMicro())
-		if err != nil || len(moved) == 0 {
-			return cmp.Or(err, errs.E(errs.Conflict, "the tunnel is not %s; keepmq edge tunnel list shows its state", from))
+		if err != nil {
+			return err
+		}
+		if len(moved) == 0 {
+			return errs.E(errs.Conflict, "the tunnel is not %s; keepmq edge tunnel list shows its state", from)
 		}
 		return t.record(ctx, tx, a, action, nil)
 	})

@@ -167,8 +167,11 @@ func (s *Service) Version(ctx context.Context, a iam.Actor, org auth.OrgID, name
 
 func (s *Service) version(ctx context.Context, d device, number int64) (EdgeVersion, error) {
 	all, err := view(ctx, s.DB, scanVersion, selectVersions+withText+ofDevice+`AND (number = $4 OR $4 = 0) ORDER BY number DESC LIMIT 1`, d.args(number)...)
-	if err != nil || len(all) == 0 {
-		return EdgeVersion{}, cmp.Or(err, errs.E(errs.NotFound, "%s has no such version; keepmq edge versions lists them", d))
+	if err != nil {
+		return EdgeVersion{}, err
+	}
+	if len(all) == 0 {
+		return EdgeVersion{}, errs.E(errs.NotFound, "%s has no such version; keepmq edge versions lists them", d)
 	}
 	return all[0], nil
 }

@@ -2,7 +2,6 @@ package link
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"reflect"
 	"strings"
@@ -21,7 +20,10 @@ func FuzzAgentAnswer(f *testing.F) {
 		}
 		a.Report.Clip()
 		var wire bytes.Buffer
-		if err := cmp.Or(Write(&wire, a), Read(&wire, &b)); err != nil || !reflect.DeepEqual(a.Report, b.Report) ||
+		if err := Write(&wire, a); err != nil {
+			t.Fatal(err)
+		}
+		if err := Read(&wire, &b); err != nil || !reflect.DeepEqual(a.Report, b.Report) ||
 			len(b.Report.Problems) > MaxProblems || strings.ContainsFunc(b.Report.Reason, unicode.IsControl) {
 			t.Errorf("%+v became %+v: %v", a, b, err)
 		}

@@ -37,9 +37,15 @@ type search struct {
 // Discover looks for things to read, and returns a configuration for them. It shares the
 // plant's Modbus lines. If ctx ends first, it returns what it has found until then.
 func (p *Plant) Discover(ctx context.Context, q link.EdgeSearch, files Files) (string, error) {
-	units, err1 := parseRange("units", cmp.Or(q.Units, "1"), 255)
-	registers, err2 := parseRange("registers", cmp.Or(q.Registers, "0-199"), 65535)
-	if err := cmp.Or(err1, err2, q.Check()); err != nil {
+	units, err := parseRange("units", cmp.Or(q.Units, "1"), 255)
+	if err != nil {
+		return "", err
+	}
+	registers, err := parseRange("registers", cmp.Or(q.Registers, "0-199"), 65535)
+	if err != nil {
+		return "", err
+	}
+	if err := q.Check(); err != nil {
 		return "", err
 	}
 	if len(q.Addresses) == 0 {

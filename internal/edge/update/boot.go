@@ -7,7 +7,6 @@
 package update
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -75,7 +74,10 @@ func Boot(c Config) (*Updater, error) {
 	}
 	u := &Updater{Config: c, loader: os.Getenv(loaderVariable), connected: make(chan struct{}, 1)}
 	text, err := os.ReadFile(filepath.Join(dir, stateFile))
-	if !errors.Is(err, fs.ErrNotExist) && cmp.Or(err, json.Unmarshal(text, &u.state)) != nil {
+	if err == nil {
+		err = json.Unmarshal(text, &u.state)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.Log.Warn("the state of updates is unreadable; starting over with the installed program")
 		u.state = state{}
 	}
@@ -123,8 +125,11 @@ func (u *Updater) start(t tuf.Target) error {
 		return err
 	}
 	sum, _, err := pull.Digest(f)
-	if err = errors.Join(err, f.Close()); err != nil || sum != t.SHA256 {
-		return cmp.Or(err, errors.New("its file was changed on the device"))
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	if sum != t.SHA256 {
+		return errors.New("its file was changed on the device")
 	}
 	return u.exec(u.path(t), loaderVariable+"="+u.loader)
 }
@@ -145,14 +150,23 @@ func (u *Updater) reject(version string, why error) error {
 
 func (u *Updater) save() error {
 	text, err := json.Marshal(u.state)
-	if err = cmp.Or(err, os.MkdirAll(u.Dir, 0o700)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(u.Dir, 0o700); err != nil {
 		return err
 	}
 	name := filepath.Join(u.Dir, stateFile)
-	if err := cmp.Or(os.WriteFile(name+".new", text, 0o600), flush(name+".new")); err != nil {
+	if err := os.WriteFile(name+".new", text, 0o600); err != nil {
 		return err
 	}
-	return cmp.Or(os.Rename(name+".new", name), flush(u.Dir))
+	if err := flush(name + ".new"); err != nil {
+		return err
+	}
+	if err := os.Rename(name+".new", name); err != nil {
+		return err
+	}
+	return flush(u.Dir)
 }
 
 func flush(name string) error {

@@ -101,7 +101,11 @@ func (u *Updater) confess(ctx context.Context, s *session) error {
 		return nil
 	}
 	body, err := json.Marshal(u.state.Failure)
-	if err = cmp.Or(err, s.call(ctx, http.MethodPost, "/update/"+u.Artifact, body, nil)); err != nil && !notFound(err) {
+	if err != nil {
+		return err
+	}
+	err = s.call(ctx, http.MethodPost, "/update/"+u.Artifact, body, nil)
+	if err != nil && !notFound(err) {
 		return err
 	}
 	u.state.Failure = report{}
@@ -141,13 +145,16 @@ func (u *Updater) prepare(ctx context.Context, s *session, version string) error
 	}
 	u.prune(t)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.base+"/files/"+t.Name+"/"+t.Version, nil)
-	if err = cmp.Or(err, u.save()); err == nil {
-		err = pull.File(s.client, req, u.path(t), t.Size, t.SHA256)
-	}
-	if err == nil {
-		err = u.try(ctx, u.path(t))
-	}
 	if err != nil {
+		return err
+	}
+	if err := u.save(); err != nil {
+		return err
+	}
+	if err := pull.File(s.client, req, u.path(t), t.Size, t.SHA256); err != nil {
+		return err
+	}
+	if err := u.try(ctx, u.path(t)); err != nil {
 		return err
 	}
 	u.state.Trial, u.state.Starts = t, 0
@@ -164,8 +171,14 @@ func (u *Updater) try(ctx context.Context, program string) error {
 	c := exec.CommandContext(ctx, program, u.Args...) //nolint:gosec // verified
 	c.Args, c.WaitDelay = append(c.Args, "--help"), time.Second
 	out, err := c.CombinedOutput()
-	if err != nil || !bytes.Contains(out, []byte("--"+Flag)) {
-		return unfit{fmt.Errorf("the file does not run as an agent on this device: %w %.150s", cmp.Or(errors.Unwrap(err), err, errors.New("it lacks --"+Flag)), bytes.TrimSpace(out))}
+	if err == nil && !bytes.Contains(out, []byte("--"+Flag)) {
+		err = errors.New("it lacks --" + Flag)
+	}
+	if cause := errors.Unwrap(err); cause != nil {
+		err = cause
+	}
+	if err != nil {
+		return unfit{fmt.Errorf("the file does not run as an agent on this device: %w %.150s", err, bytes.TrimSpace(out))}
 	}
 	return nil
 }

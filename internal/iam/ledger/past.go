@@ -187,7 +187,9 @@ func (x *replay) within(held rbac.Held, maker string, depth int, when timeset.Se
 
 func (x *replay) rules(v value) []auth.Rule {
 	rules, err := access.StoredRules(v.Rules)
-	x.err = cmp.Or(x.err, err)
+	if x.err == nil {
+		x.err = err
+	}
 	return rules
 }
 

@@ -1,7 +1,6 @@
 package accesslog
 
 import (
-	"cmp"
 	"os"
 	"strings"
 	"testing"
@@ -28,7 +27,10 @@ func TestOutageAndPruning(t *testing.T) {
 	must(err)
 	must(db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO org (id, name, profile, created_at) VALUES ('abc123', '', 'plain', 1)`)
-		return cmp.Or(err, ring.Create(ctx, tx, "abc123"))
+		if err != nil {
+			return err
+		}
+		return ring.Create(ctx, tx, "abc123")
 	}))
 	l := New(Config{DB: db, Ring: ring, Now: func() time.Time { return now }})
 	// read counts as a restarted server would, from the store alone.

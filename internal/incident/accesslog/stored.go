@@ -1,7 +1,6 @@
 package accesslog
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -158,7 +157,11 @@ func (l *Log) Read(ctx context.Context, org auth.OrgID, since time.Time, visit f
 	}
 	enter(l.run)
 	for _, s := range fresh {
-		err = cmp.Or(err, decode(org, s.events, visit))
+		// Recent events are visited even if stored ones could not be read.
+		decodeErr := decode(org, s.events, visit)
+		if err == nil {
+			err = decodeErr
+		}
 	}
 	return pruned, err
 }

@@ -140,7 +140,10 @@ func CheckName(field, text string) error {
 
 // read returns a version. With the error for a deleted one, it returns what that was.
 func read(ctx context.Context, tx *store.Tx, org auth.OrgID, name, version string) (x Artifact, err error) {
-	if err := cmp.Or(CheckName("name", name), CheckName("version", version)); err != nil {
+	if err := CheckName("name", name); err != nil {
+		return x, err
+	}
+	if err := CheckName("version", version); err != nil {
 		return x, err
 	}
 	where, value := `name = $2 AND version = $3`, version
@@ -148,8 +151,11 @@ func read(ctx context.Context, tx *store.Tx, org auth.OrgID, name, version strin
 		where, value = `name = $2 AND state = $3 ORDER BY created_at DESC LIMIT 1`, Available
 	}
 	all, err := store.Collect(ctx, tx, (*Artifact).fields, selectArtifacts+where, org, name, value)
+	if err != nil {
+		return x, err
+	}
 	if len(all) == 0 {
-		return x, cmp.Or(err, errs.E(errs.NotFound, "artifact %s@%s not found", name, version))
+		return x, errs.E(errs.NotFound, "artifact %s@%s not found", name, version)
 	}
 	if x = all[0]; x.State == Deleted {
 		err = errs.E(errs.NotFound, "%s was deleted", x)
@@ -169,7 +175,10 @@ func Usable(ctx context.Context, tx *store.Tx, org auth.OrgID, name, version str
 // May checks that a has a permission for the whole organisation.
 func (s *Service) May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
 	_, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
-	return cmp.Or(err, reach.All())
+	if err != nil {
+		return err
+	}
+	return reach.All()
 }
 
 // mayList lets those who see all devices see what there is for them, too.
@@ -202,7 +211,10 @@ func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, fn fu
 
 // List returns the versions of one name, or with "" of all, newest first.
 func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (all []Artifact, err error) {
-	if err := cmp.Or(s.mayList(ctx, a, org), CheckName("name", cmp.Or(name, "all"))); err != nil {
+	if err := s.mayList(ctx, a, org); err != nil {
+		return nil, err
+	}
+	if err := CheckName("name", cmp.Or(name, "all")); err != nil {
 		return nil, err
 	}
 	err = s.view(ctx, org, func(tx *store.Tx) error {

@@ -1,7 +1,6 @@
 package artifact
 
 import (
-	"cmp"
 	"context"
 	"crypto/md5"  //nolint:gosec // for clients that know nothing else; SHA-256 decides
 	"crypto/sha1" //nolint:gosec // the same
@@ -36,14 +35,20 @@ func (x Artifact) check() error {
 	if strings.EqualFold(x.Version, Latest) {
 		return errs.E(errs.Invalid, "version %q is reserved for the newest one; use a number such as 2.4.0", Latest)
 	}
-	return cmp.Or(CheckName("name", x.Name), CheckName("version", x.Version))
+	if err := CheckName("name", x.Name); err != nil {
+		return err
+	}
+	return CheckName("version", x.Version)
 }
 
 // Push stores content as the version that x describes with its organisation, name,
 // version, size and SHA-256. Pushing the same again succeeds, and repairs a damaged file.
 func (s *Service) Push(ctx context.Context, a iam.Actor, x Artifact, content io.Reader) (stored Artifact, err error) {
 	x.SHA256 = strings.ToLower(x.SHA256)
-	if err := cmp.Or(s.May(ctx, a, x.Org, rbac.ArtifactWrite), x.check()); err != nil {
+	if err := s.May(ctx, a, x.Org, rbac.ArtifactWrite); err != nil {
+		return stored, err
+	}
+	if err := x.check(); err != nil {
 		return stored, err
 	}
 	release, err := s.uploadSlot(ctx, x.Org)
@@ -208,7 +213,13 @@ func (s *Service) Incoming(w http.ResponseWriter, body io.Reader, check func() e
 	control := http.NewResponseController(w)
 	_ = control.SetWriteDeadline(time.Time{})
 	_ = control.SetReadDeadline(time.Now().Add(stall))
-	return &checked{r: patient{body, control}, check: func() error { return cmp.Or(s.stopping(), check()) }}
+	mayContinue := func() error {
+		if err := s.stopping(); err != nil {
+			return err
+		}
+		return check()
+	}
+	return &checked{r: patient{body, control}, check: mayContinue}
 }
 
 // patient gives each read its own deadline.

@@ -59,7 +59,13 @@ func (s *Service) SetRetention(ctx context.Context, a iam.Actor, org auth.OrgID,
 		}
 		_, err := tx.ExecContext(ctx, `INSERT INTO artifact_retention (org, name, versions, days) VALUES ($1, $2, $3, $4)
 			ON CONFLICT (org, name) DO UPDATE SET versions = excluded.versions, days = excluded.days`, org, r.Name, r.Versions, r.Days)
-		return cmp.Or(err, a.Record(ctx, tx, org, "artifact.retain", r.Name, map[string]any{"versions": r.Versions, "days": r.Days}), s.expire(ctx, tx, org))
+		if err != nil {
+			return err
+		}
+		if err := a.Record(ctx, tx, org, "artifact.retain", r.Name, map[string]any{"versions": r.Versions, "days": r.Days}); err != nil {
+			return err
+		}
+		return s.expire(ctx, tx, org)
 	})
 }
 
@@ -148,13 +154,18 @@ func (s *Service) tidy(ctx context.Context) (err error) {
 		err = errors.Join(err, s.update(ctx, org, func(tx *store.Tx) error { return s.expire(ctx, tx, org) }), s.pruneLog(ctx, org))
 	}
 	err = errors.Join(err, s.tidyUploads(ctx), s.warnOfExpiry(ctx))
-	return cmp.Or(err, s.Blobs.Sweep(ctx, func(org auth.OrgID) (digests []string, err error) {
+	// Unused files are removed even if a step above failed.
+	sweepErr := s.Blobs.Sweep(ctx, func(org auth.OrgID) (digests []string, err error) {
 		err = s.view(ctx, org, func(tx *store.Tx) error {
 			digests, err = store.Column[string](ctx, tx, `SELECT sha256 FROM artifact WHERE org = $1 AND state <> 'deleted'`, org)
 			return err
 		})
 		return digests, err
-	}))
+	})
+	if err != nil {
+		return err
+	}
+	return sweepErr
 }
 
 func (s *Service) pruneLog(ctx context.Context, org auth.OrgID) (err error) {

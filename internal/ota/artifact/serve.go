@@ -112,7 +112,10 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request, q Request) error
 	check := func() error {
 		control := http.NewResponseController(w)
 		_, _ = control.SetWriteDeadline(time.Now().Add(stall)), control.SetReadDeadline(time.Now().Add(stall))
-		if err := cmp.Or(s.stopping(), q.Check()); err != nil {
+		if err := s.stopping(); err != nil {
+			return err
+		}
+		if err := q.Check(); err != nil {
 			return err
 		}
 		return s.view(ctx, q.Org, func(tx *store.Tx) error {
@@ -158,7 +161,10 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request, q Request) error
 	sent, err := io.CopyN(w, body, part.length-int64(len(tail)))
 	if err == nil {
 		_, err = io.ReadFull(body, tail)
-		err = cmp.Or(err, http.NewResponseController(w).Flush())
+		flushErr := http.NewResponseController(w).Flush()
+		if err == nil {
+			err = flushErr
+		}
 	}
 	reachesEnd := part.start+part.length == x.Size
 	if err == nil && reachesEnd && sent > 0 {

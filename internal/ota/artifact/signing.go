@@ -1,7 +1,6 @@
 package artifact
 
 import (
-	"cmp"
 	"context"
 	"crypto/ed25519"
 	"slices"
@@ -69,8 +68,11 @@ func (s *Service) Metadata(ctx context.Context, org auth.OrgID) (tuf.Proof, erro
 		version, err = store.Column[int64](ctx, tx, `SELECT version FROM artifact_signer WHERE org = $1 AND EXISTS (SELECT 1 FROM artifact_root WHERE org = $1)`, org)
 		return err
 	})
+	if err != nil {
+		return tuf.Proof{}, err
+	}
 	if len(version) == 0 {
-		return tuf.Proof{}, cmp.Or(err, errUnsigned)
+		return tuf.Proof{}, errUnsigned
 	}
 	if version[0] != t.signed.version || s.Now().Sub(t.signed.at).Abs() > resignAfter {
 		fresh, err := s.sign(ctx, org)
@@ -90,13 +92,22 @@ func (s *Service) sign(ctx context.Context, org auth.OrgID) (out signed, err err
 	var key []byte
 	var files []tuf.Target
 	err = s.update(ctx, org, func(tx *store.Tx) (err error) {
-		if out.Roots, err = store.Column[string](ctx, tx, selectRoots, org); len(out.Roots) == 0 {
-			return cmp.Or(err, errUnsigned)
+		out.Roots, err = store.Column[string](ctx, tx, selectRoots, org)
+		if err != nil {
+			return err
+		}
+		if len(out.Roots) == 0 {
+			return errUnsigned
 		}
 		files, err = store.Collect(ctx, tx, func(f *tuf.Target) []any { return []any{&f.Name, &f.Version, &f.Size, &f.SHA256} },
 			`SELECT name, version, size, sha256 FROM artifact WHERE org = $1 AND state = 'available'`, org)
-		return cmp.Or(err, s.outdate(ctx, tx, org),
-			tx.QueryRowContext(ctx, `SELECT online_key, version FROM artifact_signer WHERE org = $1`, org).Scan(&key, &out.version))
+		if err != nil {
+			return err
+		}
+		if err := s.outdate(ctx, tx, org); err != nil {
+			return err
+		}
+		return tx.QueryRowContext(ctx, `SELECT online_key, version FROM artifact_signer WHERE org = $1`, org).Scan(&key, &out.version)
 	})
 	if err == nil {
 		key, err = sealer.Open(nil, key, []byte(keyPurpose))
@@ -124,7 +135,10 @@ func (s *Service) NewKey(ctx context.Context, a iam.Actor, org auth.OrgID) (ed25
 	return public, s.change(ctx, a, org, func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO artifact_signer (org, online_key, next_key, version) VALUES ($1, $2, $2, 1)
 			ON CONFLICT (org) DO UPDATE SET next_key = excluded.next_key`, org, sealer.Seal(nil, private, []byte(keyPurpose)))
-		return cmp.Or(err, a.Record(ctx, tx, org, "artifact_key.create", "online", nil))
+		if err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, org, "artifact_key.create", "online", nil)
 	})
 }
 
@@ -143,16 +157,23 @@ func (s *Service) AddRoots(ctx context.Context, a iam.Actor, org auth.OrgID, add
 	}
 	return s.change(ctx, a, org, func(tx *store.Tx) error {
 		keys, err := store.Column[[]byte](ctx, tx, `UPDATE artifact_signer SET online_key = next_key WHERE org = $1 RETURNING next_key`, org)
+		if err != nil {
+			return err
+		}
 		if len(keys) == 0 {
-			return cmp.Or(err, errs.E(errs.Conflict, "create an online key first"))
+			return errs.E(errs.Conflict, "create an online key first")
 		}
 		key, err := sealer.Open(nil, keys[0], []byte(keyPurpose))
 		if err != nil {
 			return err
 		}
 		roots, err := store.Column[string](ctx, tx, selectRoots, org)
-		if roots = append(roots, added...); err != nil || len(roots) > maxRoots {
-			return cmp.Or(err, errs.E(errs.Conflict, "a root can be renewed %d times", maxRoots-1))
+		if err != nil {
+			return err
+		}
+		roots = append(roots, added...)
+		if len(roots) > maxRoots {
+			return errs.E(errs.Conflict, "a root can be renewed %d times", maxRoots-1)
 		}
 		if err := tuf.CheckChain(roots, len(added), key, s.Now()); err != nil {
 			return errs.E(errs.Invalid, "the root is refused: %.300v", err)

@@ -49,12 +49,22 @@ func (s *Service) move(ctx context.Context, a iam.Actor, org auth.OrgID, name, v
 			return errs.E(errs.Invalid, "name the exact version, as NAME@VERSION")
 		}
 		x, err = read(ctx, tx, org, name, version)
-		if err := cmp.Or(err, checkLine("reason", reason, 200)); err != nil || x.State == state && x.Reason == reason {
+		if err != nil {
 			return err
 		}
+		if err := checkLine("reason", reason, 200); err != nil {
+			return err
+		}
+		if x.State == state && x.Reason == reason {
+			return nil
+		}
 		if state == Deleted {
-			if used, err := s.InUse(ctx, tx, org, name, false); err != nil || slices.Contains(used, version) {
-				return cmp.Or(err, errs.E(errs.Conflict, "an open rollout needs %s; cancel the rollout, or quarantine the version", x))
+			used, err := s.InUse(ctx, tx, org, name, false)
+			if err != nil {
+				return err
+			}
+			if slices.Contains(used, version) {
+				return errs.E(errs.Conflict, "an open rollout needs %s; cancel the rollout, or quarantine the version", x)
 			}
 		}
 		x.State, x.Reason = state, reason
@@ -74,8 +84,13 @@ func (s *Service) save(ctx context.Context, tx *store.Tx, a iam.Actor, x Artifac
 
 // changed outdates the signatures, tells webhooks and writes the audit record.
 func (s *Service) changed(ctx context.Context, tx *store.Tx, a iam.Actor, x Artifact, action, event string) error {
-	return cmp.Or(s.outdate(ctx, tx, x.Org), s.Alerts.Announce(ctx, tx, x.Org, event, x),
-		a.Record(ctx, tx, x.Org, action, x.String(), map[string]any{"sha256": x.SHA256, "size": x.Size, "reason": x.Reason}))
+	if err := s.outdate(ctx, tx, x.Org); err != nil {
+		return err
+	}
+	if err := s.Alerts.Announce(ctx, tx, x.Org, event, x); err != nil {
+		return err
+	}
+	return a.Record(ctx, tx, x.Org, action, x.String(), map[string]any{"sha256": x.SHA256, "size": x.Size, "reason": x.Reason})
 }
 
 func damageAlert(x Artifact) alert.Alert {

@@ -63,7 +63,10 @@ func (t TokenTerms) check(now time.Time) error {
 	case !t.Expires.IsZero() && (!t.Expires.After(now) || t.Expires.Year() > 9000):
 		return errs.E(errs.Invalid, "the token must expire in the future and before the year 9000, not at %s", t.Expires.UTC().Format(time.RFC3339))
 	}
-	return cmp.Or(checkLine("label", t.Label, 100), checkLine("names", t.Names, 1000))
+	if err := checkLine("label", t.Label, 100); err != nil {
+		return err
+	}
+	return checkLine("names", t.Names, 1000)
 }
 
 // Covers refuses a version that the token is not for. Latest passes only where all
@@ -87,7 +90,10 @@ func (s *Service) hash(org auth.OrgID, token secret.String) []byte {
 // CreateToken makes a token. Only its hash is stored.
 func (s *Service) CreateToken(ctx context.Context, a iam.Actor, org auth.OrgID, terms TokenTerms) (DownloadToken, secret.String, error) {
 	t := DownloadToken{ID: strings.ToLower(rand.Text()[:10]), TokenTerms: terms, Created: s.Now().UTC()}
-	if err := cmp.Or(s.May(ctx, a, org, rbac.ArtifactRead), terms.check(t.Created)); err != nil {
+	if err := s.May(ctx, a, org, rbac.ArtifactRead); err != nil {
+		return t, secret.String{}, err
+	}
+	if err := terms.check(t.Created); err != nil {
 		return t, secret.String{}, err
 	}
 	if err := s.checkGateway(ctx, a, org, terms); err != nil {
@@ -96,10 +102,14 @@ func (s *Service) CreateToken(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	token := secret.New("kmqdl_" + rand.Text()) // 32 characters, the most that Zephyr stores
 	return t, token, s.change(ctx, a, org, func(tx *store.Tx) error {
 		var n int
-		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM artifact_token WHERE org = $1`, org).Scan(&n); err != nil || n >= maxTokens {
-			return cmp.Or(err, errs.E(errs.Conflict, "an organisation may have %d download tokens; delete old ones", maxTokens))
+		err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM artifact_token WHERE org = $1`, org).Scan(&n)
+		if err != nil {
+			return err
 		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO artifact_token (org, id, hash, label, names, max_downloads, expires_at, created_at, gateway, device_group, device_type)
+		if n >= maxTokens {
+			return errs.E(errs.Conflict, "an organisation may have %d download tokens; delete old ones", maxTokens)
+		}
+		_, err = tx.ExecContext(ctx, `INSERT INTO artifact_token (org, id, hash, label, names, max_downloads, expires_at, created_at, gateway, device_group, device_type)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
 			org, t.ID, s.hash(org, token), t.Label, t.Names, t.MaxDownloads, max(t.Expires.UnixMicro(), 0), t.Created.UnixMicro(), t.Gateway, t.Group, t.DeviceType)
 		if err != nil {
@@ -129,8 +139,11 @@ func (s *Service) Tokens(ctx context.Context, a iam.Actor, org auth.OrgID) (all 
 func (s *Service) DeleteToken(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	return s.change(ctx, a, org, func(tx *store.Tx) error {
 		gone, err := store.Column[string](ctx, tx, `DELETE FROM artifact_token WHERE org = $1 AND id = $2 RETURNING id`, org, strings.ToLower(safetext.Line(id, 40)))
+		if err != nil {
+			return err
+		}
 		if len(gone) == 0 {
-			return cmp.Or(err, errs.E(errs.NotFound, "download token %.10q not found; keepmq artifact token list shows the IDs", id))
+			return errs.E(errs.NotFound, "download token %.10q not found; keepmq artifact token list shows the IDs", id)
 		}
 		return a.Record(ctx, tx, org, "artifact_token.delete", gone[0], nil)
 	})
@@ -151,8 +164,11 @@ func (s *Service) validToken(ctx context.Context, org auth.OrgID, token secret.S
 		found, err = store.Collect(ctx, tx, (*DownloadToken).fields, selectTokens+`AND hash = $2`, org, s.hash(org, token))
 		return err
 	})
+	if err != nil {
+		return t, err
+	}
 	if len(found) == 0 {
-		return t, cmp.Or(err, errs.E(errs.Unauthenticated, "the download token is wrong or was deleted"))
+		return t, errs.E(errs.Unauthenticated, "the download token is wrong or was deleted")
 	}
 	if t = found[0]; !t.Expires.IsZero() && !s.Now().Before(t.Expires) {
 		return t, errs.E(errs.Denied, "the download token expired at %s; ask for a new one", t.Expires.Format(time.RFC3339))
@@ -178,8 +194,12 @@ func (t TokenTerms) Scope() string {
 // spend counts one download against a token.
 func spend(ctx context.Context, tx *store.Tx, org auth.OrgID, t DownloadToken) error {
 	const q = `UPDATE artifact_token SET downloads = downloads + 1 WHERE org = $1 AND id = $2 AND (max_downloads = 0 OR downloads < max_downloads) RETURNING id`
-	if spent, err := store.Column[string](ctx, tx, q, org, t.ID); len(spent) == 0 {
-		return cmp.Or(err, errs.E(errs.Denied, "the download token is used up (%d of %[1]d downloads); ask for a new one", t.MaxDownloads))
+	spent, err := store.Column[string](ctx, tx, q, org, t.ID)
+	if err != nil {
+		return err
+	}
+	if len(spent) == 0 {
+		return errs.E(errs.Denied, "the download token is used up (%d of %[1]d downloads); ask for a new one", t.MaxDownloads)
 	}
 	return nil
 }

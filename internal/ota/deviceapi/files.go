@@ -1,7 +1,6 @@
 package deviceapi
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,11 +18,21 @@ func (s server) file(w http.ResponseWriter, r *http.Request, c caller) error {
 func (s server) send(w http.ResponseWriter, r *http.Request, c caller, name, version string) error {
 	q := artifact.Request{Org: c.org, Name: name, Version: version, Who: c.device, Token: c.token, Conn: s.Conn(r)}
 	if c.token.ID != "" {
-		q.Check = func() error { return cmp.Or(c.valid(), c.token.Covers(name, version)) }
+		q.Check = func() error {
+			if err := c.valid(); err != nil {
+				return err
+			}
+			return c.token.Covers(name, version)
+		}
 		return s.Artifacts.Serve(w, r, q)
 	}
 	ctx, d := r.Context(), rollout.Download{Device: c.device, Name: name, Version: version}
-	q.Check = func() error { return cmp.Or(c.valid(), s.Rollouts.MayDownload(ctx, d)) }
+	q.Check = func() error {
+		if err := c.valid(); err != nil {
+			return err
+		}
+		return s.Rollouts.MayDownload(ctx, d)
+	}
 	q.Starting = func(tx *store.Tx, whole bool) error { return s.Rollouts.Downloading(ctx, tx, d, whole) }
 	q.Finishing = func(tx *store.Tx) error { return s.Rollouts.Fetched(ctx, tx, d) }
 	refusal := s.Artifacts.Serve(w, r, q)

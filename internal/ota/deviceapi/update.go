@@ -49,10 +49,14 @@ func (s server) updateFile(w http.ResponseWriter, r *http.Request, c caller) err
 func parseReport(body io.Reader) (rollout.Result, error) {
 	var in struct{ Version, Status, Reason string }
 	err := decode(body, &in)
-	if in.Status = strings.ToLower(in.Status); in.Version == "" || in.Status != "success" && in.Status != "failure" {
-		err = cmp.Or(err, errs.E(errs.Invalid, `a report needs "version", and "status" as "success" or "failure"`))
+	if err != nil {
+		return rollout.Result{}, err
 	}
-	return rollout.Result{Version: in.Version, Failed: in.Status == "failure", Reason: in.Reason}, err
+	in.Status = strings.ToLower(in.Status)
+	if in.Version == "" || in.Status != "success" && in.Status != "failure" {
+		return rollout.Result{}, errs.E(errs.Invalid, `a report needs "version", and "status" as "success" or "failure"`)
+	}
+	return rollout.Result{Version: in.Version, Failed: in.Status == "failure", Reason: in.Reason}, nil
 }
 
 func (s server) report(w http.ResponseWriter, r *http.Request, c caller) error {

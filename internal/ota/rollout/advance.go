@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -113,7 +112,10 @@ func (r Rollout) free() int {
 func (s *Service) advance(ctx context.Context, which Rollout) error {
 	return s.ifNeeded(ctx, which.org, func(tx *store.Tx) (writer, error) {
 		r, err := read(ctx, tx, which.org, which.ID)
-		if err := cmp.Or(err, s.count(ctx, tx, &r)); err != nil {
+		if err != nil {
+			return nil, err
+		}
+		if err := s.count(ctx, tx, &r); err != nil {
 			return nil, err
 		}
 		state, reason, err := s.trouble(ctx, tx, r)

@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -156,6 +155,11 @@ func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, r *Rollo
 	tx.OnCommit(s.Wake)
 	_, err = tx.ExecContext(ctx, `UPDATE rollout SET state = $3, reason = $4, phase = $5, slots = $6, changed_at = $7, plan = $8, was_done = $9 WHERE org = $1 AND id = $2`,
 		r.org, r.ID, state, reason, r.Phase, r.free(), r.Changed.UnixMicro(), string(plan), r.wasDone)
-	return cmp.Or(err, s.Alerts.Announce(ctx, tx, r.org, "rollout."+state, r),
-		a.Record(ctx, tx, r.org, "rollout."+state, r.ID, map[string]any{"artifact": r.Plan.Artifact, "devices": r.Total, "phase": r.Phase, "reason": reason}))
+	if err != nil {
+		return err
+	}
+	if err := s.Alerts.Announce(ctx, tx, r.org, "rollout."+state, r); err != nil {
+		return err
+	}
+	return a.Record(ctx, tx, r.org, "rollout."+state, r.ID, map[string]any{"artifact": r.Plan.Artifact, "devices": r.Total, "phase": r.Phase, "reason": reason})
 }

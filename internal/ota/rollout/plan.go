@@ -68,7 +68,11 @@ type terms struct {
 }
 
 func (p Plan) parse() (t terms, err error) {
-	fail := func(format string, args ...any) { err = cmp.Or(err, errs.E(errs.Invalid, format, args...)) }
+	fail := func(format string, args ...any) {
+		if err == nil {
+			err = errs.E(errs.Invalid, format, args...)
+		}
+	}
 	duration := func(field, text string, least time.Duration) time.Duration {
 		d, bad := time.ParseDuration(text)
 		if len(text) == 2 && text[1] == 'd' {

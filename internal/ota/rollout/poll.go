@@ -25,10 +25,15 @@ func assignments(ctx context.Context, tx *store.Tx, device auth.Principal) ([]as
 	all, err := store.Collect(ctx, tx, func(a *assignment) []any { return append(a.fields(), a.in.fields()...) },
 		`SELECT `+targetColumns+`, `+rolloutColumns+` FROM rollout_device t JOIN rollout r ON r.org = t.org AND r.id = t.rollout
 		WHERE t.org = $1 AND t.type = $2 AND t.device = $3 AND t.superseded = FALSE ORDER BY r.created_at`, device.Org, typ, id)
-	for i := range all {
-		err = cmp.Or(err, all[i].in.decode())
+	if err != nil {
+		return nil, err
 	}
-	return all, err
+	for i := range all {
+		if err := all[i].in.decode(); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 func lastAction(all []assignment) (last int64) {

@@ -11,7 +11,6 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -125,19 +124,27 @@ func (r *Rollout) decode() (err error) {
 
 func selectRollouts(ctx context.Context, tx *store.Tx, where string, args ...any) ([]Rollout, error) {
 	all, err := store.Collect(ctx, tx, (*Rollout).fields, `SELECT `+rolloutColumns+` FROM rollout r WHERE `+where, args...)
-	for i := range all {
-		err = cmp.Or(err, all[i].decode())
+	if err != nil {
+		return nil, err
 	}
-	return all, err
+	for i := range all {
+		if err := all[i].decode(); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 // read returns a rollout without its counts.
 func read(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Rollout, error) {
 	all, err := selectRollouts(ctx, tx, `org = $1 AND id = $2`, org, strings.ToLower(safetext.Line(id, 40)))
-	if len(all) == 0 {
-		return Rollout{}, cmp.Or(err, errs.E(errs.NotFound, "rollout %.40q not found; keepmq rollout list shows the IDs", id))
+	if err != nil {
+		return Rollout{}, err
 	}
-	return all[0], err
+	if len(all) == 0 {
+		return Rollout{}, errs.E(errs.NotFound, "rollout %.40q not found; keepmq rollout list shows the IDs", id)
+	}
+	return all[0], nil
 }
 
 // count fills in the counts of r.
@@ -175,7 +182,10 @@ func (r Rollout) waitsFor(now time.Time) string {
 
 func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
 	_, reach, err := s.Devices.Reach(ctx, a, org, p)
-	return cmp.Or(err, reach.All())
+	if err != nil {
+		return err
+	}
+	return reach.All()
 }
 
 func (s *Service) view(ctx context.Context, org auth.OrgID, fn func(*store.Tx) error) error {

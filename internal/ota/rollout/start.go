@@ -43,6 +43,9 @@ func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, p Plan
 		}
 		emptied, err := selectRollouts(ctx, tx, `org = $1 AND name = $2 AND `+isOpen+`
 			AND NOT EXISTS (SELECT 1 FROM rollout_device WHERE org = $1 AND rollout = r.id AND NOT superseded)`, org, r.name)
+		if err != nil {
+			return err
+		}
 		for _, old := range emptied {
 			end := Cancelled
 			if old.goesBack() {
@@ -50,9 +53,12 @@ func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, p Plan
 			} else if old.wasDone {
 				end = Done
 			}
-			err = cmp.Or(err, s.enter(ctx, tx, a, &old, end, cmp.Or(old.Reason, "rollout "+r.ID+" took its devices over")))
+			reason := cmp.Or(old.Reason, "rollout "+r.ID+" took its devices over")
+			if err := s.enter(ctx, tx, a, &old, end, reason); err != nil {
+				return err
+			}
 		}
-		return cmp.Or(err, s.enter(ctx, tx, a, &r, Running, ""))
+		return s.enter(ctx, tx, a, &r, Running, "")
 	})
 	return r, err
 }
@@ -82,8 +88,12 @@ func (r *Rollout) resolve(ctx context.Context, tx *store.Tx) error {
 }
 
 func (r *Rollout) insert(ctx context.Context, tx *store.Tx) error {
-	if open, err := store.Column[string](ctx, tx, `SELECT id FROM rollout r WHERE org = $1 AND `+isOpen, r.org); err != nil || len(open) >= maxOpen {
-		return cmp.Or(err, errs.E(errs.Conflict, "an organisation may have %d open rollouts; cancel one", maxOpen))
+	open, err := store.Column[string](ctx, tx, `SELECT id FROM rollout r WHERE org = $1 AND `+isOpen, r.org)
+	if err != nil {
+		return err
+	}
+	if len(open) >= maxOpen {
+		return errs.E(errs.Conflict, "an organisation may have %d open rollouts; cancel one", maxOpen)
 	}
 	plan, err := json.Marshal(r.Plan)
 	if err == nil {
@@ -115,8 +125,12 @@ func (r *Rollout) choose(ctx context.Context, tx *store.Tx) error {
 		for _, name := range f.names {
 			name = safetext.Line(name, 100)
 			first, second, _ := strings.Cut(name, ":")
-			if found, err := store.Column[int](ctx, tx, `SELECT 1 FROM `+f.known+` AND org = $1`, r.org, first, second); len(found) == 0 {
-				return cmp.Or(err, errs.E(errs.NotFound, "%s %q not found", f.noun, name))
+			found, err := store.Column[int](ctx, tx, `SELECT 1 FROM `+f.known+` AND org = $1`, r.org, first, second)
+			if err != nil {
+				return err
+			}
+			if len(found) == 0 {
+				return errs.E(errs.NotFound, "%s %q not found", f.noun, name)
 			}
 			args = append(args, name)
 			marks = append(marks, fmt.Sprint("$", len(args)))
@@ -130,8 +144,10 @@ func (r *Rollout) choose(ctx context.Context, tx *store.Tx) error {
 		return err
 	}
 	switch n, err := res.RowsAffected(); {
+	case err != nil:
+		return err
 	case n == 0:
-		return cmp.Or(err, errs.E(errs.Invalid, "no enabled device matches; check the group and the type"))
+		return errs.E(errs.Invalid, "no enabled device matches; check the group and the type")
 	case n > maxDevices:
 		return errs.E(errs.Invalid, "a rollout may have %d devices; start one for each type", maxDevices)
 	}
@@ -147,8 +163,11 @@ func (r *Rollout) takeOver(ctx context.Context, tx *store.Tx) error {
 	for _, old := range earlier {
 		if old.delivers() && !old.wasDone { // a device that was reset does not hold up the next release
 			busy, err := store.Column[string](ctx, tx, `SELECT device FROM rollout_device WHERE state IN ('updating', 'watching') AND`+shared+` LIMIT 1`, r.org, r.ID, old.ID)
-			if err != nil || len(busy) > 0 {
-				return cmp.Or(err, errs.E(errs.Conflict, "device %s is in the middle of rollout %s; wait, or end that with keepmq rollout cancel %[2]s", cmp.Or(busy...), old.ID))
+			if err != nil {
+				return err
+			}
+			if len(busy) > 0 {
+				return errs.E(errs.Conflict, "device %s is in the middle of rollout %s; wait, or end that with keepmq rollout cancel %[2]s", busy[0], old.ID)
 			}
 		}
 		const inherit = `UPDATE rollout_device SET previous = CASE WHEN o.good AND NOT $5 THEN $4 ELSE o.previous END,

@@ -194,11 +194,14 @@ func (s *Service) Granted(ctx context.Context, org auth.OrgID, grant string) (au
 	}
 	return p, s.view(ctx, org, func(tx *store.Tx) error {
 		all, err := assignments(ctx, tx, p)
+		if err != nil {
+			return err
+		}
 		for _, a := range all {
 			if a.busy() && a.Via == Watson && hmac.Equal([]byte(grant), []byte(s.Grant(mgmt.Name{Org: org, Type: typ, ID: id}, a.request))) {
-				return err
+				return nil
 			}
 		}
-		return cmp.Or(err, errs.E(errs.Denied, "this link is wrong or has expired"))
+		return errs.E(errs.Denied, "this link is wrong or has expired")
 	})
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -64,7 +63,10 @@ func (s *server) tunnelStream(w http.ResponseWriter, r *http.Request) {
 	org := auth.OrgID(r.PathValue("org"))
 	caller := func(ctx context.Context) (iam.Actor, error) {
 		actor, err := s.caller(r.WithContext(context.WithValue(ctx, requestKey{}, requestOf(r.Context()))))
-		return actor, cmp.Or(err, ownOrg(actor, org))
+		if err != nil {
+			return actor, err
+		}
+		return actor, ownOrg(actor, org)
 	}
 	actor, err := caller(r.Context())
 	if err == nil {

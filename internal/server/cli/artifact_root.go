@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/pem"
@@ -33,8 +32,12 @@ func artifactRootCreate(e *env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "create", Short: "Make the root key, and start signing; an owner's first push does it too", Args: args(0, 0),
 		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			if _, err := c.proof(); !errors.Is(err, errUnsigned) {
-				return cmp.Or(err, hint("replace its keys with keepmq artifact root renew", "this organisation has a root"))
+			_, err := c.proof()
+			if err == nil {
+				return hint("replace its keys with keepmq artifact root renew", "this organisation has a root")
+			}
+			if !errors.Is(err, errUnsigned) {
+				return err
 			}
 			return e.createRoot(c, out, years)
 		}),
@@ -159,13 +162,16 @@ func writeRootKey(name string) (ed25519.PrivateKey, error) {
 
 func readRootKey(name string) (ed25519.PrivateKey, error) {
 	text, err := textfile.ReadPEM(name)
+	if err != nil {
+		return nil, err
+	}
 	if block, _ := pem.Decode(text); block != nil {
 		parsed, _ := x509.ParsePKCS8PrivateKey(block.Bytes)
 		if key, ok := parsed.(ed25519.PrivateKey); ok {
 			return key, nil
 		}
 	}
-	return nil, cmp.Or(err, fmt.Errorf("%s is not a root key, which must be an Ed25519 private key in PKCS #8", name))
+	return nil, fmt.Errorf("%s is not a root key, which must be an Ed25519 private key in PKCS #8", name)
 }
 
 func artifactRootShow(e *env) *cobra.Command {

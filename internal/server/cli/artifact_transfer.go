@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"net/http"
 	"os"
@@ -20,7 +19,10 @@ func artifactPush(e *env) *cobra.Command {
 		Use: "push NAME VERSION FILE", Short: "Store and sign a file as a new version; run it again to resume", Args: args(3, 3),
 		Example: "  keepmq artifact push firmware 2.4.0 firmware.bin",
 		RunE: e.withOrg(func(c orgCall, a []string) error {
-			if err := cmp.Or(artifact.CheckName("name", a[0]), artifact.CheckName("version", a[1])); err != nil {
+			if err := artifact.CheckName("name", a[0]); err != nil {
+				return err
+			}
+			if err := artifact.CheckName("version", a[1]); err != nil {
 				return err
 			}
 			f, err := textfile.Open(a[2])
@@ -28,8 +30,12 @@ func artifactPush(e *env) *cobra.Command {
 				return err
 			}
 			defer f.Close()
-			if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
-				return cmp.Or(err, hint("pack a folder or a stream into one file first", "%s is empty, or is not a regular file", a[2]))
+			info, err := f.Stat()
+			if err != nil {
+				return err
+			}
+			if !info.Mode().IsRegular() || info.Size() == 0 {
+				return hint("pack a folder or a stream into one file first", "%s is empty, or is not a regular file", a[2])
 			}
 			file := client.UploadFile{Name: a[0], Version: a[1]}
 			if file.SHA256, file.Size, err = pull.Digest(f); err != nil {

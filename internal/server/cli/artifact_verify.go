@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -84,7 +83,10 @@ func (e *env) fetchProof(c orgCall) (p tuf.Proof, v tuf.Verified, err error) {
 	if time.Until(v.RootExpires) < 90*24*time.Hour {
 		e.note("The root expires on %s; run keepmq artifact root renew.", day(v.RootExpires))
 	}
-	return p, v, cmp.Or(saveFile(base+rootSuffix, []byte(v.Root)), writeProof(base+proofSuffix, p))
+	if err := saveFile(base+rootSuffix, []byte(v.Root)); err != nil {
+		return p, v, err
+	}
+	return p, v, writeProof(base+proofSuffix, p)
 }
 
 // refreshProof updates the saved signatures after a change, which stands even if this fails.
@@ -124,8 +126,11 @@ func artifactVerify(e *env) *cobra.Command {
 			i := slices.IndexFunc(v.Targets, func(t tuf.Target) bool {
 				return t.SHA256 == sum && t.Size == size && slices.Contains([]string{"", t.Name, t.Name + "@" + t.Version}, want)
 			})
-			if err != nil || i < 0 {
-				return cmp.Or(err, hint("do not install it", "%s is not %s: it is changed, truncated, withdrawn, or newer than the signatures", f.Name(), first(want, "a signed artifact")))
+			if err != nil {
+				return err
+			}
+			if i < 0 {
+				return hint("do not install it", "%s is not %s: it is changed, truncated, withdrawn, or newer than the signatures", f.Name(), first(want, "a signed artifact"))
 			}
 			t := v.Targets[i]
 			return e.result(t, func() error {
@@ -146,7 +151,10 @@ func verifyFiles(rootFile, proofFile string, allowExpired bool) (v tuf.Verified,
 	}
 	var p tuf.Proof
 	text, err := textfile.ReadText(proofFile)
-	if err = cmp.Or(err, json.Unmarshal(text, &p)); err != nil {
+	if err == nil {
+		err = json.Unmarshal(text, &p)
+	}
+	if err != nil {
 		return v, hint("give --signatures the file that keepmq artifact pull writes", "read the signatures: %w", err)
 	}
 	now := time.Now()

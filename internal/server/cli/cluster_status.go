@@ -20,7 +20,15 @@ func (x *clusterCommands) status() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return x.result(s, func() error { return cmp.Or(x.printNodes(s), x.printGroups(s), x.printProblems(s)) })
+			return x.result(s, func() error {
+				if err := x.printNodes(s); err != nil {
+					return err
+				}
+				if err := x.printGroups(s); err != nil {
+					return err
+				}
+				return x.printProblems(s)
+			})
 		}),
 	}
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -48,10 +47,13 @@ func (x *edgeChange) send(ctx context.Context, e *env, r *remote, path, text str
 		if err := r.call(ctx, http.MethodGet, path, nil, &raw); err != nil {
 			return err
 		}
-		failure := json.Unmarshal(raw, &d)
+		if err := json.Unmarshal(raw, &d); err != nil {
+			return err
+		}
+		var failure error
 		switch {
-		case failure != nil || d.Wanted != v.Number:
-			return cmp.Or(failure, fmt.Errorf("it was replaced by version %d", d.Wanted))
+		case d.Wanted != v.Number:
+			return fmt.Errorf("it was replaced by version %d", d.Wanted)
 		case d.Progress == "rolled-back":
 			failure = fmt.Errorf("version %d was rolled back: %s", v.Number, printable(d.Reason))
 		case d.Progress == "applied" || x.noWait:
@@ -64,9 +66,15 @@ func (x *edgeChange) send(ctx context.Context, e *env, r *remote, path, text str
 			e.note("The device is offline, and gets it when it connects.")
 		}
 		if e.json {
-			return cmp.Or(e.printJSON(raw), failure)
+			if err := e.printJSON(raw); err != nil {
+				return err
+			}
+			return failure
 		}
-		return cmp.Or(e.printEdge(d), failure)
+		if err := e.printEdge(d); err != nil {
+			return err
+		}
+		return failure
 	}
 }
 

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -117,21 +116,27 @@ func (e *incidents) show() *cobra.Command {
 				return err
 			}
 			return one(c.Context(), e.env, r, http.MethodGet, path, nil, func(d incident.Dossier) error {
-				err := e.print(d.Incident)
+				if err := e.print(d.Incident); err != nil {
+					return err
+				}
 				if len(d.Steps) > 0 {
 					e.paragraph("Containment")
-					err = cmp.Or(err, e.printSteps(d.Steps))
+					if err := e.printSteps(d.Steps); err != nil {
+						return err
+					}
 				}
 				e.paragraph("Timeline")
 				var rows [][]string
 				for _, m := range d.Timeline {
 					rows = append(rows, []string{m.Time.Local().Format(time.DateTime), m.Who, m.Kind, m.Text})
 				}
-				err = cmp.Or(err, e.table([]string{"TIME", "WHO", "EVENT", "DETAILS"}, rows))
+				if err := e.table([]string{"TIME", "WHO", "EVENT", "DETAILS"}, rows); err != nil {
+					return err
+				}
 				for _, gap := range d.Reach.Orgs[0].Gaps {
 					e.paragraph("Incomplete: %s", gap)
 				}
-				return err
+				return nil
 			})
 		},
 	}

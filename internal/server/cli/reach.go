@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -87,14 +86,20 @@ func (e *env) paragraph(format string, a ...any) {
 }
 
 func (e *env) printReach(r exposure.Reach, most int) error {
-	err := e.done("Reach of %s from %s to %s", r.Credential, day(r.Since), day(r.Until))
+	if err := e.done("Reach of %s from %s to %s", r.Credential, day(r.Since), day(r.Until)); err != nil {
+		return err
+	}
 	for _, o := range r.Orgs {
 		e.paragraph("In %s: %s", first(string(o.Org), "the installation"), o.Summary())
 		if o.Withheld {
-			err = cmp.Or(err, e.done("Only its members see the details."))
+			if err := e.done("Only its members see the details."); err != nil {
+				return err
+			}
 		}
 		for _, gap := range o.Gaps {
-			err = cmp.Or(err, e.done("Incomplete: %s", gap))
+			if err := e.done("Incomplete: %s", gap); err != nil {
+				return err
+			}
 		}
 		for i, x := range o.Credentials {
 			if i == most {
@@ -106,12 +111,16 @@ func (e *env) printReach(r exposure.Reach, most int) error {
 			}
 			for _, t := range r.Tables(x, time.Local, most) {
 				e.paragraph("%s", t.Title)
-				err = cmp.Or(err, e.table([]string{strings.ToUpper(strings.Join(t.Head, "\t"))}, t.Rows))
+				if err := e.table([]string{strings.ToUpper(strings.Join(t.Head, "\t"))}, t.Rows); err != nil {
+					return err
+				}
 				if t.More > 0 {
-					err = cmp.Or(err, e.done("%d more; add --full.", t.More))
+					if err := e.done("%d more; add --full.", t.More); err != nil {
+						return err
+					}
 				}
 			}
 		}
 	}
-	return err
+	return nil
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -102,7 +101,10 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 }
 
 func (m *Member) openCluster() error {
-	if err := cmp.Or(keyring.CheckMaster(m.folder.path), m.folder.finishInit()); err != nil {
+	if err := keyring.CheckMaster(m.folder.path); err != nil {
+		return err
+	}
+	if err := m.folder.finishInit(); err != nil {
 		return err
 	}
 	master, err := os.ReadFile(m.folder.join(masterFile))

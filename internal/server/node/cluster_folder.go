@@ -53,7 +53,10 @@ func JoinCluster(ctx context.Context, c config.Config, address string, code secr
 		return errs.E(errs.Conflict, "data folder %s belongs to another server; a node joins with an empty folder, so name one with --data", f.path)
 	}
 	own, err := ownAddress(ctx, c, "")
-	if err = cmp.Or(err, CheckStore(ctx, c)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := CheckStore(ctx, c); err != nil {
 		return err
 	}
 	return cluster.Join(ctx, f.join(clusterFolder), address, code, newcomer(c, own), func(master []byte) error {

@@ -54,8 +54,14 @@ func RequestCluster(ctx context.Context, data string, r InitRequest) (done bool,
 	}
 	b, _ := json.Marshal(r) // plain data
 	running := f.inUse()
-	if err := cmp.Or(os.RemoveAll(f.join(initFailedFile)), f.write(initFile, b, 0o644)); err != nil || !running {
+	if err := os.RemoveAll(f.join(initFailedFile)); err != nil {
 		return false, err
+	}
+	if err := f.write(initFile, b, 0o644); err != nil {
+		return false, err
+	}
+	if !running {
+		return false, nil
 	}
 	for gone := 0; gone < 25 && sleep.For(ctx, initPoll); {
 		if why, err := os.ReadFile(f.join(initFailedFile)); err == nil {
@@ -69,7 +75,10 @@ func RequestCluster(ctx context.Context, data string, r InitRequest) (done bool,
 			gone = 0
 		}
 	}
-	return false, cmp.Or(ctx.Err(), errs.E(errs.Unavailable, "the server has stopped; read its log, and start it again"))
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+	return false, errs.E(errs.Unavailable, "the server has stopped; read its log, and start it again")
 }
 
 // awaitInit returns ErrBecomingCluster once there is a request that can be carried out.
@@ -89,7 +98,13 @@ func (n *Node) awaitInit(ctx context.Context) error {
 
 func (f *folder) readInit(ctx context.Context, c config.Config) (r InitRequest, err error) {
 	b, err := os.ReadFile(f.join(initFile))
-	if err = cmp.Or(err, json.Unmarshal(b, &r), c.CheckClusterRoles()); err != nil {
+	if err != nil {
+		return r, err
+	}
+	if err := json.Unmarshal(b, &r); err != nil {
+		return r, err
+	}
+	if err := c.CheckClusterRoles(); err != nil {
 		return r, err
 	}
 	if r.Groups < 1 || r.Groups > cluster.MaxGroups {
@@ -134,7 +149,13 @@ func (n *Node) foundCluster(ctx context.Context) error {
 	next := f.join(clusterFolder + ".new")
 	defer os.RemoveAll(next)
 	r, err := f.readInit(ctx, n.config)
-	if err = cmp.Or(err, os.RemoveAll(next), os.RemoveAll(f.join(clusterFolder))); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := os.RemoveAll(next); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(f.join(clusterFolder)); err != nil {
 		return err
 	}
 	err = cluster.Found(next, newcomer(n.config, r.Address), r.Groups, func(group int, dir string) error {
@@ -146,7 +167,10 @@ func (n *Node) foundCluster(ctx context.Context) error {
 				return err
 			}
 		}
-		return cmp.Or(n.series.(*tsdb.Store).CopyTo(filepath.Join(dir, replica.HistoryFolder)), replica.LinkTree(f.join(artifactsFolder), filepath.Join(dir, replica.FilesFolder)))
+		if err := n.series.(*tsdb.Store).CopyTo(filepath.Join(dir, replica.HistoryFolder)); err != nil {
+			return err
+		}
+		return replica.LinkTree(f.join(artifactsFolder), filepath.Join(dir, replica.FilesFolder))
 	})
 	if err == nil {
 		err = f.write(clusterEventFile, []byte("cluster.init"), 0o600)

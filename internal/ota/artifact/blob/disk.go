@@ -53,7 +53,13 @@ func (d *disk) put(_ context.Context, name string, size int64, r io.Reader) erro
 		return d.replica.Put(name, size, r)
 	}
 	folder := filepath.Dir(d.path(name))
-	if err := cmp.Or(d.room(size), os.MkdirAll(d.path(incoming), 0o700), os.MkdirAll(folder, 0o700)); err != nil {
+	if err := d.room(size); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(d.path(incoming), 0o700); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return err
 	}
 	f, err := os.CreateTemp(d.path(incoming), "")
@@ -62,15 +68,31 @@ func (d *disk) put(_ context.Context, name string, size int64, r io.Reader) erro
 	}
 	defer os.Remove(f.Name())
 	for left := size; left > 0 && err == nil; left -= syncEvery {
-		if err = d.room(left); err == nil {
+		err = d.room(left)
+		if err == nil {
 			_, err = io.CopyN(f, r, min(left, syncEvery))
-			err = cmp.Or(err, f.Sync())
+		}
+		if err == nil {
+			err = f.Sync()
 		}
 	}
-	if err = cmp.Or(err, f.Close()); err != nil {
+	closeErr := f.Close()
+	if err != nil {
 		return err
 	}
-	return cmp.Or(os.Rename(f.Name(), d.path(name)), syncFolder(folder), syncFolder(d.dir), syncFolder(filepath.Dir(d.dir)))
+	if closeErr != nil {
+		return closeErr
+	}
+	if err := os.Rename(f.Name(), d.path(name)); err != nil {
+		return err
+	}
+	if err := syncFolder(folder); err != nil {
+		return err
+	}
+	if err := syncFolder(d.dir); err != nil {
+		return err
+	}
+	return syncFolder(filepath.Dir(d.dir))
 }
 
 func syncFolder(name string) error {

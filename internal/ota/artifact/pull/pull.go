@@ -65,7 +65,10 @@ func File(c *http.Client, req *http.Request, name string, size int64, digest str
 		return err
 	}
 	got, _, err := Digest(io.NewSectionReader(f, 0, size+1))
-	if err = cmp.Or(err, f.Sync()); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := f.Sync(); err != nil {
 		return err
 	}
 	if got != digest {

@@ -6,7 +6,6 @@
 package tuf
 
 import (
-	"cmp"
 	"crypto/ed25519"
 	"crypto/sha256"
 	"encoding/hex"
@@ -74,14 +73,19 @@ func Sign(roots []string, online ed25519.PrivateKey, version int64, now time.Tim
 		sum := sha256.Sum256([]byte(file))
 		return &metadata.MetaFiles{Version: version, Length: int64(len(file)), Hashes: metadata.Hashes{"sha256": sum[:]}}
 	}
-	var failed [3]error
 	p.Roots = roots
-	p.Targets, failed[0] = sign(targets, online)
+	p.Targets, err = sign(targets, online)
+	if err != nil {
+		return p, err
+	}
 	snapshot.Signed.Meta["targets.json"] = describe(p.Targets)
-	p.Snapshot, failed[1] = sign(snapshot, online)
+	p.Snapshot, err = sign(snapshot, online)
+	if err != nil {
+		return p, err
+	}
 	timestamp.Signed.Meta["snapshot.json"] = describe(p.Snapshot)
-	p.Timestamp, failed[2] = sign(timestamp, online)
-	return p, cmp.Or(failed[:]...)
+	p.Timestamp, err = sign(timestamp, online)
+	return p, err
 }
 
 func sign[T metadata.Roles](m *metadata.Metadata[T], keys ...ed25519.PrivateKey) (string, error) {
