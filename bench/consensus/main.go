@@ -36,7 +36,8 @@ var trials = []struct {
 
 func main() {
 	runs := flag.Int("runs", 5, "repetitions of each trial")
-	if flag.Parse(); flag.NArg() > 0 {
+	flag.Parse()
+	if flag.NArg() > 0 {
 		log.Fatal(runNode(flag.Args()))
 	}
 	for _, trial := range trials {

@@ -28,7 +28,8 @@ func openNATS(dir string, self int, addresses []string) (node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Start(); !s.ReadyForConnections(10 * time.Second) {
+	s.Start()
+	if !s.ReadyForConnections(10 * time.Second) {
 		return nil, errNotReady
 	}
 	c, err := nats.Connect(s.ClientURL(), nats.InProcessServer(s))

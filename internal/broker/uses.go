@@ -64,9 +64,11 @@ func (c *conn) tellUse(action auth.Action, name string) {
 
 // tellUse reports a use outside a connection.
 func (b *Broker) tellUse(g *auth.Grant, action auth.Action, name string) {
-	if ref := g.Ref(); b.cfg.Used != nil {
-		b.cfg.Used(Use{Connect{Who: ref.Principal, Client: ref.Client, Address: ref.Address.Unmap().String(), Credential: ref.Credential}, action, name})
+	if b.cfg.Used == nil {
+		return
 	}
+	ref := g.Ref()
+	b.cfg.Used(Use{Connect{Who: ref.Principal, Client: ref.Client, Address: ref.Address.Unmap().String(), Credential: ref.Credential}, action, name})
 }
 
 // Retell calls open with every open connection and reports its subscriptions again. Each

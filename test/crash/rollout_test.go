@@ -114,7 +114,8 @@ func TestEdgeUpdatesItself(t *testing.T) {
 		c := agent(d.org)
 		d.daemon(c)
 		late := time.AfterFunc(patience, func() { _ = c.Process.Kill() })
-		if err := c.Wait(); !late.Stop() || c.ProcessState.ExitCode() != 7 {
+		err := c.Wait()
+		if !late.Stop() || c.ProcessState.ExitCode() != 7 {
 			t.Fatalf("the version on trial did not run: %v", err)
 		}
 	}

@@ -113,7 +113,9 @@ func (q *factQueue) take() []fact {
 		size += q.facts[n].size()
 	}
 	batch := q.facts[:n]
-	if q.facts, q.size = q.facts[n:], q.size-size; len(q.facts) == 0 {
+	q.facts = q.facts[n:]
+	q.size -= size
+	if len(q.facts) == 0 {
 		q.facts = nil
 	}
 	return batch

@@ -109,7 +109,8 @@ func (e *Engine) reach(ctx context.Context, group int) (engine.Managed, error) {
 		if r.client == nil {
 			return r.Managed, nil
 		}
-		if err := r.client.Connect(ctx); e.routes[group].Load() == r {
+		err := r.client.Connect(ctx)
+		if e.routes[group].Load() == r {
 			return r.Managed, err
 		}
 	}

@@ -77,7 +77,8 @@ All connections to the server go through $HTTPS_PROXY, if that is set.`,
 		c.Enrolled = func(id agent.Identity) {
 			fmt.Fprintf(cmd.OutOrStdout(), "This is %s. Its sensors are read every %v; Ctrl-C stops.\n", id.ClientID(), c.Interval)
 		}
-		if err := runUpdating(ctx, cmd, c); ctx.Err() == nil {
+		err = runUpdating(ctx, cmd, c)
+		if ctx.Err() == nil {
 			return err
 		}
 		return nil //nolint:nilerr // an interrupted start is a stop like any other

@@ -43,7 +43,8 @@ func runUpdating(ctx context.Context, cmd *cobra.Command, c agent.Config) error 
 		restart = u.Run(ctx, base, client)
 		stop()
 	}
-	if err := agent.Run(running, c); !restart || ctx.Err() != nil {
+	err = agent.Run(running, c)
+	if !restart || ctx.Err() != nil {
 		return err
 	}
 	return u.Restart()

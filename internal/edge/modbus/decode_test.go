@@ -60,7 +60,8 @@ func TestDecode(t *testing.T) {
 		var got []string
 		for _, p := range sourceWith(t, c.source, "{name: p, holding: 0, "+c.point+"}").Points {
 			x := decode(&p, data, 0)
-			if _, isNumber := plan.Float(x.Value); p.IsMarker(x.Value) {
+			_, isNumber := plan.Float(x.Value)
+			if p.IsMarker(x.Value) {
 				x.Value = nil
 			} else if isNumber && x.Fault == "" {
 				x.Value, x.Fault = p.Convert(x.Value, x.Exponent)

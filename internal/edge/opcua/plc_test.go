@@ -254,7 +254,8 @@ func record(t *testing.T, s *Server) *recorder {
 	t.Cleanup(r.stop)
 	running.Go(func() {
 		for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-tick {
-			if err := s.Run(ctx, r.report); ctx.Err() == nil {
+			err := s.Run(ctx, r.report)
+			if ctx.Err() == nil {
 				r.report([]plan.Sample{{Point: plan.WholeSource, Fault: err.Error()}})
 			}
 		}

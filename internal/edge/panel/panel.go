@@ -56,7 +56,8 @@ func (p *Panel) Run(ctx context.Context) {
 	s := &http.Server{Handler: p.handler(), ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
 		ErrorLog: slog.NewLogLogger(p.Log.Handler(), slog.LevelDebug)}
 	context.AfterFunc(ctx, func() { s.Close() })
-	if err := s.Serve(p.listener); ctx.Err() == nil {
+	err := s.Serve(p.listener)
+	if ctx.Err() == nil {
 		p.Log.Error("the local page has stopped", "err", err)
 	}
 }

@@ -20,7 +20,8 @@ func (r *Service) AdmitLink(ctx context.Context, p auth.Principal, from netip.Ad
 	err := r.core.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 		var d records.Device
 		o, err := records.ReadOrg(ctx, tx, p.Org)
-		if typ, id := p.TypeAndID(); err == nil && p.Kind != auth.Anonymous {
+		if err == nil && p.Kind != auth.Anonymous {
+			typ, id := p.TypeAndID()
 			d, err = records.ReadDevice(ctx, tx, p.Org, typ, id)
 		}
 		if o.Disabled || d.Disabled {

@@ -65,7 +65,8 @@ func (l *Log) Write(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for org, segments := range batch {
-		if b := l.orgs[org]; err != nil || unsealed[org] {
+		b := l.orgs[org]
+		if err != nil || unsealed[org] {
 			b.dirty = true
 		} else {
 			b.segments = slices.Delete(b.segments, 0, len(segments)-1)

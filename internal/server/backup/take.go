@@ -120,9 +120,10 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 	for _, part := range append(orgs, archive.Installation) {
 		a := n.about[part]
 		streams := map[string]archive.Records{streamState: n.state[part]}
-		if org := auth.OrgID(part); part == archive.Installation {
+		if part == archive.Installation {
 			streams[streamFiles], a.Digests = readFiles(s.Dir, s.Skip), w.Digests()
 		} else {
+			org := auth.OrgID(part)
 			streams[streamMessages], streams[streamHistory] = n.messages.Export(ctx, org), n.history.Export(org)
 			streams[streamMessagesOutline] = n.messages.Outline(ctx, org)
 			streams[streamHistoryOutline] = s.outlineHistory(ctx, org, streams[streamHistory], w.Pace)
@@ -145,9 +146,11 @@ func (s *Service) snapshot(ctx context.Context, tx *store.Tx, n *snapshot, pace 
 	if err == nil {
 		n.history, err = s.Series.Snapshot()
 	}
-	if inTime := resume(); err != nil {
+	inTime := resume() // also after an error
+	if err != nil {
 		return err
-	} else if !inTime {
+	}
+	if !inTime {
 		return errors.New("the database answered too slowly for a consistent backup; try again")
 	}
 	missing, err := s.schema.Count(ctx, tx)

@@ -71,7 +71,8 @@ func (s *server) showRollouts(w http.ResponseWriter, r *http.Request, actor iam.
 			versions = append(versions, choice{x.String(), x.String()})
 		}
 	}
-	if usual := (rollout.Plan{}).WithDefaults(); len(versions) > 0 {
+	if len(versions) > 0 {
+		usual := rollout.Plan{}.WithDefaults()
 		p.Form = refill(r, input{Name: "artifact", Label: "Artifact", Choices: versions, Value: r.FormValue("artifact")},
 			input{Name: "groups", Label: "Groups", Hint: "Give groups, a type or both", Optional: true},
 			input{Name: "type", Label: "Device type", Optional: true},

@@ -26,7 +26,8 @@ func (f *File) Send(store Store, progress func(float64) error) (Report, error) {
 	if err == nil {
 		err = s.start(len(s.batch))
 	}
-	if lastErr := s.wait(); err == nil {
+	lastErr := s.wait()
+	if err == nil {
 		err = lastErr
 	}
 	if err == nil && p.sent != f.Readings {

@@ -97,7 +97,8 @@ func TestAggregateByAnyGrid(t *testing.T) {
 				last = cal.periodOf(p.Time)
 				want = append(want, Point{})
 			}
-			if sum := &want[len(want)-1]; g.Latest {
+			sum := &want[len(want)-1]
+			if g.Latest {
 				*sum = p
 			} else {
 				*sum = sum.Plus(p)
