@@ -92,7 +92,8 @@ func (k backups) speed(ctx context.Context, r *Result, size string) error {
 		return err
 	}
 	r.add("back up "+size+", s", k.Peer.Name(), time.Since(start).Seconds())
-	for _, step := range [][]string{{"restore", k.proc.cmd.Path, "restore", "--from", "usb", "--data", "new"}, {"cp and sync", "sh", "-c", "cp -r usb new && sync -f new"}} {
+	steps := [][]string{{"restore", k.proc.cmd.Path, "restore", "--from", "usb", "--data", "new"}, {"cp and sync", "sh", "-c", "cp -r usb new && sync -f new"}}
+	for _, step := range steps {
 		c := exec.CommandContext(ctx, step[1], step[2:]...)
 		c.Dir, start = k.dir, time.Now()
 		if out, err := c.CombinedOutput(); err != nil {

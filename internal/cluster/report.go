@@ -135,7 +135,12 @@ func groupStatus(n int, members []member, seen []*sighting) health.Group {
 		if r.Serving && r.Term == g.Term {
 			g.Leader, g.Clients = id, r.Clients
 		}
-		g.Replicas = append(g.Replicas, health.Replica{Node: id, Voter: slices.Contains(r.Voters, id), Lag: g.Commit - min(r.Applied, g.Commit), Error: r.Problem})
+		g.Replicas = append(g.Replicas, health.Replica{
+			Node:  id,
+			Voter: slices.Contains(r.Voters, id),
+			Lag:   g.Commit - min(r.Applied, g.Commit),
+			Error: r.Problem,
+		})
 	}
 	return g
 }

@@ -73,7 +73,8 @@ func (s *Service) Contain(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 		return c, nil
 	}
 	text := "The affected credentials have been shut out."
-	if failed || len(m.Spare) > 0 || slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Action == delegate || s.Action == review || s.Action == plant }) {
+	needsPerson := func(s Step) bool { return s.Action == delegate || s.Action == review || s.Action == plant }
+	if failed || len(m.Spare) > 0 || slices.ContainsFunc(c.Steps, needsPerson) {
 		text = "Some of the affected credentials have been shut out."
 	}
 	if _, err := s.announce(ctx, a, x, "update", text, nil); err != nil { // the new tokens must still reach the caller

@@ -227,7 +227,8 @@ func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, title, 
 		}
 		const q = `INSERT INTO incident (org, id, title, credential, leader, since_at, opened_at, updated_at, remind_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $7, $8)`
 		now := s.Now()
-		if _, err := tx.ExecContext(ctx, q, org, x.ID, title, x.Credential, x.Lead, during.From.UnixMicro(), now.UnixMicro(), now.Add(RemindEvery).UnixMicro()); err != nil {
+		remindAt := now.Add(RemindEvery).UnixMicro()
+		if _, err := tx.ExecContext(ctx, q, org, x.ID, title, x.Credential, x.Lead, during.From.UnixMicro(), now.UnixMicro(), remindAt); err != nil {
 			return err
 		}
 		return s.enter(ctx, tx, a, x, "open", title, nil)

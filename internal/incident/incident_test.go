@@ -70,7 +70,9 @@ func TestContainAndUndo(t *testing.T) {
 	thief := w.invite(w.admin, w.org, "manager")
 	friend := w.invite(thief, w.org, "manager")
 	key := must(w.key(friend, "manager"))
-	planted, spared, innocent := must(w.device(key.actor(), "sensor", "planted")), must(w.device(thief, "sensor", "spared")), must(w.device(w.admin, "sensor", "innocent"))
+	planted := must(w.device(key.actor(), "sensor", "planted"))
+	spared := must(w.device(thief, "sensor", "spared"))
+	innocent := must(w.device(w.admin, "sensor", "innocent"))
 	_, batch, err := w.r.Enrolment.CreateBatch(w.ctx, thief, enrolment.Batch{Org: w.org, Types: []string{"sensor"}, Most: 5}, time.Hour)
 	ok(err)
 	must(w.r.Enrolment.Enrol(w.ctx, batch, records.DeviceName{Type: "sensor", ID: "enrolled"}, newRequest(), "192.0.2.66"))
@@ -150,7 +152,9 @@ func TestRemindersAndStatusPage(t *testing.T) {
 		t.Helper()
 		w.ahead += time.Duration(minutes) * time.Minute
 		ok(w.remind(w.ctx))
-		if mails, alerts := w.sql(`SELECT id FROM letter WHERE address = 'ann@example.com'`), w.sql(`SELECT id FROM alert WHERE rule = 'incident.reminder'`); len(mails) != want || len(alerts) != want {
+		mails := w.sql(`SELECT id FROM letter WHERE address = 'ann@example.com'`)
+		alerts := w.sql(`SELECT id FROM alert WHERE rule = 'incident.reminder'`)
+		if len(mails) != want || len(alerts) != want {
 			t.Errorf("%d e-mails and %d alerts, want %d", len(mails), len(alerts), want)
 		}
 	}
@@ -167,7 +171,8 @@ func TestRemindersAndStatusPage(t *testing.T) {
 	for _, err := range w.tryChanges(ann, w.org, x.ID)[:5] {
 		w.refused(errs.Conflict, err)
 	}
-	if p := must(w.Status(w.ctx, x.ID, filepath.Base(x.StatusPage))); p.State != "closed" || len(p.Updates) != 2 || p.Updates[1].Text != "public" || p.Updates[1].Who != "" {
+	p := must(w.Status(w.ctx, x.ID, filepath.Base(x.StatusPage)))
+	if p.State != "closed" || len(p.Updates) != 2 || p.Updates[1].Text != "public" || p.Updates[1].Who != "" {
 		t.Errorf("%+v", p)
 	}
 	w.refused(errs.NotFound, second(w.Status(w.ctx, x.ID, w.proof("another"))))

@@ -181,7 +181,14 @@ func (w *world) busy(n int) login {
 		w.org, k.who.String(), w.Now().Add(-time.Hour).UnixMicro(), n)
 	for i, since := 0, w.Now().Add(-time.Hour).UnixMicro(); i < n; i++ {
 		kind := []accesslog.Kind{accesslog.Connect, accesslog.Subscribe, accesslog.Publish, accesslog.Disconnect}[i%4]
-		w.Reach.Activity.Note(accesslog.Event{Kind: kind, Who: k.who, Since: since + int64(i/4), Client: k.client, Address: "192.0.2.66", What: fmt.Sprint("t/", i%1000)})
+		w.Reach.Activity.Note(accesslog.Event{
+			Kind:    kind,
+			Who:     k.who,
+			Since:   since + int64(i/4),
+			Client:  k.client,
+			Address: "192.0.2.66",
+			What:    fmt.Sprint("t/", i%1000),
+		})
 		if i%50_000 == 0 {
 			ok(w.Reach.Activity.Write(w.ctx))
 		}

@@ -50,7 +50,11 @@ func (s *Service) Report(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 	if err != nil {
 		return err
 	}
-	records := audit.Export{Scope: audit.Scope{Org: org, All: org == "", Operation: org == ""}, Filter: audit.Filter{From: d.Incident.Since}, Kind: audit.JSONLines}
+	records := audit.Export{
+		Scope:  audit.Scope{Org: org, All: org == "", Operation: org == ""},
+		Filter: audit.Filter{From: d.Incident.Since},
+		Kind:   audit.JSONLines,
+	}
 	if closed := d.Incident.Closed; !closed.IsZero() {
 		records.Filter.Until = closed.Add(time.Second)
 	}

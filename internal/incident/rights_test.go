@@ -69,7 +69,8 @@ func (h *history) fleetChanges() {
 	first := must(h.key(h.ann, "manager"))
 	h.keys = []login{first, must(h.key(first.actor(), "PD_STANDARD_APP")), must(h.key(h.admin, "PD_STANDARD_APP"))}
 	must(r.Members.PutService(ctx, root, records.Service{Org: org, ID: "robot", Role: "manager"}))
-	app, token, err := r.Applications.CreateApplication(ctx, h.admin, records.Application{Org: org, Name: "key", Role: "manager", Maker: auth.Principal{Org: org, Kind: auth.Service, ID: "robot"}})
+	robot := auth.Principal{Org: org, Kind: auth.Service, ID: "robot"}
+	app, token, err := r.Applications.CreateApplication(ctx, h.admin, records.Application{Org: org, Name: "key", Role: "manager", Maker: robot})
 	ok(err)
 	h.keys = append(h.keys, login{app.Principal(), first.client, token})
 	for i, k := range h.keys {
@@ -99,11 +100,18 @@ func (h *history) fleetChanges() {
 		},
 		func() error {
 			g := groups()
-			return r.Applications.SetApplicationRights(ctx, root, records.Application{Org: org, Key: pick(h.Rand, h.keys...).who.ID, Role: role(), Limited: g != nil, Groups: g})
+			return r.Applications.SetApplicationRights(ctx, root, records.Application{
+				Org:     org,
+				Key:     pick(h.Rand, h.keys...).who.ID,
+				Role:    role(),
+				Limited: g != nil,
+				Groups:  g,
+			})
 		},
 		func() error {
 			g := groups()
-			return second(r.Members.SetMember(ctx, root, org, h.ann.Principal.ID, members.MemberChange{Role: new(role()), Limited: new(g != nil), Groups: &g, Expires: new(h.soon())}))
+			change := members.MemberChange{Role: new(role()), Limited: new(g != nil), Groups: &g, Expires: new(h.soon())}
+			return second(r.Members.SetMember(ctx, root, org, h.ann.Principal.ID, change))
 		},
 		func() error {
 			_, err := r.Members.PutTeam(ctx, root, records.Team{Org: org, ID: "crew", Role: role()})
@@ -142,7 +150,11 @@ func (h *history) userChanges() {
 	h.logins["lamp"] = login{u.Principal(), "lamp", token}
 	rules := func() (all []records.Rule) {
 		for range h.IntN(6) {
-			all = append(all, records.Rule{Action: pick(h.Rand, "publish", "receive"), Filter: pick(h.Rand, "#", "a/#", "+/b", "a/+", "a/b", "%u/#", "+/%c"), Deny: h.IntN(3) == 0})
+			all = append(all, records.Rule{
+				Action: pick(h.Rand, "publish", "receive"),
+				Filter: pick(h.Rand, "#", "a/#", "+/b", "a/+", "a/b", "%u/#", "+/%c"),
+				Deny:   h.IntN(3) == 0,
+			})
 		}
 		return all
 	}

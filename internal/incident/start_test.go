@@ -74,8 +74,26 @@ func start(t testing.TB) *world {
 	w.Service = New(Config{DB: db, Ring: ring, Registry: w.r, Audit: record, Log: log, Now: now, Server: url,
 		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: w.r, Log: log}),
 		Post:      mailqueue.New(mailqueue.Config{DB: db, Ring: ring, Mail: sender, Server: url, Log: log, Now: now}),
-		Alerts:    alert.New(alert.Config{DB: db, Ring: ring, Access: w.r.Access, Certificates: w.r.Certificates, Members: w.r.Members, People: w.r.People, Webhooks: webhook.New(webhook.Guard{}, nil), Mail: sender, Server: url, Log: log, Now: now}),
-		Reach:     &exposure.Service{Access: w.r.Access, Ledger: w.r.Ledger, Audit: record, Now: now, Activity: accesslog.New(accesslog.Config{DB: db, Ring: ring, Log: log, Now: now})}})
+		Alerts: alert.New(alert.Config{
+			DB:           db,
+			Ring:         ring,
+			Access:       w.r.Access,
+			Certificates: w.r.Certificates,
+			Members:      w.r.Members,
+			People:       w.r.People,
+			Webhooks:     webhook.New(webhook.Guard{}, nil),
+			Mail:         sender,
+			Server:       url,
+			Log:          log,
+			Now:          now,
+		}),
+		Reach: &exposure.Service{
+			Access:   w.r.Access,
+			Ledger:   w.r.Ledger,
+			Audit:    record,
+			Now:      now,
+			Activity: accesslog.New(accesslog.Config{DB: db, Ring: ring, Log: log, Now: now}),
+		}})
 	return w
 }
 

@@ -133,7 +133,13 @@ func (s *Service) Show(ctx context.Context, a iam.Actor, org auth.OrgID, id stri
 		for _, o := range x.Sources {
 			if k := x.Credential + " " + o.Address; !seen[k] && len(seen) < 200 {
 				seen[k] = true
-				d.Timeline = append(d.Timeline, exposure.Moment{Time: o.First, Kind: "seen", Who: x.Credential, Text: "First use from " + o.Address, Address: o.Address})
+				d.Timeline = append(d.Timeline, exposure.Moment{
+					Time:    o.First,
+					Kind:    "seen",
+					Who:     x.Credential,
+					Text:    "First use from " + o.Address,
+					Address: o.Address,
+				})
 			}
 		}
 	}

@@ -125,11 +125,23 @@ func (s *Service) remind(ctx context.Context) error {
 			if err != nil || s.Post == nil || len(to) == 0 {
 				return err
 			}
-			_, err = s.Post.Queue(ctx, tx, mailqueue.Letter{Org: string(x.Org), Person: person, Kind: "incident reminder", To: to[0], Until: next, Content: mailqueue.Content{
-				Subject: "An incident is waiting for your update",
-				Text:    []string{"You lead this incident. Tell the people affected where it stands, even if nothing has changed."},
-				Facts:   []mailqueue.Fact{{Name: "Incident", Value: mailqueue.Said(x.Title)}, {Name: "Last update", Value: x.Updated.Format("2006-01-02 15:04 UTC")}},
-				Button:  "Send an update", Link: "/incidents/" + x.ID + "?org=" + string(x.Org)}})
+			_, err = s.Post.Queue(ctx, tx, mailqueue.Letter{
+				Org:    string(x.Org),
+				Person: person,
+				Kind:   "incident reminder",
+				To:     to[0],
+				Until:  next,
+				Content: mailqueue.Content{
+					Subject: "An incident is waiting for your update",
+					Text:    []string{"You lead this incident. Tell the people affected where it stands, even if nothing has changed."},
+					Facts: []mailqueue.Fact{
+						{Name: "Incident", Value: mailqueue.Said(x.Title)},
+						{Name: "Last update", Value: x.Updated.Format("2006-01-02 15:04 UTC")},
+					},
+					Button: "Send an update",
+					Link:   "/incidents/" + x.ID + "?org=" + string(x.Org),
+				},
+			})
 			return err
 		})
 		if !errors.Is(err, errClosed) {

@@ -15,7 +15,8 @@ func TestEdgeAgent(t *testing.T) {
 	api := s.SignIn()
 	api.Call("POST", "/orgs/"+s.Org+"/devices/sensor/sensor-1/enrolments", struct{}{}, &enrolment)
 	api.Call("POST", "/orgs/"+s.Org+"/apps", map[string]string{"role": "manager"}, &app)
-	compare(t, run(t, s, "agent.mjs", map[string]any{"program": server.Program(t), "dir": dir, "ca": s.CAFile, "token": enrolment.Token, "app": app}), map[string]string{
+	input := map[string]any{"program": server.Program(t), "dir": dir, "ca": s.CAFile, "token": enrolment.Token, "app": app}
+	compare(t, run(t, s, "agent.mjs", input), map[string]string{
 		"compared":   `["Should run: version 2","Runs: version 1"]`,
 		"too wide":   `[]`,
 		"axe":        `[]`,

@@ -14,7 +14,8 @@ func TestEdgeFleet(t *testing.T) {
 	api := s.SignIn()
 	api.Call("POST", "/orgs/"+s.Org+"/devices/sensor/sensor-1/enrolments", struct{}{}, &enrolment)
 	api.Call("POST", "/orgs/"+s.Org+"/devices", map[string]string{"type": "sensor", "id": "sensor-2"}, nil)
-	compare(t, run(t, s, "edge_fleet.mjs", map[string]any{"program": server.Program(t), "dir": t.TempDir(), "ca": s.CAFile, "token": enrolment.Token}), map[string]string{
+	input := map[string]any{"program": server.Program(t), "dir": t.TempDir(), "ca": s.CAFile, "token": enrolment.Token}
+	compare(t, run(t, s, "edge_fleet.mjs", input), map[string]string{
 		"too wide":   `[]`,
 		"axe":        `[]`,
 		"complaints": `["Failed to load resource: the server responded with a status of 422 ()"]`, // the import that was refused

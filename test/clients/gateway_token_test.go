@@ -32,7 +32,8 @@ func TestSWUpdateWithAGatewayToken(t *testing.T) {
 	image, err := os.ReadFile(filepath.Join(dir, "update.swu"))
 	succeeds(t, err)
 	run := func(more string, until func()) {
-		c := exec.Command("unshare", "-rm", "sh", "-c", isolate, dir, "swupdate", "-l", "2", "-f", "swupdate.cfg", "-k", "cert.pem", "-H", "board:1", "-B", "none",
+		c := exec.Command("unshare", "-rm", "sh", "-c", isolate, dir, "swupdate", "-l", "2", "-f", "swupdate.cfg",
+			"-k", "cert.pem", "-H", "board:1", "-B", "none",
 			"-p", "touch reboot", "-u", fmt.Sprintf("-u https://localhost:%d/hawkbit -t %s -i sensor-one -g %s%s", s.HTTPSPort, o.id, token.Token, more))
 		c.Dir, c.Stdout, c.Stderr, c.SysProcAttr = dir, t.Output(), t.Output(), &syscall.SysProcAttr{Setpgid: true}
 		c.Env = []string{"PATH=" + os.Getenv("PATH")}

@@ -188,7 +188,8 @@ func TestTUFClient(t *testing.T) {
 	c, err := config.New(base+"/tuf", []byte(rotate()))
 	succeeds(t, err)
 	c.LocalMetadataDir, c.LocalTargetsDir, c.RemoteTargetsURL = dir, dir, base+"/files"
-	succeeds(t, c.SetDefaultFetcherHTTPClient(&http.Client{Transport: withToken{&http.Transport{TLSClientConfig: s.TLS(), DisableKeepAlives: true}, token.Token}}))
+	transport := &http.Transport{TLSClientConfig: s.TLS(), DisableKeepAlives: true}
+	succeeds(t, c.SetDefaultFetcherHTTPClient(&http.Client{Transport: withToken{transport, token.Token}}))
 	fetch := func(target string) string {
 		u, err := updater.New(c)
 		succeeds(t, err)

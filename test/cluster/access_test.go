@@ -147,7 +147,8 @@ func (n *node) checkDevice() {
 	var out struct{ Token, Chain string }
 	n.call("POST", org+"/devices", object{"type": "sensor", "id": id}, nil)
 	n.call("POST", device+"/enrolments", object{}, &out)
-	must(t, n.do("", "POST", "/enrol", object{"token": out.Token, "csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))}, &out))
+	request := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr})
+	must(t, n.do("", "POST", "/enrol", object{"token": out.Token, "csr": string(request)}, &out))
 	config := n.tls.Clone()
 	config.Certificates = []tls.Certificate{{PrivateKey: key}}
 	for b, rest := pem.Decode([]byte(out.Chain)); b != nil; b, rest = pem.Decode(rest) {
@@ -165,7 +166,8 @@ func (n *node) checkDevice() {
 		must(t, err)
 		must(t, c.publish("iot-2/evt/status/fmt/json", "{}", false))
 	}
-	res, err := web(config).Post("https://"+n.https+"/.well-known/est/simplereenroll", "application/pkcs10", strings.NewReader(base64.StdEncoding.EncodeToString(csr)))
+	encoded := base64.StdEncoding.EncodeToString(csr)
+	res, err := web(config).Post("https://"+n.https+"/.well-known/est/simplereenroll", "application/pkcs10", strings.NewReader(encoded))
 	must(t, err)
 	must(t, errors.Join(res.Body.Close(), matches("200", res.Status)))
 

@@ -23,14 +23,24 @@ func dialer(timeout time.Duration) *net.Dialer {
 }
 
 func web(config *tls.Config) *http.Client {
-	return &http.Client{Timeout: patience, Transport: &http.Transport{TLSClientConfig: config, DialContext: dialer(patience).DialContext, DisableKeepAlives: true}}
+	return &http.Client{
+		Timeout:   patience,
+		Transport: &http.Transport{TLSClientConfig: config, DialContext: dialer(patience).DialContext, DisableKeepAlives: true},
+	}
 }
 
 type account struct{ Username, Password, org, name string }
 
 // as returns the CONNECT of a session that ends with its connection.
 func (a account) as(client string) *mqtt.Connect {
-	return &mqtt.Connect{Version: mqtt.V5, CleanStart: true, KeepAlive: 600, ClientID: client, Username: mqtt.Some(a.Username), Password: mqtt.Credential(a.Password)}
+	return &mqtt.Connect{
+		Version:    mqtt.V5,
+		CleanStart: true,
+		KeepAlive:  600,
+		ClientID:   client,
+		Username:   mqtt.Some(a.Username),
+		Password:   mqtt.Credential(a.Password),
+	}
 }
 
 // resuming returns the CONNECT of a persistent session.

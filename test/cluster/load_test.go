@@ -162,7 +162,11 @@ func (x *stream) nextMessage() *mqtt.Publish {
 	for slices.ContainsFunc(x.flight, func(m *message) bool { return m.PacketID == id }) {
 		id++
 	}
-	m := &message{number: x.last, began: now(), Publish: mqtt.Publish{PacketID: id, QoS: x.qos, Topic: []byte(x.topic), Payload: fmt.Append(nil, x.org, " ", x.last)}}
+	m := &message{
+		number:  x.last,
+		began:   now(),
+		Publish: mqtt.Publish{PacketID: id, QoS: x.qos, Topic: []byte(x.topic), Payload: fmt.Append(nil, x.org, " ", x.last)},
+	}
 	m.Expiry = mqtt.Some(lifetime)
 	x.flight = append(x.flight, m)
 	return &m.Publish

@@ -41,7 +41,16 @@ type node struct {
 func (s *site) newNode() *node {
 	port := func() string { return fmt.Sprint("127.0.0.1:", server.FreePort(s.t)) }
 	s.lastID++
-	n := &node{site: s, id: s.lastID, program: s.firstProgram, files: s.t.TempDir(), data: filepath.Join(s.t.TempDir(), "data"), mqtt: port(), https: port(), listen: port()}
+	n := &node{
+		site:    s,
+		id:      s.lastID,
+		program: s.firstProgram,
+		files:   s.t.TempDir(),
+		data:    filepath.Join(s.t.TempDir(), "data"),
+		mqtt:    port(),
+		https:   port(),
+		listen:  port(),
+	}
 	if os.Geteuid() == 0 { // a disk that can fill up, and that other tests do not stall
 		must(s.t, unix.Mount("keepmq-test", filepath.Dir(n.data), "tmpfs", 0, roomy))
 		s.t.Cleanup(func() { _ = unix.Unmount(filepath.Dir(n.data), unix.MNT_DETACH) })

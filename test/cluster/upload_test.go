@@ -18,7 +18,8 @@ func TestUploadAcrossAChangeOfLeader(t *testing.T) {
 	org, leader := s.welcome.Org, s.leader(0)
 	other, uploads := s.except(leader)[0], "/orgs/"+org+"/artifact-uploads"
 	var upload struct{ ID string }
-	other.call("POST", uploads, object{"name": "firmware", "version": "1", "size": len(firmware), "sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(firmware)))}, &upload)
+	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(firmware)))
+	other.call("POST", uploads, object{"name": "firmware", "version": "1", "size": len(firmware), "sha256": digest}, &upload)
 	req, err := http.NewRequest(http.MethodPatch, "https://"+other.https+"/api/v1"+uploads+"/"+upload.ID, strings.NewReader(firmware[:1200<<10]))
 	must(t, err)
 	req.Header.Set("Authorization", "Bearer "+other.token)

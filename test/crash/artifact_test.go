@@ -83,7 +83,11 @@ func (d *desk) blobs() []string { return glob(d.dir, "artifacts", d.org, "*") }
 func (d *desk) killDuringPush(image string) {
 	r, w := io.Pipe()
 	var pushing sync.WaitGroup
-	c := keepmq.Client{Server: fmt.Sprint("https://localhost:", d.s.HTTPSPort), Token: d.api.Token(), HTTP: &http.Client{Transport: &http.Transport{TLSClientConfig: d.s.TLS()}}}
+	c := keepmq.Client{
+		Server: fmt.Sprint("https://localhost:", d.s.HTTPSPort),
+		Token:  d.api.Token(),
+		HTTP:   &http.Client{Transport: &http.Transport{TLSClientConfig: d.s.TLS()}},
+	}
 	pushing.Go(func() {
 		x := keepmq.Artifact{Name: "half", Version: "1", Size: 2 * int64(len(image)), SHA256: strings.Repeat("0", 64)}
 		_, _ = c.PushArtifact(d.t.Context(), d.org, x, io.MultiReader(strings.NewReader(image), r))

@@ -58,7 +58,8 @@ func (d *desk) minio() (s3 *minio.Client, address, cert string) {
 		testtool.Missing(t, "MinIO")
 	}
 	address, cert = fmt.Sprint("127.0.0.1:", server.FreePort(d.t)), filepath.Join(d.home, "public.crt")
-	d.must(exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=s3", "-addext", "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", d.home+"/private.key").Run())
+	d.must(exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=s3",
+		"-addext", "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", d.home+"/private.key").Run())
 	c := exec.Command(program, "server", "--quiet", "--address", address, "--certs-dir", d.home, t.TempDir())
 	c.Env = []string{"HOME=" + d.home, "MINIO_ROOT_USER=tester", "MINIO_ROOT_PASSWORD=not-a-secret", "MINIO_BROWSER=off", "MINIO_UPDATE=off"}
 	d.daemon(c)

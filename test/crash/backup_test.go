@@ -85,7 +85,9 @@ func TestBackupAndRestore(t *testing.T) {
 		"SQLite": func(*testing.T) []string { return nil },
 		"PostgreSQL": func(t *testing.T) []string {
 			db, d := pgtest.Empty(t), &desk{world: &world{t: t}, home: t.TempDir()}
-			return []string{"--config", d.file("keepmq.yaml", "store: {driver: postgres, dsn_file: "+d.file("dsn", db.DSN.Reveal())+", owner_dsn_file: "+d.file("owner", db.OwnerDSN.Reveal())+"}")}
+			settings := "store: {driver: postgres, dsn_file: " + d.file("dsn", db.DSN.Reveal()) + ", owner_dsn_file: " +
+				d.file("owner", db.OwnerDSN.Reveal()) + "}"
+			return []string{"--config", d.file("keepmq.yaml", settings)}
 		},
 	}
 	for name, config := range stores {
@@ -124,7 +126,8 @@ func TestBackupAndRestore(t *testing.T) {
 			d.s.Kill()
 			d.start()
 			d.has(21, "[1 2 5]")
-			if alone := d.restored(usb, []string{"--org", "plain1"}); alone.queue().Messages != 25 || alone.api.Do(http.MethodGet, "/orgs/"+d.org, nil, nil) == nil {
+			if alone := d.restored(usb, []string{"--org", "plain1"}); alone.queue().Messages != 25 ||
+				alone.api.Do(http.MethodGet, "/orgs/"+d.org, nil, nil) == nil {
 				t.Error("--org with --data did not restore just that organisation")
 			}
 		})

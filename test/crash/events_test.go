@@ -51,7 +51,8 @@ func TestDaysFollowTheZone(t *testing.T) {
 	for at := time.Date(2025, 10, 25, 0, 0, 0, 0, time.UTC); at.Day() < 28; at = at.Add(30 * time.Minute) {
 		times = append(times, at.UnixMilli())
 	}
-	d.api.Call(http.MethodPost, "/orgs/"+d.org+"/readings", map[string]any{"device": "sensor-1", "channel": "n", "times": times, "values": make([]int, len(times))}, nil)
+	readings := map[string]any{"device": "sensor-1", "channel": "n", "times": times, "values": make([]int, len(times))}
+	d.api.Call(http.MethodPost, "/orgs/"+d.org+"/readings", readings, nil)
 
 	oneDay := []string{"history", "query", "sensor-1", "n", "--since", "2025-10-26", "--until", "2025-10-27", "--step", "1d"}
 	const only = `^TIME.*\n2025-10-26 00:00:00 +0 +0 +0 +%d\n$`
@@ -59,7 +60,8 @@ func TestDaysFollowTheZone(t *testing.T) {
 	d.keepmq(`--zone.*such as UTC, Europe/Berlin`, append(oneDay, "--zone", "Berlin")...)
 	d.env = []string{"TZ=Europe/Berlin"}
 	d.keepmq(fmt.Sprintf(only, 50), oneDay...)
-	d.keepmq(`02:00:00\+02:00 .*\n.*02:00:00\+01:00 .*\n.*03:00:00 `, "history", "query", "sensor-1", "n", "--since", "2025-10-26T01:00", "--until", "2025-10-26T04:00", "--step", "1h")
+	d.keepmq(`02:00:00\+02:00 .*\n.*02:00:00\+01:00 .*\n.*03:00:00 `, "history", "query", "sensor-1", "n",
+		"--since", "2025-10-26T01:00", "--until", "2025-10-26T04:00", "--step", "1h")
 	d.keepmq(`2025-10-20 00:00:00 .*\n2025-10-27 00:00:00 `, "history", "query", "sensor-1", "n", "--since", "2025-10-01", "--step", "1w")
 	d.keepmq("older than 90 days are kept only as aggregates", "history", "export", "--since", "2025-10-01")
 }

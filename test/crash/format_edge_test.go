@@ -34,7 +34,12 @@ func (d *desk) hasOldEdgeVersions() {
 
 	transport := &http.Transport{TLSClientConfig: d.tls}
 	defer transport.CloseIdleConnections()
-	api := keepmq.Client{Server: fmt.Sprint("https://localhost:", d.s.HTTPSPort), Key: secrets.Key, Token: secrets.Token, HTTP: &http.Client{Transport: transport}}
+	api := keepmq.Client{
+		Server: fmt.Sprint("https://localhost:", d.s.HTTPSPort),
+		Key:    secrets.Key,
+		Token:  secrets.Token,
+		HTTP:   &http.Client{Transport: transport},
+	}
 	v, err := api.GetEdgeVersion(d.t.Context(), secrets.Org, "sensor-1", "latest")
 	if err != nil || v.Number != 2 || v.Text != secrets.Text || v.Fleet != "" {
 		d.t.Errorf("the newest version is %+v: %v", v, err)

@@ -43,7 +43,12 @@ func (d *desk) hasOldRollout() {
 
 	transport := &http.Transport{TLSClientConfig: d.tls}
 	defer transport.CloseIdleConnections()
-	api := keepmq.Client{Server: fmt.Sprint("https://localhost:", d.s.HTTPSPort), Key: secrets.Key, Token: secrets.Token, HTTP: &http.Client{Transport: transport}}
+	api := keepmq.Client{
+		Server: fmt.Sprint("https://localhost:", d.s.HTTPSPort),
+		Key:    secrets.Key,
+		Token:  secrets.Token,
+		HTTP:   &http.Client{Transport: transport},
+	}
 	rollouts, err := api.ListRollouts(d.t.Context(), d.org, keepmq.ListRolloutsQuery{})
 	d.must(err)
 	d.await("the devices show what they run", func() bool {

@@ -64,7 +64,8 @@ func (h hawkBitDevice) awaits(link string) (path string) {
 
 func (h hawkBitDevice) closes(action, finished, detail string) {
 	h.t.Helper()
-	h.calls("200", http.MethodPost, action+"/feedback", fmt.Sprintf(`{"status":{"execution":"closed","result":{"finished":%q},"details":[%q]}}`, finished, detail))
+	feedback := fmt.Sprintf(`{"status":{"execution":"closed","result":{"finished":%q},"details":[%q]}}`, finished, detail)
+	h.calls("200", http.MethodPost, action+"/feedback", feedback)
 }
 
 func newHawkBitDesk(t *testing.T, name string, image []byte) (*desk, hawkBitDevice) {

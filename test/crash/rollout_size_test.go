@@ -50,7 +50,8 @@ func TestFullSizeRollout(t *testing.T) {
 	d.api.Push(d.org, "firmware", "2", make([]byte, 100_000))
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: d.s.TLS(), MaxIdleConnsPerHost: workers}}
 	poll := func(i, running int) int {
-		res, err := web.Get(fmt.Sprintf("https://pump:%d:%s@localhost:%d/ota/%s/update/firmware/file?version=%d", i, accounts[i].Token, d.s.HTTPSPort, d.org, running))
+		address := fmt.Sprintf("https://pump:%d:%s@localhost:%d/ota/%s/update/firmware/file?version=%d", i, accounts[i].Token, d.s.HTTPSPort, d.org, running)
+		res, err := web.Get(address)
 		d.must(err)
 		defer res.Body.Close()
 		_, err = io.Copy(io.Discard, res.Body)

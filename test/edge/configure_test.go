@@ -66,7 +66,10 @@ func TestRights(t *testing.T) {
 	s.shows("/orgs/other1/edge/pump-7", `"online":false`)
 
 	s.api.Call("POST", s.org+"/groups", map[string]string{"id": "cellar"}, nil)
-	stranger, limited, reader, standard := s.key("/orgs/other1", "owner"), s.key(s.org, "manager"), s.key(s.org, "PD_READER_USER"), s.key(s.org, "PD_STANDARD_APP")
+	stranger := s.key("/orgs/other1", "owner")
+	limited := s.key(s.org, "manager")
+	reader := s.key(s.org, "PD_READER_USER")
+	standard := s.key(s.org, "PD_STANDARD_APP")
 	s.api.Call("PATCH", s.org+"/apps/"+limited.Key, json.RawMessage(`{"rights":{"role":"manager","limited":true,"groups":["cellar"]}}`), nil)
 	request, _ := s.request(s.echo(nil))
 	for _, c := range []struct {

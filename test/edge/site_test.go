@@ -75,7 +75,8 @@ func newSiteWith(t *testing.T, config string) *site {
 	s := &site{args: args, T: t, home: t.TempDir(), server: server.Start(t, filepath.Join(t.TempDir(), "data"), args...)}
 	s.api, s.org = s.server.SignIn(), "/orgs/"+s.server.Org
 	s.web, s.mqtt = s.cable(fmt.Sprint("127.0.0.1:", s.server.HTTPSPort)), s.cable(fmt.Sprint("127.0.0.1:", s.server.MQTTPort))
-	s.write("keepmq/login.json", fmt.Sprintf(`{"version":1,"server":"https://localhost:%d","broker":"localhost:%d","token":%q}`, s.server.HTTPSPort, s.server.MQTTPort, s.api.Token()))
+	login := fmt.Sprintf(`{"version":1,"server":"https://localhost:%d","broker":"localhost:%d","token":%q}`, s.server.HTTPSPort, s.server.MQTTPort, s.api.Token())
+	s.write("keepmq/login.json", login)
 	var enrolment struct{ Token string }
 	s.api.Call("POST", s.org+"/devices", map[string]string{"type": "sensor", "id": "pump-7"}, nil)
 	s.api.Call("POST", s.org+"/devices/sensor/pump-7/enrolments", struct{}{}, &enrolment)

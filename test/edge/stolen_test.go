@@ -13,7 +13,8 @@ func TestStolenGatewayNamesThePlant(t *testing.T) {
 	s.agent("--no-remote-config")
 	s.status(`"progress":"rolled-back"`)
 	s.shows(s.org+"/edge", `"progress":"rolled-back"`) // the report is stored
-	s.keepmq("explain", "reach", "pump-7").ends(0, `press +opc.tcp://press.invalid +edge +secrets/press +opcua.pem +2`, `old +mqtts://broker.invalid +ann +secrets/ann.txt +1`)
+	s.keepmq("explain", "reach", "pump-7").ends(0, `press +opc.tcp://press.invalid +edge +secrets/press +opcua.pem +2`,
+		`old +mqtts://broker.invalid +ann +secrets/ann.txt +1`)
 	s.api.Call("POST", "/incidents?org="+s.server.Org, map[string]string{"title": "Stolen", "credential": "pump-7"}, nil)
 	for _, flag := range []string{"--dry-run", "--yes"} {
 		s.keepmq("incident", "contain", flag).ends(0, "Change the password of edge at opc.tcp://press.invalid.*secrets/press",

@@ -58,7 +58,8 @@ func (s *site) through(p *process) net.Conn {
 func (s *site) request(target string) (map[string]string, tls.Certificate) {
 	own, err := tunnel.NewCertificate()
 	s.must(err)
-	return map[string]string{"device": "pump-7", "target": target, "certificate": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[0]}))}, own
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[0]})
+	return map[string]string{"device": "pump-7", "target": target, "certificate": string(certificate)}, own
 }
 
 func TestTunnel(t *testing.T) {
@@ -79,7 +80,8 @@ func TestTunnel(t *testing.T) {
 		t.Error("the echo differs")
 	}
 	user := s.keepmq("edge", "connect", "pump-7", panel, "--reason", "ticket 12")
-	s.start("", "curl", "-sS", "-H", "Connection: close", "--cacert", user.says(`certificate (\S+)\n`), "https://"+user.says(`(\S+) leads to`)+"/[1-40]").ends(0, "^(the panel){40}$")
+	s.start("", "curl", "-sS", "-H", "Connection: close", "--cacert", user.says(`certificate (\S+)\n`),
+		"https://"+user.says(`(\S+) leads to`)+"/[1-40]").ends(0, "^(the panel){40}$")
 	if out, err := exec.Command("curl", "-s", "http://"+user.says(`(\S+) leads to`)).Output(); err == nil {
 		t.Errorf("the port answers without TLS: %s", out)
 	}

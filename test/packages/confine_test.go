@@ -78,5 +78,6 @@ func mainJob(t *testing.T, w server.Welcome) {
 		mosquitto_sub $app -E
 		mosquitto_pub $to -i "d:$3:sensor:sensor-1" -u use-token-auth -P "$6" -t iot-2/evt/e/fmt/text -m delivered
 		mosquitto_sub $app -C 1 -W 60`,
-		w.CAFile, fmt.Sprint(w.MQTTPort), w.Org, w.Application.Key, w.Application.Token, w.Device.Token, w.LoginCode, server.Program(t), w.ConsoleURL), "delivered")
+		w.CAFile, fmt.Sprint(w.MQTTPort), w.Org, w.Application.Key, w.Application.Token, w.Device.Token, w.LoginCode, server.Program(t), w.ConsoleURL),
+		"delivered")
 }

@@ -62,6 +62,7 @@ func testChart(t *testing.T, dist string) {
 		if out, err := check.CombinedOutput(); (err == nil) != valid {
 			t.Errorf("%q: %v\n%s", values, err, out)
 		}
-		sh(t, t.TempDir(), `echo "$2" >keepmq.yaml; "$1" serve --check --config keepmq.yaml`, server.Program(t), objects[0]["data"].(map[string]any)["keepmq.yaml"].(string))
+		settings := objects[0]["data"].(map[string]any)["keepmq.yaml"].(string)
+		sh(t, t.TempDir(), `echo "$2" >keepmq.yaml; "$1" serve --check --config keepmq.yaml`, server.Program(t), settings)
 	}
 }

@@ -79,7 +79,8 @@ func (s *separate) send(value int) {
 	s.t.Helper()
 	d := s.first.Device
 	eventually(s.t, "a publish", func() bool {
-		return publish(s.server, "d:"+s.first.Org+":"+d.Type+":"+d.ID, "use-token-auth", d.Token, "iot-2/evt/e/fmt/json", fmt.Sprintf(`{"n":%d.125}`, value)) == nil
+		clientID := "d:" + s.first.Org + ":" + d.Type + ":" + d.ID
+		return publish(s.server, clientID, "use-token-auth", d.Token, "iot-2/evt/e/fmt/json", fmt.Sprintf(`{"n":%d.125}`, value)) == nil
 	})
 }
 
@@ -190,7 +191,8 @@ func (s *separate) joinAndSplit() {
 	for name, dir := range stores {
 		must(t, os.Rename(s.dir(name)+dir, s.dir("identity")+dir))
 	}
-	whole := server.Start(t, s.dir("identity"), "--roles", "server", "--mqtt", fmt.Sprint("127.0.0.1:", s.first.MQTTPort), "--https", fmt.Sprint("127.0.0.1:", s.first.HTTPSPort))
+	whole := server.Start(t, s.dir("identity"), "--roles", "server", "--mqtt", fmt.Sprint("127.0.0.1:", s.first.MQTTPort),
+		"--https", fmt.Sprint("127.0.0.1:", s.first.HTTPSPort))
 	s.send(3)
 	s.recorded(3)
 	whole.Stop()

@@ -188,7 +188,14 @@ func (g *Group) publish() {
 	s := g.raft.BasicStatus()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	next := Status{Leader: s.Lead, Term: s.GetTerm(), Commit: s.GetCommit(), Voters: g.conf.GetVoters(), Learners: g.conf.GetLearners(), Problem: g.status.Problem}
+	next := Status{
+		Leader:   s.Lead,
+		Term:     s.GetTerm(),
+		Commit:   s.GetCommit(),
+		Voters:   g.conf.GetVoters(),
+		Learners: g.conf.GetLearners(),
+		Problem:  g.status.Problem,
+	}
 	if s.RaftState == raft.StateLeader {
 		g.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 			// It keeps up if it has what was committed a tick ago.

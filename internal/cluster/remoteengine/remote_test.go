@@ -51,7 +51,8 @@ func must[T any](v T, err error) T {
 }
 
 func subscribe(t *testing.T, e engine.Engine, org auth.OrgID, client string, expiry time.Duration, s *sink) engine.Session {
-	c := must(e.Claim(t.Context(), engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User}, Client: client}, Expiry: expiry, Sink: s}))
+	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User}, Client: client}
+	c := must(e.Claim(t.Context(), engine.Claim{ID: id, Expiry: expiry, Sink: s}))
 	must(c.Session.Subscribe(t.Context(), []engine.Subscription{{Filter: must(topic.ParseFilter(client)), QoS: 1}}))
 	return c.Session
 }

@@ -56,11 +56,13 @@ func (sink) Deliver(*engine.Message, engine.Delivery) {}
 
 // fill gives org three queued messages and a retained one.
 func fill(t *testing.T, e engine.Engine, org auth.OrgID) {
-	c := must(e.Claim(t.Context(), engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User}}, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
+	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User}}
+	c := must(e.Claim(t.Context(), engine.Claim{ID: id, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
 	must(c.Session.Subscribe(t.Context(), []engine.Subscription{{Filter: must(topic.ParseFilter("t")), QoS: 1}}))
 	done := make(chan error, 1)
 	for range 3 {
-		e.Publish(t.Context(), &engine.Message{Org: org, Topic: must(topic.ParseName("t")), QoS: 1, Retain: true, Payload: make([]byte, 200<<10)}, func(err error) { done <- err })
+		large := &engine.Message{Org: org, Topic: must(topic.ParseName("t")), QoS: 1, Retain: true, Payload: make([]byte, 200<<10)}
+		e.Publish(t.Context(), large, func(err error) { done <- err })
 		must(0, <-done)
 	}
 	must(0, c.Session.Close(t.Context(), engine.Close{Expiry: time.Hour}))

@@ -158,7 +158,9 @@ type EdgeFleetDevice struct {
 
 // FleetDevices returns a page of a fleet's devices, and where the next begins. only is a
 // state, rollout.Problems for all devices with a reason, or empty.
-func (s *Service) FleetDevices(ctx context.Context, a iam.Actor, org auth.OrgID, name, only string, page iam.Page) (all []EdgeFleetDevice, next string, err error) {
+func (s *Service) FleetDevices(
+	ctx context.Context, a iam.Actor, org auth.OrgID, name, only string, page iam.Page,
+) (all []EdgeFleetDevice, next string, err error) {
 	const state, reason = `CASE WHEN m.stale THEN 'checking' ELSE m.state END`, `CASE WHEN m.stale THEN '' ELSE m.reason END`
 	err = s.withFleet(ctx, a, org, name, rbac.DeviceRead, func(ctx context.Context, tx *store.Tx, f fleet) error {
 		if only != "" && only != rollout.Problems && !slices.Contains(FleetDeviceStates(), only) {

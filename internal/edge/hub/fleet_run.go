@@ -131,7 +131,8 @@ func (x *fleetRunner) template(ctx context.Context, h fleetHead) (*parsedRevisio
 	}
 	var texts []string
 	err := x.DB.View(ctx, func(tx *store.Tx) (err error) {
-		texts, err = store.Column[string](ctx, tx, `SELECT content FROM edge_fleet_revision WHERE org = $1 AND fleet = $2 AND id = $3`, h.org, h.name, h.revisionID)
+		texts, err = store.Column[string](ctx, tx, `SELECT content FROM edge_fleet_revision WHERE org = $1 AND fleet = $2 AND id = $3`,
+			h.org, h.name, h.revisionID)
 		return err
 	})
 	if err != nil || len(texts) == 0 {

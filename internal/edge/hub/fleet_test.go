@@ -389,7 +389,8 @@ func TestLimitedAccount(t *testing.T) {
 	w := rolledOut(t, 2)
 	w.group("north", []int{0}, nil)
 	w.group("south", []int{1}, nil)
-	key, _, err := w.Registry.Applications.CreateApplication(w.ctx, w.admin, records.Application{Org: w.org, Name: "north", Role: "manager", Limited: true, Groups: []string{"north"}})
+	application := records.Application{Org: w.org, Name: "north", Role: "manager", Limited: true, Groups: []string{"north"}}
+	key, _, err := w.Registry.Applications.CreateApplication(w.ctx, w.admin, application)
 	w.must(err)
 	limited := iam.Actor{Principal: key.Principal()}
 	apply := func(name, typ, group string) error {

@@ -168,7 +168,8 @@ func (r *round) send(ctx context.Context, tx *store.Tx, saved []*member) error {
 		if err := insertVersion(ctx, tx, m.device, &v, versionBody{x.stored, r.renderer.skeletonID, x.digest}); err != nil {
 			return err
 		}
-		err = fleetActor.Record(ctx, tx, f.org, "edge.configure", m.device.String(), map[string]any{"version": v.Number, "fleet": f.name, "revision": f.revision})
+		details := map[string]any{"version": v.Number, "fleet": f.name, "revision": f.revision}
+		err = fleetActor.Record(ctx, tx, f.org, "edge.configure", m.device.String(), details)
 		if err != nil {
 			return err
 		}

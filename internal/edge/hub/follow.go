@@ -117,7 +117,8 @@ func (s *Service) note(a *agent, old, state link.State) error {
 }
 
 func (a *agent) noteOutcome(ctx context.Context, tx *store.Tx, id, outcome, action, reason string) error {
-	numbers, err := store.Column[int64](ctx, tx, `UPDATE edge_version SET outcome = $5, reason = $6 WHERE`+ofDevice+`AND id = $4 AND outcome <> $5 RETURNING number`,
+	numbers, err := store.Column[int64](ctx, tx,
+		`UPDATE edge_version SET outcome = $5, reason = $6 WHERE`+ofDevice+`AND id = $4 AND outcome <> $5 RETURNING number`,
 		a.args(id, outcome, reason)...)
 	if err != nil || len(numbers) == 0 {
 		return err

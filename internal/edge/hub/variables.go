@@ -165,7 +165,8 @@ func (c EdgeVariableChange) merge(old map[string]string) (stored []byte, differ 
 	}
 	stored, err = json.Marshal(values)
 	if len(values) > template.MaxVariables || len(stored) > maxValuesSize {
-		return nil, false, errs.E(errs.Invalid, "%s: a device may have %d variables with %d KiB in all; unset some", c.Device, template.MaxVariables, maxValuesSize>>10)
+		return nil, false, errs.E(errs.Invalid, "%s: a device may have %d variables with %d KiB in all; unset some",
+			c.Device, template.MaxVariables, maxValuesSize>>10)
 	}
 	return stored, !maps.Equal(old, values), err
 }

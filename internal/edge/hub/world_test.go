@@ -46,7 +46,11 @@ func newWorld(t testing.TB, devices int) *world {
 	if test, ok := t.(*testing.T); ok {
 		test.Parallel()
 	}
-	w := &world{t: t, now: time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC), admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
+	w := &world{
+		t:     t,
+		now:   time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC),
+		admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true},
+	}
 	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
@@ -57,8 +61,17 @@ func newWorld(t testing.TB, devices int) *world {
 	w.must(err)
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
 	w.Registry = r
-	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log}) // never run, so nothing is sent
-	w.Service = New(Config{DB: db, Access: r.Access, Devices: r.Devices, Verifier: r.Verifier, Alerts: alerts, Log: log, Now: func() time.Time { return w.now }})
+	// Never run, so nothing is sent.
+	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
+	w.Service = New(Config{
+		DB:       db,
+		Access:   r.Access,
+		Devices:  r.Devices,
+		Verifier: r.Verifier,
+		Alerts:   alerts,
+		Log:      log,
+		Now:      func() time.Time { return w.now },
+	})
 	w.runner.Service = w.Service
 	w.exec(`INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
 	o, err := r.Orgs.CreateOrg(ctx, w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
@@ -112,7 +125,8 @@ func (w *world) column(q string) string {
 func (w *world) pump(i int) device { return device{w.org, "pump", fmt.Sprint(i)} }
 
 func (w *world) connect(i int) {
-	w.agents[w.org][w.pump(i)] = &agent{device: w.pump(i), life: w.ctx, ref: auth.Ref{Principal: auth.Principal{Org: w.org, Kind: auth.Device, ID: w.pump(i).String()}}}
+	principal := auth.Principal{Org: w.org, Kind: auth.Device, ID: w.pump(i).String()}
+	w.agents[w.org][w.pump(i)] = &agent{device: w.pump(i), life: w.ctx, ref: auth.Ref{Principal: principal}}
 }
 
 func (w *world) disconnect(i int) { delete(w.agents[w.org], w.pump(i)) }

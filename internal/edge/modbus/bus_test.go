@@ -79,7 +79,8 @@ func (m *meter) serve(c net.Conn, isTCP bool) {
 func (m *meter) poll(t *testing.T, scheme, keys string, polls int, between func(*Bus)) (values int) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		x, err := plan.Parse("sources: [{name: m, address: '" + scheme + "://meter', " + keys + " points: [{name: a, holding: 0}, {name: b, holding: 10}, {name: c, holding: 20}]}]")
+		x, err := plan.Parse("sources: [{name: m, address: '" + scheme + "://meter', " + keys +
+			" points: [{name: a, holding: 0}, {name: b, holding: 10}, {name: c, holding: 20}]}]")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -124,7 +125,16 @@ func once(when int, fault func(answer []byte) []delivery) func(int, []byte, []by
 // Whenever a spare answer arrives, it lands on no other point, and reading goes on.
 func TestLateAndDoubledAnswers(t *testing.T) {
 	for _, scheme := range []string{plan.ModbusTCP, plan.ModbusRTU} {
-		for _, delay := range []time.Duration{0, time.Millisecond, 5 * time.Millisecond, 100 * time.Millisecond, 1010 * time.Millisecond, 1500 * time.Millisecond, 2500 * time.Millisecond} {
+		delays := []time.Duration{
+			0,
+			time.Millisecond,
+			5 * time.Millisecond,
+			100 * time.Millisecond,
+			1010 * time.Millisecond,
+			1500 * time.Millisecond,
+			2500 * time.Millisecond,
+		}
+		for _, delay := range delays {
 			for when := range 6 {
 				late := &meter{wire: once(when, func(answer []byte) []delivery { return []delivery{{delay, answer}} })}
 				doubled := &meter{wire: once(when, func(answer []byte) []delivery { return []delivery{{usualLatency, answer}, {delay, answer}} })}

@@ -42,7 +42,12 @@ func TestDamagedAnswers(t *testing.T) {
 			t.Errorf("bit %d: %v", bit, err)
 		}
 	}
-	for name, b := range map[string][]byte{"early": {0, 8, 0, 0, 0, 5, 1, 3, 2, 0, 1}, "other unit": {0, 7, 0, 0, 0, 5, 2, 3, 2, 0, 1}, "short": {0, 7, 0, 0, 0, 4, 1, 3, 2, 0}} {
+	answers := map[string][]byte{
+		"early":      {0, 8, 0, 0, 0, 5, 1, 3, 2, 0, 1},
+		"other unit": {0, 7, 0, 0, 0, 5, 2, 3, 2, 0, 1},
+		"short":      {0, 7, 0, 0, 0, 4, 1, 3, 2, 0},
+	}
+	for name, b := range answers {
 		if _, err := q.readTCP(bytes.NewReader(b), 7); !errors.Is(err, errMismatch) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -312,7 +312,8 @@ func testLimits(t *testing.T, p *plc) {
 }
 
 func testPollingIfRefused(t *testing.T, p *plc) {
-	for name, request := range map[string]string{"nosubscriptions": "CreateSubscription", "nopublish": "DeleteSubscriptions", "noqueue": "DeleteMonitoredItems"} {
+	requests := map[string]string{"nosubscriptions": "CreateSubscription", "nopublish": "DeleteSubscriptions", "noqueue": "DeleteMonitoredItems"}
+	for name, request := range requests {
 		p.do(t, "set", name, list{0})
 		r := record(t, newServer(name, p.address, fast, name))
 		p.until(t, 1, "requests", name, request)

@@ -60,7 +60,14 @@ func (d *draft) add(s plan.Source, found []plan.Finding) {
 	if s.Line != "" {
 		fmt.Fprintf(&d.text, "    baud: %d\n    parity: %s\n    stop_bits: %d\n", s.Baud, s.Parity, s.StopBits)
 	}
-	for _, key := range [][2]string{{"security", s.Security}, {"fingerprint", s.Fingerprint}, {"username", s.Username}, {"password_file", s.PasswordFile}, {"ca_file", s.CAFile}} {
+	optional := [][2]string{
+		{"security", s.Security},
+		{"fingerprint", s.Fingerprint},
+		{"username", s.Username},
+		{"password_file", s.PasswordFile},
+		{"ca_file", s.CAFile},
+	}
+	for _, key := range optional {
 		if key[1] != "" {
 			fmt.Fprintf(&d.text, "    %s: %q\n", key[0], key[1])
 		}

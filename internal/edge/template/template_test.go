@@ -91,7 +91,11 @@ func TestMistakes(t *testing.T) {
 
 // Whatever a value is, each kind of place gets exactly that text, and nothing else changes.
 func FuzzValue(f *testing.F) {
-	for _, value := range []string{"a, b: c", "}", "]", `"`, "'", `\`, "- a", "-", "#", "a #b", "*x", "&x", "!!binary", "|", "? ", "<<", "---", " a ", "\u00a0", "a:", "null"} {
+	awkward := []string{
+		"a, b: c", "}", "]", `"`, "'", `\`, "- a", "-", "#", "a #b", "*x", "&x", "!!binary", "|", "? ", "<<", "---",
+		" a ", "\u00a0", "a:", "null",
+	}
+	for _, value := range awkward {
 		f.Add(value)
 	}
 	template, err := Parse("a: ${v}\nb: {c: ${v}, d: ['${v}', \"${v}\", ${v}]}\ne:\n- ${v}\n- x${v}${v} # ${v}\n")

@@ -10,8 +10,18 @@ func TestAllowList(t *testing.T) {
 		t.Fatal(err)
 	}
 	for target, want := range map[string]bool{
-		"192.0.2.20:22": true, "[::ffff:192.0.2.20]:22": true, "hmi.EXAMPLE:80": true, "198.51.100.7:5909": true, "[2001:db8::1]:443": true,
-		"192.0.2.20:23": false, "192.0.2.21:22": false, "198.51.100.7:5910": false, ":22": false, "192.0.2.20:65558": false, "x.hmi.example:80": false, "": false,
+		"192.0.2.20:22":          true,
+		"[::ffff:192.0.2.20]:22": true,
+		"hmi.EXAMPLE:80":         true,
+		"198.51.100.7:5909":      true,
+		"[2001:db8::1]:443":      true,
+		"192.0.2.20:23":          false,
+		"192.0.2.21:22":          false,
+		"198.51.100.7:5910":      false,
+		":22":                    false,
+		"192.0.2.20:65558":       false,
+		"x.hmi.example:80":       false,
+		"":                       false,
 	} {
 		if list.Allows(target) != want || AllowList(nil).Allows(target) {
 			t.Errorf("%q: want %v", target, want)

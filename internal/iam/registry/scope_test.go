@@ -15,7 +15,8 @@ import (
 func TestLimitedAccountStaysLimited(t *testing.T) {
 	h := newHeld(t)
 	ctx := t.Context()
-	check(t, h.Applications.SetApplicationRights(ctx, h.admin, records.Application{Org: h.org, Key: h.key.Key, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}}))
+	inHall := records.Application{Org: h.org, Key: h.key.Key, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}}
+	check(t, h.Applications.SetApplicationRights(ctx, h.admin, inHall))
 	limited := h.actor()
 	wider, _, err := h.Applications.CreateApplication(ctx, h.admin, records.Application{Org: h.org, Role: rbac.Application})
 	check(t, err)

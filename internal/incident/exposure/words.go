@@ -73,7 +73,8 @@ func (r Reach) Tables(x Exposure, zone *time.Location, most int) []Table {
 		if o.Open > 0 {
 			last, more = "still connected", "+" // messages are counted when a connection ends
 		}
-		from.Rows = append(from.Rows, []string{o.Address, cmp.Or(o.Proof, "API"), fmt.Sprint(o.Connections), fmt.Sprint(o.Sent, more), fmt.Sprint(o.Received, more), at(o.First), last})
+		row := []string{o.Address, cmp.Or(o.Proof, "API"), fmt.Sprint(o.Connections), fmt.Sprint(o.Sent, more), fmt.Sprint(o.Received, more), at(o.First), last}
+		from.Rows = append(from.Rows, row)
 	}
 	did := Table{Title: "What it did", Head: []string{"Action", "What", "From", "First", "Last"}}
 	for _, d := range x.Did {

@@ -24,11 +24,16 @@ func TestEngineOutage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := Config{Applications: registry.New(registry.Config{DB: db, Ring: ring, Log: log}).Applications, Verifier: registry.New(registry.Config{DB: db, Ring: ring, Log: log}).Verifier, Log: log}
+	c := Config{
+		Applications: registry.New(registry.Config{DB: db, Ring: ring, Log: log}).Applications,
+		Verifier:     registry.New(registry.Config{DB: db, Ring: ring, Log: log}).Verifier,
+		Log:          log,
+	}
 	synctest.Test(t, func(t *testing.T) {
 		dials := 0
 		c.Local = func() client.Config {
-			return client.Config{Address: "localhost:1", TLS: &tls.Config{MinVersion: tls.VersionTLS12}, Dial: func(context.Context, string, string) (net.Conn, error) {
+			tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
+			return client.Config{Address: "localhost:1", TLS: tlsConfig, Dial: func(context.Context, string, string) (net.Conn, error) {
 				dials++
 				return nil, net.ErrClosed
 			}}

@@ -12,7 +12,14 @@ import (
 func TestEngineOutage(t *testing.T) {
 	w := newWorld(t)
 	host, client := remotetest.Away(t, w.engine)
-	w.Service = connevents.New(connevents.Config{Engine: client, Log: slog.New(slog.DiscardHandler), Port: func() int { return 8883 }, Orgs: w.orgs, Has: w.has, Exists: w.exists})
+	w.Service = connevents.New(connevents.Config{
+		Engine: client,
+		Log:    slog.New(slog.DiscardHandler),
+		Port:   func() int { return 8883 },
+		Orgs:   w.orgs,
+		Has:    w.has,
+		Exists: w.exists,
+	})
 	w.RetryAfter(time.Hour)
 	remotetest.Run(t, w.Run)
 	for _, a := range []connevents.Action{connevents.Connected, connevents.Disconnected} {

@@ -153,7 +153,8 @@ func TestFloodHoldsBackNoUrgentAlarm(t *testing.T) {
 func TestSkipCleared(t *testing.T) {
 	w := newWorld(t, nil)
 	// This is the row of a webhook from an earlier release.
-	w.exec(t, `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at) VALUES ('`+string(w.org)+`', 'old', 'old', 'https://127.0.0.1:1/', '', FALSE, 1)`)
+	w.exec(t, `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at) VALUES ('`+string(w.org)+
+		`', 'old', 'old', 'https://127.0.0.1:1/', '', FALSE, 1)`)
 	for i, want := range []int{1, 3} {
 		w.raiseAlarm(t, warm(fmt.Sprint("a", i)))
 		w.clearAlarm(t, warm(fmt.Sprint("a", i)), true)

@@ -113,7 +113,8 @@ func (s *Service) Announce(ctx context.Context, tx *store.Tx, org auth.OrgID, ev
 // pruneDeliveries makes room for d among the alerts or among the events.
 func pruneDeliveries(ctx context.Context, tx *store.Tx, d Delivery) error {
 	const alike = `org = $1 AND (alert LIKE '` + eventMark + `%') = $2`
-	_, err := tx.ExecContext(ctx, `DELETE FROM alert_delivery WHERE `+alike+` AND id <= (SELECT id FROM alert_delivery WHERE `+alike+` ORDER BY id DESC LIMIT 1 OFFSET $3)`,
-		d.Org, d.Event() != "", maxDeliveries-1)
+	const q = `DELETE FROM alert_delivery WHERE ` + alike + `
+		AND id <= (SELECT id FROM alert_delivery WHERE ` + alike + ` ORDER BY id DESC LIMIT 1 OFFSET $3)`
+	_, err := tx.ExecContext(ctx, q, d.Org, d.Event() != "", maxDeliveries-1)
 	return errs.While("delete old deliveries", err)
 }

@@ -67,7 +67,12 @@ func (p payload) alarmLetter(orgName string) mailqueue.Content {
 	if n.Reason != "" {
 		news += ", because " + n.Reason
 	}
-	c := mailqueue.Content{Subject: subject + chat.Inert(p.alarmTitle()), Text: []string{news + "."}, Button: "Open the alarm", Link: alarmPath(p.Data.Org, n.ID)}
+	c := mailqueue.Content{
+		Subject: subject + chat.Inert(p.alarmTitle()),
+		Text:    []string{news + "."},
+		Button:  "Open the alarm",
+		Link:    alarmPath(p.Data.Org, n.ID),
+	}
 	add := func(name, value string) { c.Facts = append(c.Facts, mailqueue.Fact{Name: name, Value: value}) }
 	add("Rule", mailqueue.Said(n.Rule))
 	add("Device", mailqueue.Said(n.Device))
@@ -99,7 +104,12 @@ func (s *Service) chatMessage(p payload) chat.Message {
 	case p.Type == typeTest:
 		return chat.Message{Title: "Test from KeepMQ", Text: "Alerts and alarms will appear here.", Link: s.link("/webhooks?org=" + string(d.Org))}
 	case d.Alarm == nil:
-		return chat.Message{Title: about.Words + ": " + d.Subject, Text: d.Summary + " " + about.Advice, Tone: tones[about.Severity], Link: s.link("/alerts?org=" + string(d.Org))}
+		return chat.Message{
+			Title: about.Words + ": " + d.Subject,
+			Text:  d.Summary + " " + about.Advice,
+			Tone:  tones[about.Severity],
+			Link:  s.link("/alerts?org=" + string(d.Org)),
+		}
 	case p.Type == typeResolved:
 		return chat.Message{Title: "Cleared: " + p.alarmTitle(), Text: d.Summary, Tone: chat.Good, Link: d.Alarm.URL}
 	}

@@ -218,7 +218,8 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 		return nil, err
 	}
 	err = s.view(ctx, org, func(tx *store.Tx) error {
-		all, err = store.Collect(ctx, tx, (*Artifact).fields, selectArtifacts+`state <> 'deleted' AND $2 IN ('', name) ORDER BY name, created_at DESC`, org, name)
+		all, err = store.Collect(ctx, tx, (*Artifact).fields, selectArtifacts+`state <> 'deleted' AND $2 IN ('', name) ORDER BY name, created_at DESC`,
+			org, name)
 		return err
 	})
 	return all, err

@@ -48,7 +48,8 @@ func (s *Service) Downloads(ctx context.Context, a iam.Actor, org auth.OrgID, na
 	}
 	const q = `SELECT ` + downloadColumns + ` FROM artifact_download WHERE org = $1 AND $2 IN ('', name) AND $3 IN ('', version) AND id < $4 ORDER BY id DESC LIMIT $5`
 	err = s.view(ctx, org, func(tx *store.Tx) error {
-		all, err = store.Collect(ctx, tx, (*Download).fields, q, org, safetext.Line(name, 100), safetext.Line(version, 100), cmp.Or(safetext.Line(p.After, 100), "z"), p.Limit+1)
+		after := cmp.Or(safetext.Line(p.After, 100), "z")
+		all, err = store.Collect(ctx, tx, (*Download).fields, q, org, safetext.Line(name, 100), safetext.Line(version, 100), after, p.Limit+1)
 		return err
 	})
 	if len(all) > p.Limit {
@@ -79,7 +80,8 @@ func (s *Service) begin(ctx context.Context, x Artifact, d Download, request Req
 			const q = `UPDATE artifact_download SET requests = requests + 1, bytes = bytes + $5 WHERE org = $1 AND id = (
 				SELECT id FROM artifact_download WHERE org = $1 AND who = $2 AND name = $3 AND version = $4 AND started_at > $6 AND bytes <= $7
 				ORDER BY address <> $8, started_at DESC LIMIT 1) RETURNING id`
-			ids, err := store.Column[string](ctx, tx, q, x.Org, d.Who, x.Name, x.Version, d.Bytes, s.Now().Add(-resumeWithin).UnixMicro(), resumeFactor*x.Size-d.Bytes, d.Address)
+			since := s.Now().Add(-resumeWithin).UnixMicro()
+			ids, err := store.Column[string](ctx, tx, q, x.Org, d.Who, x.Name, x.Version, d.Bytes, since, resumeFactor*x.Size-d.Bytes, d.Address)
 			if id = cmp.Or(ids...); id != "" || err != nil {
 				return err
 			}

@@ -126,7 +126,8 @@ func fits(ctx context.Context, tx *store.Tx, x Artifact, limit int64) error {
 	case versions >= maxVersions:
 		return errs.E(errs.Conflict, "an organisation may have %d versions; delete some, or set a retention", maxVersions)
 	case bytes+x.Size > limit:
-		return errs.E(errs.Conflict, "artifacts would take %d bytes, and %s is %d; delete old versions, or raise the limit", bytes+x.Size, quota.OrgArtifactBytes, limit)
+		return errs.E(errs.Conflict, "artifacts would take %d bytes, and %s is %d; delete old versions, or raise the limit",
+			bytes+x.Size, quota.OrgArtifactBytes, limit)
 	case bytes+unfinished+x.Size > limit:
 		return errs.E(errs.Conflict, "artifacts and unfinished uploads would take %d bytes, and %s is %d; end some with keepmq artifact upload cancel",
 			bytes+unfinished+x.Size, quota.OrgArtifactBytes, limit)
@@ -197,7 +198,8 @@ func (s *Service) repaired(ctx context.Context, tx *store.Tx, a iam.Actor, x Art
 			continue
 		}
 		v.State, v.Reason = Available, ""
-		if _, err := tx.ExecContext(ctx, `UPDATE artifact SET state = 'available', reason = '' WHERE org = $1 AND name = $2 AND version = $3`, v.Org, v.Name, v.Version); err != nil {
+		const restore = `UPDATE artifact SET state = 'available', reason = '' WHERE org = $1 AND name = $2 AND version = $3`
+		if _, err := tx.ExecContext(ctx, restore, v.Org, v.Name, v.Version); err != nil {
 			return err
 		}
 		if err := s.changed(ctx, tx, a, v, "artifact.push", "artifact.pushed"); err != nil {

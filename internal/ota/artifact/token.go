@@ -109,9 +109,10 @@ func (s *Service) CreateToken(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		if n >= maxTokens {
 			return errs.E(errs.Conflict, "an organisation may have %d download tokens; delete old ones", maxTokens)
 		}
+		expires := max(t.Expires.UnixMicro(), 0)
 		_, err = tx.ExecContext(ctx, `INSERT INTO artifact_token (org, id, hash, label, names, max_downloads, expires_at, created_at, gateway, device_group, device_type)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
-			org, t.ID, s.hash(org, token), t.Label, t.Names, t.MaxDownloads, max(t.Expires.UnixMicro(), 0), t.Created.UnixMicro(), t.Gateway, t.Group, t.DeviceType)
+			org, t.ID, s.hash(org, token), t.Label, t.Names, t.MaxDownloads, expires, t.Created.UnixMicro(), t.Gateway, t.Group, t.DeviceType)
 		if err != nil {
 			return err
 		}
@@ -138,7 +139,8 @@ func (s *Service) Tokens(ctx context.Context, a iam.Actor, org auth.OrgID) (all 
 // DeleteToken revokes a token, which also ends its running downloads.
 func (s *Service) DeleteToken(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	return s.change(ctx, a, org, func(tx *store.Tx) error {
-		gone, err := store.Column[string](ctx, tx, `DELETE FROM artifact_token WHERE org = $1 AND id = $2 RETURNING id`, org, strings.ToLower(safetext.Line(id, 40)))
+		storedID := strings.ToLower(safetext.Line(id, 40))
+		gone, err := store.Column[string](ctx, tx, `DELETE FROM artifact_token WHERE org = $1 AND id = $2 RETURNING id`, org, storedID)
 		if err != nil {
 			return err
 		}

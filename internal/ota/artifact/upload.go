@@ -156,7 +156,8 @@ func (s *Service) discard(ctx context.Context, tx *store.Tx, a iam.Actor, u Uplo
 }
 
 func (s *Service) readUpload(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Upload, error) {
-	found, err := store.Collect(ctx, tx, (*Upload).fields, selectUploads+`id = $2 AND expires_at > $3`, org, strings.ToLower(safetext.Line(id, 40)), s.Now().UnixMicro())
+	storedID := strings.ToLower(safetext.Line(id, 40))
+	found, err := store.Collect(ctx, tx, (*Upload).fields, selectUploads+`id = $2 AND expires_at > $3`, org, storedID, s.Now().UnixMicro())
 	if err != nil {
 		return Upload{}, err
 	}

@@ -102,7 +102,13 @@ func TestUploadRefusesWrongChunks(t *testing.T) {
 	for _, c := range []struct {
 		offset, length int64
 		want           string
-	}{{1, minPart, "continues at byte 0"}, {0, -1, "Content-Length"}, {0, 0, "Content-Length"}, {0, minPart - 1, "Content-Length"}, {0, f.Size + 1, "Content-Length"}} {
+	}{
+		{1, minPart, "continues at byte 0"},
+		{0, -1, "Content-Length"},
+		{0, 0, "Content-Length"},
+		{0, minPart - 1, "Content-Length"},
+		{0, f.Size + 1, "Content-Length"},
+	} {
 		_, err := w.Append(t.Context(), w.admin, w.org, Chunk{u.ID, c.offset, c.length, bytes.NewReader(content)})
 		w.refused(err, c.want)
 	}

@@ -47,7 +47,16 @@ func newWorld(t *testing.T) *world {
 	blobs, err := blob.Open(w.dir, ring)
 	w.must(err)
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
-	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Webhooks: webhook.New(webhook.Guard{}, nil), Log: log}) // never run, so nothing is sent
+	alerts := alert.New(alert.Config{
+		DB:           db,
+		Ring:         ring,
+		Access:       r.Access,
+		Certificates: r.Certificates,
+		Members:      r.Members,
+		People:       r.People,
+		Webhooks:     webhook.New(webhook.Guard{}, nil),
+		Log:          log,
+	}) // never run, so nothing is sent
 	w.Service = New(Config{DB: db, Ring: ring, Registry: r, Blobs: blobs, Alerts: alerts, Log: log,
 		Now: func() time.Time { return w.now }, Restored: func(auth.OrgID) time.Time { return w.restored }})
 	w.must(db.Update(store.ForAll(ctx), func(tx *store.Tx) error {

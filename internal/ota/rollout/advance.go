@@ -152,7 +152,8 @@ func (s *Service) stop(ctx context.Context, tx *store.Tx, r Rollout, state, reas
 	if err != nil {
 		return err
 	}
-	return s.Alerts.Follow(ctx, tx, alert.Alert{Org: r.org, Rule: "rollout.stopped", Subject: r.Plan.Artifact + ", rollout " + r.ID, Summary: reason}, alert.Open)
+	stopped := alert.Alert{Org: r.org, Rule: "rollout.stopped", Subject: r.Plan.Artifact + ", rollout " + r.ID, Summary: reason}
+	return s.Alerts.Follow(ctx, tx, stopped, alert.Open)
 }
 
 const restoredReason = "it was restored from a backup; resume it if it is still wanted"

@@ -67,7 +67,8 @@ var attempts = map[string]func(*world){
 	},
 	"a download that broke behind a proxy is tried again": func(w *world) {
 		w.start("2", Plan{})
-		for _, reason := range []string{"Download failed: Failure when receiving data", "ERROR channel_curl.c : Channel get operation failed (18): 'Transferred a partial file'"} {
+		reasons := []string{"Download failed: Failure when receiving data", "ERROR channel_curl.c : Channel get operation failed (18): 'Transferred a partial file'"}
+		for _, reason := range reasons {
 			action := w.ddi(0).Install.ID
 			w.must(w.fetch(0, "2"))
 			w.closes(0, action, reason)

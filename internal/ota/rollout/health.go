@@ -43,7 +43,8 @@ type observation struct {
 }
 
 func (o *observation) fields() []any {
-	return append(o.Target.fields(), &o.disabled, &o.online, store.Time(&o.arrived), store.Time(&o.left), &o.alarm, &o.canGoBack, &o.asked, &o.status, &o.message)
+	return append(o.Target.fields(), &o.disabled, &o.online, store.Time(&o.arrived), store.Time(&o.left), &o.alarm,
+		&o.canGoBack, &o.asked, &o.status, &o.message)
 }
 
 // observe returns the devices whose state may change without a word from them. An alarm
@@ -61,7 +62,8 @@ func (s *Service) observe(ctx context.Context, tx *store.Tx, r Rollout) ([]obser
 	if r.watchesPhase() {
 		also = Healthy
 	}
-	return store.Collect(ctx, tx, (*observation).fields, q, r.org, r.ID, r.name, r.version, also, r.Phase, s.Now().Add(-proven).UnixMicro(), int(mgmt.Cancelled))
+	provenBefore := s.Now().Add(-proven).UnixMicro()
+	return store.Collect(ctx, tx, (*observation).fields, q, r.org, r.ID, r.name, r.version, also, r.Phase, provenBefore, int(mgmt.Cancelled))
 }
 
 // watchesPhase reports whether the healthy devices of the current phase can still fail.

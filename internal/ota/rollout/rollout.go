@@ -112,7 +112,10 @@ func (r Rollout) goesBack() bool { return r.State == RollingBack || r.State == R
 const rolloutColumns = `r.org, r.id, r.name, r.version, r.plan, r.state, r.reason, r.phase, r.slots, r.was_done, r.maker, r.created_at, r.changed_at`
 
 func (r *Rollout) fields() []any {
-	return []any{&r.org, &r.ID, &r.name, &r.version, &r.stored, &r.State, &r.Reason, &r.Phase, &r.slots, &r.wasDone, &r.Maker, store.Time(&r.Created), store.Time(&r.Changed)}
+	return []any{
+		&r.org, &r.ID, &r.name, &r.version, &r.stored, &r.State, &r.Reason, &r.Phase, &r.slots, &r.wasDone, &r.Maker,
+		store.Time(&r.Created), store.Time(&r.Changed),
+	}
 }
 
 func (r *Rollout) decode() (err error) {

@@ -154,7 +154,8 @@ var scenarios = map[string]func(*world){
 	},
 	"a restore and a quarantine halt, and webhooks hear": func(w *world) {
 		ctx := w.t.Context()
-		hook, _, err := w.Alerts.CreateWebhook(ctx, w.admin, alert.Webhook{Org: w.org, Name: "ci", URL: "https://hooks.example.com/", Events: "artifact.*, rollout.halted"})
+		ci := alert.Webhook{Org: w.org, Name: "ci", URL: "https://hooks.example.com/", Events: "artifact.*, rollout.halted"}
+		hook, _, err := w.Alerts.CreateWebhook(ctx, w.admin, ci)
 		w.must(err)
 		w.start("2", Plan{})
 		w.Restored = func(auth.OrgID) time.Time { return w.now.Add(1) }
@@ -188,8 +189,17 @@ var scenarios = map[string]func(*world){
 	},
 	"refusals": func(w *world) {
 		ctx := w.t.Context()
-		for want, p := range map[string]Plan{"choose the devices": {}, `group "x" not found`: {Groups: []string{"x"}}, `type " " not found`: {Type: " "},
-			"another version": {All: true, Fallback: "3"}, "end with 100%": {Phases: "1%,10%"}, "rising": {Phases: "10%,1%,100%"}, "soak": {Soak: "10"}, "only via hawkbit": {Confirm: true, Via: HTTPS}, "time zone": {Window: "1:00-2:00 Mars"}} {
+		for want, p := range map[string]Plan{
+			"choose the devices":  {},
+			`group "x" not found`: {Groups: []string{"x"}},
+			`type " " not found`:  {Type: " "},
+			"another version":     {All: true, Fallback: "3"},
+			"end with 100%":       {Phases: "1%,10%"},
+			"rising":              {Phases: "10%,1%,100%"},
+			"soak":                {Soak: "10"},
+			"only via hawkbit":    {Confirm: true, Via: HTTPS},
+			"time zone":           {Window: "1:00-2:00 Mars"},
+		} {
 			p.Artifact = "fw"
 			_, err := w.Start(ctx, w.admin, w.org, p)
 			w.refused(err, want)

@@ -162,7 +162,8 @@ func (r *Rollout) takeOver(ctx context.Context, tx *store.Tx) error {
 		r.org, r.ID, r.name)
 	for _, old := range earlier {
 		if old.delivers() && !old.wasDone { // a device that was reset does not hold up the next release
-			busy, err := store.Column[string](ctx, tx, `SELECT device FROM rollout_device WHERE state IN ('updating', 'watching') AND`+shared+` LIMIT 1`, r.org, r.ID, old.ID)
+			busy, err := store.Column[string](ctx, tx, `SELECT device FROM rollout_device WHERE state IN ('updating', 'watching') AND`+shared+` LIMIT 1`,
+				r.org, r.ID, old.ID)
 			if err != nil {
 				return err
 			}

@@ -108,7 +108,8 @@ func record(ctx context.Context, tx *store.Tx, r Rollout, old, t Target) error {
 	case t.confirmed != old.confirmed:
 		return self.Record(ctx, tx, r.org, "rollout.confirm", t.name(), map[string]any{"rollout": r.ID, "confirmed": t.confirmed})
 	case t.installed != old.installed, gaveUp:
-		return self.Record(ctx, tx, r.org, "rollout.result", t.name(), map[string]any{"rollout": r.ID, "version": t.wanted(r), "state": t.State, "reason": t.Reason})
+		details := map[string]any{"rollout": r.ID, "version": t.wanted(r), "state": t.State, "reason": t.Reason}
+		return self.Record(ctx, tx, r.org, "rollout.result", t.name(), details)
 	}
 	return nil
 }

@@ -159,8 +159,16 @@ func (s *Service) request(ctx context.Context, tx *store.Tx, r Rollout, b batch,
 	} else if err != nil {
 		return err
 	}
-	n := mgmt.NewRequest{Action: b.action, Timeout: r.terms.timeout, Parameters: []mgmt.Parameter{{Name: "name", Value: x.Name}, {Name: "version", Value: x.Version},
-		{Name: "verifier", Value: x.SHA256}, {Name: "uri", Value: s.URL() + FilePath(x) + mgmt.GrantQuery}}}
+	n := mgmt.NewRequest{
+		Action:  b.action,
+		Timeout: r.terms.timeout,
+		Parameters: []mgmt.Parameter{
+			{Name: "name", Value: x.Name},
+			{Name: "version", Value: x.Version},
+			{Name: "verifier", Value: x.SHA256},
+			{Name: "uri", Value: s.URL() + FilePath(x) + mgmt.GrantQuery},
+		},
+	}
 	for _, c := range changes {
 		n.Devices = append(n.Devices, records.DeviceName{Type: c.to.Type, ID: c.to.Device})
 	}

@@ -55,7 +55,12 @@ func (w *world) refused(err error, want string) {
 }
 
 func newWorld(t testing.TB) *world {
-	w := &world{t: t, name: "fw", now: time.Now().Truncate(24 * time.Hour), admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
+	w := &world{
+		t:     t,
+		name:  "fw",
+		now:   time.Now().Truncate(24 * time.Hour),
+		admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true},
+	}
 	ctx, dir, log, now := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler), func() time.Time { return w.now }
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
@@ -68,10 +73,28 @@ func newWorld(t testing.TB) *world {
 	w.must(err)
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
 	w.Registry = r
-	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Webhooks: webhook.New(webhook.Guard{}, nil), Log: log}) // never run, so nothing is sent
+	alerts := alert.New(alert.Config{
+		DB:           db,
+		Ring:         ring,
+		Access:       r.Access,
+		Certificates: r.Certificates,
+		Members:      r.Members,
+		People:       r.People,
+		Webhooks:     webhook.New(webhook.Guard{}, nil),
+		Log:          log,
+	}) // never run, so nothing is sent
 	w.artifacts = artifact.New(artifact.Config{DB: db, Ring: ring, Registry: r, Blobs: blobs, Alerts: alerts, Log: log, InUse: InUse, Now: now})
-	w.Service = New(Config{DB: db, Ring: ring, Devices: r.Devices, Alerts: alerts, Log: log, Now: now, URL: func() string { return "https://localhost" },
-		Manage: mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Log: log, Now: now}), Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Now: now})})
+	w.Service = New(Config{
+		DB:       db,
+		Ring:     ring,
+		Devices:  r.Devices,
+		Alerts:   alerts,
+		Log:      log,
+		Now:      now,
+		URL:      func() string { return "https://localhost" },
+		Manage:   mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Log: log, Now: now}),
+		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Now: now}),
+	})
 	w.exec(`INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
 	return w
 }
@@ -99,7 +122,8 @@ func (w *world) fleet(n int) {
 		INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) SELECT $1, 'pump', CAST(i AS TEXT), CAST(i AS TEXT), 'Device', $3, 1, 1 FROM n`, w.org, n, []byte{0})
 	for _, v := range []string{"1", "2", "3"} {
 		w.now = w.now.Add(time.Second)
-		_, err := w.artifacts.Push(ctx, w.admin, artifact.Artifact{Org: w.org, Name: w.name, Version: v, Size: 1, SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte(v)))}, strings.NewReader(v))
+		digest := fmt.Sprintf("%x", sha256.Sum256([]byte(v)))
+		_, err := w.artifacts.Push(ctx, w.admin, artifact.Artifact{Org: w.org, Name: w.name, Version: v, Size: 1, SHA256: digest}, strings.NewReader(v))
 		w.must(err)
 	}
 }

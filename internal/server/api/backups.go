@@ -64,7 +64,16 @@ func (s *server) getBackups(ctx context.Context, actor iam.Actor, _ *struct{}) (
 	status, err := s.backups.Status(ctx, actor)
 	out := Backups{status.Recipient, BackupRetention(status.Keep), []BackupPlace{}}
 	for _, p := range status.Places {
-		x := BackupPlace{Address: p.Address, Backups: p.Backups, Bytes: p.Bytes, Written: p.Written, Error: p.Error, Overdue: p.Problem(time.Now()), DrillError: p.Drill.Error, Pending: p.Pending}
+		x := BackupPlace{
+			Address:    p.Address,
+			Backups:    p.Backups,
+			Bytes:      p.Bytes,
+			Written:    p.Written,
+			Error:      p.Error,
+			Overdue:    p.Problem(time.Now()),
+			DrillError: p.Drill.Error,
+			Pending:    p.Pending,
+		}
 		x.Damaged, x.Locked, x.Warnings = p.Damaged, p.Locked, p.Warnings()
 		if !p.Verified.IsZero() {
 			x.Verified = &p.Verified

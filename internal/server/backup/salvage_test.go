@@ -243,7 +243,8 @@ func compareChannel(t *testing.T, original, restored *tsdb.Store, name tsdb.Name
 		}
 		return lost
 	}
-	line := regexp.MustCompile(name.Source + " " + name.Channel + `: (all readings \()?(\d+)(?:\)| of the readings) from (.* UTC) to (.* UTC)`).FindStringSubmatch(said)
+	pattern := name.Source + " " + name.Channel + `: (all readings \()?(\d+)(?:\)| of the readings) from (.* UTC) to (.* UTC)`
+	line := regexp.MustCompile(pattern).FindStringSubmatch(said)
 	if line == nil {
 		if lost > 0 {
 			t.Errorf("%v lost %d readings in silence", name, lost)

@@ -158,7 +158,14 @@ func (s *Service) snapshot(ctx context.Context, tx *store.Tx, n *snapshot, pace 
 		return err
 	}
 	for _, org := range append(orgs, "") {
-		part, a := archive.Installation, about{Installation: s.installation(), Format: s.Format, Schema: sqlite.Version(), Parts: len(orgs) + 1, Rows: map[string]int64{}}
+		part := archive.Installation
+		a := about{
+			Installation: s.installation(),
+			Format:       s.Format,
+			Schema:       sqlite.Version(),
+			Parts:        len(orgs) + 1,
+			Rows:         map[string]int64{},
+		}
 		if org != "" {
 			part = org
 			if err := tx.QueryRowContext(ctx, `SELECT name FROM org WHERE id = $1`, org).Scan(&a.Name); err != nil {

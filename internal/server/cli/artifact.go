@@ -13,8 +13,21 @@ import (
 )
 
 func artifactCommand(e *env) *cobra.Command {
-	return group("artifact", "Signed, versioned files such as firmware", artifactPush(e), artifactPull(e), artifactVerify(e), artifactList(e), artifactShow(e),
-		artifactQuarantine(e), artifactRelease(e), artifactDelete(e), artifactKeep(e), artifactDownloads(e), artifactUpload(e), artifactToken(e), artifactRoot(e))
+	return group("artifact", "Signed, versioned files such as firmware",
+		artifactPush(e),
+		artifactPull(e),
+		artifactVerify(e),
+		artifactList(e),
+		artifactShow(e),
+		artifactQuarantine(e),
+		artifactRelease(e),
+		artifactDelete(e),
+		artifactKeep(e),
+		artifactDownloads(e),
+		artifactUpload(e),
+		artifactToken(e),
+		artifactRoot(e),
+	)
 }
 
 // An orgCall is a command at work in one organisation.
@@ -42,7 +55,14 @@ func (c orgCall) artifactPath(a []string) string {
 }
 
 func (e *env) artifactFacts(x client.Artifact) error {
-	return e.facts("Artifact", x.Name+"@"+x.Version, "Size", bytesOf(float64(x.Size)), "SHA-256", x.SHA256, "State", x.State, "Reason", x.Reason, "Pushed", day(x.Pushed))
+	return e.facts(
+		"Artifact", x.Name+"@"+x.Version,
+		"Size", bytesOf(float64(x.Size)),
+		"SHA-256", x.SHA256,
+		"State", x.State,
+		"Reason", x.Reason,
+		"Pushed", day(x.Pushed),
+	)
 }
 
 func artifactList(e *env) *cobra.Command {
@@ -51,7 +71,15 @@ func artifactList(e *env) *cobra.Command {
 		RunE: e.withOrg(func(c orgCall, a []string) error {
 			return showAll(c.Context(), e, c.remote, c.path+"/artifacts?name="+url.QueryEscape(first(a...)),
 				[]string{"NAME", "VERSION", "SIZE", "STATE", "DOWNLOADS", "PUSHED", "SHA-256"}, func(x client.Artifact) []string {
-					return []string{x.Name, x.Version, bytesOf(float64(x.Size)), x.State, fmt.Sprint(x.Downloads), day(x.Pushed), fmt.Sprintf("%.12s", x.SHA256)}
+					return []string{
+						x.Name,
+						x.Version,
+						bytesOf(float64(x.Size)),
+						x.State,
+						fmt.Sprint(x.Downloads),
+						day(x.Pushed),
+						fmt.Sprintf("%.12s", x.SHA256),
+					}
 				})
 		}),
 	}
@@ -142,9 +170,18 @@ func artifactDownloads(e *env) *cobra.Command {
 			name, version, _ := strings.Cut(first(a...), "@")
 			p.add("name", name)
 			p.add("version", version)
-			return show(c.Context(), e, c.remote, c.path+"/artifact-downloads", &p, []string{"STARTED", "ARTIFACT", "WHO", "ADDRESS", "SENT", "REQUESTS", "COMPLETE"},
+			head := []string{"STARTED", "ARTIFACT", "WHO", "ADDRESS", "SENT", "REQUESTS", "COMPLETE"}
+			return show(c.Context(), e, c.remote, c.path+"/artifact-downloads", &p, head,
 				func(x client.Download) []string {
-					return []string{day(x.Started), x.Name + "@" + x.Version, x.Who, x.Address, bytesOf(float64(x.Bytes)), fmt.Sprint(x.Requests), fmt.Sprint(x.Complete)}
+					return []string{
+						day(x.Started),
+						x.Name + "@" + x.Version,
+						x.Who,
+						x.Address,
+						bytesOf(float64(x.Bytes)),
+						fmt.Sprint(x.Requests),
+						fmt.Sprint(x.Complete),
+					}
 				})
 		}),
 	}

@@ -23,7 +23,13 @@ import (
 const rootYears = 10
 
 func artifactRoot(e *env) *cobra.Command {
-	return group("root", "The TUF root, whose key the server never sees", artifactRootCreate(e), artifactRootShow(e), artifactRootStatus(e), artifactRootRenew(e), artifactRootDelete(e))
+	return group("root", "The TUF root, whose key the server never sees",
+		artifactRootCreate(e),
+		artifactRootShow(e),
+		artifactRootStatus(e),
+		artifactRootRenew(e),
+		artifactRootDelete(e),
+	)
 }
 
 func artifactRootCreate(e *env) *cobra.Command {

@@ -84,7 +84,8 @@ func artifactTokenList(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the tokens", Args: args(0, 0),
 		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			return showAll(c.Context(), e, c.remote, c.path+"/artifact-tokens", []string{"ID", "LABEL", "NAMES", "DOWNLOADS", "EXPIRES"}, func(t client.DownloadToken) []string {
+			head := []string{"ID", "LABEL", "NAMES", "DOWNLOADS", "EXPIRES"}
+			return showAll(c.Context(), e, c.remote, c.path+"/artifact-tokens", head, func(t client.DownloadToken) []string {
 				downloads, expires := tokenLimits(t.Downloads, t.MaxDownloads, t.Expires)
 				terms := artifact.TokenTerms{Names: t.Names, Gateway: t.Gateway, Group: t.Group, DeviceType: t.DeviceType}
 				return []string{t.ID, t.Label, terms.Scope(), downloads, expires}

@@ -70,7 +70,9 @@ func artifactPull(e *env) *cobra.Command {
 			if x.State != artifact.Available {
 				return hint("to lift the quarantine, run keepmq artifact release", "%s", printable(x.Name+"@"+x.Version+" is "+x.State+": "+x.Reason))
 			}
-			if name, version := artifact.Split(strings.Join(a, "@")); x.Name != name || version != x.Version && version != artifact.Latest || artifact.CheckName("", x.Version) != nil {
+			name, version := artifact.Split(strings.Join(a, "@"))
+			otherVersion := version != x.Version && version != artifact.Latest
+			if x.Name != name || otherVersion || artifact.CheckName("", x.Version) != nil {
 				return errors.New("the server answered with another artifact")
 			}
 			proof, verified, err := e.fetchProof(c)

@@ -20,7 +20,8 @@ func artifactUploadList(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the unfinished uploads", Args: args(0, 0),
 		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			return showAll(c.Context(), e, c.remote, c.path+"/artifact-uploads", []string{"ID", "ARTIFACT", "RECEIVED", "SIZE", "EXPIRES"}, func(u client.ArtifactUpload) []string {
+			head := []string{"ID", "ARTIFACT", "RECEIVED", "SIZE", "EXPIRES"}
+			return showAll(c.Context(), e, c.remote, c.path+"/artifact-uploads", head, func(u client.ArtifactUpload) []string {
 				return []string{u.ID, u.Name + "@" + u.Version, bytesOf(float64(u.Offset)), bytesOf(float64(u.Size)), day(u.Expires)}
 			})
 		}),

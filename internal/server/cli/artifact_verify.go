@@ -130,7 +130,8 @@ func artifactVerify(e *env) *cobra.Command {
 				return err
 			}
 			if i < 0 {
-				return hint("do not install it", "%s is not %s: it is changed, truncated, withdrawn, or newer than the signatures", f.Name(), first(want, "a signed artifact"))
+				return hint("do not install it", "%s is not %s: it is changed, truncated, withdrawn, or newer than the signatures",
+					f.Name(), first(want, "a signed artifact"))
 			}
 			t := v.Targets[i]
 			return e.result(t, func() error {

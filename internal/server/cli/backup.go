@@ -24,7 +24,16 @@ import (
 const backupKeyFile = "key.txt"
 
 func backupCommand(e *env) *cobra.Command {
-	return group("backup", "Encrypted backups of the whole server", backupKey(e), backupCreate(e), backupList(e), backupVerify(e), backupDrill(e), backupKeep(e), backupDrop(e), backupForget(e))
+	return group("backup", "Encrypted backups of the whole server",
+		backupKey(e),
+		backupCreate(e),
+		backupList(e),
+		backupVerify(e),
+		backupDrill(e),
+		backupKeep(e),
+		backupDrop(e),
+		backupForget(e),
+	)
 }
 
 // backups signs in, and returns the state of the server's backups.
@@ -250,7 +259,10 @@ func backupVerify(e *env) *cobra.Command {
 func backupKeep(e *env) *cobra.Command {
 	var forever bool
 	c := &cobra.Command{
-		Use: "keep", Short: "Show or set how many backups are kept", Args: args(0, 0), Example: "  keepmq backup keep --days 14 --months 24\n  keepmq backup keep --forever",
+		Use:     "keep",
+		Short:   "Show or set how many backups are kept",
+		Args:    args(0, 0),
+		Example: "  keepmq backup keep --days 14 --months 24\n  keepmq backup keep --forever",
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, now, err := e.backups(c.Context())
 			keep := now.Keep

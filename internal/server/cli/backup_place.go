@@ -54,8 +54,12 @@ func (p *placeFlags) access() (a place.Access, err error) {
 		if name := os.Getenv("AWS_CA_BUNDLE"); name != "" {
 			file, err = textfile.ReadPEM(name)
 		}
-		a = place.Access{Endpoint: first(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")), Region: first(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-			CA: string(file), Role: p.role}
+		a = place.Access{
+			Endpoint: first(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")),
+			Region:   first(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+			CA:       string(file),
+			Role:     p.role,
+		}
 		if p.role == "" || strings.HasPrefix(p.role, "arn:") {
 			a.AccessKey, a.SecretKey, a.SessionToken = os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SESSION_TOKEN")
 		}

@@ -36,7 +36,8 @@ func (x *clusterCommands) status() *cobra.Command {
 func (x *clusterCommands) printNodes(s health.Cluster) error {
 	var rows [][]string
 	for _, n := range s.Nodes {
-		row := []string{fmt.Sprint(n.ID), n.Address, n.State, n.Version, cmp.Or(strings.Trim(fmt.Sprint(n.Leads), "[]"), "-"), fmt.Sprint(n.Clients), bytesOf(float64(n.FreeBytes))}
+		leads := cmp.Or(strings.Trim(fmt.Sprint(n.Leads), "[]"), "-")
+		row := []string{fmt.Sprint(n.ID), n.Address, n.State, n.Version, leads, fmt.Sprint(n.Clients), bytesOf(float64(n.FreeBytes))}
 		if n.Self {
 			row[0] += " (this)"
 		}

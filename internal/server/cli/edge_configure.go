@@ -125,8 +125,16 @@ func edgeVersions(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return showAll(c.Context(), e, r, path+"/versions", []string{"VERSION", "CREATED", "BY", "FROM", "COMMENT", "OUTCOME"}, func(v client.EdgeVersion) []string {
-				return []string{fmt.Sprint(v.Number), day(v.Created), v.CreatedBy, versionOrigin(v), v.Comment, strings.TrimSuffix(v.Outcome+": "+v.Reason, ": ")}
+			head := []string{"VERSION", "CREATED", "BY", "FROM", "COMMENT", "OUTCOME"}
+			return showAll(c.Context(), e, r, path+"/versions", head, func(v client.EdgeVersion) []string {
+				return []string{
+					fmt.Sprint(v.Number),
+					day(v.Created),
+					v.CreatedBy,
+					versionOrigin(v),
+					v.Comment,
+					strings.TrimSuffix(v.Outcome+": "+v.Reason, ": "),
+				}
 			})
 		},
 	}

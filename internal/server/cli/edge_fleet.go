@@ -60,7 +60,8 @@ func fleetApply(e *env) *cobra.Command {
 				return err
 			}
 			if change.DryRun && result.Invalid > 0 && !change.SkipInvalid {
-				return hint("set their variables, correct the template, or add --skip-invalid", "%d of %d devices cannot get it", result.Invalid, result.Matched)
+				return hint("set their variables, correct the template, or add --skip-invalid",
+					"%d of %d devices cannot get it", result.Invalid, result.Matched)
 			}
 			return nil
 		}),
@@ -222,7 +223,8 @@ func fleetList(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the fleets, in the order in which they claim devices", Args: args(0, 0),
 		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			return showAll(c.Context(), e, c.remote, c.path+"/edge-fleets", []string{"FLEET", "FOR", "REVISION", "STATE", "DEVICES"}, func(f client.EdgeFleet) []string {
+			head := []string{"FLEET", "FOR", "REVISION", "STATE", "DEVICES"}
+			return showAll(c.Context(), e, c.remote, c.path+"/edge-fleets", head, func(f client.EdgeFleet) []string {
 				return []string{f.Name, fleetTarget(f), fmt.Sprint(f.Revision), f.State, fleetCounts(f)}
 			})
 		}),
@@ -236,7 +238,8 @@ func fleetDevices(e *env) *cobra.Command {
 		Use: "devices NAME", Short: "List the devices of a fleet", Args: args(1, 1),
 		RunE: e.withOrg(func(c orgCall, a []string) error {
 			p.add("state", strings.NewReplacer(" ", "_", "-", "_").Replace(strings.ToLower(only)))
-			return show(c.Context(), e, c.remote, c.fleetPath(a[0])+"/devices", &p, []string{"DEVICE", "AGENT", "STATE", "REASON"}, func(d client.EdgeFleetDevice) []string {
+			head := []string{"DEVICE", "AGENT", "STATE", "REASON"}
+			return show(c.Context(), e, c.remote, c.fleetPath(a[0])+"/devices", &p, head, func(d client.EdgeFleetDevice) []string {
 				agent := "offline"
 				if d.Online {
 					agent = "online"
@@ -254,7 +257,8 @@ func fleetRevisions(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use: "revisions NAME", Short: "List the revisions of a fleet's template", Args: args(1, 1),
 		RunE: e.withOrg(func(c orgCall, a []string) error {
-			return showAll(c.Context(), e, c.remote, c.fleetPath(a[0])+"/revisions", []string{"REVISION", "CREATED", "BY", "COMMENT"}, func(r client.EdgeFleetRevision) []string {
+			head := []string{"REVISION", "CREATED", "BY", "COMMENT"}
+			return showAll(c.Context(), e, c.remote, c.fleetPath(a[0])+"/revisions", head, func(r client.EdgeFleetRevision) []string {
 				return []string{fmt.Sprint(r.Number), day(r.Created), r.CreatedBy, r.Comment}
 			})
 		}),

@@ -24,7 +24,8 @@ func tunnelList(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return showAll(c.Context(), e, r, org+"/tunnels", []string{"ID", "DEVICE", "TARGET", "BY", "REASON", "ENDS", "STATE"}, func(t client.Tunnel) []string {
+			head := []string{"ID", "DEVICE", "TARGET", "BY", "REASON", "ENDS", "STATE"}
+			return showAll(c.Context(), e, r, org+"/tunnels", head, func(t client.Tunnel) []string {
 				return []string{t.ID, t.Device, t.Target, t.Requester, t.Reason, day(t.Ends), strings.TrimSuffix(t.State+": "+t.Ending, ": ")}
 			})
 		},
@@ -69,7 +70,8 @@ func tunnelPolicy(e *env) *cobra.Command {
 				method, in, p.MaxSeconds = http.MethodPut, &p, int64(most)
 			}
 			return one(c.Context(), e, r, method, org+"/tunnel-policy", in, func(p client.TunnelPolicy) error {
-				return e.facts("Consent", map[bool]string{true: "required", false: "not required"}[p.Consent], "Time limit", (time.Duration(p.MaxSeconds) * time.Second).String())
+				limit := time.Duration(p.MaxSeconds) * time.Second
+				return e.facts("Consent", map[bool]string{true: "required", false: "not required"}[p.Consent], "Time limit", limit.String())
 			})
 		},
 	}

@@ -20,11 +20,20 @@ type incidents struct {
 
 func incidentCommand(e *env) *cobra.Command {
 	x := &incidents{env: e}
-	c := group("incident", "Contain a stolen credential, inform people, write the report", x.open(), x.list(), x.show(), x.set(), x.contain(), x.undo(),
+	c := group("incident", "Contain a stolen credential, inform people, write the report",
+		x.open(),
+		x.list(),
+		x.show(),
+		x.set(),
+		x.contain(),
+		x.undo(),
 		x.write("update TEXT", "updates", "Send an update to the people affected and to the status page", "Sent. The next update is due in 15 minutes."),
 		x.write("note TEXT", "notes", "Add an internal note to the timeline", "Noted."),
-		x.write("close [TEXT]", "close", "Close the incident with a last update", "Closed. Locks stay until you delete them. Next: keepmq incident report --to incident.zip"),
-		x.report(), x.verifyReport())
+		x.write("close [TEXT]", "close", "Close the incident with a last update",
+			"Closed. Locks stay until you delete them. Next: keepmq incident report --to incident.zip"),
+		x.report(),
+		x.verifyReport(),
+	)
 	c.Example = "  keepmq incident open \"Stolen gateway\" --credential gateway-7\n  keepmq incident contain\n" +
 		"  keepmq incident update \"Replaced on site\"\n  keepmq incident close\n  keepmq incident report --to incident.zip"
 	c.PersistentFlags().StringVar(&x.id, "incident", "", "the incident's id (default: the open one, else the newest)")
@@ -99,7 +108,8 @@ func (e *incidents) list() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return showAll(c.Context(), e.env, r, "/incidents?"+q.Encode(), []string{"ID", "STATE", "OPENED", "TITLE", "CREDENTIAL", "LEAD"}, func(x incident.Incident) []string {
+			head := []string{"ID", "STATE", "OPENED", "TITLE", "CREDENTIAL", "LEAD"}
+			return showAll(c.Context(), e.env, r, "/incidents?"+q.Encode(), head, func(x incident.Incident) []string {
 				return []string{x.ID, incidentState(x), day(x.Opened), x.Title, x.Credential, x.LeadName}
 			})
 		},
@@ -172,7 +182,9 @@ func (e *incidents) write(use, below, short, done string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return one(c.Context(), e.env, r, http.MethodPost, path, map[string]string{"text": first(a...)}, func(incident.Incident) error { return e.done("%s", done) })
+			return one(c.Context(), e.env, r, http.MethodPost, path, map[string]string{"text": first(a...)}, func(incident.Incident) error {
+				return e.done("%s", done)
+			})
 		},
 	}
 }

@@ -99,7 +99,9 @@ func (e *incidents) undo() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return one(c.Context(), e.env, r, http.MethodPost, path, map[string]int{"step": step}, func(s incident.Step) error { return e.printSteps([]incident.Step{s}) })
+			return one(c.Context(), e.env, r, http.MethodPost, path, map[string]int{"step": step}, func(s incident.Step) error {
+				return e.printSteps([]incident.Step{s})
+			})
 		},
 	}
 }

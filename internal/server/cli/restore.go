@@ -74,7 +74,8 @@ func restoreCommand(e *env) *cobra.Command {
 func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Source, yes bool) (lost []string, err error) {
 	a, err := from.access()
 	if err == nil && !yes {
-		err = e.confirmed(fmt.Sprintf("Replace organisation %s with its backup of %s? Everything stored since then will be lost.", src.Orgs()[0], day(src.Time)), "nothing was restored")
+		question := fmt.Sprintf("Replace organisation %s with its backup of %s? Everything stored since then will be lost.", src.Orgs()[0], day(src.Time))
+		err = e.confirmed(question, "nothing was restored")
 	}
 	if err != nil {
 		return nil, err
@@ -187,9 +188,16 @@ func (e *env) drill(ctx context.Context, r *remote, from *sourceFlags, in archiv
 		err = fmt.Errorf("the drill of %s failed: %w", from.address, err)
 	} else {
 		err = e.result(map[string]any{"address": from.address, "found": found}, func() error {
-			return e.facts("Drill passed", from.address, "Backup", day(found.Backup), "Organisations", fmt.Sprint(found.Orgs), "Devices", fmt.Sprint(found.Devices),
-				"Audit entries", fmt.Sprint(found.Audit), "Queued messages", fmt.Sprint(found.Queued), "Retained messages", fmt.Sprint(found.Retained),
-				"Artifact files", fmt.Sprint(found.Files))
+			return e.facts(
+				"Drill passed", from.address,
+				"Backup", day(found.Backup),
+				"Organisations", fmt.Sprint(found.Orgs),
+				"Devices", fmt.Sprint(found.Devices),
+				"Audit entries", fmt.Sprint(found.Audit),
+				"Queued messages", fmt.Sprint(found.Queued),
+				"Retained messages", fmt.Sprint(found.Retained),
+				"Artifact files", fmt.Sprint(found.Files),
+			)
 		})
 	}
 	if r == nil {

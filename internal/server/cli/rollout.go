@@ -16,9 +16,16 @@ import (
 )
 
 func rolloutCommand(e *env) *cobra.Command {
-	return group("rollout", "Update devices in phases that stop at a failure", alias("create", rolloutStart(e)), alias("show", rolloutStatus(e)), rolloutList(e), rolloutDevices(e),
-		rolloutControl(e, "pause", "Start no more devices"), rolloutControl(e, "resume", "Resume, and retry failed devices"),
-		rolloutControl(e, "back", "Return updated devices to their earlier version"), rolloutControl(e, "cancel", "End a rollout, and leave devices as they are"))
+	return group("rollout", "Update devices in phases that stop at a failure",
+		alias("create", rolloutStart(e)),
+		alias("show", rolloutStatus(e)),
+		rolloutList(e),
+		rolloutDevices(e),
+		rolloutControl(e, "pause", "Start no more devices"),
+		rolloutControl(e, "resume", "Resume, and retry failed devices"),
+		rolloutControl(e, "back", "Return updated devices to their earlier version"),
+		rolloutControl(e, "cancel", "End a rollout, and leave devices as they are"),
+	)
 }
 
 func rolloutStart(e *env) *cobra.Command {
@@ -77,8 +84,16 @@ func (e *env) rolloutFacts(r client.Rollout) error {
 	if r.State == rollout.Halted {
 		waits = "you: keepmq rollout resume, back or cancel"
 	}
-	return e.facts("Rollout", r.ID, "Artifact", r.Plan.Artifact, "State", spaced(r.State), "Reason", r.Reason,
-		"Phase", fmt.Sprintf("%d of %d (%s devices)", r.Phase, len(r.PhaseDevices), sizes), "Devices", deviceCounts(r), "Window", r.Plan.Window, "Waits for", waits)
+	return e.facts(
+		"Rollout", r.ID,
+		"Artifact", r.Plan.Artifact,
+		"State", spaced(r.State),
+		"Reason", r.Reason,
+		"Phase", fmt.Sprintf("%d of %d (%s devices)", r.Phase, len(r.PhaseDevices), sizes),
+		"Devices", deviceCounts(r),
+		"Window", r.Plan.Window,
+		"Waits for", waits,
+	)
 }
 
 // rolloutPath finds the rollout with an ID or an artifact: the only open one, else the latest.
@@ -164,7 +179,8 @@ func rolloutList(e *env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List rollouts, open ones first", Args: args(0, 0),
 		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			return showAll(c.Context(), e, c.remote, fmt.Sprint(c.path, "/rollouts?limit=", limit), []string{"ID", "ARTIFACT", "STATE", "PHASE", "STARTED", "DEVICES"},
+			head := []string{"ID", "ARTIFACT", "STATE", "PHASE", "STARTED", "DEVICES"}
+			return showAll(c.Context(), e, c.remote, fmt.Sprint(c.path, "/rollouts?limit=", limit), head,
 				func(r client.Rollout) []string {
 					return []string{r.ID, r.Plan.Artifact, spaced(r.State), fmt.Sprint(r.Phase, " of ", len(r.PhaseDevices)), day(r.Started), deviceCounts(r)}
 				})
@@ -185,7 +201,8 @@ func rolloutDevices(e *env) *cobra.Command {
 				return err
 			}
 			p.add("state", strings.ToLower(only))
-			return show(c.Context(), e, c.remote, path+"/devices", &p, []string{"DEVICE", "STATE", "RUNS", "PREVIOUS", "VIA", "REASON"}, func(d client.RolloutDevice) []string {
+			head := []string{"DEVICE", "STATE", "RUNS", "PREVIOUS", "VIA", "REASON"}
+			return show(c.Context(), e, c.remote, path+"/devices", &p, head, func(d client.RolloutDevice) []string {
 				return []string{d.Type + ":" + d.ID, spaced(d.State), d.Runs, d.Previous, d.Via, d.Reason}
 			})
 		}),

@@ -22,7 +22,8 @@ func (s *server) startUpload(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	size, _ := strconv.ParseInt(q.Get("size"), 10, 64) // StartUpload refuses 0
-	u, err := s.artifacts.StartUpload(r.Context(), actor, org.ID, artifact.UploadFile{Name: q.Get("name"), Version: q.Get("version"), Size: size, SHA256: q.Get("sha256")})
+	file := artifact.UploadFile{Name: q.Get("name"), Version: q.Get("version"), Size: size, SHA256: q.Get("sha256")}
+	u, err := s.artifacts.StartUpload(r.Context(), actor, org.ID, file)
 	if err != nil {
 		return refuseUpload(w, err, http.StatusUnprocessableEntity)
 	}

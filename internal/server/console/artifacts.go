@@ -60,7 +60,8 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor i
 		input{Name: "names", Label: "Artifacts", Hint: "Such as firmware or pump-*@2.*", Optional: true},
 		input{Name: "downloads", Label: "Downloads", Optional: true}, input{Name: "until", Label: "Last day (UTC)", Type: "date", Optional: true})
 	p.GatewayForm = refill(r, input{Name: "gateway_label", Label: "Purpose", Max: 100, Optional: true},
-		input{Name: "group", Label: "Only for this group", Max: 100, Optional: true}, input{Name: "type", Label: "Only for this device type", Max: 100, Optional: true},
+		input{Name: "group", Label: "Only for this group", Max: 100, Optional: true},
+		input{Name: "type", Label: "Only for this device type", Max: 100, Optional: true},
 		input{Name: "gateway_until", Label: "Valid until (UTC)", Type: "date", Optional: true})
 	s.render(w, r, p.status(), "artifacts.html", p)
 	return nil
@@ -85,7 +86,8 @@ func (s *server) changeArtifacts(r *http.Request, actor iam.Actor, org auth.OrgI
 
 // Quarantine returns the button that asks for a reason.
 func (p artifactsPage) Quarantine(x artifact.Artifact) (confirm, error) {
-	c, err := newConfirm("Quarantine", "Its downloads and rollouts stop at once.", "Quarantine it", "/artifacts", "org", p.Org.ID, "do", "quarantine", "artifact", x)
+	c, err := newConfirm("Quarantine", "Its downloads and rollouts stop at once.", "Quarantine it", "/artifacts",
+		"org", p.Org.ID, "do", "quarantine", "artifact", x)
 	c.Inputs = []input{{Name: "reason", Label: "Reason", Max: 200, Optional: true}}
 	return c, err
 }

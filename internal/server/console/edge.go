@@ -76,7 +76,13 @@ func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor ia
 	}
 	edit, _ := strconv.ParseInt(r.FormValue("version"), 10, 32)
 	edit = cmp.Or(edit, p.Device.Wanted)
-	editor := input{Name: "text", Label: "YAML", Type: "area", Value: exampleConfiguration, Hint: "An example. keepmq edge discover writes one for your machines."}
+	editor := input{
+		Name:  "text",
+		Label: "YAML",
+		Type:  "area",
+		Value: exampleConfiguration,
+		Hint:  "An example. keepmq edge discover writes one for your machines.",
+	}
 	for _, v := range p.Versions {
 		compared := p.Device.Wanted != p.Device.Running && (v.Number == p.Device.Wanted || v.Number == p.Device.Running)
 		if !compared && v.Number != edit {

@@ -74,7 +74,13 @@ func (s *server) showEdgeFleets(w http.ResponseWriter, r *http.Request, actor ia
 		return err
 	}
 	settings := hub.DefaultFleetSettings()
-	p.Editor = input{Name: "text", Label: "Template", Type: "area", Value: exampleTemplate, Hint: "Defaults stand under variables. Every device has ${device.id} and ${device.type}."}
+	p.Editor = input{
+		Name:  "text",
+		Label: "Template",
+		Type:  "area",
+		Value: exampleTemplate,
+		Hint:  "Defaults stand under variables. Every device has ${device.id} and ${device.type}.",
+	}
 	if name := r.FormValue("fleet"); name != "" {
 		err = s.readEdgeFleet(r, actor, name, &p)
 		settings = p.Fleet.Settings
@@ -226,7 +232,14 @@ func (s *server) readEdgeMembership(r *http.Request, actor iam.Actor, org auth.O
 	for _, name := range slices.Sorted(maps.Keys(m.Values)) {
 		fmt.Fprintf(&lines, "%s=%s\n", name, m.Values[name])
 	}
-	m.Input = refill(r, input{Name: "variables", Label: "Variables", Type: "area", Value: lines.String(), Optional: true, Hint: "One name=value on each line."})[0]
+	m.Input = refill(r, input{
+		Name:     "variables",
+		Label:    "Variables",
+		Type:     "area",
+		Value:    lines.String(),
+		Optional: true,
+		Hint:     "One name=value on each line.",
+	})[0]
 	if m.Fleet == "" {
 		return m, nil
 	}

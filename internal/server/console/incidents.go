@@ -83,7 +83,12 @@ func (s *server) incidentsPage(w http.ResponseWriter, r *http.Request, actor iam
 	}
 	p.Form = []input{
 		{Name: "credential", Label: "Credential", Value: credential, Max: 300, Hint: "A device id, API key, MQTT user or e-mail address"},
-		{Name: "since", Label: "Exposed since (UTC)", Type: "datetime-local", Value: cmp.Or(since, time.Now().Add(-exposure.DefaultPeriod)).UTC().Format(localTime)},
+		{
+			Name:  "since",
+			Label: "Exposed since (UTC)",
+			Type:  "datetime-local",
+			Value: cmp.Or(since, time.Now().Add(-exposure.DefaultPeriod)).UTC().Format(localTime),
+		},
 		{Name: "title", Label: "Title", Value: r.FormValue("title"), Max: 120, Hint: "Appears on the status page"},
 	}
 	s.render(w, r, p.status(), "incidents.html", p)

@@ -34,7 +34,12 @@ func (s *server) showTunnels(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	p.Form = []input{
-		{Name: "consent", Label: "An owner's consent", Value: strconv.FormatBool(policy.Consent), Choices: []choice{{"false", "Not required"}, {"true", "Required for each tunnel"}}},
+		{
+			Name:    "consent",
+			Label:   "An owner's consent",
+			Value:   strconv.FormatBool(policy.Consent),
+			Choices: []choice{{"false", "Not required"}, {"true", "Required for each tunnel"}},
+		},
 		{Name: "max", Label: "Time limit", Hint: "Such as 30m, up to 12h", Value: hub.Tunnel{Seconds: policy.MaxSeconds}.Duration()},
 	}
 	s.render(w, r, p.status(), "tunnels.html", p)

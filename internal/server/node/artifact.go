@@ -57,11 +57,19 @@ func (n *Node) openUpdates() {
 			gap, _ := n.backups.Gap(org)
 			return gap.To
 		}})
-	n.rollouts = rollout.New(rollout.Config{DB: n.db, Ring: n.ring, Devices: n.registry.Devices, Manage: n.manage, Presence: n.presence, Alerts: n.alerts, Log: n.log,
-		URL: func() string { return strings.TrimSuffix(n.reached().URL, "/") },
+	n.rollouts = rollout.New(rollout.Config{
+		DB:       n.db,
+		Ring:     n.ring,
+		Devices:  n.registry.Devices,
+		Manage:   n.manage,
+		Presence: n.presence,
+		Alerts:   n.alerts,
+		Log:      n.log,
+		URL:      func() string { return strings.TrimSuffix(n.reached().URL, "/") },
 		Restored: func(org auth.OrgID) time.Time {
 			gap, _ := n.backups.Gap(org)
 			return gap.To
-		}})
+		},
+	})
 	n.manage.Grant, n.manage.FirmwareChanged = n.rollouts.Grant, n.rollouts.FirmwareChanged
 }

@@ -15,7 +15,11 @@ import (
 )
 
 // notCopied is what a backup takes from a snapshot, or a restored server makes for itself.
-var notCopied = []string{sqliteFile + "*", messagesFolder, historyFolder, artifactsFolder, auditTailFile, storeMark, welcomeFile, clusterFolder + "*", certificatesFile, peerFilePrefix + "*", "format", "lock", "reserve", "damaged", "edge", "*.new", "lost+found"}
+var notCopied = []string{
+	sqliteFile + "*", messagesFolder, historyFolder, artifactsFolder, auditTailFile, storeMark, welcomeFile,
+	clusterFolder + "*", certificatesFile, peerFilePrefix + "*", "format", "lock", "reserve", "damaged", "edge",
+	"*.new", "lost+found",
+}
 
 func (n *Node) stores() backup.Stores {
 	return backup.Stores{DB: n.db, Ring: n.ring, Engine: n.engine, Series: n.series, Blobs: n.blobs}

@@ -95,8 +95,16 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	}
 	m.engine = sharded.New(len(m.trunks), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, serviceEngine) })
 	undo = append(undo, m.engine.Close)
-	m.front, err = openFront(ctx, c, log, frontConfig{engine: m.engine, engines: m.localEngines, folder: m.folder, poller: m.poller, owner: m.owner, local: m.engine.Local, now: m.cluster.Now,
-		dial: func(ctx context.Context) (net.Conn, error) { return m.cluster.Dial(ctx, cluster.Control, serviceFront) }})
+	m.front, err = openFront(ctx, c, log, frontConfig{
+		engine:  m.engine,
+		engines: m.localEngines,
+		folder:  m.folder,
+		poller:  m.poller,
+		owner:   m.owner,
+		local:   m.engine.Local,
+		now:     m.cluster.Now,
+		dial:    func(ctx context.Context) (net.Conn, error) { return m.cluster.Dial(ctx, cluster.Control, serviceFront) },
+	})
 	return m, err
 }
 
@@ -111,7 +119,13 @@ func (m *Member) openCluster() error {
 	if err != nil {
 		return err
 	}
-	m.cluster, err = cluster.Open(cluster.Config{Dir: m.folder.join(clusterFolder), Version: m.version, Log: m.log, Names: machineNames(m.config), Secret: master, Poller: m.poller,
+	m.cluster, err = cluster.Open(cluster.Config{
+		Dir:     m.folder.join(clusterFolder),
+		Version: m.version,
+		Log:     m.log,
+		Names:   machineNames(m.config),
+		Secret:  master,
+		Poller:  m.poller,
 		Clients: func(group int) int { return m.front.broker.Clients(inGroup(group, len(m.trunks))) },
 		StoreOptions: func(group int) *pebble.Options {
 			if group == cluster.Control {
@@ -124,7 +138,8 @@ func (m *Member) openCluster() error {
 				return m.leadControl(ctx, l)
 			}
 			return m.leadMessages(ctx, l)
-		}})
+		},
+	})
 	return err
 }
 

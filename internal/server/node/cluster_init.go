@@ -187,7 +187,11 @@ func (f *folder) finishInit() error {
 		return nil
 	}
 	err := syncFolder(f.path)
-	for _, name := range []string{messagesFolder, historyFolder, artifactsFolder, sqliteFile, sqliteFile + "-wal", sqliteFile + "-shm", sqliteFile + sqlite.SumsSuffix, initFile} {
+	moved := []string{
+		messagesFolder, historyFolder, artifactsFolder, sqliteFile, sqliteFile + "-wal", sqliteFile + "-shm",
+		sqliteFile + sqlite.SumsSuffix, initFile,
+	}
+	for _, name := range moved {
 		if err == nil {
 			err = os.RemoveAll(f.join(name))
 		}

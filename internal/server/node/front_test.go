@@ -61,7 +61,12 @@ func startHalves(t *testing.T) *halves {
 	o.Dir = f.join(messagesFolder)
 	e.Engine, err = embedded.Open(ctx, o)
 	h.must(err)
-	h.control, err = openControl(ctx, c, "test", log, &placement{folder: f, engine: e, mqttPort: h.front.port, leading: func() bool { return !h.deposed.Load() }})
+	h.control, err = openControl(ctx, c, "test", log, &placement{
+		folder:   f,
+		engine:   e,
+		mqttPort: h.front.port,
+		leading:  func() bool { return !h.deposed.Load() },
+	})
 	h.must(err)
 	h.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: h.control.first.Administrator.ID}, Admin: true}
 	parts.Go(func() { _ = h.front.run(ctx) })

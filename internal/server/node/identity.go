@@ -62,7 +62,8 @@ func (n *Node) checkStores() error {
 		case n.peer(name) != nil && len(names) > 0:
 			return errs.E(errs.Conflict, "data folder %s: %s belongs to the %s role now; stop that role, and move the folder into its data folder", f.path, dir, name)
 		case n.peer(name) == nil && len(names) == 0 && !f.lacks(peerFilePrefix+name) && n.replicas() == nil:
-			return errs.E(errs.Conflict, "data folder %s: %s is with the %s role; move it back, or remove the file %s to start without it", f.path, dir, name, peerFilePrefix+name)
+			return errs.E(errs.Conflict, "data folder %s: %s is with the %s role; move it back, or remove the file %s to start without it",
+				f.path, dir, name, peerFilePrefix+name)
 		}
 	}
 	return nil

@@ -28,9 +28,18 @@ func TestEngineOutage(t *testing.T) {
 	must(audit.Open(ctx, db, ring))
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
 	must(r.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfilePlain}))
-	must(local.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User, ID: "u"}}, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
+	sessionID := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User, ID: "u"}}
+	must(local.Claim(ctx, engine.Claim{ID: sessionID, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
 	host, client := remotetest.Away(t, local)
-	s := &Service{DB: db, Access: r.Access, OrgLimits: r.Limits, Verifier: r.Verifier, Engine: client, Log: log, Limits: quota.Defaults().With(quota.ClientQueueFull, quota.DropOldest)}
+	s := &Service{
+		DB:        db,
+		Access:    r.Access,
+		OrgLimits: r.Limits,
+		Verifier:  r.Verifier,
+		Engine:    client,
+		Log:       log,
+		Limits:    quota.Defaults().With(quota.ClientQueueFull, quota.DropOldest),
+	}
 	remotetest.Run(t, s.FollowPolicy)
 	host.Recover(t)
 	remotetest.Soon(t, "the policy applies", func() (drops bool) {

@@ -77,7 +77,8 @@ func (f Filter) where(after string, args []any) (string, []any, error) {
 		if err != nil {
 			return "", nil, err
 		}
-		all = append(all, fmt.Sprintf("(%[1]s > %[2]d OR %[1]s = %[2]d AND (raised_at < %[3]s OR raised_at = %[3]s AND id < %[4]s))", isCleared, cleared, arg(raised), arg(id)))
+		all = append(all, fmt.Sprintf("(%[1]s > %[2]d OR %[1]s = %[2]d AND (raised_at < %[3]s OR raised_at = %[3]s AND id < %[4]s))",
+			isCleared, cleared, arg(raised), arg(id)))
 	}
 	return strings.Join(all, " AND "), args, nil
 }

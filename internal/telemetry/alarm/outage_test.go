@@ -34,16 +34,26 @@ func TestEngineOutage(t *testing.T) {
 	must(audit.Open(ctx, db, ring))
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
 	must(r.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfilePlain}))
-	c := must(local.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User, ID: "u"}}, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
+	sessionID := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User, ID: "u"}}
+	c := must(local.Claim(ctx, engine.Claim{ID: sessionID, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
 	must(c.Session.Subscribe(ctx, []engine.Subscription{{Filter: must(topic.ParseFilter("+/alarm")), QoS: 1}}))
-	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }}))
+	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }
+	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
 	t.Cleanup(func() { readings.Close() })
 	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 
 	// History and alarms have a link each, so that each of them meets the outage.
 	in, events := remotetest.Away(t, local)
 	out, changes := remotetest.Away(t, local)
-	h := history.New(history.Config{DB: db, Access: r.Access, Devices: r.Devices, Engine: events, Store: &lostAnswer{Database: readings}, Alerts: alerts, Log: log})
+	h := history.New(history.Config{
+		DB:      db,
+		Access:  r.Access,
+		Devices: r.Devices,
+		Engine:  events,
+		Store:   &lostAnswer{Database: readings},
+		Alerts:  alerts,
+		Log:     log,
+	})
 	s := New(Config{DB: db, Access: r.Access, Devices: r.Devices, Orgs: r.Orgs, History: h, Engine: changes, Alerts: alerts, Log: log})
 	var seen atomic.Int64
 	h.Observe = func(ctx context.Context, org auth.OrgID, all []tsdb.Reading) error {

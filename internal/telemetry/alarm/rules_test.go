@@ -123,7 +123,15 @@ func TestWhatOthersSeeOfRules(t *testing.T) {
 	w.group("hall", "fridge:a")
 	w.group("yard", "pump:c")
 	w.group("both", "fridge:a", "pump:c")
-	for _, r := range []Rule{{Name: "all"}, {Name: "fridges", Type: "fridge"}, {Name: "pumps", Type: "pump"}, {Name: "hall", Group: "hall"}, {Name: "yard", Group: "yard"}, {Name: "shared", Group: "both"}} {
+	created := []Rule{
+		{Name: "all"},
+		{Name: "fridges", Type: "fridge"},
+		{Name: "pumps", Type: "pump"},
+		{Name: "hall", Group: "hall"},
+		{Name: "yard", Group: "yard"},
+		{Name: "shared", Group: "both"},
+	}
+	for _, r := range created {
 		r.Channel, r.Equals = "state", "door ajar"
 		w.create(r)
 	}

@@ -48,7 +48,8 @@ func newWorld(t *testing.T, profile string) *world {
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
 	w.Registry = r
 	must(r.Orgs.CreateOrg(ctx, w.admin, records.Org{ID: w.org, Profile: profile}))
-	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }}))
+	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }
+	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
 	t.Cleanup(func() { readings.Close() })
 	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 	e := remotetest.Open(t)

@@ -246,7 +246,12 @@ func (s *Service) reportLeftOut(ctx context.Context, org auth.OrgID, readings []
 			reading.QuoteChannel(readings[i].Channel), counts[outcome], len(readings), i+1, outcome.Reason())
 	}
 	if counts[reading.Aggregated] > 0 {
-		err := s.Alerts.Raise(ctx, alert.Alert{Org: org, Rule: "history.input", Subject: readings[0].Source + " (import)", Summary: describe(reading.Aggregated) + "."})
+		err := s.Alerts.Raise(ctx, alert.Alert{
+			Org:     org,
+			Rule:    "history.input",
+			Subject: readings[0].Source + " (import)",
+			Summary: describe(reading.Aggregated) + ".",
+		})
 		if err != nil {
 			return err
 		}

@@ -149,8 +149,13 @@ func TestLayouts(t *testing.T) {
 		{"a column without a title", ",time,t\n0,2025-05-20 10:00,1", device, "d/t 10:00=1", []string{"1 reading (line 2): the column has no title"}},
 		{"a column beside channel and value", "time,channel,value,unit\n2025-05-20 10:00,t,1,K", device, "d/t 10:00=1", []string{`"unit" is not imported`}},
 		{"a channel called channel", "time,rssi,channel\n2025-05-20 10:00,-70,6", device, "d/channel 10:00=6; d/rssi 10:00=-70", nil},
-		{"line breaks in cells", "time,\"wind\nspeed\",note\n2025-05-20 10:00,1,\"a\r\n\"\"b\"\"\"\n2025-05-20 10:01,x,pipe 5\"", device,
-			"d/note 10:00='a\n\"b\" 10:01='pipe 5\"; d/wind speed 10:00=1 10:01='x", []string{`"x" in "wind speed" are stored as texts, which plots and limits ignore (line 5)`}},
+		{
+			"line breaks in cells",
+			"time,\"wind\nspeed\",note\n2025-05-20 10:00,1,\"a\r\n\"\"b\"\"\"\n2025-05-20 10:01,x,pipe 5\"",
+			device,
+			"d/note 10:00='a\n\"b\" 10:01='pipe 5\"; d/wind speed 10:00=1 10:01='x",
+			[]string{`"x" in "wind speed" are stored as texts, which plots and limits ignore (line 5)`},
+		},
 		{"Windows-1252", "time;K\xfcche\n2025-05-20 10:00;21,5 \xb0C", device, "d/Küche 10:00=21.5", []string{"Windows-1252"}},
 		{"renamed", "time,device,t\n2025-05-20 10:00,a,1", Options{Rename: map[string]string{"a": "b", "t": "celsius"}}, "b/celsius 10:00=1", nil},
 	})

@@ -237,7 +237,8 @@ func (p *pass) pickHour(r *row, t *rowTime, s *stream, first, second time.Time) 
 	if settled {
 		p.tally.notes.add(r.Place, "repeated hour", "Times such as %s occur twice, as the clocks went back. The order of the rows told them apart", quote(t.cell))
 	} else {
-		p.tally.notes.add(r.Place, "chosen hour", "Times such as %s occur twice, as the clocks went back. They were taken as the %s", quote(t.cell), p.options.RepeatedHour)
+		p.tally.notes.add(r.Place, "chosen hour", "Times such as %s occur twice, as the clocks went back. They were taken as the %s",
+			quote(t.cell), p.options.RepeatedHour)
 	}
 	if isSecond {
 		return second

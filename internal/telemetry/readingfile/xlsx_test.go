@@ -61,7 +61,8 @@ func TestWorkbookCells(t *testing.T) {
 }
 
 func TestWorkbookDates(t *testing.T) {
-	for flag, serial := range map[string]string{"0": "45797.416669560188", "false": "45797.416669560188", "1": "44335.416669560188", "true": "44335.416669560188"} {
+	serials := map[string]string{"0": "45797.416669560188", "false": "45797.416669560188", "1": "44335.416669560188", "true": "44335.416669560188"}
+	for flag, serial := range serials {
 		book := map[string]string{"xl/workbook.xml": `<workbook><workbookPr date1904="` + flag + `"/><sheet name="S" r:id="r1"/></workbook>`}
 		for _, style := range []string{"0", "1"} {
 			rows, _, err := load(workbookOf(book, sheetHeader+`<row><c s="`+style+`"><v>`+serial+`</v></c><c><v>1</v></c></row>`), device)
@@ -80,7 +81,13 @@ func TestSeveralSheets(t *testing.T) {
 	runExamples(t, []example{
 		{"one after the other", workbookOf(nil, sheet(1, 2), "<row>"+inline("About")+"</row>", sheet(3, 4)), device,
 			"d/temp 01:00=1 02:00=2 03:00=1 04:00=2", []string{`"S2" has no header`}},
-		{"side by side", workbookOf(nil, sheet(1, 3), sheet(2, 4)), device, "d/S1.temp 01:00=1 03:00=2; d/S2.temp 02:00=1 04:00=2", []string{"the name of its sheet"}},
+		{
+			"side by side",
+			workbookOf(nil, sheet(1, 3), sheet(2, 4)),
+			device,
+			"d/S1.temp 01:00=1 03:00=2; d/S2.temp 02:00=1 04:00=2",
+			[]string{"the name of its sheet"},
+		},
 		{"hidden", workbookOf(hidden, sheet(1, 3), sheet(2, 4)), device, "d/temp 01:00=1 03:00=2", []string{`"S2" is hidden`}},
 		{"chosen", workbookOf(hidden, sheet(1, 3), sheet(2, 4)), Options{Device: "d", Sheet: "s2"}, "d/temp 02:00=1 04:00=2", nil},
 	})

@@ -43,7 +43,8 @@ func TestPeriodsFollowTheClocks(t *testing.T) {
 				cal, err := newCalendar(Grid{Step: c.step, Zone: c.zone})
 				must(t, err)
 				if got := cal.periodOf(at); got != want {
-					t.Errorf("%s: %v is in %v to %v", c.want, time.UnixMilli(at).In(cal.zone), time.UnixMilli(got.start).In(cal.zone), time.UnixMilli(got.end).In(cal.zone))
+					t.Errorf("%s: %v is in %v to %v", c.want, time.UnixMilli(at).In(cal.zone),
+						time.UnixMilli(got.start).In(cal.zone), time.UnixMilli(got.end).In(cal.zone))
 				}
 			}
 		}
@@ -51,7 +52,8 @@ func TestPeriodsFollowTheClocks(t *testing.T) {
 }
 
 func TestBadGrids(t *testing.T) {
-	for _, g := range []Grid{{}, {Step: math.MaxInt64}, {Step: 5, Cut: 5}, {Step: 1, Zone: "Mars"}, {Step: 1, Zone: "../../etc/passwd"}, {Step: 1, Zone: "Local"}} {
+	invalid := []Grid{{}, {Step: math.MaxInt64}, {Step: 5, Cut: 5}, {Step: 1, Zone: "Mars"}, {Step: 1, Zone: "../../etc/passwd"}, {Step: 1, Zone: "Local"}}
+	for _, g := range invalid {
 		if _, err := newCalendar(g); err == nil {
 			t.Errorf("%+v is accepted", g)
 		}

@@ -86,7 +86,9 @@ func complete(c *http.Client, req *http.Request, f *os.File, size int64) (int64,
 			failures = 0
 		}
 		refusal, refused := errors.AsType[*Refusal](failed)
-		if _, local := errors.AsType[*fs.PathError](failed); local || failures == attempts || refused && refusal.Status < 500 && refusal.Status != http.StatusTooManyRequests {
+		_, local := errors.AsType[*fs.PathError](failed)
+		permanent := refused && refusal.Status < 500 && refusal.Status != http.StatusTooManyRequests
+		if local || permanent || failures == attempts {
 			return have, failed
 		}
 		select {

@@ -55,7 +55,8 @@ func FuzzProof(f *testing.F) {
 	f.Add(`{"signed":{"_type":"root","roles":{"root":null}}}`, "", "", "")
 	f.Fuzz(func(t *testing.T, root, timestamp, snapshot, targets string) {
 		_ = CheckRoot(root)
-		if v, err := (Proof{[]string{"", root}, timestamp, snapshot, targets}).Verify(Trust{Root: p.Roots[0]}, now); err == nil && !slices.Equal(v.Targets, files) {
+		forged := Proof{[]string{"", root}, timestamp, snapshot, targets}
+		if v, err := forged.Verify(Trust{Root: p.Roots[0]}, now); err == nil && !slices.Equal(v.Targets, files) {
 			t.Errorf("accepted %v", v.Targets)
 		}
 	})

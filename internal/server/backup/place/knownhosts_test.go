@@ -132,8 +132,10 @@ func TestKnownHostsAsOpenSSH(t *testing.T) {
 		if strings.Contains(known, "@cert-authority") {
 			algorithms = "HostKeyAlgorithms=+ssh-ed25519"
 		}
-		out, err := exec.Command("ssh", "-F", "none", "-o", algorithms, "-p", s.port, "-i", s.path("user"), "-o", "IdentityAgent=none", "-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=yes",
-			"-o", "UpdateHostKeys=no", "-o", "GlobalKnownHostsFile=none", "-o", "UserKnownHostsFile="+s.path("known"), "-s", "127.0.0.1", "sftp").CombinedOutput()
+		out, err := exec.Command("ssh", "-F", "none", "-o", algorithms, "-p", s.port, "-i", s.path("user"),
+			"-o", "IdentityAgent=none", "-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=yes",
+			"-o", "UpdateHostKeys=no", "-o", "GlobalKnownHostsFile=none", "-o", "UserKnownHostsFile="+s.path("known"),
+			"-s", "127.0.0.1", "sftp").CombinedOutput()
 		if (err == nil) != (refusal == "") {
 			t.Errorf("%q: OpenSSH differs: %v %s", known, err, out)
 		}
@@ -143,7 +145,8 @@ func TestKnownHostsAsOpenSSH(t *testing.T) {
 func TestSFTPPaths(t *testing.T) {
 	s := startSSH(t)
 	known := "* " + s.read("host.pub")
-	for path, dir := range map[string]string{"": "home", "/~": "home", "/~/": "home", "/~/sub%20dir": "home/sub dir", "/~//sub dir/": "home/sub dir", s.dir: "."} {
+	folders := map[string]string{"": "home", "/~": "home", "/~/": "home", "/~/sub%20dir": "home/sub dir", "/~//sub dir/": "home/sub dir", s.dir: "."}
+	for path, dir := range folders {
 		p, err := s.open(known, path)
 		must(t, err)
 		for _, content := range []string{"text", ""} {

@@ -131,19 +131,23 @@ func TestDeleteAtEachService(t *testing.T) {
 		service
 		deletes, failure string
 	}{
-		"versions":                   {service{versions: two, versioning: true}, both, ""},
-		"no versioning":              {service{versions: null}, plain, ""},
-		"versioning came later":      {service{versions: null, versioning: true}, "k k?versionId=null k?versionId=marker", ""},
-		"gone":                       {service{}, "", ""},
-		"Google":                     {service{versions: two, google: true}, both, ""},
-		"Google refuses its header":  {service{listRefusal: "ExcessHeaderValues"}, plain, ""},
-		"the same with versions":     {service{listRefusal: "ExcessHeaderValues", versioning: true}, "", "no"},
-		"R2":                         {service{listRefusal: "NotImplemented"}, plain, ""},
-		"smallest policy":            {service{listRefusal: "AccessDenied"}, plain, ""},
-		"too small for versions":     {service{versions: two, versioning: true, listRefusal: "AccessDenied"}, "", "s3:ListBucketVersions"},
-		"may not delete":             {service{versions: null, deleteRefusal: "AccessDenied no"}, plain, "s3:DeleteObject on"},
-		"may not delete versions":    {service{versions: two, deleteRefusal: "AccessDenied no"}, "k?versionId=2", "s3:DeleteObjectVersion"},
-		"locked at Amazon":           {service{versions: two, deleteRefusal: "AccessDenied object protected by object lock"}, "k?versionId=2", ErrLocked.Error()},
+		"versions":                  {service{versions: two, versioning: true}, both, ""},
+		"no versioning":             {service{versions: null}, plain, ""},
+		"versioning came later":     {service{versions: null, versioning: true}, "k k?versionId=null k?versionId=marker", ""},
+		"gone":                      {service{}, "", ""},
+		"Google":                    {service{versions: two, google: true}, both, ""},
+		"Google refuses its header": {service{listRefusal: "ExcessHeaderValues"}, plain, ""},
+		"the same with versions":    {service{listRefusal: "ExcessHeaderValues", versioning: true}, "", "no"},
+		"R2":                        {service{listRefusal: "NotImplemented"}, plain, ""},
+		"smallest policy":           {service{listRefusal: "AccessDenied"}, plain, ""},
+		"too small for versions":    {service{versions: two, versioning: true, listRefusal: "AccessDenied"}, "", "s3:ListBucketVersions"},
+		"may not delete":            {service{versions: null, deleteRefusal: "AccessDenied no"}, plain, "s3:DeleteObject on"},
+		"may not delete versions":   {service{versions: two, deleteRefusal: "AccessDenied no"}, "k?versionId=2", "s3:DeleteObjectVersion"},
+		"locked at Amazon": {
+			service{versions: two, deleteRefusal: "AccessDenied object protected by object lock"},
+			"k?versionId=2",
+			ErrLocked.Error(),
+		},
 		"locked at R2":               {service{listRefusal: "NotImplemented", deleteRefusal: "ObjectLockedByBucketPolicy no"}, plain, ErrLocked.Error()},
 		"temporary keys have lapsed": {service{listRefusal: "ExpiredToken"}, "", "session token has expired"},
 	} {
@@ -243,7 +247,12 @@ func TestRoles(t *testing.T) {
 }
 
 func TestRegionalTokenService(t *testing.T) {
-	for region, want := range map[string]string{"eu-west-1": "https://sts.eu-west-1.amazonaws.com", "cn-north-1": "https://sts.cn-north-1.amazonaws.com.cn", "example.com/": ""} {
+	endpoints := map[string]string{
+		"eu-west-1":    "https://sts.eu-west-1.amazonaws.com",
+		"cn-north-1":   "https://sts.cn-north-1.amazonaws.com.cn",
+		"example.com/": "",
+	}
+	for region, want := range endpoints {
 		if got, _ := stsEndpoint("", region); got != want { // only text; nothing is contacted
 			t.Errorf("%s: %q", region, got)
 		}

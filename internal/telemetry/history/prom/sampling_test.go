@@ -144,7 +144,8 @@ func TestMonthOfAnHourlySensor(t *testing.T) {
 	}
 	org := f.org(readings...)
 	for viewer, offset := range viewers {
-		for query, step := range map[string]int{"celsius": hour, "avg(celsius)": 1800, `celsius{step="1h"}`: hour, `celsius{step="1d"}`: day, `(celsius{step="1d"})`: 6 * hour} {
+		steps := map[string]int{"celsius": hour, "avg(celsius)": 1800, `celsius{step="1h"}`: hour, `celsius{step="1d"}`: day, `(celsius{step="1d"})`: 6 * hour}
+		for query, step := range steps {
 			want := 30 * 24
 			if strings.Contains(query, "1d") {
 				want = 30
