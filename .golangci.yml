@@ -31,6 +31,11 @@ linters:
       # Each of these turns an error into an ordinary result on purpose.
       - path: internal/.*/(api/est|audit/line|cli/import_mosquitto|console/new_device|connevents/monitor|people/external|twin/state)\.go
         linters: [nilerr]
+      # Cleaning up and printing. Code that writes a file must still check its Sync or Close.
+      - text: Error return value of `(.*\.[cC]lose(Now)?|os\.Remove(All)?|fmt\.Fprint(f|ln)?)` is not checked
+        linters: [errcheck]
+      # scripts/golangci-lint enables errcheck, and puts a rule for the old files in place of the next line.
+      # OLD FILES
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

@@ -42,7 +42,7 @@ func main() {
 	sizes := zipf(*orgs, *connections)
 	fmt.Printf("The largest organisation has %.1f million connections.\n", sizes[0]/1e6)
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	defer w.Flush()
+	defer func() { _ = w.Flush() }()
 	fmt.Fprintln(w, "design\tbusiest node: million connections\tstores/s\tbusiest group: messages/s")
 	for _, d := range []design{
 		{"as built", cluster.MaxGroups, *nodes, false, 0},

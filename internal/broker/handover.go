@@ -65,12 +65,12 @@ func (c *conn) handOver(p *mqtt.Connect, ref auth.Ref) error {
 	defer context.AfterFunc(c.ctx, func() { below(owner).Close() })()
 	defer c.b.relaying(c, ref.Principal.Org)()
 	deadline, _ := ctx.Deadline()
-	owner.SetDeadline(deadline)
+	_ = owner.SetDeadline(deadline) // fails only if it is closed, which the exchange reports
 	answer, err := c.describe(p, ref).exchange(owner)
 	if err != nil {
 		return errs.Wrap(errs.Unavailable, err, ownerAway)
 	}
-	owner.SetDeadline(time.Time{})
+	_ = owner.SetDeadline(time.Time{})
 	c.alive.Stop()
 	c.relay(owner, answer)
 	return errEnded
@@ -153,12 +153,12 @@ func (b *Broker) ServeHandover(nc net.Conn) {
 func (b *Broker) receive(nc net.Conn) (*peer, error) {
 	defer context.AfterFunc(b.watch, func() { below(nc).Close() })()
 	deadline := time.Now().Add(b.cfg.ConnectTimeout)
-	nc.SetReadDeadline(deadline)
+	_ = nc.SetReadDeadline(deadline) // fails only if it is closed, which the read reports
 	h, err := readHandover(nc)
 	if err != nil {
 		return nil, err
 	}
-	nc.SetReadDeadline(time.Time{})
+	_ = nc.SetReadDeadline(time.Time{})
 	p := &peer{Conn: nc, b: b, raw: below(nc), handed: h, front: h.Connect, deadline: deadline,
 		name: h.ServerName, remote: h.Remote, unknown: h.UnknownCertificate, webSocket: h.WebSocket}
 	p.wire, _ = nc.(netpoll.Pollable)

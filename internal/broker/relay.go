@@ -156,8 +156,8 @@ func (d *direction) await(write func() error) {
 	d.waits.Store(true)
 	defer d.waits.Store(false)
 	if d.timeout > 0 {
-		d.to.SetWriteDeadline(time.Now().Add(d.timeout))
-		defer d.to.SetWriteDeadline(time.Time{})
+		_ = d.to.SetWriteDeadline(time.Now().Add(d.timeout)) // fails only if it is closed, which the write reports
+		defer func() { _ = d.to.SetWriteDeadline(time.Time{}) }()
 	}
 	if write() != nil {
 		d.fail()
