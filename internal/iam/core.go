@@ -30,6 +30,7 @@ type Core struct {
 	Fetch               func(ctx context.Context, url string, most int64) ([]byte, error)
 	Ask                 func(ctx context.Context, url string, request []byte) ([]byte, error)
 	CertificatesChanged func(context.Context) error
+	DeleteOrgRows       func(context.Context, *store.Tx, auth.OrgID) error
 
 	// Permitted is told of every permission check that passed. It may be nil.
 	Permitted func(Actor, auth.OrgID, rbac.Permission)

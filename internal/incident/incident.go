@@ -19,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -113,7 +114,7 @@ func timeOf(us int64) time.Time {
 
 // nameOf is SQL for the name of the person in a column that holds "kind:id".
 func nameOf(column string) string {
-	return `COALESCE((SELECT p.name FROM person p WHERE p.id = substr(` + column + `, 8)), ` + column + `)`
+	return `COALESCE(` + records.PersonNameOf(`substr(`+column+`, 8)`) + `, ` + column + `)`
 }
 
 // find returns the incidents that a condition selects, open ones first, then the newest.
@@ -306,9 +307,16 @@ func (s *Service) Close(ctx context.Context, a iam.Actor, org auth.OrgID, id, te
 		return Incident{}, err
 	}
 	return s.announce(ctx, a, x, "close", text, func(tx *store.Tx) error {
-		if _, err := tx.ExecContext(ctx, `DELETE FROM withdrawn_token WHERE org = $1 AND incident = $2`, org, x.ID); err != nil {
+		if err := records.DropWithdrawnTokens(ctx, tx, org, x.ID); err != nil {
 			return err
 		}
 		return set(ctx, tx, x, `closed_at = $3, findings = $4`, s.Now().UnixMicro(), sealed)
 	})
+}
+
+// DeleteAll deletes the incidents of an organisation that is being deleted. They have no
+// foreign key to it, because the installation has incidents too.
+func DeleteAll(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
+	_, err := tx.ExecContext(ctx, `DELETE FROM incident WHERE org = $1`, org)
+	return errs.While("delete incidents", err)
 }

@@ -9,8 +9,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -83,24 +86,21 @@ type standing struct {
 	outside                 bool // something that KeepMQ did not issue lets it in too
 }
 
-// enabledWhere selects whether a thing is enabled, given its organisation and id.
-var enabledWhere = map[string]string{
-	"device":         `NOT disabled FROM device WHERE org = $1 AND type = $2 AND id = $3`,
-	"application":    `NOT disabled FROM application WHERE org = $1 AND key = $2`,
-	"user":           `NOT disabled FROM mqtt_user WHERE org = $1 AND name = $2`,
-	"person":         `NOT disabled FROM person WHERE id = $2 AND ($1 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $1 AND person = $2))`,
-	"bridge":         `NOT disabled FROM bridge WHERE org = $1 AND name = $2`,
-	"webhook":        `NOT disabled FROM webhook WHERE org = $1 AND id = $2`,
-	"authority":      `active FROM client_authority WHERE org = $1 AND id = $2`,
-	"batch":          `ended_at = 0 FROM enrolment_batch WHERE org = $1 AND id = $2`,
-	"download-token": `TRUE FROM artifact_token WHERE org = $1 AND id = $2`,
-	"invitation":     `TRUE FROM invitation WHERE org = $1 AND id = $2`,
+// enabledQuery selects whether a thing is enabled, given its organisation and id.
+func enabledQuery(kind string) string {
+	switch kind {
+	case "webhook":
+		return alert.WebhookEnabled
+	case "download-token":
+		return artifact.TokenExists
+	}
+	return records.EnabledQuery(kind)
 }
 
 func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, credential string) (standing, error) {
 	kind, id, _ := strings.Cut(credential, ":")
 	st := standing{kind: kind, everywhere: org == "", exists: true}
-	if enabledWhere[kind] == "" {
+	if enabledQuery(kind) == "" {
 		return st, nil
 	}
 	typ, device, args := "", "", []any{org, id}
@@ -108,16 +108,18 @@ func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, cr
 		typ, device, _ = strings.Cut(id, ":")
 		args = []any{org, typ, device}
 	}
-	switch err := tx.QueryRowContext(ctx, `SELECT `+enabledWhere[kind], args...).Scan(&st.enabled); {
+	switch err := tx.QueryRowContext(ctx, enabledQuery(kind), args...).Scan(&st.enabled); {
 	case errors.Is(err, sql.ErrNoRows):
 		return standing{}, nil
 	case err != nil:
 		return st, err
 	}
-	const q = `SELECT EXISTS (SELECT 1 FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3),
-		EXISTS (SELECT 1 FROM issuer WHERE org = $1) OR EXISTS (SELECT 1 FROM client_certificate WHERE org = $1 AND type = $2 AND device = $3),
-		EXISTS (SELECT 1 FROM lockout WHERE org = $1 AND target IN ($4, $5) AND reason = $6)`
-	err := tx.QueryRowContext(ctx, q, org, typ, device, credential, "gateway:"+id, lockReason).Scan(&st.certificates, &st.outside, &st.locked)
+	var err error
+	st.certificates, st.outside, err = records.OtherProofs(ctx, tx, org, records.DeviceName{Type: typ, ID: device})
+	if err != nil {
+		return st, err
+	}
+	st.locked, err = records.LockedFor(ctx, tx, org, lockReason, credential, "gateway:"+id)
 	return st, err
 }
 

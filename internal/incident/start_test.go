@@ -66,7 +66,7 @@ func start(t testing.TB) *world {
 	db := dbtest.Open(t, dir)
 	ring := must(keyring.Open(ctx, dir, db))
 	record := must(audit.Open(ctx, db, ring))
-	w.r = registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log, Now: now})
+	w.r = registry.New(registry.Config{DeleteOrgRows: DeleteAll, DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log, Now: now})
 	first := must(w.r.Bootstrap(ctx))
 	w.org, w.admin = first.Org.ID, iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}
 	url := func() string { return "https://keepmq.example" }

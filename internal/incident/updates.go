@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -119,17 +120,15 @@ func (s *Service) remind(ctx context.Context) error {
 				return err
 			}
 			person := strings.TrimPrefix(x.Lead, "person:")
-			const q = `SELECT email FROM person WHERE id = $1 AND confirmed AND NOT disabled
-				AND (admin AND $2 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $2 AND person = $1))`
-			to, err := store.Column[string](ctx, tx, q, person, x.Org)
-			if err != nil || s.Post == nil || len(to) == 0 {
+			to, found, err := records.MemberEmail(ctx, tx, x.Org, person)
+			if err != nil || s.Post == nil || !found {
 				return err
 			}
 			_, err = s.Post.Queue(ctx, tx, mailqueue.Letter{
 				Org:    string(x.Org),
 				Person: person,
 				Kind:   "incident reminder",
-				To:     to[0],
+				To:     to,
 				Until:  next,
 				Content: mailqueue.Content{
 					Subject: "An incident is waiting for your update",

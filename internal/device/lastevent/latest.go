@@ -17,6 +17,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -334,7 +335,7 @@ func (n name) bound() []byte {
 // that are too many.
 func write(ctx context.Context, tx *store.Tx, org auth.OrgID, n name, e arrived, sealed []byte) error {
 	const q = `INSERT INTO latest_event (org, type, device, event, format, payload, received_at)
-		SELECT org, type, id, $4, $5, $6, $7 FROM device WHERE org = $1 AND type = $2 AND id = $3
+		SELECT org, type, id, $4, $5, $6, $7` + records.FromDevice + `
 		ON CONFLICT (org, type, device, event) DO UPDATE SET format = excluded.format, payload = excluded.payload, received_at = excluded.received_at`
 	if _, err := tx.ExecContext(ctx, q, org, n.typ, n.device, n.event, e.format, sealed, e.at.UnixMicro()); err != nil {
 		return fmt.Errorf("write event: %w", err)

@@ -26,7 +26,7 @@ func (s *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, conn
 	const match = ` FROM client_state c WHERE c.org = $1 AND c.connected = $2 AND c.device <> '' AND c.device >= $3 AND c.device < $4`
 	err = s.DB.View(ctx, func(tx *store.Tx) error {
 		all = nil
-		types, err := store.Column[string](ctx, tx, `SELECT id FROM device_type t WHERE org = $1 AND id >= $5 AND id <= $6
+		types, err := store.Column[string](ctx, tx, `SELECT id`+records.FromTypes+`WHERE org = $1 AND id >= $5 AND id <= $6
 			AND (SELECT c.device`+match+` AND c.type = t.id ORDER BY c.device LIMIT 1) IS NOT NULL ORDER BY id`,
 			org, connected, prefix, end, max(typ, after.Type), cmp.Or(typ, "~"))
 		for i := 0; i < len(types) && len(all) < limit && err == nil; i++ {
@@ -37,7 +37,7 @@ func (s *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, conn
 			reached, args := reach.Where("d", []any{org, connected, from, end, types[i], limit - len(all)})
 			var some []State
 			some, err = list(ctx, tx, `SELECT `+stateColumns+match+` AND c.type = $5
-				AND c.uid = (SELECT d.uid FROM device d WHERE d.org = c.org AND d.type = c.type AND d.id = c.device AND `+reached+`)
+				AND c.uid = (SELECT d.uid`+records.FromDeviceOf("c")+`AND `+reached+`)
 				ORDER BY c.device LIMIT $6`, args...)
 			all = append(all, some...)
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/networks"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -267,7 +268,7 @@ func (s *Service) writeSome(ctx context.Context, batch map[key]*news) error {
 // write writes what is new about one client. Who was deleted meanwhile is nowhere.
 func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
 	typ, id := n.Who.TypeAndID()
-	from := `'' FROM org WHERE id = $1 AND $4 = '' AND $5 = ''
+	from := `''` + records.FromOrg + `AND $4 = '' AND $5 = ''
 		AND (SELECT COUNT(*) FROM client_state WHERE org = $1 AND kind = 3) < ` + fmt.Sprint(maxApps)
 	if n.Who.Kind == auth.Application {
 		typ, id = "", ""
@@ -277,10 +278,10 @@ func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
 			return fmt.Errorf("look for client: %w", err)
 		}
 		if there > 0 {
-			from = `'' FROM org WHERE id = $1 AND $4 = '' AND $5 = ''`
+			from = `''` + records.FromOrg + `AND $4 = '' AND $5 = ''`
 		}
 	} else {
-		from = `uid FROM device WHERE org = $1 AND type = $4 AND id = $5`
+		from = `uid` + records.FromDevices + `AND type = $4 AND id = $5`
 	}
 	q := `INSERT INTO client_state (org, client, kind, type, device, connected, connected_at, disconnected_at, cause, reason, protocol, address, log, uid)
 		SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, ` + from + `
@@ -320,7 +321,7 @@ func (s *Service) forget(ctx context.Context) error {
 		for _, q := range []string{
 			`DELETE FROM client_state WHERE kind = 3 AND NOT connected AND disconnected_at < $1`,
 			`DELETE FROM client_state WHERE kind <> 3 AND NOT connected AND disconnected_at < $1
-				AND NOT EXISTS (SELECT 1 FROM device d WHERE d.org = client_state.org AND d.type = client_state.type AND d.id = client_state.device AND d.uid = client_state.uid)`,
+				AND NOT EXISTS (SELECT 1` + records.FromDeviceOf("client_state") + `AND d.uid = client_state.uid)`,
 		} {
 			if _, err := tx.ExecContext(ctx, q, s.Now().AddDate(0, 0, -7).UnixMicro()); err != nil {
 				return fmt.Errorf("delete old clients: %w", err)

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -43,7 +44,7 @@ const stateColumns = `c.client, c.kind, c.type, c.device, c.connected, c.connect
 // reaches. Who reaches some devices only has no applications.
 func there(reach devices.Reach, args []any) (string, []any) {
 	reached, args := reach.Where("d", args)
-	is := `EXISTS (SELECT 1 FROM device d WHERE d.org = c.org AND d.type = c.type AND d.id = c.device AND d.uid = c.uid AND ` + reached + `)`
+	is := `EXISTS (SELECT 1` + records.FromDeviceOf("c") + `AND d.uid = c.uid AND ` + reached + `)`
 	if reach.All() == nil {
 		is = "(c.kind = 3 OR " + is + ")"
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -38,7 +39,7 @@ func (s *Service) writeCarried(ctx context.Context) error {
 	day := dayOf(s.Now())
 	err := s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		for org, n := range s.used {
-			const q = `INSERT INTO usage_day (org, day, bytes) SELECT id, $2, $3 FROM org WHERE id = $1
+			const q = `INSERT INTO usage_day (org, day, bytes) SELECT id, $2, $3 ` + records.FromOrg + `
 				ON CONFLICT (org, day) DO UPDATE SET bytes = usage_day.bytes + excluded.bytes`
 			if _, err := tx.ExecContext(ctx, q, org, day, n); err != nil {
 				return fmt.Errorf("write usage: %w", err)

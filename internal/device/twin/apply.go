@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/jsonata"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -101,7 +102,8 @@ func (f *feed) load(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, l
 		}
 		var info, metadata, ofType string
 		d := &device{typ: e.typ, id: e.device}
-		const q = `SELECT d.created_at, d.info, d.metadata, t.metadata FROM device d JOIN device_type t ON t.org = d.org AND t.id = d.type WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
+		const q = `SELECT d.created_at, d.info, d.metadata, t.metadata` + records.FromAllDevices + records.JoinType + `
+			WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
 		err := noRow("read device", tx.QueryRowContext(ctx, q, f.org, e.typ, e.device).Scan(&d.made, &info, &metadata, &ofType), errNone)
 		if errors.Is(err, errNone) {
 			l.devices[name] = nil

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -103,7 +104,8 @@ func noType(typ string) error { return errs.E(errs.NotFound, "%s not found", cal
 func readType(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, active bool) (Type, error) {
 	t := Type{Type: typ}
 	var draft, now string
-	q := `SELECT COALESCE(x.draft, ''), COALESCE(x.active, '') FROM device_type t LEFT JOIN twin_model x ON x.org = t.org AND x.type = t.id WHERE t.org = $1 AND t.id = $2`
+	q := `SELECT COALESCE(x.draft, ''), COALESCE(x.active, '')` + records.FromTypes + `
+		LEFT JOIN twin_model x ON x.org = t.org AND x.type = t.id WHERE t.org = $1 AND t.id = $2`
 	if isThing(typ) {
 		q = `SELECT draft, active FROM twin_model WHERE org = $1 AND type = $2`
 	}

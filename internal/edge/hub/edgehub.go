@@ -22,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota/fairqueue"
@@ -159,7 +160,7 @@ func findIn(ctx context.Context, tx *store.Tx, org auth.OrgID, reach devices.Rea
 	if !oneLine(name) {
 		return device{}, notFound
 	}
-	query, args := `SELECT d.type FROM device d WHERE d.org = $1 AND d.id = $2 AND `, []any{org, name}
+	query, args := `SELECT d.type`+records.FromDevices+`AND d.id = $2 AND `, []any{org, name}
 	if typ, id, ok := strings.Cut(name, ":"); ok {
 		query, args = query+`d.type = $3 AND `, []any{org, id, typ}
 	}

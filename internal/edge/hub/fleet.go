@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -115,7 +116,7 @@ func readFleets(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]fleet, err
 			return nil, err
 		}
 		if f.settings.Group != "" {
-			created, err := groupCreated(ctx, tx, org, f.settings.Group)
+			created, err := records.GroupCreated(ctx, tx, org, f.settings.Group)
 			if err != nil {
 				return nil, err
 			}
@@ -128,12 +129,6 @@ func readFleets(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]fleet, err
 
 func byPrecedence(a, b fleet) int {
 	return cmp.Or(cmp.Compare(b.settings.Priority, a.settings.Priority), a.created.Compare(b.created), cmp.Compare(a.name, b.name))
-}
-
-// groupCreated returns when a group was created, or 0 if there is none.
-func groupCreated(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) (created int64, err error) {
-	err = tx.QueryRowContext(ctx, `SELECT COALESCE(MAX(created_at), 0) FROM resource_group WHERE org = $1 AND id = $2`, org, group).Scan(&created)
-	return created, err
 }
 
 func (f fleet) save(ctx context.Context, tx *store.Tx) error {
@@ -170,8 +165,7 @@ func (f fleet) matches(args []any) (string, []any) {
 		return where + " AND FALSE", args
 	}
 	args = append(args, f.settings.Group)
-	return where + fmt.Sprintf(` AND EXISTS (SELECT 1 FROM resource_group_device g
-		WHERE g.org = d.org AND g.type = d.type AND g.device = d.id AND g.group_id = $%d)`, len(args)), args
+	return where + " AND " + records.IsListedIn(fmt.Sprintf("$%d", len(args))), args
 }
 
 // claimedBy returns the SQL expression for the fleet that has a row d of device before f

@@ -134,11 +134,11 @@ func (s *Service) draft(ctx context.Context, tx *store.Tx, org auth.OrgID, reach
 // findTarget checks that the type and the group exist.
 func (d *draft) findTarget(ctx context.Context, tx *store.Tx, c EdgeFleetChange) error {
 	if c.Type != "" {
-		types, err := store.Column[string](ctx, tx, `SELECT id FROM device_type WHERE org = $1 AND id = $2`, d.org, c.Type)
+		found, err := records.TypeExists(ctx, tx, d.org, c.Type)
 		if err != nil {
 			return err
 		}
-		if len(types) == 0 {
+		if !found {
 			return errs.E(errs.NotFound, "device type %.60q not found; keepmq type list shows the types", c.Type)
 		}
 	}
@@ -146,7 +146,7 @@ func (d *draft) findTarget(ctx context.Context, tx *store.Tx, c EdgeFleetChange)
 		return errs.E(errs.Invalid, "a gateway decides itself what is in its group; choose another group")
 	}
 	if c.Group != "" {
-		created, err := groupCreated(ctx, tx, d.org, c.Group)
+		created, err := records.GroupCreated(ctx, tx, d.org, c.Group)
 		if err != nil {
 			return err
 		}
@@ -213,8 +213,8 @@ func (s *Service) storeDraft(ctx context.Context, tx *store.Tx, a iam.Actor, d *
 		claimedBy, args := d.claimedBy(d.all, []any{d.org})
 		matches, args := d.matches(args)
 		var err error
-		adopted, err = store.Column[string](ctx, tx, `UPDATE edge_device SET manual = FALSE WHERE org = $1 AND manual AND EXISTS (SELECT 1 FROM device d
-			WHERE d.org = $1 AND d.type = edge_device.type AND d.id = edge_device.device AND `+matches+` AND `+claimedBy+` = '') RETURNING device`, args...)
+		adopted, err = store.Column[string](ctx, tx, `UPDATE edge_device SET manual = FALSE WHERE org = $1 AND manual AND EXISTS (SELECT 1`+records.FromDevices+`
+			AND d.type = edge_device.type AND d.id = edge_device.device AND `+matches+` AND `+claimedBy+` = '') RETURNING device`, args...)
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -94,7 +95,7 @@ func (f fleet) readMembers(ctx context.Context, tx *store.Tx, all []fleet, only 
 			COALESCE(v.outcome, ''), COALESCE(v.reason, ''), COALESCE(x.content, '{}'),
 			COALESCE(m.state, ''), COALESCE(m.reason, ''), COALESCE(m.digest, ''), COALESCE(m.stale, FALSE), COALESCE(m.phased, FALSE),
 			COALESCE(m.sent, FALSE), COALESCE(m.problems, ''), m.changed_at
-		FROM device d
+		`+records.FromAllDevices+`
 		LEFT JOIN edge_device e ON e.org = d.org AND e.type = d.type AND e.device = d.id
 		LEFT JOIN edge_version v ON v.org = d.org AND v.type = d.type AND v.device = d.id AND v.number = e.wanted
 		LEFT JOIN edge_variables x ON x.org = d.org AND x.type = d.type AND x.device = d.id
@@ -173,7 +174,7 @@ func (s *Service) FleetDevices(
 		matches, args := f.matches([]any{org, f.name, typ, id, only, page.Limit + 1}) // one that has just left is beyond the reach
 		all, err = store.Collect(ctx, tx, func(x *EdgeFleetDevice) []any { return []any{&x.Device, &x.State, &x.Reason, store.Time(&x.Changed)} },
 			`SELECT m.type || ':' || m.device, `+state+`, `+reason+`, m.changed_at
-			FROM edge_fleet_device m JOIN device d ON d.org = m.org AND d.type = m.type AND d.id = m.device
+			FROM edge_fleet_device m`+records.JoinDevice("m")+`
 			WHERE m.org = $1 AND m.fleet = $2 AND (m.type, m.device) > ($3, $4) AND `+matches+`
 				AND ($5 = '' OR $5 = `+state+` OR $5 = 'problems' AND `+reason+` <> '')
 			ORDER BY m.type, m.device LIMIT $6`, args...)

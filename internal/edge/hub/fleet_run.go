@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -72,7 +73,7 @@ func (h *fleetHead) fields() []any { return []any{&h.org, &h.name, &h.revisionID
 func (x *fleetRunner) step(ctx context.Context) (busy bool, err error) {
 	var heads []fleetHead
 	err = x.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		heads, err = store.Collect(ctx, tx, (*fleetHead).fields, selectHeads+`WHERE f.org IN (SELECT id FROM org WHERE NOT disabled)`)
+		heads, err = store.Collect(ctx, tx, (*fleetHead).fields, selectHeads+`WHERE f.org IN (`+records.EnabledOrgs+`)`)
 		return err
 	})
 	if err != nil {

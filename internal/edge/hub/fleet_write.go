@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -57,8 +58,8 @@ func (r *round) write(ctx context.Context, tx *store.Tx) error {
 	}
 	if r.leavers() > 0 {
 		matches, args := f.matches([]any{f.org, f.name})
-		_, err := tx.ExecContext(ctx, `DELETE FROM edge_fleet_device WHERE org = $1 AND fleet = $2 AND NOT EXISTS (SELECT 1 FROM device d
-			WHERE d.org = $1 AND d.type = edge_fleet_device.type AND d.id = edge_fleet_device.device AND `+matches+`)`, args...)
+		_, err := tx.ExecContext(ctx, `DELETE FROM edge_fleet_device WHERE org = $1 AND fleet = $2 AND NOT EXISTS (SELECT 1`+records.FromDevices+`
+			AND d.type = edge_fleet_device.type AND d.id = edge_fleet_device.device AND `+matches+`)`, args...)
 		if err != nil {
 			return err
 		}

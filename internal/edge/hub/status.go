@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -67,7 +68,7 @@ func (x *EdgeDevice) show(state link.State) {
 const selectDevices = `SELECT e.org, e.type, e.device, e.state, e.reported_at, e.wanted, e.wanted_id FROM edge_device e `
 
 // withDevice joins a table e to the device table d that a Reach asks about.
-const withDevice = ` JOIN device d ON d.org = e.org AND d.type = e.type AND d.id = e.device WHERE e.org = $1 AND `
+var withDevice = records.JoinDevice("e") + `WHERE e.org = $1 AND `
 
 func scanDevice(rows *sql.Rows) (x EdgeDevice, err error) {
 	var text []byte

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -57,7 +58,7 @@ func ownerOf(ctx context.Context, tx *store.Tx, all []fleet, d device) (fleet, e
 	last := fleet{settings: EdgeFleetSettings{Priority: -maxPriority - 1}}
 	claimedBy, args := last.claimedBy(all, d.args())
 	var name string
-	err := tx.QueryRowContext(ctx, `SELECT `+claimedBy+` FROM device d WHERE d.org = $1 AND d.type = $2 AND d.id = $3`, args...).Scan(&name)
+	err := tx.QueryRowContext(ctx, `SELECT `+claimedBy+records.FromDevice, args...).Scan(&name)
 	if i := slices.IndexFunc(all, func(f fleet) bool { return f.name == name }); i >= 0 {
 		return all[i], err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/template"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -142,7 +143,7 @@ func insertVersion(ctx context.Context, tx *store.Tx, d device, v *EdgeVersion, 
 // nameOf returns how people know an actor: by name, or as an API key.
 func nameOf(ctx context.Context, tx *store.Tx, a iam.Actor) (name string, err error) {
 	if a.Principal.Kind == auth.Person {
-		err = tx.QueryRowContext(ctx, `SELECT name FROM person WHERE id = $1`, a.Principal.ID).Scan(&name)
+		name, err = records.PersonName(ctx, tx, a.Principal.ID)
 	}
 	return cmp.Or(name, a.Principal.ID), err
 }

@@ -112,7 +112,7 @@ func (r *Service) Fallen(ctx context.Context, orgs []ca.OrgFall) error {
 		all = append(all, auth.Principal{Org: o.Org})
 	}
 	r.core.Announce(iam.Effect{Renew: all})
-	const q = `DELETE FROM device_certificate WHERE org = $1 AND serial IN (SELECT serial FROM ca_certificate WHERE org = $1 AND revoked_at IS NOT NULL)`
+	const q = `DELETE FROM device_certificate WHERE org = $1 AND serial IN (` + ca.RevokedSerials + `)`
 	for _, p := range all {
 		err := r.core.DB.Update(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 			tx.Raise(store.Urgent)

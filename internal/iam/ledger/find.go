@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -37,7 +38,7 @@ func (r *Service) FindCredential(ctx context.Context, org auth.OrgID, text strin
 		applicationFact: known + `kind = 'application' AND name = $2`,
 		userFact:        known + `kind = 'user' AND name = $2`,
 		personFact:      known + `kind = 'person' AND name IN (SELECT id` + person + `)`,
-		"certificate":   `SELECT 'device:' || name FROM ca_certificate WHERE org = $1 AND serial = LOWER(REPLACE($2, ':', '')) AND kind IN (1, 2)`,
+		"certificate":   ca.DeviceOfSerial,
 	}
 	ctx, forms := iam.ForOrg(ctx, org), "a device id, an API key, an MQTT user name, a member's e-mail address or a certificate's serial number"
 	if org == "" {

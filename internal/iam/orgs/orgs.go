@@ -270,14 +270,15 @@ func (r *Service) DeleteOrg(ctx context.Context, a iam.Actor, id auth.OrgID) err
 		if err := iam.Found(res, err, iam.NoOrg(id)); err != nil {
 			return e, err
 		}
-		if _, err := tx.ExecContext(ctx, `DELETE FROM incident WHERE org = $1`, id); err != nil {
-			return e, fmt.Errorf("delete incidents: %w", err)
+		if r.core.DeleteOrgRows != nil {
+			if err := r.core.DeleteOrgRows(ctx, tx, id); err != nil {
+				return e, err
+			}
 		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM lockout WHERE org = $1`, id); err != nil {
 			return e, fmt.Errorf("delete locks: %w", err)
 		}
-		const q = `INSERT INTO retired_org (id, deleted_at) VALUES ($1, $2)`
-		if _, err := tx.ExecContext(ctx, q, id, iam.Micros(r.core.Now())); err != nil {
+		if err := records.RetireOrg(ctx, tx, id, r.core.Now()); err != nil {
 			return e, fmt.Errorf("retire organisation id: %w", err)
 		}
 		return e, errs.While("shred data key", r.core.Ring.Delete(ctx, tx, id))

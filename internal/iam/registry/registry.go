@@ -59,6 +59,9 @@ import (
 type Config struct {
 	// OrgCreated is called before CreateOrg returns, so that no first message is missed. It may be nil.
 	OrgCreated func(context.Context, auth.OrgID)
+	// DeleteOrgRows is called in the transaction that deletes an organisation, for the rows
+	// of other areas that no foreign key removes. It may be nil.
+	DeleteOrgRows func(context.Context, *store.Tx, auth.OrgID) error
 
 	DB     store.DB
 	Ring   *keyring.Ring
@@ -145,7 +148,7 @@ func New(c Config) *Registry {
 	r := &Registry{RefusalLog: c.Refusals, uses: new(credentials.Uses), importing: make(chan struct{}, 1)}
 	r.core = &iam.Core{
 		DB: c.DB, Ring: c.Ring, Issuer: c.Issuer, Log: c.Log, Clock: c.Now, Refusals: c.Refusals, Permitted: c.Permitted,
-		Post: c.Post, Country: c.Country, Fetch: c.Fetch, Ask: c.Ask, CertificatesChanged: c.CertificatesChanged,
+		Post: c.Post, Country: c.Country, Fetch: c.Fetch, Ask: c.Ask, CertificatesChanged: c.CertificatesChanged, DeleteOrgRows: c.DeleteOrgRows,
 	}
 	connects, renewals := new(refusals.Connects), new(certificates.Renewals)
 	r.tokens = tokens.New(r.core)

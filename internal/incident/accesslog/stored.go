@@ -11,6 +11,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -53,7 +54,7 @@ func (l *Log) Write(ctx context.Context) error {
 		}
 	}
 	err := l.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		const q = `INSERT INTO activity_segment (org, began_at, ended_at, run, size, events) SELECT id, $2, $3, $4, $5, $6 FROM org WHERE id = $1
+		const q = `INSERT INTO activity_segment (org, began_at, ended_at, run, size, events) SELECT id, $2, $3, $4, $5, $6` + records.FromOrg + `
 			ON CONFLICT (org, began_at) DO UPDATE SET ended_at = excluded.ended_at, size = excluded.size, events = excluded.events`
 		for _, row := range rows {
 			if _, err := tx.ExecContext(ctx, q, row...); err != nil {
@@ -98,7 +99,7 @@ func (l *Log) prune(ctx context.Context, most int64) error {
 			if _, err := tx.ExecContext(ctx, `DELETE FROM activity_segment WHERE org = $1 AND (ended_at <= $2 OR began_at = 0)`, org, cut); err != nil {
 				return err
 			}
-			const q = `INSERT INTO activity_segment (org, began_at, ended_at, run, size, events) SELECT id, 0, $2, 0, 0, $3 FROM org WHERE id = $1`
+			const q = `INSERT INTO activity_segment (org, began_at, ended_at, run, size, events) SELECT id, 0, $2, 0, 0, $3` + records.FromOrg
 			_, err := tx.ExecContext(ctx, q, org, cut, []byte{format})
 			return err
 		}))

@@ -317,6 +317,7 @@ func (s *Service) Told(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Told
 	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
-	const q = `SELECT c.org, c.person, c.severity, c.often, p.name, p.confirmed FROM alert_choice c JOIN person p ON p.id = c.person WHERE c.org = $1 ORDER BY p.name, c.person LIMIT 1000`
+	q := `SELECT c.org, c.person, c.severity, c.often, p.name, p.confirmed FROM alert_choice c` + records.JoinPerson("c.person") + `
+		WHERE c.org = $1 ORDER BY p.name, c.person LIMIT 1000`
 	return view[Told](store.ForOrg(ctx, string(org)), s.DB, q, org)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/chat"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -41,7 +42,8 @@ func (s *Service) readPayload(body string, withheld rbac.Set) (payload, error) {
 }
 
 func orgName(ctx context.Context, tx *store.Tx, org auth.OrgID) (name string, err error) {
-	if err := tx.QueryRowContext(ctx, `SELECT name FROM org WHERE id = $1`, org).Scan(&name); err != nil {
+	name, err = records.OrgName(ctx, tx, org)
+	if err != nil {
 		return "", fmt.Errorf("read organisation: %w", err)
 	}
 	return name, nil

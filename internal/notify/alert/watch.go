@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -171,11 +172,11 @@ func (s *Service) look(ctx context.Context, d *Detector) {
 // raise is Raise for what a client said the organisation is: it may not be there.
 func (s *Service) raise(ctx context.Context, a Alert) {
 	err := s.DB.View(store.ForOrg(ctx, string(a.Org)), func(tx *store.Tx) error {
-		var n int
-		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM org WHERE id = $1`, a.Org).Scan(&n); err != nil {
+		found, err := records.OrgExists(ctx, tx, a.Org)
+		if err != nil {
 			return err
 		}
-		if n == 0 {
+		if !found {
 			return errs.E(errs.NotFound, "there is no such organisation")
 		}
 		return nil
@@ -198,17 +199,17 @@ func (s *Service) signedIn(ctx context.Context, in signedIn) {
 	if len(all) == 0 {
 		return
 	}
-	var orgs []member
+	var orgs []auth.OrgID
 	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		orgs, err = collect[member](ctx, tx, `SELECT org FROM member WHERE person = $1 ORDER BY org LIMIT $2`, in.now.Person, maxOrgs)
+		orgs, err = records.OrgsOfPerson(ctx, tx, in.now.Person, maxOrgs)
 		return err
 	})
 	if err != nil && ctx.Err() == nil {
 		s.Log.Error("cannot check a sign-in for unusual activity", "err", err)
 	}
 	for _, a := range all {
-		for _, m := range orgs {
-			a.Org = m.org
+		for _, org := range orgs {
+			a.Org = org
 			s.raise(ctx, a)
 		}
 	}

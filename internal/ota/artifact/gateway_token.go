@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -33,10 +34,14 @@ func (s *Service) checkGateway(ctx context.Context, a iam.Actor, org auth.OrgID,
 	if err := s.May(ctx, a, org, rbac.DeviceManage); err != nil {
 		return err
 	}
-	const q = `SELECT EXISTS (SELECT 1 FROM resource_group WHERE org = $1 AND id = $2), EXISTS (SELECT 1 FROM device_type WHERE org = $1 AND id = $3)`
 	var hasGroup, hasType bool
-	err := s.view(ctx, org, func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, q, org, t.Group, t.DeviceType).Scan(&hasGroup, &hasType)
+	err := s.view(ctx, org, func(tx *store.Tx) (err error) {
+		hasGroup, err = records.GroupExists(ctx, tx, org, t.Group)
+		if err != nil {
+			return err
+		}
+		hasType, err = records.TypeExists(ctx, tx, org, t.DeviceType)
+		return err
 	})
 	switch {
 	case err != nil:
@@ -60,14 +65,10 @@ func (s *Service) GatewayToken(ctx context.Context, org auth.OrgID, token secret
 
 // ActsFor checks that a gateway token covers a device, and that nothing shuts the device out.
 func (s *Service) ActsFor(ctx context.Context, t DownloadToken, device auth.Principal, from netip.Addr) error {
-	// A group that was deleted and made again under the same ID is another group.
-	const q = `SELECT EXISTS (SELECT 1 FROM device d WHERE org = $1 AND type = $2 AND id = $3 AND $4 IN ('', type) AND ($5 = '' OR EXISTS (
-		SELECT 1 FROM resource_group_device m JOIN resource_group g ON g.org = m.org AND g.id = m.group_id
-		WHERE m.org = $1 AND m.group_id = $5 AND m.type = d.type AND m.device = d.id AND g.created_at <= $6)))`
-	typ, id := device.TypeAndID()
 	var covered bool
-	err := s.view(ctx, device.Org, func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, q, device.Org, typ, id, t.DeviceType, t.Group, t.Created.UnixMicro()).Scan(&covered)
+	err := s.view(ctx, device.Org, func(tx *store.Tx) (err error) {
+		covered, err = records.DeviceMatches(ctx, tx, device, t.DeviceType, t.Group, t.Created)
+		return err
 	})
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
@@ -50,7 +51,7 @@ func (s *Service) round(ctx context.Context) (int, error) {
 	var all []Rollout
 	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
 		all, err = selectRollouts(ctx, tx, `(`+isOpen+` OR EXISTS (SELECT 1 FROM rollout_device t
-			WHERE t.org = r.org AND t.rollout = r.id AND t.state IN ('updating', 'watching', 'reverting'))) AND r.org IN (SELECT id FROM org WHERE NOT disabled)`)
+			WHERE t.org = r.org AND t.rollout = r.id AND t.state IN ('updating', 'watching', 'reverting'))) AND r.org IN (`+records.EnabledOrgs+`)`)
 		return err
 	})
 	if err == nil && len(all) > 0 {

@@ -7,7 +7,11 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
 const (
@@ -18,15 +22,8 @@ const (
 	chunk         = 100 // devices in one transaction, so that no revocation waits long
 )
 
-// SQL about the device d of a target t: its own connection c, and its gateway's g.
-const (
-	withConnections = ` JOIN device d ON d.org = t.org AND d.type = t.type AND d.id = t.device
-		LEFT JOIN client_state c ON c.org = t.org AND c.client = CASE d.class WHEN 'Gateway' THEN 'g:' ELSE 'd:' END || t.org || ':' || t.type || ':' || t.device
-		LEFT JOIN client_state g ON g.org = t.org AND g.client = 'g:' || t.org || ':' || d.gateway_type || ':' || d.gateway_id `
-	isOnline    = `COALESCE(c.connected OR g.connected, FALSE)`
-	withRequest = ` LEFT JOIN management_request q ON q.org = t.org AND q.id = t.request
-		LEFT JOIN management_target m ON m.org = t.org AND m.request = t.request AND m.type = t.type AND m.device = t.device `
-)
+// withConnections joins a target t to its device d, and to the connections that presence.IsOnline asks about.
+var withConnections = records.JoinDevice("t") + presence.JoinConnections
 
 // An observation is a device with what the other services know about it.
 type observation struct {
@@ -50,12 +47,11 @@ func (o *observation) fields() []any {
 // observe returns the devices whose state may change without a word from them. An alarm
 // that came and went during the installation does not count.
 func (s *Service) observe(ctx context.Context, tx *store.Tx, r Rollout) ([]observation, error) {
-	const stored = `t.previous IN (SELECT version FROM artifact WHERE org = $1 AND name = $3 AND version <> $4 AND state = 'available')`
-	const q = `SELECT ` + targetColumns + `, d.disabled, ` + isOnline + `, COALESCE(c.connected_at, g.connected_at), COALESCE(c.disconnected_at, g.disconnected_at),
-			COALESCE((SELECT rule FROM alarm a WHERE a.org = t.org AND a.source = t.type || ':' || t.device AND a.raised_at >= t.started_at
-				AND (a.cleared_at = 0 OR a.raised_at >= t.changed_at) LIMIT 1), ''),
+	stored := `t.previous IN (SELECT version` + artifact.FromVersions("$3") + `AND version <> $4 AND state = 'available')`
+	q := `SELECT ` + targetColumns + `, d.disabled, ` + presence.IsOnline + `, ` + presence.ConnectionTimes + `,
+		COALESCE(` + alarm.RaisedSince("t", "t.started_at", "t.changed_at") + `, ''),
 			` + stored + `, COALESCE(q.action, ''), COALESCE(m.status, $8), COALESCE(m.message, 'its request was deleted')
-		FROM rollout_device t` + withConnections + withRequest + `
+		FROM rollout_device t` + withConnections + mgmt.JoinRequest + `
 		WHERE t.org = $1 AND t.rollout = $2 AND t.state IN ('updating', 'watching', 'reverting', 'to_revert', $5) AND t.superseded = FALSE
 			AND (t.state <> 'healthy' OR t.phase = $6 AND t.changed_at > $7) AND (t.state <> 'to_revert' OR NOT ` + stored + `)`
 	also := ""

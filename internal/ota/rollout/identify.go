@@ -70,7 +70,7 @@ func devicesWithAlias(ctx context.Context, tx *store.Tx, org auth.OrgID, alias s
 // devicesNamed returns up to two devices with an ID. The type "" stands for any.
 func devicesNamed(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string) ([]auth.Principal, error) {
 	type row struct{ name, class string }
-	q, args := `SELECT type || ':' || id, class FROM device WHERE org = $1 AND id = $2`, []any{org, id}
+	q, args := `SELECT type || ':' || id, class`+records.FromDevices+`AND id = $2`, []any{org, id}
 	if typ != "" {
 		q, args = q+` AND type = $3`, append(args, typ)
 	}

@@ -8,9 +8,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -62,8 +64,8 @@ func (s *Service) Runs(ctx context.Context, device auth.Principal, name, version
 		if err != nil || included {
 			return write, err
 		}
-		const q = `SELECT COALESCE((SELECT version FROM device_software WHERE org = $1 AND type = $2 AND device = $3 AND name = $4), '')
-			FROM artifact WHERE org = $1 AND name = $4 LIMIT 1`
+		q := `SELECT COALESCE((SELECT version FROM device_software WHERE org = $1 AND type = $2 AND device = $3 AND name = $4), '')` +
+			artifact.FromVersions("$4") + `LIMIT 1`
 		known, err := store.Column[string](ctx, tx, q, device.Org, typ, id, named.Name)
 		switch {
 		case err != nil:
@@ -120,8 +122,7 @@ func (s *Service) saveSoftware(ctx context.Context, tx *store.Tx, org auth.OrgID
 // updateFirmwareVersion keeps the firmware version in a device's description up to date,
 // if that is evidently a version of this artifact. A managed device sets it itself.
 func (s *Service) updateFirmwareVersion(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName, x Software) error {
-	const unmanaged = `SELECT info FROM device d WHERE org = $1 AND type = $2 AND id = $3 AND info <> ''
-		AND NOT EXISTS (SELECT 1 FROM managed_device m WHERE m.org = d.org AND m.type = d.type AND m.device = d.id)`
+	const unmanaged = `SELECT info` + records.FromDevice + `AND info <> '' AND ` + mgmt.IsUnmanaged
 	texts, err := store.Column[[]byte](ctx, tx, unmanaged, org, d.Type, d.ID)
 	if err != nil || len(texts) == 0 {
 		return err
@@ -131,7 +132,7 @@ func (s *Service) updateFirmwareVersion(ctx context.Context, tx *store.Tx, org a
 	if err != nil || info.FirmwareVersion == "" {
 		return err
 	}
-	const ours = `SELECT 1 FROM artifact WHERE org = $1 AND name = $4 AND version IN ($5, 'v' || $5, 'V' || $5)
+	ours := `SELECT 1` + artifact.FromVersions("$4") + `AND version IN ($5, 'v' || $5, 'V' || $5)
 		UNION ALL SELECT 1 FROM device_software WHERE org = $1 AND type = $2 AND device = $3 AND name = $4 AND version IN ($5, 'v' || $5, 'V' || $5)`
 	found, err := store.Column[int](ctx, tx, ours, org, d.Type, d.ID, x.Name, bare(info.FirmwareVersion))
 	if err != nil || len(found) == 0 || isAgent(x.Name) {

@@ -6,13 +6,13 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -112,24 +112,45 @@ func (r *Rollout) choose(ctx context.Context, tx *store.Tx) error {
 	if named := len(p.Groups) + len(p.Devices); p.All == (named > 0 || p.Type != "") || named > maxNamed {
 		return errs.E(errs.Invalid, "choose the devices either by group, type or name (at most %d groups and names), or all", maxNamed)
 	}
-	q := `INSERT INTO rollout_device (org, rollout, type, device) SELECT org, $2, type, id FROM device WHERE org = $1 AND NOT disabled`
+	q := `INSERT INTO rollout_device (org, rollout, type, device) SELECT org, $2, type, id` + records.FromDevices + `AND NOT disabled`
+	var types []string
+	if p.Type != "" {
+		types = []string{p.Type}
+	}
 	for _, f := range []struct {
-		names                []string
-		noun, known, narrows string
+		names   []string
+		noun    string
+		exists  func(first, second string) (bool, error) // given the parts of a name before and after a colon
+		narrows string
 	}{
-		{p.Groups, "group", `resource_group WHERE id = $2 || $3`, `(type, id) IN (SELECT type, device FROM resource_group_device WHERE org = $1 AND group_id IN (%s))`},
-		{slices.DeleteFunc([]string{p.Type}, func(t string) bool { return t == "" }), "device type", `device_type WHERE id = $2 || $3`, `type IN (%s)`},
-		{p.Devices, "device (TYPE:ID)", `device WHERE type = $2 AND id = $3`, `type || ':' || id IN (%s)`},
+		{
+			names:   p.Groups,
+			noun:    "group",
+			exists:  func(first, second string) (bool, error) { return records.GroupExists(ctx, tx, r.org, first+second) },
+			narrows: `(type, id) IN (` + records.ListedInAny("%s") + `)`,
+		},
+		{
+			names:   types,
+			noun:    "device type",
+			exists:  func(first, second string) (bool, error) { return records.TypeExists(ctx, tx, r.org, first+second) },
+			narrows: `type IN (%s)`,
+		},
+		{
+			names:   p.Devices,
+			noun:    "device (TYPE:ID)",
+			exists:  func(typ, id string) (bool, error) { return records.DeviceExists(ctx, tx, r.org, typ, id) },
+			narrows: `type || ':' || id IN (%s)`,
+		},
 	} {
 		var marks []string
 		for _, name := range f.names {
 			name = safetext.Line(name, 100)
 			first, second, _ := strings.Cut(name, ":")
-			found, err := store.Column[int](ctx, tx, `SELECT 1 FROM `+f.known+` AND org = $1`, r.org, first, second)
+			found, err := f.exists(first, second)
 			if err != nil {
 				return err
 			}
-			if len(found) == 0 {
+			if !found {
 				return errs.E(errs.NotFound, "%s %q not found", f.noun, name)
 			}
 			args = append(args, name)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -52,7 +53,7 @@ func newer(a, b string) bool {
 
 // storedVersion returns a version as the artifact store spells it, or else unchanged.
 func storedVersion(ctx context.Context, tx *store.Tx, org auth.OrgID, name, version string) (string, error) {
-	const q = `SELECT version FROM artifact WHERE org = $1 AND name = $2 AND version IN ($3, 'v' || $3, 'V' || $3)
+	q := `SELECT version` + artifact.FromVersions("$2") + `AND version IN ($3, 'v' || $3, 'V' || $3)
 		ORDER BY state = 'deleted', version <> $4`
 	all, err := store.Column[string](ctx, tx, q, org, name, bare(version), version)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
@@ -65,12 +66,11 @@ type managed struct {
 
 // ready returns such devices: those that have downloaded, and some whose turn it is.
 func (s *Service) ready(ctx context.Context, tx *store.Tx, r Rollout) ([]managed, error) {
-	const q = `SELECT ` + targetColumns + `, d.info FROM rollout_device t
-		JOIN managed_device x ON x.org = t.org AND x.type = t.type AND x.device = t.device` + withConnections + withRequest + `
-		WHERE t.org = $1 AND t.rollout = $2 AND t.state = $3 AND ($5 OR t.reason <> '') AND NOT d.disabled AND ` + isOnline + `
+	q := `SELECT ` + targetColumns + `, d.info FROM rollout_device t` + mgmt.JoinManaged + withConnections + mgmt.JoinRequest + `
+		WHERE t.org = $1 AND t.rollout = $2 AND t.state = $3 AND ($5 OR t.reason <> '') AND NOT d.disabled AND ` + presence.IsOnline + `
 			AND ' ' || x.supports || ' ' LIKE '% firmwareActions %' AND (x.dormant_at = 0 OR x.dormant_at > $6)
 			AND ($4 OR t.via = 'watson' AND q.action = 'firmware/download' AND m.status = 0)
-			AND NOT EXISTS (SELECT 1 FROM management_target b WHERE b.org = t.org AND b.type = t.type AND b.device = t.device AND b.status = 1)
+			AND ` + mgmt.IsIdle + `
 			AND NOT EXISTS (SELECT 1 FROM rollout_device b WHERE b.org = t.org AND b.type = t.type AND b.device = t.device
 				AND b.rollout <> t.rollout AND b.state IN ('updating', 'reverting'))
 		LIMIT $7`

@@ -43,7 +43,7 @@ func Move(ctx context.Context, from, to ca.Place, address string) error {
 	now := time.Now().UnixMicro()
 	var mark string
 	err = to.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		if err := tx.QueryRowContext(ctx, `SELECT mark FROM ca_mark WHERE id = 1`).Scan(&mark); err != nil {
+		if err := tx.QueryRowContext(ctx, ca.SelectMark).Scan(&mark); err != nil {
 			return err
 		}
 		if _, err := tx.ExecContext(ctx, `INSERT INTO ca_peer (key, paired_at) VALUES ($1, $2)`, []byte(server.Public()), now); err != nil {
@@ -75,7 +75,7 @@ func Move(ctx context.Context, from, to ca.Place, address string) error {
 // that is a process of its own.
 func authorityOf(ctx context.Context, db store.DB) (has, linked bool, err error) {
 	err = db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		const q = `SELECT (SELECT COUNT(*) FROM ca_authority) > 0, (SELECT COUNT(*) FROM ca_link) > 0`
+		const q = `SELECT ` + ca.HasAuthority + `, (SELECT COUNT(*) FROM ca_link) > 0`
 		return tx.QueryRowContext(ctx, q).Scan(&has, &linked)
 	})
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -32,8 +33,9 @@ func (s *Service) warn(ctx context.Context, address string, a alert.Alert) {
 	}
 	s.Log.Error("backup: "+a.Summary, "place", address)
 	var org auth.OrgID
-	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT org FROM installation`).Scan(&org)
+	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+		org, err = records.FirstOrg(ctx, tx)
+		return err
 	})
 	if err == nil {
 		a.Org = org

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -105,8 +106,7 @@ func (src *Source) Finish(ctx context.Context, dir string, into Stores) error {
 			set.Targets = nil
 		}
 		for _, org := range src.Deleted {
-			_, failed := tx.ExecContext(ctx, `INSERT INTO retired_org (id, deleted_at) VALUES ($1, $2)`, org, time.Now().UnixMicro())
-			err = errors.Join(err, failed)
+			err = errors.Join(err, records.RetireOrg(ctx, tx, auth.OrgID(org), time.Now()))
 		}
 		for _, org := range src.Orgs() {
 			err = errors.Join(err, gap.record(ctx, tx, system(), org, src.lostOf(org)))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -140,9 +141,12 @@ func (s *Service) replaceRows(ctx context.Context, a iam.Actor, src *Source, fro
 		return err
 	}
 	return s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		var exists, deleted bool
-		const q = `SELECT EXISTS (SELECT 1 FROM org WHERE id = $1), EXISTS (SELECT 1 FROM retired_org WHERE id = $1)`
-		if err := tx.QueryRowContext(ctx, q, org).Scan(&exists, &deleted); err != nil {
+		exists, err := records.OrgExists(ctx, tx, org)
+		if err != nil {
+			return err
+		}
+		deleted, err := records.OrgRetired(ctx, tx, org)
+		if err != nil {
 			return err
 		}
 		schema := all

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -101,7 +102,7 @@ func (s Stores) read(ctx context.Context, tx *store.Tx) (*settings, error) {
 	if err = errors.Join(err, json.Unmarshal(plain, set)); err != nil {
 		return nil, errs.While("read backup settings", err)
 	}
-	deleted, err := store.Column[string](ctx, tx, `SELECT id FROM retired_org ORDER BY id`)
+	deleted, err := records.RetiredOrgs(ctx, tx)
 	for _, t := range set.Targets {
 		slices.Sort(t.Shredded)
 		for _, org := range deleted {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -142,7 +143,7 @@ func (s *Service) snapshot(ctx context.Context, tx *store.Tx, n *snapshot, pace 
 	if n.messages, resume, err = s.Engine.Snapshot(); err != nil {
 		return err
 	}
-	orgs, err := store.Column[string](ctx, tx, `SELECT id FROM org`) // the first read fixes what tx sees
+	orgs, err := records.OrgIDs(ctx, tx) // the first read fixes what tx sees
 	if err == nil {
 		n.history, err = s.Series.Snapshot()
 	}
@@ -168,7 +169,8 @@ func (s *Service) snapshot(ctx context.Context, tx *store.Tx, n *snapshot, pace 
 		}
 		if org != "" {
 			part = org
-			if err := tx.QueryRowContext(ctx, `SELECT name FROM org WHERE id = $1`, org).Scan(&a.Name); err != nil {
+			a.Name, err = records.OrgName(ctx, tx, auth.OrgID(org))
+			if err != nil {
 				return err
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
@@ -94,7 +95,7 @@ func (n *Node) checkState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	orgs, err := n.ring.Unreadable(ctx)
+	orgs, err := n.ring.Unreadable(ctx, records.AllOrgs)
 	for _, org := range orgs {
 		err = errors.Join(err, f.reportOnce(corruption.Report{File: "database", To: time.Now(),
 			Problem: "the data key of organisation " + string(org) + " is damaged or missing; restore its row of data_key from a backup",

@@ -258,6 +258,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 		}
 		c.Country = n.countries.Of
 	}
+	c.DeleteOrgRows = incident.DeleteAll
 	n.registry = registry.New(c)
 	n.ca.WhenFallen(n.registry.Verifier.VerifyAgain)
 	if err := n.openAlerts(); err != nil {

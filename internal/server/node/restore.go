@@ -132,8 +132,8 @@ func openEmpty(ctx context.Context, c config.Store) (store.DB, error) {
 		return nil, err
 	}
 	err = db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		keys, err := store.Column[int64](ctx, tx, `SELECT 1 FROM data_key LIMIT 1`)
-		if len(keys) > 0 {
+		used, err := keyring.HasKeys(ctx, tx)
+		if used {
 			return errs.E(errs.Conflict, "the database is not empty, and a restore overwrites nothing; create a new one")
 		}
 		return err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -137,7 +138,7 @@ func (s *Service) put(ctx context.Context, at time.Time, some map[auth.OrgID]Poi
 		return nil
 	}
 	const q = `INSERT INTO history (org, width, slot, at, connections, received, sent, bytes, stored, kept_in)
-		SELECT id, $2, $3, $4, $5, $6, $7, $8, $9, $10 FROM org WHERE id = $1
+		SELECT id, $2, $3, $4, $5, $6, $7, $8, $9, $10 ` + records.FromOrg + `
 		ON CONFLICT (org, width, slot) DO UPDATE SET at = excluded.at, stored = excluded.stored,
 			connections = CASE WHEN history.at = excluded.at AND history.connections > excluded.connections THEN history.connections ELSE excluded.connections END,
 			kept_in = CASE WHEN history.at = excluded.at AND history.kept_in > excluded.kept_in THEN history.kept_in ELSE excluded.kept_in END,

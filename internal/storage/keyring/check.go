@@ -15,10 +15,11 @@ func CheckMaster(dir string) error {
 }
 
 // Unreadable returns the organisations whose data key is missing or does not open.
-func (r *Ring) Unreadable(ctx context.Context) (orgs []auth.OrgID, err error) {
+// selectOrgs is SQL that selects the column id of those to check.
+func (r *Ring) Unreadable(ctx context.Context, selectOrgs string) (orgs []auth.OrgID, err error) {
 	err = r.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		orgs = nil
-		rows, err := tx.QueryContext(ctx, `SELECT o.id, k.wrapped FROM org o LEFT JOIN data_key k ON k.name = 'org:' || o.id ORDER BY o.id`)
+		rows, err := tx.QueryContext(ctx, `SELECT o.id, k.wrapped FROM (`+selectOrgs+`) o LEFT JOIN data_key k ON k.name = 'org:' || o.id ORDER BY o.id`)
 		if err != nil {
 			return err
 		}
@@ -37,4 +38,10 @@ func (r *Ring) Unreadable(ctx context.Context) (orgs []auth.OrgID, err error) {
 		return rows.Err()
 	})
 	return orgs, err
+}
+
+// HasKeys reports whether a database holds any data key, as every one in use does.
+func HasKeys(ctx context.Context, tx *store.Tx) (bool, error) {
+	keys, err := store.Column[int64](ctx, tx, `SELECT 1 FROM data_key LIMIT 1`)
+	return len(keys) > 0, err
 }

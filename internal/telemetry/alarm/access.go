@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -18,7 +19,7 @@ import (
 // with its own arguments appended. The first argument must be the organisation.
 func devicesInReach(reach devices.Reach, args ...any) (string, []any) {
 	where, args := reach.Where("d", args)
-	return `SELECT d.type || ':' || d.id FROM device d WHERE d.org = $1 AND ` + where, args
+	return records.DeviceNames + `AND ` + where, args
 }
 
 // withinReach is devicesInReach as a condition on the table alarm. Without a limit it also

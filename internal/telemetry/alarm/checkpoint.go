@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -57,27 +58,27 @@ func (s *Service) readCheckpoint(ctx context.Context, b *board) (map[pendingKey]
 	if err != nil {
 		return nil, fmt.Errorf("read checkpoint: %w", err)
 	}
-	var records []pendingRecord
-	if err := errors.Join(json.Unmarshal(gaps, &b.coverage.gaps), json.Unmarshal(pending, &records)); err != nil {
+	var pendingRecords []pendingRecord
+	if err := errors.Join(json.Unmarshal(gaps, &b.coverage.gaps), json.Unmarshal(pending, &pendingRecords)); err != nil {
 		return nil, fmt.Errorf("read checkpoint: %w", err)
 	}
-	all := make(map[pendingKey]int64, len(records))
-	for _, p := range records {
+	all := make(map[pendingKey]int64, len(pendingRecords))
+	for _, p := range pendingRecords {
 		all[p.pendingKey] = p.Since
 	}
 	return all, nil
 }
 
 func (s *Service) writeCheckpoint(ctx context.Context, b *board) error {
-	var records []pendingRecord
+	var pendingRecords []pendingRecord
 	for r := range b.all {
 		if r.For == 0 {
 			continue
 		}
 		for source, w := range r.watches {
-			w.checkpointed = w.pendingSince != 0 && len(records) < maxPending
+			w.checkpointed = w.pendingSince != 0 && len(pendingRecords) < maxPending
 			if w.checkpointed {
-				records = append(records, pendingRecord{r.pendingKey(source), w.pendingSince})
+				pendingRecords = append(pendingRecords, pendingRecord{r.pendingKey(source), w.pendingSince})
 			}
 		}
 	}
@@ -85,12 +86,12 @@ func (s *Service) writeCheckpoint(ctx context.Context, b *board) error {
 	if err != nil {
 		return err
 	}
-	pending, err := json.Marshal(records)
+	pending, err := json.Marshal(pendingRecords)
 	if err != nil {
 		return err
 	}
 	// The condition keeps what Reconfigured may have stored meanwhile.
-	const q = `INSERT INTO alarm_checkpoint (org, since_ms, until_ms, gaps, pending) SELECT id, $2, $3, $4, $5 FROM org WHERE id = $1
+	const q = `INSERT INTO alarm_checkpoint (org, since_ms, until_ms, gaps, pending) SELECT id, $2, $3, $4, $5 ` + records.FromOrg + `
 		ON CONFLICT (org) DO UPDATE SET since_ms = $2, until_ms = $3, gaps = $4, pending = $5 WHERE alarm_checkpoint.since_ms <= $2`
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, q, b.org, b.coverage.since, b.coverage.until, string(gaps), string(pending))

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -66,7 +67,7 @@ func (f Filter) where(after string, args []any) (string, []any, error) {
 		p := arg(source)
 		sources = append(sources, "source = "+p)
 		if !strings.Contains(source, ":") {
-			sources = append(sources, "source IN (SELECT type || ':' || id FROM device WHERE org = $1 AND id = "+p+")")
+			sources = append(sources, "source IN ("+records.DeviceNames+"AND d.id = "+p+")")
 		}
 	}
 	if sources != nil {

@@ -54,12 +54,11 @@ func (c change) stillApplies(ctx context.Context, tx *store.Tx, org auth.OrgID) 
 	typ, id, _ := strings.Cut(c.source, ":")
 	switch {
 	case c.rule.Group != "":
-		const q = `SELECT EXISTS (SELECT 1 FROM resource_group_device WHERE org = $1 AND group_id = $2 AND type = $3 AND device = $4)`
-		err = tx.QueryRowContext(ctx, q, org, c.rule.Group, typ, id).Scan(&applies)
+		applies, err = records.GroupLists(ctx, tx, org, c.rule.Group, typ, id)
 	case c.byEvent:
 		applies = true
 	default:
-		const q = `SELECT EXISTS (SELECT 1 FROM org WHERE id = $1 AND (profile <> $2 OR EXISTS (SELECT 1 FROM device WHERE org = $1 AND type = $3 AND id = $4)))`
+		const q = `SELECT EXISTS (SELECT 1` + records.FromOrg + `AND (profile <> $2 OR EXISTS (SELECT 1` + records.FromDevices + `AND type = $3 AND id = $4)))`
 		err = tx.QueryRowContext(ctx, q, org, records.ProfileIoT2, typ, id).Scan(&applies)
 	}
 	return applies, err

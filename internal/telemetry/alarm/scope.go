@@ -6,6 +6,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -34,7 +35,7 @@ func groupMembers(ctx context.Context, tx *store.Tx, org auth.OrgID, group strin
 	if group == "" {
 		return members, nil
 	}
-	all, err := store.Column[string](ctx, tx, `SELECT type || ':' || device FROM resource_group_device WHERE org = $1 AND group_id = $2`, org, group)
+	all, err := records.ListedDevices(ctx, tx, org, group)
 	for _, source := range all {
 		members[source] = true
 	}
@@ -80,7 +81,7 @@ func (s *Service) refresh(ctx context.Context, b *board) error {
 
 // orphans returns the sources that have a firing alarm but no device.
 func (b *board) orphans(ctx context.Context, tx *store.Tx) ([]string, error) {
-	const q = `SELECT source FROM alarm WHERE org = $1 AND cleared_at = 0 EXCEPT SELECT type || ':' || id FROM device WHERE org = $1`
+	const q = `SELECT source FROM alarm WHERE org = $1 AND cleared_at = 0 EXCEPT ` + records.DeviceNames
 	if b.refreshed.Sub(b.tidied) < orphanAfter/4 || !b.anyFiring() {
 		return nil, nil
 	}

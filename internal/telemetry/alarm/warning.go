@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -130,19 +131,19 @@ func mismatch(ctx context.Context, r Rule, channels []history.Channel, selected 
 
 // missingScope says so if the rule's type or group does not exist.
 func (s *Service) missingScope(ctx context.Context, org auth.OrgID, r Rule) (problem string, err error) {
-	table, noun, name := "device_type", "type", r.Type
+	exists, noun, name := records.TypeExists, "type", r.Type
 	if r.Group != "" {
-		table, noun, name = "resource_group", "group", r.Group
+		exists, noun, name = records.GroupExists, "group", r.Group
 	}
 	if name == "" {
 		return "", nil
 	}
-	var all []string
+	var found bool
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
-		all, err = store.Column[string](ctx, tx, `SELECT id FROM `+table+` WHERE org = $1 AND id = $2`, org, name)
+		found, err = exists(ctx, tx, org, name)
 		return err
 	})
-	if err != nil || len(all) > 0 {
+	if err != nil || found {
 		return "", err
 	}
 	return fmt.Sprintf("there is no %s %s; keepmq %s list shows them", noun, safetext.Quote(name), noun), nil

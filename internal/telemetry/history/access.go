@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -62,7 +63,7 @@ func (s *Service) mayManage(ctx context.Context, a iam.Actor, org auth.OrgID) er
 
 // devices returns the devices within reach that have an ID or, with "", all of them.
 func (r *Reader) devices(ctx context.Context, id string) (all []string, err error) {
-	query, args := `SELECT d.type || ':' || d.id FROM device d WHERE d.org = $1 AND `, []any{r.org}
+	query, args := records.DeviceNames+`AND `, []any{r.org}
 	if id != "" {
 		query, args = query+`d.id = $2 AND `, append(args, id)
 	}

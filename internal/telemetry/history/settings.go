@@ -80,25 +80,21 @@ func (s *Service) readSettings(ctx context.Context, only auth.OrgID) (all map[au
 }
 
 func settingsIn(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.OrgID]Settings, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT o.id, o.profile, COALESCE(h.enabled, FALSE), COALESCE(h.topics, ''), COALESCE(h.raw_days, 0), COALESCE(h.minute_days, 0),
-		COALESCE(h.hour_days, 0), COALESCE(h.day_days, 0) FROM org o LEFT JOIN history_setting h ON h.org = o.id WHERE $1 = '' OR o.id = $1`, only)
+	stored, err := records.ReadHistorySettings(ctx, tx, only)
 	if err != nil {
 		return nil, err
 	}
-	defer rows.Close()
 	all := map[auth.OrgID]Settings{}
-	for rows.Next() {
-		var org auth.OrgID
-		var profile, topics string
-		var set Settings
-		if err := rows.Scan(&org, &profile, &set.Enabled, &topics, &set.Keep.Raw, &set.Keep.Minutes, &set.Keep.Hours, &set.Keep.Days); err != nil {
-			return nil, err
+	for _, h := range stored {
+		keep := tsdb.Retention{Raw: h.RawDays, Minutes: h.MinuteDays, Hours: h.HourDays, Days: h.DayDays}
+		all[h.Org] = Settings{
+			Enabled: h.Enabled,
+			Devices: h.Profile == records.ProfileIoT2,
+			Topics:  strings.FieldsFunc(h.Topics, func(r rune) bool { return r == '\n' }),
+			Keep:    over(keep, tsdb.Retention{Raw: 90, Minutes: 400, Hours: 1830, Days: maxDays}),
 		}
-		set.Devices, set.Topics = profile == records.ProfileIoT2, strings.FieldsFunc(topics, func(r rune) bool { return r == '\n' })
-		set.Keep = over(set.Keep, tsdb.Retention{Raw: 90, Minutes: 400, Hours: 1830, Days: maxDays})
-		all[org] = set
 	}
-	return all, rows.Err()
+	return all, nil
 }
 
 // Settings returns an organisation's settings.
@@ -137,8 +133,15 @@ func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, c 
 			}
 		}
 		k, topics := set.Keep, strings.Join(set.Topics, "\n")
-		_, err = tx.ExecContext(ctx, `INSERT INTO history_setting (org, enabled, topics, raw_days, minute_days, hour_days, day_days) VALUES ($1, $2, $3, $4, $5, $6, $7)
-			ON CONFLICT (org) DO UPDATE SET enabled = $2, topics = $3, raw_days = $4, minute_days = $5, hour_days = $6, day_days = $7`, org, set.Enabled, topics, k.Raw, k.Minutes, k.Hours, k.Days)
+		err = records.WriteHistorySettings(ctx, tx, records.HistorySettings{
+			Org:        org,
+			Enabled:    set.Enabled,
+			Topics:     topics,
+			RawDays:    k.Raw,
+			MinuteDays: k.Minutes,
+			HourDays:   k.Hours,
+			DayDays:    k.Days,
+		})
 		if err != nil {
 			return err
 		}

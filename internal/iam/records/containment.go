@@ -1,0 +1,44 @@
+package records
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// EnabledQuery returns SQL that selects whether a credential of a kind is enabled, and no row
+// if it does not exist. It takes the organisation and the id; for a device, its type comes
+// before the id. It is "" for a kind that iam does not keep.
+func EnabledQuery(kind string) string { return enabledQueries[kind] }
+
+var enabledQueries = map[string]string{
+	"device":      `SELECT NOT disabled FROM device WHERE org = $1 AND type = $2 AND id = $3`,
+	"application": `SELECT NOT disabled FROM application WHERE org = $1 AND key = $2`,
+	"user":        `SELECT NOT disabled FROM mqtt_user WHERE org = $1 AND name = $2`,
+	"person":      `SELECT NOT disabled FROM person WHERE id = $2 AND ($1 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $1 AND person = $2))`,
+	"bridge":      `SELECT NOT disabled FROM bridge WHERE org = $1 AND name = $2`,
+	"authority":   `SELECT active FROM client_authority WHERE org = $1 AND id = $2`,
+	"batch":       `SELECT ended_at = 0 FROM enrolment_batch WHERE org = $1 AND id = $2`,
+	"invitation":  `SELECT TRUE FROM invitation WHERE org = $1 AND id = $2`,
+}
+
+// OtherProofs reports whether a device has certificates of ours, and whether something that
+// we did not issue may let it in. With the zero name, it asks only about the organisation's issuers.
+func OtherProofs(ctx context.Context, tx *store.Tx, org auth.OrgID, d DeviceName) (certificates, outside bool, err error) {
+	const q = `SELECT EXISTS (SELECT 1 FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3),
+		EXISTS (SELECT 1 FROM issuer WHERE org = $1) OR EXISTS (SELECT 1 FROM client_certificate WHERE org = $1 AND type = $2 AND device = $3)`
+	err = tx.QueryRowContext(ctx, q, org, d.Type, d.ID).Scan(&certificates, &outside)
+	return certificates, outside, err
+}
+
+// LockedFor reports whether there is a lock with this reason on a target, under either of its names.
+func LockedFor(ctx context.Context, tx *store.Tx, org auth.OrgID, reason, target, alias string) (bool, error) {
+	return exists(ctx, tx, `SELECT 1 FROM lockout WHERE org = $1 AND target IN ($2, $3) AND reason = $4`, org, target, alias, reason)
+}
+
+// DropWithdrawnTokens deletes the tokens that an incident revoked, so that they cannot be restored.
+func DropWithdrawnTokens(ctx context.Context, tx *store.Tx, org auth.OrgID, incident string) error {
+	_, err := tx.ExecContext(ctx, `DELETE FROM withdrawn_token WHERE org = $1 AND incident = $2`, org, incident)
+	return err
+}

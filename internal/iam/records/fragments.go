@@ -1,0 +1,68 @@
+package records
+
+// Only iam names its tables. Where another area must join them to its own, it builds its
+// statement from these fragments. The columns of the rows named here are part of their contract.
+
+// Fragments about organisations.
+const (
+	// FromOrg has one row if the organisation $1 exists. An INSERT that selects from it
+	// stores nothing for an organisation that has been deleted.
+	FromOrg = ` FROM org WHERE id = $1 `
+	// AllOrgs selects the id of every organisation.
+	AllOrgs = `SELECT id FROM org`
+	// EnabledOrgs selects the ids of the organisations that are not disabled.
+	EnabledOrgs = `SELECT id FROM org WHERE NOT disabled`
+)
+
+// Fragments about devices. They call a device's row d, which suits devices.Reach.Where.
+const (
+	// FromAllDevices begins a query with joins. Its WHERE clause must name the organisation.
+	FromAllDevices = ` FROM device d `
+	// FromDevices has the devices of the organisation $1. More conditions may follow.
+	FromDevices = FromAllDevices + `WHERE d.org = $1 `
+	// FromDevice has the device of the organisation $1 with the type $2 and the id $3.
+	FromDevice = FromDevices + `AND d.type = $2 AND d.id = $3 `
+	// DeviceNames selects TYPE:ID for the devices of the organisation $1. More conditions may follow.
+	DeviceNames = `SELECT d.type || ':' || d.id` + FromDevices
+	// FromTypes has the device types t. Its WHERE clause must name the organisation.
+	FromTypes = ` FROM device_type t `
+	// JoinType joins the device d to its type t.
+	JoinType = ` JOIN device_type t ON t.org = d.org AND t.id = d.type `
+)
+
+// JoinDevice joins a row with the columns org, type and device to its device d.
+func JoinDevice(row string) string {
+	return ` JOIN device d ON ` + isDeviceOf(row)
+}
+
+// FromDeviceOf has the device d of an outer row with the columns org, type and device.
+// More conditions may follow.
+func FromDeviceOf(row string) string {
+	return FromAllDevices + `WHERE ` + isDeviceOf(row)
+}
+
+func isDeviceOf(row string) string {
+	return `d.org = ` + row + `.org AND d.type = ` + row + `.type AND d.id = ` + row + `.device `
+}
+
+// IsListedIn is the condition that the device d was put into the group that a parameter names.
+func IsListedIn(group string) string {
+	return `EXISTS (SELECT 1 FROM resource_group_device g
+		WHERE g.org = d.org AND g.type = d.type AND g.device = d.id AND g.group_id = ` + group + `)`
+}
+
+// ListedInAny selects the type and id of the devices that were put into some groups of
+// the organisation $1. groups is a list of parameters with commas between them.
+func ListedInAny(groups string) string {
+	return `SELECT type, device FROM resource_group_device WHERE org = $1 AND group_id IN (` + groups + `)`
+}
+
+// JoinPerson joins the person p whose id is in a column.
+func JoinPerson(column string) string {
+	return ` JOIN person p ON p.id = ` + column + ` `
+}
+
+// PersonNameOf is the name of the person whose id an expression gives, or NULL.
+func PersonNameOf(id string) string {
+	return `(SELECT p.name FROM person p WHERE p.id = ` + id + `)`
+}

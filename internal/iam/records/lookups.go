@@ -1,0 +1,127 @@
+package records
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// These answer the questions of other areas inside their own transactions.
+
+func exists(ctx context.Context, tx *store.Tx, query string, args ...any) (bool, error) {
+	var found bool
+	err := tx.QueryRowContext(ctx, `SELECT EXISTS (`+query+`)`, args...).Scan(&found)
+	return found, err
+}
+
+// OrgIDs returns the ids of all organisations.
+func OrgIDs(ctx context.Context, tx *store.Tx) ([]string, error) {
+	return store.Column[string](ctx, tx, AllOrgs)
+}
+
+// OrgExists reports whether there is an organisation with this id.
+func OrgExists(ctx context.Context, tx *store.Tx, org auth.OrgID) (bool, error) {
+	return exists(ctx, tx, `SELECT 1`+FromOrg, org)
+}
+
+// OrgName returns an organisation's name, or sql.ErrNoRows.
+func OrgName(ctx context.Context, tx *store.Tx, org auth.OrgID) (string, error) {
+	var name string
+	err := tx.QueryRowContext(ctx, `SELECT name`+FromOrg, org).Scan(&name)
+	return name, err
+}
+
+// FirstOrg returns the organisation that the installation began with, or sql.ErrNoRows.
+func FirstOrg(ctx context.Context, tx *store.Tx) (auth.OrgID, error) {
+	var org auth.OrgID
+	err := tx.QueryRowContext(ctx, `SELECT org FROM installation`).Scan(&org)
+	return org, err
+}
+
+// RetiredOrgs returns the ids of the organisations that were deleted, sorted.
+func RetiredOrgs(ctx context.Context, tx *store.Tx) ([]string, error) {
+	return store.Column[string](ctx, tx, `SELECT id FROM retired_org ORDER BY id`)
+}
+
+// OrgRetired reports whether an organisation with this id was deleted.
+func OrgRetired(ctx context.Context, tx *store.Tx, org auth.OrgID) (bool, error) {
+	return exists(ctx, tx, `SELECT 1 FROM retired_org WHERE id = $1`, org)
+}
+
+// RetireOrg records that an organisation was deleted, so that its id is never used again.
+func RetireOrg(ctx context.Context, tx *store.Tx, org auth.OrgID, at time.Time) error {
+	_, err := tx.ExecContext(ctx, `INSERT INTO retired_org (id, deleted_at) VALUES ($1, $2)`, org, at.UnixMicro())
+	return err
+}
+
+// TypeExists reports whether the organisation has this device type.
+func TypeExists(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (bool, error) {
+	return exists(ctx, tx, `SELECT 1 FROM device_type WHERE org = $1 AND id = $2`, org, typ)
+}
+
+// DeviceExists reports whether the organisation has this device.
+func DeviceExists(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string) (bool, error) {
+	return exists(ctx, tx, `SELECT 1`+FromDevice, org, typ, id)
+}
+
+// GroupExists reports whether the organisation has a row for this group.
+func GroupExists(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) (bool, error) {
+	return exists(ctx, tx, `SELECT 1 FROM resource_group WHERE org = $1 AND id = $2`, org, group)
+}
+
+// GroupCreated returns when a group was created, in microseconds, or 0 if there is none.
+func GroupCreated(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) (int64, error) {
+	const q = `SELECT COALESCE(MAX(created_at), 0) FROM resource_group WHERE org = $1 AND id = $2`
+	var created int64
+	err := tx.QueryRowContext(ctx, q, org, group).Scan(&created)
+	return created, err
+}
+
+// GroupLists reports whether a device was put into a group. Unlike InGroup, it does not
+// count the devices behind a gateway as members of that gateway's group.
+func GroupLists(ctx context.Context, tx *store.Tx, org auth.OrgID, group, typ, id string) (bool, error) {
+	const q = `SELECT 1 FROM resource_group_device WHERE org = $1 AND group_id = $2 AND type = $3 AND device = $4`
+	return exists(ctx, tx, q, org, group, typ, id)
+}
+
+// ListedDevices returns TYPE:ID for each device that was put into a group.
+func ListedDevices(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) ([]string, error) {
+	const q = `SELECT type || ':' || device FROM resource_group_device WHERE org = $1 AND group_id = $2`
+	return store.Column[string](ctx, tx, q, org, group)
+}
+
+// DeviceMatches reports whether a device exists, has the type and is in the group; "" stands
+// for any. A group created after asOf is another group than the one meant, and matches nothing.
+func DeviceMatches(ctx context.Context, tx *store.Tx, device auth.Principal, wantType, group string, asOf time.Time) (bool, error) {
+	const q = `SELECT 1` + FromDevice + `AND $4 IN ('', d.type) AND ($5 = '' OR EXISTS (
+		SELECT 1 FROM resource_group_device m JOIN resource_group g ON g.org = m.org AND g.id = m.group_id
+		WHERE m.org = $1 AND m.group_id = $5 AND m.type = d.type AND m.device = d.id AND g.created_at <= $6))`
+	typ, id := device.TypeAndID()
+	return exists(ctx, tx, q, device.Org, typ, id, wantType, group, asOf.UnixMicro())
+}
+
+// PersonName returns a person's name, or sql.ErrNoRows.
+func PersonName(ctx context.Context, tx *store.Tx, person string) (string, error) {
+	var name string
+	err := tx.QueryRowContext(ctx, `SELECT name FROM person WHERE id = $1`, person).Scan(&name)
+	return name, err
+}
+
+// OrgsOfPerson returns the first organisations, by id, of which a person is a member.
+func OrgsOfPerson(ctx context.Context, tx *store.Tx, person string, limit int) ([]auth.OrgID, error) {
+	return store.Column[auth.OrgID](ctx, tx, `SELECT org FROM member WHERE person = $1 ORDER BY org LIMIT $2`, person, limit)
+}
+
+// MemberEmail returns the confirmed address of an enabled person who is a member of org,
+// or an administrator if org is "". It reports whether there is such a person.
+func MemberEmail(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (string, bool, error) {
+	const q = `SELECT email FROM person WHERE id = $1 AND confirmed AND NOT disabled
+		AND (admin AND $2 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $2 AND person = $1))`
+	found, err := store.Column[string](ctx, tx, q, person, org)
+	if err != nil || len(found) == 0 {
+		return "", false, err
+	}
+	return found[0], true, nil
+}

@@ -1,0 +1,14 @@
+package ca
+
+// SQL for packages that combine the authority's rows with their own.
+const (
+	// RevokedSerials selects the serial numbers of the revoked certificates of the organisation $1.
+	RevokedSerials = `SELECT serial FROM ca_certificate WHERE org = $1 AND revoked_at IS NOT NULL`
+	// DeviceOfSerial selects device:TYPE:ID for the holder of the certificate $2 in the
+	// organisation $1. The serial number may have colons and capitals.
+	DeviceOfSerial = `SELECT 'device:' || name FROM ca_certificate WHERE org = $1 AND serial = LOWER(REPLACE($2, ':', '')) AND kind IN (1, 2)`
+	// HasAuthority is the condition that the store holds an authority.
+	HasAuthority = `(SELECT COUNT(*) FROM ca_authority) > 0`
+	// SelectMark selects the mark that tells the names of these authorities from those of others.
+	SelectMark = `SELECT mark FROM ca_mark WHERE id = 1`
+)

@@ -1,0 +1,9 @@
+package alarm
+
+// RaisedSince is SQL for the rule of an alarm of the device in a row with the columns org,
+// type and device, or NULL. The alarm was raised at since or later, and is still firing
+// unless it was raised at clearedSince or later. Both are expressions in microseconds.
+func RaisedSince(row, since, clearedSince string) string {
+	return `(SELECT rule FROM alarm a WHERE a.org = ` + row + `.org AND a.source = ` + row + `.type || ':' || ` + row + `.device
+		AND a.raised_at >= ` + since + ` AND (a.cleared_at = 0 OR a.raised_at >= ` + clearedSince + `) LIMIT 1)`
+}
