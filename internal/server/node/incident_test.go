@@ -1,0 +1,34 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// No foreign key deletes incidents, so the node must give the registry the function that does.
+func TestIncidentsGoWithTheirOrganisation(t *testing.T) {
+	t.Parallel()
+	h := startHalves(t)
+	n, ctx := h.control, h.ctx
+	org := n.first.Org.ID
+	_, err := n.incidents.Open(ctx, h.admin, org, "A lost key", "application:"+n.first.Application.Key, time.Time{})
+	h.must(err)
+
+	h.must(n.registry.Orgs.DeleteOrg(ctx, h.admin, org))
+
+	var left []string
+	h.must(n.db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+		left, err = store.Column[string](ctx, tx, `SELECT title FROM incident`)
+		return err
+	}))
+	if len(left) > 0 {
+		t.Errorf("incidents outlive their organisation: %q", left)
+	}
+	unreadable, err := n.ring.Unreadable(ctx, records.AllOrgs)
+	if err != nil || len(unreadable) > 0 {
+		t.Errorf("organisations without a key: %v, %v", unreadable, err)
+	}
+}
