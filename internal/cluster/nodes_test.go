@@ -161,8 +161,8 @@ func TestMajorityServesAndMinorityRefuses(t *testing.T) {
 	last := others[0]
 	must(t, others[1].stop())
 	await(t, "the last node knows that it is alone", func() error {
-		if problems := last.Status().Problems; last.minority() == nil || last.leader(Control) != nil || last.leader(1) != nil {
-			return fmt.Errorf("its problems are %+v", problems)
+		if last.minority() == nil || last.leader(Control) != nil || last.leader(1) != nil {
+			return fmt.Errorf("its problems are %+v", last.Status().Problems)
 		}
 		return nil
 	})

@@ -167,7 +167,7 @@ func (r *reader) skipDiagnostics() {
 			r.bytes()
 		}
 		if mask&hasStatus != 0 {
-			r.status()
+			_ = r.status()
 		}
 		if mask&hasInner == 0 {
 			return
