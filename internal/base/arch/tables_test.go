@@ -65,6 +65,7 @@ var foreignUses = map[string]string{
 	"pki/ca/rollover.go":           "org",
 	"pki/caremote/organisation.go": "org retired_org",
 
+	// One query for the owners who have not been told yet.
 	"notify/alert/failure.go": "member",
 }
 
