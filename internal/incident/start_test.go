@@ -72,8 +72,10 @@ func start(t testing.TB) *world {
 	url := func() string { return "https://keepmq.example" }
 	sender := must(mail.New(mail.Config{Server: "127.0.0.1:1", From: "keepmq@example.com"})) // never run, so mail only queues
 	w.Service = New(Config{DB: db, Ring: ring, Registry: w.r, Audit: record, Log: log, Now: now, Server: url,
-		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: w.r, Log: log}),
-		Post:      mailqueue.New(mailqueue.Config{DB: db, Ring: ring, Mail: sender, Server: url, Log: log, Now: now}),
+		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring,
+			Access: w.r.Access, Devices: w.r.Devices, Orgs: w.r.Orgs, OrgLimits: w.r.Limits, Verifier: w.r.Verifier,
+			Log: log}),
+		Post: mailqueue.New(mailqueue.Config{DB: db, Ring: ring, Mail: sender, Server: url, Log: log, Now: now}),
 		Alerts: alert.New(alert.Config{
 			DB:           db,
 			Ring:         ring,

@@ -16,8 +16,12 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/limits"
+	"github.com/keepmq/keepmq/internal/iam/orgs"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -42,13 +46,17 @@ var self = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "artifact"
 
 // A Config is what a Service works with.
 type Config struct {
-	DB       store.DB
-	Ring     *keyring.Ring
-	Registry *registry.Registry
-	Blobs    *blob.Store
-	Alerts   *alert.Service
-	Log      *slog.Logger
-	Limits   quota.Limits // of the installation
+	DB        store.DB
+	Ring      *keyring.Ring
+	Access    access.Checker
+	Devices   *devices.Service
+	Orgs      *orgs.Service
+	OrgLimits *limits.Service
+	Verifier  *verify.Service
+	Blobs     *blob.Store
+	Alerts    *alert.Service
+	Log       *slog.Logger
+	Limits    quota.Limits // of the installation
 	// MaxTransfers bounds the simultaneous downloads of an organisation. 0: 1,000.
 	MaxTransfers int
 	// InUse returns the versions that open rollouts need and, with installed, also those
@@ -174,7 +182,7 @@ func Usable(ctx context.Context, tx *store.Tx, org auth.OrgID, name, version str
 
 // May checks that a has a permission for the whole organisation.
 func (s *Service) May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
-	_, reach, err := s.Registry.Devices.Reach(ctx, a, org, p)
+	_, reach, err := s.Devices.Reach(ctx, a, org, p)
 	if err != nil {
 		return err
 	}
@@ -184,7 +192,7 @@ func (s *Service) May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.P
 // mayList lets those who see all devices see what there is for them, too.
 func (s *Service) mayList(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	p := rbac.ArtifactRead
-	held, _ := s.Registry.Access.Allowed(ctx, a, org) // May reports the error
+	held, _ := s.Access.Allowed(ctx, a, org) // May reports the error
 	for _, other := range []rbac.Permission{rbac.DeviceRead, rbac.ArtifactWrite} {
 		if !held.Has(p) && held.Has(other) {
 			p = other

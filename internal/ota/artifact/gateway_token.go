@@ -76,5 +76,5 @@ func (s *Service) ActsFor(ctx context.Context, t DownloadToken, device auth.Prin
 	if !covered {
 		return ErrNotCovered
 	}
-	return s.Registry.Verifier.AdmitLink(ctx, device, from)
+	return s.Verifier.AdmitLink(ctx, device, from)
 }

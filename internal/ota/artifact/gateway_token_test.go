@@ -12,7 +12,7 @@ import (
 
 func TestGatewayTokenCoversItsGroupAndType(t *testing.T) {
 	w, ctx, from := newWorld(t), t.Context(), netip.MustParseAddr("127.0.0.1")
-	_, err := w.Registry.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: w.org, ID: "pump"})
+	_, err := w.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: w.org, ID: "pump"})
 	w.must(err)
 	w.must(w.update(ctx, w.org, func(tx *store.Tx) error {
 		for _, q := range []string{

@@ -74,7 +74,7 @@ func (s *Service) uploadSlot(ctx context.Context, org auth.OrgID) (release func(
 
 // admission returns the check that x is new or unchanged, and fits the organisation's limits.
 func (s *Service) admission(ctx context.Context, x Artifact) (func(*store.Tx) error, error) {
-	limits, err := s.Registry.Limits.Limits(ctx, x.Org, "")
+	limits, err := s.OrgLimits.Limits(ctx, x.Org, "")
 	if err != nil {
 		return nil, err
 	}

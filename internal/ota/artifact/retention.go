@@ -132,11 +132,11 @@ func (s *Service) Run(ctx context.Context) {
 // unreadable already, so one that is missed can wait for the hourly round.
 func (s *Service) watchDeletions(ctx context.Context) {
 	for ctx.Err() == nil {
-		for change, err := range s.Registry.Verifier.Changes(ctx) {
+		for change, err := range s.Verifier.Changes(ctx) {
 			if err != nil || change.Kind != auth.AnyKind || change.Org == "" {
 				continue
 			}
-			if _, err := s.Registry.Orgs.ProfileOf(ctx, change.Org); errs.CodeOf(err) == errs.NotFound {
+			if _, err := s.Orgs.ProfileOf(ctx, change.Org); errs.CodeOf(err) == errs.NotFound {
 				s.tenants.Delete(change.Org)
 				s.Tidy()
 			}

@@ -175,7 +175,7 @@ func (s *Service) validToken(ctx context.Context, org auth.OrgID, token secret.S
 	if t = found[0]; !t.Expires.IsZero() && !s.Now().Before(t.Expires) {
 		return t, errs.E(errs.Denied, "the download token expired at %s; ask for a new one", t.Expires.Format(time.RFC3339))
 	}
-	return t, s.Registry.Verifier.AdmitLink(ctx, auth.Principal{Org: org, Kind: auth.Anonymous}, from)
+	return t, s.Verifier.AdmitLink(ctx, auth.Principal{Org: org, Kind: auth.Anonymous}, from)
 }
 
 // Scope says in words what a token is for.

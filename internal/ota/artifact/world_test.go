@@ -57,7 +57,9 @@ func newWorld(t *testing.T) *world {
 		Webhooks:     webhook.New(webhook.Guard{}, nil),
 		Log:          log,
 	}) // never run, so nothing is sent
-	w.Service = New(Config{DB: db, Ring: ring, Registry: r, Blobs: blobs, Alerts: alerts, Log: log,
+	w.Service = New(Config{DB: db, Ring: ring,
+		Access: r.Access, Devices: r.Devices, Orgs: r.Orgs, OrgLimits: r.Limits, Verifier: r.Verifier,
+		Blobs: blobs, Alerts: alerts, Log: log,
 		Now: func() time.Time { return w.now }, Restored: func(auth.OrgID) time.Time { return w.restored }})
 	w.must(db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
@@ -69,7 +71,7 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) newOrg() auth.OrgID {
 	w.t.Helper()
-	o, err := w.Registry.Orgs.CreateOrg(w.t.Context(), w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
+	o, err := w.Orgs.CreateOrg(w.t.Context(), w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
 	w.must(err)
 	return o.ID
 }

@@ -66,7 +66,9 @@ func newWorld(t *testing.T) *world {
 
 	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 	w.Config = Config{Verifier: r.Verifier, Log: log, Conn: func(*http.Request) net.Conn { return nil }}
-	w.Artifacts = artifact.New(artifact.Config{DB: db, Ring: ring, Registry: r, Blobs: blobs, Alerts: alerts, Log: log, InUse: rollout.InUse, Now: time.Now})
+	w.Artifacts = artifact.New(artifact.Config{DB: db, Ring: ring,
+		Access: r.Access, Devices: r.Devices, Orgs: r.Orgs, OrgLimits: r.Limits, Verifier: r.Verifier,
+		Blobs: blobs, Alerts: alerts, Log: log, InUse: rollout.InUse, Now: time.Now})
 	w.Rollouts = rollout.New(rollout.Config{
 		DB: db, Ring: ring, Devices: r.Devices, Alerts: alerts, Log: log, Now: time.Now,
 		URL:      func() string { return "https://localhost" },

@@ -83,7 +83,9 @@ func newWorld(t testing.TB) *world {
 		Webhooks:     webhook.New(webhook.Guard{}, nil),
 		Log:          log,
 	}) // never run, so nothing is sent
-	w.artifacts = artifact.New(artifact.Config{DB: db, Ring: ring, Registry: r, Blobs: blobs, Alerts: alerts, Log: log, InUse: InUse, Now: now})
+	w.artifacts = artifact.New(artifact.Config{DB: db, Ring: ring,
+		Access: r.Access, Devices: r.Devices, Orgs: r.Orgs, OrgLimits: r.Limits, Verifier: r.Verifier,
+		Blobs: blobs, Alerts: alerts, Log: log, InUse: InUse, Now: now})
 	w.Service = New(Config{
 		DB:       db,
 		Ring:     ring,

@@ -108,8 +108,9 @@ func start(t testing.TB) *fixture {
 	must(t, err)
 	s := httptest.NewUnstartedServer(api.Published(authority, logger, api.New(api.Config{
 		Registry: f.registry, Audit: log, Trace: traces, Backups: backups, History: past, Alarms: alarm.New(alarm.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Orgs: f.registry.Orgs, History: past, Alerts: alerts, Log: logger}), Queues: &queueadmin.Service{DB: db, Access: f.registry.Access, OrgLimits: f.registry.Limits, Verifier: f.registry.Verifier, Engine: f.engine},
-		Edge:      hub.New(hub.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Verifier: f.registry.Verifier}),
-		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Devices: f.registry.Devices}),
+		Edge: hub.New(hub.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Verifier: f.registry.Verifier}),
+		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring,
+			Access: f.registry.Access, Devices: f.registry.Devices, Orgs: f.registry.Orgs, OrgLimits: f.registry.Limits, Verifier: f.registry.Verifier}), Rollouts: rollout.New(rollout.Config{DB: db, Devices: f.registry.Devices}),
 		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &exposure.Service{Access: f.registry.Access, Ledger: f.registry.Ledger, Now: time.Now}}),
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }

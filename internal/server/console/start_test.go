@@ -130,8 +130,9 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
 	must(t, err)
 	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: f.alarms, Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
-		Edge:      hub.New(hub.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Verifier: f.registry.Verifier}),
-		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring, Registry: f.registry}), Rollouts: rollout.New(rollout.Config{DB: db, Devices: f.registry.Devices}),
+		Edge: hub.New(hub.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Verifier: f.registry.Verifier}),
+		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring,
+			Access: f.registry.Access, Devices: f.registry.Devices, Orgs: f.registry.Orgs, OrgLimits: f.registry.Limits, Verifier: f.registry.Verifier}), Rollouts: rollout.New(rollout.Config{DB: db, Devices: f.registry.Devices}),
 		Incidents: incident.New(incident.Config{DB: db, Registry: f.registry, Reach: &exposure.Service{Access: f.registry.Access, Ledger: f.registry.Ledger, Now: time.Now}}),
 		Bridges:   bridge.New(bridge.Config{Applications: f.registry.Applications, Verifier: f.registry.Verifier, Log: log}), // never run, so nothing is dialled
 		Registry:  f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: record, Log: log, Stop: f.stop,

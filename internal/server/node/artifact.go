@@ -51,7 +51,9 @@ func (n *Node) openFiles() (*blob.Store, error) {
 
 // openUpdates builds artifacts and rollouts.
 func (n *Node) openUpdates() {
-	n.artifacts = artifact.New(artifact.Config{DB: n.db, Ring: n.ring, Registry: n.registry, Blobs: n.blobs, Alerts: n.alerts, Log: n.log,
+	n.artifacts = artifact.New(artifact.Config{DB: n.db, Ring: n.ring,
+		Access: n.registry.Access, Devices: n.registry.Devices, Orgs: n.registry.Orgs, OrgLimits: n.registry.Limits, Verifier: n.registry.Verifier,
+		Blobs: n.blobs, Alerts: n.alerts, Log: n.log,
 		Limits: n.config.Limits, MaxTransfers: min(maxHTTPS()/2, 5000), InUse: rollout.InUse, Stop: n.stopping,
 		Restored: func(org auth.OrgID) time.Time {
 			gap, _ := n.backups.Gap(org)
