@@ -64,9 +64,6 @@ var foreignUses = map[string]string{
 	"pki/ca/move.go":               "org",
 	"pki/ca/rollover.go":           "org",
 	"pki/caremote/organisation.go": "org retired_org",
-
-	// One query for the owners who have not been told yet.
-	"notify/alert/failure.go": "member",
 }
 
 var schemaChange = regexp.MustCompile(`(?im)^\s*(?:CREATE TABLE (?:IF NOT EXISTS )?(\w+)|DROP TABLE (?:IF EXISTS )?(\w+)|ALTER TABLE (\w+) RENAME TO (\w+))`)

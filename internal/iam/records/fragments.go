@@ -12,6 +12,9 @@ const (
 	AllOrgs = `SELECT id FROM org`
 	// EnabledOrgs selects the ids of the organisations that are not disabled.
 	EnabledOrgs = `SELECT id FROM org WHERE NOT disabled`
+	// MembersWithRole selects the column person for the members of the organisation $1 with
+	// the role $2. More conditions may follow.
+	MembersWithRole = `SELECT person FROM member WHERE org = $1 AND role = $2 `
 )
 
 // Fragments about devices. They call a device's row d, which suits devices.Reach.Where.

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -98,7 +99,7 @@ func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now 
 	if a.Rule == incidentUpdate {
 		since = now
 	}
-	const q = `SELECT person FROM member WHERE org = $1 AND role = $2 AND person NOT IN (
+	const q = records.MembersWithRole + `AND person NOT IN (
 		SELECT d.target FROM alert_delivery d JOIN alert a ON a.org = d.org AND a.id = d.alert
 		WHERE d.org = $1 AND a.rule = $3 AND a.subject = $4 AND d.created_at > $5)`
 	owners, err := collect[personID](ctx, tx, q, a.Org, rbac.Owner, a.Rule, a.Subject, since.UnixMicro())
