@@ -25,6 +25,20 @@ await page.selectOption("[name=on_failure]", "halt");
 await shot(page, "rollouts");
 await press("Start rollout");
 await page.waitForSelector("#rollout");
+
+// The page refreshes while the rollout's state stays the same, without getting in the way.
+const refreshed = () => page.evaluate(() => new Promise((done) => document.addEventListener("htmx:afterOnLoad", () => done(), { once: true })));
+await page.evaluate(() => {
+  document.getElementById("rollout").dataset.stale = "";
+  document.querySelector("button[value=pause]").focus();
+});
+await page.waitForSelector("#rollout:not([data-stale])");
+report("focus", await page.evaluate(() => document.activeElement.textContent));
+await page.getByText("Cancel", { exact: true }).click();
+await refreshed();
+report("asks", await page.getByRole("button", { name: "Cancel it" }).isVisible());
+await page.getByText("Cancel", { exact: true }).click();
+
 const update = at(`/ota/${params.org}/update/firmware`);
 const headers = { Authorization: "Basic " + btoa("sensor:sensor-1:" + params.token) };
 await fetch(update + "?version=2.3.0", { headers });

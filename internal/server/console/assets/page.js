@@ -67,3 +67,20 @@ document.addEventListener("htmx:afterSwap", () => {
     input.setSelectionRange(cursor, cursor);
   }
 });
+
+// It also holds still while it asks for a confirmation, and keeps the focus on its buttons.
+let focused = null;
+document.addEventListener("htmx:beforeSwap", (e) => {
+  const part = e.detail.target;
+  focused = null;
+  if (!part.matches('[hx-trigger^="every"]')) return;
+  if (part.querySelector("details.confirm[open]")) e.detail.shouldSwap = false;
+  const button = document.activeElement;
+  if (part.contains(button) && button.matches(".actions button, .actions summary")) focused = { part: part.id, label: button.textContent };
+});
+document.addEventListener("htmx:afterSwap", () => {
+  if (!focused) return;
+  const buttons = document.getElementById(focused.part)?.querySelectorAll(".actions button, .actions summary") ?? [];
+  const same = [...buttons].filter((button) => button.textContent === focused.label);
+  if (same.length === 1) same[0].focus({ preventScroll: true });
+});
