@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/integration/compat/cloudmqtt"
 	"github.com/keepmq/keepmq/internal/integration/compat/watson"
@@ -94,8 +95,9 @@ func (s *site) routes(owner *account) []route {
 		all = append(all, r)
 	}
 
-	instance, account := cloudmqtt.Faces(cloudmqtt.Config{})
-	for _, face := range []compat.Face{watson.Face(watson.Config{}), instance, account} {
+	unused := new(registry.Registry) // only the tables of routes are read
+	instance, account := cloudmqtt.Faces(cloudmqtt.Config{Registry: unused})
+	for _, face := range []compat.Face{watson.Face(watson.Config{Registry: unused}), instance, account} {
 		for _, r := range face.Routes {
 			if r.Method == http.MethodGet {
 				all = append(all, route{face.Base + r.Path, []string{"typeId", "deviceId"}})

@@ -38,7 +38,7 @@ func TestREADME(t *testing.T) {
 	login, publish := regexp.MustCompile(`.*keepmq login .*`), regexp.MustCompile(`mosquitto_pub .*`)
 	for _, line := range append(shellLines(t, "README.md"), shellLines(t, "docs/organisations.md")...) {
 		switch {
-		case strings.HasPrefix(line, "make test"): // is running
+		case strings.HasPrefix(line, "make test"), strings.HasPrefix(line, "make check"): // they run the tests
 		case strings.HasPrefix(line, "make run"): // on free loopback ports instead
 			paste(login.FindString(strings.Join(printed(t, dir), "\n")))
 		default:
