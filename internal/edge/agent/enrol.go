@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/tls"
@@ -49,9 +48,13 @@ func enrol(ctx context.Context, f disk, s *server, key *ecdsa.PrivateKey, token 
 	if err != nil {
 		return nil, err
 	}
-	if is, err := identityOf(t.Leaf); err != nil || want != "" && is.ClientID() != want {
+	is, err := identityOf(t.Leaf)
+	if err == nil && want != "" && is.ClientID() != want {
+		err = errOtherDevice
+	}
+	if err != nil {
 		return nil, &Problem{fmt.Sprintf("this folder belongs to %s, and the token is for %s", want, is.ClientID()),
-			"give the other device a folder of its own with --dir and a token of its own", cmp.Or(err, errOtherDevice)}
+			"give the other device a folder of its own with --dir and a token of its own", err}
 	}
 	return t, saveCertificate(f, t)
 }
