@@ -215,8 +215,15 @@ func (t *Table) candidates(root string) []entry {
 
 // matchWatson reads iot-2/type/TYPE/id/DEVICE/evt/EVENT/fmt/FORMAT.
 func matchWatson(name string) (Match, bool) {
-	l := strings.Split(name, "/")
-	if len(l) != 9 || l[0] != "iot-2" || l[5] != "evt" {
+	var l [9]string
+	more := true
+	for i := range l {
+		if !more {
+			return Match{}, false
+		}
+		l[i], name, more = strings.Cut(name, "/")
+	}
+	if more || l[0] != "iot-2" || l[5] != "evt" {
 		return Match{}, false
 	}
 	return Match{Type: l[2], Role: Events, Device: l[4], Name: l[6], Format: l[8]}, true

@@ -92,6 +92,7 @@ func (n *Node) serveMQTT(ctx context.Context, part func(name string, run func() 
 		serve = n.ownBroker.Serve
 		part("mqtt", func() error { return serve(n.mqttListener) })
 		part("memory", func() error { giveBack(ctx, n.engine.Pack); return nil })
+		part("garbage collector", func() error { tuneCollector(ctx); return nil })
 	}
 	if n.shared != nil {
 		part("shared port", func() error { n.shared.run(ctx); return nil })

@@ -18,12 +18,11 @@ import (
 type board struct {
 	org   auth.OrgID
 	stale atomic.Bool // everything is to be rebuilt
-	// inFlight is the readings that have been judged, but may not be in the history yet.
-	inFlight atomic.Pointer[[]tsdb.Reading]
 
 	mu        sync.Mutex            // guards the fields below, and is held while changes are stored
 	loaded    bool                  // rules has the stored rules
 	rules     map[string][]*running // by channel; nil: everything is to be rebuilt
+	inFlight  []tsdb.Reading        // they have been judged, but may not be in the history yet
 	settings  history.Settings
 	coverage  coverage
 	unsaved   bool // the checkpoint must be written before anything else happens
@@ -74,10 +73,12 @@ func (r Rule) selects(source string, members map[string]bool) bool {
 
 // watchOf returns the watch of a rule for a source, or nil if the rule does not apply to it.
 func (b *board) watchOf(r *running, source string) *watch {
-	if r.watches[source] == nil && r.selects(source, r.members) && len(r.watches) < tsdb.MaxPerOrg && b.settings.Covers(source) {
-		r.watches[source] = &watch{}
+	w := r.watches[source]
+	if w == nil && r.selects(source, r.members) && len(r.watches) < tsdb.MaxPerOrg && b.settings.Covers(source) {
+		w = &watch{}
+		r.watches[source] = w
 	}
-	return r.watches[source]
+	return w
 }
 
 // drop ends the watch of a rule for a source, and appends the clearing of its alarm.
@@ -156,17 +157,16 @@ func (s *Service) followRecorder(b *board) (through int64) {
 // Observe applies an organisation's rules to the readings of new events.
 func (s *Service) Observe(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) error {
 	return s.withBoard(ctx, org, func(ctx context.Context, b *board) error {
-		names, byName := b.watched(readings)
 		var changes []change
-		for _, name := range names {
-			for _, r := range b.rules[name.Channel] {
-				changes = b.observe(changes, r, name.Source, byName[name])
+		for series := range b.watched(readings) {
+			for _, r := range b.rules[series[0].Channel] {
+				changes = b.observe(changes, r, series[0].Source, series)
 			}
 		}
 		if err := s.apply(ctx, org, changes); err != nil {
 			return err
 		}
-		b.inFlight.Store(&readings)
+		b.inFlight = readings
 		return nil
 	})
 }
@@ -174,25 +174,12 @@ func (s *Service) Observe(ctx context.Context, org auth.OrgID, readings []tsdb.R
 // Stored implements history.Watcher.
 func (s *Service) Stored(org auth.OrgID, err error) {
 	b := s.board(org)
-	b.inFlight.Store(nil)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.inFlight = nil
 	if err != nil {
 		b.stale.Store(true) // the readings come again, as after a crash
 	}
-}
-
-// watched groups the readings of the channels that have rules, keeping their order.
-func (b *board) watched(readings []tsdb.Reading) (names []tsdb.Name, byName map[tsdb.Name][]tsdb.Reading) {
-	byName = map[tsdb.Name][]tsdb.Reading{}
-	for _, x := range readings {
-		if b.rules[x.Channel] == nil {
-			continue
-		}
-		if byName[x.Name] == nil {
-			names = append(names, x.Name)
-		}
-		byName[x.Name] = append(byName[x.Name], x)
-	}
-	return names, byName
 }
 
 // observe appends the changes that one source's readings cause for a rule.

@@ -74,8 +74,9 @@ type loader struct {
 
 func (s *Service) newLoader(b *board, pending map[pendingKey]int64) *loader {
 	l := &loader{s: s, b: b, now: s.now().UnixMilli(), pending: pending, latest: map[tsdb.Name]latest{}}
-	if readings := b.inFlight.Load(); readings != nil {
-		_, l.inFlight = b.watched(*readings)
+	l.inFlight = map[tsdb.Name][]tsdb.Reading{}
+	for series := range b.watched(b.inFlight) {
+		l.inFlight[series[0].Name] = slices.Clone(series)
 	}
 	return l
 }

@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -21,6 +22,26 @@ type batch struct {
 	problems []problem
 	queued   int    // how many events are from the queue
 	position uint64 // the offset of the last of them that is new
+
+	values []reading.Value // space for those of one event
+}
+
+// batches lends the space for readings, so that an idle organisation holds none.
+var batches = sync.Pool{New: func() any { return &batch{units: map[int]string{}} }}
+
+// newBatch returns an empty batch that follows the event at position.
+func newBatch(position uint64) *batch {
+	b := batches.Get().(*batch)
+	b.position = position
+	return b
+}
+
+// release gives a batch back, once nothing refers to its readings any more.
+func (b *batch) release() {
+	clear(b.readings)
+	clear(b.units)
+	*b = batch{readings: b.readings[:0], units: b.units, values: b.values}
+	batches.Put(b)
 }
 
 // A problem is something that was not recorded as a source sent it.
@@ -54,7 +75,7 @@ func (r *recorder) parse(ctx context.Context, b *batch, m *engine.Message) error
 // parseUnmapped adds the readings of a device on Watson's topics, or else of a topic.
 func (r *recorder) parseUnmapped(b *batch, m *engine.Message) {
 	source := m.Topic.String()
-	message := reading.Message{Name: "value", Payload: m.Payload, Arrived: time.UnixMilli(m.Received)}
+	message := reading.Message{Name: "value", Payload: m.Payload, Arrived: time.UnixMilli(m.Received), Buffer: b.values}
 	switch {
 	case r.settings.Devices:
 		match, _ := r.settings.Table.Match(m.Topic)
@@ -70,6 +91,7 @@ func (r *recorder) parseUnmapped(b *batch, m *engine.Message) {
 	}
 	e := r.clocks.Parse(source, message)
 	b.add(source, &e, m.Received)
+	b.values = e.Values
 }
 
 func (b *batch) leaveOut(kind, why string) {
@@ -81,7 +103,8 @@ func (b *batch) add(source string, e *reading.Event, received int64) {
 	for kind, p := range e.Problems {
 		b.problems = append(b.problems, problem{source, kind, p})
 	}
-	for _, v := range e.Values {
+	for i := range e.Values {
+		v := &e.Values[i]
 		if unit := e.Units[v.Channel]; unit != "" {
 			b.units[len(b.readings)] = unit
 		}

@@ -38,7 +38,7 @@ type Config struct {
 	// Quota returns the bytes that an organisation may use, as Store has been told.
 	Quota func(context.Context, auth.OrgID) (int64, error)
 	// Observe sees readings from events before they are stored. After an error or
-	// a crash it sees them again.
+	// a crash it sees them again. It may use the slice until the Watcher's Stored returns.
 	Observe func(context.Context, auth.OrgID, []tsdb.Reading) error
 	// Sighted is as in mapper.Config.
 	Sighted func([]presence.Sighting)
@@ -125,7 +125,8 @@ func (s *Service) Run(ctx context.Context) {
 				unflushed, changed = n, time.Now()
 			}
 			// A lull, as after an import, is a cheap time to free memory and the journal's space.
-			if unflushed > tsdb.FlushAt || unflushed > tsdb.FlushAt/8 && time.Since(changed) > 15*time.Second {
+			lull := time.Since(changed) > 15*time.Second
+			if unflushed > tsdb.MaxFlushAt/8 && (lull || unflushed > s.Store.FlushAt()) {
 				changed = time.Now()
 				s.try(ctx, "flush readings", s.tend(ctx, false))
 			}

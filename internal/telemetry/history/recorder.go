@@ -41,7 +41,6 @@ type recorder struct {
 	located  bool        // stored is known
 	fresh    bool        // the session is new, and the position not yet reset
 	reported bool        // the current run of errors was logged
-	expected int         // readings in the last batch, to size the next one
 	reminder *time.Timer // wakes the consumer when notices are due
 	notices  notices
 	units    pendingUnits
@@ -180,6 +179,7 @@ func (r *recorder) step(ctx context.Context) (more bool, err error) {
 		if err == nil && !more {
 			r.caughtUp(ctx, started, b.queued > 0)
 		}
+		b.release()
 	}
 	if err == nil {
 		r.reported = false
@@ -196,14 +196,11 @@ func (r *recorder) record(ctx context.Context, events *consumer.Batch) (*batch, 
 	if err := r.locate(ctx); err != nil {
 		return nil, err
 	}
-	b := &batch{position: r.stored, units: map[int]string{}}
+	b := newBatch(r.stored)
 	if err := r.stream.Begin(ctx); err != nil {
 		return nil, err
 	}
 	for e := range events.All(ctx) {
-		if b.readings == nil {
-			b.readings = make([]tsdb.Reading, 0, r.expected+r.expected/4)
-		}
 		if err := r.add(ctx, b, e); err != nil {
 			return nil, err
 		}
@@ -213,9 +210,6 @@ func (r *recorder) record(ctx context.Context, events *consumer.Batch) (*batch, 
 	}
 	if err := r.stream.Commit(ctx); err != nil { // new devices exist before their readings do
 		return nil, err
-	}
-	if b.readings != nil { // there were events
-		r.expected = len(b.readings)
 	}
 	if len(b.readings) > 0 {
 		if err := r.store(ctx, b, events); err != nil {
@@ -282,6 +276,9 @@ func (r *recorder) store(ctx context.Context, b *batch, events *consumer.Batch) 
 	for i, outcome := range outcomes {
 		if unit := b.units[i]; unit != "" && outcome.Kept() {
 			r.noteUnit(b.readings[i].Name, unit)
+		}
+		if outcome == tsdb.Stored {
+			continue
 		}
 		if p, ok := problemOf(&b.readings[i], outcome); ok {
 			b.problems = append(b.problems, p)

@@ -74,8 +74,8 @@ func (r *recorder) recorded(through int64) {
 // recordedBatch advances the progress while the queue never runs empty.
 func (r *recorder) recordedBatch(readings []tsdb.Reading) {
 	earliest := readings[0].Arrived
-	for _, x := range readings {
-		earliest = min(earliest, x.Arrived)
+	for i := range readings {
+		earliest = min(earliest, readings[i].Arrived)
 	}
 	r.recorded(earliest)
 }

@@ -64,6 +64,8 @@ type Message struct {
 	Channel string
 	// TimeField, unless it is empty, is the path of the event's time, with dots.
 	TimeField string
+	// Buffer, if it has the capacity, is used for the Values of the Event.
+	Buffer []Value
 }
 
 // An Event is the readings in one message.
@@ -105,7 +107,7 @@ func ParseEvent(m Message) Event {
 
 // NewEvent returns an event without values, for a caller that reads the payload itself.
 func NewEvent(m Message) Event {
-	return Event{Clock: m.Clock, name: cmp.Or(m.Channel, m.Name), channel: m.Channel, timeField: m.TimeField, arrived: m.Arrived}
+	return Event{Values: m.Buffer[:0], Clock: m.Clock, name: cmp.Or(m.Channel, m.Name), channel: m.Channel, timeField: m.TimeField, arrived: m.Arrived}
 }
 
 // Sort puts the values in the order of their times.

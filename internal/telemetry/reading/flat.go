@@ -48,12 +48,23 @@ func newFieldName(text string) *fieldName {
 	return name
 }
 
-// A flatReader reads one event at a time. Events repeat their names, so it allocates each once.
+// A flatReader reads one event at a time. Events repeat their names, mostly in the same order.
+// So it allocates each name once, and remembers the order of the last event.
 type flatReader struct {
 	scanner
-	names  map[string]*fieldName
-	fields []flatField // without the time
+	fields []flatField // in the order of the text, without the time
 	time   flatField   // its name is nil if there is none
+	named  int         // how many names it has read
+
+	names  map[string]*fieldName
+	last   []*fieldName // all names of the last event, in the order of its text
+	sorted []fieldPlace // the fields of the last valid event, by name
+}
+
+// A fieldPlace says where a field is in flatReader.fields.
+type fieldPlace struct {
+	name  *fieldName
+	index int
 }
 
 var flatReaders = sync.Pool{New: func() any { return &flatReader{names: map[string]*fieldName{}} }}
@@ -77,13 +88,11 @@ func (e *Event) addFlat(text []byte) bool {
 		}
 		at = e.plausible(r.time.name.text, t, countOf(count))
 	}
-	if len(r.fields) > 0 {
-		e.Values = make([]Value, 0, len(r.fields))
-	}
+	e.Values = slices.Grow(e.Values, len(r.fields))
 	var timed Value
 	timed.setTime(at)
-	for i := range r.fields {
-		f := &r.fields[i]
+	for _, place := range r.sorted {
+		f := &r.fields[place.index]
 		if !f.isNumber {
 			e.add(f.name.text, f.other, at)
 			continue
@@ -96,19 +105,42 @@ func (e *Event) addFlat(text []byte) bool {
 // release returns r to the pool, without anything of the payload.
 func (r *flatReader) release() {
 	clear(r.fields)
-	r.scanner, r.fields, r.time = scanner{}, r.fields[:0], flatField{}
+	r.scanner, r.fields, r.time, r.named = scanner{}, r.fields[:0], flatField{}, 0
 	flatReaders.Put(r)
 }
 
-// read reads an event into time and fields, which it sorts by name.
+// read reads an event into time, fields and sorted.
 func (r *flatReader) read(text []byte) bool {
 	r.scanner = scanner{text: text}
 	if !r.readObject(true) || !r.atEnd() {
 		return false
 	}
-	slices.SortFunc(r.fields, func(a, b flatField) int { return strings.Compare(a.name.text, b.name.text) })
-	for i := 1; i < len(r.fields); i++ {
-		if r.fields[i].name.text == r.fields[i-1].name.text {
+	return r.isSorted() || r.sort()
+}
+
+// isSorted reports whether sorted fits fields already.
+func (r *flatReader) isSorted() bool {
+	if len(r.sorted) != len(r.fields) {
+		return false
+	}
+	for _, place := range r.sorted {
+		if r.fields[place.index].name != place.name {
+			return false
+		}
+	}
+	return true
+}
+
+// sort fills sorted. It reports false if a name occurs twice.
+func (r *flatReader) sort() bool {
+	r.sorted = r.sorted[:0]
+	for i := range r.fields {
+		r.sorted = append(r.sorted, fieldPlace{r.fields[i].name, i})
+	}
+	slices.SortFunc(r.sorted, func(a, b fieldPlace) int { return strings.Compare(a.name.text, b.name.text) })
+	for i := 1; i < len(r.sorted); i++ {
+		if r.sorted[i].name.text == r.sorted[i-1].name.text {
+			r.sorted = r.sorted[:0]
 			return false
 		}
 	}
@@ -146,6 +178,19 @@ func (r *flatReader) readName() *fieldName {
 	if !ok || len(text) > MaxName || !r.take(':') {
 		return nil
 	}
+	i := r.named
+	r.named++
+	switch {
+	case i == len(r.last):
+		r.last = append(r.last, r.intern(text))
+	case r.last[i].text != string(text):
+		r.last[i] = r.intern(text)
+	}
+	return r.last[i]
+}
+
+// intern returns the fieldName of a text.
+func (r *flatReader) intern(text []byte) *fieldName {
 	if name := r.names[string(text)]; name != nil {
 		return name
 	}

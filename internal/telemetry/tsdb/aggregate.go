@@ -197,7 +197,7 @@ func (v *view) unflushed(head []Point, fn func([]Point) error) error {
 		n := searchInstant(head, next)
 		fresh := head[:n]
 		if len(stored) > 0 && byTime(stored[len(stored)-1], head[0]) >= 0 {
-			_, fresh = union(stored, fresh, false)
+			_, fresh = union(slices.Clip(stored), fresh, false)
 		}
 		if err := fn(fresh); err != nil {
 			return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -12,10 +11,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
-
-// FlushAt is how many unflushed bytes call for a Flush. At twice that, Append
-// flushes by itself, which slows the writer down.
-const FlushAt = 64 << 20
 
 // maxHead is the size at which Append moves a channel's head into its blocks. A query
 // decodes the whole head, so this bounds its memory.
@@ -45,8 +40,8 @@ func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, a
 	if err := s.needRoom(); err != nil && len(readings) > 0 {
 		return nil, err
 	}
-	for _, r := range readings {
-		if r.Time < 0 || r.Time >= endOfTime || r.Nanos < 0 || r.Nanos >= nanosPerMilli {
+	for i := range readings {
+		if r := &readings[i]; r.Time < 0 || r.Time >= endOfTime || r.Nanos < 0 || r.Nanos >= nanosPerMilli {
 			return nil, errs.E(errs.Invalid, "the time of a reading must be between the years 1970 and 9999")
 		}
 	}
@@ -55,7 +50,7 @@ func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, a
 		return nil, err
 	}
 	err = s.with(ctx, id, func(o *org) error {
-		if s.unflushed.Load() > 2*FlushAt && o.unflushed.Load() > 1<<20 {
+		if s.unflushed.Load() > 2*MaxFlushAt && o.unflushed.Load() > 1<<20 {
 			if err := s.Flush(ctx, id); err != nil {
 				return err
 			}
@@ -88,17 +83,18 @@ type appender struct {
 	lookups map[*channel]*lookup
 	full    []*channel // whose heads have reached maxHead
 
-	// The last source that was looked up. An event's readings follow one another.
-	source   string
-	channels map[string]*channel
+	// The last reading's source and channel. An event's readings follow one another.
+	source string
+	last   *channel
 }
 
 func (a *appender) addAll(readings []Reading) []Outcome {
 	outcomes := make([]Outcome, len(readings))
+	a.journal.record = make([]byte, 0, len(readings)*usualEntry)
 	for i := range readings {
 		outcomes[i] = a.add(&readings[i])
 	}
-	if record := a.journal.record; record != nil {
+	if record := a.journal.record; len(record) > 0 {
 		a.o.account(int64(len(record)))
 		a.o.set(a.batch, key(a.o.id, keyJournal, a.o.nextID()), record)
 	}
@@ -116,28 +112,29 @@ func (a *appender) add(r *Reading) Outcome {
 	overQuota := o.bytes >= a.quota
 	c := a.channel(r.Name)
 	if c == nil {
-		if len(o.sources[r.Source]) >= MaxPerSource || o.channels >= MaxPerOrg {
+		if len(o.sources[r.Source]) >= MaxPerSource || o.channels.Load() >= MaxPerOrg {
 			return NoChannel
 		}
 		if overQuota {
 			return OverQuota
 		}
-		c = &channel{id: o.nextID(), Name: Name{strings.Clone(r.Source), strings.Clone(r.Channel)}}
+		c = newChannel(o.nextID(), r.Name)
 		o.add(c)
 		o.set(a.batch, key(o.id, keyChannel, c.id), c.record(c.state))
 	}
-	p, outcome := a.place(c, r)
+	e := entry{channel: c.id, arrived: r.Arrived, arrival: r.Arrival}
+	outcome := a.place(c, r, &e.point)
 	if overQuota && (outcome == Stored || outcome == Moved) {
 		outcome = OverQuota
 	}
-	e := entry{channel: c.id, point: p, store: outcome.Kept() && outcome != Repeated, arrived: r.Arrived, arrival: r.Arrival}
+	e.store = outcome.Kept() && outcome != Repeated
 	if !e.store && e.arrived == 0 {
 		return outcome
 	}
-	a.journal.add(e)
-	o.apply(c, e)
+	a.journal.add(&e)
+	o.apply(c, &e)
 	if l := a.lookups[c]; l != nil && e.store {
-		l.add(p)
+		l.add(e.point)
 	}
 	if len(c.head) >= maxHead && !c.full && !c.busy {
 		c.full = true
@@ -146,34 +143,43 @@ func (a *appender) add(r *Reading) Outcome {
 	return outcome
 }
 
-// channel returns the channel of a name, or nil.
+// channel returns the channel of a name, or nil. A source's events mostly have the same
+// channels, so it first tries the one that came next in the last event.
 func (a *appender) channel(name Name) *channel {
-	if a.channels == nil || a.source != name.Source {
-		a.source, a.channels = name.Source, a.o.sources[name.Source]
+	previous := a.last
+	if previous == nil || a.source != name.Source {
+		a.source, a.last = name.Source, a.o.sources[name.Source][name.Channel]
+		return a.last
 	}
-	return a.channels[name.Channel]
+	if c := previous.next; c == nil || c.removed || c.Channel != name.Channel {
+		previous.next = a.o.sources[name.Source][name.Channel]
+	}
+	a.last = previous.next
+	return a.last
 }
 
-// place returns the point that a reading becomes, and whether it is new.
-func (a *appender) place(c *channel, r *Reading) (Point, Outcome) {
-	p := r.point()
+// place sets p to the point that a reading becomes, and returns whether it is new.
+func (a *appender) place(c *channel, r *Reading, p *Point) Outcome {
+	r.fill(p)
 	if r.Arrival {
-		return a.atArrival(c, p), Stored
+		a.atArrival(c, p)
+		return Stored
 	}
 	if c.newest.before(p.instant()) {
-		return p, Stored
+		return Stored
 	}
-	outcome := a.lookup(c).classify(p)
+	outcome := a.lookup(c).classify(*p)
 	if outcome == Crowded && r.Arrived != 0 {
 		p.Time, p.Nanos = r.Arrived, 0
-		return a.atArrival(c, p), Moved
+		a.atArrival(c, p)
+		return Moved
 	}
-	return p, outcome
+	return outcome
 }
 
 // atArrival gives a point without a time of its own the next free nanosecond, so that
 // equal values of one millisecond stay apart and in order.
-func (a *appender) atArrival(c *channel, p Point) Point {
+func (a *appender) atArrival(c *channel, p *Point) {
 	at := p.instant()
 	if !c.arrival.before(at) && c.arrival.milli-at.milli < minute { // unless the server's clock was set back
 		at = c.arrival.next()
@@ -183,7 +189,6 @@ func (a *appender) atArrival(c *channel, p Point) Point {
 	}
 	c.arrival = at
 	p.Time, p.Nanos = at.milli, at.nanos
-	return p
 }
 
 func (a *appender) lookup(c *channel) *lookup {
@@ -260,7 +265,8 @@ func (o *org) remove(b *pebble.Batch, c *channel) {
 	_ = b.Delete(key(o.id, keyChannel, c.id), nil)
 	_ = b.DeleteRange(key(o.id, keyBlock, c.id), key(o.id, keyBlock, c.id+1), nil)
 	o.bytes -= c.size()
-	o.channels--
+	o.channels.Add(-1)
+	c.removed = true
 	if delete(o.sources[c.Source], c.Channel); len(o.sources[c.Source]) == 0 {
 		delete(o.sources, c.Source)
 	}

@@ -2,6 +2,7 @@ package tsdb
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"runtime"
 	"slices"
@@ -225,5 +226,88 @@ func TestExpiryOfASlowSensorFreesSpace(t *testing.T) {
 	must(t, err)
 	if after >= before || !slices.Equal(read(t, s, "a", minute), want) {
 		t.Errorf("%d bytes became %d, or the minutes differ", before, after)
+	}
+}
+
+// The store guesses that a source's channels come in the order of its last event.
+func TestEventsChangeTheirChannels(t *testing.T) {
+	s := open(t, vfs.NewMem())
+	random := rand.New(rand.NewPCG(3, 3))
+	want := map[Name][]float64{}
+	for round := range int64(300) {
+		var batch []Reading
+		for _, source := range []string{"t:a", "t:b"} {
+			channels := []string{"x", "y", "z"}[random.IntN(2):]
+			if random.IntN(4) == 0 {
+				slices.Reverse(channels)
+			}
+			for _, channel := range channels {
+				r := Reading{Name: Name{source, channel}, Time: day + round, Value: float64(random.IntN(1000))}
+				batch = append(batch, r)
+				want[r.Name] = append(want[r.Name], r.Value)
+			}
+		}
+		_, err := s.Append(t.Context(), "a", batch, nil)
+		must(t, err)
+		if gone := (Name{"t:a", "z"}); round%70 == 69 {
+			must(t, s.Delete(t.Context(), "a", gone))
+			delete(want, gone)
+		}
+	}
+	for name, values := range want {
+		var got []float64
+		_, err := s.Read(t.Context(), "a", name, func(v View) error {
+			return v.Readings(0, endOfTime, func(points []Point) error {
+				for _, p := range points {
+					got = append(got, p.Sum)
+				}
+				return nil
+			})
+		})
+		must(t, err)
+		if !slices.Equal(got, values) {
+			t.Errorf("%v has %d readings, which differ from the %d that were sent", name, len(got), len(values))
+		}
+	}
+}
+
+// A flush leaves a block alone if new readings follow it and do not fit. Late ones still go into it.
+func TestFlushesOfAnySize(t *testing.T) {
+	s := open(t, vfs.NewMem())
+	want, next := model{}, 100*day
+	for _, n := range []int64{600, 600, 100, 2000, 1, blockPoints} {
+		batch := []Reading{{Name: celsius, Time: next - 5, Value: 7}}[:n%2] // late
+		for range n {
+			next += 10
+			batch = append(batch, Reading{Name: celsius, Time: next, Value: float64(next % 97)})
+		}
+		for _, r := range batch {
+			want.add(r)
+		}
+		_, err := s.Append(t.Context(), "a", batch, nil)
+		must(t, err)
+		must(t, s.Flush(t.Context(), "a"))
+		if got := read(t, s, "a", 0); !slices.Equal(got, want.points()) {
+			t.Fatalf("after %d more there are %d readings, want %d", n, len(got), len(want))
+		}
+		if got := countOf(read(t, s, "a", hour)); got != int64(len(want)) {
+			t.Fatalf("after %d more the hours count %d readings, want %d", n, got, len(want))
+		}
+	}
+}
+
+func TestFlushAtGrowsWithTheChannels(t *testing.T) {
+	s := open(t, vfs.NewMem())
+	if got := s.FlushAt(); got != minFlushAt {
+		t.Errorf("an empty store flushes at %d bytes", got)
+	}
+	batch := make([]Reading, MaxFlushAt/flushAtPerChannel+1)
+	for i := range batch {
+		batch[i] = Reading{Name: Name{fmt.Sprint("t:", i), "c"}, Time: day}
+	}
+	_, err := s.Append(t.Context(), "a", batch, nil)
+	must(t, err)
+	if got := s.FlushAt(); got != MaxFlushAt {
+		t.Errorf("with %d channels the store flushes at %d bytes", len(batch), got)
 	}
 }

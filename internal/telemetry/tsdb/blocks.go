@@ -20,6 +20,9 @@ type blocks struct {
 	channel int64
 	grown   int64                 // bytes written, less those deleted
 	cache   [days + 1]cachedBlock // the last one that load returned, by tier
+
+	// Space that merge and flush reuse.
+	block, head []Point
 }
 
 // A cachedBlock is a decoded block with the period whose points belong in it.
@@ -30,6 +33,11 @@ type cachedBlock struct {
 
 func newBlocks(o *org, it *pebble.Iterator, channel int64) *blocks {
 	return &blocks{o: o, it: it, channel: channel}
+}
+
+// reset has x go on with another channel.
+func (x *blocks) reset(channel int64) {
+	*x = blocks{o: x.o, it: x.it, channel: channel, block: x.block, head: x.head}
 }
 
 // key ends with the block's tier and millisecond, and then its nanoseconds unless they are 0.
@@ -73,12 +81,13 @@ func (x *blocks) seek(t tier, at instant) bool {
 	return x.it.SeekLT(x.key(t, at.next())) || x.it.Error() == nil && x.it.First()
 }
 
-func (x *blocks) read(t tier) ([]Point, error) {
+// read returns the points of the current block. It puts them in buffer, if that has the capacity.
+func (x *blocks) read(buffer []Point, t tier) ([]Point, error) {
 	b, err := x.o.sealer.Open(nil, x.it.Value(), x.it.Key())
 	if err != nil {
 		return nil, err
 	}
-	return decodeBlock(t, b)
+	return decodeBlock(buffer, t, b)
 }
 
 // load returns the block where a point at that time belongs, and the start of the next one.
@@ -92,7 +101,7 @@ func (x *blocks) load(t tier, at instant) (points []Point, next instant, err err
 		if start := x.start(); !at.before(start) {
 			c.from = start
 		}
-		if c.points, err = x.read(t); err != nil {
+		if c.points, err = x.read(nil, t); err != nil {
 			return nil, c.to, err
 		}
 		if x.it.Next() {
@@ -147,13 +156,16 @@ func (x *blocks) remove(b *pebble.Batch) {
 // same period add up.
 func (x *blocks) merge(b *pebble.Batch, t tier, points []Point) (added []Point, err error) {
 	for len(points) > 0 {
-		var old []Point
-		n := len(points)
+		old, n := x.block[:0], len(points)
 		if x.seek(t, points[0].instant()) {
-			if old, err = x.read(t); err != nil {
+			if old, err = x.read(old, t); err != nil {
 				return nil, err
 			}
-			x.remove(b)
+			if t == raw && isComplete(old, points) {
+				old = old[:0]
+			} else {
+				x.remove(b)
+			}
 			if x.it.Next() {
 				n = searchInstant(points, x.start())
 			}
@@ -161,7 +173,8 @@ func (x *blocks) merge(b *pebble.Batch, t tier, points []Point) (added []Point, 
 		if err := x.it.Error(); err != nil {
 			return nil, err
 		}
-		merged, fresh := union(old, points[:n], t != raw)
+		x.block = slices.Grow(old, n)
+		merged, fresh := union(x.block, points[:n], t != raw)
 		x.write(b, t, merged)
 		if points = points[n:]; added == nil {
 			added = fresh
@@ -172,10 +185,16 @@ func (x *blocks) merge(b *pebble.Batch, t tier, points []Point) (added []Point, 
 	return added, nil
 }
 
+// isComplete reports whether a block of readings is better left as it is than rewritten with
+// more: they all come after it, do not fit into it, and it is at least half full.
+func isComplete(block, more []Point) bool {
+	return byTime(block[len(block)-1], more[0]) < 0 && len(block)+len(more) > blockPoints && len(block) >= blockPoints/2
+}
+
 // cut removes the points of a tier before a time, and returns them folded by step.
 func (x *blocks) cut(b *pebble.Batch, t tier, before, step int64) (removed []Point, err error) {
 	for ok := x.seek(t, instant{}); ok && x.start().milli < before; ok = x.it.Next() {
-		points, err := x.read(t)
+		points, err := x.read(nil, t)
 		if err != nil {
 			return nil, err
 		}
@@ -188,10 +207,10 @@ func (x *blocks) cut(b *pebble.Batch, t tier, before, step int64) (removed []Poi
 }
 
 // union merges two sorted lists, and returns also the points of more that are new.
-// With add, the lists hold aggregates, and those of one period add up.
+// With add, the lists hold aggregates, and those of one period add up. It may use old's spare capacity.
 func union(old, more []Point, add bool) (all, fresh []Point) {
 	if len(old) == 0 || len(more) == 0 || byTime(old[len(old)-1], more[0]) < 0 {
-		return append(slices.Clip(old), more...), slices.Clip(more)
+		return append(old, more...), slices.Clip(more)
 	}
 	all = make([]Point, 0, len(old)+len(more))
 	for len(more) > 0 {
@@ -251,9 +270,10 @@ func unionAtOneTime(old, more []Point) (all, fresh []Point) {
 	return append(all, more...), fresh
 }
 
-// pending returns the readings in a head, sorted and without repeats.
-func pending(head []byte, since int64) []Point {
-	points := make([]Point, 0, len(head)/4)
+// pending returns the readings in a head, sorted and without repeats. It puts them in buffer,
+// if that has the capacity.
+func pending(buffer []Point, head []byte, since int64) []Point {
+	points := slices.Grow(buffer[:0], len(head)/4)
 	increasing := true
 	for d := (decoder{b: head}); len(d.b) > 0; {
 		p := d.reading(since)

@@ -1,30 +1,44 @@
 package tsdb
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"strings"
+	"unique"
+)
 
 // channelOverhead is roughly what a channel's record takes beside its name.
 const channelOverhead = 100
 
 // A channel is what memory holds of one channel. The organisation's mutex guards it.
+// The fields that every reading needs are next to each other, to take few cache lines.
 type channel struct {
+	interned unique.Handle[string] // keeps Channel shared among sources, and so in the processor's cache
+	since    int64                 // the time that the first reading in head counts from
 	Name
-	state
+	next    *channel // of the same source, whose reading followed this one's last time; may be nil or removed
 	id      int64
 	head    []byte  // readings that are only in the journal, in order of arrival
-	since   int64   // the time that the first of them counts from
 	until   int64   // the time of the last of them
 	arrival instant // the last time given to a reading without one
 	dirty   bool    // the journal has something that the blocks and the record lack
 	busy    bool    // Flush or Expire is rewriting the blocks
 	full    bool    // the running Append will move the head into blocks
+	removed bool
+	state
+}
+
+// newChannel returns a channel that shares no memory with name.
+func newChannel(id int64, name Name) *channel {
+	interned := unique.Make(name.Channel)
+	return &channel{id: id, Name: Name{strings.Clone(name.Source), interned.Value()}, interned: interned}
 }
 
 // A state is what a channel's record holds beside its name.
 type state struct {
-	through int64   // the blocks include the journal's records up to this number
-	bytes   int64   // of the blocks, with their keys
 	newest  instant // no reading is later
 	live    entry   // the last reading from an event, unless its arrived is 0
+	through int64   // the blocks include the journal's records up to this number
+	bytes   int64   // of the blocks, with their keys
 }
 
 // size returns the bytes that the channel counts against the quota.
@@ -39,7 +53,7 @@ func (c *channel) record(s state) []byte {
 		b = binary.AppendVarint(b, n)
 	}
 	w := journalWriter{record: b}
-	w.add(s.live)
+	w.add(&s.live)
 	return w.record
 }
 
@@ -64,16 +78,16 @@ func (d *decoder) state() state {
 }
 
 // apply changes a channel as an entry of the journal says.
-func (o *org) apply(c *channel, e entry) {
+func (o *org) apply(c *channel, e *entry) {
 	c.dirty = true
 	if e.arrived != 0 {
-		c.live = e
+		c.live = *e
 	}
 	if !e.store {
 		return
 	}
 	before := len(c.head)
-	c.head = appendReading(c.head, c.until, e.point)
+	c.head = appendReading(c.head, c.until, &e.point)
 	c.until = e.point.Time
 	o.bytes += int64(len(c.head) - before)
 	if at := e.point.instant(); c.newest.before(at) {

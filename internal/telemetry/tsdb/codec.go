@@ -89,13 +89,14 @@ func appendPrecision(b []byte, column []int64, points []Point) []byte {
 	return appendInts(b, column)
 }
 
-func decodeBlock(t tier, b []byte) ([]Point, error) {
+// decodeBlock returns the points of a block. It puts them in buffer, if that has the capacity.
+func decodeBlock(buffer []Point, t tier, b []byte) ([]Point, error) {
 	d := decoder{b: b}
 	version, n := d.number(), d.number()
 	if version < blockVersion || version > blockSingles || n == 0 || n > blockPoints+8*MaxPerTime {
 		return nil, errRecord
 	}
-	points := make([]Point, n)
+	points := slices.Grow(buffer[:0], int(n))[:n]
 	d.ints(n, func(i uint64, v int64) { points[i].Time = v })
 	d.floats(n, func(i uint64, v float64) { points[i] = pointOf(points[i].Time, v, "") })
 	if t != raw && version != blockSingles {
@@ -244,7 +245,7 @@ const (
 	asPrecise // the nanoseconds; the residue follows, and then one of the other forms
 )
 
-func appendReading(b []byte, since int64, p Point) []byte {
+func appendReading(b []byte, since int64, p *Point) []byte {
 	b = binary.AppendVarint(b, p.Time-since)
 	if p.precise() {
 		b = binary.AppendVarint(b, int64(p.Nanos)<<2+asPrecise)

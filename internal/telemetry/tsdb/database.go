@@ -23,6 +23,7 @@ type Database interface {
 type Upkeep interface {
 	Orgs() ([]auth.OrgID, error)
 	Unflushed() int64
+	FlushAt() int64
 	Flush(ctx context.Context, id auth.OrgID) error
 	Expire(ctx context.Context, id auth.OrgID, keep Retention, now time.Time) error
 	Drop(id auth.OrgID) error

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -17,9 +15,24 @@ import (
 // tendChunk is how many channels are rewritten in one commit.
 const tendChunk = 128
 
-// A Retention says for how many days each resolution is kept. A coarser one is
-// kept at least as long as a finer one.
-type Retention struct{ Raw, Minutes, Hours, Days int64 }
+// A flush takes time for every channel, and unflushed readings take memory. So the more channels
+// there are, the more may wait. At twice MaxFlushAt, Append flushes by itself, which slows the writer down.
+const (
+	MaxFlushAt        = 64 << 20
+	minFlushAt        = 16 << 20
+	flushAtPerChannel = 2 << 10
+)
+
+// FlushAt returns how many unflushed bytes call for a Flush.
+func (s *Store) FlushAt() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var channels int64
+	for _, o := range s.orgs {
+		channels += o.channels.Load()
+	}
+	return min(max(channels*flushAtPerChannel, minFlushAt), MaxFlushAt)
+}
 
 // A frozen channel is a channel as it was when a rewrite of its blocks began.
 type frozen struct {
@@ -39,7 +52,8 @@ func (o *org) freeze(c *channel) *frozen {
 
 // flush merges the head into the readings and the hourly aggregates.
 func (f *frozen) flush(b *pebble.Batch, x *blocks) error {
-	added, err := x.merge(b, raw, pending(f.head, f.since))
+	x.head = pending(x.head, f.head, f.since)
+	added, err := x.merge(b, raw, x.head)
 	if err != nil {
 		return err
 	}
@@ -119,8 +133,9 @@ func (o *org) rewriteChunk(chunk []*frozen, fn rewriter) error {
 	}
 	defer it.Close()
 	b := o.s.db.NewBatch()
+	x := newBlocks(o, it, 0)
 	for _, f := range chunk {
-		x := newBlocks(o, it, f.c.id)
+		x.reset(f.c.id)
 		if err := fn(f, b, x); err != nil {
 			return err
 		}
@@ -161,42 +176,4 @@ func (o *org) flush(ctx context.Context) error {
 	}
 	o.account(-journal)
 	return nil
-}
-
-// Expire flushes an organisation, then applies its retention in whole days.
-func (s *Store) Expire(ctx context.Context, id auth.OrgID, keep Retention, now time.Time) error {
-	before := func(days int64) int64 { return floor(now.UnixMilli(), day) - days*day }
-	return s.with(ctx, id, func(o *org) error {
-		o.tending.Lock()
-		defer o.tending.Unlock()
-		if err := o.flush(ctx); err != nil {
-			return err
-		}
-		var all []*channel
-		err := o.locked(func() error {
-			all = o.all()
-			b := s.db.NewBatch()
-			if horizon := before(keep.Minutes); horizon > o.horizon {
-				o.horizon = horizon
-				o.set(b, key(id, keyHorizon), binary.AppendVarint(nil, horizon))
-			}
-			return s.commit(b, pebble.NoSync)
-		})
-		for _, step := range []struct {
-			from, into  tier
-			days, width int64
-		}{{raw, minutes, keep.Raw, minute}, {minutes, 0, keep.Minutes, day}, {hours, days, keep.Hours, day}, {days, 0, keep.Days, day}} {
-			if err != nil {
-				break
-			}
-			err = o.rewrite(ctx, all, func(_ *frozen, b *pebble.Batch, x *blocks) error {
-				removed, err := x.cut(b, step.from, before(step.days), step.width)
-				if err == nil && step.into != 0 {
-					_, err = x.merge(b, step.into, removed)
-				}
-				return err
-			})
-		}
-		return err
-	})
 }

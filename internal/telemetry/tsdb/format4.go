@@ -48,6 +48,6 @@ func (o *org) replayFormat4(d *decoder, number int64, channels map[int64]*channe
 		if p.Time >= c.live.point.Time {
 			e.arrived = p.Time
 		}
-		o.apply(c, e)
+		o.apply(c, &e)
 	}
 }

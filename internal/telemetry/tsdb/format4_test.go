@@ -20,8 +20,8 @@ func TestFormat4GoesOn(t *testing.T) {
 		o.set(b, key("a", keyChannel, id), appendText(appendText(nil, celsius.Source), celsius.Channel))
 		x.write(b, raw, []Point{flushed})
 		x.write(b, hours, []Point{flushed})
-		journal := appendReading(binary.AppendVarint(nil, id), 0, flushed)
-		o.set(b, key("a", keyJournal4, id+1), appendReading(binary.AppendVarint(journal, 0), flushed.Time, waiting))
+		journal := appendReading(binary.AppendVarint(nil, id), 0, &flushed)
+		o.set(b, key("a", keyJournal4, id+1), appendReading(binary.AppendVarint(journal, 0), flushed.Time, &waiting))
 		return s.commit(b, pebble.Sync)
 	}))
 

@@ -19,13 +19,16 @@ const (
 	entryFlagBits = iota
 )
 
+// usualEntry is enough bytes for most entries.
+const usualEntry = 10
+
 // A journalWriter builds a record.
 type journalWriter struct {
 	record []byte
-	last   entry
+	last   struct{ channel, time, arrived int64 }
 }
 
-func (w *journalWriter) add(e entry) {
+func (w *journalWriter) add(e *entry) {
 	header := (e.channel - w.last.channel) << entryFlagBits
 	if e.store {
 		header |= entryStore
@@ -37,11 +40,11 @@ func (w *journalWriter) add(e entry) {
 		header |= entryArrived
 	}
 	w.record = binary.AppendVarint(w.record, header)
-	w.record = appendReading(w.record, w.last.point.Time, e.point)
+	w.record = appendReading(w.record, w.last.time, &e.point)
 	if e.arrived != 0 {
 		w.record = binary.AppendVarint(w.record, e.arrived-w.last.arrived)
 	}
-	w.last = e
+	w.last.channel, w.last.time, w.last.arrived = e.channel, e.point.Time, e.arrived
 }
 
 // entry reads the entry that follows last.
@@ -62,7 +65,7 @@ func (o *org) replay(d *decoder, number int64, channels map[int64]*channel) {
 		e = d.entry(e)
 		c := channels[e.channel] // nil if it was deleted
 		if c != nil && number > c.through {
-			o.apply(c, e)
+			o.apply(c, &e)
 		}
 	}
 }

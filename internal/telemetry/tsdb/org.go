@@ -62,13 +62,13 @@ type org struct {
 	s         *Store
 	id        auth.OrgID
 	unflushed atomic.Int64 // bytes of the journal
+	channels  atomic.Int64 // how many there are; changed under mu
 
 	tending sync.Mutex // held during Flush, Expire and Delete; taken before mu
 
 	mu       sync.Mutex // guards the fields below and the channels; held while they are committed
 	sealer   Sealer     // nil until loaded
 	sources  map[string]map[string]*channel
-	channels int
 	bytes    int64 // the sizes of all channels
 	lastID   int64 // of channels and journal records
 	position uint64
@@ -127,7 +127,8 @@ func (o *org) read() error {
 	if err != nil {
 		return err
 	}
-	o.sources, o.channels, o.bytes, o.position, o.horizon = map[string]map[string]*channel{}, 0, 0, 0, 0
+	o.sources, o.bytes, o.position, o.horizon = map[string]map[string]*channel{}, 0, 0, 0
+	o.channels.Store(0)
 	o.account(-o.unflushed.Load())
 	byID := map[int64]*channel{}
 	for it.First(); it.Valid() && err == nil; it.Next() {
@@ -158,7 +159,7 @@ func (o *org) read() error {
 
 // readChannel adds the channel of a record. It leaves an error in d.
 func (o *org) readChannel(d *decoder, id int64) *channel {
-	c := &channel{id: id, Name: Name{d.text(), d.text()}}
+	c := newChannel(id, Name{d.text(), d.text()})
 	if len(d.b) > 0 {
 		c.state = d.state()
 	} else if d.err == nil {
@@ -174,7 +175,7 @@ func (o *org) add(c *channel) {
 		o.sources[c.Source] = map[string]*channel{}
 	}
 	o.sources[c.Source][c.Channel] = c
-	o.channels++
+	o.channels.Add(1)
 	o.bytes += c.size()
 }
 
@@ -183,9 +184,12 @@ func (o *org) account(bytes int64) {
 	o.s.unflushed.Add(bytes)
 }
 
+// sealRoom is enough for what sealing adds to a record.
+const sealRoom = 64
+
 // set seals and writes a record, and returns its size.
 func (o *org) set(b *pebble.Batch, key, value []byte) int64 {
-	sealed := o.sealer.Seal(nil, value, key)
+	sealed := o.sealer.Seal(make([]byte, 0, len(value)+sealRoom), value, key)
 	_ = b.Set(key, sealed, nil) // fails only on a closed batch
 	return int64(len(key) + len(sealed))
 }

@@ -54,7 +54,7 @@ func (s *Store) Read(ctx context.Context, id auth.OrgID, name Name, fn func(View
 		if err != nil {
 			return err
 		}
-		v.head = pending(head, since)
+		v.head = pending(nil, head, since)
 		return errors.Join(fn(v), it.Close())
 	})
 	return found, err
@@ -71,7 +71,7 @@ func (v *view) Readings(from, to int64, fn func([]Point) error) error {
 	head := between(v.head, from, to)
 	err := v.blocks.each(raw, from, to, func(stored []Point) error {
 		n := searchInstant(head, stored[len(stored)-1].instant().next())
-		all, _ := union(stored, head[:n], false)
+		all, _ := union(slices.Clip(stored), head[:n], false)
 		head = head[n:]
 		return fn(all)
 	})

@@ -52,7 +52,7 @@ func (o *org) mergeJournal(ctx context.Context, channels map[int64]*channel) (er
 			size += len(d.b)
 			d.storedEntries(kindOfKey(it.Key()), func(e entry) {
 				if c := channels[e.channel]; c != nil && lastNumber(it.Key()) <= c.through {
-					heads[c] = appendReading(heads[c], until[c], e.point)
+					heads[c] = appendReading(heads[c], until[c], &e.point)
 					until[c] = e.point.Time
 				}
 			})
@@ -61,7 +61,7 @@ func (o *org) mergeJournal(ctx context.Context, channels map[int64]*channel) (er
 			}
 		}
 		err := o.rewriteLocked(ctx, slices.Collect(maps.Keys(heads)), func(f *frozen, b *pebble.Batch, x *blocks) error {
-			_, err := x.merge(b, raw, pending(heads[f.c], 0))
+			_, err := x.merge(b, raw, pending(nil, heads[f.c], 0))
 			return err
 		})
 		if err != nil {

@@ -43,13 +43,12 @@ type Reading struct {
 	Arrived int64 // when its event arrived, in Unix milliseconds; 0 if it is imported
 }
 
-func (r *Reading) point() Point {
-	p := pointOf(r.Time, r.Value, r.Text)
-	p.Nanos = r.Nanos
+// fill writes the reading into a zero Point. Returning one would cost a copy for each reading.
+func (r *Reading) fill(p *Point) {
+	p.Time, p.Nanos, p.Text = r.Time, r.Nanos, r.Text
 	if r.Text == "" {
-		p.Residue = r.Residue
+		p.Sum, p.Min, p.Max, p.Count, p.Residue = r.Value, r.Value, r.Value, 1, r.Residue
 	}
-	return p
 }
 
 // A Point is a reading, or the aggregate of the numbers in a period that starts at Time.

@@ -88,7 +88,8 @@ type model map[instant][]Point
 
 // add returns the outcome that Append must have for a reading.
 func (m model) add(x Reading) Outcome {
-	p := x.point()
+	var p Point
+	x.fill(&p)
 	same := m[p.instant()]
 	i := slices.Index(same, p)
 	outcome := Stored
@@ -204,9 +205,9 @@ func FuzzBlock(f *testing.F) {
 	f.Add(encodeBlock(raw, sensor(rand.New(rand.NewPCG(1, 1)), 100)))
 	f.Add(encodeBlock(hours, []Point{{Sum: 1e300, Count: 2}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		_, _ = decodeBlock(raw, b)
-		_, _ = decodeBlock(hours, b)
-		pending(b, 0)
+		_, _ = decodeBlock(nil, raw, b)
+		_, _ = decodeBlock(nil, hours, b)
+		pending(nil, b, 0)
 		(&decoder{b: b}).state()
 		want := []Point{pointOf(0, 0.1, "")}
 		for ; len(b) >= 8 && len(want) < blockPoints; b = b[8:] {
@@ -217,10 +218,10 @@ func FuzzBlock(f *testing.F) {
 		var c channel
 		for i := range want {
 			want[i].Nanos, want[i].Residue = int32(len(b)*i), int16(-len(b))
-			new(org).apply(&c, entry{point: want[i], store: true})
+			new(org).apply(&c, &entry{point: want[i], store: true})
 		}
-		head := pending(c.head, 0)
-		if got, err := decodeBlock(raw, encodeBlock(raw, head)); err != nil || !slices.Equal(got, want) {
+		head := pending(nil, c.head, 0)
+		if got, err := decodeBlock(nil, raw, encodeBlock(raw, head)); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%v came back as %v, %v", want, got, err)
 		}
 	})

@@ -99,10 +99,11 @@ func Open(o Options) (*Store, error) {
 
 // StoreOptions returns the settings of a store of readings.
 func StoreOptions() *pebble.Options {
-	options := &pebble.Options{FormatMajorVersion: pebble.FormatWALSyncChunks, MemTableSize: 8 << 20, MemTableStopWritesThreshold: 4,
+	// Pebble takes its memtables out of the cache, and two are always there.
+	options := &pebble.Options{FormatMajorVersion: pebble.FormatWALSyncChunks, MemTableSize: 4 << 20, MemTableStopWritesThreshold: 8,
 		CacheSize: 16 << 20, FlushDelayDeleteRange: time.Second}
 	// A flush rewrites the last block of every channel. Small upper levels free the old copies soon.
-	options.L0CompactionThreshold, options.LBaseMaxBytes = 2, 8<<20
+	options.L0CompactionThreshold, options.LBaseMaxBytes = 4, 8<<20
 	options.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone }) // values are sealed
 	return options
 }

@@ -68,8 +68,9 @@ func (b *Batch) All(ctx context.Context) iter.Seq[engine.Entry] {
 func (b *Batch) readQueue(ctx context.Context, take func(engine.Entry) bool) bool {
 	c := b.session.consumer
 	after := b.session.acked
+	space := make([]engine.Entry, 0, c.cfg.ReadSize)
 	for {
-		entries, err := b.session.Session.Read(ctx, after, make([]engine.Entry, 0, c.cfg.ReadSize))
+		entries, err := b.session.Session.Read(ctx, after, space)
 		if err != nil {
 			b.err = fmt.Errorf("read queue: %w", err)
 			return false

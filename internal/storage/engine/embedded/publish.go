@@ -266,21 +266,29 @@ func (p *publication) mayWait() {
 var (
 	publications = sync.Pool{New: func() any { return new(publication) }}
 	sealings     = sync.Pool{New: func() any { return new(sealing) }}
+	plaintexts   = sync.Pool{New: func() any { return new(plaintext) }}
 )
 
-// A sealing is the space to seal a message.
-type sealing struct{ plain, sealed, additional []byte }
+// A sealing is the space for a sealed message.
+type sealing struct{ sealed []byte }
+
+// A plaintext is the space for what is to be sealed. It is given back at once, so it stays in one core's cache.
+type plaintext struct{ message, additional []byte }
 
 // maxSealing bounds the space that is kept for the next message.
 const maxSealing = 64 << 10
 
 // seal seals the message.
 func (p *publication) seal(s Sealer, m *engine.Message) {
+	plain := plaintexts.Get().(*plaintext)
+	plain.message = appendMessage(plain.message[:0], m)
+	plain.additional = appendAdditional(plain.additional[:0], sealMessage, p.o.id, p.number)
 	x := sealings.Get().(*sealing)
-	x.plain = appendMessage(x.plain[:0], m)
-	x.additional = appendAdditional(x.additional[:0], sealMessage, p.o.id, p.number)
-	x.sealed = s.Seal(x.sealed[:0], x.plain, x.additional)
+	x.sealed = s.Seal(x.sealed[:0], plain.message, plain.additional)
 	p.sealed, p.sealing = x.sealed, x
+	if cap(plain.message) <= maxSealing {
+		plaintexts.Put(plain)
+	}
 }
 
 // written says that what was sealed is in a batch, or not to be in any. What is
@@ -291,7 +299,7 @@ func (p *publication) written() {
 	}
 	x := p.sealing
 	p.sealing, p.sealed = nil, nil
-	if x != nil && cap(x.sealed)+cap(x.plain) <= maxSealing {
+	if x != nil && cap(x.sealed) <= maxSealing {
 		sealings.Put(x)
 	}
 }

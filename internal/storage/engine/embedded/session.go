@@ -57,6 +57,7 @@ type session struct {
 	sent     engine.Offset // Read has returned entries up to here
 	tail     []recent      // without gaps, up to durable; not read yet
 	tailSize int64
+	tailPeak int                       // entries in the last tail that was read, to size the next one
 	ahead    *ahead                    // nil: nothing was read ahead
 	inflight map[engine.Offset]meta    // read by the holder and not acknowledged
 	low      engine.Offset             // a copy of cursor.low
@@ -135,7 +136,11 @@ func (s *session) visible(r recent, held bool) {
 		s.dropTail()
 		return
 	}
+	if s.tail == nil {
+		s.tail, s.tailPeak = make([]recent, 0, s.tailPeak+s.tailPeak/4), 0
+	}
 	s.tail = append(s.tail, r)
+	s.tailPeak = max(s.tailPeak, len(s.tail))
 	s.tailSize += r.meta.size
 	s.o.e.recent.Add(r.meta.size)
 }
@@ -154,7 +159,7 @@ func (s *session) tailHasRoom(size int64) bool {
 // holds mu.
 func (s *session) dropTail() {
 	s.o.e.recent.Add(-s.tailSize)
-	s.tail, s.tailSize = nil, 0
+	s.tail, s.tailSize, s.tailPeak = nil, 0, 0
 }
 
 // release forgets what is in memory for the holder.

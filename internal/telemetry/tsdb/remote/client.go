@@ -95,6 +95,15 @@ func (c *Client) Unflushed() int64 {
 	return n
 }
 
+// FlushAt implements tsdb.Database.
+func (c *Client) FlushAt() int64 {
+	n, err := call(context.Background(), c, flushAt, request{})
+	if err != nil { // an earlier release does not know the question
+		return tsdb.MaxFlushAt
+	}
+	return n
+}
+
 // Flush implements tsdb.Database.
 func (c *Client) Flush(ctx context.Context, id auth.OrgID) error {
 	return c.do(ctx, flush, request{Org: id})

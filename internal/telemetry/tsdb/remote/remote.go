@@ -45,6 +45,7 @@ const (
 	remove    rpc.Method[request, none]           = "series.delete"
 	orgs      rpc.Method[request, []auth.OrgID]   = "series.orgs"
 	unflushed rpc.Method[request, int64]          = "series.unflushed"
+	flushAt   rpc.Method[request, int64]          = "series.flush_at"
 	flush     rpc.Method[request, none]           = "series.flush"
 	expire    rpc.Method[request, none]           = "series.expire"
 	drop      rpc.Method[request, none]           = "series.drop"

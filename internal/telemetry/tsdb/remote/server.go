@@ -92,6 +92,7 @@ func handleChanges(m *rpc.Mux, db tsdb.Database) {
 func handleQueries(m *rpc.Mux, db tsdb.Database) {
 	orgs.Handle(m, func(context.Context, request) ([]auth.OrgID, error) { return db.Orgs() })
 	unflushed.Handle(m, func(context.Context, request) (int64, error) { return db.Unflushed(), nil })
+	flushAt.Handle(m, func(context.Context, request) (int64, error) { return db.FlushAt(), nil })
 	position.Handle(m, func(ctx context.Context, q request) (uint64, error) { return db.Position(ctx, q.Org) })
 	usedBytes.Handle(m, func(ctx context.Context, q request) (int64, error) { return db.Bytes(ctx, q.Org) })
 	names.Handle(m, func(ctx context.Context, q request) ([]tsdb.Name, error) {
