@@ -17,20 +17,28 @@ import (
 // importedDevices is the length of the list that the import row imports.
 const importedDevices = 50_000
 
-// importRow times keepmq device import on a fresh server, and how long it takes meanwhile to
-// disable or enable another device.
+// noSCRAMFlag is an option of the command, and the name of its column.
+const noSCRAMFlag = "--no-scram"
+
+// importRow times keepmq device import on a fresh server, with and without SCRAM keys, and how
+// long it takes meanwhile to disable or enable another device.
 func importRow(ctx context.Context, b *bench, r *Result) error {
-	ours := func(p Peer) bool { return isKeepMQ(p.Name()) }
-	return b.each(ctx, r, ours, func(p Peer) error {
-		return b.fresh(ctx, p, "", func(broker *Broker) error { return measureImport(ctx, r, broker) })
+	r.Peers = []string{keepmq{}.Name(), noSCRAMFlag}
+	return b.each(ctx, r, onlyOurs, func(p Peer) error {
+		err := b.fresh(ctx, p, "", func(broker *Broker) error { return measureImport(ctx, r, broker, p.Name()) })
+		if err != nil {
+			return err
+		}
+		return b.fresh(ctx, p, "", func(broker *Broker) error { return measureImport(ctx, r, broker, noSCRAMFlag, noSCRAMFlag) })
 	})
 }
 
-func measureImport(ctx context.Context, r *Result, broker *Broker) error {
+func measureImport(ctx context.Context, r *Result, broker *Broker, column string, flags ...string) error {
 	command, err := importCommand(ctx, broker, importedDevices)
 	if err != nil {
 		return err
 	}
+	command.Args = append(command.Args, flags...)
 	other := map[string]string{"type": "sensor", "id": "other"}
 	if err := broker.api.post(ctx, "/orgs/"+broker.org+"/devices", other, new(any)); err != nil {
 		return err
@@ -65,10 +73,9 @@ func measureImport(ctx context.Context, r *Result, broker *Broker) error {
 	if err := checkImported(stdout.Bytes()); err != nil {
 		return err
 	}
-	peer := broker.Peer.Name()
-	r.add("devices per second", peer, importedDevices/elapsed.Seconds())
-	r.add("CPU per device, µs", peer, float64((after.cpu()-before.cpu()).Microseconds())/importedDevices)
-	r.add("disabling a device meanwhile, p99 in ms", peer, float64(percentile(waits, 0.99))/float64(time.Millisecond))
+	r.add("devices per second", column, importedDevices/elapsed.Seconds())
+	r.add("CPU per device, µs", column, float64((after.cpu()-before.cpu()).Microseconds())/importedDevices)
+	r.add("disabling a device meanwhile, p99 in ms", column, float64(percentile(waits, 0.99))/float64(time.Millisecond))
 	return nil
 }
 

@@ -61,10 +61,12 @@ func (r *Core) ChangeMany(ctx context.Context, a Actor, fn func(*store.Tx) ([]Ef
 		if did, err = fn(tx); err != nil {
 			return err
 		}
-		for _, e := range did {
-			if err := audit.Append(ctx, tx, e.Event(a)); err != nil {
-				return fmt.Errorf("append audit record: %w", err)
-			}
+		events := make([]audit.Event, len(did))
+		for i, e := range did {
+			events[i] = e.Event(a)
+		}
+		if err := audit.AppendAll(ctx, tx, events); err != nil {
+			return fmt.Errorf("append audit record: %w", err)
 		}
 		if err := r.Changed(ctx, tx, did); err != nil {
 			return err

@@ -25,7 +25,8 @@ const (
 // A NewDevice is a device to be made, with the token that it has already; empty: none.
 type NewDevice struct {
 	records.Device
-	Token secret.String
+	Token   secret.String
+	NoSCRAM bool // the token is to work only as a password, which saves most of the time
 }
 
 // A MadeDevice is what became of a NewDevice.
@@ -98,12 +99,7 @@ func (r *Service) prepare(org auth.OrgID, all []NewDevice) (wait func() []prepar
 	for range min(runtime.GOMAXPROCS(0), len(all)) {
 		workers.Go(func() {
 			for i := range todo {
-				d, p := all[i].Device, &prepared[i]
-				d.Org = org
-				p.err = checkDevice(d)
-				if p.err == nil {
-					p.fresh, p.err = r.tokens.ChosenFresh(d.Principal(), all[i].Token)
-				}
+				prepared[i].fresh, prepared[i].err = r.tokenFor(org, all[i])
 				runtime.Gosched() // whoever holds the store's write lock must not wait for a core
 			}
 		})
@@ -114,12 +110,25 @@ func (r *Service) prepare(org auth.OrgID, all []NewDevice) (wait func() []prepar
 	}
 }
 
+// tokenFor checks a device, and returns its token as it is stored.
+func (r *Service) tokenFor(org auth.OrgID, d NewDevice) (tokens.Fresh, error) {
+	d.Org = org
+	if err := checkDevice(d.Device); err != nil {
+		return tokens.Fresh{}, err
+	}
+	if d.NoSCRAM {
+		return tokens.WithoutSCRAM(d.Principal(), d.Token)
+	}
+	return r.tokens.ChosenFresh(d.Principal(), d.Token)
+}
+
 // createSome makes devices in one transaction, as far as they can be made. It returns an
 // error if the transaction as a whole failed.
 func (r *Service) createSome(ctx context.Context, a iam.Actor, org auth.OrgID, prepared []preparedToken, made []MadeDevice) error {
 	written := false
 	insert := func(tx *store.Tx) ([]iam.Effect, error) {
 		var did []iam.Effect
+		classes := map[string]string{} // by type
 		for i := range made {
 			made[i].Err = prepared[i].err
 			if made[i].Err != nil {
@@ -134,7 +143,7 @@ func (r *Service) createSome(ctx context.Context, a iam.Actor, org auth.OrgID, p
 			} else if errs.CodeOf(err) != errs.NotFound {
 				return nil, err
 			}
-			d, err := Insert(ctx, r, tx, d, prepared[i].fresh)
+			d, err := r.insertAnother(ctx, tx, classes, d, prepared[i].fresh)
 			if c := errs.CodeOf(err); c == errs.NotFound || c == errs.Invalid { // its type or its gateway; nothing was written
 				made[i].Err = err
 				continue
@@ -172,4 +181,17 @@ func (r *Service) createSome(ctx context.Context, a iam.Actor, org auth.OrgID, p
 		}
 	}
 	return err
+}
+
+// insertAnother is Insert that reads each type once, and notes its class in classes.
+func (r *Service) insertAnother(ctx context.Context, tx *store.Tx, classes map[string]string, d records.Device, f tokens.Fresh) (records.Device, error) {
+	class, known := classes[d.Type]
+	if !known {
+		var err error
+		if class, err = readClass(ctx, tx, d.Org, d.Type); err != nil {
+			return d, err
+		}
+		classes[d.Type] = class
+	}
+	return r.insertOfClass(ctx, tx, d, class, f)
 }

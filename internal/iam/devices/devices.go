@@ -81,14 +81,25 @@ func (r *Service) CreateDeviceWith(ctx context.Context, a iam.Actor, d records.D
 
 // Insert stores a new device with the token f.
 func Insert(ctx context.Context, r *Service, tx *store.Tx, d records.Device, f tokens.Fresh) (records.Device, error) {
-	if _, err := records.ReadOrg(ctx, tx, d.Org); err != nil {
-		return d, err
-	}
-	t, err := records.ReadType(ctx, tx, d.Org, d.Type)
+	class, err := readClass(ctx, tx, d.Org, d.Type)
 	if err != nil {
 		return d, err
 	}
-	d.Class, d.Disabled, d.Created, d.TokenVersion = t.Class, false, r.core.Now(), 1
+	return r.insertOfClass(ctx, tx, d, class, f)
+}
+
+// readClass returns the class of a type's devices. It fails if the organisation or the type is missing.
+func readClass(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (string, error) {
+	if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+		return "", err
+	}
+	t, err := records.ReadType(ctx, tx, org, typ)
+	return t.Class, err
+}
+
+// insertOfClass is Insert after readClass.
+func (r *Service) insertOfClass(ctx context.Context, tx *store.Tx, d records.Device, class string, f tokens.Fresh) (records.Device, error) {
+	d.Class, d.Disabled, d.Created, d.TokenVersion = class, false, r.core.Now(), 1
 	if err := gatewayFits(ctx, tx, d, d.Gateway); err != nil {
 		return d, err
 	}

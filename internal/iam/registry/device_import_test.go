@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -56,6 +57,29 @@ func TestImportGivesEachDeviceItsOwnTokenAndRecord(t *testing.T) {
 	made, recorded := w.count(t, "device")-1, w.count(t, "audit_event")-recordsBefore
 	if made != 207 || recorded != made {
 		t.Errorf("%d devices were made and %d recorded, want 207", made, recorded)
+	}
+}
+
+func TestImportWithoutSCRAM(t *testing.T) {
+	w := newWorld(t)
+	org, _ := w.simple(t)
+	all := numberedDevices(3)
+	all[1].Token = secret.New("a-chosen-token")
+	all[2].Token = secret.New("aaaaaaaaaa") // too weak
+	for i := range all {
+		all[i].NoSCRAM = true
+	}
+	outcomes, err := w.Devices.ImportDevices(t.Context(), w.admin, org, all, devices.ImportOptions{})
+	check(t, err)
+	wantCode(t, outcomes[2].Err, errs.Invalid)
+	for i, token := range []secret.String{outcomes[0].Token, all[1].Token} {
+		login := deviceLogin(org, "t:"+all[i].ID, token)
+		_, err := w.Verifier.Verify(t.Context(), login)
+		check(t, err)
+		login.Password, login.HasPassword = secret.String{}, false
+		if err := w.scram(t, login, login.Username, token.Reveal()); !errors.Is(err, refusals.ErrNoSCRAM) {
+			t.Errorf("SCRAM for %s: %v", all[i].ID, err)
+		}
 	}
 }
 

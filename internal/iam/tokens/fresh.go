@@ -41,13 +41,22 @@ func (r *Maker) NewFresh(owner auth.Principal) (Fresh, error) {
 
 // ChosenFresh is NewFresh with a token that somebody has chosen, unless it is empty.
 func (r *Maker) ChosenFresh(owner auth.Principal, token secret.String) (Fresh, error) {
+	f, err := WithoutSCRAM(owner, token)
+	if err != nil {
+		return Fresh{}, err
+	}
+	return r.freshOf(owner, f.Token)
+}
+
+// WithoutSCRAM is ChosenFresh for a token that works only as a password. It takes microseconds.
+func WithoutSCRAM(owner auth.Principal, token secret.String) (Fresh, error) {
 	if token.Reveal() == "" {
-		return r.NewFresh(owner)
+		return Fresh{Token: NewToken()}, nil
 	}
 	if err := checkChosen(owner, token.Reveal()); err != nil {
 		return Fresh{}, err
 	}
-	return r.freshOf(owner, token)
+	return Fresh{Token: token}, nil
 }
 
 func (r *Maker) freshOf(owner auth.Principal, token secret.String) (Fresh, error) {

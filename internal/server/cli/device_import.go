@@ -16,7 +16,7 @@ import (
 
 func deviceImport(e *env) *cobra.Command {
 	var typ string
-	var dry, update bool
+	var dry, update, noSCRAM bool
 	c := &cobra.Command{
 		Use: "import FILE", Short: "Create devices from a CSV file and print their tokens once", Args: args(1, 1),
 		Long: "Create devices from a CSV file with the columns type and id. Optional columns: token, gateway, serial,\n" +
@@ -42,11 +42,12 @@ func deviceImport(e *env) *cobra.Command {
 			if err := checkReferences(c.Context(), r, org, l.Devices); err != nil {
 				return err
 			}
-			return e.importDevices(c.Context(), &deviceImporter{remote: r, org: org, dry: dry, update: update}, l.Devices)
+			return e.importDevices(c.Context(), &deviceImporter{remote: r, org: org, dry: dry, update: update, noSCRAM: noSCRAM}, l.Devices)
 		},
 	}
 	c.Flags().StringVar(&typ, "type", "", "the device type for rows that name none")
 	c.Flags().BoolVar(&update, "update", false, "give existing devices the details in the file; empty cells change nothing")
+	c.Flags().BoolVar(&noSCRAM, "no-scram", false, "import about twice as fast; the tokens work as passwords, but not with SCRAM-SHA-256")
 	c.Flags().BoolVar(&dry, "dry-run", false, "check the file and list its devices, and create nothing")
 	return c
 }

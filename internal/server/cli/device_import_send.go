@@ -57,6 +57,7 @@ type deviceImporter struct {
 	remote      *remote
 	org         string // the organisation's path in the API
 	dry, update bool
+	noSCRAM     bool
 	oneByOne    bool // the server is of a release without the route for many devices
 }
 
@@ -86,6 +87,9 @@ func (im *deviceImporter) send(ctx context.Context, batch []pendingDevice) ([]im
 	}
 	var answer client.DeviceImportResult
 	request := map[string]any{"devices": batch, "update": im.update, "dry_run": im.dry}
+	if im.noSCRAM { // earlier releases refuse the field
+		request["no_scram"] = true
+	}
 	unconfirmed, err := im.post(ctx, "/device-imports", request, &answer)
 	if !unconfirmed && (hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusMethodNotAllowed)) {
 		im.oneByOne = true

@@ -29,6 +29,7 @@ type importServer struct {
 	mu       sync.Mutex        // guards the fields below
 	tokens   map[string]string // by id
 	requests int
+	noSCRAM  *bool // of the last request; nil if it lacked the field
 }
 
 func (s *importServer) store(d csvimport.Device) (result string) {
@@ -48,7 +49,10 @@ func (s *importServer) token(id string) string {
 }
 
 func (s *importServer) importMany(w http.ResponseWriter, r *http.Request) {
-	var in struct{ Devices []csvimport.Device }
+	var in struct {
+		Devices []csvimport.Device
+		NoSCRAM *bool `json:"no_scram"`
+	}
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10)).Decode(&in); err != nil {
 		http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
 		return
@@ -59,6 +63,7 @@ func (s *importServer) importMany(w http.ResponseWriter, r *http.Request) {
 	}
 	s.mu.Lock()
 	s.requests++
+	s.noSCRAM = in.NoSCRAM
 	n := s.requests
 	s.mu.Unlock()
 	if s.committed != nil {
@@ -230,5 +235,22 @@ func TestImportStopsWhenTokensCannotBePrinted(t *testing.T) {
 	code, stderr := runImport(t.Context(), t, fullDisk{}, 1200, "", "--json")
 	if code == 0 || !strings.Contains(stderr, "pump:p-0 ") || !strings.Contains(stderr, "pump:p-499") || s.requests != 1 {
 		t.Errorf("exit code %d after %d requests, standard error %.200q", code, s.requests, stderr)
+	}
+}
+
+// Earlier releases refuse a field that they do not know.
+func TestImportSendsNoSCRAMOnlyIfAsked(t *testing.T) {
+	for _, flags := range [][]string{nil, {"--no-scram"}} {
+		s := &importServer{}
+		s.start(t)
+		if code, stderr := runImport(t.Context(), t, io.Discard, 1, "", flags...); code != 0 {
+			t.Fatal(stderr)
+		}
+		s.mu.Lock()
+		sent := s.noSCRAM != nil
+		if sent != (flags != nil) || sent && !*s.noSCRAM {
+			t.Errorf("with %v, no_scram was sent: %t", flags, sent)
+		}
+		s.mu.Unlock()
 	}
 }

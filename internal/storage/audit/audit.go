@@ -48,17 +48,36 @@ type Event struct {
 // it the time and its number. It refuses an event whose detail could hold a
 // secret; the change then does not happen either.
 func Append(ctx context.Context, tx *store.Tx, e Event) error {
-	if e.Action == pruned {
-		return errs.E(errs.Invalid, "only Prune says that texts were removed")
+	return AppendAll(ctx, tx, []Event{e})
+}
+
+// AppendAll is Append for several events, in their order. It needs fewer statements.
+func AppendAll(ctx context.Context, tx *store.Tx, events []Event) error {
+	for _, e := range events {
+		if e.Action == pruned {
+			return errs.E(errs.Invalid, "only Prune says that texts were removed")
+		}
+		if e.Action == redaction {
+			return errs.E(errs.Invalid, "only Redact says that texts were redacted")
+		}
+		tx.Raise(priority(e.Action))
 	}
-	if e.Action == redaction {
-		return errs.E(errs.Invalid, "only Redact says that texts were redacted")
+	for rest := events; len(rest) > 0; {
+		n := 1
+		for n < len(rest) && rest[n].Org == rest[0].Org {
+			n++
+		}
+		if err := appendEvents(ctx, tx, rest[:n], time.Now(), rand.Text); err != nil {
+			return fmt.Errorf("append audit event: %w", err)
+		}
+		rest = rest[n:]
 	}
-	tx.Raise(priority(e.Action))
-	if err := appendEvent(ctx, tx, e, time.Now(), rand.Text()); err != nil {
-		return fmt.Errorf("append audit event: %w", err)
+	for _, e := range events {
+		if err := runAlong(ctx, tx, e); err != nil {
+			return err
+		}
 	}
-	return runAlong(ctx, tx, e)
+	return nil
 }
 
 // Done reports whether something is on the record that was done by the request with
@@ -72,33 +91,60 @@ func Done(ctx context.Context, tx *store.Tx, request string) (done bool, err err
 }
 
 func appendEvent(ctx context.Context, tx *store.Tx, e Event, now time.Time, salt string) error {
-	if err := e.check(); err != nil {
+	return appendEvents(ctx, tx, []Event{e}, now, func() string { return salt })
+}
+
+// appendEvents appends events of one organisation.
+func appendEvents(ctx context.Context, tx *store.Tx, events []Event, now time.Time, newSalt func() string) error {
+	for _, e := range events {
+		if err := e.check(); err != nil {
+			return err
+		}
+	}
+	seq, number, err := takeNumbers(ctx, tx, events[0].Org, int64(len(events)))
+	if err != nil {
 		return err
 	}
+	if err := unchanged(ctx, tx, events[0].Org, number); err != nil {
+		return err
+	}
+	nodes := cachedNodes{stored: hashReader(ctx, tx), known: map[int64]tlog.Hash{}}
+	for i, e := range events {
+		r := e.record(seq+int64(i), number+int64(i), now, newSalt())
+		if err := storeRecord(ctx, tx, r, nodes); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeNumbers returns the first of n new numbers in the whole log, and in an organisation's.
+func takeNumbers(ctx context.Context, tx *store.Tx, org auth.OrgID, n int64) (seq, number int64, err error) {
 	// First of all, because this row orders the writers of a database that has
 	// several: PostgreSQL holds the second one here until the first has committed.
-	var size, indexed, number int64
-	err := tx.QueryRowContext(ctx, `UPDATE audit_head SET size = size + 1, indexed = indexed + 1 WHERE id = 1
-		RETURNING size, indexed`).Scan(&size, &indexed)
+	var size, indexed, orgSize int64
+	err = tx.QueryRowContext(ctx, `UPDATE audit_head SET size = size + $1, indexed = indexed + $1 WHERE id = 1
+		RETURNING size, indexed`, n).Scan(&size, &indexed)
 	if err != nil {
-		return fmt.Errorf("take number: %w", err)
+		return 0, 0, fmt.Errorf("take number: %w", err)
 	}
 	if indexed != size { // the number within the organisation would be wrong for ever
-		return errs.E(errs.Unavailable, "the audit log is not open yet")
+		return 0, 0, errs.E(errs.Unavailable, "the audit log is not open yet")
 	}
-	const count = `INSERT INTO audit_org (org, size) VALUES ($1, 1) ON CONFLICT (org) DO UPDATE SET size = audit_org.size + 1 RETURNING size`
-	if err := tx.QueryRowContext(ctx, count, string(e.Org)).Scan(&number); err != nil {
-		return fmt.Errorf("take number in organisation: %w", err)
+	const count = `INSERT INTO audit_org (org, size) VALUES ($1, $2) ON CONFLICT (org) DO UPDATE SET size = audit_org.size + $2 RETURNING size`
+	if err := tx.QueryRowContext(ctx, count, string(org), n).Scan(&orgSize); err != nil {
+		return 0, 0, fmt.Errorf("take number in organisation: %w", err)
 	}
-	if err := unchanged(ctx, tx, e.Org, number-1); err != nil {
-		return err
-	}
-	r := e.record(size-1, number-1, now, salt)
+	return size - n, orgSize - n, nil
+}
+
+// storeRecord stores a record with its place in the index and the tree.
+func storeRecord(ctx context.Context, tx *store.Tx, r Record, nodes cachedNodes) error {
 	text, err := r.text()
 	if err != nil {
 		return err
 	}
-	hashes, err := tlog.StoredHashes(r.Seq, text, hashReader(ctx, tx))
+	hashes, err := tlog.StoredHashes(r.Seq, text, nodes)
 	if err != nil {
 		return fmt.Errorf("hash record: %w", err)
 	}
@@ -115,8 +161,33 @@ func appendEvent(ctx context.Context, tx *store.Tx, e Event, now time.Time, salt
 		if _, err := tx.ExecContext(ctx, node, first+int64(i), h[:]); err != nil {
 			return fmt.Errorf("store hash: %w", err)
 		}
+		nodes.known[first+int64(i)] = h
 	}
 	return nil
+}
+
+// cachedNodes is a tlog.HashReader that reads each node once. The nodes of a tree never change.
+type cachedNodes struct {
+	stored tlog.HashReader
+	known  map[int64]tlog.Hash
+}
+
+// ReadHashes implements tlog.HashReader.
+func (c cachedNodes) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
+	out := make([]tlog.Hash, len(indexes))
+	for i, idx := range indexes {
+		h, ok := c.known[idx]
+		if !ok {
+			read, err := c.stored.ReadHashes(indexes[i : i+1])
+			if err != nil {
+				return nil, err
+			}
+			h = read[0]
+			c.known[idx] = h
+		}
+		out[i] = h
+	}
+	return out, nil
 }
 
 // hashReader reads nodes of the tree. It is asked for a few at a time: one per

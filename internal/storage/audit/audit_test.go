@@ -114,6 +114,35 @@ func TestAppendAndVerifyInBulk(t *testing.T) {
 	}
 }
 
+func TestAppendAll(t *testing.T) {
+	l := newLog(t, 3)
+	before := checkpoint(t, l)
+	var events []Event
+	for _, i := range []int{0, 2, 4, 6, 8, 1, 3, 10, 5, 7, 9} { // runs of two organisations
+		events = append(events, event(i))
+	}
+	appendAll := func() error {
+		return l.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error { return AppendAll(t.Context(), tx, events) })
+	}
+	for range 3 {
+		if err := appendAll(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	after := checkpoint(t, l)
+	if err := l.Verify(t.Context(), before, after); err != nil {
+		t.Fatal(err)
+	}
+	if size := strings.Split(after, "\n")[1]; size != "36" {
+		t.Errorf("the log has %s records, want 36", size)
+	}
+
+	events[9].Action = ""
+	if err := appendAll(); errs.CodeOf(err) != errs.Invalid || checkpoint(t, l) != after {
+		t.Errorf("one bad event must refuse all: %v", err)
+	}
+}
+
 func TestReopen(t *testing.T) {
 	dir := t.TempDir()
 	first := openLog(t, dir)

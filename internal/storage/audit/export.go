@@ -340,26 +340,13 @@ func (s *snapshot) proven(ctx context.Context, tx *store.Tx, r row) (line, error
 // nearly all of their proofs in common.
 const nodeCache = 1 << 14
 
-// nodes returns a reader that remembers. The nodes of a tree never change.
+// nodes returns a reader that remembers.
 func (s *snapshot) nodes(from tlog.HashReader) tlog.HashReader {
 	return tlog.HashReaderFunc(func(indexes []int64) ([]tlog.Hash, error) {
 		if len(s.proofs) > nodeCache || s.proofs == nil {
 			s.proofs = map[int64]tlog.Hash{}
 		}
-		out := make([]tlog.Hash, len(indexes))
-		for i, idx := range indexes {
-			h, ok := s.proofs[idx]
-			if !ok {
-				read, err := from.ReadHashes(indexes[i : i+1])
-				if err != nil {
-					return nil, err
-				}
-				h = read[0]
-				s.proofs[idx] = h
-			}
-			out[i] = h
-		}
-		return out, nil
+		return cachedNodes{from, s.proofs}.ReadHashes(indexes)
 	})
 }
 
