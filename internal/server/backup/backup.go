@@ -20,7 +20,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
-	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -87,7 +86,7 @@ type Service struct {
 	warned  map[string]time.Time // the same; by place and alert
 	gaps    sync.Map             // auth.OrgID to Gap
 
-	messageChunks map[auth.OrgID]archive.Cache // of the last backup; only Run uses it
+	chunks chunkCaches // of the last backup; only Run uses it
 
 	mu   sync.Mutex // guards jobs and their fields
 	jobs []*Job

@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
@@ -16,20 +15,6 @@ const (
 	streamMessagesOutline = "messages outline"
 	streamHistoryOutline  = "history outline"
 )
-
-// outlineHistory returns the records of streamHistoryOutline.
-func (s *Service) outlineHistory(ctx context.Context, org auth.OrgID, export archive.Records, pace func()) archive.Records {
-	return func(add func(key, value []byte) error) error {
-		sealer, err := s.Ring.Sealer(ctx, org)
-		if errs.CodeOf(err) == errs.NotFound { // the organisation was deleted during the backup
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		return tsdb.Outline(org, sealer, export, pace)(add)
-	}
-}
 
 // readMessages passes an organisation's sessions and messages to use. If a chunk is lost,
 // use fails, and is called again with all that can be saved.

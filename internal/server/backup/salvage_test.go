@@ -124,7 +124,7 @@ func backUpHistory(t *testing.T, s *tsdb.Store, outlines ...bool) (*Source, []st
 		w := archive.Writer{Archive: in, Ring: ring, Recipient: operator.Recipient().String(), Time: time.Unix(1e9+int64(i), 0).UTC(), Pace: func() {}}
 		streams := map[string]archive.Records{streamHistory: snapshot.Export(historyOrg)}
 		if outline {
-			streams[streamHistoryOutline] = tsdb.Outline(historyOrg, noSeal{}, streams[streamHistory], w.Pace)
+			streams[streamHistoryOutline] = tsdb.NewOutliner(historyOrg, noSeal{}, w.Pace).Outline(streams[streamHistory])
 		}
 		noError(t, w.WritePart(ctx, historyOrg, about{}, streams))
 		noError(t, w.WritePart(ctx, archive.Installation, about{Parts: 2}, nil))

@@ -121,38 +121,28 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 		return err
 	}
 	w.Time = n.time
-	orgs := slices.DeleteFunc(slices.Sorted(maps.Keys(n.state)), func(part string) bool { return part == archive.Installation })
-	messageChunks := map[auth.OrgID]archive.Cache{}
-	for _, part := range append(orgs, archive.Installation) {
-		var incremental []*archive.Incremental
-		a := n.about[part]
-		streams := map[string]archive.Records{streamState: n.state[part]}
+	chunks := chunkCaches{}
+	for _, part := range slices.Sorted(maps.Keys(n.state)) {
 		if part == archive.Installation {
-			streams[streamFiles], a.Digests = s.files(), w.Digests()
-			if p := s.Ring.Master().Protection(); p.Kind != keyring.File {
-				a.Protection = p.String()
-			}
-		} else {
-			org := auth.OrgID(part)
-			if messages := s.incrementalMessages(ctx, n.messages, org); messages != nil {
-				incremental = append(incremental, messages)
-			} else {
-				streams[streamMessages] = n.messages.Export(ctx, org)
-			}
-			streams[streamHistory] = n.history.Export(org)
-			streams[streamMessagesOutline] = n.messages.Outline(ctx, org)
-			streams[streamHistoryOutline] = s.outlineHistory(ctx, org, streams[streamHistory], w.Pace)
-			streams[streamArtifacts] = s.Blobs.Export(ctx, org)
+			continue
 		}
-		if err := w.WritePart(ctx, part, a, streams, incremental...); err != nil {
+		if err := s.writeOrg(ctx, w, n, auth.OrgID(part), chunks); err != nil {
 			return err
 		}
-		if len(incremental) > 0 {
-			messageChunks[auth.OrgID(part)] = incremental[0].Cache
-		}
 	}
-	s.messageChunks = messageChunks
-	return nil
+	s.chunks = chunks
+	return s.writeInstallation(ctx, w, n)
+}
+
+// writeInstallation writes the last part, which has the digests of the others.
+func (s *Service) writeInstallation(ctx context.Context, w *archive.Writer, n *snapshot) error {
+	a := n.about[archive.Installation]
+	a.Digests = w.Digests()
+	if p := s.Ring.Master().Protection(); p.Kind != keyring.File {
+		a.Protection = p.String()
+	}
+	streams := map[string]archive.Records{streamState: n.state[archive.Installation], streamFiles: s.files()}
+	return w.WritePart(ctx, archive.Installation, a, streams)
 }
 
 func (s *Service) snapshot(ctx context.Context, tx *store.Tx, n *snapshot, pace func()) (err error) {

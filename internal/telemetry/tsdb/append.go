@@ -61,13 +61,13 @@ func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, a
 			if err != nil {
 				return err
 			}
-			a := appender{o: o, batch: s.db.NewBatch(), it: it, quota: quota}
+			a := appender{o: o, batch: s.db.NewBatch(), it: it, quota: quota, growth: newGrowth()}
 			outcomes = a.addAll(readings)
 			if at != nil {
 				o.position = *at
 				o.set(a.batch, key(id, keyPosition), binary.AppendUvarint(nil, *at))
 			}
-			return errors.Join(it.Close(), s.commit(a.batch, pebble.Sync))
+			return errors.Join(it.Close(), s.commitGrowth(a.batch, pebble.Sync, a.growth))
 		})
 	})
 	return outcomes, err
@@ -79,6 +79,7 @@ type appender struct {
 	batch   *pebble.Batch
 	it      *pebble.Iterator
 	quota   int64
+	growth  *growth
 	journal journalWriter
 	lookups map[*channel]*lookup
 	full    []*channel // whose heads have reached maxHead
@@ -206,6 +207,7 @@ func (a *appender) spill(c *channel) error {
 	b := a.o.s.db.NewBatch()
 	defer b.Close()
 	x := newBlocks(a.o, a.it, c.id)
+	x.growth = a.growth
 	f := a.o.freeze(c)
 	if err := f.flush(b, x); err != nil {
 		return err

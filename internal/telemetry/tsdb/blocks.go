@@ -1,6 +1,7 @@
 package tsdb
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 
@@ -21,6 +22,8 @@ type blocks struct {
 	grown   int64                 // bytes written, less those deleted
 	cache   [days + 1]cachedBlock // the last one that load returned, by tier
 
+	growth *growth // of the batch; merge needs it
+
 	// Space that merge and flush reuse.
 	block, head []Point
 }
@@ -37,7 +40,7 @@ func newBlocks(o *org, it *pebble.Iterator, channel int64) *blocks {
 
 // reset has x go on with another channel.
 func (x *blocks) reset(channel int64) {
-	*x = blocks{o: x.o, it: x.it, channel: channel, block: x.block, head: x.head}
+	*x = blocks{o: x.o, it: x.it, channel: channel, growth: x.growth, block: x.block, head: x.head}
 }
 
 // key ends with the block's tier and millisecond, and then its nanoseconds unless they are 0.
@@ -133,7 +136,8 @@ func (x *blocks) each(t tier, from, to int64, fn func([]Point) error) error {
 	return nil
 }
 
-func (x *blocks) write(b *pebble.Batch, t tier, points []Point) {
+// write stores points, and returns the keys of their blocks.
+func (x *blocks) write(b *pebble.Batch, t tier, points []Point) (keys [][]byte) {
 	size := blockPoints
 	if t == hours {
 		size /= 8 // the last block is rewritten at every flush
@@ -141,9 +145,11 @@ func (x *blocks) write(b *pebble.Batch, t tier, points []Point) {
 	for len(points) > 0 {
 		last := points[min(size, len(points))-1]
 		n := searchInstant(points, last.instant().next())
-		x.grown += x.o.set(b, x.key(t, points[0].instant()), encodeBlock(t, points[:n]))
-		points = points[n:]
+		k := x.key(t, points[0].instant())
+		x.grown += x.o.set(b, k, encodeBlock(t, points[:n]))
+		points, keys = points[n:], append(keys, k)
 	}
+	return keys
 }
 
 // remove deletes the current block.
@@ -156,26 +162,19 @@ func (x *blocks) remove(b *pebble.Batch) {
 // same period add up.
 func (x *blocks) merge(b *pebble.Batch, t tier, points []Point) (added []Point, err error) {
 	for len(points) > 0 {
-		old, n := x.block[:0], len(points)
-		if x.seek(t, points[0].instant()) {
-			if old, err = x.read(old, t); err != nil {
-				return nil, err
-			}
-			if t == raw && isComplete(old, points) {
-				old = old[:0]
-			} else {
-				x.remove(b)
-			}
-			if x.it.Next() {
-				n = searchInstant(points, x.start())
-			}
-		}
-		if err := x.it.Error(); err != nil {
+		old, next, err := x.takeBlock(b, t, points)
+		if err != nil {
 			return nil, err
 		}
+		n := searchInstant(points, next)
 		x.block = slices.Grow(old, n)
 		merged, fresh := union(x.block, points[:n], t != raw)
-		x.write(b, t, merged)
+		keys := x.write(b, t, merged)
+		if next.milli == endOfTime {
+			for i, k := range keys {
+				x.growth.growing[string(k)] = i == len(keys)-1
+			}
+		}
 		if points = points[n:]; added == nil {
 			added = fresh
 		} else {
@@ -185,9 +184,37 @@ func (x *blocks) merge(b *pebble.Batch, t tier, points []Point) (added []Point, 
 	return added, nil
 }
 
-// isComplete reports whether a block of readings is better left as it is than rewritten with
+// takeBlock removes the block that the first of some points belongs in, and returns its points and
+// the start of the next block. It returns no points if the new ones are to begin a block.
+func (x *blocks) takeBlock(b *pebble.Batch, t tier, points []Point) (old []Point, next instant, err error) {
+	next = instant{milli: endOfTime}
+	if !x.seek(t, points[0].instant()) {
+		return x.block[:0], next, x.it.Error()
+	}
+	if old, err = x.read(x.block, t); err != nil {
+		return nil, next, err
+	}
+	k := bytes.Clone(x.it.Key())
+	stays := t == raw && isFullEnough(old, points)
+	if stays {
+		old = old[:0]
+	} else {
+		x.remove(b)
+	}
+	switch {
+	case x.it.Next():
+		next = x.start()
+	case stays:
+		x.growth.completed = append(x.growth.completed, k)
+	default:
+		x.growth.growing[string(k)] = true
+	}
+	return old, next, x.it.Error()
+}
+
+// isFullEnough reports whether a block of readings is better left as it is than rewritten with
 // more: they all come after it, do not fit into it, and it is at least half full.
-func isComplete(block, more []Point) bool {
+func isFullEnough(block, more []Point) bool {
 	return byTime(block[len(block)-1], more[0]) < 0 && len(block)+len(more) > blockPoints && len(block) >= blockPoints/2
 }
 

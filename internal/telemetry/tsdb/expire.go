@@ -90,8 +90,7 @@ func (o *org) expiring(before cutoffs) (map[int64]bool, error) {
 		if t <= days && start.milli < before[t] {
 			due[channel] = true
 		}
-		prefix, _ := splitBlockKey(o.id, it.Key())
-		ok = it.SeekGE(append(slices.Clone(prefix), 0xff))
+		ok = it.SeekGE(endOfTier(tierOf(o.id, it.Key())))
 	}
 	return due, it.Close()
 }

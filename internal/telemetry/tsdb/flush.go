@@ -134,6 +134,7 @@ func (o *org) rewriteChunk(chunk []*frozen, fn rewriter) error {
 	defer it.Close()
 	b := o.s.db.NewBatch()
 	x := newBlocks(o, it, 0)
+	x.growth = newGrowth()
 	for _, f := range chunk {
 		x.reset(f.c.id)
 		if err := fn(f, b, x); err != nil {
@@ -141,7 +142,7 @@ func (o *org) rewriteChunk(chunk []*frozen, fn rewriter) error {
 		}
 		f.save(b, x)
 	}
-	return o.s.commit(b, pebble.NoSync)
+	return o.s.commitGrowth(b, pebble.NoSync, x.growth)
 }
 
 // Flush moves an organisation's readings from the journal into blocks.

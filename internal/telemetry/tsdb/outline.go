@@ -23,55 +23,70 @@ func (t *tally) add(count, from, to int64) {
 	t.from, t.to = min(t.from, from), max(t.to, to)
 }
 
-// Outline returns the small records that a Salvage needs to reach the readings of an Export
-// and to name those that are lost. These are the records of the channels, the horizon and the
-// position as they are, the key of each block with its number of points, and for each channel
+// An Outliner makes the outline of one Export: the small records that a Salvage needs to reach its
+// readings and to name those that are lost. These are the records of the channels, the horizon and
+// the position as they are, the key of each block with its number of points, and for each channel
 // a tally of the readings that are only in the journal.
-//
-// It calls pace for each record of the journal, because it passes none of them on.
-func Outline(org auth.OrgID, sealer Sealer, export Records, pace func()) Records {
+type Outliner struct {
+	org       auth.OrgID
+	sealer    Sealer
+	pace      func()
+	through   map[int64]int64
+	unflushed map[int64]tally
+	plain     []byte
+}
+
+// NewOutliner returns an Outliner that calls pace for each record of the journal, because it passes
+// none of them on.
+func NewOutliner(org auth.OrgID, sealer Sealer, pace func()) *Outliner {
+	return &Outliner{org: org, sealer: sealer, pace: pace, through: map[int64]int64{}, unflushed: map[int64]tally{}}
+}
+
+// Outline returns the outline of the export. If the reading of that was stopped among the blocks,
+// it may be called again with what follows any block.
+func (o *Outliner) Outline(export Records) Records {
 	return func(add func(key, value []byte) error) error {
-		through, unflushed := map[int64]int64{}, map[int64]tally{}
-		var plain []byte
-		err := export(func(k, value []byte) error {
-			// A record that cannot be opened has no readings to lose, and must not stop a backup.
-			var d decoder
-			d.b, d.err = sealer.Open(plain[:0], value, k)
-			plain = d.b
-			switch kind := kindOfKey(k); kind {
-			case keyChannel:
-				through[lastNumber(k)] = d.channel().through
-			case keyJournal4, keyJournal:
-				pace()
-				d.storedEntries(kind, func(e entry) {
-					if last, known := through[e.channel]; known && lastNumber(k) > last {
-						t := unflushed[e.channel]
-						t.add(1, e.point.Time, e.point.Time+1)
-						unflushed[e.channel] = t
-					}
-				})
-				return nil
-			case keyBlock:
-				d.number() // the version
-				return add(k, binary.AppendUvarint(nil, d.number()))
-			}
-			return add(k, value)
-		})
-		if err != nil {
+		if err := export(func(k, value []byte) error { return o.record(k, value, add) }); err != nil {
 			return err
 		}
-		for _, id := range slices.Sorted(maps.Keys(unflushed)) {
-			t := unflushed[id]
+		for _, id := range slices.Sorted(maps.Keys(o.unflushed)) {
+			t := o.unflushed[id]
 			var value []byte
 			for _, n := range [...]int64{t.count, t.from, t.to} {
 				value = binary.AppendVarint(value, n)
 			}
-			if err := add(key(org, keyUnflushed, id), value); err != nil {
+			if err := add(key(o.org, keyUnflushed, id), value); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
+}
+
+// record passes on what the outline has of one record.
+func (o *Outliner) record(k, value []byte, add func(key, value []byte) error) error {
+	// A record that cannot be opened has no readings to lose, and must not stop a backup.
+	var d decoder
+	d.b, d.err = o.sealer.Open(o.plain[:0], value, k)
+	o.plain = d.b
+	switch kind := kindOfKey(k); kind {
+	case keyChannel:
+		o.through[lastNumber(k)] = d.channel().through
+	case keyJournal4, keyJournal:
+		o.pace()
+		d.storedEntries(kind, func(e entry) {
+			if last, known := o.through[e.channel]; known && lastNumber(k) > last {
+				t := o.unflushed[e.channel]
+				t.add(1, e.point.Time, e.point.Time+1)
+				o.unflushed[e.channel] = t
+			}
+		})
+		return nil
+	case keyBlock:
+		d.number() // the version
+		return add(k, binary.AppendUvarint(nil, d.number()))
+	}
+	return add(k, value)
 }
 
 // An outlinedBlock is a block that an Outline lists.

@@ -59,8 +59,11 @@ type Store struct {
 	life context.Context // ends when the store fails
 	stop context.CancelCauseFunc
 
-	writing sync.Mutex // one commit at a time
-	users   sync.WaitGroup
+	users  sync.WaitGroup
+	opened uint64 // a stamp
+
+	writing sync.Mutex // one commit at a time; guards changed
+	changed map[auth.OrgID]dayStamps
 
 	mu     sync.Mutex // guards the fields below
 	orgs   map[auth.OrgID]*org
@@ -76,7 +79,7 @@ func Open(o Options) (*Store, error) {
 	if o.Quota == nil {
 		o.Quota = func(context.Context, auth.OrgID) (int64, error) { return math.MaxInt64, nil }
 	}
-	s := &Store{options: o, orgs: map[auth.OrgID]*org{}}
+	s := &Store{options: o, orgs: map[auth.OrgID]*org{}, opened: stamps.Add(1), changed: map[auth.OrgID]dayStamps{}}
 	s.life, s.stop = context.WithCancelCause(context.Background())
 	if o.Replica != nil {
 		s.db = o.Replica.DB()
@@ -156,6 +159,11 @@ func (s *Store) await(fn func() error) error {
 }
 
 func (s *Store) commit(b *pebble.Batch, o *pebble.WriteOptions) error {
+	return s.commitGrowth(b, o, nil)
+}
+
+// commitGrowth is commit for a batch with merged blocks.
+func (s *Store) commitGrowth(b *pebble.Batch, o *pebble.WriteOptions, g *growth) error {
 	if b.Empty() {
 		return nil
 	}
@@ -164,6 +172,7 @@ func (s *Store) commit(b *pebble.Batch, o *pebble.WriteOptions) error {
 	if r := s.options.Replica; r != nil {
 		return errors.Join(r.Commit(b), b.Close())
 	}
+	s.stamp(b, g)
 	return s.await(func() error {
 		if err := errors.Join(s.witness.Commit(s.db, b, o), b.Close()); err != nil {
 			s.fail(err)

@@ -10,12 +10,14 @@ import (
 // Writer need not read them again. Its keys are unique. It gives the same chunks as reading
 // all of it would.
 type Incremental struct {
-	Stream string // its name, which must not be among the Writer's Copied
+	Stream string // its name
 	// After returns the records that follow a key, or with nil all.
 	After func(key []byte) Records
 	// Version returns a value that changes with the records that follow the key after, up to
 	// and including through. It returns nil if it cannot tell.
 	Version func(after, through []byte) ([]byte, error)
+	// Small asks for smaller chunks, because making one takes reading much more than it holds.
+	Small bool
 	// Cache is from an earlier backup of the stream, or nil. WritePart replaces it.
 	Cache Cache
 }
@@ -93,7 +95,11 @@ func (w *Writer) readChunks(ctx context.Context, in *Incremental, after []byte, 
 			return nil
 		})
 	}
-	err := w.split(ctx, records, func(hash []byte) error {
+	least, mean := minChunk, uint32(meanChunk)
+	if in.Small {
+		least, mean = least/smallChunks, mean/smallChunks
+	}
+	err := w.splitAt(ctx, records, least, mean, func(hash []byte) error {
 		ended = &cachedChunk{hash: hash, size: len(w.plain)}
 		return chunk(hash)
 	})

@@ -53,7 +53,8 @@ func TestIncrementalStream(t *testing.T) {
 	source := &numbered{revisions: make([]byte, records)}
 	in := &Incremental{Stream: "incremental", After: source.after, Version: source.version}
 	writer := func(at time.Time) *Writer {
-		return &Writer{Archive: f.Archive, Ring: purposeRing{}, Recipient: f.operator.Recipient().String(), Time: at, Pace: func() {}}
+		return &Writer{Archive: f.Archive, Ring: purposeRing{}, Recipient: f.operator.Recipient().String(), Time: at, Pace: func() {},
+			Copied: []string{in.Stream}}
 	}
 	var chunks []Chunk
 	middle := func() string { return path.Join("data", someOrg, chunks[len(chunks)/2].Name) }
@@ -67,6 +68,7 @@ func TestIncrementalStream(t *testing.T) {
 		{"a record of the same size", func() { source.revisions[60]++ }, false},
 		{"more records", func() { source.revisions = append(source.revisions, 0, 0) }, false},
 		{"a lost chunk", func() { delete(f.files, middle()) }, false},
+		{"a lost copy", func() { delete(f.files, copyOf(middle())) }, false},
 		{"a damaged chunk", func() { f.files[middle()], f.files[middle()+suspect] = nil, nil }, false},
 		{"an interrupted backup", func() {
 			source.revisions[30]++
@@ -95,6 +97,9 @@ func TestIncrementalStream(t *testing.T) {
 		var got, want [][]byte
 		for _, chunk := range chunks {
 			got = append(got, chunk.Hash)
+			if object := path.Join("data", someOrg, chunk.Name); f.files[object] == nil || f.files[copyOf(object)] == nil {
+				t.Errorf("%s: a chunk or its copy is missing", c.name)
+			}
 		}
 		must(t, writer(at).split(ctx, source.after(nil), func(hash []byte) error {
 			want = append(want, hash)

@@ -19,10 +19,11 @@ import (
 )
 
 const (
-	minChunk  = 256 << 10
-	meanChunk = 1 << 20 // beyond minChunk
-	maxChunk  = 4 << 20
-	slice     = 64 << 10 // of a chunk, between two calls of Pace
+	minChunk    = 256 << 10
+	meanChunk   = 1 << 20 // beyond minChunk
+	maxChunk    = 4 << 20
+	smallChunks = 8        // by how much those of a Small stream are smaller
+	slice       = 64 << 10 // of a chunk, between two calls of Pace
 
 	keyPurpose = "backup key"
 )
@@ -102,10 +103,14 @@ func (w *Writer) WritePart(ctx context.Context, name string, about any, streams 
 		reuse := func(hash []byte) bool {
 			c := chunkOf(hash)
 			object := path.Join(dir, c.Name)
-			if !stored[object] || stored[object+suspect] {
+			copied := slices.Contains(w.Copied, in.Stream)
+			if !isIntact(stored, object) || copied && !isIntact(stored, copyOf(object)) {
 				return false
 			}
 			list(in.Stream, c)
+			if copied {
+				part.Copied = append(part.Copied, c.Name)
+			}
 			return true
 		}
 		if err := w.splitIncremental(ctx, in, func(hash []byte) error { return write(in.Stream, hash) }, reuse); err != nil {
@@ -127,17 +132,21 @@ func (w *Writer) WritePart(ctx context.Context, name string, about any, streams 
 	return err
 }
 
+// isIntact reports whether stored has an object, and no note that it is bad.
+func isIntact(stored map[string]bool, object string) bool {
+	return stored[object] && !stored[object+suspect]
+}
+
 // ensure stores the current chunk as object, unless stored has it and it is not known to be bad.
 func (w *Writer) ensure(ctx context.Context, stored map[string]bool, stream, object string, to age.Recipient) error {
-	marked := stored[object+suspect]
-	if stored[object] && !marked {
+	if isIntact(stored, object) {
 		return nil
 	}
 	if err := w.store(ctx, stream, object, to); err != nil {
 		return err
 	}
 	stored[object] = true
-	if marked {
+	if stored[object+suspect] {
 		// A note that stays costs one upload per backup. Prune reports deletions that fail.
 		_ = w.Delete(ctx, object+suspect)
 		delete(stored, object+suspect)
@@ -147,6 +156,11 @@ func (w *Writer) ensure(ctx context.Context, stored map[string]bool, stream, obj
 
 // split collects records in w.plain, and calls chunk at each boundary.
 func (w *Writer) split(ctx context.Context, records Records, chunk func(hash []byte) error) error {
+	return w.splitAt(ctx, records, minChunk, meanChunk, chunk)
+}
+
+// splitAt is split for chunks of at least least bytes, and on average mean more.
+func (w *Writer) splitAt(ctx context.Context, records Records, least int, mean uint32, chunk func(hash []byte) error) error {
 	h := sha256.New()
 	cut := func() error {
 		err := errors.Join(ctx.Err(), chunk(h.Sum(nil)))
@@ -161,7 +175,7 @@ func (w *Writer) split(ctx context.Context, records Records, chunk func(hash []b
 		record := w.plain[start:]
 		h.Write(record)
 		w.Pace()
-		if len(w.plain) >= maxChunk || len(w.plain) >= minChunk && int(crc32.ChecksumIEEE(record)%meanChunk) < len(record) {
+		if len(w.plain) >= maxChunk || len(w.plain) >= least && int(crc32.ChecksumIEEE(record)%mean) < len(record) {
 			return cut()
 		}
 		return nil
