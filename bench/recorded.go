@@ -37,8 +37,8 @@ type site struct {
 func recordedRow(ctx context.Context, b *bench, r *Result) error {
 	r.Peers = []string{keepmq{}.Name(), historyOffName, stackName}
 	return b.each(ctx, r, onlyOurs, func(p Peer) error {
-		return b.ownSite(ctx, p, true, func(on *site) error {
-			return b.ownSite(ctx, p, false, func(off *site) error {
+		return b.ownSite(ctx, p, sensorCount, true, func(on *site) error {
+			return b.ownSite(ctx, p, sensorCount, false, func(off *site) error {
 				if !b.hasPeer(mosquitto{}.Name()) {
 					return b.recordedRounds(ctx, r, on, off)
 				}
@@ -82,11 +82,11 @@ func (b *bench) recordedRounds(ctx context.Context, r *Result, sites ...*site) e
 func sustainedRow(ctx context.Context, b *bench, r *Result) error {
 	r.Peers = []string{keepmq{}.Name(), historyOffName}
 	return b.each(ctx, r, onlyOurs, func(p Peer) error {
-		err := b.ownSite(ctx, p, true, func(s *site) error { return s.sustain(ctx, r, b.sustain) })
+		err := b.ownSite(ctx, p, sensorCount, true, func(s *site) error { return s.sustain(ctx, r, b.sustain) })
 		if err != nil {
 			return err
 		}
-		return b.ownSite(ctx, p, false, func(s *site) error { return s.sustain(ctx, r, b.sustain/10) })
+		return b.ownSite(ctx, p, sensorCount, false, func(s *site) error { return s.sustain(ctx, r, b.sustain/10) })
 	})
 }
 
@@ -167,14 +167,14 @@ func (s *site) cpu() (sum time.Duration, err error) {
 
 // ownSite calls use with a fresh KeepMQ, to which registered devices are connected. With history,
 // their organisation is as a new one, but for its rate limits and one alarm rule that never rings.
-func (b *bench) ownSite(ctx context.Context, p Peer, history bool, use func(*site) error) error {
+func (b *bench) ownSite(ctx context.Context, p Peer, devices int, history bool, use func(*site) error) error {
 	return b.fresh(ctx, p, "", func(broker *Broker) error {
 		broker.api.client.Timeout = time.Minute
 		org, err := sensorOrg(ctx, broker.api, history)
 		if err != nil {
 			return err
 		}
-		clients, err := broker.open(ctx, sensorCount, func(i int) (*client, error) { return connectSensor(ctx, broker, org, i) })
+		clients, err := broker.open(ctx, devices, func(i int) (*client, error) { return connectSensor(ctx, broker, org, i) })
 		if err != nil {
 			return err
 		}

@@ -92,6 +92,22 @@ func (f *sensors) saturate(ctx context.Context, d time.Duration) (int64, error) 
 	return f.acked.Load() - before, err
 }
 
+// sendEach has each sensor send one event, spread evenly over a while, and waits for the acknowledgements.
+func (f *sensors) sendEach(ctx context.Context, d time.Duration) error {
+	start := time.Now()
+	for i, s := range f.all {
+		due := start.Add(d * time.Duration(i+1) / time.Duration(len(f.all)))
+		if err := pause(f.ctx, time.Until(due)); err != nil {
+			return err
+		}
+		f.underWay.Add(1)
+		if err := s.send(); err != nil {
+			return err
+		}
+	}
+	return f.drain(ctx)
+}
+
 // sendLast has the first sensor send one event, and returns how many it has sent in all.
 func (f *sensors) sendLast(ctx context.Context) (int64, error) {
 	first := f.all[0]
