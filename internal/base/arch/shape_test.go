@@ -21,6 +21,9 @@ func TestShape(t *testing.T) {
 	fset := token.NewFileSet()
 	docs := map[string]int{}
 	err := filepath.WalkDir("../../..", func(p string, d fs.DirEntry, err error) error {
+		if p == "../../../bin" { // the tools that the tests unpack may bring Go files
+			return fs.SkipDir
+		}
 		if err != nil || !strings.HasSuffix(p, ".go") || strings.HasSuffix(p, "_test.go") {
 			return err
 		}

@@ -3,6 +3,7 @@ package registry
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -77,9 +78,10 @@ func TestImportWithoutSCRAM(t *testing.T) {
 		_, err := w.Verifier.Verify(t.Context(), login)
 		check(t, err)
 		login.Password, login.HasPassword = secret.String{}, false
-		if err := w.scram(t, login, login.Username, token.Reveal()); !errors.Is(err, refusals.ErrNoSCRAM) {
-			t.Errorf("SCRAM for %s: %v", all[i].ID, err)
-		}
+		wantCode(t, w.scram(t, login, login.Username, token.Reveal()), errs.Unauthenticated)
+	}
+	if !strings.Contains(w.log.String(), refusals.ErrNoSCRAM.Error()) {
+		t.Error("the log does not say why SCRAM was refused")
 	}
 }
 

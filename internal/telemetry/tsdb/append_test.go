@@ -249,7 +249,8 @@ func TestEventsChangeTheirChannels(t *testing.T) {
 		}
 		_, err := s.Append(t.Context(), "a", batch, nil)
 		must(t, err)
-		if gone := (Name{"t:a", "z"}); round%70 == 69 {
+		if round%70 == 69 {
+			gone := Name{"t:a", "z"}
 			must(t, s.Delete(t.Context(), "a", gone))
 			delete(want, gone)
 		}
