@@ -9,6 +9,8 @@ import (
 
 const (
 	barWidth    = 30
+	wrapOff     = "\x1b[?7l"
+	wrapOn      = "\x1b[?7h"
 	barInterval = 100 * time.Millisecond
 	eraseLine   = "\r\x1b[K"
 )
@@ -39,7 +41,7 @@ func (p *Progress) Set(done float64) {
 		left := time.Duration(float64(elapsed) * (1 - done) / done)
 		line += fmt.Sprintf(", %s left", left.Round(time.Second))
 	}
-	p.write(eraseLine + line)
+	p.write(eraseLine + wrapOff + line + wrapOn) // a wrapped line could not be erased
 }
 
 // Clear removes the bar.

@@ -81,7 +81,8 @@ func ClassOf(reason error) RefusalClass {
 }
 
 // ErrNoSCRAM is why a good token does not help.
-var ErrNoSCRAM = errors.New("its token was made without SCRAM keys and must be replaced, or its password was imported and must be used once without SCRAM")
+var ErrNoSCRAM = errors.New("it has no SCRAM keys: a device's token, as one from an import with --no-scram, must be replaced " +
+	"with keepmq device rotate; an MQTT user's imported password must be used once without SCRAM")
 
 // ErrNoSession says that a session is unknown, over, or its person disabled.
 var ErrNoSession = errs.E(errs.Unauthenticated, "not signed in, or the session has ended; sign in again")

@@ -63,6 +63,9 @@ func checkReferences(ctx context.Context, r *remote, org string, all []csvimport
 		}
 		var t struct{ Class string }
 		if err := r.call(ctx, http.MethodGet, join(org+"/types", d.Type), nil, &t); hasStatus(err, http.StatusNotFound) {
+			if err := r.call(ctx, http.MethodGet, org+"/types?limit=1", nil, nil); hasStatus(err, http.StatusNotFound) {
+				return err // it is the organisation that is missing
+			}
 			return hint("nothing was created; first run: keepmq type create "+d.Type, "line %d: %v", d.Line, err)
 		} else if err != nil {
 			return err
@@ -100,7 +103,8 @@ func (e *env) importDevices(ctx context.Context, importer *deviceImporter, all [
 	for sent := 0; sent < len(all); {
 		if err := ctx.Err(); err != nil {
 			bar.Clear()
-			return errors.Join(hint(continueImport, "line %d: %v", all[sent].Line, err), printer.close())
+			stopped := hint(continueImport, "interrupted before line %d; devices made so far: %d", all[sent].Line, made)
+			return errors.Join(stopped, printer.close())
 		}
 		bar.Set(float64(sent) / float64(len(all)))
 		batch := importer.nextBatch(all[sent:])

@@ -210,7 +210,7 @@ func TestInterruptedImportContinues(t *testing.T) {
 	s := &importServer{committed: func(int) { interrupt() }}
 	s.start(t)
 	var out bytes.Buffer
-	if code, stderr := runImport(ctx, t, &out, 600, "", "--json"); code == 0 || !strings.Contains(stderr, "line 502") {
+	if code, stderr := runImport(ctx, t, &out, 600, "", "--json"); code == 0 || !strings.Contains(stderr, "interrupted before line 502") {
 		t.Errorf("exit code %d, standard error %q", code, stderr)
 	}
 	s.wantTokens(t, out.Bytes())
@@ -252,5 +252,13 @@ func TestImportSendsNoSCRAMOnlyIfAsked(t *testing.T) {
 			t.Errorf("with %v, no_scram was sent: %t", flags, sent)
 		}
 		s.mu.Unlock()
+	}
+}
+
+func TestImportIntoAMissingOrganisation(t *testing.T) {
+	new(importServer).start(t)
+	code, stderr := runImport(t.Context(), t, io.Discard, 1, "", "--org", "nosuch")
+	if code == 0 || strings.Contains(stderr, "type create") {
+		t.Errorf("exit code %d, standard error %q", code, stderr)
 	}
 }

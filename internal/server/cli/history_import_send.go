@@ -104,7 +104,11 @@ func (e *env) noteReport(report readingfile.Report) {
 }
 
 func (e *env) printReport(report readingfile.Report) error {
-	if err := e.done("Imported %d readings.", report.Readings.Stored); err != nil {
+	noun := "readings"
+	if report.Readings.Stored == 1 {
+		noun = "reading"
+	}
+	if err := e.done("Imported %d %s.", report.Readings.Stored, noun); err != nil {
 		return err
 	}
 	line := func(name string, c readingfile.Counts) []string {
