@@ -157,6 +157,9 @@ func (r *Service) createSome(ctx context.Context, a iam.Actor, org auth.OrgID, p
 			}
 			e := iam.Effect{Org: org, Action: "device.create", Target: d.Type + ":" + d.ID, Affected: affected,
 				Detail: map[string]any{"class": d.Class, "gateway": d.Gateway, "registers": d.Registers}}
+			if len(prepared[i].fresh.Scram) == 0 {
+				e.Detail["scram"] = false
+			}
 			if err := AffectGatewayGroup(ctx, tx, org, d.Gateway, &e); err != nil {
 				return nil, err
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 )
 
 // numberedDevices returns n devices of the type t.
@@ -82,6 +83,10 @@ func TestImportWithoutSCRAM(t *testing.T) {
 	}
 	if !strings.Contains(w.log.String(), refusals.ErrNoSCRAM.Error()) {
 		t.Error("the log does not say why SCRAM was refused")
+	}
+	check(t, sealed.Unseal(t.Context(), w.db.DB))
+	if n := w.count(t, `audit_event WHERE record LIKE '%"scram":false%'`); n != 2 {
+		t.Errorf("%d audit records say that a token has no SCRAM keys, want 2", n)
 	}
 }
 
