@@ -86,7 +86,7 @@ func describeImport(report readingfile.Report, err error) (importAnswer, error) 
 	}
 	summary := "Nothing was imported"
 	if report.Readings.Total > 0 {
-		summary = fmt.Sprintf("The import stopped after %d readings", report.Readings.Stored+report.Readings.AlreadyThere)
+		summary = "The import stopped after " + plural(int(report.Readings.Stored+report.Readings.AlreadyThere), "reading")
 	}
 	return importAnswer{Summary: summary + ": " + strings.TrimSuffix(refusal.Wrong, ".") + ".", Failed: true}, nil
 }
@@ -96,7 +96,7 @@ func describeReport(report readingfile.Report) importAnswer {
 		return fmt.Sprintf("%s: %d in the file, %d stored, %d already there, %d skipped.", name, c.Total, c.Stored, c.AlreadyThere, c.Skipped)
 	}
 	answer := importAnswer{
-		Summary: fmt.Sprintf("Imported %d readings. Reload the page to see them.", report.Readings.Stored),
+		Summary: fmt.Sprintf("Imported %s. Reload the page to see the result.", plural(int(report.Readings.Stored), "reading")),
 		Details: []string{count("Rows", report.Rows), count("Readings", report.Readings)},
 	}
 	for _, n := range report.Notes {
