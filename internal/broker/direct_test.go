@@ -2,7 +2,11 @@ package broker
 
 import (
 	"context"
+	"crypto/tls"
+	"errors"
+	"net"
 	"runtime"
+	"syscall"
 	"testing"
 	"time"
 
@@ -178,12 +182,27 @@ func TestDirectInTheKernelDoesNotArriveLate(t *testing.T) {
 				c.expireDirect()
 			}
 			ends(Unconfirmed)
-			eventually(t, "the socket is closed", func() bool { return !tcpack.Pending(c.peer.raw) })
+			// Reading before the reset would make room for the rest of the message.
+			eventually(t, "the device's connection is reset", func() bool { return wasReset(t, device.nc) })
 			if p, err := device.packet(); err == nil {
 				t.Errorf("the device has received a %T", p)
 			}
 		})
 	}
+}
+
+// wasReset reports whether the socket beneath a TLS connection has lost its peer. It reads nothing.
+func wasReset(t *testing.T, c net.Conn) bool {
+	t.Helper()
+	raw, err := c.(*tls.Conn).NetConn().(*net.TCPConn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var peerErr error
+	if err := raw.Control(func(fd uintptr) { _, peerErr = syscall.Getpeername(int(fd)) }); err != nil {
+		t.Fatal(err)
+	}
+	return errors.Is(peerErr, syscall.ENOTCONN)
 }
 
 // isFlushed reports whether a direct message is in flight, and the kernel has taken all of it.
