@@ -1,7 +1,7 @@
 # `make test` and `make lint` run this on all code, tests too; see scripts/golangci-lint.
 version: "2"
 run:
-  timeout: 40m
+  timeout: 0 # none: beside the tests it runs at the lowest priority, and may wait until they end
 linters:
   default: none
   enable:
