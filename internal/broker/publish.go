@@ -332,8 +332,11 @@ func (c *conn) resolve(grant *auth.Grant, limits *quota.Limits, name []byte) nam
 		k = &known{told: publishedTopics{round: round}}
 		c.known = k
 	}
-	if k.grant != grant || k.limits != limits || len(k.names) >= maxNames {
+	if k.grant != grant || k.limits != limits {
 		k.names, k.grant, k.limits = map[string]named{}, grant, limits
+	}
+	if len(k.names) >= maxNames {
+		clear(k.names)
 	}
 	if n, ok := k.names[string(name)]; ok {
 		return n

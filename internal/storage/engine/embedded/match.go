@@ -58,8 +58,11 @@ func (h *handle) match(n topic.Name) *match {
 	m := h.matches[s]
 	if m == nil || m.generation != generation {
 		m = o.match(n, h.s, generation)
-		if h.matches == nil || len(h.matches) >= maxMatches {
+		if h.matches == nil {
 			h.matches = make(map[string]*match, 4)
+		}
+		if len(h.matches) >= maxMatches {
+			clear(h.matches)
 		}
 		h.matches[s] = m
 	}
