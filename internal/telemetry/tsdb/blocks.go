@@ -24,8 +24,9 @@ type blocks struct {
 
 	growth *growth // of the batch; merge needs it
 
-	// Space that merge and flush reuse.
+	// Space that is reused.
 	block, head []Point
+	encoded     []byte
 }
 
 // A cachedBlock is a decoded block with the period whose points belong in it.
@@ -40,7 +41,7 @@ func newBlocks(o *org, it *pebble.Iterator, channel int64) *blocks {
 
 // reset has x go on with another channel.
 func (x *blocks) reset(channel int64) {
-	*x = blocks{o: x.o, it: x.it, channel: channel, growth: x.growth, block: x.block, head: x.head}
+	*x = blocks{o: x.o, it: x.it, channel: channel, growth: x.growth, block: x.block, head: x.head, encoded: x.encoded}
 }
 
 // key ends with the block's tier and millisecond, and then its nanoseconds unless they are 0.
@@ -86,10 +87,11 @@ func (x *blocks) seek(t tier, at instant) bool {
 
 // read returns the points of the current block. It puts them in buffer, if that has the capacity.
 func (x *blocks) read(buffer []Point, t tier) ([]Point, error) {
-	b, err := x.o.sealer.Open(nil, x.it.Value(), x.it.Key())
+	b, err := x.o.sealer.Open(x.encoded[:0], x.it.Value(), x.it.Key())
 	if err != nil {
 		return nil, err
 	}
+	x.encoded = b
 	return decodeBlock(buffer, t, b)
 }
 
@@ -146,7 +148,8 @@ func (x *blocks) write(b *pebble.Batch, t tier, points []Point) (keys [][]byte) 
 		last := points[min(size, len(points))-1]
 		n := searchInstant(points, last.instant().next())
 		k := x.key(t, points[0].instant())
-		x.grown += x.o.set(b, k, encodeBlock(t, points[:n]))
+		x.encoded = appendBlock(x.encoded[:0], t, points[:n])
+		x.grown += x.o.set(b, k, x.encoded)
 		points, keys = points[n:], append(keys, k)
 	}
 	return keys
@@ -188,7 +191,14 @@ func (x *blocks) merge(b *pebble.Batch, t tier, points []Point) (added []Point, 
 // the start of the next block. It returns no points if the new ones are to begin a block.
 func (x *blocks) takeBlock(b *pebble.Batch, t tier, points []Point) (old []Point, next instant, err error) {
 	next = instant{milli: endOfTime}
-	if !x.seek(t, points[0].instant()) {
+	// Most points belong in the last block. Knowing that saves turning the iterator round to look for a next one.
+	first := points[0].instant()
+	found := x.seek(t, instant{milli: endOfTime})
+	isLast := found && !first.before(x.start())
+	if found && !isLast {
+		found = x.seek(t, first)
+	}
+	if !found {
 		return x.block[:0], next, x.it.Error()
 	}
 	if old, err = x.read(x.block, t); err != nil {
@@ -202,7 +212,7 @@ func (x *blocks) takeBlock(b *pebble.Batch, t tier, points []Point) (old []Point
 		x.remove(b)
 	}
 	switch {
-	case x.it.Next():
+	case !isLast && x.it.Next():
 		next = x.start()
 	case stays:
 		x.growth.completed = append(x.growth.completed, k)
@@ -303,11 +313,14 @@ func pending(buffer []Point, head []byte, since int64) []Point {
 	points := slices.Grow(buffer[:0], len(head)/4)
 	increasing := true
 	for d := (decoder{b: head}); len(d.b) > 0; {
-		p := d.reading(since)
-		if n := len(points); n > 0 && byTime(points[n-1], p) >= 0 {
+		n := len(points)
+		points = append(points, Point{})
+		p := &points[n]
+		d.fill(p, since)
+		since = p.Time
+		if n > 0 && !points[n-1].instant().before(p.instant()) {
 			increasing = false
 		}
-		points, since = append(points, p), p.Time
 	}
 	if increasing {
 		return points

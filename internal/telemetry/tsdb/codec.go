@@ -5,9 +5,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"sync"
-
-	"github.com/klauspost/compress/zstd"
 )
 
 // A block holds blockPoints points, and any more at the time of the last, column by column.
@@ -18,94 +15,110 @@ const (
 	blockPrecise = 2 // a version with two more columns: nanoseconds and residues
 	blockSingles = 3 // aggregates of one reading each, which are written as readings
 	blockPoints  = 1024
-	maxColumn    = 1 << 20 // bytes, unpacked
-	maxScale     = 9       // decimal places
-	floatBits    = 0xff    // in place of a scale: the column holds IEEE 754 bits
 )
 
 var errRecord = errors.New("a stored record of the history is damaged")
 
-// Neither constructor can fail with these options.
-var (
-	packer = sync.OnceValue(func() *zstd.Encoder {
-		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true), zstd.WithEncoderCRC(false), zstd.WithWindowSize(128<<10))
-		return e
-	})
-	unpacker = sync.OnceValue(func() *zstd.Decoder {
-		d, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxColumn))
-		return d
-	})
-)
+// appendBlock writes the block of some points.
+func appendBlock(b []byte, t tier, points []Point) []byte {
+	version := versionOf(t, points)
+	b = binary.AppendUvarint(append(b, version), uint64(len(points)))
+	c := borrowColumn(len(points))
+	defer c.release()
+	for i := range points {
+		c.ints[i], c.floats[i] = points[i].Time, points[i].Sum
+	}
+	b = c.appendInts(b)
+	if t != raw && version != blockSingles {
+		return appendAggregates(b, c, points)
+	}
+	b = c.appendFloats(b)
+	var texts []byte
+	last := 0
+	for i := range points {
+		if points[i].Text != "" {
+			texts = binary.AppendUvarint(texts, uint64(i-last))
+			texts = appendText(texts, points[i].Text)
+			last = i
+		}
+	}
+	b = c.appendPacked(b, texts)
+	if version == blockPrecise {
+		b = appendPrecision(b, c, points)
+	}
+	return b
+}
 
-func encodeBlock(t tier, points []Point) []byte {
-	version := byte(blockVersion)
-	if slices.ContainsFunc(points, Point.precise) {
-		version = blockPrecise
-	} else if t != raw && countOf(points) == int64(len(points)) {
-		version = blockSingles
-	}
-	b := binary.AppendUvarint([]byte{version}, uint64(len(points)))
-	column := make([]int64, len(points))
+// versionOf returns the shortest form of block that holds the points.
+func versionOf(t tier, points []Point) byte {
 	for i := range points {
-		column[i] = points[i].Time
-	}
-	b = appendInts(b, column)
-	if t == raw || version == blockSingles {
-		b = appendFloats(b, column, func(i int) float64 { return points[i].Sum })
-		var texts []byte
-		last := 0
-		for i := range points {
-			if points[i].Text != "" {
-				texts, last = appendText(binary.AppendUvarint(texts, uint64(i-last)), points[i].Text), i
-			}
+		if points[i].precise() {
+			return blockPrecise
 		}
-		b = appendPacked(b, texts)
-		if version == blockPrecise {
-			b = appendPrecision(b, column, points)
-		}
-		return b
 	}
-	b = appendFloats(b, column, func(i int) float64 { return tidy(points[i].Sum) })
-	b = appendFloats(b, column, func(i int) float64 { return points[i].Min })
-	b = appendFloats(b, column, func(i int) float64 { return points[i].Max })
-	for i := range points {
-		column[i] = points[i].Count
+	if t != raw && countOf(points) == int64(len(points)) {
+		return blockSingles
 	}
-	return appendInts(b, column)
+	return blockVersion
 }
 
 // precise reports whether a point needs more than milliseconds and a float.
-func (p Point) precise() bool { return p.Nanos != 0 || p.Residue != 0 }
+func (p *Point) precise() bool { return p.Nanos != 0 || p.Residue != 0 }
 
-// appendPrecision writes the nanoseconds and residues. It uses column as scratch space.
-func appendPrecision(b []byte, column []int64, points []Point) []byte {
+// appendAggregates writes the sums, minima, maxima and counts.
+func appendAggregates(b []byte, c *column, points []Point) []byte {
 	for i := range points {
-		column[i] = int64(points[i].Nanos)
+		c.floats[i] = tidy(points[i].Sum)
 	}
-	b = appendInts(b, column)
+	b = c.appendFloats(b)
 	for i := range points {
-		column[i] = int64(points[i].Residue)
+		c.floats[i] = points[i].Min
 	}
-	return appendInts(b, column)
+	b = c.appendFloats(b)
+	for i := range points {
+		c.floats[i] = points[i].Max
+	}
+	b = c.appendFloats(b)
+	for i := range points {
+		c.ints[i] = points[i].Count
+	}
+	return c.appendInts(b)
+}
+
+// appendPrecision writes the nanoseconds and residues.
+func appendPrecision(b []byte, c *column, points []Point) []byte {
+	for i := range points {
+		c.ints[i] = int64(points[i].Nanos)
+	}
+	b = c.appendInts(b)
+	for i := range points {
+		c.ints[i] = int64(points[i].Residue)
+	}
+	return c.appendInts(b)
 }
 
 // decodeBlock returns the points of a block. It puts them in buffer, if that has the capacity.
 func decodeBlock(buffer []Point, t tier, b []byte) ([]Point, error) {
-	d := decoder{b: b}
+	d := &decoder{b: b}
 	version, n := d.number(), d.number()
 	if version < blockVersion || version > blockSingles || n == 0 || n > blockPoints+8*MaxPerTime {
 		return nil, errRecord
 	}
 	points := slices.Grow(buffer[:0], int(n))[:n]
-	d.ints(n, func(i uint64, v int64) { points[i].Time = v })
-	d.floats(n, func(i uint64, v float64) { points[i] = pointOf(points[i].Time, v, "") })
+	clear(points)
+	c := borrowColumn(len(points))
+	defer c.release()
+	for i, v := range c.readInts(d) {
+		points[i].Time = v
+	}
+	for i, v := range c.readFloats(d) {
+		points[i].setNumber(v)
+	}
 	if t != raw && version != blockSingles {
-		d.floats(n, func(i uint64, v float64) { points[i].Min = v })
-		d.floats(n, func(i uint64, v float64) { points[i].Max = v })
-		d.ints(n, func(i uint64, v int64) { points[i].Count = v })
+		readAggregates(d, c, points)
 		return points, d.err
 	}
-	texts := decoder{b: d.packed()}
+	texts := decoder{b: c.readPacked(d)}
 	for i := uint64(0); len(texts.b) > 0; {
 		if i += texts.number(); i >= n {
 			return nil, errRecord
@@ -113,88 +126,32 @@ func decodeBlock(buffer []Point, t tier, b []byte) ([]Point, error) {
 		points[i] = pointOf(points[i].Time, 0, texts.text())
 	}
 	if version == blockPrecise {
-		d.ints(n, func(i uint64, v int64) { points[i].Nanos = int32(v) })
-		d.ints(n, func(i uint64, v int64) { points[i].Residue = int16(v) })
+		readPrecision(d, c, points)
 	}
 	return points, errors.Join(d.err, texts.err)
 }
 
-// appendFloats writes len(column) numbers without loss. It uses column as scratch space.
-func appendFloats(b []byte, column []int64, at func(int) float64) []byte {
-scales:
-	for scale := range maxScale + 1 {
-		unit := math.Pow10(scale)
-		for i := range column {
-			v := at(i)
-			if column[i] = int64(math.Round(v * unit)); math.Abs(v*unit) > 1<<53 || float64(column[i])/unit != v {
-				continue scales
-			}
-		}
-		return appendInts(append(b, byte(scale)), column)
+// readAggregates reads the minima, maxima and counts, which follow the sums.
+func readAggregates(d *decoder, c *column, points []Point) {
+	for i, v := range c.readFloats(d) {
+		points[i].Min = v
 	}
-	for i := range column {
-		column[i] = int64(math.Float64bits(at(i)))
+	for i, v := range c.readFloats(d) {
+		points[i].Max = v
 	}
-	return appendInts(binary.AppendUvarint(b, floatBits), column)
+	for i, v := range c.readInts(d) {
+		points[i].Count = v
+	}
 }
 
-func (d *decoder) floats(n uint64, set func(uint64, float64)) {
-	scale := d.number()
-	unit := math.Pow10(int(min(scale, maxScale)))
-	d.ints(n, func(i uint64, v int64) {
-		if scale == floatBits {
-			set(i, math.Float64frombits(uint64(v)))
-		} else {
-			set(i, float64(v)/unit)
-		}
-	})
-}
-
-// appendInts writes the first value, a typical step, and how each step differs from it.
-func appendInts(b []byte, column []int64) []byte {
-	var typical int64
-	if n := len(column); n > 3 { // the median of three
-		x, y, z := column[1]-column[0], column[n/2]-column[n/2-1], column[n-1]-column[n-2]
-		typical = max(min(x, y), min(max(x, y), z))
+// readPrecision reads the nanoseconds and residues.
+func readPrecision(d *decoder, c *column, points []Point) {
+	for i, v := range c.readInts(d) {
+		points[i].Nanos = int32(v)
 	}
-	rest := make([]byte, 0, 2*len(column))
-	for i := 1; i < len(column); i++ {
-		rest = binary.AppendVarint(rest, column[i]-column[i-1]-typical)
+	for i, v := range c.readInts(d) {
+		points[i].Residue = int16(v)
 	}
-	return appendPacked(binary.AppendVarint(binary.AppendVarint(b, column[0]), typical), rest)
-}
-
-func (d *decoder) ints(n uint64, set func(uint64, int64)) {
-	v, typical := d.signed(), d.signed()
-	rest := decoder{b: d.packed()}
-	for i := range n {
-		if i > 0 {
-			v += typical + rest.signed()
-		}
-		set(i, v)
-	}
-	d.err = errors.Join(d.err, rest.err)
-}
-
-// appendPacked writes data, compressed if that is shorter.
-func appendPacked(b, data []byte) []byte {
-	var packed byte
-	if len(data) > 32 {
-		if z := packer().EncodeAll(data, nil); len(z) < len(data) {
-			data, packed = z, 1
-		}
-	}
-	return appendText(append(b, packed), data)
-}
-
-func (d *decoder) packed() []byte {
-	if packed, data := d.number(), d.take(d.number()); packed == 0 {
-		return data
-	} else if data, err := unpacker().DecodeAll(data, nil); err == nil {
-		return data
-	}
-	d.fail()
-	return nil
 }
 
 func appendText[T string | []byte](b []byte, s T) []byte {
@@ -219,10 +176,10 @@ func (d *decoder) number() uint64 {
 	return v
 }
 
-func (d *decoder) signed() int64 {
-	v := d.number()
-	return int64(v>>1) ^ -int64(v&1)
-}
+func (d *decoder) signed() int64 { return unzigzag(d.number()) }
+
+// unzigzag returns the signed number that binary.AppendVarint writes as v.
+func unzigzag(v uint64) int64 { return int64(v>>1) ^ -int64(v&1) }
 
 func (d *decoder) take(n uint64) []byte {
 	if n > uint64(len(d.b)) {
@@ -251,7 +208,7 @@ func appendReading(b []byte, since int64, p *Point) []byte {
 		b = binary.AppendVarint(b, int64(p.Nanos)<<2+asPrecise)
 		b = binary.AppendVarint(b, int64(p.Residue))
 	}
-	switch n := math.Round(p.Sum * 100); {
+	switch n := math.RoundToEven(p.Sum * 100); {
 	case p.Text != "":
 		return appendText(append(b, asText<<1), p.Text)
 	case math.Abs(n) < 1<<50 && n/100 == p.Sum:
@@ -260,24 +217,25 @@ func appendReading(b []byte, since int64, p *Point) []byte {
 	return binary.AppendUvarint(append(b, asFloat<<1), math.Float64bits(p.Sum))
 }
 
-func (d *decoder) reading(since int64) Point {
-	t, v := since+d.signed(), d.signed()
-	if v&3 != asPrecise {
-		return d.value(t, v)
-	}
-	residue := d.signed()
-	p := d.value(t, d.signed())
-	p.Nanos, p.Residue = int32(v>>2), int16(residue)
+func (d *decoder) reading(since int64) (p Point) {
+	d.fill(&p, since)
 	return p
 }
 
-// value reads the rest of a reading whose form and first number are in v.
-func (d *decoder) value(t, v int64) Point {
+// fill reads a reading into a zero Point, which saves the copy that reading makes.
+func (d *decoder) fill(p *Point, since int64) {
+	p.Time = since + d.signed()
+	v := d.signed()
+	if v&3 == asPrecise {
+		p.Nanos, p.Residue = int32(v>>2), int16(d.signed())
+		v = d.signed()
+	}
 	switch v & 3 {
 	case asText:
-		return pointOf(t, 0, d.text())
+		p.Text = d.text()
 	case asFloat:
-		return pointOf(t, math.Float64frombits(d.number()), "")
+		p.setNumber(math.Float64frombits(d.number()))
+	default:
+		p.setNumber(float64(v>>2) / 100)
 	}
-	return pointOf(t, float64(v>>2)/100, "")
 }

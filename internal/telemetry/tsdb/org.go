@@ -184,12 +184,14 @@ func (o *org) account(bytes int64) {
 	o.s.unflushed.Add(bytes)
 }
 
-// sealRoom is enough for what sealing adds to a record.
-const sealRoom = 64
+// sealings lends the space for a sealed record, until the batch has copied it.
+var sealings = sync.Pool{New: func() any { return new([]byte) }}
 
 // set seals and writes a record, and returns its size.
 func (o *org) set(b *pebble.Batch, key, value []byte) int64 {
-	sealed := o.sealer.Seal(make([]byte, 0, len(value)+sealRoom), value, key)
-	_ = b.Set(key, sealed, nil) // fails only on a closed batch
-	return int64(len(key) + len(sealed))
+	sealed := sealings.Get().(*[]byte)
+	defer sealings.Put(sealed)
+	*sealed = o.sealer.Seal((*sealed)[:0], value, key)
+	_ = b.Set(key, *sealed, nil) // fails only on a closed batch
+	return int64(len(key) + len(*sealed))
 }

@@ -47,7 +47,8 @@ type Reading struct {
 func (r *Reading) fill(p *Point) {
 	p.Time, p.Nanos, p.Text = r.Time, r.Nanos, r.Text
 	if r.Text == "" {
-		p.Sum, p.Min, p.Max, p.Count, p.Residue = r.Value, r.Value, r.Value, 1, r.Residue
+		p.setNumber(r.Value)
+		p.Residue = r.Residue
 	}
 }
 
@@ -72,7 +73,7 @@ type instant struct {
 	nanos int32
 }
 
-func (p Point) instant() instant { return instant{p.Time, p.Nanos} }
+func (p *Point) instant() instant { return instant{p.Time, p.Nanos} }
 
 func (t instant) before(u instant) bool {
 	return t.milli < u.milli || t.milli == u.milli && t.nanos < u.nanos
@@ -92,6 +93,9 @@ func pointOf(t int64, v float64, text string) Point {
 	}
 	return Point{Time: t, Sum: v, Min: v, Max: v, Count: 1}
 }
+
+// setNumber makes p a reading of the number v.
+func (p *Point) setNumber(v float64) { p.Sum, p.Min, p.Max, p.Count = v, v, v, 1 }
 
 // Mean returns the average, which for a reading is its value.
 func (p Point) Mean() float64 {
@@ -149,15 +153,15 @@ func floor(t, step int64) int64 { return t - t%step }
 
 // fold aggregates the numbers among sorted points by periods of step.
 func fold(points []Point, step int64) (out []Point) {
-	for _, p := range points {
-		if p.Time = floor(p.Time, step); p.Count == 0 {
+	for i := range points {
+		p := &points[i]
+		if p.Count == 0 {
 			continue
 		}
-		p.Nanos, p.Residue = 0, 0
-		if n := len(out); n > 0 && out[n-1].Time == p.Time {
-			out[n-1].add(p)
+		if n := len(out); n > 0 && out[n-1].Time <= p.Time && p.Time < out[n-1].Time+step {
+			out[n-1].add(*p)
 		} else {
-			out = append(out, p)
+			out = append(out, Point{Time: floor(p.Time, step), Sum: p.Sum, Min: p.Min, Max: p.Max, Count: p.Count})
 		}
 	}
 	return out

@@ -202,8 +202,8 @@ func TestSealedAndBounded(t *testing.T) {
 }
 
 func FuzzBlock(f *testing.F) {
-	f.Add(encodeBlock(raw, sensor(rand.New(rand.NewPCG(1, 1)), 100)))
-	f.Add(encodeBlock(hours, []Point{{Sum: 1e300, Count: 2}}))
+	f.Add(appendBlock(nil, raw, sensor(rand.New(rand.NewPCG(1, 1)), 100)))
+	f.Add(appendBlock(nil, hours, []Point{{Sum: 1e300, Count: 2}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = decodeBlock(nil, raw, b)
 		_, _ = decodeBlock(nil, hours, b)
@@ -221,7 +221,7 @@ func FuzzBlock(f *testing.F) {
 			new(org).apply(&c, &entry{point: want[i], store: true})
 		}
 		head := pending(nil, c.head, 0)
-		if got, err := decodeBlock(nil, raw, encodeBlock(raw, head)); err != nil || !slices.Equal(got, want) {
+		if got, err := decodeBlock(nil, raw, appendBlock(nil, raw, head)); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%v came back as %v, %v", want, got, err)
 		}
 	})
@@ -241,7 +241,7 @@ func sensor(r *rand.Rand, n int) []Point {
 func BenchmarkEncodings(b *testing.B) {
 	points := sensor(rand.New(rand.NewPCG(1, 1)), blockPoints)
 	for name, encode := range map[string]func() []byte{
-		"decimal": func() []byte { return encodeBlock(raw, points) },
+		"decimal": func() []byte { return appendBlock(nil, raw, points) },
 		"xor": func() []byte {
 			c := chunkenc.NewXORChunk()
 			a, _ := c.Appender()
