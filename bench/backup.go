@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"filippo.io/age"
@@ -143,12 +142,13 @@ func (k backups) speed(ctx context.Context, r *Result, size string) error {
 	for _, step := range steps {
 		c := exec.CommandContext(ctx, step[1], step[2:]...)
 		c.Dir, start = k.dir, time.Now()
-		if out, err := c.CombinedOutput(); err != nil {
-			return fmt.Errorf("%w: %s", err, out)
+		peak, err := runForPeakMemory(c)
+		if err != nil {
+			return err
 		}
 		r.add(step[0]+" "+size+", s", k.Peer.Name(), time.Since(start).Seconds())
-		if used, ok := c.ProcessState.SysUsage().(*syscall.Rusage); ok && step[0] == "restore" {
-			r.add("restore "+size+", peak MiB", k.Peer.Name(), float64(used.Maxrss>>10))
+		if step[0] == "restore" {
+			r.add("restore "+size+", peak MiB", k.Peer.Name(), float64(peak>>20))
 		}
 		if err := os.RemoveAll(filepath.Join(k.dir, "new")); err != nil {
 			return err

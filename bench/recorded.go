@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
@@ -95,15 +94,11 @@ func (s *site) sustain(ctx context.Context, r *Result, d time.Duration) error {
 	if err != nil {
 		return err
 	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.processes[0].cmd.Process.Pid))
-	if err != nil {
-		return fmt.Errorf("read peak memory: %w", err)
-	}
-	peak, err := kibibytes(status, "VmHWM")
+	peak, err := peakMemory(s.processes[0].cmd.Process.Pid)
 	if err != nil {
 		return err
 	}
-	r.add("peak memory, MiB", s.name, float64(peak>>10))
+	r.add("peak memory, MiB", s.name, float64(peak>>20))
 	r.add("CPU per event, µs", s.name, m.perMessage())
 	r.add("events per second", s.name, m.rate())
 	return nil
