@@ -62,3 +62,14 @@ func TestTruncatedBlockIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestShortColumnShowsNoEarlierValues(t *testing.T) {
+	short := column{ints: []int64{1, 2}}
+	d := &decoder{b: short.appendInts(nil)}
+	const earlier = 99
+	used := column{ints: []int64{earlier, earlier, earlier}}
+	got := used.readInts(d)
+	if d.err == nil || slices.Contains(got, earlier) {
+		t.Errorf("two values were read as %v, with the error %v", got, d.err)
+	}
+}
