@@ -73,7 +73,7 @@ func register[I, O any](s *server, a huma.API, method, path, id, summary string,
 	})
 }
 
-// operation is apart from register, which is compiled once for each route.
+// operation is apart from register, which is generic and so compiled once for each route.
 func (s *server) operation(method, path, id, summary string, status int, secured bool) huma.Operation {
 	op := huma.Operation{
 		OperationID: id, Method: method, Path: path, Summary: summary, DefaultStatus: status,
