@@ -40,6 +40,11 @@ func migrateOnce(ctx context.Context, db *sql.DB, steps fs.FS) (again bool, err 
 	if err != nil {
 		return busy(err), err
 	}
+	if before == 0 {
+		if err := loadSnapshot(ctx, db, steps); err != nil {
+			return busy(err), err
+		}
+	}
 	p, err := goose.NewProvider(goose.DialectSQLite3, db, steps,
 		goose.WithLogger(goose.NopLogger()), goose.WithDisableGlobalRegistry(true))
 	if err != nil {
