@@ -75,3 +75,14 @@ func Path(t testing.TB, name string) string {
 	}
 	return file
 }
+
+// Installed returns a file that scripts/setup-test has put below bin/test, such as "helm/bin/helm".
+// It calls Missing if there is none.
+func Installed(t testing.TB, name string) string {
+	t.Helper()
+	file := filepath.Join(filepath.Dir(Cache), name)
+	if _, err := os.Stat(file); err != nil {
+		Missing(t, name)
+	}
+	return file
+}
