@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"os"
 	"strings"
@@ -19,15 +18,13 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -61,18 +58,17 @@ func ok(err error) {
 }
 
 func start(t testing.TB) *world {
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
+	ctx := t.Context()
 	w := &world{t: t, ctx: ctx}
 	now := func() time.Time { return time.Now().Add(w.ahead) }
-	db := dbtest.Open(t, dir)
-	ring := must(keyring.Open(ctx, dir, db))
-	record := must(audit.Open(ctx, db, ring))
-	w.r = registry.New(registry.Config{DeleteOrgRows: DeleteAll, DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log, Now: now})
+	base := registrytest.Open(t, t.TempDir(), registry.Config{DeleteOrgRows: DeleteAll, Now: now})
+	db, log, ring := base.DB, base.Log, base.Ring
+	w.r = base.Registry
 	first := must(w.r.Bootstrap(ctx))
 	w.org, w.admin = first.Org.ID, iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}
 	url := func() string { return "https://keepmq.example" }
 	sender := must(mail.New(mail.Config{Server: "127.0.0.1:1", From: "keepmq@example.com"})) // never run, so mail only queues
-	w.Service = New(Config{DB: db, Ring: ring, Registry: w.r, Audit: record, Log: log, Now: now, Server: url,
+	w.Service = New(Config{DB: db, Ring: ring, Registry: w.r, Audit: base.Audit, Log: log, Now: now, Server: url,
 		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring,
 			Access: w.r.Access, Devices: w.r.Devices, Orgs: w.r.Orgs, OrgLimits: w.r.Limits, Verifier: w.r.Verifier,
 			Log: log}),
@@ -93,7 +89,7 @@ func start(t testing.TB) *world {
 		Reach: &exposure.Service{
 			Access:   w.r.Access,
 			Ledger:   w.r.Ledger,
-			Audit:    record,
+			Audit:    base.Audit,
 			Now:      now,
 			Activity: accesslog.New(accesslog.Config{DB: db, Ring: ring, Log: log, Now: now}),
 		}})

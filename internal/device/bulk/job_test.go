@@ -1,13 +1,9 @@
 package bulk
 
 import (
-	"context"
 	"fmt"
-	"io"
 	"iter"
-	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -20,11 +16,9 @@ import (
 	iamdevices "github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
@@ -53,20 +47,11 @@ type world struct {
 
 func newWorld(t testing.TB, devices int) *world {
 	t.Helper()
-	ctx, dir := t.Context(), t.TempDir()
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
-	authority, err := ca.Open(ctx, db, ring)
-	must(t, err)
-	record, err := audit.Open(ctx, db, ring)
-	must(t, err)
-	log := slog.New(slog.NewTextHandler(io.Discard, nil))
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
-	e, err := embedded.Open(ctx, embedded.Options{Dir: filepath.Join(dir, "messages"), Log: log,
-		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
-	must(t, err)
-	t.Cleanup(func() { must(t, e.Close()) })
+	ctx := t.Context()
+	base := registrytest.New(t)
+	db, log := base.DB, base.Log
+	r := base.Registry
+	e := base.OpenEngine(t)
 	for org, n := range map[auth.OrgID]int{ours: devices, theirs: 1} {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
@@ -83,7 +68,7 @@ func newWorld(t testing.TB, devices int) *world {
 		}
 	}
 	return &world{New(Config{DB: db, Access: r.Access, Devices: r.Devices, Locks: r.Locks, Log: log, Manage: mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Engine: e, Log: log}),
-		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})}), record, r}
+		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})}), base.Audit, r}
 }
 
 // disabled returns how many devices of an organisation are.

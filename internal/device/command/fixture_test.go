@@ -5,12 +5,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"log/slog"
 	"math"
 	"net"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,12 +23,11 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
-	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -73,22 +70,18 @@ func start(t *testing.T) *fixture {
 	t.Parallel()
 	f := &fixture{t: t, admin: iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "tester"}, Admin: true}}
 	f.updatesLeft.Store(math.MaxInt64)
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	f.must(err)
-	authority, err := ca.Open(ctx, db, ring)
-	f.must(err)
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	ctx := t.Context()
+	base := registrytest.New(t)
+	db, log := base.DB, base.Log
+	r := base.Registry
 	f.registry = r
-	engine, err := embedded.Open(context.Background(), embedded.Options{Dir: filepath.Join(dir, "messages"), Log: log,
-		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
+	engine, err := embedded.Open(context.Background(), base.EngineOptions())
 	f.must(err)
 	var b *broker.Broker
 	dispatcher := downlink.New(downlink.Config{Brokers: func() downlink.Brokers { return b }, Recipients: downlink.Recipients(db), Log: log})
 	manage := mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Engine: engine, Log: log})
 	f.Service = New(Config{
-		DB: fillableDB{db, &f.updatesLeft}, Ring: ring, Access: r.Access, Devices: r.Devices, Downlink: dispatcher, Manage: manage, Log: log,
+		DB: fillableDB{db, &f.updatesLeft}, Ring: base.Ring, Access: r.Access, Devices: r.Devices, Downlink: dispatcher, Manage: manage, Log: log,
 		Now:      func() time.Time { return time.Now().Add(time.Duration(f.ahead.Load())) },
 		Restored: func(auth.OrgID) time.Time { return iam.OrZero(f.restored.Load()) },
 	})

@@ -5,11 +5,9 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"log/slog"
 	"net"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,13 +23,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
-	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -76,21 +73,18 @@ func start(t *testing.T, m *mapping.Mapping) *fixture {
 	f := &fixture{t: t, mapped: m != nil, tokens: map[string]secret.String{}}
 	f.admin = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "tester"}, Admin: true}
 	f.seconds.Store(1000)
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	f.db = dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, f.db)
-	f.must(err)
-	authority, err := ca.Open(ctx, f.db, ring)
-	f.must(err)
-	r := registry.New(registry.Config{DB: f.db, Ring: ring, Issuer: authority, Log: log})
+	ctx := t.Context()
+	base := registrytest.New(t)
+	log := base.Log
+	f.db = base.DB
+	r := base.Registry
 	f.registry = r
-	engine, err := embedded.Open(context.Background(), embedded.Options{Dir: filepath.Join(dir, "messages"), Log: log,
-		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
+	engine, err := embedded.Open(context.Background(), base.EngineOptions())
 	f.must(err)
 	var b *broker.Broker
 	dispatcher := downlink.New(downlink.Config{Brokers: func() downlink.Brokers { return b }, Recipients: downlink.Recipients(f.db), Log: log})
 	f.Service = New(Config{
-		DB: fillableDB{f.db, &f.diskFull}, Ring: ring, Access: r.Access, Devices: r.Devices, Downlink: dispatcher, Refusals: r.RefusalLog, Log: log,
+		DB: fillableDB{f.db, &f.diskFull}, Ring: base.Ring, Access: r.Access, Devices: r.Devices, Downlink: dispatcher, Refusals: r.RefusalLog, Log: log,
 		Now: func() time.Time { return time.Unix(f.seconds.Load(), 0) },
 	})
 	keys := httptest.NewTLSServer(nil)

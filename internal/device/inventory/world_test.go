@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"context"
-	"log/slog"
 	"os"
 	"strings"
 	"testing"
@@ -13,9 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
@@ -46,14 +44,10 @@ type world struct {
 
 func newWorld(t testing.TB) *world {
 	t.Helper()
-	ctx, dir := t.Context(), t.TempDir()
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
-	authority, err := ca.Open(ctx, db, ring)
-	must(t, err)
-	log := slog.New(slog.DiscardHandler)
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	ctx := t.Context()
+	base := registrytest.New(t)
+	db, log := base.DB, base.Log
+	r := base.Registry
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)

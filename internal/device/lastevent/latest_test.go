@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"testing"
 	"time"
@@ -16,14 +15,11 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -61,20 +57,10 @@ func (b breakable) Update(ctx context.Context, fn func(*store.Tx) error) error {
 
 func start(t *testing.T) *world {
 	t.Helper()
-	ctx, dir := context.Background(), t.TempDir()
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
-	authority, err := ca.Open(ctx, db, ring)
-	must(t, err)
-	_, err = audit.Open(ctx, db, ring)
-	must(t, err)
-	log := slog.New(slog.DiscardHandler)
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
-	e, err := embedded.Open(ctx, embedded.Options{Dir: t.TempDir(), Log: log, Ended: func(engine.SessionID) {},
-		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
-	must(t, err)
-	t.Cleanup(func() { must(t, e.Close()) })
+	ctx := context.Background()
+	base := registrytest.New(t)
+	r := base.Registry
+	e := base.OpenEngine(t)
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
@@ -84,7 +70,7 @@ func start(t *testing.T) *world {
 		must(t, err)
 	}
 	w := &world{Registry: r, now: time.Now()}
-	w.Service = New(Config{DB: breakable{db, w}, Devices: r.Devices, Engine: e, Ring: ring, Log: log, Now: func() time.Time { return w.now }})
+	w.Service = New(Config{DB: breakable{base.DB, w}, Devices: r.Devices, Engine: e, Ring: base.Ring, Log: base.Log, Now: func() time.Time { return w.now }})
 	return w
 }
 

@@ -3,10 +3,7 @@ package mgmt
 import (
 	"context"
 	"errors"
-	"io"
-	"log/slog"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,11 +13,10 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -75,21 +71,15 @@ func refused(t testing.TB, what string, err error, code errs.Code) {
 // open opens the state in dir, as a start of the server does.
 func (w *world) open(t *testing.T) {
 	t.Helper()
-	db := dbtest.Open(t, w.dir)
-	w.db = &breakable{DB: db}
-	ring, err := keyring.Open(t.Context(), w.dir, db)
-	must(t, err)
-	w.audit, err = audit.Open(t.Context(), db, ring)
-	must(t, err)
-	authority, err := ca.Open(t.Context(), db, ring)
-	must(t, err)
-	log := slog.New(slog.NewTextHandler(io.Discard, nil))
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log, Now: w.time})
+	base := registrytest.Open(t, w.dir, registry.Config{Now: w.time})
+	w.db = &breakable{DB: base.DB}
+	w.audit = base.Audit
+	r := base.Registry
 	w.Registry = r
-	w.engine, err = embedded.Open(t.Context(), embedded.Options{Dir: filepath.Join(w.dir, "messages"), Log: log,
-		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
+	var err error
+	w.engine, err = embedded.Open(t.Context(), base.EngineOptions())
 	must(t, err)
-	w.Service = New(Config{DB: w.db, Devices: r.Devices, Engine: w.engine, Log: log, Now: w.time})
+	w.Service = New(Config{DB: w.db, Devices: r.Devices, Engine: w.engine, Log: base.Log, Now: w.time})
 }
 
 // run has the service send what is to be sent.

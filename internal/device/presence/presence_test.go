@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
-	"log/slog"
 	"maps"
 	"os"
 	"slices"
@@ -19,10 +17,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -60,16 +56,9 @@ func (b breakable) Update(ctx context.Context, fn func(*store.Tx) error) error {
 
 func start(t *testing.T) *world {
 	t.Helper()
-	ctx, dir := context.Background(), t.TempDir()
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
-	authority, err := ca.Open(ctx, db, ring)
-	must(t, err)
-	_, err = audit.Open(ctx, db, ring)
-	must(t, err)
-	log := slog.New(slog.NewTextHandler(io.Discard, nil))
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	ctx := context.Background()
+	base := registrytest.New(t)
+	r := base.Registry
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
@@ -79,7 +68,7 @@ func start(t *testing.T) *world {
 		must(t, err)
 	}
 	w := &world{Registry: r, now: time.Date(2026, 5, 6, 7, 8, 9, 0, time.UTC), carried: map[auth.OrgID]int64{}}
-	w.Service = New(Config{DB: breakable{db, w}, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Now: func() time.Time { return w.now },
+	w.Service = New(Config{DB: breakable{base.DB, w}, DeviceRegistry: r.Devices, Networks: r.Networks, Log: base.Log, Now: func() time.Time { return w.now },
 		Carried: func() iter.Seq2[auth.OrgID, int64] { return maps.All(w.carried) }})
 	return w
 }

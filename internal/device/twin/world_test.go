@@ -15,9 +15,9 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
-	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
@@ -92,17 +92,13 @@ func (w *world) clock() time.Time {
 
 func start(t *testing.T) *world {
 	t.Helper()
-	ctx, dir := context.Background(), t.TempDir()
+	ctx := context.Background()
 	w := &world{t: t, dir: t.TempDir(), now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
-	w.db = dbtest.Open(t, dir)
-	var err error
-	w.ring, err = keyring.Open(ctx, dir, w.db)
-	must(t, err)
-	authority, err := ca.Open(ctx, w.db, w.ring)
-	must(t, err)
-	w.audit, err = audit.Open(ctx, w.db, w.ring)
-	must(t, err)
-	r := registry.New(registry.Config{DB: w.db, Ring: w.ring, Issuer: authority, Log: slog.New(slog.DiscardHandler)})
+	base := registrytest.New(t)
+	w.db = base.DB
+	w.ring = base.Ring
+	w.audit = base.Audit
+	r := base.Registry
 	w.Registry = r
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})

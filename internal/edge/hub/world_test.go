@@ -3,7 +3,6 @@ package hub
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
 	"testing"
@@ -13,11 +12,9 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -52,18 +49,13 @@ func newWorld(t testing.TB, devices int) *world {
 		now:   time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC),
 		admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true},
 	}
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	w.must(err)
-	_, err = audit.Open(ctx, db, ring)
-	w.must(err)
-	authority, err := ca.Open(ctx, db, ring)
-	w.must(err)
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	ctx := t.Context()
+	base := registrytest.New(t)
+	db, log := base.DB, base.Log
+	r := base.Registry
 	w.Registry = r
 	// Never run, so nothing is sent.
-	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
+	alerts := alert.New(alert.Config{DB: db, Ring: base.Ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 	w.Service = New(Config{
 		DB:       db,
 		Access:   r.Access,

@@ -80,10 +80,7 @@ func nodeOPCUA(t *testing.T, args ...string) *plc {
 }
 
 func asyncua(t *testing.T) *plc {
-	python := must(filepath.Abs("../../../bin/test/plant/bin/python"))
-	if _, err := os.Stat(python); err != nil {
-		testtool.Missing(t, "asyncua")
-	}
+	python := testtool.Installed(t, "plant/bin/python")
 	return startPLC(t, python, must(filepath.Abs(scripts+"server.py")))
 }
 

@@ -3,7 +3,6 @@ package bridge
 import (
 	"context"
 	"crypto/tls"
-	"log/slog"
 	"net"
 	"os"
 	"testing"
@@ -11,23 +10,17 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/applications"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
 func TestEngineOutage(t *testing.T) {
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	if err != nil {
-		t.Fatal(err)
-	}
+	base := registrytest.New(t)
 	c := Config{
-		Applications: registry.New(registry.Config{DB: db, Ring: ring, Log: log}).Applications,
-		Verifier:     registry.New(registry.Config{DB: db, Ring: ring, Log: log}).Verifier,
-		Log:          log,
+		Applications: base.Registry.Applications,
+		Verifier:     base.Registry.Verifier,
+		Log:          base.Log,
 	}
 	synctest.Test(t, func(t *testing.T) {
 		dials := 0

@@ -20,13 +20,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -76,17 +75,12 @@ type got struct {
 
 func start(t *testing.T) *world {
 	t.Helper()
-	ctx, dir := context.Background(), t.TempDir()
+	ctx := context.Background()
 	w := &world{t: t, dir: t.TempDir(), got: make(chan got, 1000), status: 200}
-	w.db = dbtest.Open(t, dir)
-	var err error
-	w.ring, err = keyring.Open(ctx, dir, w.db)
-	must(t, err)
-	authority, err := ca.Open(ctx, w.db, w.ring)
-	must(t, err)
-	_, err = audit.Open(ctx, w.db, w.ring)
-	must(t, err)
-	w.registry = registry.New(registry.Config{DB: w.db, Ring: w.ring, Issuer: authority, Log: slog.New(slog.DiscardHandler)})
+	base := registrytest.New(t)
+	w.db = base.DB
+	w.ring = base.Ring
+	w.registry = base.Registry
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := w.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)

@@ -21,6 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -29,11 +30,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 )
@@ -78,34 +76,28 @@ func (f *fixture) must(err error) {
 
 func start(t *testing.T) *fixture {
 	t.Parallel()
-	ctx, dir, quiet := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
+	ctx := t.Context()
 	f := &fixture{t: t}
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	f.must(err)
-	authority, err := ca.Open(ctx, db, ring)
-	f.must(err)
-	_, err = audit.Open(ctx, db, ring)
-	f.must(err)
-	f.registry = registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: quiet})
+	base := registrytest.New(t)
+	db := base.DB
+	f.registry = base.Registry
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfilePlain})
 		f.must(err)
 	}
 	meters := &mapping.Mapping{Events: []string{"site/+/{device}/data"}}
-	_, err = f.registry.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: ours, ID: "meter", Mapping: meters})
+	_, err := f.registry.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: ours, ID: "meter", Mapping: meters})
 	f.must(err)
 	f.owner = f.key(records.Application{Org: ours, Role: rbac.Owner})
-	f.engine, err = embedded.Open(ctx, embedded.Options{Dir: t.TempDir(), Log: quiet, Ended: func(engine.SessionID) {},
-		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
+	f.engine, err = embedded.Open(ctx, base.EngineOptions())
 	f.must(err)
 	f.limits.Store(new(quota.Defaults()))
 	f.status.Store(http.StatusOK)
 	f.receiver = httptest.NewTLSServer(http.HandlerFunc(f.receive))
 	f.ca = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: f.receiver.Certificate().Raw}))
 	f.run(Config{
-		DB: db, Ring: ring, Engine: f.engine, Access: f.registry.Access, Messaging: f.registry.Messaging,
-		Viewer:  mapper.New(mapper.Config{DB: db, Devices: f.registry.Devices, Engine: f.engine, Log: quiet}).Viewer,
+		DB: db, Ring: base.Ring, Engine: f.engine, Access: f.registry.Access, Messaging: f.registry.Messaging,
+		Viewer:  mapper.New(mapper.Config{DB: db, Devices: f.registry.Devices, Engine: f.engine, Log: base.Log}).Viewer,
 		Schemas: f.registry.Verifier.EventSchemas, Refusals: f.registry.RefusalLog,
 		Guard:  webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
 		Limits: func(context.Context, auth.OrgID) (quota.Limits, error) { return *f.limits.Load(), nil },

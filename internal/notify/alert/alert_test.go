@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"io"
 	"iter"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -26,10 +25,9 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -71,16 +69,11 @@ func must(t testing.TB, err error) {
 // open opens the state in dir, as a start of the server does.
 func (w *world) open(t *testing.T, roots *x509.CertPool) {
 	t.Helper()
-	db := dbtest.Open(t, w.dir)
-	ring, err := keyring.Open(t.Context(), w.dir, db)
-	must(t, err)
-	authority, err := ca.Open(t.Context(), db, ring)
-	must(t, err)
-	log := slog.New(slog.NewTextHandler(io.Discard, nil))
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	base := registrytest.Open(t, w.dir, registry.Config{})
+	r := base.Registry
 	w.Registry = r
 	guard := webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
-	w.Service = New(Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Webhooks: webhook.New(guard, roots), Log: log, Now: w.time})
+	w.Service = New(Config{DB: base.DB, Ring: base.Ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Webhooks: webhook.New(guard, roots), Log: base.Log, Now: w.time})
 }
 
 func newWorld(t *testing.T, roots *x509.CertPool) *world {

@@ -1,7 +1,6 @@
 package artifact
 
 import (
-	"log/slog"
 	"os"
 	"strings"
 	"testing"
@@ -9,14 +8,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -35,18 +31,13 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	w := &world{t: t, dir: dir + "/artifacts", now: time.Now(), admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	w.must(err)
-	_, err = audit.Open(ctx, db, ring)
-	w.must(err)
-	authority, err := ca.Open(ctx, db, ring)
-	w.must(err)
+	ctx := t.Context()
+	base := registrytest.New(t)
+	w := &world{t: t, dir: base.Dir + "/artifacts", now: time.Now(), admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
+	db, log, ring := base.DB, base.Log, base.Ring
 	blobs, err := blob.Open(w.dir, ring)
 	w.must(err)
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	r := base.Registry
 	alerts := alert.New(alert.Config{
 		DB:           db,
 		Ring:         ring,

@@ -3,7 +3,6 @@ package deviceapi
 import (
 	"crypto/sha256"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,14 +16,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
@@ -48,17 +45,12 @@ func (w *world) must(err error) {
 
 func newWorld(t *testing.T) *world {
 	w := &world{t: t}
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
+	ctx := t.Context()
+	base := registrytest.New(t)
+	db, log, ring := base.DB, base.Log, base.Ring
+	blobs, err := blob.Open(base.Dir+"/artifacts", ring)
 	w.must(err)
-	_, err = audit.Open(ctx, db, ring)
-	w.must(err)
-	authority, err := ca.Open(ctx, db, ring)
-	w.must(err)
-	blobs, err := blob.Open(dir+"/artifacts", ring)
-	w.must(err)
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	r := base.Registry
 	first, err := r.Bootstrap(ctx)
 	w.must(err)
 	w.registry = r

@@ -3,7 +3,6 @@ package rollout
 import (
 	"crypto/sha256"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
 	"testing"
@@ -14,14 +13,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -61,17 +58,12 @@ func newWorld(t testing.TB) *world {
 		now:   time.Now().Truncate(24 * time.Hour),
 		admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true},
 	}
-	ctx, dir, log, now := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler), func() time.Time { return w.now }
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
+	now := func() time.Time { return w.now }
+	base := registrytest.New(t)
+	db, log, ring := base.DB, base.Log, base.Ring
+	blobs, err := blob.Open(base.Dir+"/artifacts", ring)
 	w.must(err)
-	_, err = audit.Open(ctx, db, ring)
-	w.must(err)
-	authority, err := ca.Open(ctx, db, ring)
-	w.must(err)
-	blobs, err := blob.Open(dir+"/artifacts", ring)
-	w.must(err)
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	r := base.Registry
 	w.Registry = r
 	alerts := alert.New(alert.Config{
 		DB:           db,

@@ -21,11 +21,11 @@ import (
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/device/twin"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
-	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/server/api"
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
@@ -35,7 +35,6 @@ import (
 	"github.com/keepmq/keepmq/internal/server/usage"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -67,17 +66,14 @@ func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
 func start(t testing.TB) *fixture {
 	t.Helper()
-	ctx, dir := context.Background(), t.TempDir()
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
-	authority, err := ca.Open(ctx, db, ring)
-	must(t, err)
-	log, err := audit.Open(ctx, db, ring)
-	must(t, err)
-	f := &fixture{log: &bytes.Buffer{}, events: quota.NewLog(nil), roots: authority.Roots(), db: db, record: log}
-	logger := slog.New(slog.NewTextHandler(f.log, nil))
-	f.registry = registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: logger})
+	ctx := context.Background()
+	output := &bytes.Buffer{}
+	logger := slog.New(slog.NewTextHandler(output, nil))
+	base := registrytest.Open(t, t.TempDir(), registry.Config{Log: logger})
+	db, ring := base.DB, base.Ring
+	f := &fixture{log: output, events: quota.NewLog(nil), roots: base.CA.Roots(), db: db, record: base.Audit}
+	f.registry = base.Registry
+	var err error
 	f.first, err = f.registry.Bootstrap(ctx)
 	must(t, err)
 
@@ -87,11 +83,8 @@ func start(t testing.TB) *fixture {
 		return func() {}
 	}})
 	present, managed := presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Networks: f.registry.Networks, Log: logger}), mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Log: logger})
-	f.engine, err = embedded.Open(ctx, embedded.Options{Dir: dir + "/messages", Log: logger,
-		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
-	must(t, err)
-	t.Cleanup(func() { must(t, f.engine.Close()) })
-	readings, err := tsdb.Open(tsdb.Options{Dir: dir + "/history", Log: logger,
+	f.engine = base.OpenEngine(t)
+	readings, err := tsdb.Open(tsdb.Options{Dir: base.Dir + "/history", Log: logger,
 		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }})
 	must(t, err)
 	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: f.registry.Access, Certificates: f.registry.Certificates, Members: f.registry.Members, People: f.registry.People, Webhooks: webhook.New(webhook.Guard{}, nil), Log: logger})
@@ -105,22 +98,22 @@ func start(t testing.TB) *fixture {
 	idle, err := broker.New(broker.Config{Verifier: f.registry.Verifier, Engine: f.engine, TLS: func() *tls.Config { return new(tls.Config) }})
 	must(t, err)
 	alarms := alarm.New(alarm.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Orgs: f.registry.Orgs, History: past, Alerts: alerts, Log: logger})
-	shared := services.New(services.Config{DB: db, Ring: ring, Registry: f.registry, Engine: f.engine, Audit: log, Log: logger,
+	shared := services.New(services.Config{DB: db, Ring: ring, Registry: f.registry, Engine: f.engine, Audit: base.Audit, Log: logger,
 		History: past, Alarms: alarms, Presence: present, Manage: managed, ConsoleURL: func() string { return "https://localhost" },
 		Brokers: func() brokeradmin.Brokers { return idle }})
 	f.fleet = bulk.New(bulk.Config{
 		DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Locks: f.registry.Locks, Presence: present,
 		Manage: managed, Inventory: shared.Inventory, Log: logger,
 	})
-	s := httptest.NewUnstartedServer(api.Published(authority, logger, api.New(api.Config{
-		Registry: f.registry, Audit: log, Trace: traces, Backups: backups, History: past, Alarms: alarms,
+	s := httptest.NewUnstartedServer(api.Published(base.CA, logger, api.New(api.Config{
+		Registry: f.registry, Audit: base.Audit, Trace: traces, Backups: backups, History: past, Alarms: alarms,
 		Queues:   &queueadmin.Service{DB: db, Access: f.registry.Access, OrgLimits: f.registry.Limits, Verifier: f.registry.Verifier, Engine: f.engine},
 		Services: shared,
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }
 		}, Twin: twin.New(twin.Config{DB: db, Devices: f.registry.Devices, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, UsageLog: usage.New(usage.Config{DB: db, Devices: f.registry.Devices, Log: logger}), Manage: managed,
 		Alerts: alerts,
-		CA:     authority, Log: logger, Version: "test",
+		CA:     base.CA, Log: logger, Version: "test",
 		Usage: func(_ context.Context, _ auth.OrgID, typ string) (map[quota.Limit]int64, error) {
 			if typ != "" {
 				return map[quota.Limit]int64{quota.TypeConnections: 2}, nil
@@ -132,10 +125,10 @@ func start(t testing.TB) *fixture {
 		},
 		LimitEvents: func(org auth.OrgID) []quota.Event { return f.events.Events(string(org)) },
 	})))
-	cert, err := authority.ServerCertificate(ctx, []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1)})
+	cert, err := base.CA.ServerCertificate(ctx, []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1)})
 	must(t, err)
 	s.TLS = &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequestClientCert,
-		VerifyConnection: authority.VerifyRenewal, MinVersion: tls.VersionTLS12}
+		VerifyConnection: base.CA.VerifyRenewal, MinVersion: tls.VersionTLS12}
 	s.Config.ErrorLog = slog.NewLogLogger(logger.Handler(), slog.LevelInfo)
 	s.StartTLS()
 	t.Cleanup(s.Close)

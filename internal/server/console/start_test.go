@@ -27,13 +27,13 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/oidc"
 	"github.com/keepmq/keepmq/internal/iam/oidc/oidctest"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/integration/bridge"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
-	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
 	"github.com/keepmq/keepmq/internal/server/console"
@@ -42,8 +42,6 @@ import (
 	"github.com/keepmq/keepmq/internal/server/usage"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -91,25 +89,17 @@ func start(t testing.TB) *fixture { return startWith(t, 10*time.Second) }
 // startWith is start with a time for each write to a browser.
 func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	t.Helper()
-	ctx, dir := context.Background(), t.TempDir()
-	log := slog.New(slog.NewTextHandler(io.Discard, nil))
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
-	authority, err := ca.Open(ctx, db, ring)
-	must(t, err)
+	ctx := context.Background()
+	base := registrytest.New(t)
+	db, log, ring := base.DB, base.Log, base.Ring
 	f := &fixture{stop: make(chan struct{}), events: quota.NewLog(nil)}
-	f.registry = registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	f.registry = base.Registry
+	var err error
 	f.first, err = f.registry.Bootstrap(ctx)
 	must(t, err)
-	e, err := embedded.Open(ctx, embedded.Options{Dir: filepath.Join(dir, "messages"), Log: log,
-		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
-	must(t, err)
-	t.Cleanup(func() { must(t, e.Close()) })
+	e := base.OpenEngine(t)
 	f.engine = e
-	record, err := audit.Open(ctx, db, ring)
-	must(t, err)
-	f.db, f.record = db, record
+	f.db, f.record = db, base.Audit
 	f.provider = oidctest.New(t)
 	f.alerts = alert.New(alert.Config{DB: db, Ring: ring, Access: f.registry.Access, Certificates: f.registry.Certificates, Members: f.registry.Members, People: f.registry.People, Webhooks: webhook.New(webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}, nil), Log: log})
 	f.presence = presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Networks: f.registry.Networks, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})
@@ -121,7 +111,7 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 		f.watched <- w
 		return func() {}
 	}})
-	readings, err := tsdb.Open(tsdb.Options{Dir: filepath.Join(dir, "history"), Log: log,
+	readings, err := tsdb.Open(tsdb.Options{Dir: filepath.Join(base.Dir, "history"), Log: log,
 		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }})
 	must(t, err)
 	t.Cleanup(func() { must(t, readings.Close()) })
@@ -132,15 +122,15 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	must(t, err)
 	idle, err := broker.New(broker.Config{Verifier: f.registry.Verifier, Engine: e, TLS: func() *tls.Config { return new(tls.Config) }})
 	must(t, err)
-	shared := services.New(services.Config{DB: db, Ring: ring, Registry: f.registry, Engine: e, Audit: record,
+	shared := services.New(services.Config{DB: db, Ring: ring, Registry: f.registry, Engine: e, Audit: base.Audit,
 		History: past, Alarms: f.alarms, Presence: f.presence, Manage: f.fleet.Manage, ConsoleURL: func() string { return f.url },
 		Brokers: func() brokeradmin.Brokers { return idle }})
 	f.fleet.Inventory = shared.Inventory
 	f.services = shared
-	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: f.alarms, Standings: authority.Standings, Trace: traces, Fleet: f.fleet,
+	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: f.alarms, Standings: base.CA.Standings, Trace: traces, Fleet: f.fleet,
 		Services: shared,
 		Bridges:  bridge.New(bridge.Config{Applications: f.registry.Applications, Verifier: f.registry.Verifier, Log: log}), // never run, so nothing is dialled
-		Registry: f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: record, Log: log, Stop: f.stop,
+		Registry: f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: base.Audit, Log: log, Stop: f.stop,
 		UsageLog: usage.New(usage.Config{DB: db, Devices: f.registry.Devices, Log: log, Synced: func() engine.Tally { return engine.Tally{} },
 			One: func(auth.OrgID) usage.Counters { return usage.Counters{Connections: 4321} }}),
 		Usage: func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error) {
@@ -153,7 +143,7 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	must(t, err)
 
 	s := httptest.NewUnstartedServer(h)
-	cert, err := authority.ServerCertificate(ctx, []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1)})
+	cert, err := base.CA.ServerCertificate(ctx, []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1)})
 	must(t, err)
 	s.TLS = &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12}
 	s.Config.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelInfo)
@@ -165,7 +155,7 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 	must(t, err)
 	f.client = &http.Client{
 		Jar:           jar,
-		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority.Roots(), MinVersion: tls.VersionTLS12}, ForceAttemptHTTP2: true},
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: base.CA.Roots(), MinVersion: tls.VersionTLS12}, ForceAttemptHTTP2: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	t.Cleanup(f.client.CloseIdleConnections)

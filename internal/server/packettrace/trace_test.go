@@ -3,7 +3,6 @@ package packettrace
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
 	"sync"
@@ -15,11 +14,10 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
@@ -46,22 +44,15 @@ type world struct {
 
 func start(t *testing.T) *world {
 	t.Helper()
-	ctx, dir := context.Background(), t.TempDir()
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
-	authority, err := ca.Open(ctx, db, ring)
-	must(t, err)
-	record, err := audit.Open(ctx, db, ring)
-	must(t, err)
-	log := slog.New(slog.DiscardHandler)
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	ctx := context.Background()
+	base := registrytest.New(t)
+	r := base.Registry
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
 	}
-	w := &world{Registry: r, record: record, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), watches: map[int]Watch{}}
-	w.Service = New(Config{DB: db, Devices: r.Devices, RefusalLog: r.RefusalLog, Log: log, Now: w.clock, Observe: w.observe})
+	w := &world{Registry: r, record: base.Audit, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), watches: map[int]Watch{}}
+	w.Service = New(Config{DB: base.DB, Devices: r.Devices, RefusalLog: r.RefusalLog, Log: base.Log, Now: w.clock, Observe: w.observe})
 	return w
 }
 

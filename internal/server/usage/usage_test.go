@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"log/slog"
 	"maps"
@@ -19,11 +18,9 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -63,22 +60,15 @@ func (b breakable) Update(ctx context.Context, fn func(*store.Tx) error) error {
 
 func start(t *testing.T) *world {
 	t.Helper()
-	ctx, dir := context.Background(), t.TempDir()
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
-	authority, err := ca.Open(ctx, db, ring)
-	must(t, err)
-	_, err = audit.Open(ctx, db, ring)
-	must(t, err)
-	log := slog.New(slog.NewTextHandler(io.Discard, nil))
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
+	ctx := context.Background()
+	base := registrytest.New(t)
+	r := base.Registry
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)
 	}
 	w := &world{Registry: r, now: time.Date(2026, 5, 6, 7, 59, 0, 0, time.UTC), counters: map[auth.OrgID]Counters{}}
-	w.Service = New(Config{DB: breakable{db, w}, Devices: r.Devices, Log: log, Now: func() time.Time { return w.now }, Synced: w.synced.Tally,
+	w.Service = New(Config{DB: breakable{base.DB, w}, Devices: r.Devices, Log: base.Log, Now: func() time.Time { return w.now }, Synced: w.synced.Tally,
 		All: func() iter.Seq2[auth.OrgID, Counters] { return maps.All(w.counters) },
 		One: func(org auth.OrgID) Counters { w.asked++; return w.counters[org] }})
 	return w

@@ -2,7 +2,6 @@ package alarm
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -13,13 +12,10 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
-	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -40,12 +36,11 @@ type world struct {
 
 // newWorld returns an organisation with history on. With devices, it has fridge:a, fridge:b and pump:c.
 func newWorld(t *testing.T, profile string) *world {
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
+	ctx := t.Context()
 	w := &world{t: t, org: "ours00", admin: iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}}
-	db := dbtest.Open(t, dir)
-	ring := must(keyring.Open(ctx, dir, db))
-	must(audit.Open(ctx, db, ring))
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
+	base := registrytest.New(t)
+	db, log, ring := base.DB, base.Log, base.Ring
+	r := base.Registry
 	w.Registry = r
 	must(r.Orgs.CreateOrg(ctx, w.admin, records.Org{ID: w.org, Profile: profile}))
 	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }

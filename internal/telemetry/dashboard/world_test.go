@@ -3,7 +3,6 @@ package dashboard
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
 	"testing"
@@ -17,11 +16,9 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -50,11 +47,10 @@ func must[T any](v T, err error) T {
 }
 
 func newWorld(t *testing.T) *world {
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	db := dbtest.Open(t, dir)
-	ring := must(keyring.Open(ctx, dir, db))
-	must(audit.Open(ctx, db, ring))
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
+	ctx := t.Context()
+	base := registrytest.New(t)
+	db, log, ring := base.DB, base.Log, base.Ring
+	r := base.Registry
 	first := must(r.Bootstrap(ctx))
 	w := &world{t: t, registry: r, org: first.Org.ID, start: time.Now().Add(-24 * time.Hour).Truncate(time.Hour)}
 	w.owner = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}

@@ -3,7 +3,6 @@ package history
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -20,14 +19,11 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -54,16 +50,11 @@ func newRecording(t *testing.T, remote bool) *recording {
 	h := &recording{t: t, local: local}
 	h.quota.Store(math.MaxInt64)
 	root := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	h.check(err)
-	_, err = audit.Open(ctx, db, ring)
-	h.check(err)
-	issuer, err := ca.Open(ctx, db, ring)
-	h.check(err)
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: issuer, Log: log})
-	_, err = r.Orgs.CreateOrg(ctx, root, records.Org{ID: recordedOrg, Profile: records.ProfilePlain})
+	ctx := t.Context()
+	base := registrytest.New(t)
+	db, log, ring := base.DB, base.Log, base.Ring
+	r := base.Registry
+	_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: recordedOrg, Profile: records.ProfilePlain})
 	h.check(err)
 	quota := func(context.Context, auth.OrgID) (int64, error) { return h.quota.Load(), nil }
 	readings, err := tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log,

@@ -17,10 +17,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -62,17 +60,12 @@ var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, A
 
 func start(t testing.TB) *fixture {
 	t.Helper()
-	ctx, dir := context.Background(), t.TempDir()
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
-	authority, err := ca.Open(ctx, db, ring)
-	must(t, err)
-	_, err = audit.Open(ctx, db, ring)
-	must(t, err)
-	f := &fixture{db: db, log: &lockedBuffer{}, ours: "ours00", theirs: "theirs"}
-	logger := slog.New(slog.NewTextHandler(f.log, nil))
-	f.registry = registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: logger})
+	ctx := context.Background()
+	output := &lockedBuffer{}
+	logger := slog.New(slog.NewTextHandler(output, nil))
+	base := registrytest.Open(t, t.TempDir(), registry.Config{Log: logger})
+	f := &fixture{db: base.DB, log: output, ours: "ours00", theirs: "theirs"}
+	f.registry = base.Registry
 	for _, id := range []auth.OrgID{f.ours, f.theirs} {
 		_, err := f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: id, Profile: records.ProfilePlain})
 		must(t, err)

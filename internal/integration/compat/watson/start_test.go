@@ -22,15 +22,11 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/integration/forwarding"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -75,26 +71,19 @@ var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, A
 
 func start(t testing.TB) *fixture {
 	t.Helper()
-	ctx, dir := context.Background(), t.TempDir()
-	db := dbtest.Open(t, dir)
-	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
-	authority, err := ca.Open(ctx, db, ring)
-	must(t, err)
-	_, err = audit.Open(ctx, db, ring)
-	must(t, err)
-	f := &fixture{db: db, log: &lockedBuffer{}, ours: "ours00", theirs: "theirs"}
-	logger := slog.New(slog.NewTextHandler(f.log, nil))
-	f.registry = registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: logger})
+	ctx := context.Background()
+	output := &lockedBuffer{}
+	logger := slog.New(slog.NewTextHandler(output, nil))
+	base := registrytest.Open(t, t.TempDir(), registry.Config{Log: logger})
+	db, ring := base.DB, base.Ring
+	f := &fixture{db: db, log: output, ours: "ours00", theirs: "theirs"}
+	f.registry = base.Registry
 	for _, id := range []auth.OrgID{f.ours, f.theirs} {
 		_, err := f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: id, Name: "Organisation " + string(id)})
 		must(t, err)
 	}
 	f.presence = presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Networks: f.registry.Networks, Log: logger})
-	e, err := embedded.Open(ctx, embedded.Options{Dir: t.TempDir(), Log: logger, Ended: func(engine.SessionID) {},
-		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
-	must(t, err)
-	t.Cleanup(func() { must(t, e.Close()) })
+	e := base.OpenEngine(t)
 	f.manage = mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Engine: e, Log: logger})
 	f.twin = twin.New(twin.Config{DB: db, Devices: f.registry.Devices, Engine: e, Ring: ring, Log: logger})
 	runner := delivery.New(delivery.Config{DB: db, Engine: e, Ring: ring, Log: logger})

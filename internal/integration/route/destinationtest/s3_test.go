@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
@@ -30,10 +29,7 @@ import (
 const s3User, s3Password = "tester", "not-a-secret"
 
 func startMinIO(t *testing.T) *minio.Client {
-	program, err := exec.LookPath(filepath.Join(testtool.Cache, "../minio/bin/minio"))
-	if err != nil {
-		testtool.Missing(t, "MinIO")
-	}
+	program := testtool.Installed(t, "minio/bin/minio")
 	home, address := t.TempDir(), fmt.Sprint("127.0.0.1:", server.FreePort(t))
 	writeFile(t, home, "public.crt", routedb.Keys().Certificate)
 	writeFile(t, home, "private.key", routedb.Keys().Key)

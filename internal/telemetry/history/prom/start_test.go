@@ -3,7 +3,6 @@ package prom
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -14,10 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -48,15 +45,13 @@ func must[T any](v T, err error) T {
 }
 
 func start(t testing.TB) *fixture {
-	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
-	db := dbtest.Open(t, dir)
-	ring := must(keyring.Open(ctx, dir, db))
-	must(audit.Open(ctx, db, ring))
-	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: must(ca.Open(ctx, db, ring)), Log: log})
-	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }
+	base := registrytest.New(t)
+	log := base.Log
+	r := base.Registry
+	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return base.Ring.Sealer(ctx, org) }
 	store := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
 	t.Cleanup(func() { store.Close() })
-	return &fixture{API: New(), t: t, registry: r, history: history.New(history.Config{DB: db, Access: r.Access, Devices: r.Devices, Store: store, Log: log})}
+	return &fixture{API: New(), t: t, registry: r, history: history.New(history.Config{DB: base.DB, Access: r.Access, Devices: r.Devices, Store: store, Log: log})}
 }
 
 // org creates an organisation with the given readings.

@@ -42,10 +42,7 @@ type Vault struct {
 // Start starts a Vault at a free loopback address. TokenFile holds a token with Policy.
 func Start(t *testing.T, address string) *Vault {
 	t.Helper()
-	program, err := exec.LookPath(filepath.Join(testtool.Cache, "../vault/bin/vault"))
-	if err != nil {
-		testtool.Missing(t, "Vault")
-	}
+	program := testtool.Installed(t, "vault/bin/vault")
 	dir := t.TempDir()
 	v := &Vault{t: t, URL: "https://" + address, CAFile: filepath.Join(dir, "vault-ca.pem"), TokenFile: filepath.Join(dir, "token")}
 	cmd := exec.CommandContext(t.Context(), program, "server", "-dev-tls", "-dev-tls-cert-dir="+dir, "-dev-listen-address="+address,
