@@ -1,5 +1,8 @@
 // Package cluster tests the promises of a cluster on real processes.
 //
+// The promised times assume that a node gets a CPU when it needs one, so make test runs
+// no other tests beside these.
+//
 // The nodes talk through a faulty proxy (proxy_test.go). Clients keep them busy
 // (load_test.go), and porcupine checks what those saw (history_test.go).
 // For a long run with random faults:
@@ -14,12 +17,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/keepmq/keepmq/test/server"
 )
@@ -40,14 +40,7 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "3") // the clusters mostly wait, but more would delay each other
-	// The promised times assume that a node gets a CPU when it needs one, also beside the
-	// flood tests of other packages. The nodes inherit this priority. It takes root.
-	threads, _ := os.ReadDir("/proc/self/task")
-	for _, thread := range threads {
-		id, _ := strconv.Atoi(thread.Name())
-		_ = unix.Setpriority(unix.PRIO_PROCESS, id, -5)
-	}
+	_ = flag.Set("test.parallel", "4") // the clusters mostly wait, but more would delay each other
 	server.Main(m)
 }
 

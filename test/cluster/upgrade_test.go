@@ -11,25 +11,32 @@ import (
 // relayingRelease is the last release whose nodes relay their clients to a group's leader.
 const relayingRelease = "f921f4f"
 
-// buildRelease builds an earlier commit of this repository, and returns the program.
-func buildRelease(t *testing.T, commit string) string {
+// release returns the program of an earlier commit of this repository. It is built once, and
+// kept in the user's cache folder. Its own packages are not optimised, which halves the time for that.
+func release(t *testing.T, commit string) string {
+	cache, err := os.UserCacheDir()
+	must(t, err)
+	program := filepath.Join(cache, "keepmq-test", commit, "keepmq")
+	if _, err := os.Stat(program); err == nil {
+		return program
+	}
 	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
 		t.Skipf("needs commit %s; fetch the repository's whole history", commit)
 	}
-	dir := t.TempDir()
 	const script = `git -C ../.. archive "$1" | tar -x -C "$2"
 		cd "$2"
-		nice -n 5 go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$1" -o keepmq ./cmd/keepmq`
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", commit, dir)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+		go build -trimpath -buildvcs=false -gcflags="./...=-dwarf=false -N -l" -ldflags="-s -w -X main.version=$1" -o "$3.$$" ./cmd/keepmq
+		mv "$3.$$" "$3"`
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", commit, t.TempDir(), program)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=300")
 	out, err := cmd.CombinedOutput()
 	must(t, expect(err == nil, "build %s: %v\n%s", commit, err, out))
-	return filepath.Join(dir, "keepmq")
+	return program
 }
 
 // A cluster of an earlier release is upgraded under load, one node after the other. Every node serves at every stage.
 func TestRollingUpgrade(t *testing.T) {
-	old := buildRelease(t, relayingRelease) // before the parallel tests, whose times a compiler would spoil
+	old := release(t, relayingRelease) // before the parallel tests, whose times a compiler would spoil
 	t.Parallel()
 	s := newCluster(t, options{firstProgram: old, config: "{}"})
 	verifyAudit := s.watchAudit()

@@ -91,6 +91,7 @@ func (p *plant) send(ctx context.Context, dial func(context.Context) (*plain.Cli
 // Two servers with a bridge between them are killed at any time: what either has
 // acknowledged is on the other once, both ways.
 func TestBridgeKill(t *testing.T) {
+	t.Parallel()
 	config := filepath.Join(t.TempDir(), "keepmq.yaml")
 	if err := os.WriteFile(config, []byte("bridges: {allow: [127.0.0.0/8]}\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -3,12 +3,17 @@ package crash
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/test/desk"
 )
+
+// errRefused is a CONNACK that says no.
+var errRefused = errors.New("connection refused")
 
 // presence is what a client knows of its session at the server.
 type presence int
@@ -38,7 +43,7 @@ type client struct {
 	ended   presenceClock
 	discard bool // the next CONNECT is with Clean Start
 
-	w    *wire
+	w    *desk.Wire
 	conn int // counts connections
 	held bool
 	due  []mqtt.Packet // acknowledgements that are held back
@@ -83,7 +88,7 @@ type incoming struct {
 
 // connect makes a connection and resumes the session.
 func (c *client) connect(ctx context.Context) error {
-	w, err := dial(ctx, c.address, c.tls, c.version)
+	w, err := desk.Dial(ctx, c.address, c.tls, c.version)
 	if err != nil {
 		return err
 	}
@@ -107,15 +112,15 @@ func (c *client) connect(ctx context.Context) error {
 		p.Properties.SessionExpiry = mqtt.Some(c.expiry)
 		p.Properties.ReceiveMaximum = mqtt.Some(uint16(c.window))
 	}
-	w.write(p)
-	ack, ok := w.next().(*mqtt.Connack)
+	w.Write(p)
+	ack, ok := w.Next().(*mqtt.Connack)
 	if !ok {
-		w.close()
+		w.Close()
 		c.unanswered(expected, start)
 		return fmt.Errorf("no CONNACK")
 	}
 	if ack.Code != mqtt.Success {
-		w.close()
+		w.Close()
 		return fmt.Errorf("%w: %v", errRefused, ack.Code)
 	}
 	expected = c.ended.judge(expected, start)
@@ -179,7 +184,7 @@ func (c *client) resume(present bool) {
 		all = append(all, &o.p)
 	}
 	if len(all) > 0 {
-		c.w.write(all...)
+		c.w.Write(all...)
 	}
 	c.asked = map[uint16]string{}
 	for f, x := range c.subs {
@@ -200,7 +205,7 @@ func (c *client) resume(present bool) {
 // cut ends the connection without a word.
 func (c *client) cut() {
 	if c.w != nil {
-		c.w.close()
+		c.w.Close()
 		c.w = nil
 	}
 }
@@ -210,11 +215,11 @@ func (c *client) leave() {
 	if c.w == nil {
 		return
 	}
-	c.w.write(&mqtt.Disconnect{})
-	late := time.After(patience)
+	c.w.Write(&mqtt.Disconnect{})
+	late := time.After(desk.Patience)
 	for {
 		select {
-		case p, ok := <-c.w.packets:
+		case p, ok := <-c.w.Packets:
 			if !ok {
 				c.cut()
 				return
@@ -246,7 +251,7 @@ func (c *client) publish(topic, payload string, qos byte, retain bool, done, ref
 		QoS: qos, Retain: retain, PacketID: c.newID(), Topic: []byte(topic), Payload: []byte(payload),
 	}}
 	c.out = append(c.out, o)
-	c.w.write(&o.p)
+	c.w.Write(&o.p)
 }
 
 // subscribe asks for a filter, again if need be.
@@ -261,7 +266,7 @@ func (c *client) subscribe(filter string) {
 	c.h.mu.Unlock()
 	id := c.newID()
 	c.asked[id] = filter
-	c.w.write(&mqtt.Subscribe{PacketID: id, Subscriptions: []mqtt.Subscription{{Filter: filter, QoS: c.r.qos}}})
+	c.w.Write(&mqtt.Subscribe{PacketID: id, Subscriptions: []mqtt.Subscription{{Filter: filter, QoS: c.r.qos}}})
 }
 
 // unsubscribe asks to end a subscription, again if need be.
@@ -275,7 +280,7 @@ func (c *client) unsubscribe(filter string) {
 	c.h.mu.Unlock()
 	id := c.newID()
 	c.asked[id] = filter
-	c.w.write(&mqtt.Unsubscribe{PacketID: id, Filters: []string{filter}})
+	c.w.Write(&mqtt.Unsubscribe{PacketID: id, Filters: []string{filter}})
 }
 
 // idle reports whether nothing of the client waits for an answer.

@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/test/desk"
 	"github.com/keepmq/keepmq/test/server"
 )
 
@@ -49,6 +50,7 @@ func seed(t *testing.T) uint64 {
 
 // Kill -9 at any time loses nothing that was acknowledged.
 func TestKill(t *testing.T) {
+	t.Parallel()
 	kills := int(number(t, "KEEPMQ_CRASH_KILLS", 60))
 	w := newWorld(t, filepath.Join(t.TempDir(), "data"), seed(t))
 	w.cast()
@@ -66,7 +68,7 @@ func TestKill(t *testing.T) {
 // server is killed first, because a sync that is under way while ext4 is shut
 // down may be reported as done, and is not.
 func TestPowerCut(t *testing.T) {
-	if !root(t) {
+	if !desk.IsRoot(t) {
 		return
 	}
 	d := newDisk(t, 600)
@@ -103,6 +105,7 @@ func (w *world) choose() ending {
 
 // SIGKILL while the server is stopping loses no more than SIGKILL before.
 func TestInterruptedStop(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, filepath.Join(t.TempDir(), "data"), seed(t))
 	w.cast()
 	for n := 0; n < 14 && !t.Failed(); n++ {

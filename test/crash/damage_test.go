@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/test/desk"
 )
 
 // A trial damages one file of a data folder.
@@ -25,6 +26,7 @@ type trial struct {
 // served with an error where something is missing. Nothing changed is delivered,
 // and nothing disappears in silence.
 func TestDamage(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, filepath.Join(t.TempDir(), "data"), seed(t))
 	w.castSmall(0)
 	w.gather()
@@ -33,18 +35,18 @@ func TestDamage(t *testing.T) {
 	w.live(ending{after: 5 * time.Second, acks: 50, term: true, grace: time.Minute})
 	w.live(ending{after: 10 * time.Second, acks: 500})
 	base := filepath.Join(t.TempDir(), "base")
-	run(t, "cp", "-a", w.dir, base)
+	desk.Run(t, "cp", "-a", w.Dir, base)
 	for _, x := range w.trials() {
 		t.Run(x.name, func(t *testing.T) {
-			run(t, "rm", "-r", w.dir)
-			run(t, "cp", "-a", base, w.dir)
-			w.t = t
+			desk.Run(t, "rm", "-r", w.Dir)
+			desk.Run(t, "cp", "-a", base, w.Dir)
+			w.T = t
 			w.try(x)
 		})
-		w.t = t
+		w.T = t
 	}
-	run(t, "rm", "-r", w.dir)
-	run(t, "cp", "-a", base, w.dir)
+	desk.Run(t, "rm", "-r", w.Dir)
+	desk.Run(t, "cp", "-a", base, w.Dir)
 	w.finish() // with the undamaged folder everything is there
 	w.report(3)
 }
@@ -94,27 +96,27 @@ func (w *world) trials() []trial {
 
 // try starts a server with a damaged file, and looks what it delivers.
 func (w *world) try(x trial) {
-	w.t.Helper()
-	names, err := filepath.Glob(filepath.Join(w.dir, x.file))
+	w.T.Helper()
+	names, err := filepath.Glob(filepath.Join(w.Dir, x.file))
 	if err != nil || len(names) == 0 {
-		w.t.Fatalf("no file %s (%v)", x.file, err)
+		w.T.Fatalf("no file %s (%v)", x.file, err)
 	}
 	name := slices.Max(names)
 	if x.damage == nil {
 		if err := os.Rename(name, name[:len(name)-1]+"9"); err != nil {
-			w.t.Fatal(err)
+			w.T.Fatal(err)
 		}
 	} else {
 		b, err := os.ReadFile(name)
 		if err == nil {
 			before := bytes.Clone(b)
 			if b = x.damage(b); bytes.Equal(b, before) {
-				w.t.Fatal("nothing was damaged")
+				w.T.Fatal("nothing was damaged")
 			}
 			err = os.WriteFile(name, b, 0o600)
 		}
 		if err != nil {
-			w.t.Fatal(err)
+			w.T.Fatal(err)
 		}
 	}
 	p := w.spawn()
@@ -126,7 +128,7 @@ func (w *world) try(x trial) {
 		got, complaint = w.drain("sub-away5")
 	}
 	lost := w.compare(got)
-	w.t.Logf("%d messages of %d missing %s", lost, lost+len(got), complaint)
+	w.T.Logf("%d messages of %d missing %s", lost, lost+len(got), complaint)
 	if complaint != "" { // it may be ending
 		select {
 		case <-p.exited:
@@ -136,28 +138,28 @@ func (w *world) try(x trial) {
 	}
 	p.kill()
 	log := p.log.String()
-	w.t.Logf("%s", p.tail())
+	w.T.Logf("%s", p.tail())
 	switch {
 	case strings.Contains(log, "goroutine "), strings.Contains(log, "stack trace"):
-		w.t.Error("it panicked, or shows a stack")
+		w.T.Error("it panicked, or shows a stack")
 	case x.whole && (refusal != nil || lost > 0):
-		w.t.Errorf("%d messages lost, %v", lost, refusal)
-	case refusal != nil && !(strings.Contains(log, w.dir) && (strings.Contains(log, "backup") || strings.Contains(log, "your copy"))):
-		w.t.Error("the message does not say where and what to do")
+		w.T.Errorf("%d messages lost, %v", lost, refusal)
+	case refusal != nil && !(strings.Contains(log, w.Dir) && (strings.Contains(log, "backup") || strings.Contains(log, "your copy"))):
+		w.T.Error("the message does not say where and what to do")
 	case lost > 0 && refusal == nil && !strings.Contains(log, "Missing from the data stored"):
-		w.t.Errorf("%d messages disappeared in silence", lost)
+		w.T.Errorf("%d messages disappeared in silence", lost)
 	}
 }
 
 // drain gets and acknowledges what a session holds, until nothing is missing.
 // complaint is why the server ended that, or "".
 func (w *world) drain(client string) (got []string, complaint string) {
-	w.t.Helper()
-	c, ack, err := w.ask(w.someone(client), mqtt.V5, false, mqtt.SessionNeverExpires)
+	w.T.Helper()
+	c, ack, err := w.Ask(w.Someone(client), mqtt.V5, false, mqtt.SessionNeverExpires)
 	if err != nil {
 		return nil, err.Error()
 	}
-	defer c.close()
+	defer c.Close()
 	if ack == nil || ack.Code != mqtt.Success {
 		return nil, fmt.Sprintf("CONNECT was answered by %+v", ack)
 	}
@@ -171,7 +173,7 @@ func (w *world) drain(client string) (got []string, complaint string) {
 			return got, ""
 		}
 		select {
-		case p = <-c.packets:
+		case p = <-c.Packets:
 		case <-time.After(3 * time.Second): // there is no more
 			return got, ""
 		}
@@ -183,26 +185,26 @@ func (w *world) drain(client string) (got []string, complaint string) {
 		case *mqtt.Publish:
 			got = append(got, string(p.Payload))
 			if p.QoS == 1 {
-				c.write(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID})
+				c.Write(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID})
 			} else {
-				c.write(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID})
+				c.Write(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID})
 			}
 		case *mqtt.Ack:
-			c.write(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: p.PacketID})
+			c.Write(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: p.PacketID})
 		}
 	}
 }
 
 // compare checks that what was got was sent, and counts what is missing.
 func (w *world) compare(got []string) (lost int) {
-	w.t.Helper()
+	w.T.Helper()
 	w.h.mu.Lock()
 	defer w.h.mu.Unlock()
 	seen := map[string]bool{}
 	for _, payload := range got {
 		seen[payload] = true
 		if _, _, err := w.h.parse(payload); err != nil {
-			w.t.Errorf("delivered what nobody sent: %v", err)
+			w.T.Errorf("delivered what nobody sent: %v", err)
 		}
 	}
 	for _, s := range w.h.streams {
@@ -217,12 +219,13 @@ func (w *world) compare(got []string) (lost int) {
 
 // Neither payloads nor secrets stand in any file or log, at any time.
 func TestNothingInTheClear(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, filepath.Join(t.TempDir(), "data"), seed(t))
 	w.cast()
 	var searched int64
 	search := func(when string) {
 		t.Helper()
-		err := filepath.WalkDir(w.dir, func(name string, d os.DirEntry, err error) error {
+		err := filepath.WalkDir(w.Dir, func(name string, d os.DirEntry, err error) error {
 			if err != nil || d.IsDir() {
 				return err
 			}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/test/desk"
 	"github.com/keepmq/keepmq/test/server"
 )
 
@@ -33,11 +34,11 @@ func (w *world) castSmall(size int) {
 
 // gather has everybody come, and get what is due, in a life without load.
 func (w *world) gather() {
-	w.t.Helper()
+	w.T.Helper()
 	w.all = true
 	l, wait := w.begin(0)
 	l.phase.Store(draining)
-	w.until(l, 3*patience, w.settled)
+	w.until(l, 3*desk.Patience, w.settled)
 	l.kill()
 	wait()
 	w.bury(l.process)
@@ -47,17 +48,18 @@ func (w *world) gather() {
 // More durable messages are refused while too little room is left, and what
 // needs no room goes on. With room, everything does.
 func TestFullDisk(t *testing.T) {
-	if !root(t) {
+	t.Parallel()
+	if !desk.IsRoot(t) {
 		return
 	}
-	w := newWorld(t, ramDisk(t, 400), seed(t))
+	w := newWorld(t, desk.RAMDisk(t, 400), seed(t))
 	w.castSmall(0)
 	w.gather()
 	l, wait := w.begin(0)
 	l.stopping.Store(true) // connections may be refused
-	w.until(l, patience, l.more(300))
-	free := fill(t, w.dir, 64<<20)
-	w.until(l, patience, func() error {
+	w.until(l, desk.Patience, l.more(300))
+	free := desk.Fill(t, w.Dir, 64<<20)
+	w.until(l, desk.Patience, func() error {
 		if w.refused.Load() < 5 {
 			return errors.New("nothing is refused on a full disk")
 		}
@@ -71,7 +73,7 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("/readyz answers %d on a full disk", code)
 	}
 	free()
-	w.until(l, patience, l.more(300))
+	w.until(l, desk.Patience, l.more(300))
 	if code := w.readiness(); code != http.StatusOK {
 		t.Errorf("/readyz answers %d when there is room again", code)
 	}
@@ -84,10 +86,10 @@ func TestFullDisk(t *testing.T) {
 
 // readiness returns the status of /readyz.
 func (w *world) readiness() int {
-	c := &http.Client{Transport: &http.Transport{TLSClientConfig: w.tls.Clone(), DisableKeepAlives: true}, Timeout: patience}
+	c := &http.Client{Transport: &http.Transport{TLSClientConfig: w.TLS.Clone(), DisableKeepAlives: true}, Timeout: desk.Patience}
 	res, err := c.Get("https://" + strings.Replace(w.https, "127.0.0.1", "localhost", 1) + "/readyz")
 	if err != nil {
-		w.t.Fatal(err)
+		w.T.Fatal(err)
 	}
 	defer res.Body.Close()
 	return res.StatusCode
@@ -95,32 +97,32 @@ func (w *world) readiness() int {
 
 // checkFull checks what a full disk must and must not stop.
 func (w *world) checkFull(l *life) {
-	t := w.t
+	t := w.T
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
-		c, ack := w.raw(w.someone("volatile"), v, true, 0)
+		c, ack := w.Raw(w.Someone("volatile"), v, true, 0)
 		if ack == nil || ack.Code != mqtt.Success {
 			t.Fatalf("%v: a volatile session on a full disk: %+v", v, ack)
 		}
-		c.write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "free/#", QoS: 1}}})
-		if _, ok := c.next().(*mqtt.Suback); !ok {
+		c.Write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "free/#", QoS: 1}}})
+		if _, ok := c.Next().(*mqtt.Suback); !ok {
 			t.Fatalf("%v: no SUBACK on a full disk", v)
 		}
 		for qos := range byte(2) {
-			c.write(&mqtt.Publish{PacketID: uint16(qos) * 7, QoS: qos, Topic: []byte("free/x"), Payload: []byte("x")})
-			if !c.gets("free/x") {
+			c.Write(&mqtt.Publish{PacketID: uint16(qos) * 7, QoS: qos, Topic: []byte("free/x"), Payload: []byte("x")})
+			if !c.Gets("free/x") {
 				t.Errorf("%v: volatile traffic of QoS %d is stopped by a full disk", v, qos)
 			}
 		}
-		c.write(&mqtt.Publish{PacketID: 8, QoS: 1, Topic: []byte("load/x"), Payload: []byte("x")})
-		switch p := c.acknowledgement(); {
+		c.Write(&mqtt.Publish{PacketID: 8, QoS: 1, Topic: []byte("load/x"), Payload: []byte("x")})
+		switch p := c.Acknowledgement(); {
 		case v < mqtt.V5 && p != nil:
 			t.Errorf("%v: a durable message was answered by %+v on a full disk", v, p)
 		case v >= mqtt.V5 && (p == nil || p.Code != mqtt.QuotaExceeded || p.ReasonString.Or("") == ""):
 			t.Errorf("%v: a durable message was answered by %+v on a full disk", v, p)
 		}
-		c.close()
-		c, ack = w.raw(w.someone("newcomer"), v, false, 1000)
-		if c.close(); ack == nil || ack.Code == mqtt.Success {
+		c.Close()
+		c, ack = w.Raw(w.Someone("newcomer"), v, false, 1000)
+		if c.Close(); ack == nil || ack.Code == mqtt.Success {
 			t.Errorf("%v: a new persistent session on a full disk: %+v", v, ack)
 		}
 	}
@@ -129,20 +131,21 @@ func (w *world) checkFull(l *life) {
 		t.Fatalf("the server ended: %v\n%s", l.err, l.tail())
 	default:
 	}
-	c, ack := w.raw(w.someone("sub-away5"), mqtt.V5, false, mqtt.SessionNeverExpires)
+	c, ack := w.Raw(w.Someone("sub-away5"), mqtt.V5, false, mqtt.SessionNeverExpires)
 	if ack == nil || !ack.SessionPresent {
 		t.Errorf("a session that was there, on a full disk: %+v", ack)
 	}
-	c.close()
+	c.Close()
 }
 
 // A disk that is smaller than what is kept free serves what needs no disk, and
 // says so.
 func TestTinyDisk(t *testing.T) {
-	if !root(t) {
+	t.Parallel()
+	if !desk.IsRoot(t) {
 		return
 	}
-	s := server.Start(t, ramDisk(t, 64))
+	s := server.Start(t, desk.RAMDisk(t, 64))
 	if !strings.Contains(s.Log(), "almost full") {
 		t.Errorf("the log does not say that the disk is full:\n%s", s.Log())
 	}
@@ -152,19 +155,20 @@ func TestTinyDisk(t *testing.T) {
 // A disk that fills up before the server notices stops it from keeping more,
 // and loses nothing.
 func TestDiskFillsAtOnce(t *testing.T) {
-	if !root(t) {
+	t.Parallel()
+	if !desk.IsRoot(t) {
 		return
 	}
-	w := newWorld(t, ramDisk(t, 400), seed(t))
+	w := newWorld(t, desk.RAMDisk(t, 400), seed(t))
 	w.castSmall(16 << 10)
 	w.gather()
 	for range 3 {
 		l, wait := w.begin(0)
 		l.stopping.Store(true)
 		b := w.bystander()
-		w.until(l, patience, l.more(100+w.rng.Int64N(300)))
-		free := fill(t, w.dir, 0)
-		w.until(l, patience, func() error {
+		w.until(l, desk.Patience, l.more(100+w.rng.Int64N(300)))
+		free := desk.Fill(t, w.Dir, 0)
+		w.until(l, desk.Patience, func() error {
 			if log := l.log.String(); !strings.Contains(log, "has failed") && !strings.Contains(log, "almost full") {
 				return errors.New("the log does not say that the disk is full")
 			}
@@ -183,42 +187,42 @@ func TestDiskFillsAtOnce(t *testing.T) {
 // A bystander has a session that needs no disk.
 type bystander struct {
 	w *world
-	c *wire
+	c *desk.Wire
 }
 
 func (w *world) bystander() bystander {
-	w.t.Helper()
-	c, ack := w.raw(w.someone("bystander"), mqtt.V311, true, 0)
+	w.T.Helper()
+	c, ack := w.Raw(w.Someone("bystander"), mqtt.V311, true, 0)
 	if ack == nil || ack.Code != mqtt.Success {
-		w.t.Fatalf("a volatile session: %+v", ack)
+		w.T.Fatalf("a volatile session: %+v", ack)
 	}
-	c.write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "free"}}})
-	if _, ok := c.next().(*mqtt.Suback); !ok {
-		w.t.Fatal("a volatile session: no SUBACK")
+	c.Write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "free"}}})
+	if _, ok := c.Next().(*mqtt.Suback); !ok {
+		w.T.Fatal("a volatile session: no SUBACK")
 	}
 	return bystander{w, c}
 }
 
 // check checks that what needs no disk goes on.
 func (b bystander) check(l *life) {
-	b.w.t.Helper()
-	defer b.c.close()
-	b.c.write(&mqtt.Publish{Topic: []byte("free")})
-	if !b.c.gets("free") {
-		b.w.t.Errorf("volatile traffic is stopped by the disk:\n%s", l.tail())
+	b.w.T.Helper()
+	defer b.c.Close()
+	b.c.Write(&mqtt.Publish{Topic: []byte("free")})
+	if !b.c.Gets("free") {
+		b.w.T.Errorf("volatile traffic is stopped by the disk:\n%s", l.tail())
 	}
-	c, ack := b.w.raw(b.w.someone("newcomer"), mqtt.V5, true, 0)
-	defer c.close()
+	c, ack := b.w.Raw(b.w.Someone("newcomer"), mqtt.V5, true, 0)
+	defer c.Close()
 	if ack == nil || ack.Code != mqtt.Success {
-		b.w.t.Errorf("a new volatile session: %+v", ack)
+		b.w.T.Errorf("a new volatile session: %+v", ack)
 	}
 }
 
 // check looks for a panic in the log of a server whose errors are expected.
 func (w *world) check(l *life) {
-	w.t.Helper()
+	w.T.Helper()
 	if strings.Contains(l.log.String(), "goroutine ") {
-		w.t.Errorf("the server panicked:\n%s", l.tail())
+		w.T.Errorf("the server panicked:\n%s", l.tail())
 	}
 	w.verdict()
 }
@@ -226,7 +230,7 @@ func (w *world) check(l *life) {
 // A disk that turns read-only stops the server from keeping more, and loses
 // nothing.
 func TestDiskTurnsReadOnly(t *testing.T) {
-	if !root(t) {
+	if !desk.IsRoot(t) {
 		return
 	}
 	d := newDisk(t, 400)
@@ -237,14 +241,14 @@ func TestDiskTurnsReadOnly(t *testing.T) {
 		l, wait := w.begin(0)
 		l.stopping.Store(true)
 		b := w.bystander()
-		w.until(l, patience, l.more(100+w.rng.Int64N(300)))
+		w.until(l, desk.Patience, l.more(100+w.rng.Int64N(300)))
 		// Nothing may be under way: the kernel says that a sync succeeded if the
 		// journal is aborted at the wrong moment, which no program can help.
 		l.phase.Store(draining)
-		w.until(l, patience, w.quiet)
-		run(t, "mount", "-o", "remount,abort", d.path) // what ext4 does after an error of the disk
+		w.until(l, desk.Patience, w.quiet)
+		desk.Run(t, "mount", "-o", "remount,abort", d.path) // what ext4 does after an error of the disk
 		l.phase.Store(loading)
-		w.until(l, patience, func() error {
+		w.until(l, desk.Patience, func() error {
 			if !strings.Contains(l.log.String(), "has failed") {
 				return errors.New("the log does not say that the disk has failed")
 			}
@@ -263,6 +267,7 @@ func TestDiskTurnsReadOnly(t *testing.T) {
 // Writes that fail, whatever the reason, are not acknowledged. This needs no
 // rights: a limit on the size of files makes them fail.
 func TestWritesFail(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, filepath.Join(t.TempDir(), "data"), seed(t))
 	w.castSmall(4 << 10)
 	w.gather()
@@ -270,12 +275,12 @@ func TestWritesFail(t *testing.T) {
 		l, wait := w.begin(0)
 		l.stopping.Store(true)
 		b := w.bystander()
-		w.until(l, patience, l.more(100+w.rng.Int64N(300)))
+		w.until(l, desk.Patience, l.more(100+w.rng.Int64N(300)))
 		limit := unix.Rlimit{Cur: 128 << 10, Max: unix.RLIM_INFINITY}
 		if err := unix.Prlimit(l.cmd.Process.Pid, unix.RLIMIT_FSIZE, &limit, nil); err != nil {
 			t.Fatal(err)
 		}
-		w.until(l, patience, func() error {
+		w.until(l, desk.Patience, func() error {
 			if !strings.Contains(l.log.String(), "has failed") {
 				return errors.New("the log does not say that the store has failed")
 			}

@@ -50,7 +50,7 @@ func (c *client) acknowledged(a *mqtt.Ack) {
 			o.done()
 		}
 		o.received = true
-		c.w.write(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: a.PacketID})
+		c.w.Write(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: a.PacketID})
 		if c.onAck != nil {
 			c.onAck()
 		}
@@ -135,7 +135,7 @@ func (c *client) release(id uint16) {
 		}
 		delete(c.in, id)
 	}
-	c.w.write(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})
+	c.w.Write(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})
 }
 
 // acknowledge sends the acknowledgements that are due.
@@ -153,7 +153,7 @@ func (c *client) acknowledge() {
 			}
 		}
 	}
-	c.w.write(c.due...)
+	c.w.Write(c.due...)
 	c.due = nil
 }
 

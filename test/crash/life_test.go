@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/keepmq/keepmq/test/desk"
 	"github.com/keepmq/keepmq/test/server"
 )
 
@@ -66,17 +67,17 @@ type process struct {
 
 // spawn starts the server, whether it comes up or not.
 func (w *world) spawn(args ...string) *process {
-	w.t.Helper()
+	w.T.Helper()
 	p := &process{log: new(lockedBuffer), line: make(chan []byte, 1), exited: make(chan struct{})}
-	p.cmd = exec.Command(server.Program(w.t), append([]string{
-		"serve", "--json", "--data", w.dir, "--mqtt", w.mqtt, "--https", w.https}, args...)...)
+	p.cmd = exec.Command(server.Program(w.T), append([]string{
+		"serve", "--json", "--data", w.Dir, "--mqtt", w.Broker, "--https", w.https}, args...)...)
 	p.cmd.Stderr = p.log
 	out, err := p.cmd.StdoutPipe()
 	if err == nil {
 		err = p.cmd.Start()
 	}
 	if err != nil {
-		w.t.Fatal(err)
+		w.T.Fatal(err)
 	}
 	go func() {
 		defer close(p.exited)
@@ -114,8 +115,8 @@ var alarm = regexp.MustCompile(`(?m)^(panic|fatal error|runtime error).*|^.*leve
 
 // start starts a server and waits until it is ready.
 func (w *world) start() *process {
-	w.t.Helper()
-	late := time.Now().Add(patience)
+	w.T.Helper()
+	late := time.Now().Add(desk.Patience)
 	for {
 		p := w.spawn()
 		err := p.wait()
@@ -123,20 +124,20 @@ func (w *world) start() *process {
 			return p
 		}
 		if !strings.Contains(err.Error(), "another program") || time.Now().After(late) {
-			w.t.Fatalf("start after %d lives: %v", w.lives, err)
+			w.T.Fatalf("start after %d lives: %v", w.lives, err)
 		}
 	}
 }
 
 // live is one life of the server under load.
 func (w *world) live(e ending) {
-	w.t.Helper()
+	w.T.Helper()
 	w.lives++
 	if e.starting > 0 {
 		p := w.spawn()
 		select {
 		case <-p.exited:
-			w.t.Fatalf("life %d: keepmq serve ended (%v):\n%s", w.lives, p.err, p.tail())
+			w.T.Fatalf("life %d: keepmq serve ended (%v):\n%s", w.lives, p.err, p.tail())
 		case <-time.After(e.starting):
 		}
 		p.kill()
@@ -147,7 +148,7 @@ func (w *world) live(e ending) {
 	w.catchUp(l)
 	select {
 	case <-l.exited:
-		w.t.Errorf("life %d: the server ended by itself (%v):\n%s", w.lives, l.err, l.tail())
+		w.T.Errorf("life %d: the server ended by itself (%v):\n%s", w.lives, l.err, l.tail())
 	case <-l.reached:
 	case <-time.After(e.after):
 	}
@@ -176,7 +177,7 @@ func (w *world) live(e ending) {
 // catchUp lets a life last until it has done some work, if too few lives have so far.
 // Lives end by the clock, and on a busy machine most would end before anybody connects.
 func (w *world) catchUp(l *life) {
-	w.t.Helper()
+	w.T.Helper()
 	if len(w.h.retained) == 0 {
 		return
 	}
@@ -191,7 +192,7 @@ func (w *world) catchUp(l *life) {
 	if looks, changes := progress(); 2*looks >= w.lives && changes >= 2*w.lives {
 		return
 	}
-	w.until(l, patience, func() error {
+	w.until(l, desk.Patience, func() error {
 		if _, changes := progress(); changes < 2*w.lives || !l.looked.Load() || l.acks.Load() < 100 {
 			return errors.New("the server does no work")
 		}
@@ -244,17 +245,17 @@ func (w *world) verdict() {
 	if len(faults) == 0 {
 		return
 	}
-	w.t.Errorf("after %d lives:\n%s", w.lives, strings.Join(faults[:min(len(faults), 20)], "\n"))
+	w.T.Errorf("after %d lives:\n%s", w.lives, strings.Join(faults[:min(len(faults), 20)], "\n"))
 	for _, r := range w.h.receivers {
 		n, _ := w.h.missing(r)
-		w.t.Logf("%s has %d messages to come", r.name, n)
+		w.T.Logf("%s has %d messages to come", r.name, n)
 	}
 }
 
 // finish lets the server live on, and everybody get what is due.
 func (w *world) finish() {
-	w.t.Helper()
-	if w.t.Failed() {
+	w.T.Helper()
+	if w.T.Failed() {
 		return
 	}
 	w.lives++
@@ -267,10 +268,10 @@ func (w *world) finish() {
 // settle ends the load of a life, lets everybody get what is due, and checks
 // the whole history.
 func (w *world) settle(l *life, wait func()) {
-	w.t.Helper()
+	w.T.Helper()
 	for _, phase := range []int32{draining, last} {
 		l.phase.Store(phase)
-		w.until(l, 3*patience, w.settled)
+		w.until(l, 3*desk.Patience, w.settled)
 	}
 	l.phase.Store(over)
 	wait()
@@ -278,16 +279,16 @@ func (w *world) settle(l *life, wait func()) {
 	_ = l.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-l.exited:
-	case <-time.After(patience):
+	case <-time.After(desk.Patience):
 		w.h.fault("the server does not stop")
 	}
 	l.kill()
 	w.acks += l.acks.Load()
 	if bad := w.h.check(); len(bad) > 0 {
-		w.t.Errorf("%d faults after %d lives:\n%s", len(bad), w.lives, strings.Join(bad[:min(len(bad), 40)], "\n"))
+		w.T.Errorf("%d faults after %d lives:\n%s", len(bad), w.lives, strings.Join(bad[:min(len(bad), 40)], "\n"))
 	}
-	if w.t.Failed() {
-		w.t.Logf("log of the last server:\n%s", l.tail())
+	if w.T.Failed() {
+		w.T.Logf("log of the last server:\n%s", l.tail())
 	}
 }
 
@@ -323,7 +324,7 @@ func (w *world) settled() error {
 
 // until waits until f returns nil.
 func (w *world) until(l *life, d time.Duration, f func() error) {
-	w.t.Helper()
+	w.T.Helper()
 	for late := time.Now().Add(d); ; {
 		<-time.After(20 * step)
 		err := f()
@@ -331,12 +332,12 @@ func (w *world) until(l *life, d time.Duration, f func() error) {
 		case err == nil:
 			return
 		case time.Now().After(late):
-			w.t.Errorf("after %v: %v", d, err)
+			w.T.Errorf("after %v: %v", d, err)
 			return
 		}
 		select {
 		case <-l.exited:
-			w.t.Errorf("the server ended (%v):\n%s", l.err, l.tail())
+			w.T.Errorf("the server ended (%v):\n%s", l.err, l.tail())
 			return
 		default:
 		}

@@ -2,44 +2,17 @@ package crash
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmq/keepmq/test/desk"
 )
-
-// root reports whether file systems can be mounted. Who runs the tests without
-// that right has TestWritesFail in place of what needs a disk of its own.
-func root(t *testing.T) bool {
-	if os.Geteuid() != 0 {
-		t.Log("not root: no disk can be made; TestWritesFail covers failing writes")
-		return false
-	}
-	return true
-}
-
-func run(t testing.TB, name string, args ...string) {
-	t.Helper()
-	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
-		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
-	}
-}
-
-// ramDisk mounts a small disk and returns a data folder on it.
-func ramDisk(t *testing.T, mib int) string {
-	t.Helper()
-	dir := t.TempDir()
-	run(t, "mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", mib), "keepmq-test", dir)
-	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
-	return filepath.Join(dir, "data")
-}
 
 // A disk is a file with an ext4 file system in it, mounted.
 type disk struct {
@@ -57,7 +30,7 @@ func newDisk(t *testing.T, mib int64) *disk {
 	if err != nil {
 		t.Fatal(err)
 	}
-	run(t, "mkfs.ext4", "-q", d.image)
+	desk.Run(t, "mkfs.ext4", "-q", d.image)
 	d.mount()
 	t.Cleanup(func() { _ = unix.Unmount(d.path, unix.MNT_DETACH) })
 	return d
@@ -74,8 +47,8 @@ func (d *disk) mount() {
 		d.t.Fatalf("losetup: %v", err)
 	}
 	device := strings.TrimSpace(string(out))
-	defer run(d.t, "losetup", "--detach", device) // it stays until it is unmounted
-	run(d.t, "mount", device, d.path)
+	defer desk.Run(d.t, "losetup", "--detach", device) // it stays until it is unmounted
+	desk.Run(d.t, "mount", device, d.path)
 }
 
 // cut cuts the disk off from its power: nothing more is written, neither data
@@ -97,37 +70,6 @@ func (d *disk) cut() {
 // again mounts the disk as the machine does when its power is back.
 func (d *disk) again() {
 	d.t.Helper()
-	run(d.t, "umount", d.path)
+	desk.Run(d.t, "umount", d.path)
 	d.mount()
 }
-
-// fill takes all room on the disk of dir but so many bytes.
-func fill(t *testing.T, dir string, leave int64) (free func()) {
-	t.Helper()
-	name := filepath.Join(filepath.Dir(dir), "filler")
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		t.Fatal(err)
-	}
-	f, err := os.Create(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	want := int64(st.Bavail)*st.Bsize - leave
-	if leave == 0 {
-		want += 64 << 20 // whatever is freed meanwhile, too
-	}
-	if _, err := io.CopyN(f, zeros{}, want); err != nil && !errors.Is(err, syscall.ENOSPC) {
-		t.Fatal(err)
-	}
-	return func() {
-		if err := os.Remove(name); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-type zeros struct{}
-
-func (zeros) Read(p []byte) (int, error) { return len(p), nil }

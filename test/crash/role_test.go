@@ -65,7 +65,7 @@ func (r *role) talk(l *life) {
 	defer tick.Stop()
 	for r.w != nil {
 		select {
-		case p, ok := <-r.w.packets:
+		case p, ok := <-r.w.Packets:
 			if !ok {
 				return
 			}
@@ -199,7 +199,8 @@ type presenceClock struct {
 }
 
 func (c *presenceClock) alive() { c.seen, c.closed = time.Now(), time.Time{} }
-func (c *presenceClock) cut()   { c.last, c.closed = time.Now(), time.Time{} }
+
+func (c *presenceClock) cut() { c.last, c.closed = time.Now(), time.Time{} }
 
 // restarted says that the server was ready at that time, without the client,
 // and wrote to its disk later.

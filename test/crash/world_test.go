@@ -1,10 +1,8 @@
 package crash
 
 import (
-	"crypto/tls"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,24 +11,22 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/test/desk"
 	"github.com/keepmq/keepmq/test/server"
 )
 
 // A world is a data folder, the servers that live in it one after the other,
 // and everybody who uses them.
 type world struct {
-	t    testing.TB
+	desk.Endpoint // the same in all lives
+
 	rng  *rand.Rand
 	seed uint64
 	h    *history
 
-	dir         string
-	mqtt, https string // addresses, the same in all lives
-	tls         *tls.Config
-	secrets     []string // tokens and passwords
-	welcome     server.Welcome
-	token       string
-	user        struct{ Username, Password string }
+	https   string
+	secrets []string // tokens and passwords
+	token   string
 
 	roles     []*role
 	life      *life  // the latest
@@ -43,52 +39,34 @@ type world struct {
 	processes []*process
 }
 
-// An account is how somebody connects.
-type account struct{ client, user, password string }
-
 // newWorld makes a data folder with accounts.
 func newWorld(t testing.TB, dir string, seed uint64, args ...string) *world {
 	t.Helper()
-	w := &world{t: t, rng: newRand(seed, 0), seed: seed, h: new(history), dir: dir, between: func() {}}
-	for w.mqtt == w.https {
-		w.mqtt, w.https = freePort(t, w.rng), freePort(t, w.rng)
-	}
+	w := &world{Endpoint: desk.Endpoint{T: t, Dir: dir}, rng: newRand(seed, 0), seed: seed, h: new(history), between: func() {}}
+	w.Broker = fmt.Sprint("127.0.0.1:", server.FreePort(t))
+	w.https = fmt.Sprint("127.0.0.1:", server.FreePort(t))
 	t.Cleanup(func() {
 		for _, p := range w.processes {
 			p.kill()
 		}
 	})
-	s := server.Start(t, dir, append([]string{"--mqtt", w.mqtt, "--https", w.https}, args...)...)
-	w.tls, w.welcome = s.TLS(), s.Welcome
+	s := server.Start(t, dir, append([]string{"--mqtt", w.Broker, "--https", w.https}, args...)...)
+	w.TLS, w.Welcome = s.TLS(), s.Welcome
 	api := s.SignIn()
 	w.token = api.Token()
 	w.secrets = append(w.secrets, w.token, s.LoginCode, s.Device.Token, s.Application.Token)
 	api.Call(http.MethodPost, "/orgs", map[string]string{"id": "plain1", "profile": "plain"}, nil)
-	api.Call(http.MethodPost, "/orgs/plain1/users", map[string]string{"name": "someone"}, &w.user)
-	w.secrets = append(w.secrets, w.user.Password)
+	api.Call(http.MethodPost, "/orgs/plain1/users", map[string]string{"name": "someone"}, &w.User)
+	w.secrets = append(w.secrets, w.User.Password)
 	s.Kill()
 	return w
 }
 
-// freePort returns an address that outgoing connections do not take by chance.
-func freePort(t testing.TB, rng *rand.Rand) string {
-	t.Helper()
-	for range 100 {
-		address := fmt.Sprintf("127.0.0.1:%d", 20000+rng.IntN(12000))
-		if l, err := net.Listen("tcp", address); err == nil {
-			l.Close()
-			return address
-		}
-	}
-	t.Fatal("no free port")
-	return ""
-}
-
 // add gives an account a role. Its sessions last, unless changed.
-func (w *world) add(a account, v mqtt.Version, window int) *role {
+func (w *world) add(a desk.Account, v mqtt.Version, window int) *role {
 	c := &client{
-		h: w.h, address: strings.Replace(w.mqtt, "127.0.0.1", "localhost", 1), tls: w.tls,
-		id: a.client, user: a.user, password: a.password, version: v, window: window, expiry: mqtt.SessionNeverExpires,
+		h: w.h, address: strings.Replace(w.Broker, "127.0.0.1", "localhost", 1), tls: w.TLS,
+		id: a.Client, user: a.User, password: a.Password, version: v, window: window, expiry: mqtt.SessionNeverExpires,
 		in: map[uint16]*incoming{}, past: map[uint16]*incoming{}, wanted: map[string]bool{}, subs: map[string]*stretch{}, asked: map[uint16]string{},
 	}
 	r := &role{client: c, rng: newRand(w.seed, uint64(len(w.roles)+1)), online: 1, quits: 0.002, changing: map[*retained]bool{}}
@@ -98,13 +76,9 @@ func (w *world) add(a account, v mqtt.Version, window int) *role {
 	return r
 }
 
-func (w *world) someone(client string) account {
-	return account{client, w.user.Username, w.user.Password}
-}
-
 // publisher adds one with n streams below a topic.
 func (w *world) publisher(name string, v mqtt.Version, qos byte, topic string, n int) *role {
-	r := w.add(w.someone("pub-"+name), v, 16)
+	r := w.add(w.Someone("pub-"+name), v, 16)
 	for i := range n {
 		r.streams = append(r.streams, w.h.stream(fmt.Sprintf("%s-%d", name, i), fmt.Sprintf("%s/%s/%d", topic, name, i), qos))
 	}
@@ -113,7 +87,7 @@ func (w *world) publisher(name string, v mqtt.Version, qos byte, topic string, n
 
 // subscriber adds one that wants filters.
 func (w *world) subscriber(name string, v mqtt.Version, qos byte, filters ...string) *role {
-	r := w.add(w.someone("sub-"+name), v, 50)
+	r := w.add(w.Someone("sub-"+name), v, 50)
 	r.r = w.h.receiver(r.id, qos)
 	for _, f := range filters {
 		r.wanted[f] = true
@@ -160,9 +134,9 @@ func (w *world) cast() {
 
 // castThings adds a device and its application.
 func (w *world) castThings() {
-	org, d, a := w.welcome.Org, w.welcome.Device, w.welcome.Application
-	device := w.add(account{fmt.Sprintf("d:%s:%s:%s", org, d.Type, d.ID), "use-token-auth", d.Token}, mqtt.V311, 10)
-	app := w.add(account{"a:" + org + ":board", a.Key, a.Token}, mqtt.V5, 20)
+	org, d, a := w.Welcome.Org, w.Welcome.Device, w.Welcome.Application
+	device := w.add(desk.Account{Client: fmt.Sprintf("d:%s:%s:%s", org, d.Type, d.ID), User: "use-token-auth", Password: d.Token}, mqtt.V311, 10)
+	app := w.add(desk.Account{Client: "a:" + org + ":board", User: a.Key, Password: a.Token}, mqtt.V5, 20)
 	app.r = w.h.receiver(app.id, 2)
 	app.wanted["iot-2/type/+/id/+/evt/+/fmt/+"] = true
 	for qos := byte(1); qos <= 2; qos++ {
@@ -178,14 +152,14 @@ func (w *world) castThings() {
 // look finds out which retained messages there are.
 func (w *world) look(l *life, n int) {
 	v := []mqtt.Version{mqtt.V5, mqtt.V311}[n%2]
-	a := w.someone("look")
-	c, err := dial(l.ctx, strings.Replace(w.mqtt, "127.0.0.1", "localhost", 1), w.tls, v)
+	a := w.Someone("look")
+	c, err := desk.Dial(l.ctx, strings.Replace(w.Broker, "127.0.0.1", "localhost", 1), w.TLS, v)
 	if err != nil {
 		return
 	}
-	defer c.close()
-	c.write(&mqtt.Connect{Version: v, CleanStart: true, ClientID: a.client, Username: mqtt.Some(a.user), Password: mqtt.Credential(a.password)})
-	if ack, ok := c.next().(*mqtt.Connack); !ok || ack.Code != mqtt.Success {
+	defer c.Close()
+	c.Write(&mqtt.Connect{Version: v, CleanStart: true, ClientID: a.Client, Username: mqtt.Some(a.User), Password: mqtt.Credential(a.Password)})
+	if ack, ok := c.Next().(*mqtt.Connack); !ok || ack.Code != mqtt.Success {
 		return
 	}
 	w.h.mu.Lock()
@@ -195,12 +169,12 @@ func (w *world) look(l *life, n int) {
 	}
 	w.h.mu.Unlock()
 	end := fmt.Sprintf("look/%d", n)
-	c.write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: retainedTopics + "#"}, {Filter: end}}})
+	c.Write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: retainedTopics + "#"}, {Filter: end}}})
 	// Live messages come after the retained ones.
-	c.write(&mqtt.Publish{Topic: []byte(end), Payload: []byte("end")})
+	c.Write(&mqtt.Publish{Topic: []byte(end), Payload: []byte("end")})
 	found := map[string]string{}
 	for {
-		switch p := c.next().(type) {
+		switch p := c.Next().(type) {
 		case *mqtt.Publish:
 			if string(p.Topic) == end {
 				w.judge(from, found)
@@ -231,7 +205,7 @@ func (w *world) judge(from map[string]int, found map[string]string) {
 
 // report prints what the run was made of, and fails if it was too little.
 func (w *world) report(kills int) {
-	w.t.Helper()
+	w.T.Helper()
 	var sent, acked, arrived int
 	for _, s := range w.h.streams {
 		sent += len(s.msgs)
@@ -256,13 +230,13 @@ func (w *world) report(kills int) {
 	for _, r := range w.roles {
 		conns += r.conn
 	}
-	w.t.Logf("%d kills: %d messages sent, %d acknowledged, %d arrived, %d subscriptions, %d retained changes, %d looks, %d connections",
+	w.T.Logf("%d kills: %d messages sent, %d acknowledged, %d arrived, %d subscriptions, %d retained changes, %d looks, %d connections",
 		kills, sent, acked, arrived, stretches, changes, w.looks, conns)
 	load := []int{acked / kills, arrived / kills, stretches}
 	if len(w.h.retained) > 0 {
 		load = append(load, changes/kills, w.looks*4/kills)
 	}
-	if !w.t.Failed() && slices.Min(load) == 0 {
-		w.t.Error("there was too little load to prove anything")
+	if !w.T.Failed() && slices.Min(load) == 0 {
+		w.T.Error("there was too little load to prove anything")
 	}
 }

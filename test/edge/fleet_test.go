@@ -100,11 +100,11 @@ func TestFleetRights(t *testing.T) {
 	large := "sources: []\n# " + strings.Repeat("x", 250<<10)
 	s.fleet("preview", "pump-7", s.write("large.yaml", large)).ends(0)
 	s.fleet("apply", "pumps", "large.yaml").ends(0, "Revision: +2")
-	rows := "device,a\n"
+	rows := []byte("device,a\n")
 	for i := range 10_000 {
-		rows += fmt.Sprintf("theirs%.0d,1\n", i)
+		rows = fmt.Appendf(rows, "theirs%.0d,1\n", i)
 	}
-	s.keepmq("edge", "variables", "import", s.write("large.csv", rows)).ends(1, `"theirs" not found`)
+	s.keepmq("edge", "variables", "import", s.write("large.csv", string(rows))).ends(1, `"theirs" not found`)
 	stranger, reader := s.key("/orgs/other1", "owner"), s.key(s.org, "PD_READER_USER")
 	for _, c := range []struct {
 		method, path string

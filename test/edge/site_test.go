@@ -296,10 +296,7 @@ var simulator struct {
 }
 
 func (s *site) machines() machines {
-	const python = "../../bin/test/plant/bin/python"
-	if _, err := os.Stat(python); err != nil {
-		testtool.Missing(s, "pymodbus")
-	}
+	python := testtool.Installed(s, "plant/bin/python")
 	simulator.Do(func() {
 		s.certificate()
 		var complaints bytes.Buffer

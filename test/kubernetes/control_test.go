@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/server"
 )
 
@@ -70,7 +71,7 @@ func (c *controlPlane) file(t *testing.T, name, content string) string {
 
 func (c *controlPlane) start(t *testing.T, name string, args ...string) {
 	var log bytes.Buffer
-	cmd := exec.Command(tool(t, "kubernetes", name), args...)
+	cmd := exec.Command(testtool.Installed(t, "kubernetes/bin/"+name), args...)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = c.dir, []string{"HOME=" + c.dir}, &log, &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, cmd.Start())

@@ -9,9 +9,7 @@ package kubernetes
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -55,21 +53,10 @@ func contains(text, want string) error {
 	return nil
 }
 
-// tool returns a program that scripts/setup-test has installed in a folder of bin/test.
-func tool(t *testing.T, folder, name string) string {
-	t.Helper()
-	file, err := filepath.Abs(filepath.Join("../../bin/test", folder, "bin", name))
-	must(t, err)
-	if _, err := os.Stat(file); err != nil {
-		testtool.Missing(t, name)
-	}
-	return file
-}
-
 // helm runs Helm without the user's own settings and clusters.
 func helm(t *testing.T, kubeconfig string, args ...string) (string, error) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), tool(t, "helm", "helm"), args...)
+	cmd := exec.CommandContext(t.Context(), testtool.Installed(t, "helm/bin/helm"), args...)
 	cmd.Env = []string{"HOME=" + t.TempDir(), "KUBECONFIG=" + kubeconfig}
 	out, err := cmd.CombinedOutput()
 	return string(out), err

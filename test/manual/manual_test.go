@@ -124,7 +124,7 @@ func TestESP32(t *testing.T) {
 }
 
 func TestModbusMeter(t *testing.T) {
-	python := tool(t, "plant/bin/python")
+	python := testtool.Installed(t, "plant/bin/python")
 	r := newReader(t)
 	r.withServer()
 	r.save("ca.pem", r.read("data/ca.pem"))
@@ -147,7 +147,7 @@ func TestCustomerDashboards(t *testing.T) {
 	r.follow("docs/guides/customer-dashboards.md")
 }
 
-// The routes into PostgreSQL and Kafka are tested in test/crash.
+// The routes into PostgreSQL and Kafka are tested in test/routes.
 func TestRoutes(t *testing.T) {
 	r := newReader(t)
 	r.withServer()

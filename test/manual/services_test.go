@@ -6,25 +6,11 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/user"
-	"path/filepath"
-	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/mailbox"
 )
-
-// tool returns a program that scripts/setup-test puts into bin/test.
-func tool(t *testing.T, name string) string {
-	t.Helper()
-	file, err := filepath.Abs(filepath.Join("../../bin/test", name))
-	must(t, err)
-	if _, err := os.Stat(file); err != nil {
-		testtool.Missing(t, name)
-	}
-	return file
-}
 
 // trust makes a CA one of the system's, for the reader's programs.
 func (r *reader) trust(file string) {
@@ -54,9 +40,9 @@ func (r *reader) acmeAuthority() {
 	r.save("pebble.json", fmt.Sprintf(`{"pebble": {"listenAddress": "127.0.0.1:%s", "managementListenAddress": "127.0.0.1:%s",
 		"certificate": "pebble.crt", "privateKey": "pebble.key", "httpPort": %[3]s, "tlsPort": %[3]s,
 		"retryAfter": {"authz": 1, "order": 1}}}`, acme, management, r.https))
-	r.start(tool(r.T, "pebble-challtestsrv") + ` -http01 "" -https01 "" -tlsalpn01 "" -doh "" -defaultIPv4 127.0.0.1 -defaultIPv6 ""` +
+	r.start(testtool.Installed(r.T, "pebble-challtestsrv") + ` -http01 "" -https01 "" -tlsalpn01 "" -doh "" -defaultIPv4 127.0.0.1 -defaultIPv6 ""` +
 		" -dnsserver 127.0.0.1:" + dns + " -management 127.0.0.1:" + r.freePort()).awaitPort(dns)
-	pebble := r.start("PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 " + tool(r.T, "pebble") + " -config pebble.json -dnsserver 127.0.0.1:" + dns)
+	pebble := r.start("PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 " + testtool.Installed(r.T, "pebble") + " -config pebble.json -dnsserver 127.0.0.1:" + dns)
 	pebble.awaitPort(acme)
 	pebble.awaitPort(management)
 	r.run("curl -fsS -o pebble-root.pem https://127.0.0.1:" + management + "/roots/0")

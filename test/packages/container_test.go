@@ -38,10 +38,7 @@ func testImage(t *testing.T, dist string) {
 }
 
 func testChart(t *testing.T, dist string) {
-	helm, err := exec.LookPath("../../bin/test/helm/bin/helm")
-	if err != nil {
-		testtool.Missing(t, "helm")
-	}
+	helm := testtool.Installed(t, "helm/bin/helm")
 	const render = `"$1" template mq "$2/keepmq-1.2.3.tgz" --set image.repository=example.com/keepmq $3`
 	has(t, sh(t, ".", `! `+render+` 2>&1`, helm, dist), "set domain")
 	testSeparateRoles(t, sh(t, ".", render, helm, dist, `--set domain=mq.example.com,roles.separate=true,secrets={db},roles.backup.claim=disk,config.limits.client\.queue=2000000`))

@@ -21,7 +21,7 @@ func testDeb(t *testing.T, dist string) {
 	stop()
 
 	// Installing over it keeps the configuration, and opens a data folder of commit 4794031.
-	sh(t, ".", `rm -r "$1/data" && tar -xzf ../crash/testdata/format1.tar.gz -C "$1" && chown -R "$2" "$1"`, root+"/var/lib/keepmq", user)
+	sh(t, ".", `rm -r "$1/data" && tar -xzf ../formats/testdata/format1.tar.gz -C "$1" && chown -R "$2" "$1"`, root+"/var/lib/keepmq", user)
 	sh(t, root, `echo '# mine' >>etc/keepmq/keepmq.yaml; `+dpkg+`-i "$1"/*.deb; grep mine etc/keepmq/keepmq.yaml`, dist)
 	w, stop = confine(t, root, user, "/", nil, command...)
 	has(t, sh(t, root, `mosquitto_sub --cafile "$1" -h localhost -p "$2" -c -i idle -u plain1/someone -P "$(cat var/lib/keepmq/password)" -t none -C 40 -W 60`,

@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/server"
 )
 
@@ -56,14 +57,6 @@ func selfSigned(t *testing.T, dir string) (cert, key string) {
 // its own certificate.
 func anACMEAuthority(t *testing.T, https, eabKey string, life time.Duration) (directory, ca string, authority *exec.Cmd) {
 	t.Helper()
-	tool := func(name string) string {
-		file, err := filepath.Abs(filepath.Join("..", "..", "bin", "test", name))
-		must(t, err)
-		if _, err := os.Stat(file); err != nil {
-			t.Fatalf("%s is missing: run scripts/setup-test", name)
-		}
-		return file
-	}
 	dir := t.TempDir()
 	cert, key := selfSigned(t, dir)
 	acme, dns := freeAddress(t), freeAddress(t)
@@ -77,9 +70,9 @@ func anACMEAuthority(t *testing.T, https, eabKey string, life time.Duration) (di
 	must(t, err)
 	file := filepath.Join(dir, "pebble.json")
 	must(t, os.WriteFile(file, conf, 0o600))
-	start(t, exec.Command(tool("pebble-challtestsrv"), "-http01", "", "-https01", "", "-tlsalpn01", "", "-doh", "",
+	start(t, exec.Command(testtool.Installed(t, "pebble-challtestsrv"), "-http01", "", "-https01", "", "-tlsalpn01", "", "-doh", "",
 		"-dnsserver", dns, "-management", freeAddress(t), "-defaultIPv4", "127.0.0.1", "-defaultIPv6", ""))
-	authority = exec.Command(tool("pebble"), "-config", file, "-dnsserver", dns, "-strict")
+	authority = exec.Command(testtool.Installed(t, "pebble"), "-config", file, "-dnsserver", dns, "-strict")
 	authority.Env = append(os.Environ(), "PEBBLE_VA_NOSLEEP=1")
 	start(t, authority)
 	eventually(t, "the ACME authority answers", func() bool {
@@ -114,6 +107,7 @@ func shown(t *testing.T, port int, name string) *x509.Certificate {
 // A server gets its certificate from an ACME authority, renews it, keeps it over a
 // restart, and shows its own for all other names.
 func TestACME(t *testing.T) {
+	t.Parallel()
 	const name, refused, eab = "mqtt.example.org", "refused.example.org", "YSBrZXkgdGhhdCBpcyBvbmx5IGZvciB0aGlzIHRlc3QsIG9mIDMyIGJ5dGVzIGFuZCBtb3Jl"
 	dir := filepath.Join(t.TempDir(), "data")
 	https := freeAddress(t)
@@ -180,6 +174,7 @@ func TestACME(t *testing.T) {
 // A new directory takes effect at the next start, and a failed proof shows the
 // authority's reason.
 func TestACMEDirectoryChanges(t *testing.T) {
+	t.Parallel()
 	const name = "mqtt.example.org"
 	dir, https, eab := t.TempDir(), freeAddress(t), strings.Repeat("YWJj", 12)
 	must(t, os.WriteFile(dir+"/eab", []byte(eab), 0o600))
@@ -223,6 +218,7 @@ func TestACMEDirectoryChanges(t *testing.T) {
 // The operator's own certificate is shown for its names, changed without a
 // restart, and refused at the start if it is of no use.
 func TestCertificateFile(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	write := func(serial int64, life time.Duration) *x509.Certificate {
 		k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -259,6 +255,7 @@ func TestCertificateFile(t *testing.T) {
 // An organisation has its own certificate shown for its name, signed by an
 // authority of its choice, and nobody else's clients come in by that name.
 func TestOrganisationCertificate(t *testing.T) {
+	t.Parallel()
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
 	api := s.SignIn()
 	const name = "mqtt.customer.example.com"

@@ -18,6 +18,7 @@ import (
 // From an account to a message, with nothing but CloudMQTT's API and an API key: an
 // instance, a user, a rule, a connection, and a restart, which ends it.
 func TestCloudMQTT(t *testing.T) {
+	t.Parallel()
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
 	api := s.SignIn()
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: s.TLS()}}

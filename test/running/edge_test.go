@@ -27,6 +27,7 @@ const interval = 200 * time.Millisecond
 // none twice and none missing, although the server is killed again and again
 // and is away for seconds.
 func TestEdgeOutlivesServer(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	s := server.Start(t, dir)
 	ports := []string{"--mqtt", fmt.Sprintf("127.0.0.1:%d", s.MQTTPort), "--https", fmt.Sprintf("127.0.0.1:%d", s.HTTPSPort)}

@@ -14,6 +14,7 @@ import (
 // Somebody is told of an alert, and their mail program ends that with one click, as
 // RFC 8058 has it: a POST from anywhere, with no session.
 func TestUnsubscribe(t *testing.T) {
+	t.Parallel()
 	m := mailbox.New(t, mailbox.Options{})
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"), "--config", m.Config(t))
 	api := s.SignIn()

@@ -64,6 +64,7 @@ func ask(t *testing.T, from string, out any) bool {
 // Prometheus reads the metrics and understands the rules; what the dashboard shows
 // is there.
 func TestPrometheus(t *testing.T) {
+	t.Parallel()
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
 	api := s.SignIn()
 	var m struct{ Token string }
@@ -118,6 +119,7 @@ func mustJSON(t *testing.T, v any) string {
 
 // The metrics of the installation are for its operator; an organisation sees its own.
 func TestMetricsAreNotForEverybody(t *testing.T) {
+	t.Parallel()
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
 	api := s.SignIn()
 	var m struct{ Token string }

@@ -35,6 +35,7 @@ func configFile(t *testing.T, text string) string {
 // The whole product with its state in PostgreSQL: from an empty database to a
 // message, and once more after a restart that has no owner's URL.
 func TestPostgreSQL(t *testing.T) {
+	t.Parallel()
 	db := pgtest.Empty(t)
 	dsn := secretFile(t, db.DSN)
 	first := configFile(t, "store: {driver: postgres, dsn_file: "+dsn+", owner_dsn_file: "+secretFile(t, db.OwnerDSN)+"}\n")
@@ -86,6 +87,7 @@ func TestPostgreSQL(t *testing.T) {
 
 // serve --check says whether the database can be reached, and never its password.
 func TestCheckPostgreSQL(t *testing.T) {
+	t.Parallel()
 	check := func(text string) (string, error) {
 		out, err := exec.CommandContext(t.Context(), server.Program(t), "serve", "--check", "--config", configFile(t, text)).CombinedOutput()
 		return string(out), err

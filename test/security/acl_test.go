@@ -63,6 +63,7 @@ func named(p *mqtt.Connect, client string) *mqtt.Connect {
 // The will of a client that is not let in is nobody's: it is neither published
 // nor kept, nor does it take the place of the one that the real client left.
 func TestWillOfRefusedClient(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.house()
 	ann := h.user("ann")
@@ -122,6 +123,7 @@ func eventuallyGets(t *testing.T, c *client, payload string) *mqtt.Publish {
 // A CONNECT that fails leaves the session it names as it was: neither Clean
 // Start, nor a short expiry, nor a takeover takes effect before authentication.
 func TestFailedAuthenticationWithCleanStart(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.house()
 	ann, bob := h.user("ann"), h.user("bob")
@@ -163,6 +165,7 @@ func TestFailedAuthenticationWithCleanStart(t *testing.T) {
 // What waits in a session or is in flight when a right is taken away is not sent
 // any more, neither for the first time nor again.
 func TestInflightResendIgnoresChangedACL(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.house()
 	ann, bob := h.user("ann"), h.user("bob")
@@ -190,6 +193,7 @@ func TestInflightResendIgnoresChangedACL(t *testing.T) {
 // A right that was taken away while a client was absent is gone when its session
 // goes on: its subscription shows nothing, and it publishes nothing.
 func TestSessionResumeWithStaleRights(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.house()
 	ann, bob := h.user("ann"), h.user("bob")
@@ -218,6 +222,7 @@ func TestSessionResumeWithStaleRights(t *testing.T) {
 // The templates of rules stand for what a client is called and never for more:
 // no name, client identifier or topic makes a rule reach further.
 func TestACLTemplateCharacters(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.house()
 	rules := []string{"allow publish of/%u/#", "allow publish by/%c/#", "allow subscribe by/%c/#", "allow receive #"}
@@ -274,6 +279,7 @@ func TestACLTemplateCharacters(t *testing.T) {
 // belongs to another gets nothing of the other's: neither what it sends, nor what
 // is kept for it, nor a will in its name.
 func TestPatternWithClientIDOfAnother(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.house()
 	s.api.Call(http.MethodPatch, "/orgs/"+h.id+"/rules", map[string]any{"rules": parse([]string{
@@ -332,6 +338,7 @@ func TestPatternWithClientIDOfAnother(t *testing.T) {
 // A topic alias is resolved before it is asked whether the client may publish,
 // and stands for a name of one connection only.
 func TestAliasResolvedAfterCheck(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.house()
 	ann := h.user("ann", "allow publish open")
@@ -381,6 +388,7 @@ func TestAliasResolvedAfterCheck(t *testing.T) {
 // A retained message reaches nobody who may not read its topic, however wide the
 // subscription, and whenever the right was taken away.
 func TestRetainedPastACL(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.house()
 	writer := s.connect(t, h.user("writer").packet())
@@ -419,6 +427,7 @@ func TestRetainedPastACL(t *testing.T) {
 // A shared subscription reads what a plain one may, and nothing else; and it
 // takes nothing away from a group of somebody else with the same name.
 func TestSharedSubscriptionReadsMore(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.house()
 	owner := s.connect(t, h.user("owner").packet())

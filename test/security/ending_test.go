@@ -21,6 +21,7 @@ import (
 // certificates live for an hour at least, so these are of an authority that the
 // organisation has brought.
 func TestConnectionEndsWithCertificate(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	root := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Factory"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}

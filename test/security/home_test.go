@@ -51,6 +51,7 @@ func (c *client) codes(t *testing.T, prefix string, want map[[2]string]mqtt.Reas
 // with a will. With the prefix of a tenant it is the same, and without it nothing
 // is there.
 func TestHomeOwnership(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	for _, options := range []map[string]any{{}, {"prefix": true}, {"v0": true}} {
 		h := s.homestead(options)
@@ -140,6 +141,7 @@ func TestHomeOwnership(t *testing.T) {
 // say, publishes nothing and leaves nothing, a will least of all; and is gone as
 // soon as the home says otherwise.
 func TestHomeAnonymous(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.homestead(map[string]any{"anonymous": true})
 	closed := s.homestead(map[string]any{})
@@ -191,6 +193,7 @@ func TestHomeAnonymous(t *testing.T) {
 // A change of role acts on who is connected: the rights of the old one are gone,
 // the subscriptions too.
 func TestHomeRoleIsTakenAway(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.homestead(nil)
 	bob := s.connect(t, h.user("bob", "bridge").packet())

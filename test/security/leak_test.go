@@ -13,6 +13,7 @@ import (
 // devices, users, clients or topics exist; nor does the log hold a secret or
 // what a message said.
 func TestNamesOfOthersLeak(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h, other := s.house(), s.house()
 	s.api.Call(http.MethodPatch, "/orgs/"+other.id, map[string]string{"name": "hidden-house"}, nil)

@@ -55,6 +55,7 @@ func (s *site) reached(t *testing.T, o *org) map[string]string {
 // for that organisation only, and its owner sees who reached them. Another
 // organisation sees nothing of it, and can neither read nor set them.
 func TestLimitsAreLiveAndApart(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	at := "/orgs/" + s.ours.id
 	d, other := s.connect(t, s.ours.asDevice().packet()), s.connect(t, s.theirs.asDevice().packet())

@@ -18,6 +18,7 @@ import (
 // An organisation brings its own authority, which openssl is: its devices connect,
 // those that it has revoked do not, and nobody gets into another organisation.
 func TestAuthorityOfTheirOwn(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	var asked atomic.Int32
 	lists := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

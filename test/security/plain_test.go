@@ -10,6 +10,7 @@ import (
 // Users of plain organisations with the same names and client identifiers, in
 // one organisation or in two, share nothing that is not theirs together.
 func TestPlainUsersAreApart(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	type account struct{ org, name, username, Password string }
 	newUser := func(org, name string) account {

@@ -21,6 +21,7 @@ func (c *client) ack(typ mqtt.Type, id uint16) *mqtt.Ack {
 // numbered apart. After a session goes on, each flow ends as it was begun: no
 // message is lost, none comes twice, none is mistaken for another.
 func TestPacketIDConfusionAfterResume(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	h := s.house()
 	ann := h.user("ann")

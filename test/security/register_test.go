@@ -14,6 +14,7 @@ import (
 // another organisation, no type and no gateway; and one that may not registers
 // nothing at all, over MQTT or HTTP.
 func TestRegistrationTakesNothing(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	at := "/orgs/" + s.ours.id
 	var made struct{ Token string }

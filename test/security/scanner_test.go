@@ -16,6 +16,7 @@ import (
 // A TLS scanner that others wrote finds nothing to complain about. What it says
 // that is not about us stands below, with the reason.
 func TestScannerIsContent(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("short mode: a scan takes most of a minute")
 	}

@@ -14,6 +14,7 @@ import (
 
 // No credential works under a client identifier that is not its own.
 func TestClientIDHijackAcrossIdentities(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	a, b := s.ours, s.theirs
 	victim := s.connect(t, b.asDevice().packet())
@@ -82,6 +83,7 @@ func (s *site) refused(t *testing.T, p *mqtt.Connect) (*client, mqtt.ReasonCode)
 // Whatever topics one organisation writes, the other, with the same names, sees
 // nothing: no message, retained message, will or share.
 func TestTopicsDoNotCrossOrganisations(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	a, b := s.ours, s.theirs
 	screen := s.connect(t, b.asApp().packet())
@@ -124,6 +126,7 @@ func TestTopicsDoNotCrossOrganisations(t *testing.T) {
 // A will is a message like any other: what a client may not publish it may not
 // leave behind either.
 func TestWillBypassesACL(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	app := s.connect(t, s.ours.asApp().packet())
 	app.subscribe(1, "iot-2/type/+/id/+/evt/+/fmt/+")
@@ -163,6 +166,7 @@ func TestWillBypassesACL(t *testing.T) {
 // An API key opens nothing of another organisation, on any route, and a refusal
 // does not tell what exists there.
 func TestAPIKeyOpensOnlyItsOrganisation(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	a, b := s.ours, s.theirs
 	var doc struct {
@@ -246,6 +250,7 @@ func (w *web) do(method, path, auth, body string) (int, string) {
 // Two API keys of one organisation that connect with the same client identifier
 // have a session each: neither inherits the other's messages.
 func TestSessionTakeoverBetweenPrincipals(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	var second struct{ Key, Token string }
 	s.api.Call(http.MethodPost, "/orgs/"+s.ours.id+"/apps", map[string]string{"name": "second"}, &second)

@@ -25,6 +25,7 @@ func (s *site) attempt(t *testing.T, conf *tls.Config, p *mqtt.Connect) (resumed
 // CONNECT is judged as ever, a certificate that came with the first handshake is
 // asked about again, and once it is revoked its ticket opens nothing.
 func TestSessionTickets(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	s := &site{Server: server.Start(t, dir)}
 	s.api = s.SignIn()

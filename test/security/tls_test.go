@@ -12,6 +12,7 @@ import (
 // Weak suites and old versions are refused, a key exchange that withstands quantum
 // computers is there, and what comes in the clear once TLS has ended is not read.
 func TestWeakTLSIsRefused(t *testing.T) {
+	t.Parallel()
 	s := start(t)
 	for _, port := range []int{s.MQTTPort, s.HTTPSPort} {
 		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
