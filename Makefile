@@ -4,6 +4,7 @@ GO      ?= go
 DATA    ?= data
 TIME    ?= 30s
 SOAK    ?= 2m
+KILLS   ?= 300
 export CGO_ENABLED ?= 0
 
 # Every target gets the same flags, so that they share compiled packages. The linker
@@ -38,7 +39,14 @@ ON_STORES = $(shell grep -rl 'dbtest\.Main' --include='*_test.go' internal | xar
 # These run without the race detector. They test the program from outside, or read its
 # source, so the detector would watch little but the test itself. Those that wait most
 # start first, so that the last ones keep both cores busy.
-PLAIN = ./test/crash ./test/cluster ./test/kubernetes ./test/security ./test/running ./test/edge ./test/soak ./test/clients ./test/browser ./test/manual ./test/access ./internal/server/cli $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/base/arch
+PLAIN   = ./test/security ./test/crash ./test/running ./test/edge ./test/kubernetes ./test/soak ./test/backup ./test/clients ./test/browser ./test/manual \
+          $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/server/cli ./internal/base/arch
+PROGRAM = $(filter-out ./test/cluster ./test/tools,$(PLAIN))
+
+# These assert a promised time, such as the second in which a revocation takes effect. So do
+# the tests of ./test/cluster. No other tests run beside them.
+DEADLINES    = 'Test(Revocation|RevocationEndsEverything|RevocationInAPlainOrganisation|RevokedAuthorityEndsEverything|RulesEndWhatTheyForbid|EndedCertificates|OwnCertificateExpiresInAPlainOrganisation)\b'
+DEADLINES_IN = $(shell grep -lE 'func '$(DEADLINES) $(PROGRAM:%=%/*.go) | xargs -n 1 dirname | sort -u)
 
 # Nor has it anything to watch in packages that, like their tests, use no goroutines or locks.
 CONCURRENT = '"sync|^\s*go |\bchan\b|\.Go\(|AfterFunc|t\.Parallel|httptest|dbtest|pgtest'
@@ -67,17 +75,24 @@ QUICK = '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false '-gcflags=moder
 # The race detector leaves out Go's cryptographic primitives and SQLite's translated C,
 # which it slows down several times over. It watches all of our own code. Add to this list with
 # care: the linker may share an unwatched copy of a generic, such as sync.Map, and races look real.
-UNWATCHED = $(foreach p,crypto/internal/fips140/... modernc.org/sqlite/lib,'-gcflags=$(p)=-dwarf=false -race=false')
+UNWATCHED = $(foreach p,crypto/internal/fips140/... golang.org/x/crypto/argon2 modernc.org/sqlite/lib,'-gcflags=$(p)=-dwarf=false -race=false')
 
 .PHONY: check
 check: build ## build, lint and run the package tests on SQLite; installs nothing
-	@scripts/check-format
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -short -skip InBulk $(CHECKED)
-	@if [ -n "$(wildcard bin/test/golangci-lint-*)" ]; then scripts/golangci-lint run ./...; \
-	else echo "golangci-lint is missing; make lint installs it. Running go vet instead."; $(GO) vet ./...; fi
+	@$(MAKE) --no-print-directory -j 2 check-packages check-source
 
-# The tests of the PostgreSQL driver need its server.
-CHECKED = $(filter-out %/store/postgres,$(shell $(GO) list ./internal/... ./client/...))
+.PHONY: check-packages check-source
+check-packages:
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -short -skip InBulk $(CHECKED)
+
+# At the lowest priority, the linter finds most of what it needs compiled by the tests.
+check-source:
+	@scripts/check-format
+	@if [ -n "$(wildcard bin/test/golangci-lint-*)" ]; then nice -n 19 scripts/golangci-lint run ./...; \
+	else echo "golangci-lint is missing; make lint installs it. Running go vet instead."; nice -n 19 $(GO) vet ./...; fi
+
+# Slow packages start first. The tests of the PostgreSQL driver need its server.
+CHECKED = $(filter-out %/store/postgres,$(shell $(GO) list ./internal/server/cli ./internal/server/console ./internal/server/api ./internal/... ./client/...))
 
 .PHONY: cover
 cover: ## report how much of each package its own tests cover; details in bin/cover.html
@@ -98,25 +113,31 @@ test: ## install what the tests need, lint, then run all tests
 	@$(MAKE) --no-print-directory -j 2 build setup-test # compile while downloading
 	@scripts/check-format
 	@rm -f "$$KEEPMQ_TEST_POSTGRES" # the schema may have changed
-	@$(MAKE) --no-print-directory -j 3 test-main test-rest test-source
+	@$(MAKE) --no-print-directory -j 2 test-source test-suites
 
-# The main tests spend much of their time waiting, so the rest run beside them.
-# The linters get the time that is left.
-.PHONY: test-main test-program test-source test-packages test-rest
-test-main:
-	@$(MAKE) --no-print-directory test-program
-	@$(MAKE) --no-print-directory test-packages
+# The linters run at the lowest priority, so they get only the time that the tests leave.
+.PHONY: test-source test-suites test-deadlines test-program test-packages test-rest
+test-suites:
+	@$(MAKE) --no-print-directory test-deadlines
+	@$(MAKE) --no-print-directory -j 3 test-program test-packages test-rest
+
+test-deadlines:
+	@echo "The tests of promised times, alone:"
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) ./test/cluster
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 -run $(DEADLINES) $(DEADLINES_IN)
 
 test-program:
-	@echo "The whole program, and the tests that run without the race detector:"
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) $(PLAIN)
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -skip $(DEADLINES) $(PROGRAM)
 
+# For the compiler. The tests of the program keep the default, with which the server tunes its own collector.
 build check cover setup-test test-source test-packages test-rest: export GOGC = 300
+
+# vet comes first, because test-packages needs what it compiles.
 test-source:
+	CGO_ENABLED=1 nice -n 19 $(GO) vet -race $(RACE) ./...
 	nice -n 19 scripts/golangci-lint run ./...
 	cd bench/consensus && nice -n 19 ../../scripts/golangci-lint run
 	cd deploy/packager && nice -n 19 ../../scripts/golangci-lint run
-	CGO_ENABLED=1 nice -n 19 $(GO) vet -race $(RACE) ./...
 
 test-packages:
 	@echo "The packages, with the race detector, on PostgreSQL:"
@@ -128,6 +149,10 @@ test-packages:
 test-rest:
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
 	@KEEPMQ_TEST_STORE=PostgreSQL $(GO) test $(TEST) -p 1 -run $(UNRACED) $(filter-out $(SEQUENTIAL),$(UNRACED_IN))
+
+.PHONY: times
+times: ## run make test, or the target OF, and report the wall and CPU time of each phase and package
+	@MAKE="$(MAKE)" scripts/times $(or $(OF),test)
 
 .PHONY: reference
 reference: ## write the pages of docs/reference that are generated from the code
@@ -153,11 +178,17 @@ fuzz: ## run every fuzz target for TIME each (default 30s)
 .PHONY: damage
 damage: ## damage every stored file in 200 places, and each file of a backup in 20; SEED chooses them
 	$(GO) test ./internal/storage/engine/embedded ./internal/storage/store/sqlite -run 'Damage|Repair' -timeout 60m -damage.places 200 -damage.seed $(or $(SEED),1)
-	$(GO) test ./test/crash -run DamagedBackup -timeout 60m -damage.places 20 -damage.seed $(or $(SEED),1)
+	$(GO) test ./test/backup -run DamagedBackup -timeout 60m -damage.places 20 -damage.seed $(or $(SEED),1)
 
 .PHONY: soak
-soak: ## load the server with 10,000 clients while others attack it
-	$(GO) test ./test/soak -v -timeout 60m -soak.clients 10000 -soak.rate 1000 -soak.phase $(SOAK)
+soak: SEED := $(or $(SEED),$(shell date +%s))
+soak: ## the long forms of the random tests, and 10,000 clients under attack; SOAK and KILLS set the length, SEED repeats a run
+	$(GO) test ./test/soak -v -timeout 0 -soak.clients 10000 -soak.rate 1000 -soak.phase $(SOAK) -soak.seed $(SEED)
+	KEEPMQ_CRASH_KILLS=$(KILLS) KEEPMQ_CRASH_SEED=$(SEED) $(GO) test ./test/crash -v -timeout 0
+	$(GO) test ./test/cluster -v -timeout 0 -run RandomFaults -long $(SOAK) -seed $(SEED)
+	$(GO) test ./test/model -timeout 0 -run '^TestModel$$' -rapid.checks 2000 -rapid.seed $(SEED)
+	KEEPMQ_TEST_STORE=SQLite $(GO) test ./internal/ota/rollout -timeout 0 -run ModelInBulk -model.seeds 100
+	KEEPMQ_TEST_STORE=SQLite $(GO) test ./internal/incident -timeout 0 -run BruteForce -reach.seeds 20
 
 .PHONY: bench
 bench: build ## measure beside Mosquitto on this machine, and print ratios

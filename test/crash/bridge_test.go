@@ -3,7 +3,6 @@ package crash
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -32,12 +31,7 @@ type plant struct {
 
 func newPlant(t *testing.T, config string) *plant {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close()
-	p := &plant{t: t, dir: filepath.Join(t.TempDir(), "data"), port: strconv.Itoa(l.Addr().(*net.TCPAddr).Port), config: config}
+	p := &plant{t: t, dir: filepath.Join(t.TempDir(), "data"), port: strconv.Itoa(server.FreePort(t)), config: config}
 	p.start()
 	p.api = p.s.SignIn()
 	var org struct{ ID string }
@@ -137,7 +131,7 @@ func TestBridgeKill(t *testing.T) {
 			}, topic)}
 		}()
 	}
-	for range number(t, "KEEPMQ_CRASH_KILLS", 60) / 5 {
+	for range number(t, "KEEPMQ_CRASH_KILLS", defaultKills) / 5 {
 		<-time.After(time.Duration(50+rng.IntN(1200)) * time.Millisecond)
 		which := rng.IntN(3)
 		if which != 0 {

@@ -7,9 +7,9 @@
 // checker compares what was acknowledged with what arrived. The checker itself
 // is tested with histories that are wrong.
 //
-// KEEPMQ_CRASH_KILLS sets how often the server is killed, KEEPMQ_CRASH_SEED
-// repeats the choices of an earlier run, which every run prints. What the
-// operating system makes of them differs from run to run.
+// KEEPMQ_CRASH_KILLS sets how often the server is killed, and KEEPMQ_CRASH_SEED
+// the random choices; make soak sets both. What the operating system makes of
+// the choices differs from run to run.
 package crash
 
 import (
@@ -25,6 +25,9 @@ import (
 )
 
 func TestMain(m *testing.M) { server.Main(m) }
+
+// defaultKills gives the short form of the random runs.
+const defaultKills = 30
 
 // number returns what an environment variable says, or def.
 func number(t *testing.T, name string, def int64) int64 {
@@ -43,7 +46,7 @@ func number(t *testing.T, name string, def int64) int64 {
 // seed returns the seed of this run.
 func seed(t *testing.T) uint64 {
 	t.Helper()
-	n := uint64(number(t, "KEEPMQ_CRASH_SEED", time.Now().UnixNano()%1e9))
+	n := uint64(number(t, "KEEPMQ_CRASH_SEED", 1))
 	t.Logf("KEEPMQ_CRASH_SEED=%d", n)
 	return n
 }
@@ -51,7 +54,7 @@ func seed(t *testing.T) uint64 {
 // Kill -9 at any time loses nothing that was acknowledged.
 func TestKill(t *testing.T) {
 	t.Parallel()
-	kills := int(number(t, "KEEPMQ_CRASH_KILLS", 60))
+	kills := int(number(t, "KEEPMQ_CRASH_KILLS", defaultKills))
 	w := newWorld(t, filepath.Join(t.TempDir(), "data"), seed(t))
 	w.cast()
 	for n := 0; n < kills && !t.Failed(); n++ {
@@ -74,7 +77,7 @@ func TestPowerCut(t *testing.T) {
 	d := newDisk(t, 600)
 	w := newWorld(t, d.data(), seed(t))
 	w.cast()
-	cuts := int(number(t, "KEEPMQ_CRASH_KILLS", 60)) / 3
+	cuts := int(number(t, "KEEPMQ_CRASH_KILLS", defaultKills)) / 3
 	w.between = func() {
 		d.cut()
 		d.again()

@@ -30,7 +30,7 @@ var (
 	phase     = flag.Duration("soak.phase", 4*time.Second, "length of the calm and of the stormy phase")
 	rate      = flag.Int("soak.rate", 200, "messages a second, all clients together")
 	cycles    = flag.Int("soak.cycles", 2, "how often everybody comes and goes")
-	seed      = flag.Uint64("soak.seed", 0, "seed; 0: a new one")
+	seed      = flag.Uint64("soak.seed", 1, "seed; 0: a new one")
 )
 
 func TestMain(m *testing.M) {
