@@ -38,7 +38,8 @@ func hasOldHistory(d *desk.Desk) {
 	transport := &http.Transport{TLSClientConfig: d.TLS}
 	defer transport.CloseIdleConnections()
 	get := func(path string) []byte {
-		r, err := http.NewRequestWithContext(d.T.Context(), http.MethodGet, fmt.Sprint("https://localhost:", d.Server.HTTPSPort, "/api/v1/orgs/plain1/", path), nil)
+		address := fmt.Sprint("https://localhost:", d.Server.HTTPSPort, "/api/v1/orgs/plain1/", path)
+		r, err := http.NewRequestWithContext(d.T.Context(), http.MethodGet, address, nil)
 		d.Must(err)
 		r.SetBasicAuth(key, token)
 		answer, err := transport.RoundTrip(r)

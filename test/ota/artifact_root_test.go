@@ -154,8 +154,8 @@ func TestEdgeAgentAfterARestore(t *testing.T) {
 	r.API.Push(r.Org, name, "2", fmt.Appendf(nil, "#!/bin/sh\nexec %s \"$@\"\n", server.Program(t)))
 	r.API.Call(http.MethodPost, "/orgs/"+r.Org+"/rollouts", keepmq.Plan{Artifact: name, Devices: []string{"sensor:sensor-1"}, Soak: "0s"}, nil)
 	agent := func() (stop func()) {
-		c := exec.Command(server.Program(t), "edge", "--server", fmt.Sprint("https://localhost:", r.Server.HTTPSPort), "--broker", r.Broker, "--ca", r.Server.CAFile,
-			"--dir", "edge", "--token-stdin", "--update-root", "root.json")
+		c := exec.Command(server.Program(t), "edge", "--server", fmt.Sprint("https://localhost:", r.Server.HTTPSPort), "--broker", r.Broker,
+			"--ca", r.Server.CAFile, "--dir", "edge", "--token-stdin", "--update-root", "root.json")
 		c.Dir, c.Stdin = r.Home, strings.NewReader(enrolment.Token+"\n")
 		return r.Daemon(c)
 	}

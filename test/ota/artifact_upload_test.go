@@ -122,7 +122,8 @@ func TestUploadResumesAfterCutsAndACrash(t *testing.T) {
 	t.Parallel()
 	d, image := desk.New(t, filepath.Join(t.TempDir(), "data")), desk.Noise(24<<20)
 	r := newRelay(d, 3<<20, 7<<20)
-	c := keepmq.Client{Server: r.url, Token: d.API.Token(), HTTP: &http.Client{Transport: &http.Transport{TLSClientConfig: d.Server.TLS(), DisableKeepAlives: true}}}
+	transport := &http.Transport{TLSClientConfig: d.Server.TLS(), DisableKeepAlives: true}
+	c := keepmq.Client{Server: r.url, Token: d.API.Token(), HTTP: &http.Client{Transport: transport}}
 	file, result := gatedFile{strings.NewReader(image), 17 << 20, make(chan struct{})}, make(chan error, 1)
 	go func() {
 		_, err := c.UploadArtifact(t.Context(), d.Org, uploadFile("1", image), file, nil)

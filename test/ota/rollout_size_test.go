@@ -51,7 +51,8 @@ func TestFullSizeRollout(t *testing.T) {
 	d.API.Push(d.Org, "firmware", "2", make([]byte, 100_000))
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: d.Server.TLS(), MaxIdleConnsPerHost: workers}}
 	poll := func(i, running int) int {
-		address := fmt.Sprintf("https://pump:%d:%s@localhost:%d/ota/%s/update/firmware/file?version=%d", i, accounts[i].Token, d.Server.HTTPSPort, d.Org, running)
+		address := fmt.Sprintf("https://pump:%d:%s@localhost:%d/ota/%s/update/firmware/file?version=%d",
+			i, accounts[i].Token, d.Server.HTTPSPort, d.Org, running)
 		res, err := web.Get(address)
 		d.Must(err)
 		defer res.Body.Close()

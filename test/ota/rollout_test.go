@@ -83,8 +83,8 @@ func TestEdgeUpdatesItself(t *testing.T) {
 	d.Typed("artifact root create", "root key")
 	d.Typed("artifact root create --org plain1", "root key")
 	agent := func(trusted string) *exec.Cmd {
-		c := exec.Command(server.Program(t), "edge", "--server", fmt.Sprint("https://localhost:", d.Server.HTTPSPort), "--broker", d.Broker, "--ca", d.Server.CAFile,
-			"--dir", "edge", "--token-stdin", "--update-root", "keepmq/artifacts/"+trusted+".root.json")
+		c := exec.Command(server.Program(t), "edge", "--server", fmt.Sprint("https://localhost:", d.Server.HTTPSPort), "--broker", d.Broker,
+			"--ca", d.Server.CAFile, "--dir", "edge", "--token-stdin", "--update-root", "keepmq/artifacts/"+trusted+".root.json")
 		c.Dir, c.Stdin = d.Home, strings.NewReader(enrolment.Token+"\n")
 		return c
 	}

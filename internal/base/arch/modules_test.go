@@ -27,7 +27,7 @@ var direct = strings.Fields(`
 
 type module struct {
 	Path, Version, Dir, GoMod string
-	Indirect, Main            bool
+	Indirect                  bool
 }
 
 func modules(t *testing.T, args ...string) []module {
@@ -54,8 +54,20 @@ func TestDirectModules(t *testing.T) {
 	for _, p := range direct {
 		may[p] = true
 	}
-	for _, m := range modules(t, "all") {
-		if !m.Main && !m.Indirect && !may[m.Path] {
+	// go list -m all would ask the network about each module that our dependencies name, also those that we never use.
+	out, err := exec.Command("go", "mod", "edit", "-json").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var goMod struct{ Require []module }
+	if err := json.Unmarshal(out, &goMod); err != nil {
+		t.Fatal(err)
+	}
+	if len(goMod.Require) == 0 {
+		t.Fatal("go.mod requires nothing: this test reads the wrong field")
+	}
+	for _, m := range goMod.Require {
+		if !m.Indirect && !may[m.Path] {
 			t.Errorf("%s is required directly but is not on the list of allowed modules", m.Path)
 		}
 	}

@@ -51,7 +51,8 @@ func start(t testing.TB) *fixture {
 	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return base.Ring.Sealer(ctx, org) }
 	store := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
 	t.Cleanup(func() { store.Close() })
-	return &fixture{API: New(), t: t, registry: r, history: history.New(history.Config{DB: base.DB, Access: r.Access, Devices: r.Devices, Store: store, Log: log})}
+	service := history.New(history.Config{DB: base.DB, Access: r.Access, Devices: r.Devices, Store: store, Log: log})
+	return &fixture{API: New(), t: t, registry: r, history: service}
 }
 
 // org creates an organisation with the given readings.
