@@ -36,6 +36,9 @@ type bench struct {
 	connections, orgs, stored, subscriptions, retained int
 	sessions                                           int // of the row restart
 
+	// fleetNice lowers the priority of the clients of a storm. Tests leave it at 0, or a busy machine would starve them.
+	fleetNice int
+
 	profile string // folder; empty: none
 	out     string
 	stdout  io.Writer
@@ -69,7 +72,7 @@ func exit(err error) {
 }
 
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	b := &bench{stdout: stdout, stderr: stderr}
+	b := &bench{fleetNice: 19, stdout: stdout, stderr: stderr}
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	names := f.String("rows", "", "comma-separated beginnings of row names, or whole names with a final dot; empty: all of "+strings.Join(rowNames(allRows()), ", "))

@@ -11,6 +11,7 @@ import (
 	"math"
 	"os"
 	"os/exec"
+	"strconv"
 	"sync"
 	"time"
 
@@ -99,7 +100,7 @@ func (b *bench) fleet(ctx context.Context, broker *Broker, n int) (*fleet, error
 	if err != nil {
 		return nil, fmt.Errorf("find the bench itself: %w", err)
 	}
-	cmd := exec.Command("nice", "-n", "19", self, fleetArg)
+	cmd := exec.Command("nice", "-n", strconv.Itoa(b.fleetNice), self, fleetArg)
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err

@@ -192,7 +192,8 @@ func (p *process) line(prefix string) string {
 // exit waits for the end and returns the exit code and the lines not yet read.
 func (p *process) exit() (code int, rest []string) {
 	p.t.Helper()
-	deadline := time.After(patience)
+	const limit = 3 * patience // a whole script, which ends itself a little before
+	deadline := time.After(limit)
 	for {
 		select {
 		case s, ok := <-p.lines:
@@ -202,7 +203,7 @@ func (p *process) exit() (code int, rest []string) {
 			}
 			rest = append(rest, s)
 		case <-deadline:
-			p.t.Fatalf("%s did not end in %v:\n%s", p.cmd.Args[0], patience, strings.Join(rest, "\n"))
+			p.t.Fatalf("%s did not end in %v:\n%s", p.cmd.Args[0], limit, strings.Join(rest, "\n"))
 		}
 	}
 }

@@ -119,7 +119,9 @@ type server struct {
 	manual   *manual.Manual
 	streams  streams
 	searches ratelimit.Limiter[struct{}] // of the manual
-	writeIn  time.Duration
+
+	// These have the values of the constants in events.go, except in tests.
+	writeIn, checkEvery time.Duration
 
 	base        quota.Limits
 	usage       func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error)
@@ -152,7 +154,8 @@ func newServer(c Config) (*server, error) {
 	}
 	return &server{Set: c.Services, history: c.History, alarms: c.Alarms, backups: c.Backups, cluster: c.Cluster,
 		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, usageLog: c.UsageLog, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
-		tiles: c.Tiles, pages: pages, assets: assets, manual: manual.New(docs.Files), streams: streams{person: map[string]int{}}, writeIn: writeIn,
+		tiles: c.Tiles, pages: pages, assets: assets, manual: manual.New(docs.Files), streams: streams{person: map[string]int{}},
+		writeIn: writeIn, checkEvery: checkEvery,
 		base: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, standings: c.Standings,
 	}, nil
 }

@@ -165,7 +165,7 @@ type reader struct {
 // watch ends the stream as soon as its reader may not read any more, also while
 // a slow browser holds up a write, or when lost is closed.
 func (s *server) watch(ctx context.Context, cancel context.CancelCauseFunc, out *stream, who reader, lost <-chan struct{}) {
-	tick := time.NewTicker(checkEvery)
+	tick := time.NewTicker(s.checkEvery)
 	defer tick.Stop()
 	for {
 		var why error
@@ -202,7 +202,7 @@ func farewell(err error) error {
 // allowed asks again whether the reader may read. A check that cannot be made
 // is a no.
 func (s *server) allowed(ctx context.Context, who reader) error {
-	ctx, cancel := context.WithTimeout(ctx, checkEvery)
+	ctx, cancel := context.WithTimeout(ctx, s.checkEvery)
 	defer cancel()
 	now, err := s.registry.People.Session(ctx, who.token, who.address)
 	if err != nil {

@@ -181,7 +181,7 @@ func TestStreamEndsWhenTheServerStops(t *testing.T) {
 
 // A stream on which nothing happens for longer than a write may take stays.
 func TestQuietStreamStays(t *testing.T) {
-	f := startWith(t, 300*time.Millisecond)
+	f := startWith(t, console.StreamTimes{WriteIn: 300 * time.Millisecond})
 	f.signIn(t)
 	events := f.listen(t, string(f.first.Org.ID))
 	select {
@@ -196,7 +196,8 @@ func TestQuietStreamStays(t *testing.T) {
 }
 
 func TestStreamRefusals(t *testing.T) {
-	f := start(t)
+	// On a busy machine, a late check would end a stream and free its place.
+	f := startWith(t, console.StreamTimes{CheckEvery: time.Minute})
 	f.do(t, "GET", "/events?org="+string(f.first.Org.ID)).is(t, http.StatusUnauthorized)
 	f.signIn(t)
 	f.do(t, "GET", "/events?org=zzzzzz").is(t, 404)

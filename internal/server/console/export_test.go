@@ -1,17 +1,22 @@
 package console
 
 import (
+	"cmp"
 	"net/http"
 	"time"
 )
 
-// NewWith is New with another time for a write to a browser.
-func NewWith(c Config, writeIn time.Duration) (http.Handler, error) {
+// StreamTimes replace the constants of the same names. Zero keeps one.
+type StreamTimes struct{ WriteIn, CheckEvery time.Duration }
+
+// NewWith is New with other times for streams.
+func NewWith(c Config, times StreamTimes) (http.Handler, error) {
 	s, err := newServer(c)
 	if err != nil {
 		return nil, err
 	}
-	s.writeIn = writeIn
+	s.writeIn = cmp.Or(times.WriteIn, s.writeIn)
+	s.checkEvery = cmp.Or(times.CheckEvery, s.checkEvery)
 	return s.routes(), nil
 }
 

@@ -16,7 +16,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/bulk"
@@ -84,10 +83,10 @@ func must(t testing.TB, err error) {
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
-func start(t testing.TB) *fixture { return startWith(t, 10*time.Second) }
+func start(t testing.TB) *fixture { return startWith(t, console.StreamTimes{}) }
 
-// startWith is start with a time for each write to a browser.
-func startWith(t testing.TB, writeIn time.Duration) *fixture {
+// startWith is start with other times for streams.
+func startWith(t testing.TB, times console.StreamTimes) *fixture {
 	t.Helper()
 	ctx := context.Background()
 	base := registrytest.New(t)
@@ -139,7 +138,7 @@ func startWith(t testing.TB, writeIn time.Duration) *fixture {
 		ClientUsage: func(_ context.Context, p auth.Principal) (map[quota.Limit]int64, error) {
 			return map[quota.Limit]int64{quota.ClientQueue: 4242}, nil
 		},
-		LimitEvents: func(org auth.OrgID) []quota.Event { return f.events.Events(string(org)) }}, writeIn)
+		LimitEvents: func(org auth.OrgID) []quota.Event { return f.events.Events(string(org)) }}, times)
 	must(t, err)
 
 	s := httptest.NewUnstartedServer(h)
