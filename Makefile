@@ -113,13 +113,14 @@ test: ## install what the tests need, lint, then run all tests
 	@$(MAKE) --no-print-directory -j 2 build setup-test # compile while downloading
 	@scripts/check-format
 	@rm -f "$$KEEPMQ_TEST_POSTGRES" # the schema may have changed
-	@$(MAKE) --no-print-directory -j 2 test-source test-suites
+	@$(MAKE) --no-print-directory -j 4 test-source test-suites
 
-# The linters run at the lowest priority, so they get only the time that the tests leave.
+# Five packages at a time keep two cores busy; with nine, tests run out of patience. The
+# linters run at the lowest priority, so they get only the time that the tests leave.
 .PHONY: test-source test-suites test-deadlines test-program test-packages test-rest
 test-suites:
 	@$(MAKE) --no-print-directory test-deadlines
-	@$(MAKE) --no-print-directory -j 3 test-program test-packages test-rest
+	@$(MAKE) --no-print-directory test-program test-packages test-rest
 
 test-deadlines:
 	@echo "The tests of promised times, alone:"
@@ -127,7 +128,7 @@ test-deadlines:
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 -run $(DEADLINES) $(DEADLINES_IN)
 
 test-program:
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -skip $(DEADLINES) $(PROGRAM)
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 -skip $(DEADLINES) $(PROGRAM)
 
 # For the compiler. The tests of the program keep the default, with which the server tunes its own collector.
 build check cover setup-test test-source test-packages test-rest: export GOGC = 300
@@ -141,13 +142,13 @@ test-source:
 
 test-packages:
 	@echo "The packages, with the race detector, on PostgreSQL:"
-	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -p 4 -skip $(UNRACED) $(RACED)
+	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -p 2 -skip $(UNRACED) $(RACED)
 	@echo "The whole program, with the race detector:"
 	@KEEPMQ_TEST_STORE=SQLite GO="$(GO)" scripts/test-race-program $(RACE)
 
 # The packages that keep state, on SQLite, and what the race detector skips.
 test-rest:
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
 	@KEEPMQ_TEST_STORE=PostgreSQL $(GO) test $(TEST) -p 1 -run $(UNRACED) $(filter-out $(SEQUENTIAL),$(UNRACED_IN))
 
 .PHONY: times
