@@ -37,9 +37,9 @@ run: build ## start a server, with this machine as its first device; it tells ho
 ON_STORES = $(shell grep -rl 'dbtest\.Main' --include='*_test.go' internal | xargs -n 1 dirname | sort -u | sed 's|^|./|')
 
 # These run without the race detector. They test the program from outside, or read its
-# source, so the detector would watch little but the test itself. Those that wait most
-# start first, so that the last ones keep both cores busy.
-PLAIN   = ./test/security ./test/crash ./test/running ./test/edge ./test/kubernetes ./test/soak ./test/backup ./test/clients ./test/browser ./test/manual \
+# source, so the detector would watch little but the test itself. Those that take longest
+# start first, so that none is left to run alone at the end.
+PLAIN   = ./test/access ./test/security ./test/crash ./test/running ./test/edge ./test/kubernetes ./test/soak ./test/backup ./test/clients ./test/browser ./test/manual \
           $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/server/cli ./internal/base/arch
 PROGRAM = $(filter-out ./test/cluster ./test/tools,$(PLAIN))
 

@@ -45,6 +45,7 @@ func TestPermissionsCoverTheirData(t *testing.T) {
 				a.checkWrites()
 				a.checkMarkers()
 				a.checkAlarms()
+				a.closeStream() // the server checks its reader twice a second
 			}
 			s.checkOperator(owner, requests)
 		})

@@ -2,6 +2,7 @@ package access
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -33,6 +34,8 @@ type account struct {
 
 	mu   sync.Mutex        // guards seen
 	seen map[string]string // content by place
+
+	closeStream func() // set by openStream
 }
 
 // newAccounts returns an account for each built-in role, the owner first, and one for each
@@ -188,10 +191,12 @@ func (a *account) listen() {
 	a.openStream()
 }
 
-// openStream notes the console's live readings until the test ends.
+// openStream notes the console's live readings until closeStream is called, or the test ends.
 func (a *account) openStream() {
 	s := a.site
-	res, err := s.http.Do(a.newRequest(http.MethodGet, "/events?org="+s.org, nil).WithContext(s.t.Context()))
+	ctx, cancel := context.WithCancel(s.t.Context())
+	a.closeStream = cancel
+	res, err := s.http.Do(a.newRequest(http.MethodGet, "/events?org="+s.org, nil).WithContext(ctx))
 	s.must(err)
 	var reader sync.WaitGroup
 	s.t.Cleanup(reader.Wait)
