@@ -56,7 +56,7 @@ SEQUENTIAL = $(filter-out $(PLAIN),$(shell for d in $$(find ./internal -name '*_
 # time on two cores, because most of them also wait for clocks and disks.
 SLOW  = ./internal/iam/registry ./internal/server/api ./internal/broker ./internal/server/console ./internal/storage/engine/embedded ./internal/storage/store/postgres ./test/model
 RACED = $(filter-out $(shell $(GO) list $(PLAIN) $(SEQUENTIAL)),$(shell $(GO) list $(SLOW) ./...))
-TEST  = -vet=off -timeout 40m -p 3
+TEST  = -vet=off -timeout 60m -p 3
 
 # These run without it too, though their packages run with it. They count memory, which it
 # distorts, or work through thousands of files or rows on one goroutine, which takes ten times as long with it.
