@@ -115,7 +115,7 @@ test: ## install what the tests need, lint, then run all tests
 	@rm -f "$$KEEPMQ_TEST_POSTGRES" # the schema may have changed
 	@$(MAKE) --no-print-directory -j 4 test-source test-suites
 
-# Five packages at a time keep two cores busy; with nine, tests run out of patience. The
+# The three suites run five packages at a time together; with nine, tests time out. The
 # linters run at the lowest priority, so they get only the time that the tests leave.
 .PHONY: test-source test-suites test-deadlines test-program test-packages test-rest
 test-suites:
