@@ -167,7 +167,7 @@ func New(c Config) Set {
 	s.Broker = brokeradmin.New(brokeradmin.Config{DB: c.DB, Access: c.Registry.Messaging, Engine: c.Engine, Guard: c.Guard, Brokers: c.Brokers})
 	s.Keys = newKeys(c)
 	s.Brands = &branding.Service{DB: c.DB, Access: c.Registry.Access}
-	s.Exports = &transfer.Exporter{DB: c.DB, Access: c.Registry.Access, History: c.History}
+	s.Exports = newExports(c)
 	s.Dashboards = dashboard.New(dashboard.Config{
 		DB:        c.DB,
 		Access:    c.Registry.Access,
