@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/base/netpoll"
 	"github.com/keepmq/keepmq/internal/broker/admission"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -58,6 +59,7 @@ type Config struct {
 	Connected        func(Connect)     // told of every client that connected, and of takeovers; nil: nobody
 	Disconnected     func(Disconnect)  // told of every end of such a client's connection; nil: nobody
 	Used             func(Use)         // told when a client first uses a topic or filter; nil: nobody
+	Budget           *inflight.Budget  // for the bodies of messages over HTTP; nil: no bound
 	MaxConnections   int               // open at one time; a million
 	ConnectTimeout   time.Duration     // how long a client may take, in all, until CONNECT has come; 10 s
 	QueueTimeout     time.Duration     // how long a connection may wait for a turn to be served; 30 s

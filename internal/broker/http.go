@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/eventschema"
@@ -120,9 +121,22 @@ func problem(w http.ResponseWriter, status int, detail string) {
 // post serves one message over HTTP. It answers 200 when the message is kept.
 func (b *Broker) post(kind string, application bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		switch err := b.postMessage(w, r, kind, application); {
+		err := b.postMessage(w, r.WithContext(r.Context()), kind, application) // a copy, whose body it limits
+		switch {
 		case err == nil:
 			w.WriteHeader(http.StatusOK)
+		case peerOf(r).guest.IsWelcome(): // a stranger's connection is not kept open for the rest of its body
+			inflight.Drain(b.postRefusal(err)).ServeHTTP(w, r)
+		default:
+			b.postRefusal(err)(w, r)
+		}
+	}
+}
+
+// postRefusal answers why a message was not kept.
+func (b *Broker) postRefusal(err error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		switch {
 		case errors.As(err, new(*http.MaxBytesError)):
 			b.refusedPost(w, r, http.StatusRequestEntityTooLarge, "the message is too large", err)
 		case errors.Is(err, eventschema.ErrInvalid):
@@ -159,6 +173,9 @@ func (b *Broker) refusedPost(w http.ResponseWriter, r *http.Request, status int,
 	if status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", `Basic realm="KeepMQ", charset="UTF-8"`)
 	}
+	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", "1")
+	}
 	problem(w, status, detail)
 }
 
@@ -183,7 +200,7 @@ func (b *Broker) postMessage(w http.ResponseWriter, r *http.Request, kind string
 	if !application && !gateway {
 		topicName = "iot-2/" + kind + "/" + name + "/fmt/" + format
 	}
-	err = b.postAs(w, r, grant, seen, topicName)
+	err = b.postAs(r, grant, seen, topicName)
 	if l, value, ok := quota.ExceededBy(err); ok && !errors.Is(err, engine.ErrQueueFull) {
 		b.notePost(grant, l, value, quota.Refused)
 	}
@@ -218,7 +235,7 @@ func (b *Broker) authenticatePost(w http.ResponseWriter, r *http.Request, creds 
 }
 
 // postAs publishes the message of a client that has authenticated.
-func (b *Broker) postAs(w http.ResponseWriter, r *http.Request, grant *auth.Grant, seen uint64, topicName string) error {
+func (b *Broker) postAs(r *http.Request, grant *auth.Grant, seen uint64, topicName string) error {
 	tenant, group := b.tenantOf(grant.Principal())
 	limits := b.limitsOf(tenant, group, grant)
 	if err := b.slowPost(r, grant, limits); err != nil {
@@ -230,7 +247,16 @@ func (b *Broker) postAs(w http.ResponseWriter, r *http.Request, grant *auth.Gran
 		}
 	}
 	most := limits.Get(quota.ClientPayload)
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, most))
+	size := inflight.LimitBody(r, most)
+	if b.cfg.Budget != nil {
+		who := grant.Principal()
+		release, err := b.cfg.Budget.Reserve(r.Context(), inflight.Caller{Tenant: string(who.Org), Name: who.String()}, size)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
+	body, err := io.ReadAll(r.Body)
 	if errors.As(err, new(*http.MaxBytesError)) {
 		b.notePost(grant, quota.ClientPayload, most, quota.Refused)
 	}

@@ -1,9 +1,11 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -50,6 +52,13 @@ func (a Actor) MayAdminister() error {
 		return errs.E(errs.Denied, "only an administrator may do this")
 	}
 	return nil
+}
+
+// Caller returns whose share of the server a request of a takes. org is an organisation that a
+// belongs to, or "".
+func (a Actor) Caller(org auth.OrgID) inflight.Caller {
+	name := a.Principal.String()
+	return inflight.Caller{Tenant: cmp.Or(string(org), string(a.Principal.Org), name), Name: name}
 }
 
 // NoOrg returns the error for an unknown organisation.

@@ -13,7 +13,9 @@
 package compat
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -25,6 +27,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/limits"
@@ -138,12 +141,7 @@ func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 		err = f.Access.May(ctx, actor, org, x.Needs, rbac.SomeDevices)
 	}
 	if err == nil {
-		most := x.Body
-		if most == 0 {
-			most = maxBody
-		}
-		r.Body = http.MaxBytesReader(w, r.Body, most)
-		out, err = x.Do(ctx, c)
+		out, err = x.run(ctx, c)
 	}
 	if err != nil {
 		if errs.CodeOf(err) == errs.Denied {
@@ -155,10 +153,19 @@ func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 	answer(w, c.Status, out)
 }
 
+// run does an authorised call, if the server has room for it.
+func (x Route) run(ctx context.Context, c *Call) (any, error) {
+	inflight.LimitBody(c.Request, cmp.Or(x.Body, maxBody))
+	if err := inflight.Admit(ctx, c.Actor.Caller(c.Org)); err != nil {
+		return nil, err
+	}
+	return x.Do(ctx, c)
+}
+
 // refuse answers with err, whose cause goes to the log alone.
 func (f Face) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	st := status(err)
-	if st >= http.StatusInternalServerError {
+	if st >= http.StatusInternalServerError && !errors.Is(err, inflight.ErrBusy) {
 		f.Log.ErrorContext(r.Context(), "request failed", "request", w.Header().Get("X-Request-Id"), "err", err)
 	}
 	switch st {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/tcpack"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -140,6 +141,9 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request, q Request) error
 		defer func() { <-downloads }()
 	default:
 		return errs.E(errs.Exhausted, "the organisation has %d downloads running; try again shortly", cap(downloads))
+	}
+	if err := inflight.Stream(ctx); err != nil {
+		return err
 	}
 	file, err := s.Blobs.Read(ctx, x.ref(), part.start)
 	if err != nil {

@@ -9,6 +9,7 @@ package deviceapi
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
@@ -71,14 +73,23 @@ func (s server) anybody(h handler) http.HandlerFunc {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * time.Minute))
-		c, err := s.authenticate(r)
-		if err == nil {
-			err = h(w, r, c)
-		}
-		if err != nil {
+		if err := s.serve(w, r, h); err != nil {
 			s.refuse(w, r, err)
 		}
 	}
+}
+
+func (s server) serve(w http.ResponseWriter, r *http.Request, h handler) error {
+	c, err := s.authenticate(r)
+	if err != nil {
+		return err
+	}
+	inflight.LimitBody(r, maxBody)
+	// A fleet counts as one caller, so that it leaves room for the people who run it.
+	if err := inflight.Admit(r.Context(), inflight.Caller{Tenant: string(c.org), Name: "devices"}); err != nil {
+		return err
+	}
+	return h(w, r, c)
 }
 
 // device serves only a device that shows its own credentials.
@@ -98,13 +109,16 @@ var statuses = map[errs.Code]int{
 
 func (s server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	status := cmp.Or(statuses[errs.CodeOf(err)], http.StatusServiceUnavailable)
+	if inflight.TooLarge(r.Context()) {
+		status = http.StatusRequestEntityTooLarge
+	}
 	switch status {
 	case http.StatusUnauthorized:
 		w.Header().Set("WWW-Authenticate", `Basic realm="keepmq"`)
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		w.Header().Set("Retry-After", "10")
 	}
-	if status == http.StatusServiceUnavailable && r.Context().Err() == nil {
+	if status == http.StatusServiceUnavailable && r.Context().Err() == nil && !errors.Is(err, inflight.ErrBusy) {
 		s.Log.Error("cannot answer a request for an update", "route", r.Pattern, "err", err) // the URL may hold a token
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
@@ -121,7 +135,7 @@ func reply(w http.ResponseWriter, v any) error {
 }
 
 func decode(body io.Reader, into any) error {
-	if err := json.NewDecoder(textfile.Reader(io.LimitReader(body, maxBody))).Decode(into); err != nil {
+	if err := json.NewDecoder(textfile.Reader(body)).Decode(into); err != nil {
 		return errs.E(errs.Invalid, "the body must be JSON of at most %d KiB: %.100v", maxBody>>10, err)
 	}
 	return nil

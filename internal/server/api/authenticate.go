@@ -49,11 +49,12 @@ func (s *server) authenticate(ctx huma.Context, next func(huma.Context)) {
 	if org == "" {
 		org = auth.OrgID(r.URL.Query().Get("org"))
 	}
-	if p := s.rated(r, w, actor, auth.OrgID(r.PathValue("org"))); p != nil {
+	ctx = huma.WithValue(huma.WithValue(ctx, actorKey{}, actor), orgKey{}, org)
+	if p := s.admit(w, r.WithContext(ctx.Context()), actor); p != nil {
 		p.write(w)
 		return
 	}
-	next(huma.WithValue(huma.WithValue(ctx, actorKey{}, actor), orgKey{}, org))
+	next(ctx)
 }
 
 // orgKey finds the organisation that a request is about.

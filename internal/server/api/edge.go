@@ -6,18 +6,12 @@ import (
 	"net/http"
 	"net/netip"
 	"strconv"
-	"strings"
 
-	"github.com/keepmq/keepmq/internal/device/command"
-	statedoc "github.com/keepmq/keepmq/internal/device/desired/document"
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/edge/link"
-	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/edge/registermap"
-	"github.com/keepmq/keepmq/internal/edge/template"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/branding"
 )
 
 // edgeVersions is a route whose body may be larger than maxBody.
@@ -25,38 +19,6 @@ const edgeVersions = "/orgs/{org}/edge/{device}/versions"
 
 // edgeImports is another.
 const edgeImports = "/orgs/{org}/edge/{device}/import"
-
-// bodyLimit returns how many bytes a request to a route may have.
-func bodyLimit(route string) int64 {
-	if strings.HasSuffix(route, edgeVersions) || strings.HasSuffix(route, edgeFleet) || strings.HasSuffix(route, edgePreview) {
-		return 4 * plan.MaxSize // with room for JSON's escapes
-	}
-	if strings.HasSuffix(route, commandsRoute) {
-		return 8 * command.MaxPayload // with room for escapes and for the names of devices
-	}
-	if strings.HasSuffix(route, desiredStateRoute) {
-		return 2 * statedoc.MaxText
-	}
-	if strings.HasSuffix(route, edgeImports) {
-		return 2 * registermap.MaxSize
-	}
-	if strings.HasSuffix(route, edgeVariables) {
-		return 2 * template.MaxSheetSize
-	}
-	if strings.HasSuffix(route, importBatches) {
-		return maxImportBatch
-	}
-	if strings.HasSuffix(route, interfaceDefinitions) {
-		return maxDefinition
-	}
-	if strings.HasSuffix(route, retainedMessage) {
-		return maxRetainedMessage
-	}
-	if strings.HasSuffix(route, brandRoute) {
-		return 2 * branding.MaxLogo
-	}
-	return maxBody
-}
 
 // InEdge names an edge device.
 type InEdge struct {

@@ -10,6 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/people"
 )
@@ -48,9 +49,12 @@ func (p *problem) Unwrap() error           { return p.ErrorModel }
 // problem translates err. Only a message made for the caller gets out; the
 // cause is logged under the number of the request, which the caller is told.
 func (s *server) problem(ctx context.Context, err error) *problem {
+	if over, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return tooLarge(ctx, over.Limit)
+	}
 	code, detail := errs.CodeOf(err), errs.Message(err)
 	st := status(code)
-	if st >= 500 {
+	if st >= 500 && !errors.Is(err, inflight.ErrBusy) {
 		s.log.ErrorContext(ctx, "request failed", "request", requestID(ctx), "err", err)
 	}
 	switch {

@@ -77,7 +77,8 @@ func register[I, O any](s *server, a huma.API, method, path, id, summary string,
 func (s *server) operation(method, path, id, summary string, status int, secured bool) huma.Operation {
 	op := huma.Operation{
 		OperationID: id, Method: method, Path: path, Summary: summary, DefaultStatus: status,
-		MaxBodyBytes: bodyLimit(path), BodyReadTimeout: maxTime, Tags: []string{subjectOf(path).name},
+		MaxBodyBytes: bodyOf(path).limit, BodyReadTimeout: maxTime, Tags: []string{subjectOf(path).name},
+		Middlewares: huma.Middlewares{s.sized},
 		Errors: []int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound,
 			http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType,
 			http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusServiceUnavailable},
@@ -85,7 +86,7 @@ func (s *server) operation(method, path, id, summary string, status int, secured
 	switch {
 	case secured:
 		op.Security = []map[string][]string{{"person": {}}, {"application": {}}}
-		op.Middlewares = huma.Middlewares{s.authenticate}
+		op.Middlewares = huma.Middlewares{s.authenticate, s.sized}
 		switch {
 		case method == http.MethodPost:
 			op.Middlewares = append(op.Middlewares, s.repeatable)

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -63,6 +64,9 @@ func (n orgNumbers) Collect(c chan<- prometheus.Metric) {
 
 func (s *server) orgMetrics(r *http.Request, actor iam.Actor) (http.Handler, error) {
 	org := actor.Principal.Org
+	if err := inflight.Admit(r.Context(), actor.Caller(org)); err != nil {
+		return nil, err
+	}
 	l, err := s.registry.Limits.OrgLimits(r.Context(), actor, org)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
+	"github.com/keepmq/keepmq/internal/server/transfer"
 )
 
 type requestKey struct{}
@@ -54,8 +56,11 @@ func (s *server) wrap(mux *http.ServeMux) http.Handler {
 			return
 		}
 		h, pattern := mux.Handler(r)
-		if r.Body != nil && pattern != pushRoute && pattern != appendRoute {
-			r.Body = http.MaxBytesReader(o, r.Body, bodyLimit(pattern))
+		if _, local := transfer.Caller(r.Context()); local {
+			r = r.WithContext(inflight.Detach(r.Context()))
+		}
+		if pattern != pushRoute && pattern != appendRoute {
+			inflight.LimitBody(r, bodyOf(pattern).limit)
 		}
 		if pattern == "" {
 			unrouted(o, r, h)

@@ -10,15 +10,11 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
-	"github.com/keepmq/keepmq/internal/server/transfer"
 )
 
 // rated counts a request and says in the answer how many more there may be, in the words
 // of draft-ietf-httpapi-ratelimit-headers. It returns the refusal of one too many.
 func (s *server) rated(r *http.Request, w http.ResponseWriter, a iam.Actor, org auth.OrgID) *problem {
-	if _, local := transfer.Caller(r.Context()); local { // the export was counted, and reads one page at a time
-		return nil
-	}
 	policy := "org"
 	if org == "" {
 		policy = "caller"

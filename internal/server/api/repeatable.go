@@ -146,10 +146,6 @@ func readRepeatable(w http.ResponseWriter, r *http.Request, keys []string) (idem
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(maxTime))
 	body, err := io.ReadAll(r.Body)
-	var tooLarge *http.MaxBytesError
-	if errors.As(err, &tooLarge) {
-		return nil, errs.E(errs.Invalid, "the body must have at most %d bytes", tooLarge.Limit)
-	}
 	if err != nil {
 		return nil, errs.Wrap(errs.Invalid, err, "the body cannot be read")
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
 )
@@ -123,6 +124,9 @@ func (s *server) readTrace(ctx context.Context, actor iam.Actor, in *struct {
 	InTrace
 	After int64 `query:"after" minimum:"0" doc:"Start after the event with this number."`
 }) (*huma.StreamResponse, error) {
+	if err := inflight.Stream(ctx); err != nil {
+		return nil, err
+	}
 	reading, err := s.traces.Read(ctx, actor, in.org(), in.ID, in.After)
 	if err != nil {
 		return nil, err

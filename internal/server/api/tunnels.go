@@ -70,7 +70,7 @@ func (s *server) tunnelStream(w http.ResponseWriter, r *http.Request) {
 	}
 	actor, err := caller(r.Context())
 	if err == nil {
-		if p := s.rated(r, w, actor, org); p != nil {
+		if p := s.admit(w, r, actor); p != nil {
 			p.write(w)
 			return
 		}

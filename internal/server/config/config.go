@@ -155,7 +155,13 @@ type HTTPS struct {
 	// MQTT lets clients use MQTT on this port too, if they name the host `{org}.messaging.{domain}` or no host
 	// at all.
 	MQTT bool `yaml:"mqtt"`
+	// MaxRequests is how many HTTP requests the server works on at a time, shared fairly between organisations.
+	// 0 means one for each 16 MiB of the process's memory, from 32 to 256.
+	MaxRequests int `yaml:"max_requests"`
 }
+
+// MinRequests is the least value of HTTPS.MaxRequests. It leaves room for the largest body.
+const MinRequests = 32
 
 // Log configures the log on standard error.
 type Log struct {
@@ -329,6 +335,9 @@ func (c Config) Validate() error {
 	}
 	if u, err := url.Parse(c.HTTPS.URL); c.HTTPS.URL != "" && (err != nil || c.HTTPS.URL != "https://"+u.Host || u.Hostname() == "") {
 		fail("https.url: %q is not a URL such as https://mq.example.com or https://mq.example.com:8443", c.HTTPS.URL)
+	}
+	if c.HTTPS.MaxRequests != 0 {
+		between("https.max_requests", int64(c.HTTPS.MaxRequests), MinRequests, 10_000)
 	}
 	between("mqtt.max_connections", int64(c.MQTT.MaxConnections), 0, 10_000_000)
 	for _, l := range quota.All() {

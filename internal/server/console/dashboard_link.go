@@ -5,6 +5,7 @@ import (
 	"net/url"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
@@ -24,7 +25,10 @@ func (s *server) openLink(r *http.Request) (auth.OrgID, *dashboard.View, error) 
 		return "", nil, errs.E(errs.NotFound, "There is no page at this address.")
 	}
 	v, err := s.Dashboards.OpenLink(r.Context(), org, secret.New(r.PathValue("token")), address(r), r.URL.Query().Get("device"))
-	return org, v, err
+	if err != nil {
+		return "", nil, err
+	}
+	return org, v, inflight.Admit(r.Context(), inflight.Caller{Tenant: string(org), Name: "dashboard links"})
 }
 
 // sharedDashboard serves a link: its page or, with the parameter part, its panels or its brand.

@@ -20,11 +20,6 @@ import (
 // maxDashboardForm bounds the forms that carry a dashboard's file, a panel, a logo or the channels of a type.
 const maxDashboardForm = dashboard.MaxFile + maxBody
 
-// takesDashboardForm reports whether a path takes a form of up to maxDashboardForm bytes.
-func takesDashboardForm(path string) bool {
-	return path == "/dashboards" || path == panelPath || path == brandPath || path == typeChannelsPath
-}
-
 // A dashboardsPage lists the dashboards that somebody sees.
 type dashboardsPage struct {
 	frame

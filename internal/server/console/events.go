@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -74,6 +75,9 @@ func (s *server) events(w http.ResponseWriter, r *http.Request, actor iam.Actor)
 		return errs.E(errs.Exhausted, "Too many pages with readings are open; close one.")
 	}
 	defer s.streams.leave(actor.Principal.ID)
+	if err := inflight.Stream(r.Context()); err != nil {
+		return err
+	}
 
 	closeSession, err := s.subscribe(r.Context(), org, one, f)
 	if err != nil {

@@ -3,11 +3,13 @@ package console
 import (
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 )
@@ -42,30 +44,11 @@ func (s *server) protect(next http.Handler) http.Handler {
 		if ownHost(r.Host) {
 			h.Set("Strict-Transport-Security", "max-age=31536000")
 		}
-		if r.Body != nil && r.URL.Path != uploadPath && r.URL.Path != importPath { // these two bound their own
-			r.Body = http.MaxBytesReader(w, r.Body, bodyLimit(r.URL.Path))
+		if r.URL.Path != uploadPath && r.URL.Path != importPath { // these two bound their own
+			inflight.LimitBody(r, formAt(r.URL.Path).limit)
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-// bodyLimit returns how many bytes may be posted to a path.
-func bodyLimit(path string) int64 {
-	switch {
-	case path == "/edge" || path == edgeFleetsPath:
-		return maxEdgeForm
-	case takesDashboardForm(path):
-		return maxDashboardForm
-	case path == importDevicesPath:
-		return maxDeviceUpload
-	case path == schemaPath || path == typeCommandsPath:
-		return maxSchemaForm
-	case path == deviceStatePath || path == defaultsPath:
-		return maxStateForm
-	case path == editDevicePath:
-		return maxDeviceForm
-	}
-	return maxBody
 }
 
 // ownHost reports whether a host name is one that a browser may keep to TLS:
@@ -98,7 +81,10 @@ func (s *server) person(f func(http.ResponseWriter, *http.Request, iam.Actor) er
 		if err != nil {
 			return err
 		}
-		err = f(w, r, actor)
+		err = s.admit(r, actor)
+		if err == nil {
+			err = f(w, r, actor)
+		}
 		if err != nil && errs.CodeOf(err) == errs.Denied {
 			s.registry.Refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedPermission, Who: actor.Principal.String(), Address: actor.Address})
 		}
@@ -132,7 +118,15 @@ func (s *server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	default:
 		p.Message = "The server could not do this; its log says why."
 	}
-	if status >= 500 && r.Context().Err() == nil { // otherwise nobody waits for the page any more
+	if inflight.TooLarge(r.Context()) {
+		status, p.Title = http.StatusRequestEntityTooLarge, "This is too large"
+		p.Message = fmt.Sprintf("This form takes %d KiB. Send less, or use the command line.", formAt(r.URL.Path).limit>>10)
+	}
+	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", "1")
+	}
+	waits := r.Context().Err() == nil
+	if status >= 500 && waits && !errors.Is(err, inflight.ErrBusy) {
 		s.log.ErrorContext(r.Context(), "page failed", "route", r.Pattern, "err", err)
 	}
 	s.render(w, r, status, "problem.html", p)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -128,6 +129,9 @@ func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor iam.A
 		return errs.E(errs.Exhausted, "Too many pages with readings are open; close one.")
 	}
 	defer s.streams.leave(actor.Principal.ID)
+	if err := inflight.Stream(r.Context()); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	out := &stream{w: w, rc: http.NewResponseController(w), writeIn: s.writeIn}
 	var watch sync.WaitGroup

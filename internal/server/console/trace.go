@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -207,6 +208,9 @@ func (s *server) traceEvents(w http.ResponseWriter, r *http.Request, actor iam.A
 		return errs.E(errs.Exhausted, "Too many live pages are open; close one.")
 	}
 	defer s.streams.leave(actor.Principal.ID)
+	if err := inflight.Stream(r.Context()); err != nil {
+		return err
+	}
 	reading, err := s.traces.Read(r.Context(), actor, org.ID, r.PathValue("id"), after)
 	if err != nil {
 		return err

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
-	"github.com/keepmq/keepmq/internal/broker/admission"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/httpproxy"
 )
@@ -31,21 +29,20 @@ const (
 // answer probes whatever happens to control. It passes other requests to control, with the
 // client's address and certificates.
 type webPort struct {
-	m        *Member
-	own      *inlet // connections whose TLS ends here, although control runs elsewhere
-	requests *places
-	tickets  tickets
-	tls      atomic.Pointer[tls.Config]
-	greeted  atomic.Bool // the last control that answered accepts requests
+	m       *Member
+	own     *inlet // connections whose TLS ends here, although control runs elsewhere
+	tickets tickets
+	tls     atomic.Pointer[tls.Config]
+	greeted atomic.Bool // the last control that answered accepts requests
 }
 
 // startWeb serves the HTTPS port until stop is called.
 func (m *Member) startWeb(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	w := &webPort{m: m, own: newInlet(m.web.Addr()), requests: newPlaces(maxHTTPS())}
+	w := &webPort{m: m, own: newInlet(m.web.Addr())}
 	w.configureTLS(httpproxy.Greeting{})
 	proxy := httpproxy.Proxy(w.dialRequests, maxHTTPS(), explainUnreachable, m.log)
-	server := httpsServer(m.answerProbes(w.limitRequests(proxy)), m.log)
+	server := httpsServer(m.answerProbes(limitRequests(newPlaces(maxHTTPS()), proxy)), m.log)
 	current := &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return w.tls.Load(), nil },
@@ -157,21 +154,6 @@ func (w *webPort) followControl(ctx context.Context) {
 		stop()
 		_ = link.Close()
 	}
-}
-
-// limitRequests keeps one address from taking all links to control. Over HTTP/2, a few
-// connections would be enough for that.
-func (w *webPort) limitRequests(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(answer http.ResponseWriter, r *http.Request) {
-		client, _ := netip.ParseAddrPort(r.RemoteAddr) // invalid ones share the zero address
-		key := admission.KeyOf(net.TCPAddrFromAddrPort(client))
-		if !w.requests.enter(key) {
-			httpproxy.Unavailable(answer, "this node has too many requests in progress; try again")
-			return
-		}
-		defer w.requests.leave(key)
-		next.ServeHTTP(answer, r)
-	})
 }
 
 const changingLeader = "the cluster is changing its leader; try again"

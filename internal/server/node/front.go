@@ -77,6 +77,7 @@ func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontC
 	f.link = brokerlink.NewFront(brokerlink.FrontConfig{Dial: fc.dial, Log: log, Local: fc.local, Configure: f.configure,
 		Picker: packettrace.Picker, Accept: f.carried.give, Resumed: f.adopt})
 	b := brokerConfig(c, fc.engine, log)
+	b.Budget = newBudget(c)
 	b.TLS, b.Local, b.Now, b.Shared = f.tlsConfig, fc.local, fc.now, fc.member != nil
 	if b.Shared && c.MQTT.WillGrace == nil {
 		b.WillGrace = clusterWillGrace

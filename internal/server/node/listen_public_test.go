@@ -37,12 +37,12 @@ func TestHTTPSLimitCountsProxiedClients(t *testing.T) {
 }
 
 func TestOneAddressCannotTakeAllLinksToControl(t *testing.T) {
-	w := &webPort{requests: newPlaces(4)}
+	requests := newPlaces(4)
 	ask := func(from string, inProgress func()) int {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		r.RemoteAddr = from
 		answer := httptest.NewRecorder()
-		w.limitRequests(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { inProgress() })).ServeHTTP(answer, r)
+		limitRequests(requests, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { inProgress() })).ServeHTTP(answer, r)
 		return answer.Code
 	}
 	var served int

@@ -38,6 +38,7 @@ type moment struct {
 	engine  engine.Stats
 	cluster health.Cluster
 	routes  delivery.Totals
+	shed    uint64 // HTTP requests over the budget
 	// certificates is nil while they cannot be counted: then there are no numbers.
 	certificates *certificates.CertificateTotals
 }
@@ -87,6 +88,7 @@ var numbers = []number{
 			d := m.broker.Door
 			return []uint64{d.RefusedFull, d.RefusedAddress, d.Evicted, d.QueueTimeout, d.Busy, m.broker.HandshakeFailed, m.broker.NotMQTT}
 		}),
+	counter("http_requests_shed_total", "HTTP requests that were refused because too many were in progress.", func(m moment) uint64 { return m.shed }),
 	counter("connects_total", "Accepted MQTT connections.", func(m moment) uint64 { return m.broker.Connects }),
 	counters("connects_refused_total", "Clients that were refused.", "reason", codes[:], func(m moment) []uint64 { return m.broker.Refused[:] }),
 	counter("takeovers_total", "Connections that ended because the same client reconnected.", func(m moment) uint64 { return m.broker.Takeovers }),
@@ -165,6 +167,7 @@ func (x counted) Collect(c chan<- prometheus.Metric) {
 	m := moment{broker: x.n.broker.Snapshot(), engine: stats, cluster: x.n.clusterStatus()}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
+	m.shed = x.n.budget.Refused()
 	m.routes = x.n.services.Deliveries.Totals(ctx)
 	if t, err := x.n.registry.Certificates.CertificateTotals(ctx); err == nil {
 		m.certificates = &t

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/broker/brokerlink"
 	"github.com/keepmq/keepmq/internal/device/bulk"
@@ -117,6 +118,7 @@ type Node struct {
 	post      *mailqueue.Post // nil: this server sends no e-mail
 	limitLog  *quota.Log
 	https     *http.Server
+	budget    *inflight.Budget
 
 	blobs    *blob.Store
 	services services.Set
@@ -285,6 +287,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 
 // openFaces builds what clients and people talk to.
 func (n *Node) openFaces(version string) (err error) {
+	n.budget = newBudget(n.config)
 	n.homes = home.New(home.Config{Engine: n.engine, Log: n.log, Orgs: n.registry.Orgs.Homes})
 	n.manage = mgmt.New(mgmt.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Log: n.log})
 	n.presence = presence.New(presence.Config{DB: n.db, DeviceRegistry: n.registry.Devices, Networks: n.registry.Networks, Log: n.log,
@@ -349,7 +352,7 @@ func (n *Node) openFaces(version string) (err error) {
 	mux.Handle("/healthz", rest)
 	mux.Handle("/readyz", rest)
 	mux.Handle("/", pages)
-	n.https = httpsServer(api.Published(n.ca, n.log, mux), n.log)
+	n.https = httpsServer(withinBudget(n.budget, api.Published(n.ca, n.log, mux)), n.log)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
@@ -100,7 +101,10 @@ func maxConnections(c config.Config) int {
 }
 
 // maxHTTPS is how many connections the console and the API may have.
-func maxHTTPS() int { return max(files()/10, 32) }
+func maxHTTPS() int {
+	affordable := min(int64(files()/10), memoryLimit()/memoryPerConnection)
+	return max(int(affordable), 32)
+}
 
 // files returns how many files the process may open.
 func files() int {
@@ -120,5 +124,11 @@ func httpsServer(h http.Handler, log *slog.Logger) *http.Server {
 		MaxHeaderBytes:    16 << 10,
 		ConnContext:       withConn,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		// The defaults would buffer 2 MiB for each connection, before any handler has admitted a request.
+		HTTP2: &http.HTTP2Config{
+			MaxReadFrameSize:              16 << 10,
+			MaxReceiveBufferPerConnection: inflight.ReceiveWindow,
+			MaxReceiveBufferPerStream:     inflight.ReceiveWindow,
+		},
 	}
 }

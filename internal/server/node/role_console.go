@@ -20,7 +20,8 @@ import (
 // serves the assets. Requests that need the store go to identity.
 func (r *Role) openConsole(ctx context.Context) error {
 	explain := func(error) string { return "the server's identity role cannot be reached; try again" }
-	handler, err := console.Assets(r.whileLinked(httpproxy.Proxy(r.identity.Dialer(linkWeb), 2*maxHTTPS(), explain, r.log)))
+	proxy := httpproxy.Proxy(r.identity.Dialer(linkWeb), 2*maxHTTPS(), explain, r.log)
+	handler, err := console.Assets(limitRequests(newPlaces(2*maxHTTPS()), r.whileLinked(proxy)))
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,141 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
+	"github.com/keepmq/keepmq/internal/device/command"
+	statedoc "github.com/keepmq/keepmq/internal/device/desired/document"
+	"github.com/keepmq/keepmq/internal/edge/plan"
+	"github.com/keepmq/keepmq/internal/edge/registermap"
+	"github.com/keepmq/keepmq/internal/edge/template"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/server/branding"
+	"github.com/keepmq/keepmq/internal/server/transfer"
+)
+
+// A largeBody is a route whose requests may have more than maxBody bytes.
+type largeBody struct {
+	suffix string // of the route's path
+	limit  int64
+	// anyOf are the permissions without one of which the body is not read. The service
+	// decides again, and for the single device.
+	anyOf []rbac.Permission
+}
+
+// Most limits are a multiple of the content's, to leave room for JSON's escapes.
+var largeBodies = []largeBody{
+	{edgeVersions, 4 * plan.MaxSize, []rbac.Permission{rbac.DeviceManage}},
+	{edgeFleet, 4 * plan.MaxSize, []rbac.Permission{rbac.DeviceManage}},
+	{edgePreview, 4 * plan.MaxSize, []rbac.Permission{rbac.DeviceRead}},
+	{edgeImports, 2 * registermap.MaxSize, []rbac.Permission{rbac.DeviceManage}},
+	{edgeVariables, 2 * template.MaxSheetSize, []rbac.Permission{rbac.DeviceManage}},
+	{"{type}" + commandsRoute, 8 * command.MaxPayload, []rbac.Permission{rbac.TypeWrite}},
+	{commandsRoute, 8 * command.MaxPayload, []rbac.Permission{rbac.CommandPublish}},
+	{desiredStateRoute, 2 * statedoc.MaxText, []rbac.Permission{rbac.DeviceManage}},
+	{importBatches, maxImportBatch, []rbac.Permission{rbac.EventPublish}},
+	{interfaceDefinitions, maxDefinition, []rbac.Permission{rbac.TypeWrite, rbac.DeviceWrite}},
+	{retainedMessage, maxRetainedMessage, []rbac.Permission{rbac.EventPublish, rbac.CommandPublish}},
+	{brandRoute, 2 * branding.MaxLogo, []rbac.Permission{rbac.OrgWrite}},
+}
+
+// bodyOf returns what a route takes.
+func bodyOf(route string) largeBody {
+	for _, b := range largeBodies {
+		if strings.HasSuffix(route, b.suffix) {
+			return b
+		}
+	}
+	return largeBody{limit: maxBody}
+}
+
+// admit decides whether the server works on an authenticated request, before any of its body is
+// read. It counts the request against the rate limit and the budget for requests in flight.
+func (s *server) admit(w http.ResponseWriter, r *http.Request, a iam.Actor) *problem {
+	ctx := r.Context()
+	if _, local := transfer.Caller(ctx); local { // the export was counted, and reads one page at a time
+		return nil
+	}
+	org := auth.OrgID(r.PathValue("org"))
+	charged, err := s.chargedOrg(ctx, a, org)
+	if err != nil {
+		return s.problem(ctx, err)
+	}
+	if p := s.rated(r, w, a, charged); p != nil {
+		return p
+	}
+	if r.ContentLength < 0 || r.ContentLength > maxBody {
+		if err := s.maySend(ctx, a, org, bodyOf(r.Pattern)); err != nil {
+			s.noteDenied(ctx, err)
+			return s.problem(ctx, err)
+		}
+	}
+	if err := inflight.Admit(ctx, a.Caller(charged)); err != nil {
+		return s.problem(ctx, err)
+	}
+	return nil
+}
+
+// chargedOrg returns org, or "" for a stranger to it, who must not use up what it is allowed.
+func (s *server) chargedOrg(ctx context.Context, a iam.Actor, org auth.OrgID) (auth.OrgID, error) {
+	if org == "" || a.Admin || a.Principal.Kind != auth.Person {
+		return org, nil
+	}
+	if _, malformed := auth.ParseOrgID(string(org)); malformed != nil {
+		return "", nil //nolint:nilerr // the operation says what is wrong with it
+	}
+	h, err := s.registry.Access.Holder(ctx, a, org)
+	if err != nil && errs.CodeOf(err) != errs.NotFound {
+		return "", err
+	}
+	if !h.Member {
+		return "", nil
+	}
+	return org, nil
+}
+
+// maySend checks that a has one of the permissions that a large body takes.
+func (s *server) maySend(ctx context.Context, a iam.Actor, org auth.OrgID, b largeBody) (err error) {
+	for _, p := range b.anyOf {
+		err = s.registry.Access.May(ctx, a, org, p, rbac.SomeDevices)
+		if err == nil {
+			break
+		}
+	}
+	return err
+}
+
+// tooLarge is the refusal of a body that is longer than its route allows.
+func tooLarge(ctx context.Context, limit int64) *problem {
+	detail := fmt.Sprintf("the request's body is too large: it may have %d bytes; send less in one request", limit)
+	return newProblem(ctx, http.StatusRequestEntityTooLarge, detail)
+}
+
+// sized refuses a body that is too large. To know that of one without a length, it reads it.
+func (s *server) sized(ctx huma.Context, next func(huma.Context)) {
+	r, w := humago.Unwrap(ctx)
+	limit := ctx.Operation().MaxBodyBytes
+	if r.ContentLength > limit {
+		tooLarge(ctx.Context(), limit).write(w)
+		return
+	}
+	if r.ContentLength >= 0 {
+		next(ctx)
+		return
+	}
+	r = r.WithContext(ctx.Context())
+	if _, err := readBody(w, r); err != nil {
+		s.problem(ctx.Context(), err).write(w)
+		return
+	}
+	next(humago.NewContext(ctx.Operation(), r, w))
+}

@@ -1,0 +1,75 @@
+package console
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A formLimit says how many bytes may be posted to a path, and which permission it takes to post
+// more than inflight.SmallBody.
+type formLimit struct {
+	limit int64
+	needs rbac.Permission
+}
+
+func formAt(path string) formLimit {
+	switch path {
+	case "/edge", edgeFleetsPath:
+		return formLimit{maxEdgeForm, rbac.DeviceManage}
+	case "/dashboards", panelPath:
+		return formLimit{maxDashboardForm, rbac.EventReceive}
+	case brandPath:
+		return formLimit{maxDashboardForm, rbac.OrgWrite}
+	case typeChannelsPath:
+		return formLimit{maxDashboardForm, rbac.TypeWrite}
+	case importDevicesPath:
+		return formLimit{maxDeviceUpload, rbac.DeviceWrite}
+	case schemaPath, typeCommandsPath:
+		return formLimit{maxSchemaForm, rbac.TypeWrite}
+	case deviceStatePath, defaultsPath:
+		return formLimit{maxStateForm, rbac.DeviceManage}
+	case editDevicePath:
+		return formLimit{maxDeviceForm, rbac.DeviceWrite}
+	}
+	return formLimit{limit: maxBody}
+}
+
+// admit counts a person's request against the budget for requests in flight, before any of its
+// body is read. A form may name its organisation only in that body. It then counts for the
+// first of the person's organisations in which they may post it.
+func (s *server) admit(r *http.Request, actor iam.Actor) error {
+	ctx := r.Context()
+	mine, err := s.registry.Members.Memberships(ctx, actor)
+	if err != nil {
+		return err
+	}
+	named := auth.OrgID(r.URL.Query().Get("org"))
+	if i := slices.IndexFunc(mine, func(m records.Member) bool { return m.Org == named }); i >= 0 {
+		mine = mine[i : i+1]
+	}
+	form := formAt(r.URL.Path)
+	large := form.limit > inflight.SmallBody && (r.ContentLength < 0 || r.ContentLength > inflight.SmallBody)
+	var refusal error
+	if large {
+		refusal = errs.E(errs.Denied, "Only members of the organisation may send this.")
+	}
+	for _, m := range mine {
+		if large {
+			refusal = s.registry.Access.May(ctx, actor, m.Org, form.needs, rbac.SomeDevices)
+		}
+		if refusal == nil && !m.Disabled {
+			return inflight.Admit(ctx, actor.Caller(m.Org))
+		}
+	}
+	if refusal != nil {
+		return refusal
+	}
+	return inflight.Admit(ctx, actor.Caller(""))
+}
