@@ -115,9 +115,14 @@ func (s *Service) Adopt(ctx context.Context, a iam.Actor, org auth.OrgID, name s
 	if err != nil {
 		return x, err
 	}
+	_, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage)
+	if err != nil {
+		return x, err
+	}
 	defer s.WakeFleets()
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {
-		if x, _, err = readVariables(ctx, tx, d); err != nil {
+		var f fleet
+		if x, f, err = readVariables(ctx, tx, d); err != nil {
 			return err
 		}
 		if x.Fleet == "" {
@@ -125,6 +130,9 @@ func (s *Service) Adopt(ctx context.Context, a iam.Actor, org auth.OrgID, name s
 		}
 		if !x.Manual {
 			return nil
+		}
+		if err := mayAffectFleets(ctx, tx, []fleet{f}, reach, d); err != nil {
+			return err
 		}
 		x.Manual = false
 		if _, err := tx.ExecContext(ctx, `UPDATE edge_device SET manual = FALSE WHERE`+ofDevice, d.args()...); err != nil {

@@ -65,6 +65,20 @@ func ownerOf(ctx context.Context, tx *store.Tx, all []fleet, d device) (fleet, e
 	return fleet{}, err
 }
 
+// mayAffectFleets refuses a change to a device that a fleet outside the reach matches, because the
+// device's failure would halt that fleet. One that is overridden counts too: it may get the device back.
+func mayAffectFleets(ctx context.Context, tx *store.Tx, all []fleet, reach devices.Reach, d device) error {
+	outside := slices.DeleteFunc(slices.Clone(all), func(f fleet) bool { return f.within(reach) })
+	if len(outside) == 0 {
+		return nil
+	}
+	f, err := ownerOf(ctx, tx, outside, d)
+	if err != nil || f.name == "" {
+		return err
+	}
+	return errs.E(errs.Denied, "%s matches a fleet that reaches beyond your groups, which this could halt; ask somebody who manages that fleet", d)
+}
+
 func readValues(ctx context.Context, tx *store.Tx, d device) (map[string]string, error) {
 	values := map[string]string{}
 	stored, err := store.Column[[]byte](ctx, tx, `SELECT content FROM edge_variables WHERE`+ofDevice, d.args()...)
@@ -249,6 +263,9 @@ func readEdits(ctx context.Context, tx *store.Tx, org auth.OrgID, reach devices.
 			return nil, nil, errs.E(errs.Invalid, "%s is named twice; join the two", d)
 		}
 		seen[d] = true
+		if err := mayAffectFleets(ctx, tx, all, reach, d); err != nil {
+			return nil, nil, err
+		}
 		old, err := readValues(ctx, tx, d)
 		if err != nil {
 			return nil, nil, err

@@ -19,7 +19,13 @@ import (
 // Permit checks that a may do p in org. To whoever has no place in it an
 // organisation is simply not there. The context it returns is for what is done
 // then.
+//
+// The caller does not learn which devices a reaches. So Permit refuses every change to an
+// actor who is limited to resource groups; code that keeps a change within them uses PermitAs.
 func (r *Guard) Permit(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
+	if p.Changes() {
+		return r.PermitForAll(ctx, a, org, p)
+	}
 	ctx, _, err := r.PermitAs(ctx, a, org, p)
 	return ctx, err
 }

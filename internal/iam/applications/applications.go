@@ -201,14 +201,19 @@ func Change(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, key, a
 		if err != nil {
 			return e, err
 		}
+		rights, err := p.Own(ctx, tx)
+		if err != nil {
+			return e, err
+		}
+		// A key reaches no further than its maker, whatever it was given.
+		own := p.Principal() == a.Principal || p.Maker.Kind == a.Principal.Kind && p.Maker.ID == a.Principal.ID
 		if !takes {
-			rights, err := p.Own(ctx, tx)
-			if err == nil {
-				err = members.Within(h, rights)
-			}
-			if err != nil {
-				return e, err
-			}
+			err = members.Within(h, rights)
+		} else if !own {
+			err = members.WithinGroups(h, rights)
+		}
+		if err != nil {
+			return e, err
 		}
 		// Others may have been made with it.
 		if err := access.AffectHolders(ctx, tx, org, &e); err != nil {

@@ -212,7 +212,7 @@ func (b Bridge) public() Bridge {
 
 // Bridges lists the bridges of an organisation, without their secrets.
 func (r *Service) Bridges(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Bridge, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.BridgeRead)
+	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.BridgeRead)
 	if err != nil {
 		return nil, err
 	}
@@ -225,7 +225,7 @@ func (r *Service) Bridges(ctx context.Context, a iam.Actor, org auth.OrgID) ([]B
 
 // Bridge returns one bridge, without its secrets.
 func (r *Service) Bridge(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (b Bridge, err error) {
-	if ctx, err = r.access.Permit(ctx, a, org, rbac.BridgeRead); err != nil {
+	if ctx, err = r.access.PermitForAll(ctx, a, org, rbac.BridgeRead); err != nil {
 		return Bridge{}, err
 	}
 	err = r.core.View(ctx, func(tx *store.Tx) (err error) {

@@ -191,6 +191,11 @@ func (r *Service) SetDeviceGateway(ctx context.Context, a iam.Actor, org auth.Or
 	if gateway == "" {
 		action = "device.detach"
 	}
+	if gatewayType, gatewayID, ok := strings.Cut(gateway, ":"); ok { // it changes what the gateway may do
+		if _, err := r.access.PermitDevice(ctx, a, org, gatewayType, gatewayID, rbac.DeviceWrite); err != nil {
+			return err
+		}
+	}
 	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, action, func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 		if err := checkGateway(gateway); err != nil {
 			return err

@@ -25,6 +25,9 @@ type Limits struct {
 	Org  quota.Limits
 	Kind quota.Limits
 	Type quota.Limits
+	// HideUsage says that the caller is limited to groups, and so may not see how much the
+	// organisation, a kind or a type uses: that counts the messages of other groups.
+	HideUsage bool
 }
 
 // Effective returns what holds where base holds for everybody.
@@ -70,7 +73,7 @@ func (r *Service) ClientLimits(ctx context.Context, a iam.Actor, p auth.Principa
 }
 
 func (r *Service) shownLimits(ctx context.Context, a iam.Actor, k iam.LimitKey) (Limits, error) {
-	ctx, err := r.access.Permit(ctx, a, k.Org, rbac.LimitRead)
+	ctx, h, err := r.access.PermitAs(ctx, a, k.Org, rbac.LimitRead)
 	if err != nil {
 		return Limits{}, err
 	}
@@ -79,6 +82,7 @@ func (r *Service) shownLimits(ctx context.Context, a iam.Actor, k iam.LimitKey) 
 		l, err = readBoth(ctx, tx, k)
 		return err
 	})
+	l.HideUsage = h.Limited
 	return l, err
 }
 

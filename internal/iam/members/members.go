@@ -79,7 +79,8 @@ func (r *Service) mayMember(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 		}
 		return iam.ForOrg(ctx, org), err
 	}
-	return r.access.Permit(ctx, a, org, p)
+	ctx, _, err := r.access.PermitAs(ctx, a, org, p)
+	return ctx, err
 }
 
 // Memberships lists the organisations of which a is a member, with the role.

@@ -57,6 +57,9 @@ func (r *Service) PutRole(ctx context.Context, a iam.Actor, x records.Role) (rec
 	if err != nil {
 		return records.Role{}, err
 	}
+	if err := access.Unlimited(h); err != nil {
+		return records.Role{}, err
+	}
 	if err := x.Check(); err != nil {
 		return records.Role{}, err
 	}
@@ -172,4 +175,14 @@ func Given(ctx context.Context, tx *store.Tx, org auth.OrgID, role string, limit
 		}
 	}
 	return rights, nil
+}
+
+// WithinGroups checks that h may shut out whoever has rights. That does not take the same
+// permissions, but one who is limited to groups may shut out only what stays within them.
+func WithinGroups(h rbac.Holder, rights rbac.Rights) error {
+	outside := func(group string) bool { return !slices.Contains(h.Groups, group) }
+	if h.Limited && (!rights.Limited || slices.ContainsFunc(rights.Groups, outside)) {
+		return errs.E(errs.Denied, "your rights are limited to resource groups, and this reaches beyond them; ask somebody whose rights are not")
+	}
+	return nil
 }

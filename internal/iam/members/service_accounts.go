@@ -127,7 +127,7 @@ func (r *Service) SetServiceDisabled(ctx context.Context, a iam.Actor, org auth.
 	}
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: org, Action: iam.EnableAction("service", disabled), Target: id}
-		s, err := records.ReadService(ctx, tx, org, id)
+		s, err := serviceWithinGroups(ctx, tx, h, org, id)
 		if err == nil && !disabled {
 			err = MayService(ctx, tx, h, s)
 		}
@@ -143,13 +143,13 @@ func (r *Service) SetServiceDisabled(ctx context.Context, a iam.Actor, org auth.
 
 // DeleteService deletes a service account that has no API keys.
 func (r *Service) DeleteService(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberWrite)
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
 	if err != nil {
 		return err
 	}
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: org, Action: "service.delete", Target: id}
-		s, err := records.ReadService(ctx, tx, org, id)
+		s, err := serviceWithinGroups(ctx, tx, h, org, id)
 		if err != nil {
 			return e, err
 		}
@@ -165,4 +165,17 @@ func (r *Service) DeleteService(ctx context.Context, a iam.Actor, org auth.OrgID
 		_, err = tx.ExecContext(ctx, `DELETE FROM service_account WHERE org = $1 AND id = $2`, org, id)
 		return e, errs.While("delete service account", err)
 	})
+}
+
+// serviceWithinGroups returns a service account that h may shut out.
+func serviceWithinGroups(ctx context.Context, tx *store.Tx, h rbac.Holder, org auth.OrgID, id string) (records.Service, error) {
+	s, err := records.ReadService(ctx, tx, org, id)
+	if err != nil {
+		return s, err
+	}
+	rights, err := s.Rights(ctx, tx)
+	if err != nil {
+		return s, err
+	}
+	return s, WithinGroups(h, rights)
 }

@@ -264,14 +264,44 @@ func (r *Service) Invitations(ctx context.Context, a iam.Actor, org auth.OrgID) 
 
 // Uninvite withdraws an invitation.
 func (r *Service) Uninvite(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberWrite)
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
 	if err != nil {
 		return err
 	}
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "invitation.delete", Target: id}
+		if err := mayUninvite(ctx, tx, h, org, id); err != nil {
+			return e, err
+		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND id = $2`, org, id)
-		return iam.Effect{Org: org, Action: "invitation.delete", Target: id}, iam.Found(res, err, errs.E(errs.NotFound, "invitation %q not found", iam.Clip(id)))
+		return e, iam.Found(res, err, noInvitation(id))
 	})
+}
+
+func noInvitation(id string) error {
+	return errs.E(errs.NotFound, "invitation %q not found", iam.Clip(id))
+}
+
+// mayUninvite keeps a holder who is limited to groups to the invitations into those groups.
+func mayUninvite(ctx context.Context, tx *store.Tx, h rbac.Holder, org auth.OrgID, id string) error {
+	if !h.Limited {
+		return nil
+	}
+	const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE org = $1 AND id = $2`
+	i, err := iam.One[Invitation](sealed.QueryRow(ctx, tx, q, org, id), noInvitation(id))
+	if err != nil {
+		return err
+	}
+	given, err := i.gives(ctx, tx)
+	if err != nil {
+		return err
+	}
+	for _, rights := range given {
+		if err := members.WithinGroups(h, rights); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // errBadInvitation says that a code is unknown, used, withdrawn or too old.

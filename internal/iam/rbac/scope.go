@@ -11,3 +11,9 @@ const (
 	// check that the caller reaches it.
 	SomeDevices
 )
+
+// Changes reports whether p lets its holder change something, and not only see it.
+func (p Permission) Changes() bool {
+	const sees = inspect | receive | 1<<AuditRead | 1<<ArtifactRead | 1<<Trace | 1<<TracePayload
+	return !sees.Has(p)
+}

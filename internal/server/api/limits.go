@@ -19,7 +19,7 @@ type Limit struct {
 	Default   any    `json:"default" doc:"The installation's limit."`
 	Set       any    `json:"set" doc:"What is set here; null: nothing."`
 	Effective any    `json:"effective" doc:"The effective limit. A device type's limit cannot exceed its organisation's."`
-	Used      *int64 `json:"used,omitempty" doc:"Current usage: the highest for per-connection and per-session limits, and the last minute's average for rates. Absent if it is not measured."`
+	Used      *int64 `json:"used,omitempty" doc:"Current usage: the highest for per-connection and per-session limits, and the last minute's average for rates. Absent if it is not measured, or covers devices outside the caller's groups."`
 }
 
 // showLimits lists limits: what is set, what holds, and what is used.
@@ -27,6 +27,9 @@ func (s *server) showLimits(ctx context.Context, org auth.OrgID, typ string, l l
 	used, err := s.usage(ctx, org, typ)
 	if err != nil {
 		return nil, err
+	}
+	if l.HideUsage {
+		used = nil
 	}
 	set := l.Org
 	if typ != "" {

@@ -71,6 +71,9 @@ func (s *server) orgMetrics(r *http.Request, actor iam.Actor) (http.Handler, err
 	if err != nil {
 		return nil, err
 	}
+	if l.HideUsage {
+		return nil, errs.E(errs.Denied, "these metrics count all devices; use an API key that is not limited to resource groups")
+	}
 	used, err := s.usage(r.Context(), org, "")
 	if err != nil {
 		return nil, err

@@ -51,6 +51,9 @@ func (s *server) limits(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 	if err != nil {
 		return err
 	}
+	if set.HideUsage {
+		used = nil
+	}
 	p.Limits = limitRows(set.Effective(s.base), set.Org, used, func(quota.Limit) bool { return true })
 	p.Events, err = s.registry.Limits.LimitEvents(ctx, actor, p.Org.ID, auth.Principal{}, s.limitEvents(p.Org.ID))
 	if p.Hidden = err != nil; p.Hidden && errs.CodeOf(err) != errs.Denied {

@@ -46,6 +46,9 @@ func (s *server) tight(ctx context.Context, actor iam.Actor, org auth.OrgID) ([]
 	if err != nil {
 		return nil, optional(err)
 	}
+	if set.HideUsage {
+		return nil, nil
+	}
 	used, err := s.usage(ctx, org, "")
 	if err != nil {
 		return nil, err

@@ -131,7 +131,7 @@ type rolePage struct {
 func (p rolePage) Words() string { return rbac.Title(p.Role.Name) }
 
 // Mine reports whether the person may change the role.
-func (p rolePage) Mine() bool { return !p.Role.Builtin && p.May("role:write") }
+func (p rolePage) Mine() bool { return !p.Role.Builtin && p.MayForAll("role:write") }
 
 // newRole shows the form for a role of the organisation's own, with what another allows
 // to begin with.
@@ -150,7 +150,7 @@ func (s *server) showRole(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.New && !p.May("role:write") {
+	if p.New && !p.MayForAll("role:write") {
 		return errs.E(errs.Denied, "Your role does not allow you to create roles.")
 	}
 	all, err := s.registry.Members.Roles(ctx, actor, p.Org.ID)
