@@ -29,6 +29,7 @@ type EmailList struct {
 }
 
 // Emails returns to which addresses the alerts of an organisation go.
+// Somebody who may not change the list sees only the domains: a pager's address is its key.
 func (s *Service) Emails(ctx context.Context, a iam.Actor, org auth.OrgID) (list EmailList, err error) {
 	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return EmailList{}, err
@@ -37,7 +38,19 @@ func (s *Service) Emails(ctx context.Context, a iam.Actor, org auth.OrgID) (list
 		list, err = readEmails(ctx, tx, org)
 		return err
 	})
-	return list, outage.Wrap(err)
+	if err != nil {
+		return EmailList{}, outage.Wrap(err)
+	}
+	allowed, err := s.Access.AllowedForAll(ctx, a, org)
+	if err != nil {
+		return EmailList{}, err
+	}
+	if !allowed.Has(rbac.AlertWrite) {
+		for i, address := range list.Addresses {
+			list.Addresses[i] = "…@" + address[strings.LastIndex(address, "@")+1:]
+		}
+	}
+	return list, nil
 }
 
 func readEmails(ctx context.Context, tx *store.Tx, org auth.OrgID) (EmailList, error) {

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/url"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/notify/chat"
@@ -12,7 +13,7 @@ import (
 )
 
 // Standard is the format of a webhook that gets KeepMQ's own JSON. The other formats are
-// those of package chat. Whoever knows a chat service's URL can post there, so it is sealed.
+// those of package chat.
 const Standard = "standard"
 
 // sealedURLFor binds a sealed URL to its webhook.
@@ -26,25 +27,65 @@ func defaultFormat(address string) string {
 	return Standard
 }
 
-// setURL checks a URL and stores it in h, as h's format requires.
+// hiddenPart stands for the path and query of a URL. Many services put their key there.
+const hiddenPart = "/…"
+
+// shownURL returns what anybody may see of a webhook's URL.
+func shownURL(address string) string {
+	u, err := url.Parse(address)
+	if err != nil {
+		return "https://" + hiddenPart
+	}
+	if len(u.Path) > 1 || u.RawQuery != "" {
+		return "https://" + u.Host + hiddenPart
+	}
+	return address
+}
+
+// URLHidden reports whether h.URL leaves out a part of the address.
+func (h Webhook) URLHidden() bool { return strings.HasSuffix(h.URL, hiddenPart) }
+
+// setURL checks a URL and stores it in h.
 func (s *Service) setURL(h *Webhook, address string, sealer *keyring.Sealer) error {
+	if strings.HasSuffix(address, hiddenPart) {
+		return errs.E(errs.Invalid, "the URL is cut short, as lists show it; give the whole one")
+	}
 	if err := s.Webhooks.CheckURL(address); err != nil {
 		return err
 	}
-	if h.Format == Standard {
-		h.URL, h.sealedURL = address, ""
-		return nil
+	if err := checkChatURL(h.Format, address); err != nil {
+		return err
 	}
+	h.sealURL(address, sealer)
+	return nil
+}
+
+func checkChatURL(format, address string) error {
 	u, err := url.Parse(address)
 	if err != nil {
 		return errs.E(errs.Invalid, "the URL must look like https://host/path")
 	}
-	if u.Path == "" || u.Path == "/" {
-		return errs.E(errs.Invalid, "the URL has no path; copy all of it from %s, or for ntfy add the topic", h.Format)
+	if format != Standard && len(u.Path) <= 1 {
+		return errs.E(errs.Invalid, "the URL has no path; copy all of it from %s, or for ntfy add the topic", format)
 	}
-	h.URL = "https://" + u.Host + "/…"
-	h.sealedURL = base64.StdEncoding.EncodeToString(sealer.Seal(nil, []byte(address), sealedURLFor(h.ID)))
 	return nil
+}
+
+func (h *Webhook) sealURL(address string, sealer *keyring.Sealer) {
+	h.URL, h.clearURL = shownURL(address), ""
+	h.sealedURL = base64.StdEncoding.EncodeToString(sealer.Seal(nil, []byte(address), sealedURLFor(h.ID)))
+}
+
+func (h Webhook) openURL(sealer *keyring.Sealer) (string, error) {
+	if h.sealedURL == "" {
+		return h.clearURL, nil
+	}
+	sealed, err := base64.StdEncoding.DecodeString(h.sealedURL)
+	if err != nil {
+		return "", fmt.Errorf("open the webhook's URL: %w", err)
+	}
+	plain, err := sealer.Open(nil, sealed, sealedURLFor(h.ID))
+	return string(plain), errs.While("open the webhook's URL", err)
 }
 
 // changeURL applies a change of the URL, of the format, or of both. It reports whether
@@ -53,35 +94,29 @@ func (s *Service) changeURL(h *Webhook, c WebhookChange, sealer *keyring.Sealer)
 	if c.Format != nil {
 		h.Format = *c.Format
 	}
-	switch {
-	case c.URL != nil && *c.URL != h.URL:
-		return true, s.setURL(h, *c.URL, sealer)
-	case h.sealedURL == "":
-		return false, s.setURL(h, h.URL, sealer)
-	case h.Format == Standard:
-		return false, errs.E(errs.Invalid, "the format %s shows its URL, and this one is secret; give the URL again", Standard)
+	if h.sealedURL == "" {
+		h.sealURL(h.clearURL, sealer)
 	}
-	return false, nil
+	address, err := h.openURL(sealer) // a damaged one can still be replaced or disabled
+	switch {
+	case c.URL != nil && *c.URL != h.URL && *c.URL != address:
+		return true, s.setURL(h, *c.URL, sealer)
+	case c.Format == nil:
+		return false, nil
+	case err != nil:
+		return false, err
+	}
+	return false, checkChatURL(h.Format, address)
 }
 
 // address returns where requests to h go.
 func (s *Service) address(ctx context.Context, h Webhook) (string, error) {
-	if h.sealedURL == "" {
-		return h.URL, nil
-	}
 	sealer, err := s.Ring.Sealer(ctx, h.Org)
 	if err != nil {
 		return "", err
 	}
-	sealed, err := base64.StdEncoding.DecodeString(h.sealedURL)
-	if err != nil {
-		return "", fmt.Errorf("open the webhook's URL: %w", err)
-	}
-	plain, err := sealer.Open(nil, sealed, sealedURLFor(h.ID))
-	if err != nil {
-		return "", fmt.Errorf("open the webhook's URL: %w", err)
-	}
-	return chat.Format(h.Format).Address(string(plain)), nil
+	address, err := h.openURL(sealer)
+	return chat.Format(h.Format).Address(address), err
 }
 
 // destination changes whenever h's URL does, and reveals nothing of a secret one.

@@ -30,7 +30,7 @@ type Webhook struct {
 	Org      auth.OrgID
 	ID       string
 	Name     string
-	URL      string   // of a chat service only the host, except when it is passed to CreateWebhook
+	URL      string   // only the host, except when it is passed to CreateWebhook
 	Format   string   // Standard, or a chat.Format; empty: as the URL suggests
 	Severity Severity // the least of the alerts that are sent; empty: Low
 	Events   string   // comma-separated patterns of the events that are sent too
@@ -43,6 +43,7 @@ type Webhook struct {
 	SkipCleared bool
 
 	sealedURL      string
+	clearURL       string // in place of sealedURL, until SealOldURLs has run
 	sealed, former []byte
 	formerUntil    time.Time
 }
@@ -56,6 +57,9 @@ func (h *Webhook) scan(row scanner) error {
 		&h.Format, &h.sealedURL, &h.SkipCleared)
 	h.Created, h.formerUntil = stored(created), stored(until)
 	h.Withheld = rbac.Stored(withheld)
+	if h.sealedURL == "" {
+		h.URL, h.clearURL = shownURL(h.URL), h.URL
+	}
 	return err
 }
 

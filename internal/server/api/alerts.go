@@ -103,7 +103,7 @@ func (s *server) putAlertEmails(ctx context.Context, actor iam.Actor, in *struct
 type Webhook struct {
 	ID       string    `json:"id"`
 	Name     string    `json:"name"`
-	URL      string    `json:"url" doc:"For a chat service only the host, because the rest is a secret."`
+	URL      string    `json:"url" doc:"Only the host, because the rest is a secret."`
 	Severity string    `json:"severity" enum:"low,medium,high" doc:"Less severe alerts are not sent."`
 	Events   string    `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
 	Disabled bool      `json:"disabled"`
@@ -113,11 +113,12 @@ type Webhook struct {
 
 	Format      string `json:"format" enum:"standard,slack,teams,discord,ntfy"`
 	SkipCleared bool   `json:"skip_cleared,omitempty" doc:"It is not told when an alarm clears."`
+	URLHidden   bool   `json:"url_hidden,omitempty" doc:"The address has a path or a query, which url leaves out."`
 }
 
 func webhookOf(h alert.Webhook) Webhook {
 	return Webhook{ID: h.ID, Name: h.Name, URL: h.URL, Severity: string(h.Severity), Events: h.Events, Disabled: h.Disabled,
-		Withheld: h.Withheld.String(), Created: utc(h.Created), Format: h.Format, SkipCleared: h.SkipCleared}
+		Withheld: h.Withheld.String(), Created: utc(h.Created), Format: h.Format, SkipCleared: h.SkipCleared, URLHidden: h.URLHidden()}
 }
 
 func (s *server) listWebhooks(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Webhook]], error) {

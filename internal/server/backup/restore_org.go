@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -99,6 +100,9 @@ func (s *Service) restoreOrg(ctx context.Context, a iam.Actor, src *Source, file
 	}
 	sealed.Use(state, ring)
 	if err := sealed.UpgradeOrgs(ctx, state); err != nil {
+		return err
+	}
+	if err := alert.SealOldURLs(ctx, state, ring); err != nil {
 		return err
 	}
 	var messages, history archive.Records

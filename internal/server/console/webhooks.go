@@ -117,7 +117,7 @@ func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor iam.A
 		p.Cleared.Value = "skip"
 	}
 	p.Cleared = refill(r, p.Cleared)[0]
-	if p.Chat() {
+	if p.Webhook.URLHidden() {
 		p.URL.Value, p.URL.Optional, p.URL.Hint = "", true, "The URL is a secret and is not shown again. Leave this empty to keep it."
 	}
 	s.render(w, r, p.status(), "webhook.html", p)

@@ -2,9 +2,12 @@ package node
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 )
 
 // sealAtStart is how long a start waits for sealing. A large audit log takes longer, and its
@@ -16,7 +19,7 @@ const sealAtStart = 10 * time.Second
 func (n *Node) sealOldData(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, sealAtStart)
 	defer cancel()
-	if err := n.audit.SealOld(limited); err != nil {
+	if err := n.sealOld(limited); err != nil {
 		n.log.Warn("personal data from an earlier release is not all sealed yet; sealing continues in the background", "reason", err)
 		n.sealing = true
 		return
@@ -34,7 +37,7 @@ func (n *Node) sealOldData(ctx context.Context) {
 func (n *Node) keepSealing(ctx context.Context) {
 	retry := sleep.Backoff{Min: time.Second, Max: 10 * time.Minute}
 	for n.sealing {
-		err := n.audit.SealOld(ctx)
+		err := n.sealOld(ctx)
 		if err == nil {
 			n.log.Info("personal data from an earlier release is sealed; the next start removes the last clear text from the database file")
 			return
@@ -46,4 +49,14 @@ func (n *Node) keepSealing(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// sealOld seals personal data and the URLs of webhooks. A failure with one does not hold up the other.
+func (n *Node) sealOld(ctx context.Context) error {
+	personal := n.audit.SealOld(ctx)
+	urls := sealed.UpgradeURLs(ctx, n.db, func() error {
+		stored := alert.SealOldURLs(ctx, n.db, n.ring)
+		return errors.Join(stored, alert.RedactOldURLs(ctx, n.audit))
+	})
+	return errors.Join(personal, urls)
 }

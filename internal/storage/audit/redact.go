@@ -22,9 +22,9 @@ import (
 // Its detail "records" maps the place of each to the hash of its new text.
 const redaction = "audit.redact"
 
-// A Redaction removes one person's data from the log.
+// A Redaction removes one person's data, or one kind of secret, from the log.
 type Redaction struct {
-	Person string   // their id
+	Person string   // their id, or a name for the secrets
 	Terms  []string // in lower case; Edit sees only records whose text contains one
 	// Edit changes Target, Detail or Address. It must change nothing in a record that it has edited before.
 	Edit func(*Record)

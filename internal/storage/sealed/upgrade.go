@@ -8,10 +8,12 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// What Upgrade records. Package sqlite reads both, to know when to rebuild its file.
+// What Upgrade and UpgradeURLs record. Package sqlite reads these, to know when to rebuild its file.
 const (
-	stepFound = "found clear text"
-	stepDone  = "done"
+	stepFound     = "found clear text"
+	stepDone      = "done"
+	stepFoundURLs = "found clear URLs"
+	stepDoneURLs  = "URLs done"
 )
 
 // Upgrade seals what earlier releases stored in the clear, and then runs more. It may run while
@@ -44,9 +46,33 @@ func Upgrade(ctx context.Context, db store.DB, more func(context.Context) error)
 
 // Upgraded reports whether Upgrade has finished.
 func Upgraded(ctx context.Context, tx *store.Tx) (done bool, err error) {
-	err = tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM sealing_step WHERE name = $1)`, stepDone).Scan(&done)
+	return recorded(ctx, tx, stepDone)
+}
+
+func recorded(ctx context.Context, tx *store.Tx, step string) (done bool, err error) {
+	err = tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM sealing_step WHERE name = $1)`, step).Scan(&done)
 	return done, err
 }
+
+// UpgradeURLs calls seal, which seals the URLs of webhooks, unless that has succeeded before.
+func UpgradeURLs(ctx context.Context, db store.DB, seal func() error) error {
+	ctx = store.ForAll(ctx)
+	done := false
+	err := db.View(ctx, func(tx *store.Tx) (err error) {
+		done, err = recorded(ctx, tx, stepDoneURLs)
+		return err
+	})
+	if err != nil || done {
+		return err
+	}
+	if err := seal(); err != nil {
+		return err
+	}
+	return db.Update(ctx, func(tx *store.Tx) error { return record(ctx, tx, stepDoneURLs) })
+}
+
+// NoteClearURL records that tx replaces a URL which was stored in the clear.
+func NoteClearURL(ctx context.Context, tx *store.Tx) error { return record(ctx, tx, stepFoundURLs) }
 
 // UpgradeOrgs seals what is in the clear in the rows of organisations. It is for rows from a
 // backup, before they are copied into a running server.

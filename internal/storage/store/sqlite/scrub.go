@@ -26,14 +26,17 @@ func (db *DB) Scrub(ctx context.Context) error {
 
 func (db *DB) scrub(ctx context.Context) error {
 	// user_version belongs to the file and is not replicated, so each node rebuilds its own.
-	var scrubbed, tables, steps int
+	var scrubbed, tables, due int
 	const state = `SELECT (SELECT user_version FROM pragma_user_version), (SELECT COUNT(*) FROM sqlite_master WHERE name = 'sealing_step')`
 	err := db.write.QueryRowContext(ctx, state).Scan(&scrubbed, &tables)
-	if err != nil || scrubbed != 0 || tables == 0 {
+	if err != nil || tables == 0 {
 		return err
 	}
-	err = db.write.QueryRowContext(ctx, `SELECT COUNT(*) FROM sealing_step WHERE name IN ('found clear text', 'done')`).Scan(&steps)
-	if err != nil || steps < 2 {
+	// It counts the upgrades that found clear text and have finished, so each is followed by one rebuild.
+	const upgrades = `SELECT (SELECT COUNT(*) / 2 FROM sealing_step WHERE name IN ('found clear text', 'done')) +
+		(SELECT COUNT(*) / 2 FROM sealing_step WHERE name IN ('found clear URLs', 'URLs done'))`
+	err = db.write.QueryRowContext(ctx, upgrades).Scan(&due)
+	if err != nil || scrubbed >= due {
 		return err
 	}
 	if err := db.emptyLog(ctx); err != nil {
@@ -44,7 +47,7 @@ func (db *DB) scrub(ctx context.Context) error {
 	if err := errors.Join(err, db.emptyLog(ctx)); err != nil {
 		return err
 	}
-	if _, err := db.write.ExecContext(ctx, `PRAGMA user_version = 1`); err != nil {
+	if _, err := db.write.ExecContext(ctx, fmt.Sprint(`PRAGMA user_version = `, due)); err != nil {
 		return err
 	}
 	return db.settle()
