@@ -113,7 +113,9 @@ func (s *Service) apply(ctx context.Context, a iam.Actor, x Incident, step *Step
 		return s.enter(ctx, tx, a, x, kind, step.Text, &after)
 	}
 	token, err := s.take(audit.Along(ctx, a.Principal, enter), a, x, action, step.Credential)
-	if state == Undone && err != nil && errs.CodeOf(err) == errs.NotFound { // deleted by hand, so nothing is left to undo
+	deleted := state == Undone && err != nil && errs.CodeOf(err) == errs.NotFound
+	unchanged := err == nil && after.State == ""
+	if deleted || unchanged { // somebody did it by hand, so no audit record has entered the step
 		err = s.DB.Update(scoped(ctx, x.Org), enter)
 	}
 	if err == nil {

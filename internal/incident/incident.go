@@ -16,6 +16,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -25,6 +26,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/ota/rollout"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -50,7 +52,8 @@ type Config struct {
 	Alerts     *alert.Service
 	Artifacts  *artifact.Service
 	Dashboards *dashboard.Service
-	Routes     Routes
+	Rollouts   *rollout.Service
+	Manage     *mgmt.Service
 	Backups    Backups
 	Post       *mailqueue.Post
 	Server     func() string // the console's address
@@ -61,11 +64,16 @@ type Config struct {
 // A Service keeps the incidents of one store. It is safe for concurrent use.
 type Service struct {
 	Config
-	turns sync.Map // organisation → *sync.Mutex; one containment, undo or close at a time
+	ways  map[string]Way // by kind
+	turns sync.Map       // organisation → *sync.Mutex; one containment, undo or close at a time
 }
 
 // New returns the Service of c.DB.
-func New(c Config) *Service { return &Service{Config: c} }
+func New(c Config) *Service {
+	s := &Service{Config: c}
+	s.ways = s.ownWays()
+	return s
+}
 
 func (s *Service) takeTurn(org auth.OrgID) (done func()) {
 	v, _ := s.turns.LoadOrStore(org, new(sync.Mutex))
@@ -194,8 +202,8 @@ func (s *Service) toChange(ctx context.Context, a iam.Actor, org auth.OrgID, id 
 	return x, err
 }
 
-// bars reports whether x is about a, who therefore may not act on it. The server's administrator may
-// while leading it: there is only one, so often nobody else could contain what was done with that account.
+// bars reports whether x is about a, who therefore may not act on it. An administrator of the server may
+// while leading it: often there is no other, who could contain what was done with that account.
 func (x Incident) bars(a iam.Actor) bool {
 	return x.Credential == exposure.Name(a.Principal) && (!a.Admin || x.Lead != x.Credential)
 }

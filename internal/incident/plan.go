@@ -12,10 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
-	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 )
 
 // maxSteps is roughly how many steps are planned at a time.
@@ -36,7 +33,10 @@ func (s *Service) plan(ctx context.Context, x Incident, m Measures, taken []Step
 	if err != nil {
 		return nil, false, err
 	}
-	exposed := lineages[0].Credentials
+	exposed, err := s.withUsers(ctx, x.Org, lineages[0].Credentials)
+	if err != nil {
+		return nil, false, err
+	}
 	for _, name := range m.Spare {
 		if !slices.ContainsFunc(exposed, func(e exposure.Exposure) bool { return e.Credential == name }) {
 			return nil, false, errs.E(errs.Invalid, "spare: %q is not part of this incident; name it as the plan does", safetext.Printable(name, 100))
@@ -63,7 +63,7 @@ func (s *Service) plan(ctx context.Context, x Incident, m Measures, taken []Step
 			st.certified = done[[2]string{revokeCertificates, e.Credential}]
 			for _, action := range st.actions(m, i == 0) {
 				// These can be reversed by hand, so their present state decides.
-				reversible := slices.Contains([]string{lock, disable, stopBackups, revokeBackupKey}, action)
+				reversible := slices.Contains([]string{lock, disable, quarantine, stopBackups, revokeBackupKey}, action)
 				if !done[[2]string{action, e.Credential}] || reversible {
 					all = append(all, newStep(action, e.Credential))
 				}
@@ -83,6 +83,7 @@ func (s *Service) plan(ctx context.Context, x Incident, m Measures, taken []Step
 // A standing is the present state of a credential.
 type standing struct {
 	kind                    string
+	way                     Way  // zero for a kind that has none
 	everywhere              bool // the incident is the operator's
 	leads                   bool // it is the administrator's, who leads the incident about it
 	exists, enabled, locked bool
@@ -90,30 +91,23 @@ type standing struct {
 	outside                 bool // something that KeepMQ did not issue lets it in too
 }
 
-// enabledQuery selects whether a thing is enabled, given its organisation and id.
-func (s *Service) enabledQuery(kind string) string {
-	switch kind {
-	case "route":
-		return s.Routes.EnabledQuery()
-	case "webhook":
-		return alert.WebhookEnabled
-	case "download-token":
-		return artifact.TokenExists
-	case "dashboard-link":
-		return dashboard.LinkExists
-	}
-	return records.EnabledQuery(kind)
-}
-
 func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, credential string) (standing, error) {
 	kind, id, _ := strings.Cut(credential, ":")
-	st := standing{kind: kind, everywhere: org == "", exists: true}
+	st := standing{kind: kind, way: s.ways[kind], everywhere: org == "", exists: true}
+	if st.way.Open != nil {
+		var err error
+		st.enabled, err = st.way.Open(ctx, tx, org, id)
+		if errors.Is(err, sql.ErrNoRows) {
+			return standing{}, nil
+		}
+		return st, err
+	}
 	if kind == "backup-place" || kind == "backup-key" {
 		var err error
 		st.enabled, err = s.Backups.Uses(ctx, tx, id)
 		return st, err
 	}
-	if s.enabledQuery(kind) == "" {
+	if records.EnabledQuery(kind) == "" {
 		return st, nil
 	}
 	typ, device, args := "", "", []any{org, id}
@@ -121,7 +115,7 @@ func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, cr
 		typ, device, _ = strings.Cut(id, ":")
 		args = []any{org, typ, device}
 	}
-	switch err := tx.QueryRowContext(ctx, s.enabledQuery(kind), args...).Scan(&st.enabled); {
+	switch err := tx.QueryRowContext(ctx, records.EnabledQuery(kind), args...).Scan(&st.enabled); {
 	case errors.Is(err, sql.ErrNoRows):
 		return standing{}, nil
 	case err != nil:
@@ -160,11 +154,9 @@ func (st standing) actions(m Measures, root bool) (all []string) {
 		add(enrol, renew && (st.certificates || st.certified))
 		add(unlock, renew && !st.outside)
 		add(outside, root && st.outside)
-	case "bridge", "route", "webhook", "authority":
-		add(disable, st.enabled)
-	case "batch", "invitation", "download-token", "dashboard-link":
-		add(cancel, st.enabled && !m.LockOnly)
-		add(review, st.enabled && m.LockOnly)
+	case "artifact":
+		add(quarantine, st.enabled)
+		add(review, st.way.Review)
 	case "backup-place":
 		add(stopBackups, st.enabled && !m.LockOnly)
 		add(review, st.enabled && m.LockOnly)
@@ -177,7 +169,10 @@ func (st standing) actions(m Measures, root bool) (all []string) {
 	case "export":
 		add(disclosed, true)
 	default:
-		add(review, true)
+		final := st.enabled && st.way.Cancel != nil
+		add(disable, st.enabled && st.way.SetDisabled != nil)
+		add(cancel, final && !m.LockOnly)
+		add(review, final && m.LockOnly || st.way.Review || st.way.Open == nil)
 	}
 	return all
 }

@@ -9,13 +9,11 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
 // The states of a step.
@@ -52,6 +50,7 @@ const (
 	lock               = "lock"
 	disable            = "disable"
 	cancel             = "cancel"
+	quarantine         = "quarantine"
 	revokeToken        = "revoke-token"
 	revokeCertificates = "revoke-certificates"
 	replace            = "replace"
@@ -91,6 +90,7 @@ var actions = map[string]struct {
 	endSessions:        {locking, "End all sessions of %s but this one", "", ""},
 	stopBackups:        {locking, "Stop backups to %s, and forget its credentials", "", ""},
 	revokeBackupKey:    {locking, "Revoke %s; no backups are made until you set a new key", "", ""},
+	quarantine:         {revoking, "Quarantine %s", enable, "releases it"}, // after its rollouts are paused, which it would halt
 	revokeToken:        {revoking, "Revoke the token of %s", restoreToken, "makes the old token valid again"},
 	revokeCertificates: {revoking, "Revoke the certificates of %s for good", enrol, "issues an enrolment token"},
 	replace:            {replacing, "Issue a new token for %s", revokeToken, "revokes it"},
@@ -129,19 +129,10 @@ func (s *Service) take(ctx context.Context, a iam.Actor, x Incident, action, cre
 	switch action {
 	case lock, unlock:
 		err = s.setLocked(ctx, a, who, action == lock)
-	case disable, enable:
-		err = s.setDisabled(ctx, a, x.Org, kind, id, action == disable)
+	case disable, quarantine, enable:
+		err = s.setDisabled(ctx, a, x.Org, kind, id, action != enable)
 	case cancel:
-		switch kind {
-		case "batch":
-			err = r.Enrolment.EndBatch(ctx, a, x.Org, id)
-		case "invitation":
-			err = r.People.Uninvite(ctx, a, x.Org, id)
-		case "dashboard-link":
-			err = s.Dashboards.WithdrawLink(ctx, a, x.Org, id)
-		default:
-			err = s.Artifacts.DeleteToken(ctx, a, x.Org, id)
-		}
+		err = s.ways[kind].Cancel(ctx, a, x.Org, id)
 	case endSessions:
 		err = r.People.EndOtherSessions(ctx, a)
 	case stopBackups:
@@ -204,14 +195,8 @@ func (s *Service) setDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		err = r.Users.SetUserDisabled(ctx, a, org, id, disabled)
 	case "person":
 		err = r.People.SetPersonDisabled(ctx, a, id, disabled)
-	case "bridge":
-		err = r.Applications.SetBridgeDisabled(ctx, a, org, id, disabled)
-	case "route":
-		err = s.Routes.SetPaused(ctx, a, org, id, disabled)
-	case "authority":
-		_, err = r.Authorities.UpdateAuthority(ctx, a, org, id, authorities.AuthorityChange{Active: new(!disabled)})
-	case "webhook":
-		_, err = s.Alerts.UpdateWebhook(ctx, a, org, id, alert.WebhookChange{Disabled: &disabled})
+	default:
+		err = s.ways[kind].SetDisabled(ctx, a, org, id, disabled)
 	}
 	return err
 }

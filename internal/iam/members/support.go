@@ -221,3 +221,12 @@ func readSupport(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (
 	const q = `SELECT ` + supportColumns + ` FROM support_access s JOIN person p ON p.id = s.person WHERE s.org = $1 AND s.id = $2`
 	return iam.One[Support](sealed.QueryRow(ctx, tx, q, org, id), noSupport(id))
 }
+
+// SupportOpen reports whether a support access lets somebody in.
+func (r *Service) SupportOpen(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (bool, error) {
+	s, err := readSupport(ctx, tx, org, id)
+	if err != nil && errs.CodeOf(err) == errs.NotFound {
+		return false, nil
+	}
+	return s.State(r.core.Now()) == "open", err
+}

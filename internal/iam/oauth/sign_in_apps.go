@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -229,3 +230,18 @@ func (r *Service) appOf(ctx context.Context, clientID string) (SignInApp, error)
 }
 
 func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
+
+// SetSignInAppDisabled disables or enables an application that people sign in to.
+func (r *Service) SetSignInAppDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, id string, disabled bool) error {
+	all, err := r.SignInApps(ctx, a, org)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(all, func(x SignInApp) bool { return x.ID == id })
+	if i < 0 {
+		return noSignInApp(id)
+	}
+	all[i].Disabled = disabled
+	_, err = r.PutSignInApp(ctx, a, all[i])
+	return err
+}

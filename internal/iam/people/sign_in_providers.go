@@ -286,3 +286,21 @@ func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org aut
 		return e, errs.While("delete sign-in provider", err)
 	})
 }
+
+// SetSignInProviderDisabled disables or enables a provider, unless a's own session depends on it.
+func (r *Service) SetSignInProviderDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, name string, disabled bool) error {
+	all, err := r.SignInProviders(ctx, a, org)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(all, func(p SignInProvider) bool { return p.Name == name })
+	if i < 0 {
+		return noProvider(name)
+	}
+	if all[i].uid == a.Provider {
+		return errs.E(errs.Conflict, "you signed in through %q, so this would shut you out; correct its settings, or sign in another way", name)
+	}
+	all[i].Disabled = disabled
+	_, err = r.PutSignInProvider(ctx, a, all[i], secret.String{})
+	return err
+}

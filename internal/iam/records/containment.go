@@ -21,6 +21,11 @@ var enabledQueries = map[string]string{
 	"authority":   `SELECT active FROM client_authority WHERE org = $1 AND id = $2`,
 	"batch":       `SELECT ended_at = 0 FROM enrolment_batch WHERE org = $1 AND id = $2`,
 	"invitation":  `SELECT TRUE FROM invitation WHERE org = $1 AND id = $2`,
+
+	"issuer":           `SELECT NOT disabled FROM issuer WHERE org = $1 AND name = $2`,
+	"sign-in-app":      `SELECT NOT disabled FROM sign_in_app WHERE org = $1 AND id = $2`,
+	"sign-in-provider": `SELECT NOT disabled FROM sign_in_provider WHERE org = $1 AND name = $2`,
+	"monitor":          `SELECT TRUE FROM monitor WHERE $1 = '' AND name = $2`,
 }
 
 // OtherProofs reports whether a device has certificates of ours, and whether something that

@@ -94,11 +94,11 @@ func (s *Service) follow(ctx context.Context, org auth.OrgID, seeds []Exposure, 
 		if ours = ours && !r.Time.Before(l.Credentials[i].Since); ours {
 			l.Changes++
 			l.did(deedKey{i, "change", r.Action, Host(r.Address)}, r.Time, r.Time).Count++
-			way, err := s.opened(ctx, r)
+			ways, err := s.opened(ctx, r)
 			if err != nil {
 				return err
 			}
-			if way != "" {
+			for _, way := range ways {
 				l.expose(Exposure{Credential: way, Since: r.Time, MadeBy: actor, MadeWith: r.Action})
 			}
 		}
@@ -111,22 +111,44 @@ func (s *Service) follow(ctx context.Context, org auth.OrgID, seeds []Exposure, 
 	return l, err
 }
 
-// opened returns the way in or out that a record has opened, as KIND:ID, or "".
-func (s *Service) opened(ctx context.Context, r *audit.Record) (string, error) {
-	switch kind, declared := audit.Opens(r.Action); {
+// ConnectorService is the kind of a service of Watson's API, to which connectors deliver.
+const ConnectorService = "connector-service"
+
+// opened returns the ways in or out that a record has opened, as KIND:ID.
+func (s *Service) opened(ctx context.Context, r *audit.Record) ([]string, error) {
+	kind, declared := audit.Opens(r.Action)
+	switch {
 	case !declared: // in doubt, somebody must look at it
-		return "change:" + r.Action, nil
+		return []string{"change:" + r.Action}, nil
 	case kind == "":
-		return "", nil
-	case kind == "backup-key": // the target does not tell this key from one that the owner has set since
-		whole, err := s.Audit.Get(ctx, r)
-		if err != nil {
-			return "", err
-		}
-		return fmt.Sprint(kind, ":", whole.Detail["recipient"]), nil
-	default:
-		return kind + ":" + r.Target, nil
+		return nil, nil
+	case !slices.Contains([]string{"backup-key", "tunnel", "alert-emails", ConnectorService}, kind):
+		return []string{kind + ":" + r.Target}, nil
 	}
+	whole, err := s.Audit.Get(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return openedInDetail(kind, r.Target, whole.Detail), nil
+}
+
+// openedInDetail is opened for the kinds whose target does not say enough.
+func openedInDetail(kind, target string, detail map[string]any) (ways []string) {
+	added, listsAdded := detail["added"].(string)
+	switch {
+	case kind == "backup-key": // the target does not tell this key from one that the owner has set since
+		target = fmt.Sprint(detail["recipient"])
+	case kind == "tunnel": // the target is its device
+		target = fmt.Sprint(detail["tunnel"])
+	case kind == ConnectorService && detail["host"] == nil: // a service account, whose actions have the same names
+		return nil
+	case kind == "alert-emails" && listsAdded: // records before format 13 do not
+		for address := range strings.FieldsSeq(added) {
+			ways = append(ways, "alert-email:"+address)
+		}
+		return ways
+	}
+	return []string{kind + ":" + target}
 }
 
 // actorName turns the "kind:org:id" of an audit record into a Name.

@@ -80,8 +80,9 @@ type record interface {
 // A work is a transaction on what an organisation has.
 type work struct {
 	*store.Tx
-	org    auth.OrgID
-	sealer *keyring.Sealer
+	org     auth.OrgID
+	sealer  *keyring.Sealer
+	anySize bool // a record at the limit grows by a few bytes when containment disables it
 }
 
 // newID returns an id that comes after those before. It has 24 hexadecimal digits, as
@@ -121,7 +122,7 @@ func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, actio
 		return outage.Wrap(err)
 	}
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {
-		if err := fn(ctx, work{tx, org, sealer}); err != nil {
+		if err := fn(ctx, work{Tx: tx, org: org, sealer: sealer}); err != nil {
 			return err
 		}
 		return a.Record(ctx, tx, org, r.kind()+"."+action, r.item().ID, r.detail())
@@ -170,7 +171,7 @@ func write(ctx context.Context, tx work, r record) error {
 	if err != nil {
 		return fmt.Errorf("encode secrets: %w", err)
 	}
-	if len(body)+len(hidden) > maxBody {
+	if len(body)+len(hidden) > maxBody && !tx.anySize {
 		return errs.E(errs.Exhausted, "its whole configuration may have %d bytes", maxBody)
 	}
 	i := r.item()
@@ -258,7 +259,7 @@ func (s *Service) see(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(
 	if err != nil {
 		return outage.Wrap(err)
 	}
-	return outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error { return fn(ctx, work{tx, org, sealer}) }))
+	return outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error { return fn(ctx, work{Tx: tx, org: org, sealer: sealer}) }))
 }
 
 // list returns all of the kind that each returns an empty one of, by id.

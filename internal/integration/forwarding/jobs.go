@@ -92,7 +92,7 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 	var connector Connector
 	ctx = store.ForOrg(ctx, string(key.Org))
 	err = c.DB.View(ctx, func(tx *store.Tx) error {
-		x := work{tx, key.Org, sealer}
+		x := work{Tx: tx, org: key.Org, sealer: sealer}
 		if err := read(ctx, x, id, &action); errs.CodeOf(err) != errs.NotFound {
 			return err
 		}

@@ -95,6 +95,8 @@ func (s *Service) SetEmails(ctx context.Context, a iam.Actor, org auth.OrgID, al
 		if err != nil {
 			return err
 		}
+		added := slices.DeleteFunc(slices.Clone(all), func(address string) bool { return slices.Contains(old.Addresses, address) })
+		detail["added"] = strings.Join(added, " ")
 		list = old.replace(all, lacking)
 		detail["withheld"] = list.Withheld.String()
 		const q = `INSERT INTO alert_setting (org, emails, withheld) VALUES ($1, $2, $3)
@@ -116,4 +118,10 @@ func (l EmailList) replace(addresses []string, lacking rbac.Set) EmailList {
 		}
 	}
 	return next
+}
+
+// GetsEmails reports whether the alerts of an organisation go to an address.
+func GetsEmails(ctx context.Context, tx *store.Tx, org auth.OrgID, address string) (bool, error) {
+	list, err := readEmails(ctx, tx, org)
+	return slices.Contains(list.Addresses, address), err
 }

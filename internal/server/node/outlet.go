@@ -23,5 +23,6 @@ func (n *Node) openOutlets() error {
 	}
 	n.outlet = forwarding.New(forwarding.Config{DB: n.db, Devices: n.registry.Devices, Runner: n.services.Deliveries, Ring: n.ring, Guard: routeGuard,
 		Web: safehttp.New(webhook.HTTP(guard, roots)), CheckURL: guard.CheckURL, Log: n.log})
+	n.services.Incidents.AddWays(n.outlet.Ways())
 	return nil
 }

@@ -189,7 +189,8 @@ func New(c Config) Set {
 		Alerts:     c.Alerts,
 		Artifacts:  s.Artifacts,
 		Dashboards: s.Dashboards,
-		Routes:     s.Routes,
+		Rollouts:   s.Rollouts,
+		Manage:     c.Manage,
 		Backups:    c.Backups,
 		Post:       c.Post,
 		Server:     c.ConsoleURL,
@@ -204,6 +205,8 @@ func New(c Config) Set {
 			Plant:    s.Edge.PlantSources,
 		},
 	})
+	s.Incidents.AddWays(s.Edge.Ways())
+	s.Incidents.AddWays(map[string]incident.Way{"route": {Open: incident.Query(s.Routes.EnabledQuery()), SetDisabled: s.Routes.SetPaused}})
 	return s
 }
 

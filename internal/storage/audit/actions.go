@@ -36,6 +36,8 @@ var opening = map[string]string{
 	"route":              "route.create route.update route.resume",
 	"action":             "action.create action.update",
 	"connector":          "connector.create connector.update",
+	"connector-service":  "service.create service.update",
+	"request":            "request.create",
 	"download-token":     "artifact_token.create",
 	"dashboard-link":     "dashboard_link.create",
 	"artifact":           "artifact.push",
@@ -80,12 +82,12 @@ const closed = `
 	physical.create physical.delete physical.update policy.update queue.clear queue.delete recovery.update
 	refuse.attempts refuse.certificate refuse.clone refuse.credential refuse.disabled refuse.enrolment refuse.limit refuse.malformed
 	refuse.network refuse.organisation refuse.permission refuse.policy refuse.publish refuse.receive refuse.renewal refuse.rights
-	refuse.rule refuse.session refuse.unchecked request.cancel request.create request.delete request.result request.timeout
+	refuse.rule refuse.session refuse.unchecked request.cancel request.delete request.result request.timeout
 	retained.delete retained.delete-interrupted retained.set role.create role.delete role.update
 	rollout.auto_confirm rollout.cancelled rollout.confirm rollout.done rollout.halted rollout.paused rollout.result
 	rollout.rolled_back rollout.rolling_back route.delete route.discard route.pause route.retry rule.create rule.delete rule.update
 	schema.create schema.delete schema.update server-certificate.delete server-certificate.request server-name.give server-name.take
-	server.default-org service.create service.delete service.disable service.enable service.update
+	server.default-org service.delete service.disable service.enable
 	session.revoke session.revoke_others session.verify sign-in-app.delete sign-in-provider.delete
 	signin signin.ask_code signin.new_device signin.refuse signin.refused signout
 	state.delete state.group-defaults state.set state.type-defaults storage.damage support.ask support.end
