@@ -22,6 +22,12 @@ func (c *Client) AcknowledgeAlarm(ctx context.Context, org string, id string, in
 	return out, err
 }
 
+// AddAdministrator: make somebody an administrator of the server.
+func (c *Client) AddAdministrator(ctx context.Context, in NewAdministrator) (out Administrator, err error) {
+	err = c.Do(ctx, "POST", "/server/admins", in, &out)
+	return out, err
+}
+
 // AddArtifactRoot: add the next TUF root.
 func (c *Client) AddArtifactRoot(ctx context.Context, org string, in ArtifactRoot) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifact-roots", in, nil)
@@ -1339,6 +1345,12 @@ func (c *Client) Join(ctx context.Context, in Join) (out SignedIn, err error) {
 // ListActionBundles: list the organisation's custom device actions.
 func (c *Client) ListActionBundles(ctx context.Context, org string) (out ListNamedBundle, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/action-bundles", nil, &out)
+	return out, err
+}
+
+// ListAdministrators: list the server's administrators.
+func (c *Client) ListAdministrators(ctx context.Context) (out ListAdministrator, err error) {
+	err = c.Do(ctx, "GET", "/server/admins", nil, &out)
 	return out, err
 }
 
@@ -2769,6 +2781,11 @@ func (c *Client) RefreshIssuer(ctx context.Context, org string, name string) (ou
 func (c *Client) ReleaseArtifact(ctx context.Context, org string, name string, version string) (out Artifact, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifacts/"+url.PathEscape(name)+"/"+url.PathEscape(version)+"/release", nil, &out)
 	return out, err
+}
+
+// RemoveAdministrator: take an administrator's rights; the account stays.
+func (c *Client) RemoveAdministrator(ctx context.Context, person string) error {
+	return c.Do(ctx, "DELETE", "/server/admins/"+url.PathEscape(person), nil, nil)
 }
 
 // RemoveMember: remove a member, or leave.

@@ -42,6 +42,17 @@ type ActionParameter struct {
 	Required bool   `json:"required,omitzero"`
 }
 
+// Administrator is as the API has it.
+type Administrator struct {
+	Code         string `json:"code,omitzero"`         // Signs a new account in to the command line, once and within 24 hours. It is shown once.
+	ConsoleCode  string `json:"console_code,omitzero"` // The same for the console, at /sign-in/CODE.
+	Disabled     bool   `json:"disabled,omitzero"`
+	Email        string `json:"email,omitzero"`
+	ID           string `json:"id"`
+	Name         string `json:"name"`
+	SecondFactor bool   `json:"second_factor"` // They have an authenticator or a passkey.
+}
+
 // Alarm is as the API has it.
 type Alarm struct {
 	Acknowledged   time.Time `json:"acknowledged,omitzero"`
@@ -1626,7 +1637,7 @@ type Limit struct {
 	Effective any    `json:"effective"` // The effective limit. A device type's limit cannot exceed its organisation's.
 	Name      string `json:"name"`
 	Set       any    `json:"set"`           // What is set here; null: nothing.
-	Used      int64  `json:"used,omitzero"` // Current usage: the highest for per-connection and per-session limits, and the last minute's average for rates. Absent if it is not measured.
+	Used      int64  `json:"used,omitzero"` // Current usage: the highest for per-connection and per-session limits, and the last minute's average for rates. Absent if it is not measured, or covers devices outside the caller's groups.
 }
 
 // LimitEvent is as the API has it.
@@ -1650,6 +1661,12 @@ type LimitPreset struct {
 type ListAccount struct {
 	Items []Account `json:"items"`         // Sorted by name or by time.
 	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListAdministrator is as the API has it.
+type ListAdministrator struct {
+	Items []Administrator `json:"items"`         // Sorted by name or by time.
+	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListAlarm is as the API has it.
@@ -2367,6 +2384,12 @@ type Network struct {
 type NetworkCut struct {
 	Connected int64 `json:"connected"` // Devices, gateways and applications that are connected now; some seconds old.
 	Refused   int64 `json:"refused"`   // Those of them that the rules would refuse.
+}
+
+// NewAdministrator is as the API has it.
+type NewAdministrator struct {
+	Name   string `json:"name,omitzero"` // Of a new account. Default: the first part of its address.
+	Person string `json:"person"`        // An account's id or confirmed e-mail address, or the address for a new account.
 }
 
 // NewApp is as the API has it.
@@ -3680,7 +3703,8 @@ type Webhook struct {
 	Secret      string    `json:"secret,omitzero"`       // The signing secret (Standard Webhooks). Returned only when it is created or replaced.
 	Severity    string    `json:"severity"`              // Less severe alerts are not sent.
 	SkipCleared bool      `json:"skip_cleared,omitzero"` // It is not told when an alarm clears.
-	URL         string    `json:"url"`                   // For a chat service only the host, because the rest is a secret.
+	URL         string    `json:"url"`                   // Only the host, because the rest is a secret.
+	URLHidden   bool      `json:"url_hidden,omitzero"`   // The address has a path or a query, which url leaves out.
 	Withheld    string    `json:"withheld,omitzero"`     // Space-separated permissions that whoever set the URL lacks. Alerts leave out the details that need them.
 }
 

@@ -163,7 +163,7 @@ func (r *Service) Delete(ctx context.Context, a iam.Actor, p records.Person, pre
 		if len(orgs) > 1 && !a.Admin && a.Principal.ID != p.ID {
 			return nil, errs.E(errs.Conflict, "the person has joined another organisation meanwhile")
 		}
-		if err := keepAdministrator(ctx, tx, p); err != nil {
+		if err := r.keepAdministrator(ctx, tx, p.ID); err != nil {
 			return nil, err
 		}
 		var did []iam.Effect
@@ -184,18 +184,4 @@ func (r *Service) Delete(ctx context.Context, a iam.Actor, p records.Person, pre
 		res, err := tx.ExecContext(ctx, `DELETE FROM person WHERE id = $1`, p.ID)
 		return append(did, e), iam.Found(res, err, records.NoPerson(p.ID))
 	})
-}
-
-func keepAdministrator(ctx context.Context, tx *store.Tx, p records.Person) error {
-	if !p.Admin {
-		return nil
-	}
-	var others int
-	if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM person WHERE admin AND NOT disabled AND id <> $1`, p.ID).Scan(&others); err != nil {
-		return fmt.Errorf("count administrators: %w", err)
-	}
-	if others == 0 {
-		return errs.E(errs.Conflict, "the server's last administrator cannot be deleted; hand the account to a successor with keepmq me set --name --email")
-	}
-	return nil
 }

@@ -424,6 +424,11 @@ func (r *Service) SetPersonDisabled(ctx context.Context, a iam.Actor, person str
 	}
 	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Action: iam.EnableAction("person", disabled), Target: person}
+		if disabled && a.Self() { // two administrators may be disabling each other
+			if err := r.keepAdministrator(ctx, tx, person); err != nil {
+				return e, err
+			}
+		}
 		res, err := tx.ExecContext(ctx, `UPDATE person SET disabled = $2 WHERE id = $1`, person, disabled)
 		if err := iam.Found(res, err, records.NoPerson(person)); err != nil {
 			return e, err

@@ -93,11 +93,11 @@ func (s *server) chargedOrg(ctx context.Context, a iam.Actor, org auth.OrgID) (a
 	if _, malformed := auth.ParseOrgID(string(org)); malformed != nil {
 		return "", nil //nolint:nilerr // the operation says what is wrong with it
 	}
-	h, err := s.registry.Access.Holder(ctx, a, org)
+	allowed, err := s.registry.Access.Allowed(ctx, a, org)
 	if err != nil && errs.CodeOf(err) != errs.NotFound {
 		return "", err
 	}
-	if !h.Member {
+	if allowed == 0 {
 		return "", nil
 	}
 	return org, nil

@@ -7,6 +7,9 @@ func (s *server) installationRoutes(a huma.API) {
 	s.backupRoutes(a)
 	s.encryptionRoutes(a)
 	get(s, a, "/cluster", "get-cluster", "Show the nodes and groups of the cluster, and what is wrong", s.getCluster)
+	get(s, a, "/server/admins", "list-administrators", "List the server's administrators", s.listAdministrators)
+	create(s, a, "/server/admins", "add-administrator", "Make somebody an administrator of the server", s.addAdministrator)
+	remove(s, a, "/server/admins/{person}", "remove-administrator", "Take an administrator's rights; the account stays", s.removeAdministrator)
 }
 
 func (s *server) encryptionRoutes(a huma.API) {

@@ -16,6 +16,7 @@ var subjects = []subjectInfo{
 	{"API keys", "The credentials of programs, and what each may do.", "org/apps"},
 	{"MQTT clients", "Who is connected, and the statistics of an organisation's broker.", "org/clients org/stats"},
 	{"MQTT users", "The clients of an organisation with the profile plain or home.", "org/users org/rules /server/default-org"},
+	{"administrators", "The people who run the server.", "/server/admins"},
 	{"alarms", "Conditions on readings, and the alarms that they raise.", "org/alarms org/alarm-rules"},
 	{"alerts", "Alerts and their recipients.", "org/alerts org/alert-emails org/webhooks /me/alerts"},
 	{"artifacts", "Firmware and other files, their signatures and their download tokens.",

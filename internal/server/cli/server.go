@@ -10,8 +10,8 @@ import (
 )
 
 func serverCommand(e *env) *cobra.Command {
-	return group("server", "The server's certificates, host names and renewals", serverCertificates(e), serverRenewals(e), serverName(e, true), serverName(e, false),
-		serverDefaultOrg(e))
+	return group("server", "The server's administrators, certificates, host names and renewals", serverCertificates(e), serverRenewals(e), serverName(e, true), serverName(e, false),
+		serverDefaultOrg(e), serverAdmin(e))
 }
 
 func serverCertificates(e *env) *cobra.Command {

@@ -78,6 +78,7 @@ var manualSections = map[string]string{
 	"/backups": "guides/backup.md",
 	"/cluster": "guides/cluster.md",
 
+	"/server/admins":       "guides/server.md#administrators",
 	"/server/keys":         "guides/keys.md",
 	"/settings/encryption": "guides/keys.md#rotate-keys",
 }

@@ -95,7 +95,7 @@ var navigation = []struct {
 		{"Retained", "/retained", rbac.EventReceive, anyGroup},
 		{"Trace", "/trace", rbac.Trace, wholeOrg},
 		{"Routes", "/routes", rbac.BridgeRead, anyGroup},
-		{"Bridges", "/bridges", rbac.BridgeRead, anyGroup},
+		{"Bridges", "/bridges", rbac.BridgeRead, wholeOrg},
 	}},
 	{"Alerts", "bell", []navRow{
 		{"All alerts", "/alerts", rbac.AlertRead, wholeOrg},
@@ -133,6 +133,7 @@ var navigation = []struct {
 // installation lists the pages of the subject "Server", which only administrators see.
 var installation = []navRow{
 	{Words: "People", Path: "/people"},
+	{Words: "Administrators", Path: administratorsPath},
 	{Words: "Backups", Path: "/backups"},
 	{Words: "Keys", Path: serverKeysPath},
 	{Words: "Cluster", Path: "/cluster"},

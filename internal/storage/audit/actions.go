@@ -15,7 +15,7 @@ var opening = map[string]string{
 	"device":             "device.create device.rotate enrolment.create certificate.issue",
 	"application":        "application.create application.rotate",
 	"user":               "user.create user.rotate",
-	"person":             "signin.code",
+	"person":             "signin.code administrator.add",
 	"second-factor":      "factor.create recovery.create",
 	"invitation":         "invitation.create",
 	"batch":              "batch.create",
@@ -53,7 +53,7 @@ var opening = map[string]string{
 // closed lists the actions that open nothing. They may still do harm, and may widen what an existing
 // credential may do. Reach lists them as changes, and containment does not revert them.
 const closed = `
-	account.disown action.delete alarm.acknowledge alarm.clear alarm.create alarm.delete alarm.reopen alarm.update
+	account.disown action.delete administrator.remove alarm.acknowledge alarm.clear alarm.create alarm.delete alarm.reopen alarm.update
 	alert.acknowledged alert.choose alert.open alert.raise alert.resolved
 	application.delete application.disable application.enable application.expiry application.restore application.retire
 	application.revoke application.rights artifact.delete artifact.quarantine artifact.release artifact.retain artifact_key.create

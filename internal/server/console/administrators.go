@@ -1,0 +1,74 @@
+package console
+
+import (
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
+)
+
+const administratorsPath = "/server/admins"
+
+// An administratorsPage lists the server's administrators, and adds and removes them.
+type administratorsPage struct {
+	frame
+	said
+	All    []people.Administrator
+	Form   []input
+	Added  people.Administrator // just now, with a new account
+	Server string
+}
+
+// Codes returns what a new account signs in with.
+func (p administratorsPage) Codes() []shown {
+	return []shown{
+		{Label: "Console", Value: p.Server + "/sign-in/" + p.Added.ConsoleCode.Reveal()},
+		{Label: "Command line", Value: "keepmq login --server " + p.Server + " --code " + p.Added.CLICode.Reveal()},
+	}
+}
+
+func (s *server) showAdministrators(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) error {
+	return s.renderAdministrators(w, r, actor, administratorsPage{said: what})
+}
+
+func (s *server) renderAdministrators(w http.ResponseWriter, r *http.Request, actor iam.Actor, p administratorsPage) (err error) {
+	if p.All, err = s.registry.People.Administrators(r.Context(), actor); err != nil {
+		return err
+	}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	p.Server = "https://" + r.Host
+	p.Form = []input{
+		{Name: "person", Label: "E-mail address", Max: 254, Hint: "Or the id of an existing account."},
+		{Name: "name", Label: "Name", Max: 100, Optional: true, Hint: "For a new account."},
+	}
+	if p.Added.ID == "" {
+		p.Form = refill(r, p.Form...)
+	}
+	s.render(w, r, p.status(), "administrators.html", p)
+	return nil
+}
+
+func (s *server) changeAdministrators(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
+	var p administratorsPage
+	leaving := posted(r, "remove")
+	if leaving != "" {
+		err = s.registry.People.RemoveAdministrator(r.Context(), actor, leaving)
+	} else {
+		p.Added, err = s.registry.People.AddAdministrator(r.Context(), actor, posted(r, "person"), posted(r, "name"))
+	}
+	switch {
+	case err != nil:
+		if err := p.refused(err); err != nil {
+			return err
+		}
+	case leaving == actor.Principal.ID:
+		http.Redirect(w, r, "/account", http.StatusSeeOther)
+		return nil
+	case p.Added.ConsoleCode.Reveal() == "":
+		http.Redirect(w, r, administratorsPath+"?done=saved", http.StatusSeeOther)
+		return nil
+	}
+	return s.renderAdministrators(w, r, actor, p)
+}
