@@ -22,6 +22,9 @@ const (
 	// Requests that only wait, or whose caller is not known yet, take little memory. There may
 	// be this many of each for one that runs.
 	idlePerRequest = 8
+	// The size of an answer is known only once it is built, and a page of 1,000 devices can take
+	// 40 MB for that. Reads keep a processor busy, so running more at a time would gain little.
+	requestsPerRead = 8
 	// maxWait lets a short burst through without refusals.
 	maxWait = 2 * time.Second
 )
@@ -47,9 +50,9 @@ func New(requests, streams int) *Budget {
 	n := int64(requests)
 	return &Budget{
 		maxCharge: n * bytesPerRequest / 2,
-		anonymous: newPool(amount{n * idlePerRequest, 2 * n * bytesPerRequest}),
+		anonymous: newPool(amount{requests: n * idlePerRequest, bytes: 2 * n * bytesPerRequest}),
 		waiting:   newPool(amount{requests: n * idlePerRequest}),
-		running:   newPool(amount{n, n * bytesPerRequest}),
+		running:   newPool(amount{requests: n, bytes: n * bytesPerRequest, reads: n / requestsPerRead}),
 		streams:   newPool(amount{requests: int64(streams)}),
 	}
 }
@@ -144,10 +147,10 @@ func (b *Budget) refuse(full *pool, who Caller) error {
 }
 
 // arrive counts a request for its address.
-func (b *Budget) arrive(t *ticket, address string, buffered int64) bool {
+func (b *Budget) arrive(t *ticket, from Caller, buffered int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if t.move(b.anonymous, Caller{Tenant: address}, amount{1, buffered}) {
+	if t.move(b.anonymous, from, amount{requests: 1, bytes: buffered}) {
 		return true
 	}
 	b.refused.Add(1)

@@ -7,17 +7,26 @@ type Caller struct {
 }
 
 // An amount is what requests take of a pool.
-type amount struct{ requests, bytes int64 }
+type amount struct {
+	requests int64
+	bytes    int64 // of their bodies
+	reads    int64 // those of the requests whose answers may be large
+}
 
-func (a amount) plus(b amount) amount  { return amount{a.requests + b.requests, a.bytes + b.bytes} }
-func (a amount) minus(b amount) amount { return amount{a.requests - b.requests, a.bytes - b.bytes} }
+func (a amount) plus(b amount) amount {
+	return amount{a.requests + b.requests, a.bytes + b.bytes, a.reads + b.reads}
+}
+
+func (a amount) minus(b amount) amount {
+	return amount{a.requests - b.requests, a.bytes - b.bytes, a.reads - b.reads}
+}
 
 // A pool shares a fixed amount by dynamic thresholds, as network switches share their buffers: a
 // caller gets more only while it holds less than is still free. So no shares are set aside for
 // idle tenants, and yet there is room for a newcomer.
 //
 // What counts as held is the mean of the caller's and its tenant's amounts. One caller alone gets
-// half of the pool, and one tenant less than two thirds. That leaves an owner room to revoke
+// half of the pool, and one tenant about two thirds. That leaves an owner room to revoke
 // the key that floods the server.
 type pool struct {
 	free    amount
@@ -33,6 +42,10 @@ func newPool(size amount) *pool {
 func (p *pool) take(who Caller, want amount) bool {
 	held := p.tenants[who.Tenant].plus(p.callers[who])
 	if !fits(want.requests, held.requests/2, p.free.requests) || !fits(want.bytes, held.bytes/2, p.free.bytes) {
+		return false
+	}
+	// Reads are few, and may last long. So a tenant's first one is allowed even if none is free.
+	if held.reads > 0 && !fits(want.reads, held.reads/2, p.free.reads) {
 		return false
 	}
 	p.free = p.free.minus(want)

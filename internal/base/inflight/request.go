@@ -40,7 +40,8 @@ func (b *Budget) Handler(next http.Handler, address func(*http.Request) string, 
 		if r.ProtoMajor > 1 && r.ContentLength > SmallBody {
 			counted.buffered = min(r.ContentLength, ReceiveWindow)
 		}
-		if !b.arrive(&counted.ticket, address(r), counted.buffered) {
+		from := Caller{Tenant: address(r), Name: r.Header.Get("Authorization")} // unchecked, but it tells clients behind one address apart
+		if !b.arrive(&counted.ticket, from, counted.buffered) {
 			busy(w, r)
 			return
 		}
@@ -51,12 +52,18 @@ func (b *Budget) Handler(next http.Handler, address func(*http.Request) string, 
 
 // Admit counts the request of ctx and its body for a caller. It may wait a moment for room.
 // It does nothing for a request that is admitted already, or that did not come through Handler.
-func Admit(ctx context.Context, who Caller) error {
+func Admit(ctx context.Context, who Caller) error { return admit(ctx, who, amount{requests: 1}) }
+
+// AdmitRead is Admit for a request whose answer may be large, such as a list, a page or an export.
+func AdmitRead(ctx context.Context, who Caller) error {
+	return admit(ctx, who, amount{requests: 1, reads: 1})
+}
+
+func admit(ctx context.Context, who Caller, want amount) error {
 	r := requestOf(ctx)
 	if r == nil {
 		return nil
 	}
-	want := amount{requests: 1}
 	if r.size > SmallBody {
 		want.bytes = r.size
 	}
@@ -86,10 +93,9 @@ type countedWriter struct {
 	request *request
 }
 
-// WriteHeader answers 413 for the handlers that take a body over their limit for a malformed one.
+// WriteHeader answers 413 for the handlers that take a body over their limit for a malformed or an empty one.
 func (w countedWriter) WriteHeader(status int) {
-	malformed := status == http.StatusBadRequest || status == http.StatusUnprocessableEntity
-	if malformed && w.request.tooLarge.Load() {
+	if status/100 == 4 && w.request.tooLarge.Load() {
 		status = http.StatusRequestEntityTooLarge
 	}
 	w.ResponseWriter.WriteHeader(status)

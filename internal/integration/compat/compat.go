@@ -156,7 +156,11 @@ func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 // run does an authorised call, if the server has room for it.
 func (x Route) run(ctx context.Context, c *Call) (any, error) {
 	inflight.LimitBody(c.Request, cmp.Or(x.Body, maxBody))
-	if err := inflight.Admit(ctx, c.Actor.Caller(c.Org)); err != nil {
+	admit := inflight.Admit
+	if x.Method == http.MethodGet {
+		admit = inflight.AdmitRead
+	}
+	if err := admit(ctx, c.Actor.Caller(c.Org)); err != nil {
 		return nil, err
 	}
 	return x.Do(ctx, c)

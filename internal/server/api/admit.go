@@ -79,7 +79,12 @@ func (s *server) admit(w http.ResponseWriter, r *http.Request, a iam.Actor) *pro
 			return s.problem(ctx, err)
 		}
 	}
-	if err := inflight.Admit(ctx, a.Caller(charged)); err != nil {
+	count := inflight.Admit
+	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+	if reads && !strings.Contains(r.Pattern, "/prometheus/") { // PromQL queues by the memory of each query
+		count = inflight.AdmitRead
+	}
+	if err := count(ctx, a.Caller(charged)); err != nil {
 		return s.problem(ctx, err)
 	}
 	return nil
@@ -121,6 +126,9 @@ func tooLarge(ctx context.Context, limit int64) *problem {
 }
 
 // sized refuses a body that is too large. To know that of one without a length, it reads it.
+//
+// Without a credential, a body must also have few values. Many more such requests may be in
+// flight than others, and parsing thousands of small values takes fifty times their size.
 func (s *server) sized(ctx huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(ctx)
 	limit := ctx.Operation().MaxBodyBytes
@@ -128,13 +136,19 @@ func (s *server) sized(ctx huma.Context, next func(huma.Context)) {
 		tooLarge(ctx.Context(), limit).write(w)
 		return
 	}
-	if r.ContentLength >= 0 {
+	_, authenticated := ctx.Context().Value(actorKey{}).(iam.Actor)
+	if authenticated && r.ContentLength >= 0 {
 		next(ctx)
 		return
 	}
 	r = r.WithContext(ctx.Context())
-	if _, err := readBody(w, r); err != nil {
+	data, err := readBody(w, r)
+	if err != nil {
 		s.problem(ctx.Context(), err).write(w)
+		return
+	}
+	if !authenticated && !fewTokens(data) {
+		newProblem(ctx.Context(), http.StatusBadRequest, fmt.Sprintf("this body may have %d keys, values and brackets", maxTokens)).write(w)
 		return
 	}
 	next(humago.NewContext(ctx.Operation(), r, w))

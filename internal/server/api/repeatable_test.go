@@ -50,7 +50,7 @@ func TestIdempotencyKey(t *testing.T) {
 	}
 	f.ask(t, once(once(f.admin, "a"), "b"), "POST", org+"/apps", in).is(t, 422)
 	f.ask(t, once(anonymous, "k1"), "POST", org+"/apps", in).is(t, 401)
-	f.ask(t, once(f.admin, "big"), "POST", org+"/apps", `{"name":"`+strings.Repeat("x", 70_000)+`"}`).is(t, 422)
+	f.ask(t, once(f.admin, "big"), "POST", org+"/apps", `{"name":"`+strings.Repeat("x", 70_000)+`"}`).is(t, 413)
 }
 
 // What was refused and changed nothing may be asked for again with the same key, when

@@ -56,6 +56,10 @@ func (s *server) admit(r *http.Request, actor iam.Actor) error {
 	}
 	form := formAt(r.URL.Path)
 	large := form.limit > inflight.SmallBody && (r.ContentLength < 0 || r.ContentLength > inflight.SmallBody)
+	count := inflight.AdmitRead // a form is answered with a page too
+	if r.URL.Path == uploadPath || r.URL.Path == importPath {
+		count = inflight.Admit
+	}
 	var refusal error
 	if large {
 		refusal = errs.E(errs.Denied, "Only members of the organisation may send this.")
@@ -65,11 +69,11 @@ func (s *server) admit(r *http.Request, actor iam.Actor) error {
 			refusal = s.registry.Access.May(ctx, actor, m.Org, form.needs, rbac.SomeDevices)
 		}
 		if refusal == nil && !m.Disabled {
-			return inflight.Admit(ctx, actor.Caller(m.Org))
+			return count(ctx, actor.Caller(m.Org))
 		}
 	}
 	if refusal != nil {
 		return refusal
 	}
-	return inflight.Admit(ctx, actor.Caller(""))
+	return count(ctx, actor.Caller(""))
 }

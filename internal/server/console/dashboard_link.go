@@ -28,7 +28,7 @@ func (s *server) openLink(r *http.Request) (auth.OrgID, *dashboard.View, error) 
 	if err != nil {
 		return "", nil, err
 	}
-	return org, v, inflight.Admit(r.Context(), inflight.Caller{Tenant: string(org), Name: "dashboard links"})
+	return org, v, inflight.AdmitRead(r.Context(), inflight.Caller{Tenant: string(org), Name: "dashboard links"})
 }
 
 // sharedDashboard serves a link: its page or, with the parameter part, its panels or its brand.

@@ -54,7 +54,7 @@ func TestOneAddressCannotTakeAllLinksToControl(t *testing.T) {
 		}
 	}
 	ask("192.0.2.1:1", flood)
-	if served != 3 || w.requests.open != 0 {
-		t.Errorf("one address had %d requests at once, and %d remain counted", served, w.requests.open)
+	if served != 3 || requests.open != 0 {
+		t.Errorf("one address had %d requests at once, and %d remain counted", served, requests.open)
 	}
 }
