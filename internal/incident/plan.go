@@ -65,7 +65,11 @@ func (s *Service) plan(ctx context.Context, x Incident, m Measures, taken []Step
 				// These can be reversed by hand, so their present state decides.
 				reversible := slices.Contains([]string{lock, disable, quarantine, stopBackups, revokeBackupKey}, action)
 				if !done[[2]string{action, e.Credential}] || reversible {
-					all = append(all, newStep(action, e.Credential))
+					step := newStep(action, e.Credential)
+					if action == disable && st.way.Loss != "" {
+						step.Text += ", and drop " + st.way.Loss
+					}
+					all = append(all, step)
 				}
 			}
 		}

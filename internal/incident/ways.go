@@ -29,6 +29,8 @@ type Way struct {
 	// one of them, which writes exactly one audit record as a.
 	SetDisabled func(ctx context.Context, a iam.Actor, org auth.OrgID, id string, disabled bool) error
 	Cancel      func(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error
+	// Loss says what disabling it loses for good, if anything.
+	Loss string
 	// Review says that what it has done so far stays, so a person must look at it too.
 	Review bool
 	// Users is SQL that selects, as KIND:ID, what works through the thing $2 of the organisation $1.

@@ -161,6 +161,15 @@ func TestConsentAndSingleUse(t *testing.T) {
 	_, err = open(technician)
 	s.refused(err, "not ready")
 	s.refused(technician.Do(ctx, "POST", s.org+"/tunnels", request, nil), "has been used")
+
+	// A tunnel that a stolen key approved for somebody else ends with its containment.
+	user = s.keepmq("edge", "connect", "pump-7", target)
+	approved := user.says(`approve (\w+)\n`)
+	s.must(colleague.Do(ctx, "POST", s.org+"/tunnels/"+approved+"/approve", nil, nil))
+	s.through(user)
+	s.keepmq("incident", "open", "Leak", "--credential", colleague.Key).ends(0)
+	s.keepmq("incident", "contain", "--yes").ends(0, "Cancel tunnel:"+approved)
+	user.ends(1, "revoked by")
 }
 
 // Run with -v to see how long each takes.

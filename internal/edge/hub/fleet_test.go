@@ -415,6 +415,14 @@ func TestLimitedAccount(t *testing.T) {
 	w.refused(err, "not found")
 	_, err = w.Preview(w.ctx, limited, w.org, "1", "")
 	w.refused(err, "not found")
+
+	// A wrong value on its own device would halt the organisation's fleet.
+	wrong := []EdgeVariableChange{{Device: "0", Set: map[string]string{"host": "x"}}}
+	_, err = w.SetVariables(w.ctx, limited, w.org, wrong)
+	w.refused(err, "beyond your groups")
+	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
+	_, err = w.SetVariables(w.ctx, limited, w.org, wrong)
+	w.must(err)
 }
 
 var (

@@ -221,6 +221,9 @@ func insertProvider(ctx context.Context, tx *store.Tx, p SignInProvider) error {
 	if err != nil {
 		return fmt.Errorf("encode roles: %w", err)
 	}
+	if p.sealed == nil { // SQLite reads an empty secret as nil, which it would store as NULL
+		p.sealed = []byte{}
+	}
 	const q = `INSERT INTO sign_in_provider (` + providerColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)
 		ON CONFLICT (org, name) DO UPDATE SET issuer = excluded.issuer, client_id = excluded.client_id, sealed_secret = excluded.sealed_secret,
 		scopes = excluded.scopes, groups_claim = excluded.groups_claim, roles = excluded.roles, second_factor = excluded.second_factor,
@@ -289,18 +292,32 @@ func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org aut
 
 // SetSignInProviderDisabled disables or enables a provider, unless a's own session depends on it.
 func (r *Service) SetSignInProviderDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, name string, disabled bool) error {
-	all, err := r.SignInProviders(ctx, a, org)
+	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.IssuerWrite)
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(all, func(p SignInProvider) bool { return p.Name == name })
-	if i < 0 {
-		return noProvider(name)
+	if err := access.Unlimited(h); err != nil {
+		return err
 	}
-	if all[i].uid == a.Provider {
-		return errs.E(errs.Conflict, "you signed in through %q, so this would shut you out; correct its settings, or sign in another way", name)
-	}
-	all[i].Disabled = disabled
-	_, err = r.PutSignInProvider(ctx, a, all[i], secret.String{})
-	return err
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "sign-in-provider.update", Target: name}
+		p, err := readProvider(ctx, tx, org, name)
+		if err != nil {
+			return e, err
+		}
+		if p.uid == a.Provider {
+			return e, errs.E(errs.Conflict, "you signed in through %q, so this would shut you out; correct its settings, or sign in another way", name)
+		}
+		if disabled { // which, like deleting it, does not take the rights that it gives
+			err = r.endProvided(ctx, tx, p, &e)
+		} else {
+			err = p.mayGive(ctx, tx, h)
+		}
+		if err != nil {
+			return e, err
+		}
+		p.Disabled, p.Changed = disabled, r.core.Now()
+		e.Detail = p.detail()
+		return e, insertProvider(ctx, tx, p)
+	})
 }

@@ -16,8 +16,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
 )
 
 // An Action is a request that is made when a rule tells that its condition holds.
@@ -329,13 +331,33 @@ func (s *Service) DeleteAction(ctx context.Context, a iam.Actor, org auth.OrgID,
 
 // Actions returns the actions of an organisation by id.
 func (s *Service) Actions(ctx context.Context, a iam.Actor, org auth.OrgID) ([]*Action, error) {
-	return list(ctx, s, a, org, func() *Action { return new(Action) })
+	all, err := list(ctx, s, a, org, func() *Action { return new(Action) })
+	if err != nil {
+		return nil, err
+	}
+	s.hideURLs(ctx, a, org, all...)
+	return all, nil
+}
+
+// hideURLs shows only the hosts of actions to somebody who may not change them. Others get the
+// whole URL, because Watson's SDKs change an action by sending back what they have read.
+func (s *Service) hideURLs(ctx context.Context, a iam.Actor, org auth.OrgID, all ...*Action) {
+	if _, err := s.permit(ctx, a, org, rbac.BridgeWrite); err == nil {
+		return
+	}
+	for _, x := range all {
+		x.Request.URL = webhook.ShownURL(x.Request.URL)
+	}
 }
 
 // Action returns one action.
 func (s *Service) Action(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (x Action, err error) {
 	err = s.see(ctx, a, org, func(ctx context.Context, tx work) error { return read(ctx, tx, id, &x) })
-	return x, err
+	if err != nil {
+		return x, err
+	}
+	s.hideURLs(ctx, a, org, &x)
+	return x, nil
 }
 
 // NewTrigger gives t an id, for who adds it to an action.

@@ -11,10 +11,11 @@ import (
 
 // Ways returns how containment stops actions and connectors.
 func (s *Service) Ways() map[string]incident.Way {
+	const loss = "the messages that wait for it"
 	enabled := incident.Query(`SELECT enabled FROM outlet WHERE org = $1 AND id = $2`)
 	return map[string]incident.Way{
-		anAction:   {Open: enabled, SetDisabled: s.setActionDisabled},
-		aConnector: {Open: enabled, SetDisabled: s.setConnectorDisabled},
+		anAction:   {Open: enabled, SetDisabled: s.setActionDisabled, Loss: loss},
+		aConnector: {Open: enabled, SetDisabled: s.setConnectorDisabled, Loss: loss},
 		// Whoever changes a service's address redirects the connectors of others.
 		exposure.ConnectorService: {
 			Open:   enabled,

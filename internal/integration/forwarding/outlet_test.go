@@ -340,7 +340,7 @@ func TestWhoMay(t *testing.T) {
 		"an owner":               {records.Application{Org: ours, Role: rbac.Owner}, 0, 0},
 		"who may not receive":    {records.Application{Org: ours, Role: rbac.Owner, Permissions: rbac.All.Without(rbac.EventReceive).Names()}, 0, errs.Denied},
 		"who may not bridge":     {records.Application{Org: ours, Role: rbac.Owner, Permissions: rbac.All.Without(rbac.BridgeWrite).Names()}, 0, errs.Denied},
-		"who has some devices":   {records.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"some"}}, 0, errs.Denied},
+		"who has some devices":   {records.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"some"}}, errs.Denied, errs.Denied},
 		"another organisation's": {records.Application{Org: theirs, Role: rbac.Owner}, errs.NotFound, errs.NotFound},
 	} {
 		a, _, err := w.registry.Applications.CreateApplication(t.Context(), root, x.key)

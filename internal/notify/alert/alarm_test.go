@@ -216,7 +216,7 @@ func TestAlarmReadingsAreWithheld(t *testing.T) {
 	}
 }
 
-func TestChatURLStaysSecret(t *testing.T) {
+func TestURLStaysSecret(t *testing.T) {
 	const token = "s3cr3t-token"
 	r := receive(t)
 	w, ctx := newWorld(t, r.roots), t.Context()
@@ -230,9 +230,9 @@ func TestChatURLStaysSecret(t *testing.T) {
 		h, err = w.UpdateWebhook(ctx, w.admin, w.org, h.ID, c)
 		return err
 	}
-	id := h.ID
 	must(t, change(WebhookChange{URL: new(h.URL), Format: new("slack")})) // as it was shown
-	_, err = w.UpdateWebhook(ctx, w.admin, w.org, id, WebhookChange{Format: new(Standard)})
+	must(t, change(WebhookChange{Format: new(Standard)}))
+	_, _, err = w.CreateWebhook(ctx, w.admin, Webhook{Org: w.org, Name: "copy", URL: h.URL})
 	wantCode(t, err, errs.Invalid)
 	address, err := w.address(ctx, h)
 	if err != nil || address != r.URL+"/"+token {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
@@ -47,7 +48,7 @@ func RedactOldURLs(ctx context.Context, log *audit.Log) error {
 	return log.Redact(ctx, audit.Redaction{Person: "webhook addresses", Terms: []string{`"webhook.`}, Edit: func(r *audit.Record) {
 		address, has := r.Detail["url"].(string)
 		if has && strings.HasPrefix(r.Action, "webhook.") {
-			r.Detail["url"] = shownURL(address)
+			r.Detail["url"] = webhook.ShownURL(address)
 		}
 	}})
 }

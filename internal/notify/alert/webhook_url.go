@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/notify/chat"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 
@@ -27,27 +28,12 @@ func defaultFormat(address string) string {
 	return Standard
 }
 
-// hiddenPart stands for the path and query of a URL. Many services put their key there.
-const hiddenPart = "/…"
-
-// shownURL returns what anybody may see of a webhook's URL.
-func shownURL(address string) string {
-	u, err := url.Parse(address)
-	if err != nil {
-		return "https://" + hiddenPart
-	}
-	if len(u.Path) > 1 || u.RawQuery != "" {
-		return "https://" + u.Host + hiddenPart
-	}
-	return address
-}
-
 // URLHidden reports whether h.URL leaves out a part of the address.
-func (h Webhook) URLHidden() bool { return strings.HasSuffix(h.URL, hiddenPart) }
+func (h Webhook) URLHidden() bool { return strings.HasSuffix(h.URL, webhook.HiddenPart) }
 
 // setURL checks a URL and stores it in h.
 func (s *Service) setURL(h *Webhook, address string, sealer *keyring.Sealer) error {
-	if strings.HasSuffix(address, hiddenPart) {
+	if strings.HasSuffix(address, webhook.HiddenPart) {
 		return errs.E(errs.Invalid, "the URL is cut short, as lists show it; give the whole one")
 	}
 	if err := s.Webhooks.CheckURL(address); err != nil {
@@ -72,7 +58,7 @@ func checkChatURL(format, address string) error {
 }
 
 func (h *Webhook) sealURL(address string, sealer *keyring.Sealer) {
-	h.URL, h.clearURL = shownURL(address), ""
+	h.URL, h.clearURL = webhook.ShownURL(address), ""
 	h.sealedURL = base64.StdEncoding.EncodeToString(sealer.Seal(nil, []byte(address), sealedURLFor(h.ID)))
 }
 

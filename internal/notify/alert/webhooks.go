@@ -58,7 +58,7 @@ func (h *Webhook) scan(row scanner) error {
 	h.Created, h.formerUntil = stored(created), stored(until)
 	h.Withheld = rbac.Stored(withheld)
 	if h.sealedURL == "" {
-		h.URL, h.clearURL = shownURL(h.URL), h.URL
+		h.URL, h.clearURL = webhook.ShownURL(h.URL), h.URL
 	}
 	return err
 }

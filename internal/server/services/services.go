@@ -181,7 +181,12 @@ func New(c Config) Set {
 		Now:       time.Now,
 	})
 	s.Deliveries, s.Routes = newRoutes(c)
-	s.Incidents = incident.New(incident.Config{
+	s.Incidents = newIncidents(c, s)
+	return s
+}
+
+func newIncidents(c Config, s Set) *incident.Service {
+	incidents := incident.New(incident.Config{
 		DB:         c.DB,
 		Ring:       c.Ring,
 		Registry:   c.Registry,
@@ -205,9 +210,9 @@ func New(c Config) Set {
 			Plant:    s.Edge.PlantSources,
 		},
 	})
-	s.Incidents.AddWays(s.Edge.Ways())
-	s.Incidents.AddWays(map[string]incident.Way{"route": {Open: incident.Query(s.Routes.EnabledQuery()), SetDisabled: s.Routes.SetPaused}})
-	return s
+	incidents.AddWays(s.Edge.Ways())
+	incidents.AddWays(map[string]incident.Way{"route": {Open: incident.Query(s.Routes.EnabledQuery()), SetDisabled: s.Routes.SetPaused}})
+	return incidents
 }
 
 func newKeys(c Config) *keys.Service {

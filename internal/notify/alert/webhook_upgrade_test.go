@@ -1,0 +1,29 @@
+package alert
+
+import (
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// An address from an earlier release is hidden and works, before it is sealed and after.
+func TestSealOldURLs(t *testing.T) {
+	const address = "https://127.0.0.1:1/run?code=k3y"
+	w, ctx := newWorld(t, nil), t.Context()
+	h, _, err := w.CreateWebhook(ctx, w.admin, Webhook{Org: w.org, Name: "old", URL: address})
+	must(t, err)
+	must(t, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		_, err := tx.ExecContext(ctx, `UPDATE webhook SET url = $1, sealed_url = ''`, address)
+		return err
+	}))
+	for _, inTheClear := range []string{address, "", ""} {
+		h, err = w.OneWebhook(ctx, w.admin, w.org, h.ID)
+		must(t, err)
+		called, err := w.address(ctx, h)
+		must(t, err)
+		if called != address || h.URL != "https://127.0.0.1:1/…" || h.clearURL != inTheClear {
+			t.Errorf("it calls %q, shows %q and stores %q", called, h.URL, h.clearURL)
+		}
+		must(t, SealOldURLs(ctx, w.DB, w.Ring))
+	}
+}
