@@ -697,6 +697,12 @@ func (c *Client) Enrol(ctx context.Context, in EnrolRequest) (out Certificate, e
 	return out, err
 }
 
+// EraseDevice: erase a device and all its data, also after its deletion.
+func (c *Client) EraseDevice(ctx context.Context, org string, typ string, id string) (out DeviceErasure, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/erase", nil, &out)
+	return out, err
+}
+
 // ExplainQuery chooses what Explain does; what is empty is left out.
 type ExplainQuery struct {
 	Who    string // device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID.

@@ -838,6 +838,12 @@ type DeviceCounts struct {
 	Total       int64 `json:"total"`
 }
 
+// DeviceErasure is as the API has it.
+type DeviceErasure struct {
+	Device  string   `json:"device"`  // As TYPE:ID.
+	Remains []string `json:"remains"` // Where something about the device may still be.
+}
+
 // DeviceFailure is as the API has it.
 type DeviceFailure struct {
 	ID      string `json:"id"`
@@ -2455,13 +2461,14 @@ type NewDashboard struct {
 
 // NewDevice is as the API has it.
 type NewDevice struct {
-	Gateway   string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
-	ID        string         `json:"id"`
-	Info      DeviceInfo     `json:"info,omitzero"`
-	Metadata  map[string]any `json:"metadata,omitzero"`  // Custom metadata; up to 8 KiB.
-	Registers bool           `json:"registers,omitzero"` // Lets a gateway register devices by publishing or subscribing for them.
-	Token     string         `json:"token,omitzero"`     // An existing token, such as one from another platform. Default: a generated one.
-	Type      string         `json:"type"`
+	Gateway     string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
+	ID          string         `json:"id"`
+	Info        DeviceInfo     `json:"info,omitzero"`
+	KeepHistory bool           `json:"keep_history,omitzero"` // Take over the history and alarms of the deleted device with this id. Not in imports.
+	Metadata    map[string]any `json:"metadata,omitzero"`     // Custom metadata; up to 8 KiB.
+	Registers   bool           `json:"registers,omitzero"`    // Lets a gateway register devices by publishing or subscribing for them.
+	Token       string         `json:"token,omitzero"`        // An existing token, such as one from another platform. Default: a generated one.
+	Type        string         `json:"type"`
 }
 
 // NewDeviceJob is as the API has it.

@@ -264,7 +264,7 @@ var contentTypes = map[string]string{"json": "application/json", "text": "text/p
 // command returns the levels of the topic of m, iot-2/type/T/id/D/cmd/C/fmt/F, if it
 // is a command that the device may receive.
 func (a awaited) command(m *engine.Message) (levels []string, ok bool) {
-	if m == nil || !a.grant.Receives(m.Topic) {
+	if m == nil || !a.grant.Receives(m.Topic) || a.grant.Predates(m.Topic, m.Received) {
 		return nil, false
 	}
 	levels = strings.Split(m.Topic.String(), "/")

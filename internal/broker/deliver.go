@@ -145,7 +145,7 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 		return false // nothing follows a DISCONNECT
 	}
 	grant := c.grant.Load()
-	if !grant.Receives(m.Topic) {
+	if !grant.Receives(m.Topic) || grant.Predates(m.Topic, m.Received) {
 		c.b.metrics.dropDenied.Add(1)
 		c.showWithheld(grant, m.Topic, "the client may not receive this topic")
 		return false

@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
 
 // Topics become devices with presence and history on any node, also after a change of control.
+// One that is erased stays so.
 func TestMappedDevicesAcrossNodes(t *testing.T) {
 	t.Parallel()
 	s := newCluster(t, options{})
@@ -29,11 +31,17 @@ func TestMappedDevicesAcrossNodes(t *testing.T) {
 	}
 	must(t, other.client(user.as("first")).publish("site/m1/data", `{"kwh":1}`, false))
 	appears("m1")
+	must(t, other.client(user.as("retains")).publish("site/m1/data", `{"kwh":1}`, true))
+	other.call("POST", org+"/devices/meter/m1/erase", nil, nil)
 
 	control.kill()
 	control.start()
 	s.healthy()
 	must(t, other.client(user.as("second")).publish("site/m2/data", `{"kwh":2}`, false))
 	appears("m2")
+	for _, noun := range []string{"device", "history", "retained"} {
+		list := other.keepmq(noun, "list", "--org", "mapped")
+		must(t, expect(!strings.Contains(list, "m1"), "the erased device is in: %s", list))
+	}
 	s.finish()
 }

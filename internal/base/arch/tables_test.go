@@ -58,7 +58,8 @@ var tablesByOwner = map[string]string{
 }
 
 // wholeDatabase are the folders that create, protect or copy all tables alike.
-var wholeDatabase = []string{"internal/storage/store/migrations", "internal/storage/store/dump", "internal/storage/store/sqlite", "internal/server/personal"}
+var wholeDatabase = []string{"internal/storage/store/migrations", "internal/storage/store/dump", "internal/storage/store/sqlite", "internal/server/personal",
+	"internal/server/erasure"}
 
 // foreignUses are the files that still name tables of other packages. Never add to it.
 var foreignUses = map[string]string{

@@ -18,6 +18,7 @@ const (
 	Enable  = "enable"
 	Lock    = "lock" // out, for Reason, until Until
 	Delete  = "delete"
+	Erase   = "erase"   // delete, with all that is kept about them
 	Group   = "group"   // put into Group
 	Restart = "restart" // ask to restart
 )
@@ -25,7 +26,7 @@ const (
 // Actions are what can be done with many devices, with the permission that each takes.
 var Actions = map[string]rbac.Permission{
 	Disable: rbac.DeviceWrite, Enable: rbac.DeviceWrite, Lock: rbac.LockWrite,
-	Delete: rbac.DeviceWrite, Group: rbac.GroupWrite, Restart: rbac.DeviceManage,
+	Delete: rbac.DeviceWrite, Group: rbac.GroupWrite, Restart: rbac.DeviceManage, Erase: rbac.OrgWrite,
 }
 
 // An Action is what is done with each device.
@@ -40,7 +41,7 @@ func (a Action) needs() rbac.Permission { return Actions[a.Do] }
 
 func (a Action) check() error {
 	if _, ok := Actions[a.Do]; !ok {
-		return errs.E(errs.Invalid, "action must be %q, %q, %q, %q, %q or %q, is %q", Disable, Enable, Lock, Delete, Group, Restart, a.Do)
+		return errs.E(errs.Invalid, "action must be %q, %q, %q, %q, %q, %q or %q, is %q", Disable, Enable, Lock, Delete, Erase, Group, Restart, a.Do)
 	}
 	if a.Do == Lock && (strings.TrimSpace(a.Reason) == "" || !safetext.IsLine(a.Reason, 200)) {
 		return errs.E(errs.Invalid, "reason must explain the lock, in one line of at most 200 characters")
@@ -57,6 +58,9 @@ func (s *Service) do(ctx context.Context, j Job, devices []records.DeviceName) (
 	if j.Action.Do == Restart {
 		return s.restart(ctx, j, devices)
 	}
+	if j.Action.Do == Erase {
+		return s.erase(ctx, j, devices)
+	}
 	for _, d := range devices {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -69,6 +73,23 @@ func (s *Service) do(ctx context.Context, j Job, devices []records.DeviceName) (
 			return nil, err
 		}
 		failures = append(failures, Failure{d, errs.Message(err)})
+	}
+	return failures, nil
+}
+
+func (s *Service) erase(ctx context.Context, j Job, devices []records.DeviceName) (failures []Failure, err error) {
+	refusals, err := s.Erase(ctx, j.by, j.Org, devices)
+	if err != nil {
+		return nil, err
+	}
+	for i, err := range refusals {
+		if err == nil {
+			continue
+		}
+		if temporary(err) {
+			return nil, err
+		}
+		failures = append(failures, Failure{devices[i], errs.Message(err)})
 	}
 	return failures, nil
 }

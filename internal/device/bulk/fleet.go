@@ -7,6 +7,7 @@
 package bulk
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -14,9 +15,12 @@ import (
 	"github.com/keepmq/keepmq/internal/device/lastevent"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/locks"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -32,6 +36,9 @@ type Config struct {
 	Inventory *inventory.Service
 	Log       *slog.Logger
 	Now       func() time.Time // nil: time.Now
+
+	// Erase erases devices, and returns why each was refused, or nil.
+	Erase func(context.Context, iam.Actor, auth.OrgID, []records.DeviceName) ([]error, error)
 }
 
 // A Service works with the devices of one store. Its methods may be called from any

@@ -118,6 +118,11 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	if err := s.Access.May(ctx, a, org, n.Action.needs(), rbac.SomeDevices); err != nil {
 		return Job{}, err
 	}
+	if n.Action.Do == Erase {
+		if err := s.Devices.MayErase(ctx, a, org); err != nil {
+			return Job{}, err
+		}
+	}
 	total, err := s.Count(ctx, a, org, n)
 	if err != nil {
 		return Job{}, err

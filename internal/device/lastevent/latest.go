@@ -302,13 +302,22 @@ func (s *Service) writeOrg(ctx context.Context, org auth.OrgID, all map[name]arr
 	}
 	for len(all) > 0 {
 		var some []name
-		for n := range all {
+		oldest := s.Now().UnixMilli()
+		for n, e := range all {
+			oldest = min(oldest, e.at.UnixMilli())
 			if some = append(some, n); len(some) == atOnce {
 				break
 			}
 		}
 		err := s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+			reused, err := records.ReusedAfter(ctx, tx, org, oldest)
+			if err != nil {
+				return err
+			}
 			for _, n := range some {
+				if all[n].at.UnixMilli() < reused[n.typ+":"+n.device] {
+					continue // it is from a deleted device that had the id
+				}
 				if err := write(ctx, tx, org, n, all[n], sealer.Seal(nil, all[n].payload, n.bound())); err != nil {
 					return err
 				}

@@ -101,6 +101,7 @@ type news struct {
 	Event
 	connected, disconnected int64 // in Unix microseconds; 0: it did not
 	log                     string
+	noted                   int64 // when the first of it was, in Unix milliseconds
 }
 
 // New returns the Service of c.DB.
@@ -173,7 +174,7 @@ func (s *Service) note(e Event) {
 	}
 	n := s.pending[k]
 	if n == nil {
-		n = &news{}
+		n = &news{noted: now.UnixMilli()}
 		s.pending[k] = n
 	}
 	n.Event = e
@@ -324,6 +325,7 @@ func (s *Service) back(all map[key]*news) {
 			continue
 		}
 		n.log = cutLog(n.log + old.log)
+		n.noted = old.noted
 		if n.connected == 0 {
 			n.connected = old.connected
 		}
@@ -335,8 +337,12 @@ func (s *Service) back(all map[key]*news) {
 
 func (s *Service) writeSome(ctx context.Context, batch map[key]*news) error {
 	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		reused, err := reusedIDs(ctx, tx, batch)
+		if err != nil {
+			return err
+		}
 		for k, n := range batch {
-			if err := write(ctx, tx, k, n); err != nil {
+			if err := writeSince(ctx, tx, k, n, reused[k.org][n.Who.ID]); err != nil {
 				return err
 			}
 			if n.Who.Kind != auth.Application {
@@ -381,10 +387,13 @@ func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
 	if written, err := res.RowsAffected(); err != nil || written > 0 {
 		return errs.While("write state of client", err)
 	}
-	// Its device was deleted, which ended the connection. Else it would be counted as
-	// connected for as long as the server runs.
+	return writeGone(ctx, tx, k, n)
+}
+
+// writeGone ends the connection of a deleted device, which would else be counted for as long as the server runs.
+func writeGone(ctx context.Context, tx *store.Tx, k key, n *news) error {
 	const gone = `UPDATE client_state SET connected = FALSE, disconnected_at = $3 WHERE org = $1 AND client = $2 AND connected`
-	_, err = tx.ExecContext(ctx, gone, k.org, k.client, max(n.connected, n.disconnected))
+	_, err := tx.ExecContext(ctx, gone, k.org, k.client, max(n.connected, n.disconnected))
 	return errs.While("write end of client", err)
 }
 

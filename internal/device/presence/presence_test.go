@@ -135,6 +135,7 @@ func TestStates(t *testing.T) {
 	if _, err := w.State(ctx, root, ours, client); errs.CodeOf(err) != errs.NotFound {
 		t.Errorf("the new device: %v", err)
 	}
+	w.now = time.Now().UTC().Add(time.Minute).Truncate(time.Second) // after the registry has created it
 	w.Note(device(ours, false))
 	must(t, w.Write(ctx))
 	if x, err = w.State(ctx, root, ours, client); err != nil || len(x.Log) != 1 || !x.Since.IsZero() {

@@ -31,7 +31,8 @@ type lot struct {
 	states  map[key]State
 	changed map[key]bool
 	told    []notice
-	size    int // of what was made, about
+	reused  map[string]int64 // as from records.ReusedAfter
+	size    int              // of what was made, about
 }
 
 // Limits of a lot. An event more is always worked off.
@@ -60,6 +61,11 @@ func (f *feed) apply(ctx context.Context, events []arrived) (n int, err error) {
 		if err := tx.QueryRowContext(ctx, `SELECT position FROM twin_position WHERE org = $1 AND session = $2`, f.org, f.name).Scan(&position); err != nil {
 			return fmt.Errorf("read position: %w", err)
 		}
+		reused, err := records.ReusedAfter(ctx, tx, f.org, events[0].received)
+		if err != nil {
+			return err
+		}
+		l.reused = reused
 		return f.load(ctx, tx, sealer, l, events)
 	}
 	err = f.s.DB.View(store.ForOrg(ctx, string(f.org)), read)
@@ -178,7 +184,7 @@ func (f *feed) compute(l *lot, events []arrived, position engine.Offset) int {
 			return i
 		}
 		d, m := l.devices[[2]string{e.typ, e.device}], f.models[e.typ]
-		if d == nil || m == nil {
+		if d == nil || m == nil || e.received < l.reused[e.typ+":"+e.device] {
 			continue
 		}
 		var payload any

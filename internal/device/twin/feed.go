@@ -27,6 +27,7 @@ const (
 type arrived struct {
 	typ, device, event string
 	payload            []byte
+	received           int64         // in Unix milliseconds
 	offset             engine.Offset // 0: it came with QoS 0
 }
 
@@ -51,7 +52,7 @@ func (f *feed) parse(m *engine.Message) (arrived, bool) {
 	if !ok {
 		return arrived{}, false
 	}
-	return arrived{typ: match.Type, device: match.Device, event: match.EventName(), payload: m.Payload}, true
+	return arrived{typ: match.Type, device: match.Device, event: match.EventName(), payload: m.Payload, received: m.Received}, true
 }
 
 // open takes the session of an organisation's events, with what waits in it.

@@ -46,9 +46,13 @@ func (r *Guard) TopicGrant(ctx context.Context, a iam.Actor, org auth.OrgID) (*a
 		account.Parts = append(account.Parts, profile.Part{Rights: rights})
 	}
 	var o records.Org
+	var reused map[string]int64
 	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
 		o, err = records.ReadOrg(ctx, tx, org)
 		if err != nil {
+			return err
+		}
+		if reused, err = reusedIDs(ctx, tx, org, h); err != nil {
 			return err
 		}
 		return ReachDevices(ctx, tx, org, account.Parts)
@@ -65,7 +69,9 @@ func (r *Guard) TopicGrant(ctx context.Context, a iam.Actor, org auth.OrgID) (*a
 		}
 	}
 	account.Home = o.Home
-	return profile.Grant(o.Profile, account.Identity(auth.Ref{Principal: account.Principal, Client: account.UsualClient()}))
+	id := account.Identity(auth.Ref{Principal: account.Principal, Client: account.UsualClient()})
+	id.Reused = reused
+	return profile.Grant(o.Profile, id)
 }
 
 // clientPermissions returns what it takes to see, and to disconnect, a kind of client. They are

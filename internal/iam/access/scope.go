@@ -17,6 +17,8 @@ type DeviceSet struct {
 	all   bool
 	names map[string]bool
 	every *mapping.Table // if set, it has all devices of this table, and no topics
+
+	reused map[string]int64 // see Predates
 }
 
 // Has reports whether the set contains a device, named TYPE:ID, or a topic that belongs
@@ -32,9 +34,13 @@ func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (De
 	}
 	var o records.Org
 	var names []string
+	var reused map[string]int64
 	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
 		o, err = records.ReadOrg(ctx, tx, org)
 		if err != nil {
+			return err
+		}
+		if reused, err = reusedIDs(ctx, tx, org, h); err != nil {
 			return err
 		}
 		names, err = devicesOf(ctx, tx, org, rbac.Rights{Limited: h.Limited, Groups: h.Groups})
@@ -43,7 +49,7 @@ func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (De
 	if err != nil {
 		return DeviceSet{}, err
 	}
-	set := DeviceSet{all: !h.Limited, names: make(map[string]bool, len(names))}
+	set := DeviceSet{all: !h.Limited, reused: reused, names: make(map[string]bool, len(names))}
 	for _, name := range names {
 		set.names[name] = true
 	}

@@ -196,5 +196,5 @@ func (r *Service) insertAnother(ctx context.Context, tx *store.Tx, classes map[s
 		}
 		classes[d.Type] = class
 	}
-	return r.insertOfClass(ctx, tx, d, class, f)
+	return r.insertOfClass(ctx, tx, d, class, f, created)
 }

@@ -45,6 +45,10 @@ func (r *Service) CreateDevice(ctx context.Context, a iam.Actor, d records.Devic
 // CreateDeviceWith creates a device that already has a token, as one that comes from
 // another platform does. Without one it gets a new one.
 func (r *Service) CreateDeviceWith(ctx context.Context, a iam.Actor, d records.Device, token secret.String) (records.Device, secret.String, error) {
+	return r.create(ctx, a, d, token, created)
+}
+
+func (r *Service) create(ctx context.Context, a iam.Actor, d records.Device, token secret.String, from origin) (records.Device, secret.String, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, d.Org, rbac.DeviceWrite)
 	if err == nil {
 		err = access.Unlimited(h)
@@ -62,9 +66,12 @@ func (r *Service) CreateDeviceWith(ctx context.Context, a iam.Actor, d records.D
 	d.Maker = a.Principal
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		var err error
-		d, err = Insert(ctx, r, tx, d, f)
+		d, err = r.insertFrom(ctx, tx, d, f, from)
 		e := iam.Effect{Org: d.Org, Action: "device.create", Target: d.Type + ":" + d.ID,
 			Detail: map[string]any{"class": d.Class, "gateway": d.Gateway, "registers": d.Registers}}
+		if from == replacement {
+			e.Detail["keep_history"] = true
+		}
 		if err == nil {
 			e.Affected, err = Affected(ctx, tx, d)
 		}
@@ -81,11 +88,15 @@ func (r *Service) CreateDeviceWith(ctx context.Context, a iam.Actor, d records.D
 
 // Insert stores a new device with the token f.
 func Insert(ctx context.Context, r *Service, tx *store.Tx, d records.Device, f tokens.Fresh) (records.Device, error) {
+	return r.insertFrom(ctx, tx, d, f, created)
+}
+
+func (r *Service) insertFrom(ctx context.Context, tx *store.Tx, d records.Device, f tokens.Fresh, from origin) (records.Device, error) {
 	class, err := readClass(ctx, tx, d.Org, d.Type)
 	if err != nil {
 		return d, err
 	}
-	return r.insertOfClass(ctx, tx, d, class, f)
+	return r.insertOfClass(ctx, tx, d, class, f, from)
 }
 
 // readClass returns the class of a type's devices. It fails if the organisation or the type is missing.
@@ -98,7 +109,7 @@ func readClass(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (s
 }
 
 // insertOfClass is Insert after readClass.
-func (r *Service) insertOfClass(ctx context.Context, tx *store.Tx, d records.Device, class string, f tokens.Fresh) (records.Device, error) {
+func (r *Service) insertOfClass(ctx context.Context, tx *store.Tx, d records.Device, class string, f tokens.Fresh, from origin) (records.Device, error) {
 	d.Class, d.Disabled, d.Created, d.TokenVersion = class, false, r.core.Now(), 1
 	if err := gatewayFits(ctx, tx, d, d.Gateway); err != nil {
 		return d, err
@@ -122,8 +133,11 @@ func (r *Service) insertOfClass(ctx context.Context, tx *store.Tx, d records.Dev
 	if store.IsUnique(err) {
 		return d, errs.E(errs.Conflict, "device %q of type %q exists", d.ID, d.Type)
 	}
+	if err != nil {
+		return d, fmt.Errorf("insert device: %w", err)
+	}
 	r.watchers.DeviceChanged(tx, d.Org, d.Type, d.ID)
-	return d, errs.While("insert device", err)
+	return d, r.takeID(ctx, tx, d, from)
 }
 
 // gatewayFits checks that d may be attached to gateway ("type:id", or "").
@@ -223,10 +237,19 @@ func (r *Service) SetDeviceGateway(ctx context.Context, a iam.Actor, org auth.Or
 // DeleteDevice deletes a device with its token and certificates. Devices that
 // were attached to it are attached to nothing then.
 func (r *Service) DeleteDevice(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) error {
-	all := func(Certificate) bool { return true }
-	if err := RevokeLive(ctx, r, a, rbac.DeviceWrite, org, typ, id, ReasonCessation, all, nil); err != nil {
+	if err := r.revokeAll(ctx, a, org, typ, id); err != nil {
 		return err
 	}
+	return r.deleteRevoked(ctx, a, org, typ, id)
+}
+
+func (r *Service) revokeAll(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) error {
+	all := func(Certificate) bool { return true }
+	return RevokeLive(ctx, r, a, rbac.DeviceWrite, org, typ, id, ReasonCessation, all, nil)
+}
+
+// deleteRevoked is DeleteDevice after revokeAll.
+func (r *Service) deleteRevoked(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) error {
 	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.delete", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 		deleted := records.DeviceName{Type: typ, ID: id}
 		if err := r.tellDependents(func(x Dependent) error { return x.DeletingDevice(ctx, tx, org, deleted) }); err != nil {
@@ -259,6 +282,9 @@ func (r *Service) DeleteDevice(ctx context.Context, a iam.Actor, org auth.OrgID,
 			}
 		}
 		if err := records.DropUses(ctx, tx, d.Principal()); err != nil {
+			return err
+		}
+		if _, err := r.addTombstone(ctx, tx, org, d.Principal().ID); err != nil {
 			return err
 		}
 		const q = `DELETE FROM device WHERE org = $1 AND type = $2 AND id = $3`

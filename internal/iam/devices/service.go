@@ -3,6 +3,7 @@ package devices
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/iam"
@@ -20,6 +21,9 @@ type Service struct {
 	deletions   atomic.Uint64
 	watchers    Watchers
 	dependents  []Dependent
+	setAsides   []SetAside
+	lineages    sync.Map // auth.OrgID to *Lineages
+	pending     chan struct{}
 }
 
 // New returns a Service that works on the store of c.
@@ -28,7 +32,7 @@ func New(c *iam.Core, tokens *tokens.Maker, access *access.Guard, typeChanged fu
 	if typeChanged == nil {
 		typeChanged = func(context.Context, TypeChange) {}
 	}
-	r := &Service{core: c, tokens: tokens, access: access, typeChanged: typeChanged}
+	r := &Service{core: c, tokens: tokens, access: access, typeChanged: typeChanged, pending: make(chan struct{}, 1)}
 	c.OnChange(r.countDeletion)
 	c.OnChange(r.tellReplacement)
 	return r

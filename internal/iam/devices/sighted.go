@@ -26,7 +26,7 @@ func (r *Service) RegisterSighted(ctx context.Context, org auth.OrgID, all []rec
 				continue
 			}
 			d.Org = org
-			made, err := Insert(ctx, r, tx, d, tokens.Fresh{Token: tokens.NewToken()})
+			made, err := r.insertFrom(ctx, tx, d, tokens.Fresh{Token: tokens.NewToken()}, sighted)
 			if errs.CodeOf(err) == errs.NotFound {
 				continue // its type was deleted meanwhile
 			}

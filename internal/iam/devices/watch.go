@@ -60,6 +60,8 @@ func (r *Service) Watch(w Watcher) { r.watchers.Add(w) }
 func (r *Service) tellReplacement(e iam.Effect) {
 	restored := e.Everyone && e.Org != ""
 	if restored || e.Action == "org.delete" {
+		r.reloadLineages(e.Org)
+		r.signalPending()
 		r.watchers.each(func(w Watcher) { w.OrgChanged(e.Org) })
 	}
 }

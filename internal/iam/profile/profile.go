@@ -49,6 +49,8 @@ type Identity struct {
 	OrgLimits, TypeLimits quota.Limits // what is set for the organisation and the device type
 
 	Schemas string // see auth.Spec
+
+	Reused map[string]int64 // as in auth.Spec
 }
 
 // Grant returns what the client may do in its organisation, which has the given
@@ -77,6 +79,7 @@ func Grant(profile string, id Identity) (*auth.Grant, error) {
 	if err != nil {
 		return nil, err
 	}
+	spec.Reused = id.Reused
 	return auth.NewGrant(spec), nil
 }
 

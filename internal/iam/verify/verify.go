@@ -296,6 +296,9 @@ func (r *Service) rightsOf(ctx context.Context, a *access.Account, ref auth.Ref)
 		return nil, err
 	}
 	id.Schemas = schemas.Digest
+	if id.Reused, err = r.reusedIDs(ctx, id); err != nil {
+		return nil, err
+	}
 	g, err := profile.Grant(a.Profile, id)
 	if err != nil {
 		return nil, errs.Wrap(errs.Denied, err, errs.Message(err))

@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -143,6 +144,15 @@ func (r *rights) receives(name topic.Name) bool {
 	}
 	match, ok := r.table.Event(name)
 	return ok && r.devices.Has(match.Type+":"+match.Device)
+}
+
+// predates reports whether a message has waited while its device's id passed to one within these rights.
+func (r *rights) predates(name topic.Name, arrived time.Time) bool {
+	if r.grant != nil {
+		return r.grant.Predates(name, arrived.UnixMilli())
+	}
+	match, _ := r.table.Event(name)
+	return r.devices.Predates(match.Type+":"+match.Device, arrived)
 }
 
 // receivesFrom reports whether a message that may be received may also be one of the device TYPE:ID.

@@ -124,7 +124,7 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 		m.Type, m.Device = deviceInKey(string(in.Key), in.Topic)
 	} else {
 		facts = s.factsOf(in.Topic)
-		if !facts.received {
+		if !facts.received || s.rights.predates(facts.name, in.Time) {
 			return notReceived
 		}
 		m.Type, m.Device = facts.match.Type, facts.match.Device

@@ -75,6 +75,9 @@ type Spec struct {
 	// AlarmDetails are the topics on which the client sees who acknowledged an alarm,
 	// and their comment.
 	AlarmDetails []topic.Filter
+	// Reused says when the ids of the client's devices passed to them from deleted ones, in Unix
+	// milliseconds by TYPE:ID. See Grant.Predates.
+	Reused map[string]int64 `cbor:",omitempty"`
 
 	Retain bool   // the client may set retained messages
 	Shared string // every subscription is shared in this group
@@ -106,6 +109,7 @@ type Grant struct {
 	own      *own // nil: it has no Common
 
 	alarmDetails []topic.Filter
+	reused       map[string]int64
 	schemas      unique.Handle[string] // zero: none
 	// One copy for all who have the same.
 	orgLimits, typeLimits unique.Handle[quota.Limits]
@@ -115,7 +119,7 @@ type Grant struct {
 func NewGrant(s Spec) *Grant {
 	g := &Grant{
 		ref: s.Ref, rewrites: s.Rewrites, guarded: s.Guarded, register: s.Registrable, asks: s.Questions, retain: s.Retain, shared: s.Shared, separate: s.Separate, named: s.Named,
-		orgLimits: one(&s.OrgLimits), typeLimits: one(&s.TypeLimits), alarmDetails: s.AlarmDetails,
+		orgLimits: one(&s.OrgLimits), typeLimits: one(&s.TypeLimits), alarmDetails: s.AlarmDetails, reused: s.Reused,
 	}
 	if s.Schemas != "" {
 		g.schemas = unique.Make(s.Schemas)

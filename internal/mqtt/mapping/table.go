@@ -165,6 +165,7 @@ func (t *Table) IsDevice(source string) bool {
 		return t != nil
 	}
 	typ, id, _ := strings.Cut(source, ":")
+	id, _ = CutFormer(id)
 	_, exists := t.types[typ]
 	return exists && auth.CheckName("", id) == nil
 }

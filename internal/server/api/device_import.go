@@ -38,6 +38,9 @@ func (s *server) importDevices(ctx context.Context, actor iam.Actor, in *struct 
 }) (*body[DeviceImportResult], error) {
 	wanted := make([]devices.NewDevice, len(in.Body.Devices))
 	for i, d := range in.Body.Devices {
+		if d.KeepHistory {
+			return nil, errs.E(errs.Invalid, "keep_history is not for imports; create device %q by itself", d.ID)
+		}
 		wanted[i] = devices.NewDevice{Device: d.record(in.org()), Token: secret.New(d.Token), NoSCRAM: in.Body.NoSCRAM}
 	}
 	options := devices.ImportOptions{Update: in.Body.Update, DryRun: in.Body.DryRun}

@@ -22,7 +22,7 @@ type DeviceFilter struct {
 
 // NewDeviceJob is one thing to do with many devices: those named, or all that a filter finds.
 type NewDeviceJob struct {
-	Action  string        `json:"action" enum:"disable,enable,lock,delete,group,restart" doc:"Lock needs a reason, group a group."`
+	Action  string        `json:"action" enum:"disable,enable,lock,delete,erase,group,restart" doc:"Lock needs a reason, group a group."`
 	Group   string        `json:"group,omitempty" maxLength:"36" doc:"The resource group to add them to."`
 	Reason  string        `json:"reason,omitempty" maxLength:"200" doc:"The reason for the lock, shown to the devices."`
 	Until   *time.Time    `json:"until,omitempty" doc:"When the lock expires; absent: never."`

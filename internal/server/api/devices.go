@@ -75,6 +75,8 @@ type NewDevice struct {
 	Token    string         `json:"token,omitempty" minLength:"8" maxLength:"36" doc:"An existing token, such as one from another platform. Default: a generated one."`
 	Info     *DeviceInfo    `json:"info,omitempty"`
 	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata; up to 8 KiB."`
+
+	KeepHistory bool `json:"keep_history,omitempty" doc:"Take over the history and alarms of the deleted device with this id. Not in imports."`
 }
 
 func (n NewDevice) record(org auth.OrgID) records.Device {
@@ -96,7 +98,11 @@ func (s *server) createDevice(ctx context.Context, actor iam.Actor, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	d, token, err := s.registry.Devices.CreateDeviceWith(ctx, actor, in.Body.record(in.org()), secret.New(in.Body.Token))
+	createWith := s.registry.Devices.CreateDeviceWith
+	if in.Body.KeepHistory {
+		createWith = s.registry.Devices.ReplaceDevice
+	}
+	d, token, err := createWith(ctx, actor, in.Body.record(in.org()), secret.New(in.Body.Token))
 	if err != nil {
 		return nil, err
 	}

@@ -213,7 +213,7 @@ func (s *server) credentialRoutes(a huma.API) {
 	remove(s, a, "/orgs/{org}/users/{name}/password/before", "retire-user-password", "Revoke an MQTT user's previous password", s.retireUserPassword)
 }
 
-// jobRoutes is the routes of what is done with many devices.
+// jobRoutes is the routes of what is done with many devices, or goes on in the background.
 func (s *server) jobRoutes(a huma.API) {
 	single(s, a, "/orgs/{org}/device-counts", "count-devices", "Count the devices that are online, offline, refused and in alarm", s.countDevices)
 	act(s, a, "/orgs/{org}/device-imports", "import-devices", "Create up to 1,000 devices, and skip or update those that exist", s.importDevices)
@@ -221,6 +221,7 @@ func (s *server) jobRoutes(a huma.API) {
 	create(s, a, "/orgs/{org}/device-jobs", "create-device-job", "Start a background job on many devices", s.createJob)
 	get(s, a, "/orgs/{org}/device-jobs/{id}", "get-device-job", "Show a job's progress and failures", s.getJob)
 	end(s, a, "/orgs/{org}/device-jobs/{id}/cancel", "cancel-device-job", "Cancel a job for its remaining devices", s.cancelJob)
+	act(s, a, "/orgs/{org}/devices/{type}/{id}/erase", "erase-device", "Erase a device and all its data, also after its deletion", s.eraseDevice)
 }
 
 // estRoutes are the operations of EST. A device comes with its one-time token as

@@ -49,7 +49,7 @@ func (s *Service) ListRetained(ctx context.Context, a iam.Actor, org auth.OrgID,
 		if err != nil {
 			return nil, "", err
 		}
-		if !grant.Receives(info.Topic) {
+		if !grant.Receives(info.Topic) || grant.Predates(info.Topic, info.Received.UnixMilli()) {
 			continue
 		}
 		if len(page) == size {
@@ -131,6 +131,9 @@ func (s *Service) Retained(ctx context.Context, a iam.Actor, org auth.OrgID, tex
 	for m, err := range s.cfg.Engine.Retained(ctx, org, f) {
 		if err != nil {
 			return nil, err
+		}
+		if grant.Predates(m.Topic, m.Received) {
+			break
 		}
 		shown := *m
 		shown.Payload = grant.Payload(m.From, m.Topic, m.Payload)

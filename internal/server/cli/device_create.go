@@ -12,6 +12,8 @@ func deviceCreate(e *env) *cobra.Command {
 		ID        string `json:"id"`
 		Gateway   string `json:"gateway,omitempty"`
 		Registers bool   `json:"registers,omitempty"`
+
+		KeepHistory bool `json:"keep_history,omitempty"`
 	}{}
 	c := &cobra.Command{
 		Use: "create TYPE ID", Short: "Create a device and print its token once", Args: args(2, 2),
@@ -33,5 +35,6 @@ func deviceCreate(e *env) *cobra.Command {
 	}
 	c.Flags().StringVar(&in.Gateway, "gateway", "", "the gateway it is attached to, as TYPE:ID")
 	c.Flags().BoolVar(&in.Registers, "registers", false, "let a gateway register devices by publishing or subscribing for them")
+	c.Flags().BoolVar(&in.KeepHistory, "keep-history", false, "take over the history and alarms of the deleted device with this id")
 	return c
 }

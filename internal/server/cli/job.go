@@ -57,7 +57,8 @@ func jobCreate(e *env) *cobra.Command {
 	var into, reason string
 	var life time.Duration
 	c := &cobra.Command{
-		Use: "create disable|enable|lock|delete|group|restart [TYPE:ID...]", Short: "Start a bulk action on named or matching devices", Args: args(1, 1001),
+		Use:   "create disable|enable|lock|delete|erase|group|restart [TYPE:ID...]",
+		Short: "Start a bulk action on named or matching devices", Args: args(1, 1001),
 		Long: "Start a bulk action on the named devices or, without names, on all that match the flags.\n" +
 			"It runs in the background with your current permissions; keepmq job show reports progress.",
 		Example: "  keepmq job create disable --type pump --prefix hall-\n  keepmq job create group --into third-floor sensor:s1 sensor:s2\n" +

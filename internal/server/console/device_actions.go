@@ -116,6 +116,10 @@ func (p devicePage) Changes() (all []confirm) {
 	add("device:credential", confirm{Ask: "New token", Text: "The new token is shown once. Connections that use the old one close when it expires.", Do: "Create a new token", Action: "rotate",
 		Inputs: []input{overlapInput}})
 	add("device:write", confirm{Ask: "Delete", Text: "This deletes it with its token, its certificates and its details. This cannot be undone.", Do: "Delete " + p.Device.ID, Action: "delete"})
+	if p.May("device:write") && p.MayForAll("org:write") {
+		all = append(all, confirm{Ask: "Erase", Text: "This deletes it with its history, alarms, alerts and retained messages. " + erasureWarning,
+			Do: "Erase " + p.Device.ID, Action: "/devices/erase", Fields: [][2]string{of[0], {"device", p.Device.Principal().ID}}})
+	}
 	return all
 }
 

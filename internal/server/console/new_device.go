@@ -39,8 +39,12 @@ func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	err = s.typeFor(r.Context(), actor, p.Device)
 	var made records.Device
 	var token secret.String
+	create := s.registry.Devices.CreateDeviceWith
+	if r.PostFormValue("history") == "keep" {
+		create = s.registry.Devices.ReplaceDevice
+	}
 	if err == nil {
-		made, token, err = s.registry.Devices.CreateDevice(r.Context(), actor, p.Device)
+		made, token, err = create(r.Context(), actor, p.Device, secret.String{})
 	}
 	if err != nil {
 		if err := p.refused(err); err != nil {
@@ -91,6 +95,8 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor iam
 		{Name: "type", Label: "Type", Value: d.Type, Hint: "Groups devices of one kind. It is created if it does not exist.", Max: 36, List: "types"},
 		{Name: "class", Label: "It is a", Value: d.Class, Choices: []choice{{records.ClassDevice, "Device"}, {records.ClassGateway, "Gateway, which also acts for other devices"}}},
 		{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name, if it does not connect itself.", Max: 73, Optional: true},
+		{Name: "history", Label: "If a deleted device had this name", Value: r.PostFormValue("history"),
+			Choices: []choice{{"fresh", "Start without its history"}, {"keep", "Take over its history and alarms"}}},
 	}
 	s.render(w, r, p.status(), "new_device.html", p)
 	return nil

@@ -154,6 +154,20 @@ func TestDeleteADevice(t *testing.T) {
 	f.do(t, "GET", a.header.Get("Location")).is(t, 200).says(t, "Deleted").says(t, "No devices yet")
 }
 
+func TestReplaceAndEraseADevice(t *testing.T) {
+	f := start(t)
+	f.signIn(t)
+	form := url.Values{"org": {string(f.first.Org.ID)}, "type": {"sensor"}, "id": {"sensor-1"}, "device": {"sensor:sensor-1"}, "history": {"keep"}}
+	f.do(t, "GET", "/devices/one?"+form.Encode()).is(t, 200).says(t, "Erase sensor-1")
+	f.post(t, "/devices/one/delete", form).is(t, http.StatusSeeOther)
+	f.post(t, "/devices/new", form).is(t, 200)
+	f.do(t, "GET", "/devices/erase?"+form.Encode()).is(t, 200).says(t, "Erase for good")
+	f.post(t, "/devices/erase", form).is(t, 200).says(t, "sensor:sensor-1 is erased").says(t, "Backups")
+	f.post(t, "/devices/new", form).is(t, http.StatusUnprocessableEntity).says(t, "no deleted device")
+	form.Set("device", "sensor:never")
+	f.post(t, "/devices/erase", form).is(t, http.StatusUnprocessableEntity).says(t, "not found")
+}
+
 // The latest events are on the page at once, if they are kept.
 func TestLatestEventsOfADevice(t *testing.T) {
 	f := start(t)

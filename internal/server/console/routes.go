@@ -194,6 +194,8 @@ func (s *server) fleetRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /tunnels", s.person(s.changeTunnels))
 	mux.Handle("GET /devices/new", s.person(s.newDevice))
 	mux.Handle("POST /devices/new", s.person(s.makeDevice))
+	mux.Handle("GET /devices/erase", s.person(s.eraseDevice))
+	mux.Handle("POST /devices/erase", s.person(s.eraseDevice))
 	mux.Handle("GET /devices/edit", s.person(shows(s.showEditDevice)))
 	mux.Handle("POST /devices/edit", s.person(s.editDevice))
 	mux.Handle("GET /devices/import", s.person(s.importDevices))

@@ -35,6 +35,7 @@ import (
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 	"github.com/keepmq/keepmq/internal/server/branding"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
+	"github.com/keepmq/keepmq/internal/server/erasure"
 	"github.com/keepmq/keepmq/internal/server/keys"
 	"github.com/keepmq/keepmq/internal/server/personal"
 	"github.com/keepmq/keepmq/internal/server/transfer"
@@ -66,6 +67,7 @@ type Set struct {
 	Desired  *desired.Service     // desired and reported state
 
 	Personal *personal.Service // export and erasure of people's data
+	Erasure  *erasure.Service  // erasure of devices
 
 	Routes     *route.Service   // routes into other systems
 	Deliveries *delivery.Runner // runs them, and Watson's actions and connectors
@@ -111,6 +113,7 @@ type Config struct {
 func New(c Config) Set {
 	var s Set
 	s.Personal = personal.New(personal.Config{DB: c.DB, People: c.Registry.People, Audit: c.Audit, Log: c.Log})
+	s.Erasure = erasure.New(erasure.Config{DB: c.DB, Devices: c.Registry.Devices, History: c.History, Engine: c.Engine, Log: c.Log})
 	s.Artifacts = artifact.New(artifact.Config{
 		DB:           c.DB,
 		Ring:         c.Ring,
@@ -285,6 +288,7 @@ func (s Set) Run(ctx context.Context) {
 	workers.Go(func() { s.Edge.RunFleets(ctx) })
 	workers.Go(func() { s.Incidents.Run(ctx) })
 	workers.Go(func() { s.Personal.Run(ctx) })
+	workers.Go(func() { s.Erasure.Run(ctx) })
 	workers.Go(func() { s.Inventory.Run(ctx) })
 	workers.Go(func() { s.Deliveries.Run(ctx) })
 	workers.Go(func() { s.Downlink.Run(ctx) })

@@ -64,7 +64,7 @@ const closed = `
 	certificate.acme certificate.cloned certificate.readmit certificate.revoke certificate.sign client.disconnect
 	cluster.address cluster.allow cluster.balance cluster.init cluster.recover cluster.remove command.cancel command.send
 	connector.delete dashboard.create dashboard.delete dashboard.update dashboard_link.revoke
-	device.attach device.delete device.describe device.detach device.disable device.dormant device.enable device.error
+	device.attach device.delete device.describe device.detach device.disable device.dormant device.enable device.erase device.error
 	device.error.clear device.expiry device.location device.log device.log.clear device.log.delete device.manage device.provision
 	device.register device.registers device.restore device.retire device.revoke device.state.reset device.unmanage
 	devices.cancel devices.change

@@ -65,6 +65,7 @@ type Service struct {
 func New(c Config) *Service {
 	s := &Service{Config: c, changed: make(chan struct{}, 1), now: time.Now, progress: c.History.Progress}
 	c.History.SetWatcher(s)
+	c.Devices.OnSetAside(s.setAside)
 	c.Alerts.AlarmFollows = s.followAlert
 	return s
 }

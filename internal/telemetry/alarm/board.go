@@ -19,6 +19,8 @@ type board struct {
 	org   auth.OrgID
 	stale atomic.Bool // everything is to be rebuilt
 
+	setAside sync.Map // the sources whose watches are to be dropped
+
 	mu        sync.Mutex            // guards the fields below, and is held while changes are stored
 	loaded    bool                  // rules has the stored rules
 	rules     map[string][]*running // by channel; nil: everything is to be rebuilt
@@ -114,6 +116,7 @@ func (s *Service) withBoard(ctx context.Context, org auth.OrgID, fn func(context
 			b.rules = nil
 		}
 	}()
+	b.dropSetAside(s.now().UnixMilli())
 	if b.stale.Swap(false) {
 		b.rules = nil
 	}

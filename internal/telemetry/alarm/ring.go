@@ -52,6 +52,9 @@ func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) e
 // stillApplies checks what the board learns only with a delay: that the device is still in
 // the rule's group and, unless it has just sent an event, that it has not been deleted.
 func (c change) stillApplies(ctx context.Context, tx *store.Tx, org auth.OrgID) (applies bool, err error) {
+	if gone, err := c.wasSetAside(ctx, tx, org); gone || err != nil {
+		return false, err
+	}
 	typ, id, _ := strings.Cut(c.source, ":")
 	switch {
 	case c.rule.Group != "":

@@ -144,6 +144,11 @@ func (s *Service) Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, 
 		if err := s.apply(ctx, org, changes); err != nil {
 			return err
 		}
+		if name.Channel == "" {
+			if err := s.deleteIfOrphaned(ctx, org, name.Source); err != nil {
+				return err
+			}
+		}
 		// The history goes last. After a crash before it, the alarms are raised again, and are true.
 		return remove()
 	})

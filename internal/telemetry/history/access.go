@@ -106,6 +106,9 @@ func (r *Reader) Source(ctx context.Context, name string) (string, error) {
 
 // device returns the full name of a device within reach, given as ID or TYPE:ID.
 func (r *Reader) device(ctx context.Context, name string) (string, error) {
+	if isFormerName(name) && r.All() == nil {
+		return r.formerDevice(ctx, name)
+	}
 	missing := errs.E(errs.NotFound, "device %.80q not found; keepmq device list shows the devices", name)
 	id := name[strings.Index(name, ":")+1:]
 	if auth.CheckName("device", id) != nil {

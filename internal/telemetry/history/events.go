@@ -59,12 +59,22 @@ func (r *recorder) parse(ctx context.Context, b *batch, m *engine.Message) error
 	if m == nil {
 		return nil
 	}
+	// A batch takes in events that arrive while it is read, so once for the batch is not enough.
+	lineages, err := r.s.Devices.Lineages(ctx, r.org)
+	if err != nil {
+		return err
+	}
+	r.lineages = lineages
 	events, mapped, err := r.stream.Read(ctx, m)
 	if err != nil || !r.settings.Enabled || m.From.Kind == auth.System {
 		return err
 	}
 	for i := range events {
-		b.add(events[i].Source, &events[i].Event, m.Received)
+		if events[i].Deleted {
+			r.addEvent(b, events[i].Source, &events[i].Event, m.Received)
+		} else {
+			b.add(events[i].Source, &events[i].Event, m.Received)
+		}
 	}
 	if !mapped && len(m.Payload) > 0 {
 		r.parseUnmapped(b, m)
@@ -90,7 +100,7 @@ func (r *recorder) parseUnmapped(b *batch, m *engine.Message) {
 		return
 	}
 	e := r.clocks.Parse(source, message)
-	b.add(source, &e, m.Received)
+	r.addEvent(b, source, &e, m.Received)
 	b.values = e.Values
 }
 

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
@@ -51,7 +52,8 @@ func exportOf(t *testing.T, readings []tsdb.Reading) Export {
 	check(err)
 	t.Cleanup(func() { check(db.Close()) })
 
-	r := &Reader{s: New(Config{Store: db}), org: "abc123"}
+	r := &Reader{s: New(Config{Devices: new(devices.Service)}), org: "abc123"}
+	r.s.Store = db // without a registry
 	_, err = db.Append(t.Context(), r.org, readings, nil)
 	check(err)
 	check(db.Flush(t.Context(), r.org))

@@ -65,6 +65,8 @@ type Service struct {
 
 // New returns a Service. Start it before clients connect, then call Run.
 func New(c Config) *Service {
+	c.Store = deviceStore{c.Store, c.Devices}
+	c.Devices.OnSetAside(setAsideUnits)
 	m := mapper.New(mapper.Config{DB: c.DB, Devices: c.Devices, Engine: c.Engine, Log: c.Log, Sighted: c.Sighted})
 	return &Service{Config: c, Mapper: m, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{},
 		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}}

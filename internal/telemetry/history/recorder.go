@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -45,8 +46,9 @@ type recorder struct {
 	notices  notices
 	units    pendingUnits
 	clocks   reading.Clocks
-	topics   []topic.Filter // of what is recorded by topic
-	stream   *mapper.Stream // nil: no type has a mapping
+	lineages *devices.Lineages // as of the current event
+	topics   []topic.Filter    // of what is recorded by topic
+	stream   *mapper.Stream    // nil: no type has a mapping
 }
 
 func owner(org auth.OrgID) auth.Principal {

@@ -133,7 +133,7 @@ func (s *Service) SettingsOf(ctx context.Context, org auth.OrgID) (Settings, err
 // Covers reports whether a source is recorded while history is on.
 func (s Settings) Covers(source string) bool {
 	if s.Table.IsDevice(source) {
-		return true
+		return !isFormerName(source)
 	}
 	name, err := topic.ParseName(source)
 	if err != nil {

@@ -28,7 +28,8 @@ const (
 
 // An Event is readings of a device that exists once the batch is committed.
 type Event struct {
-	Source string // TYPE:ID
+	Source  string // TYPE:ID
+	Deleted bool   // it has waited in the queue while its device was deleted
 	reading.Event
 }
 
@@ -172,6 +173,11 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 	key := deviceKey{typ, u.Device}
 	if u.Type != "" {
 		key.typ = u.Type
+	}
+	if !replayed {
+		if deleted, err := st.applyToDeleted(ctx, key, u, m.Received); deleted || err != nil {
+			return err
+		}
 	}
 	st.rememberUnits(key, u.Units)
 	registers := key.typ == typ && u.Presence != payload.Offline && (!replayed || st.adopt[typ])

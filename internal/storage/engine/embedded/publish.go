@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -323,7 +324,8 @@ func (p *publication) prepare(ctx context.Context, m *engine.Message) error {
 	if _, err := p.o.seal(ctx); err != nil {
 		return err // asked here as well: a key that is long in coming takes up no room
 	}
-	if p.retains || slices.ContainsFunc(p.kept, func(t target) bool { return t.s.id.Owner.Kind == auth.System }) {
+	ofDevice := strings.HasPrefix(m.Topic.String(), "iot-2/type/") || strings.HasPrefix(m.Topic.String(), "iotdm-1/type/")
+	if p.retains || ofDevice || slices.ContainsFunc(p.kept, func(t target) bool { return t.s.id.Owner.Kind == auth.System }) {
 		stamped := *m
 		stamped.Received, m = millis(e.now()), &stamped
 	}

@@ -6,8 +6,9 @@ import (
 	"fmt"
 )
 
-// Scrub rebuilds the file once, after package sealed has replaced clear text in it. SQLite zeroes
-// what it frees, but rows that moved between pages leave copies behind, and so does the log.
+// Scrub rebuilds the file once, after package sealed has replaced clear text in it, and after
+// devices were erased. SQLite zeroes what it frees, but rows that moved between pages leave copies
+// behind, and so does the log.
 // It needs as much free space as the file takes, and nothing is written meanwhile.
 func (db *DB) Scrub(ctx context.Context) error {
 	if err := db.begin(ctx); err != nil {
@@ -25,18 +26,8 @@ func (db *DB) Scrub(ctx context.Context) error {
 }
 
 func (db *DB) scrub(ctx context.Context) error {
-	// user_version belongs to the file and is not replicated, so each node rebuilds its own.
-	var scrubbed, tables, due int
-	const state = `SELECT (SELECT user_version FROM pragma_user_version), (SELECT COUNT(*) FROM sqlite_master WHERE name = 'sealing_step')`
-	err := db.write.QueryRowContext(ctx, state).Scan(&scrubbed, &tables)
-	if err != nil || tables == 0 {
-		return err
-	}
-	// It counts the upgrades that found clear text and have finished, so each is followed by one rebuild.
-	const upgrades = `SELECT (SELECT COUNT(*) / 2 FROM sealing_step WHERE name IN ('found clear text', 'done')) +
-		(SELECT COUNT(*) / 2 FROM sealing_step WHERE name IN ('found clear URLs', 'URLs done'))`
-	err = db.write.QueryRowContext(ctx, upgrades).Scan(&due)
-	if err != nil || scrubbed >= due {
+	had, due, err := db.scrubMarks(ctx)
+	if err != nil || had == due {
 		return err
 	}
 	if err := db.emptyLog(ctx); err != nil {
@@ -51,6 +42,26 @@ func (db *DB) scrub(ctx context.Context) error {
 		return err
 	}
 	return db.settle()
+}
+
+// scrubMarks returns what the file was last rebuilt for, and what it should have been. Bit 0 stands
+// for the sealing of personal data, bit 1 for that of URLs, and the others for the time of the last
+// erasure. The mark is kept in user_version, which is not replicated, so each node rebuilds its own file.
+func (db *DB) scrubMarks(ctx context.Context) (had, due int64, err error) {
+	var hasSteps, hasTombstones bool
+	const state = `SELECT user_version, EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'sealing_step'),
+		EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'device_tombstone') FROM pragma_user_version`
+	err = db.write.QueryRowContext(ctx, state).Scan(&had, &hasSteps, &hasTombstones)
+	if err != nil || !hasSteps {
+		return 0, 0, err
+	}
+	query := `SELECT (SELECT COUNT(*) = 2 FROM sealing_step WHERE name IN ('found clear text', 'done'))`
+	if hasTombstones {
+		query += ` + 2 * (SELECT COUNT(*) = 2 FROM sealing_step WHERE name IN ('found clear URLs', 'URLs done'))
+			+ 4 * (SELECT COALESCE(MAX(erased_at), 0) % 500000000 FROM device_tombstone)`
+	}
+	err = db.write.QueryRowContext(ctx, query).Scan(&due)
+	return had, due | had&1, err
 }
 
 // emptyLog moves the log into the file and truncates it.

@@ -1,0 +1,62 @@
+package devices
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// MayErase admits whoever may delete both any device and its history.
+func (r *Service) MayErase(ctx context.Context, a iam.Actor, org auth.OrgID) error {
+	return r.mayForAll(ctx, a, org, rbac.DeviceWrite, rbac.OrgWrite, rbac.EventReceive)
+}
+
+// BeginErasure deletes a device, unless it was deleted earlier, and marks its tombstone as erased
+// and pending, all in one transaction. id may be that of a former name. Package erasure does the rest.
+func (r *Service) BeginErasure(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) (t records.Tombstone, err error) {
+	if err := r.MayErase(ctx, a, org); err != nil {
+		return t, err
+	}
+	name := typ + ":" + id
+	source, _ := mapping.CutFormer(name)
+	erase := func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "device.erase", Target: source}
+		lineage, err := records.ReadLineage(ctx, tx, org, source)
+		if err != nil {
+			return e, err
+		}
+		var found bool
+		t, found = lineage.Named(name)
+		if !found {
+			return e, records.NoDevice(typ, id)
+		}
+		t.Erased = true
+		e.Detail = map[string]any{"device": t.FormerName()}
+		const q = `UPDATE device_tombstone SET erased_at = $4, pending = pending + 1` + whereTombstone
+		if err := r.changeTombstone(ctx, tx, org, t, q, r.core.Now().UnixMilli()); err != nil {
+			return e, err
+		}
+		return e, r.setAside(ctx, tx, org, t.Name(), t)
+	}
+	// The authority revokes certificates outside of the transaction.
+	err = r.revokeAll(ctx, a, org, typ, id)
+	exists := err == nil
+	if !exists && errs.CodeOf(err) != errs.NotFound {
+		return t, err
+	}
+	err = r.core.Atomically(ctx, a, org, func(ctx context.Context) error {
+		if exists {
+			if err := r.deleteRevoked(ctx, a, org, typ, id); err != nil {
+				return err
+			}
+		}
+		return r.core.Change(ctx, a, erase)
+	})
+	return t, err
+}

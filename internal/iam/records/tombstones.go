@@ -1,0 +1,96 @@
+package records
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Tombstone is what the registry keeps of a deleted device. Its times are Unix milliseconds.
+type Tombstone struct {
+	Source  string // TYPE:ID
+	Deleted int64
+	Reused  int64 // what arrives from then on belongs to the next device with the id; 0: there is none
+	Erased  bool
+	Pending int64 // changes that the message store and the history have yet to follow
+}
+
+// FormerName returns a name that no other device ever has, such as pump:b~20260301T080000.000.
+func (t Tombstone) FormerName() string {
+	return t.Source + "~" + time.UnixMilli(t.Deleted).UTC().Format(mapping.DeletionTime)
+}
+
+// Name returns the name that the device's history and alarms have now.
+func (t Tombstone) Name() string {
+	if t.Reused == 0 {
+		return t.Source
+	}
+	return t.FormerName()
+}
+
+// Covers reports whether something that arrived at a time is too early for the next device.
+// A reuse in the future means that the clock was set back, and must not cost that device its data.
+func (t Tombstone) Covers(arrived int64) bool {
+	return t.Reused == 0 || arrived < t.Reused && t.Reused <= time.Now().UnixMilli()+1
+}
+
+// A Lineage is the deleted devices that had one id, oldest first.
+type Lineage []Tombstone
+
+// At returns the deleted device that something belongs to which arrived at a time.
+func (l Lineage) At(arrived int64) (Tombstone, bool) {
+	for _, t := range l {
+		if t.Covers(arrived) {
+			return t, true
+		}
+	}
+	return Tombstone{}, false
+}
+
+// Named returns the deleted device that has a name now, or as its former name.
+func (l Lineage) Named(name string) (Tombstone, bool) {
+	for _, t := range l {
+		if t.Name() == name || t.FormerName() == name {
+			return t, true
+		}
+	}
+	return Tombstone{}, false
+}
+
+// Last returns the device that was deleted last, or the zero value.
+func (l Lineage) Last() Tombstone {
+	if len(l) == 0 {
+		return Tombstone{}
+	}
+	return l[len(l)-1]
+}
+
+// ReadTombstones reads those of the organisation $1. rest follows that condition.
+func ReadTombstones(ctx context.Context, tx *store.Tx, rest string, args ...any) ([]Tombstone, error) {
+	const q = `SELECT source, deleted_at, reused_at, erased_at > 0, pending FROM device_tombstone WHERE org = $1 `
+	fields := func(t *Tombstone) []any { return []any{&t.Source, &t.Deleted, &t.Reused, &t.Erased, &t.Pending} }
+	all, err := store.Collect(ctx, tx, fields, q+rest, args...)
+	return all, errs.While("read deleted devices", err)
+}
+
+// ReadLineage reads the deleted devices that had a TYPE:ID.
+func ReadLineage(ctx context.Context, tx *store.Tx, org auth.OrgID, source string) (Lineage, error) {
+	return ReadTombstones(ctx, tx, `AND source = $2 ORDER BY deleted_at`, org, source)
+}
+
+// ReusedAfter returns when each TYPE:ID last passed to another device, if that was after a time.
+// Whoever stores events with a delay leaves out those that arrived before.
+func ReusedAfter(ctx context.Context, tx *store.Tx, org auth.OrgID, after int64) (map[string]int64, error) {
+	all, err := ReadTombstones(ctx, tx, `AND reused_at > $2`, org, after)
+	reused := map[string]int64{}
+	for _, t := range all {
+		if t.Covers(after) {
+			reused[t.Source] = max(reused[t.Source], t.Reused)
+		}
+	}
+	return reused, err
+}

@@ -1,0 +1,31 @@
+package route
+
+import (
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+)
+
+func TestBacklogOfADeletedDeviceStaysOutOfItsSuccessorsGroup(t *testing.T) {
+	f := start(t)
+	ctx, service := t.Context(), f.registry.Devices
+	_, err := service.CreateGroup(ctx, root, records.Group{Org: ours, ID: "hall"})
+	f.must(err)
+	meter := records.Device{Org: ours, Type: "meter", ID: "m1"}
+	_, _, err = service.CreateDevice(ctx, root, meter)
+	f.must(err)
+	f.owner = f.key(records.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
+	f.create("mine", f.toReceiver("#"))
+	f.must(f.SetPaused(ctx, f.owner, ours, "mine", true))
+	f.publish(meter1, "1")
+
+	f.must(service.DeleteDevice(ctx, root, ours, "meter", "m1"))
+	_, _, err = service.CreateDevice(ctx, root, meter)
+	f.must(err)
+	f.must(service.ChangeGroupDevices(ctx, root, ours, "hall", []records.DeviceName{{Type: "meter", ID: "m1"}}, nil))
+	f.must(f.SetPaused(ctx, f.owner, ours, "mine", false))
+	f.publish(meter1, "2")
+	f.await("mine", idle)
+	f.has("2")
+}

@@ -1,0 +1,98 @@
+package alert
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// deviceMention matches TYPE:ID and former names, with what principals and client ids put before them.
+var deviceMention = regexp.MustCompile(`(?:[\w.-]+:)*([\w.-]+:[\w.~-]+)`)
+
+// deletedDevices finds the texts that are about some deleted devices.
+type deletedDevices struct {
+	formerNames map[string]bool
+	lineages    map[string]records.Lineage
+}
+
+// mentionedIn reports whether a text names one of them, and not another device with the same id.
+func (d deletedDevices) mentionedIn(text string, micros int64) bool {
+	for _, m := range deviceMention.FindAllStringSubmatch(text, -1) {
+		for _, name := range []string{m[1], strings.TrimSuffix(m[1], ".")} {
+			t, deleted := d.lineages[name].At(micros / 1000)
+			if d.formerNames[name] || deleted && d.formerNames[t.FormerName()] {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// DeleteAbout deletes the alerts that name deleted devices, and their notifications, within the
+// caller's transaction. The news that an alarm has cleared without a reading is still sent.
+func DeleteAbout(ctx context.Context, tx *store.Tx, org auth.OrgID, all []records.Tombstone) error {
+	d := deletedDevices{map[string]bool{}, map[string]records.Lineage{}}
+	for _, t := range all {
+		lineage, err := records.ReadLineage(ctx, tx, org, t.Source)
+		if err != nil {
+			return err
+		}
+		d.formerNames[t.FormerName()], d.lineages[t.Source] = true, lineage
+	}
+	alerts, err := d.alerts(ctx, tx, org)
+	if err != nil {
+		return err
+	}
+	deliveries, err := d.deliveries(ctx, tx, org)
+	if err != nil {
+		return err
+	}
+	for table, ids := range map[string][]string{"alert": alerts, "alert_delivery": deliveries} {
+		for _, id := range ids {
+			if _, err := tx.ExecContext(ctx, `DELETE FROM `+table+` WHERE org = $1 AND id = $2`, org, id); err != nil {
+				return fmt.Errorf("delete from %s: %w", table, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (d deletedDevices) alerts(ctx context.Context, tx *store.Tx, org auth.OrgID) (ids []string, err error) {
+	err = store.Each(ctx, tx, func(rows *sql.Rows) error {
+		var id, subject, summary string
+		var at int64
+		err := sealed.Opening(ctx, tx, rows).Scan(&id, &at, sealed.AlertSubject.Into(&subject, &org, &id), sealed.AlertSummary.Into(&summary, &org, &id))
+		if d.mentionedIn(subject+" "+summary, at) {
+			ids = append(ids, id)
+		}
+		return err
+	}, `SELECT id, first_at, `+sealed.AlertSubject.Stored()+`, summary FROM alert WHERE org = $1`, org)
+	return ids, err
+}
+
+func (d deletedDevices) deliveries(ctx context.Context, tx *store.Tx, org auth.OrgID) (ids []string, err error) {
+	err = store.Each(ctx, tx, func(rows *sql.Rows) error {
+		var id, body string
+		var at, ended int64
+		if err := sealed.Opening(ctx, tx, rows).Scan(&id, &at, &ended, sealed.DeliveryBody.Into(&body, &org, &id)); err != nil {
+			return err
+		}
+		var p payload
+		isAlert := json.Unmarshal([]byte(body), &p) == nil
+		n := p.Data.Alarm
+		stillDue := ended == 0 && n != nil && n.Reason != "" && n.reading() == ""
+		if isAlert && !stillDue && d.mentionedIn(p.Data.Subject+" "+p.Data.Summary, at) {
+			ids = append(ids, id)
+		}
+		return nil
+	}, `SELECT id, created_at, ended_at, body FROM alert_delivery WHERE org = $1`, org)
+	return ids, err
+}

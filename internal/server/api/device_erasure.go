@@ -1,0 +1,20 @@
+package api
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/server/erasure"
+)
+
+func (s *server) eraseDevice(ctx context.Context, actor iam.Actor, in *struct {
+	InType
+	ID string `path:"id" minLength:"1" maxLength:"56" doc:"The device id, or ID~TIME for a deleted device whose id was reused."`
+}) (*body[erasure.DeviceErasure], error) {
+	report, err := s.Erasure.Erase(ctx, actor, in.org(), records.DeviceName{Type: in.Type, ID: in.ID})
+	if err != nil {
+		return nil, err
+	}
+	return &body[erasure.DeviceErasure]{Body: report}, nil
+}

@@ -1,0 +1,158 @@
+package erasure
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// atOnce is how many tombstones share one search of the retained messages and the alerts.
+const atOnce = 200
+
+// Run finishes what requests, crashes and earlier releases have left, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	for {
+		var retry <-chan time.Time
+		if err := s.finishAll(ctx); err != nil && ctx.Err() == nil {
+			s.Log.Warn("cannot remove what deleted devices have left; will retry", "err", err)
+			retry = time.After(5 * time.Second)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.Devices.TombstonesPending():
+		case <-retry:
+		}
+	}
+}
+
+func (s *Service) finishAll(ctx context.Context) error {
+	orgs, err := s.column(store.ForAll(ctx), `SELECT org FROM tombstone_backfill UNION SELECT org FROM device_tombstone WHERE pending > 0`)
+	for _, org := range orgs {
+		ctx := store.ForOrg(ctx, org)
+		err = errors.Join(err, s.backfill(ctx, auth.OrgID(org)), s.Finish(ctx, auth.OrgID(org)))
+	}
+	return err
+}
+
+// backfill finds the devices that an earlier release has deleted, once.
+func (s *Service) backfill(ctx context.Context, org auth.OrgID) error {
+	due, err := s.column(ctx, `SELECT org FROM tombstone_backfill WHERE org = $1`, org)
+	if err != nil || len(due) == 0 {
+		return err
+	}
+	const traces = `SELECT source FROM alarm WHERE org = $1 UNION SELECT target FROM audit_search WHERE org = $1 AND action = 'device.delete'`
+	sources, err := s.column(ctx, traces, org)
+	if err != nil {
+		return err
+	}
+	channels, err := s.History.Store.Names(ctx, org, "")
+	if err != nil {
+		return err
+	}
+	existing, err := s.column(ctx, records.DeviceNames, org)
+	if err != nil {
+		return err
+	}
+	orphans := map[string]bool{}
+	for _, source := range sources {
+		orphans[source] = true
+	}
+	for _, c := range channels {
+		orphans[c.Source] = true
+	}
+	for _, source := range existing {
+		delete(orphans, source)
+	}
+	return s.Devices.Backfill(ctx, org, slices.Sorted(maps.Keys(orphans)))
+}
+
+// Finish works off the pending tombstones of an organisation.
+func (s *Service) Finish(ctx context.Context, org auth.OrgID) error {
+	return s.inTurn(ctx, org, func() error { return s.finish(iam.ForOrg(ctx, org), org) })
+}
+
+func (s *Service) inTurn(ctx context.Context, org auth.OrgID, fn func() error) error {
+	found, _ := s.turns.LoadOrStore(org, make(chan struct{}, 1))
+	turn := found.(chan struct{})
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+		return fn()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s *Service) finish(ctx context.Context, org auth.OrgID) error {
+	for {
+		var pending []records.Tombstone
+		err := s.DB.View(ctx, func(tx *store.Tx) (err error) {
+			pending, err = records.ReadTombstones(ctx, tx, `AND pending > 0 LIMIT $2`, org, atOnce)
+			return err
+		})
+		if err != nil || len(pending) == 0 {
+			return err
+		}
+		erased := slices.DeleteFunc(slices.Clone(pending), func(t records.Tombstone) bool { return !t.Erased })
+		if err := s.dropSessions(ctx, org, erased); err != nil {
+			return fmt.Errorf("drop sessions: %w", err)
+		}
+		if err := s.removeRetained(ctx, org, pending); err != nil {
+			return fmt.Errorf("remove retained messages: %w", err)
+		}
+		if err := s.eraseStored(ctx, org, erased); err != nil {
+			return err
+		}
+		if err := s.markDone(ctx, org, pending); err != nil {
+			return err
+		}
+	}
+}
+
+// markDone leaves those pending that have changed since they were read.
+func (s *Service) markDone(ctx context.Context, org auth.OrgID, all []records.Tombstone) error {
+	const q = `UPDATE device_tombstone SET pending = 0 WHERE org = $1 AND source = $2 AND deleted_at = $3 AND pending = $4`
+	return s.DB.Update(ctx, func(tx *store.Tx) error {
+		for _, t := range all {
+			if _, err := tx.ExecContext(ctx, q, org, t.Source, t.Deleted, t.Pending); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// eraseStored removes the readings, the rows, and then the rows' bytes in SQLite's files.
+func (s *Service) eraseStored(ctx context.Context, org auth.OrgID, all []records.Tombstone) error {
+	if len(all) == 0 {
+		return nil
+	}
+	if err := s.History.Erase(ctx, org, all); err != nil {
+		return fmt.Errorf("erase readings: %w", err)
+	}
+	err := s.DB.Update(ctx, func(tx *store.Tx) error {
+		for _, t := range all {
+			if err := eraseRows(ctx, tx, org, t); err != nil {
+				return err
+			}
+		}
+		return alert.DeleteAbout(ctx, tx, org, all)
+	})
+	if err != nil {
+		return fmt.Errorf("erase rows: %w", err)
+	}
+	if db, ok := s.DB.(interface{ Purge(context.Context) error }); ok {
+		return db.Purge(ctx)
+	}
+	return nil
+}

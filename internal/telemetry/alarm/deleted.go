@@ -1,0 +1,76 @@
+package alarm
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// setAside is a devices.SetAside. Standing alarms clear first, so that receivers learn of their end.
+func (s *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, t records.Tombstone) error {
+	rules, err := store.Column[string](ctx, tx, `SELECT rule FROM alarm WHERE org = $1 AND source = $2 AND cleared_at = 0`, org, name)
+	if err != nil {
+		return err
+	}
+	for _, rule := range rules {
+		if err := s.clear(ctx, tx, org, &Rule{Name: rule}, change{source: name, reason: reasonDeviceDeleted}); err != nil {
+			return err
+		}
+	}
+	// The board's lock is taken before a transaction, never within one.
+	tx.OnCommit(func() { s.board(org).setAside.Store(name, true) })
+	if t.Erased {
+		_, err = tx.ExecContext(ctx, `DELETE FROM alarm WHERE org = $1 AND source = $2`, org, name)
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `UPDATE alarm SET source = $3 WHERE org = $1 AND source = $2`, org, name, t.FormerName())
+	return err
+}
+
+// dropSetAside ends the watches of devices that were erased, or whose ids were reused.
+func (b *board) dropSetAside(now int64) {
+	for source := range b.setAside.Range {
+		b.setAside.Delete(source)
+		for r := range b.all {
+			delete(r.watches, source.(string))
+			if r.Source == source && r.Silent != 0 && !r.Retired {
+				r.watches[r.Source] = &watch{heard: now} // the new device can be silent before its first reading
+			}
+		}
+	}
+}
+
+// wasSetAside reports whether that has happened to the device of c's reading while it was judged.
+func (c change) wasSetAside(ctx context.Context, tx *store.Tx, org auth.OrgID) (bool, error) {
+	if c.reading == nil {
+		return false, nil
+	}
+	lineage, err := records.ReadLineage(ctx, tx, org, c.source)
+	t, _ := lineage.At(c.reading.Arrived)
+	return t.Erased || t.Reused != 0, err
+}
+
+// deleteIfOrphaned deletes the alarms and alerts of a source if that is a deleted device.
+// They quote its readings, and so go with its history.
+func (s *Service) deleteIfOrphaned(ctx context.Context, org auth.OrgID, name string) error {
+	source, _ := mapping.CutFormer(name)
+	return s.DB.Update(ctx, func(tx *store.Tx) error {
+		lineage, err := records.ReadLineage(ctx, tx, org, source)
+		if err != nil {
+			return err
+		}
+		t, deleted := lineage.Named(name)
+		if !deleted {
+			return nil
+		}
+		t.Erased = true
+		if err := s.setAside(ctx, tx, org, t.Name(), t); err != nil {
+			return err
+		}
+		return alert.DeleteAbout(ctx, tx, org, []records.Tombstone{t})
+	})
+}

@@ -1,0 +1,131 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A deviceStore keeps the readings of devices apart that had the same id. All readers and writers
+// of the history go through it.
+//
+// The first device with an id is stored as TYPE:ID, and each later one as TYPE:ID#N, where N is
+// when its predecessor was deleted. Callers see the latest as TYPE:ID, and the others under their
+// former names. So no reading moves when an id is reused, and one SQL commit makes the change.
+type deviceStore struct {
+	tsdb.Database
+	devices *devices.Service
+}
+
+// storedName returns the stored name of a source, and whether that is an erased device.
+func storedName(lineages *devices.Lineages, name string) (stored string, erased bool) {
+	source, former := mapping.CutFormer(name)
+	stored = source
+	for _, t := range lineages.Of(source) {
+		if former && t.FormerName() == name || !former && t.Reused == 0 {
+			return stored, t.Erased
+		}
+		stored = successorName(t)
+	}
+	if former {
+		return name, false // it was imported under that name
+	}
+	return stored, false
+}
+
+func successorName(t records.Tombstone) string { return fmt.Sprintf("%s#%d", t.Source, t.Deleted) }
+
+// shownName reverses storedName. It reports false for what nobody may see.
+func shownName(lineages *devices.Lineages, stored string) (string, bool) {
+	source, _, _ := strings.Cut(stored, "#")
+	candidate := source
+	for _, t := range lineages.Of(source) {
+		if candidate == stored {
+			return t.Name(), !t.Erased
+		}
+		if t.Reused == 0 {
+			return "", false
+		}
+		candidate = successorName(t)
+	}
+	return source, candidate == stored
+}
+
+// Append gives each reading to the device that had the id when it arrived.
+func (s deviceStore) Append(ctx context.Context, org auth.OrgID, readings []tsdb.Reading, at *uint64) ([]tsdb.Outcome, error) {
+	lineages, err := s.devices.Lineages(ctx, org)
+	if err != nil {
+		return nil, err
+	}
+	var stored string
+	renamed, cloned := readings, false
+	for i := range readings {
+		r := &readings[i]
+		if i == 0 || r.Source != readings[i-1].Source || r.Arrived != readings[i-1].Arrived {
+			name := r.Source
+			if t, deleted := lineages.Of(name).At(r.Arrived); deleted && r.Arrived != 0 {
+				name = t.FormerName()
+			}
+			stored, _ = storedName(lineages, name)
+		}
+		if stored == r.Source {
+			continue
+		}
+		if !cloned {
+			renamed, cloned = slices.Clone(readings), true
+		}
+		renamed[i].Source = stored
+	}
+	return s.Database.Append(ctx, org, renamed, at)
+}
+
+// Names implements tsdb.Database.
+func (s deviceStore) Names(ctx context.Context, org auth.OrgID, source string) ([]tsdb.Name, error) {
+	lineages, err := s.devices.Lineages(ctx, org)
+	if err != nil {
+		return nil, err
+	}
+	stored, _ := storedName(lineages, source)
+	names, err := s.Database.Names(ctx, org, stored)
+	if err != nil || lineages.Empty() {
+		return names, err
+	}
+	shown := names[:0]
+	for _, name := range names {
+		if source, visible := shownName(lineages, name.Source); visible {
+			shown = append(shown, tsdb.Name{Source: source, Channel: name.Channel})
+		}
+	}
+	slices.SortStableFunc(shown, func(a, b tsdb.Name) int { return strings.Compare(a.Source, b.Source) })
+	return shown, nil
+}
+
+// Read implements tsdb.Database.
+func (s deviceStore) Read(ctx context.Context, org auth.OrgID, name tsdb.Name, fn func(tsdb.View) error) (bool, error) {
+	lineages, err := s.devices.Lineages(ctx, org)
+	if err != nil {
+		return false, err
+	}
+	stored, erased := storedName(lineages, name.Source)
+	if erased {
+		return false, nil
+	}
+	return s.Database.Read(ctx, org, tsdb.Name{Source: stored, Channel: name.Channel}, fn)
+}
+
+// Delete implements tsdb.Database.
+func (s deviceStore) Delete(ctx context.Context, org auth.OrgID, name tsdb.Name) error {
+	lineages, err := s.devices.Lineages(ctx, org)
+	if err != nil {
+		return err
+	}
+	name.Source, _ = storedName(lineages, name.Source)
+	return s.Database.Delete(ctx, org, name)
+}

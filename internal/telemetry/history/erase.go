@@ -1,0 +1,98 @@
+package history
+
+import (
+	"context"
+	"maps"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// setAsideUnits is a devices.SetAside.
+func setAsideUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, t records.Tombstone) error {
+	if t.Erased {
+		_, err := tx.ExecContext(ctx, `DELETE FROM channel_unit WHERE org = $1 AND source = $2`, org, name)
+		return err
+	}
+	_, err := tx.ExecContext(ctx, `UPDATE channel_unit SET source = $3 WHERE org = $1 AND source = $2`, org, name, t.FormerName())
+	return err
+}
+
+// Erase removes the readings of devices whose tombstones are marked as erased. It checks no permission.
+func (s *Service) Erase(ctx context.Context, org auth.OrgID, all []records.Tombstone) error {
+	s.forget(org, all)
+	for _, t := range all {
+		if err := s.Store.Delete(ctx, org, tsdb.Name{Source: t.FormerName()}); err != nil {
+			return err
+		}
+	}
+	err := s.DB.Update(ctx, func(tx *store.Tx) error {
+		for _, t := range all {
+			if err := setAsideUnits(ctx, tx, org, t.Name(), t); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.Store.Flush(ctx, org) // the journal has their latest readings too
+}
+
+// forget waits for the recorder's current batch, which may have begun before the erasure, and
+// drops what the recorder has yet to write about the devices. The session and its buffer stay.
+func (s *Service) forget(org auth.OrgID, all []records.Tombstone) {
+	s.following.Lock()
+	defer s.following.Unlock()
+	r := s.recorders[org]
+	if r == nil || r.consumer == nil || s.stopped {
+		return
+	}
+	erased := map[string]bool{}
+	for _, t := range all {
+		erased[t.Name()] = true
+	}
+	r.consumer.Stop()
+	maps.DeleteFunc(r.units.byChannel, func(name tsdb.Name, _ string) bool { return erased[name.Source] })
+	maps.DeleteFunc(r.notices.open, func(key noticeKey, _ *notice) bool { return erased[key.source] })
+	r.consumer.Start(store.ForOrg(context.Background(), string(org)), r.step)
+}
+
+// addEvent adds an event to a batch, for the device that had the id when the event was received.
+func (r *recorder) addEvent(b *batch, source string, e *reading.Event, received int64) {
+	t, deleted := r.lineages.Of(source).At(received)
+	switch {
+	case !deleted:
+		b.add(source, e, received)
+	case t.Erased:
+		b.leaveOut("erased", "Events of an erased device are not recorded. To record under its id again, create a device with it.")
+	default:
+		b.add(t.Name(), e, received)
+	}
+}
+
+// isFormerName reports whether a name has the form TYPE:ID~TIME.
+func isFormerName(name string) bool {
+	source, former := mapping.CutFormer(name)
+	typ, id, _ := strings.Cut(source, ":")
+	return former && auth.CheckName("type", typ) == nil && auth.CheckName("id", id) == nil
+}
+
+// formerDevice admits a former name, also one from another server, unless its device is erased.
+func (r *Reader) formerDevice(ctx context.Context, name string) (string, error) {
+	lineages, err := r.s.Devices.Lineages(ctx, r.org)
+	if err != nil {
+		return "", err
+	}
+	if _, erased := storedName(lineages, name); erased {
+		return "", errs.E(errs.NotFound, "device %q was erased", name)
+	}
+	return name, nil
+}

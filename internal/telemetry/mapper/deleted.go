@@ -1,0 +1,95 @@
+package mapper
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/telemetry/payload"
+)
+
+// sourceOf returns the TYPE:ID of a device that topics name, or "".
+func sourceOf(table *mapping.Table, key deviceKey) string {
+	m := table.Of(key.typ)
+	if m == nil {
+		return ""
+	}
+	id, valid := m.DeviceID(key.name)
+	if !valid {
+		return ""
+	}
+	return key.typ + ":" + id
+}
+
+// applyToDeleted reports whether an update is from a device that was deleted since. Then only its
+// readings count: it must not register the device again, or describe another with its id.
+func (st *Stream) applyToDeleted(ctx context.Context, key deviceKey, u *payload.Update, received int64) (bool, error) {
+	lineages, err := st.s.Devices.Lineages(ctx, st.org)
+	if err != nil || lineages.Empty() {
+		return false, err
+	}
+	t, deleted := lineages.Of(sourceOf(st.table, key)).At(received)
+	if !deleted {
+		return false, nil
+	}
+	clockSetBack := t.Deleted > time.Now().UnixMilli()
+	if t.Reused == 0 && (received > t.Deleted || clockSetBack) {
+		return false, nil
+	}
+	if len(u.Event.Values) > 0 {
+		st.events = append(st.events, Event{Source: t.Source, Deleted: true, Event: u.Event})
+	}
+	return true, nil
+}
+
+// EachRetained calls fn with every retained message of a plain or home organisation that belongs
+// to one device: by a decoder, by a template, or else because the device has published it.
+// inTemplate says that it is on one of the device's own topics. Metadata comes twice. It checks no permission.
+func (s *Service) EachRetained(ctx context.Context, org auth.OrgID, table *mapping.Table, fn func(m *engine.Message, source string, inTemplate bool)) error {
+	r := newRouter(org, table, nil)
+	// Metadata comes first, because it says what the other messages mean.
+	for _, text := range append(table.MetadataFilters(), "#") {
+		filter, err := topic.ParseFilter(text)
+		if err != nil {
+			return err
+		}
+		for m, err := range s.Engine.Retained(ctx, org, filter) {
+			if err != nil {
+				return err
+			}
+			if source, inTemplate := r.owner(m); source != "" {
+				fn(m, source, inTemplate)
+			}
+		}
+	}
+	return nil
+}
+
+// owner returns the one device that a retained message belongs to, or "".
+func (r *router) owner(m *engine.Message) (source string, inTemplate bool) {
+	match, result := r.route(m, true)
+	named := sourceOf(r.table, deviceKey{match.Type, match.Device})
+	for i := range result.Updates {
+		key := deviceKey{match.Type, result.Updates[i].Device}
+		if typ := result.Updates[i].Type; typ != "" {
+			key.typ = typ
+		}
+		decoded := sourceOf(r.table, key)
+		if source != "" && decoded != source {
+			return named, false // it is about several, as a bridge's list is
+		}
+		source = decoded
+	}
+	switch {
+	case source != "" && source != named:
+		return source, false
+	case named != "":
+		return named, match.Role != mapping.Metadata
+	case m.From.Kind == auth.Device || m.From.Kind == auth.Gateway:
+		return m.From.ID, false
+	}
+	return "", false
+}
