@@ -25,6 +25,7 @@ type ServerKeys struct {
 	Protection  KeyProtection `json:"protection"`
 	Nodes       []NodeKey     `json:"nodes"`
 	Problems    []string      `json:"problems" doc:"What is wrong, each with its remedy."`
+	Warnings    []string      `json:"warnings,omitempty" doc:"What will go wrong later, such as a token with a fixed end."`
 }
 
 // NodeKey describes one node's copy of the master key.
@@ -48,6 +49,7 @@ func ServerKeysOf(s keys.Status) ServerKeys {
 		Since:       s.Since,
 		Protection:  KeyProtection(s.Protection),
 		Problems:    s.Problems,
+		Warnings:    s.Warnings,
 	}
 	for _, n := range s.Nodes {
 		node := NodeKey{Node: n.Name, Unlocks: n.Problem == ""}

@@ -239,6 +239,9 @@ func (e *env) printServerKeys(s api.ServerKeys) error {
 		for _, problem := range s.Problems {
 			facts = append(facts, "Problem", problem)
 		}
+		for _, warning := range s.Warnings {
+			facts = append(facts, "Warning", warning)
+		}
 		return e.facts(facts...)
 	})
 }

@@ -21,6 +21,7 @@ type Status struct {
 	Protection      keyring.Protection
 	Nodes           []NodeStatus
 	Problems        []string // each with its remedy
+	Warnings        []string // what works now, and will not for ever
 }
 
 // NodeStatus describes one copy of the master key.
@@ -53,6 +54,9 @@ func (s *Service) status(ctx context.Context) (Status, error) {
 	}
 	status := Status{KeyInfo: info, Protection: s.Ring.Master().Protection(), Nodes: s.checkNodes(ctx), Problems: []string{}}
 	for _, n := range status.Nodes {
+		if n.Warning != "" {
+			status.Warnings = append(status.Warnings, n.Name+": "+n.Warning)
+		}
 		if problem := status.problemOf(n); problem != "" {
 			status.Problems = append(status.Problems, n.Name+": "+problem)
 		}

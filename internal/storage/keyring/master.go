@@ -211,6 +211,7 @@ type Condition struct {
 	Protection Protection
 	Newest     KeyID
 	Problem    string // "": it could
+	Warning    string // why it may not later
 }
 
 // Check reads the file again and has the key service unlock it.
@@ -219,6 +220,8 @@ func (m *Master) Check(ctx context.Context) (Condition, error) {
 	c := Condition{Protection: s.protection, Newest: s.keys.newest()}
 	if err := m.checkFile(ctx, c.Newest); err != nil {
 		c.Problem = err.Error()
+	} else if service, ok := m.service.(Warner); ok {
+		c.Warning = service.Warning(ctx, c.Protection)
 	}
 	return c, ctx.Err()
 }

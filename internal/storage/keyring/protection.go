@@ -98,6 +98,12 @@ type KeyService interface {
 	Unwrap(ctx context.Context, p Protection, wrapped []byte) ([]byte, error)
 }
 
+// A Warner is a KeyService that can tell that it will stop working.
+type Warner interface {
+	// Warning returns the reason and its remedy, or "".
+	Warning(ctx context.Context, p Protection) string
+}
+
 // noService is the KeyService of a Master that was given none.
 type noService struct{}
 

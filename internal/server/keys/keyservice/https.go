@@ -13,9 +13,16 @@ import (
 
 const maxAnswer = 64 << 10
 
+// A redirectPolicy is the CheckRedirect of an http.Client.
+type redirectPolicy func(next *http.Request, via []*http.Request) error
+
+func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+
 // send makes one request over HTTPS. caVariable is the environment variable that may name a file
 // with the authorities to trust, in place of the system's.
-func send(req *http.Request, caVariable string) (status int, body []byte, err error) {
+//
+// A redirect takes the credential and the key along. So it is only followed if follow agrees.
+func send(req *http.Request, caVariable string, follow redirectPolicy) (status int, body []byte, err error) {
 	if req.URL.Scheme != "https" {
 		return 0, nil, errs.E(errs.Invalid, "its address must start with https://")
 	}
@@ -29,8 +36,7 @@ func send(req *http.Request, caVariable string) (status int, body []byte, err er
 			TLSClientConfig:   &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
 			DisableKeepAlives: true,
 		},
-		// A redirect would take the credential and the key along.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		CheckRedirect: follow,
 	}
 	res, err := client.Do(req) //nolint:gosec // the operator's environment names the host
 	if err != nil {

@@ -40,7 +40,34 @@ func kmsUnwrap(ctx context.Context, arn string, wrapped []byte) ([]byte, error) 
 	return out.Key, err
 }
 
+// multiRegionARN matches the ARN of a key whose replicas differ from it only in their region.
+var multiRegionARN = regexp.MustCompile(`^(arn:[\w-]+:kms:)([\w-]+)(:\d+:key/mrk-\w+)$`)
+
+func ownRegion() string { return cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")) }
+
+// callKMS asks for the replica of a multi-Region key in the process's own region first, and then for the named key.
 func callKMS(ctx context.Context, action string, in kmsData) (kmsData, error) {
+	arn, region := multiRegionARN.FindStringSubmatch(in.KeyID), ownRegion()
+	if arn == nil || arn[2] == region || !regionName.MatchString(region) {
+		return callRegion(ctx, action, in)
+	}
+	replica := in
+	replica.KeyID = arn[1] + region + arn[3]
+	half, cancel := context.WithTimeout(ctx, timeout/2) // a silent region must leave time for the other
+	defer cancel()
+	out, replicaErr := callRegion(half, action, replica)
+	if replicaErr == nil {
+		out.KeyID = in.KeyID // so that nodes in all regions store one name
+		return out, nil
+	}
+	out, err := callRegion(ctx, action, in)
+	if err != nil {
+		return out, errs.E(errs.CodeOf(err), "in %s, %v; in %s, %v", region, replicaErr, arn[2], err)
+	}
+	return out, nil
+}
+
+func callRegion(ctx context.Context, action string, in kmsData) (kmsData, error) {
 	region, err := kmsRegion(in.KeyID)
 	if err != nil {
 		return kmsData{}, err
@@ -61,7 +88,7 @@ func callKMS(ctx context.Context, action string, in kmsData) (kmsData, error) {
 	req.Header.Set("X-Amz-Target", "TrentService."+action)
 	req.Header.Set("X-Amz-Content-Sha256", hex.EncodeToString(sum[:]))
 	req = signer.SignV4WithServiceType(*req, keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken, region, "kms")
-	status, body, err := send(req, "AWS_CA_BUNDLE")
+	status, body, err := send(req, "AWS_CA_BUNDLE", noRedirect)
 	if err != nil {
 		return kmsData{}, err
 	}
@@ -80,9 +107,9 @@ func callKMS(ctx context.Context, action string, in kmsData) (kmsData, error) {
 	return kmsData{}, errs.E(errs.Unavailable, "KMS answers kms:%s with %d %.400q", action, status, strings.TrimSpace(answer.Type+" "+message))
 }
 
-// kmsRegion prefers the region in an ARN: a key exists only there.
+// kmsRegion prefers the region in an ARN: only that region knows the ARN.
 func kmsRegion(name string) (string, error) {
-	region := cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	region := ownRegion()
 	if parts := strings.Split(name, ":"); len(parts) >= 6 && parts[0] == "arn" {
 		region = parts[3]
 	}
@@ -102,18 +129,22 @@ func kmsEndpoint(region string) string {
 	return "https://kms." + region + ".amazonaws.com"
 }
 
-// awsCredentials asks the metadata service of EC2 only if the operator says so.
-func awsCredentials(ctx context.Context, region string) (credentials.Value, error) {
-	static := credentials.Value{
+// staticCredentials returns the keys in the environment, and whether they are the ones to use.
+func staticCredentials() (credentials.Value, bool) {
+	keys := credentials.Value{
 		AccessKeyID:     os.Getenv("AWS_ACCESS_KEY_ID"),
 		SecretAccessKey: os.Getenv("AWS_SECRET_ACCESS_KEY"),
 		SessionToken:    os.Getenv("AWS_SESSION_TOKEN"),
 	}
-	role := os.Getenv("KEEPMQ_KMS_ROLE")
-	if role == "" && static.AccessKeyID != "" && static.SecretAccessKey != "" {
-		return static, nil
+	return keys, os.Getenv("KEEPMQ_KMS_ROLE") == "" && keys.AccessKeyID != "" && keys.SecretAccessKey != ""
+}
+
+// awsCredentials asks the metadata service of EC2 only if the operator says so.
+func awsCredentials(ctx context.Context, region string) (credentials.Value, error) {
+	if keys, static := staticCredentials(); static {
+		return keys, nil
 	}
-	role = cmp.Or(role, place.RoleOfEnvironment())
+	role := cmp.Or(os.Getenv("KEEPMQ_KMS_ROLE"), place.RoleOfEnvironment())
 	if role != place.RoleInstance && role != place.RoleContainer && role != place.RoleWebIdentity {
 		return credentials.Value{}, errs.E(errs.Invalid,
 			"the process has no AWS credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or KEEPMQ_KMS_ROLE=instance for the role of its EC2 instance")

@@ -30,6 +30,7 @@ type kms struct {
 	mu       sync.Mutex // guards the fields below
 	alias    string     // what alias/keepmq points to
 	disabled bool
+	down     string // a region that fails
 	blobs    map[string]kmsRequest
 }
 
@@ -74,9 +75,17 @@ func (k *kms) serve(w http.ResponseWriter, r *http.Request) {
 		in.KeyID = k.alias
 	}
 	stored := k.blobs[string(in.CiphertextBlob)]
+	region := strings.Split(in.KeyID, ":")[3]
+	if strings.Contains(stored.KeyID, "/mrk-") { // each replica decrypts, under its own ARN
+		stored.KeyID = strings.Replace(stored.KeyID, strings.Split(stored.KeyID, ":")[3], region, 1)
+	}
 	switch canonical, ok := checkSignature(r, body); {
 	case !ok:
 		refuse("InvalidSignatureException", "The signature does not match.\n\nThe request should have been\n"+canonical)
+	case !strings.Contains(r.Header.Get("Authorization"), "/"+region+"/"):
+		refuse("NotFoundException", "Invalid arn "+region)
+	case region == k.down:
+		refuse("KMSInternalException", "")
 	case k.disabled:
 		refuse("DisabledException", in.KeyID+" is disabled.")
 	case r.Header.Get("X-Amz-Target") == "TrentService.Encrypt":
@@ -92,7 +101,7 @@ func (k *kms) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-var authorization = regexp.MustCompile(`^AWS4-HMAC-SHA256 Credential=TESTER/(\d{8}/` + testRegion + `/kms/aws4_request), ?` +
+var authorization = regexp.MustCompile(`^AWS4-HMAC-SHA256 Credential=TESTER/(\d{8}/[\w-]+/kms/aws4_request), ?` +
 	`SignedHeaders=(\S+), ?Signature=(\w+)$`)
 
 // checkSignature computes Signature Version 4 from its specification, not with the library that signs.
@@ -159,4 +168,25 @@ func TestKMS(t *testing.T) {
 	})
 	k.change(func() { k.disabled = true })
 	f.waits("DisabledException")
+}
+
+func TestKMSReplica(t *testing.T) {
+	k, f := startKMS(t), newFolder(t)
+	p := keyring.Protection{Kind: keyring.AWSKMS, Name: "arn:aws:kms:eu-west-1:111122223333:key/mrk-1234"}
+	noError(t, f.protect(p))
+	k.change(func() { k.down = testRegion })
+	f.waits("KMSInternalException")
+
+	t.Setenv("AWS_REGION", "us-east-2")
+	noError(t, f.start())
+	noError(t, f.protect(p))
+	c, err := f.Check(t.Context())
+	noError(t, err)
+	if c.Protection != p || !strings.Contains(c.Warning, "AWS_SESSION_TOKEN has a fixed end") {
+		t.Errorf("after a rotation with the replica: %+v", c)
+	}
+	k.change(func() { k.down = "us-east-2" })
+	noError(t, f.start())
+	k.change(func() { k.disabled = true })
+	f.waits("in us-east-2, KMS answers")
 }

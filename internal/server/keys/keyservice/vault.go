@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"os"
 	"strings"
@@ -44,43 +45,68 @@ func vaultUnwrap(ctx context.Context, p keyring.Protection, wrapped []byte) ([]b
 	return out.Key, nil
 }
 
-func callVault(ctx context.Context, path string, in transitData) (transitData, error) {
+func callVault(ctx context.Context, path string, in transitData) (out transitData, err error) {
+	request, _ := json.Marshal(in) // plain data
+	defer clear(request)
+	err = askVault(ctx, http.MethodPost, path, request, &out)
+	return out, err
+}
+
+// maxRedirects allows for a change of the active node during a request.
+const maxRedirects = 3
+
+// toActiveNode follows the 307 with which a standby node names the active one. The standby has the token
+// already, and the active node's certificate is verified like its own.
+func toActiveNode(path string) redirectPolicy {
+	return func(next *http.Request, via []*http.Request) error {
+		switch {
+		case next.Response.StatusCode != http.StatusTemporaryRedirect || !strings.HasSuffix(next.URL.Path, "/v1/"+path):
+			return http.ErrUseLastResponse
+		case next.URL.Scheme != "https":
+			return errors.New("a standby node names an active node without TLS; give Vault an api_addr with https://")
+		case len(via) > maxRedirects:
+			return errors.New("standby nodes keep redirecting; give each node of Vault its own api_addr, or set VAULT_ADDR to the active one")
+		}
+		return nil
+	}
+}
+
+// askVault reads the data of Vault's answer into out.
+func askVault(ctx context.Context, method, path string, request []byte, out any) error {
 	if vaultAddress() == "" {
-		return transitData{}, errs.E(errs.Invalid, "VAULT_ADDR is not set; set it and VAULT_TOKEN_FILE in the environment of the process that opens the data folder")
+		return errs.E(errs.Invalid, "VAULT_ADDR is not set; set it and VAULT_TOKEN_FILE in the environment of the process that opens the data folder")
 	}
 	token, err := vaultToken()
 	if err != nil {
-		return transitData{}, err
+		return err
 	}
-	request, _ := json.Marshal(in) // plain data
-	defer clear(request)
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, vaultAddress()+"/v1/"+path, bytes.NewReader(request))
+	req, err := http.NewRequestWithContext(ctx, method, vaultAddress()+"/v1/"+path, bytes.NewReader(request))
 	if err != nil {
-		return transitData{}, errs.E(errs.Invalid, "VAULT_ADDR must be a URL such as https://vault.example.com:8200")
+		return errs.E(errs.Invalid, "VAULT_ADDR must be a URL such as https://vault.example.com:8200")
 	}
 	req.Header.Set("X-Vault-Token", token)
 	req.Header.Set("X-Vault-Request", "true") // Vault Proxy may require it
 	if namespace := os.Getenv("VAULT_NAMESPACE"); namespace != "" {
 		req.Header.Set("X-Vault-Namespace", namespace)
 	}
-	status, body, err := send(req, "VAULT_CACERT")
+	status, body, err := send(req, "VAULT_CACERT", toActiveNode(path))
 	if err != nil {
-		return transitData{}, err
+		return err
 	}
 	defer clear(body)
-	var answer struct {
-		Data   transitData
+	answer := struct {
+		Data   any
 		Errors []string
-	}
+	}{Data: out}
 	err = json.Unmarshal(body, &answer)
 	if status == http.StatusOK && err == nil {
-		return answer.Data, nil
+		return nil
 	}
 	reason := strings.Join(strings.Fields(strings.Join(answer.Errors, "; ")), " ")
 	if status == http.StatusForbidden {
-		return transitData{}, errs.E(errs.Unavailable, "Vault answers 403 %.300q; the token must be valid and may update %s, and the key must exist", reason, path)
+		return errs.E(errs.Unavailable, "Vault answers 403 %.300q; the token must be valid and may update %s, and the key must exist", reason, path)
 	}
-	return transitData{}, errs.E(errs.Unavailable, "Vault answers %d %.300q", status, reason)
+	return errs.E(errs.Unavailable, "Vault answers %d %.300q", status, reason)
 }
 
 // vaultToken reads the file each time, because Vault Agent and Kubernetes replace it.

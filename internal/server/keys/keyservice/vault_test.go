@@ -64,6 +64,8 @@ func TestVault(t *testing.T) {
 		noError(t, forgotten.protect(p))
 		noError(t, forgotten.start())
 	})
+	t.Run("a standby node leads to the active one", func(t *testing.T) { checkStandby(t, v, p) })
+	t.Run("a token with a fixed end gets a warning", func(t *testing.T) { checkWarnings(t, v, protected(t)) })
 	t.Run("Vault may move", func(t *testing.T) {
 		f := protected(t)
 		t.Setenv("VAULT_ADDR", strings.Replace(v.URL, "127.0.0.1", "localhost", 1)+"/")
