@@ -104,6 +104,11 @@ func (c *Client) ChangeRoute(ctx context.Context, org string, name string, in Ro
 	return out, err
 }
 
+// CheckExportEnvelope: check that this server can open the secrets of an export.
+func (c *Client) CheckExportEnvelope(ctx context.Context, in EnvelopeCheck) error {
+	return c.Do(ctx, "POST", "/server/move-key/check", in, nil)
+}
+
 // ClearDeviceDiagnostics: clear a device's diagnostics.
 func (c *Client) ClearDeviceDiagnostics(ctx context.Context, org string, typ string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/diagnostics", nil, nil)
@@ -831,6 +836,20 @@ func (c *Client) ExportOrg(ctx context.Context, org string) (io.ReadCloser, erro
 	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/export")
 }
 
+// ExportOrgWithSecretsQuery chooses what ExportOrgWithSecrets does; what is empty is left out.
+type ExportOrgWithSecretsQuery struct {
+	MoveKey string // The move key of the receiving server.
+}
+
+// ExportOrgWithSecrets: download it with the hashes of its clients' secrets, encrypted to another server.
+func (c *Client) ExportOrgWithSecrets(ctx context.Context, org string, q ExportOrgWithSecretsQuery) (io.ReadCloser, error) {
+	v := url.Values{}
+	if q.MoveKey != "" {
+		v.Set("move_key", q.MoveKey)
+	}
+	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/export/with-secrets"+"?"+v.Encode())
+}
+
 // ExportPerson: download what the server holds about a person, as a ZIP file.
 func (c *Client) ExportPerson(ctx context.Context, person string) (io.ReadCloser, error) {
 	return c.Open(ctx, "GET", "/people/"+url.PathEscape(person)+"/export")
@@ -1161,6 +1180,12 @@ func (c *Client) GetMember(ctx context.Context, org string, person string) (out 
 	return out, err
 }
 
+// GetMoveKey: show the public key to which other servers encrypt secrets for this one.
+func (c *Client) GetMoveKey(ctx context.Context) (out MoveKey, err error) {
+	err = c.Do(ctx, "GET", "/server/move-key", nil, &out)
+	return out, err
+}
+
 // GetNetwork: show where clients may connect from.
 func (c *Client) GetNetwork(ctx context.Context, org string) (out Network, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/network", nil, &out)
@@ -1313,6 +1338,12 @@ func (c *Client) GrantSupport(ctx context.Context, org string, id string, in Gra
 	return out, err
 }
 
+// ImportApp: during an import, create an API key with the id that it had.
+func (c *Client) ImportApp(ctx context.Context, org string, in ImportedApp) (out AppWithToken, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/import/api-keys", in, &out)
+	return out, err
+}
+
 // ImportBatch: add a batch of readings to an import.
 func (c *Client) ImportBatch(ctx context.Context, org string, id string, in ImportBatch) (out ImportOutcomes, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings/imports/"+url.PathEscape(id)+"/batches", in, &out)
@@ -1331,9 +1362,19 @@ func (c *Client) ImportEdgeRegisterMap(ctx context.Context, org string, device s
 	return out, err
 }
 
+// ImportExpiry: during an import, give a token the end that it had.
+func (c *Client) ImportExpiry(ctx context.Context, org string, in ImportedExpiry) error {
+	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/import/expiries", in, nil)
+}
+
 // ImportReadings: add past readings of a channel.
 func (c *Client) ImportReadings(ctx context.Context, org string, in ReadingImport) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings", in, nil)
+}
+
+// ImportSecrets: during an import, give clients the secrets that they had.
+func (c *Client) ImportSecrets(ctx context.Context, org string, in ImportedSecrets) error {
+	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/import/secrets", in, nil)
 }
 
 // InstallOwnAuthority: install the certificate for a signing request.

@@ -655,8 +655,9 @@ type CreateMonitorRequest struct {
 
 // CreateWebhookRequest is as the API has it.
 type CreateWebhookRequest struct {
-	Events      string `json:"events,omitzero"` // Events to send too, such as artifact.pushed,rollout.*
-	Format      string `json:"format,omitzero"` // Default: slack or discord for their URLs, otherwise standard.
+	Disabled    bool   `json:"disabled,omitzero"` // Send nothing until it is enabled.
+	Events      string `json:"events,omitzero"`   // Events to send too, such as artifact.pushed,rollout.*
+	Format      string `json:"format,omitzero"`   // Default: slack or discord for their URLs, otherwise standard.
 	Name        string `json:"name"`
 	Severity    string `json:"severity,omitzero"`     // Send only alerts of at least this severity.
 	SkipCleared bool   `json:"skip_cleared,omitzero"` // Send nothing when an alarm clears.
@@ -1067,20 +1068,21 @@ type EdgeFleet struct {
 
 // EdgeFleetChange is as the API has it.
 type EdgeFleetChange struct {
-	Comment     string  `json:"comment,omitzero"`
-	DryRun      bool    `json:"dry_run,omitzero"`      // Only report what would happen.
-	Force       bool    `json:"force,omitzero"`        // Also take over the devices that were configured by hand.
-	Group       string  `json:"group,omitzero"`        // Devices in this resource group.
-	MaxFailures string  `json:"max_failures,omitzero"` // A count, or a percentage of the phases so far. Default: 0.
-	Parallel    int64   `json:"parallel,omitzero"`     // How many devices are on trial at a time. Default: 500.
-	Phases      string  `json:"phases,omitzero"`       // Rising counts or percentages. Default: 1%,10%,100%.
-	Priority    *int64  `json:"priority,omitzero"`     // From -1000 to 1000. Default: 0.
-	SkipInvalid bool    `json:"skip_invalid,omitzero"` // Go ahead without the devices that lack a value or would get an invalid configuration.
-	Soak        string  `json:"soak,omitzero"`         // How long a changed device must stay healthy. Default: 10m.
-	Text        string  `json:"text,omitzero"`         // The template: YAML with variables, at most 256 KiB.
-	Timeout     string  `json:"timeout,omitzero"`      // How long a device may take to report. Default: 1h.
-	Type        string  `json:"type,omitzero"`         // Devices of this type. Giving a type or a group replaces both.
-	Window      *string `json:"window,omitzero"`       // When changes may start, such as Mon-Fri 22:00-04:00 Europe/Berlin. Empty: always.
+	Comment     string          `json:"comment,omitzero"`
+	DryRun      bool            `json:"dry_run,omitzero"`      // Only report what would happen.
+	Force       bool            `json:"force,omitzero"`        // Also take over the devices that were configured by hand.
+	Group       string          `json:"group,omitzero"`        // Devices in this resource group.
+	MaxFailures string          `json:"max_failures,omitzero"` // A count, or a percentage of the phases so far. Default: 0.
+	Origin      EdgeFleetOrigin `json:"origin,omitzero"`       // Only for a new fleet that comes from another server.
+	Parallel    int64           `json:"parallel,omitzero"`     // How many devices are on trial at a time. Default: 500.
+	Phases      string          `json:"phases,omitzero"`       // Rising counts or percentages. Default: 1%,10%,100%.
+	Priority    *int64          `json:"priority,omitzero"`     // From -1000 to 1000. Default: 0.
+	SkipInvalid bool            `json:"skip_invalid,omitzero"` // Go ahead without the devices that lack a value or would get an invalid configuration.
+	Soak        string          `json:"soak,omitzero"`         // How long a changed device must stay healthy. Default: 10m.
+	Text        string          `json:"text,omitzero"`         // The template: YAML with variables, at most 256 KiB.
+	Timeout     string          `json:"timeout,omitzero"`      // How long a device may take to report. Default: 1h.
+	Type        string          `json:"type,omitzero"`         // Devices of this type. Giving a type or a group replaces both.
+	Window      *string         `json:"window,omitzero"`       // When changes may start, such as Mon-Fri 22:00-04:00 Europe/Berlin. Empty: always.
 }
 
 // EdgeFleetControl is as the API has it.
@@ -1098,6 +1100,13 @@ type EdgeFleetDevice struct {
 	Online  bool      `json:"online"`
 	Reason  string    `json:"reason,omitzero"`
 	State   string    `json:"state"`
+}
+
+// EdgeFleetOrigin is as the API has it.
+type EdgeFleetOrigin struct {
+	PreviousText string `json:"previous_text,omitzero"` // The template that going back leads to.
+	Reason       string `json:"reason,omitzero"`        // Why it halted.
+	State        string `json:"state"`
 }
 
 // EdgeFleetResult is as the API has it.
@@ -1299,6 +1308,12 @@ type Enrolment struct {
 	Token   string    `json:"token"` // Shown this once; the server keeps a hash only.
 }
 
+// EnvelopeCheck is as the API has it.
+type EnvelopeCheck struct {
+	Envelope ExportEnvelope `json:"envelope"`
+	Org      string         `json:"org"` // The id of the exported organisation.
+}
+
 // ErrorCode is as the API has it.
 type ErrorCode struct {
 	Code   int64     `json:"code"`
@@ -1320,6 +1335,12 @@ type Explanation struct {
 	Rule    string `json:"rule,omitzero"`   // The last matching rule, which decides. Absent: no rule matches, so access is denied.
 	Source  string `json:"source,omitzero"` // Where the rule comes from.
 	Topic   string `json:"topic,omitzero"`  // The organisation's topic that the client's topic maps to.
+}
+
+// ExportEnvelope is as the API has it.
+type ExportEnvelope struct {
+	Digest string `json:"digest"` // The SHA-256 of what sha256sum prints for all other files, sorted by name.
+	Key    string `json:"key"`    // The content of secrets.key.
 }
 
 // Exposure is as the API has it.
@@ -1477,6 +1498,19 @@ type ImportScope struct {
 	Readings int64     `json:"readings"`         // How many readings the batches have in all.
 }
 
+// ImportedApp is as the API has it.
+type ImportedApp struct {
+	Disabled    bool      `json:"disabled,omitzero"`
+	Expires     time.Time `json:"expires,omitzero"`     // When its token expires; absent: never.
+	Groups      []string  `json:"groups,omitzero"`      // Resource groups.
+	Key         string    `json:"key"`                  // Its id, which names this organisation.
+	Limited     bool      `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
+	Name        string    `json:"name,omitzero"`        // What the key is for.
+	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Role        string    `json:"role,omitzero"`        // The role that limits what it may do. Default: its service account's role, or else PD_STANDARD_APP. You cannot grant rights that you lack.
+	Service     string    `json:"service,omitzero"`     // The service account that owns it, instead of the caller.
+}
+
 // ImportedDevice is as the API has it.
 type ImportedDevice struct {
 	ClientID string `json:"client_id,omitzero"` // The MQTT client identifier with which it connects.
@@ -1485,6 +1519,19 @@ type ImportedDevice struct {
 	Result   string `json:"result"`           // Unconfirmed: the commit failed, and the device may or may not exist.
 	Token    string `json:"token,omitzero"`   // Of a created device that was given none. Shown this once; the server keeps a hash only.
 	Type     string `json:"type"`
+}
+
+// ImportedExpiry is as the API has it.
+type ImportedExpiry struct {
+	Expires time.Time `json:"expires"` // It may be in the past. A token that ends sooner is left alone.
+	Holder  string    `json:"holder"`  // device:TYPE:ID, gateway:TYPE:ID, application:KEY or user:NAME.
+	Made    time.Time `json:"made"`
+}
+
+// ImportedSecrets is as the API has it.
+type ImportedSecrets struct {
+	Batch    string         `json:"batch"` // One line of secrets.txt.
+	Envelope ExportEnvelope `json:"envelope"`
 }
 
 // Incident is as the API has it.
@@ -2368,6 +2415,11 @@ type MonitorWithToken struct {
 	Name    string    `json:"name"`
 	Token   string    `json:"token"`         // For the header Authorization: Bearer of GET /metrics. Shown this once.
 	Used    time.Time `json:"used,omitzero"` // When it was last used, to the hour; absent: never.
+}
+
+// MoveKey is as the API has it.
+type MoveKey struct {
+	Key string `json:"key"` // It is no secret. Exports for the keys from before a rotation still open.
 }
 
 // NamedBundle is as the API has it.
@@ -3300,7 +3352,8 @@ type ServerKeys struct {
 	Nodes       []NodeKey     `json:"nodes"`
 	Problems    []string      `json:"problems"` // What is wrong, each with its remedy.
 	Protection  KeyProtection `json:"protection"`
-	Since       time.Time     `json:"since"` // When the keys in use were made.
+	Since       time.Time     `json:"since"`             // When the keys in use were made.
+	Warnings    []string      `json:"warnings,omitzero"` // What will go wrong later, such as a token with a fixed end.
 }
 
 // Service is as the API has it.

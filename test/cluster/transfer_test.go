@@ -1,6 +1,9 @@
 package cluster
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // An organisation is exported through one follower, and imported through the other.
 func TestTransferThroughFollowers(t *testing.T) {
@@ -12,8 +15,10 @@ func TestTransferThroughFollowers(t *testing.T) {
 	control.newUser("source")
 	control.call("POST", "/orgs/source/retained/message", object{"topic": "lamp", "payload": []byte("on")}, nil)
 	file := followers[0].file("export.zip", "")
-	followers[0].keepmq("org", "export", "source", "--to", file)
-	must(t, matches(`MQTT users +1\n(?s:.*)retained messages +1\n`, followers[1].keepmq("org", "import", file, "--id", "copied")))
+	key := strings.TrimSpace(followers[1].keepmq("org", "move-key"))
+	followers[0].keepmq("org", "export", "source", "--to", file, "--secrets-for", key)
+	followers[1].fails("choose another with --id", "org", "import", file) // after its secrets have opened
+	must(t, matches(`MQTT users +1\n(?s:.*)retained messages +1\n`, followers[1].keepmq("org", "import", file, "--id", "copied", "--new-secrets")))
 	must(t, matches("^on", followers[0].keepmq("retained", "show", "lamp", "--org", "copied")))
 	s.finish()
 }

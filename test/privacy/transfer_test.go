@@ -23,10 +23,10 @@ import (
 )
 
 // export returns the path of an organisation's export, and the files in it.
-func export(d *desk.Desk, org string) (path string, files map[string]string) {
+func export(d *desk.Desk, org string, flags ...string) (path string, files map[string]string) {
 	d.T.Helper()
 	path = filepath.Join(d.T.TempDir(), "export.zip")
-	d.Keepmq("Exported", "org", "export", org, "--to", path)
+	d.Keepmq("Exported", append([]string{"org", "export", org, "--to", path}, flags...)...)
 	packed, err := zip.OpenReader(path)
 	d.Must(err)
 	defer packed.Close()
@@ -115,6 +115,7 @@ func TestOrganisationMovesToAnotherServer(t *testing.T) {
 	from.Typed("type set hemtjanst --offline-after 7m --org home01", "7m")
 	reports := map[string]string{"plant1": `devices +3\n(?s:.*)routes.jsonl \(1\)`, "plain1": `retained messages +2\n`, "home01": `types +1\n`}
 	for org, report := range reports {
+		awaitFleets(from, org)
 		path, before := export(from, org)
 		for name, content := range before {
 			if i := slices.IndexFunc(secrets, func(s string) bool { return strings.Contains(content, s) }); i >= 0 {
@@ -126,6 +127,7 @@ func TestOrganisationMovesToAnotherServer(t *testing.T) {
 		}
 		to.Keepmq(`^Organisation: +`+org+`(?s:.*)`+report, "org", "import", path)
 		to.Keepmq("choose another with --id", "org", "import", path)
+		awaitFleets(to, org)
 		_, after := export(to, org)
 		compareExports(t, before, after)
 
@@ -148,12 +150,20 @@ func TestOrganisationMovesToAnotherServer(t *testing.T) {
 		}
 	}
 	to.Typed("retained show tele/lamp/STATE --org plain1 --json", `(?s)"answers".*"value": "b"`)
-	to.Typed("webhook list", "Pager +https://planted.invalid/hook +true")
 	from.Typed("audit list", "org.export")
 
 	hub := newSecrets(to, "plant1")["hub:z-hub"]
 	connection, _ := to.Raw(desk.Account{Client: hub[2], User: "use-token-auth", Password: hub[3]}, mqtt.V5, true, 0)
 	connection.Close()
+}
+
+// awaitFleets waits until the edge fleets have found their devices.
+func awaitFleets(d *desk.Desk, org string) {
+	d.Await("the fleets are done", func() bool {
+		var fleets struct{ Items []keepmq.EdgeFleet }
+		d.API.Call(http.MethodGet, "/orgs/"+org+"/edge-fleets", nil, &fleets)
+		return !slices.ContainsFunc(fleets.Items, func(f keepmq.EdgeFleet) bool { return f.State != "done" })
+	})
 }
 
 func auditKey(d *desk.Desk, org string) string {
@@ -262,17 +272,9 @@ func TestImportContinuesAfterACrash(t *testing.T) {
 		files["groups.jsonl"] += fmt.Sprintf(`{"id":"g%d"}`+"\n", i)
 	}
 	files["devices.jsonl"] += `{"type":"nothing","id":"x"}`
-	var packed bytes.Buffer
-	w := zip.NewWriter(&packed)
-	for name, content := range files {
-		f, err := w.Create("unpacked/" + name)
-		to.Must(err)
-		_, err = io.WriteString(f, content)
-		to.Must(err)
-	}
-	to.Must(w.Close())
-	to.Keepmq("its end is missing", "org", "import", to.File("cut.zip", packed.String()[:packed.Len()/2]))
-	path := to.File("whole.zip", packed.String())
+	path := pack(to, files)
+	whole := to.Read("packed.zip")
+	to.Keepmq("its end is missing", "org", "import", to.File("cut.zip", whole[:len(whole)/2]))
 
 	killed := make(chan struct{})
 	go func() {
@@ -287,6 +289,7 @@ func TestImportContinuesAfterACrash(t *testing.T) {
 	<-killed
 	to.Start()
 	to.Typed("org list", `My organisation \(importing\)`)
+	admits(to, sensor(from.Org, "s1", newSecrets(to, from.Org)["sensor:s1"][3]), false)
 	to.Keepmq(fmt.Sprintf(`devices +%d\n(?s:.*)Refused:\n +devices, nothing:x: (?s:.*)refused 1 part`, devices), "org", "import", path)
 	_, after := export(to, from.Org)
 	for name, want := range map[string]int{"devices.jsonl": devices, "groups.jsonl": groups} {

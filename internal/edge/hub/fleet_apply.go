@@ -47,6 +47,8 @@ type EdgeFleetChange struct {
 	Force       bool    `json:"force,omitempty" doc:"Also take over the devices that were configured by hand."`
 	SkipInvalid bool    `json:"skip_invalid,omitempty" doc:"Go ahead without the devices that lack a value or would get an invalid configuration."`
 	DryRun      bool    `json:"dry_run,omitempty" doc:"Only report what would happen."`
+
+	Origin *EdgeFleetOrigin `json:"origin,omitempty" doc:"Only for a new fleet that comes from another server."`
 }
 
 // An EdgeFleetResult says what a change means for a fleet's devices.
@@ -184,6 +186,9 @@ func (s *Service) ApplyFleet(ctx context.Context, a iam.Actor, org auth.OrgID, n
 	if err != nil {
 		return EdgeFleetResult{}, err
 	}
+	if err := s.checkOrigin(ctx, seen, c.Origin); err != nil {
+		return EdgeFleetResult{}, err
+	}
 	result, err := s.forecast(ctx, seen, members, c.Force)
 	if err != nil || c.DryRun {
 		return result, err
@@ -240,6 +245,9 @@ func (s *Service) storeDraft(ctx context.Context, tx *store.Tx, a iam.Actor, d *
 }
 
 func (s *Service) revise(ctx context.Context, tx *store.Tx, a iam.Actor, d *draft, c EdgeFleetChange) error {
+	if c.Origin != nil {
+		return s.storeMoved(ctx, tx, a, d, c)
+	}
 	t, err := d.old.count(ctx, tx)
 	if err != nil {
 		return err

@@ -45,6 +45,11 @@ func OrgOfKey(key string) (auth.OrgID, bool) {
 // shown again. It cannot have more rights than a has, nor ever will. If p.Maker is a
 // service account, that stands behind it, and else a.
 func (r *Service) CreateApplication(ctx context.Context, a iam.Actor, p records.Application) (records.Application, secret.String, error) {
+	p.Key, p.Disabled = NewKey(p.Org), false
+	return r.create(ctx, a, p)
+}
+
+func (r *Service) create(ctx context.Context, a iam.Actor, p records.Application) (records.Application, secret.String, error) {
 	ctx, h, err := r.access.PermitAs(ctx, a, p.Org, rbac.ApplicationWrite)
 	if err == nil {
 		err = a.MayStandBehind()
@@ -63,8 +68,7 @@ func (r *Service) CreateApplication(ctx context.Context, a iam.Actor, p records.
 	if err := records.CheckEnd(p.Expires, r.core.Now()); err != nil {
 		return records.Application{}, secret.String{}, err
 	}
-	p.Key = NewKey(p.Org)
-	p.Disabled, p.Created = false, r.core.Now()
+	p.Created = r.core.Now()
 	f, err := r.tokens.NewFresh(p.Principal())
 	if err != nil {
 		return records.Application{}, secret.String{}, err
@@ -77,6 +81,9 @@ func (r *Service) CreateApplication(ctx context.Context, a iam.Actor, p records.
 			}
 		}
 		e.Detail = p.Detail()
+		if p.Disabled {
+			e.Detail["disabled"] = true
+		}
 		if !p.Expires.IsZero() {
 			e.Detail["expires"] = records.Ending(p.Expires)
 		}
@@ -136,10 +143,14 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, p records.Application
 	if err != nil {
 		return err
 	}
-	const q = `INSERT INTO application (org, key, uid, name, token_hash, token_version, created_at, token_at, scram, role, permissions, limited, maker_kind, maker, token_until)
-		VALUES ($1, $2, $3, $4, $5, 1, $6, $6, $7, $8, $9, $10, $11, $12, $13)`
+	const q = `INSERT INTO application (org, key, uid, name, token_hash, token_version, created_at, token_at, scram, role, permissions, limited, maker_kind, maker, token_until,
+			disabled)
+		VALUES ($1, $2, $3, $4, $5, 1, $6, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
 	_, err = tx.ExecContext(ctx, q, p.Org, p.Key, uid, p.Name, tokens.HashToken(r.core.Ring, p.Principal(), f.Token), iam.Micros(p.Created), f.Scram,
-		p.Role, strings.Join(p.Permissions, " "), p.Limited, int64(p.Maker.Kind), p.Maker.ID, iam.Expiry(p.Expires))
+		p.Role, strings.Join(p.Permissions, " "), p.Limited, int64(p.Maker.Kind), p.Maker.ID, iam.Expiry(p.Expires), p.Disabled)
+	if store.IsUnique(err) {
+		return errs.E(errs.Conflict, "API key %q exists", p.Key)
+	}
 	if err != nil {
 		return fmt.Errorf("insert application: %w", err)
 	}

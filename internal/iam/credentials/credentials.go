@@ -46,8 +46,12 @@ func (x Rotation) check(now time.Time) error {
 // ByToken returns which of a's tokens token is. Both are compared, always.
 func ByToken(r *Service, a *access.Account, token secret.String) (got access.Accepted, ok bool) {
 	for _, t := range a.Tokens() {
-		if tokens.CheckToken(r.core.Ring, a.Principal, t.Hash, token) {
-			got, ok = t.Accepts(), true
+		if !r.tokens.Check(a.Principal, t.Hash, token) {
+			continue
+		}
+		got, ok = t.Accepts(), true
+		if tokens.NeedsRehash(t.Hash, t.Scram) {
+			r.rehashes.add(rehash{holder: a.Principal, from: t.Hash, to: tokens.HashToken(r.core.Ring, a.Principal, token)})
 		}
 	}
 	return got, ok
@@ -58,6 +62,7 @@ type storedToken struct {
 	version               int
 	made, until, oldUntil time.Time
 	before, imported      bool
+	scram                 []byte
 }
 
 func readStoredToken(ctx context.Context, tx *store.Tx, p auth.Principal) (t storedToken, err error) {
@@ -67,8 +72,8 @@ func readStoredToken(ctx context.Context, tx *store.Tx, p auth.Principal) (t sto
 		imported = "imported IS NOT NULL"
 	}
 	var made, until, old int64
-	q := `SELECT token_version, token_at, token_until, old_hash IS NOT NULL, old_until, ` + imported + ` FROM ` + table + ` WHERE ` + where
-	err = tx.QueryRowContext(ctx, q, args...).Scan(&t.version, &made, &until, &t.before, &old, &t.imported)
+	q := `SELECT scram, token_version, token_at, token_until, old_hash IS NOT NULL, old_until, ` + imported + ` FROM ` + table + ` WHERE ` + where
+	err = tx.QueryRowContext(ctx, q, args...).Scan(&t.scram, &t.version, &made, &until, &t.before, &old, &t.imported)
 	t.made, t.until, t.oldUntil = iam.FromMicros(made), iam.OrZero(until), iam.OrZero(old)
 	return t, errs.While("read token", err)
 }
@@ -129,6 +134,10 @@ func (r *Service) RotateToken(ctx context.Context, a iam.Actor, p auth.Principal
 // ReplaceToken makes f the token of owner; x says how long the old one stays valid.
 func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Principal, x Rotation, f tokens.Fresh, e *iam.Effect) error {
 	was, err := readStoredToken(ctx, tx, owner)
+	if err != nil {
+		return err
+	}
+	f.Scram, err = r.tokens.KeepSalt(owner, was.scram, f)
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ type Service struct {
 
 	issuers   iam.OrgCache[[]*CachedIssuer]
 	refreshes refreshes
+	rehashes  rehashes
 }
 
 // New returns a Service that works on the store of c.

@@ -129,7 +129,7 @@ func (r *Service) StoreUses(ctx context.Context) error {
 		}
 		clear(batch)
 	}
-	return nil
+	return r.storeRehashes(ctx)
 }
 
 func (r *Service) storeUses(ctx context.Context, batch map[useKey]use) error {

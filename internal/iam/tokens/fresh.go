@@ -14,8 +14,8 @@ import (
 //	format 1 | StoredKey 32 | ServerKey 32
 //
 // The salt is not stored. It is a keyed hash of the owner's name, so that it is
-// the same for a name that exists, one that does not and one that will, and our
-// first message is written without a look at the store. A salt serves to keep
+// the same for a name that exists, one that does not and one that will. Only
+// keys from another server have theirs with them: see scramFormat2. A salt serves to keep
 // two equal passwords apart, and one table from serving for many: ours are
 // random, 190 bits long, and of one installation.
 const (

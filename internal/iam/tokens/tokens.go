@@ -1,11 +1,13 @@
 package tokens
 
 import (
+	"crypto/hmac"
 	"crypto/rand"
-	"crypto/subtle"
+	"crypto/sha256"
 	"strings"
 
 	"github.com/google/uuid"
+
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -65,21 +67,36 @@ type macer interface {
 
 // A stored token is its format, a salt and a keyed hash over owner, salt and
 // token: of no use without the master key, nor under another owner's name.
+//
+// In format 1, all hashes of a server have one key. In format 2, each has its own, derived from
+// owner and salt, which can move to another server without telling anything about the others.
 const (
 	hashFormat1  = 1
+	hashFormat2  = 2
 	saltLength   = 16
 	macLength    = 32
 	StoredLength = 1 + saltLength + macLength
 	hashPurpose  = "registry/token/1"
+	keyPurpose   = "registry/token-key/1"
 	findPurpose  = "registry/lookup/1"
 )
 
 // HashToken returns what is stored for the token of owner.
 func HashToken(m macer, owner auth.Principal, token secret.String) []byte {
 	stored := make([]byte, 1+saltLength, StoredLength)
-	stored[0] = hashFormat1
+	stored[0] = hashFormat2
 	_, _ = rand.Read(stored[1:])
-	return append(stored, tokenMAC(m, owner, stored[1:], token)...)
+	return append(stored, hashWith(tokenKey(m, owner, stored[1:]), token)...)
+}
+
+func tokenKey(m macer, owner auth.Principal, salt []byte) []byte {
+	return m.MAC(keyPurpose, []byte(owner.String()), salt)
+}
+
+func hashWith(key []byte, token secret.String) []byte {
+	h := hmac.New(sha256.New, key)
+	h.Write([]byte(token.Reveal()))
+	return h.Sum(nil)
 }
 
 func tokenMAC(m macer, owner auth.Principal, salt []byte, token secret.String) []byte {
@@ -90,13 +107,13 @@ func tokenMAC(m macer, owner auth.Principal, salt []byte, token secret.String) [
 // takes the same time whatever the answer, also when stored is empty because
 // the owner is unknown.
 func CheckToken(m macer, owner auth.Principal, stored []byte, token secret.String) bool {
-	good := len(stored) == StoredLength && stored[0] == hashFormat1
-	if !good {
+	if len(stored) != StoredLength {
 		stored = make([]byte, StoredLength)
 	}
 	salt, want := stored[1:1+saltLength], stored[1+saltLength:]
-	same := subtle.ConstantTimeCompare(tokenMAC(m, owner, salt, token), want) == 1
-	return same && good
+	asFirst := hmac.Equal(tokenMAC(m, owner, salt, token), want)
+	asSecond := hmac.Equal(hashWith(tokenKey(m, owner, salt), token), want)
+	return asFirst && stored[0] == hashFormat1 || asSecond && stored[0] == hashFormat2
 }
 
 // FindHash returns the keyed hash under which a token without an owner's name

@@ -35,7 +35,7 @@ func TestCheckToken(t *testing.T) {
 	flipped := append([]byte(nil), stored...)
 	flipped[len(flipped)-1] ^= 1
 	format := append([]byte(nil), stored...)
-	format[0] = 2
+	format[0] = hashFormat1
 	for name, ok := range map[string]bool{
 		"wrong token":  CheckToken(keyed("k"), owner, stored, NewToken()),
 		"empty token":  CheckToken(keyed("k"), owner, stored, secret.New("")),

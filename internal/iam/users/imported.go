@@ -17,8 +17,6 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-const importedPurpose = "registry/imported/1\x00"
-
 // ImportUser creates a user who keeps the password of which hash was made
 // elsewhere: with bcrypt, PBKDF2 and SHA-512 (as mosquitto_passwd does; a salted
 // SHA-512 as it did before 2.0) or argon2id. At the first connect with it the hash is replaced by one of ours.
@@ -29,7 +27,7 @@ func (r *Service) ImportUser(ctx context.Context, a iam.Actor, u records.User, h
 			return tokens.Fresh{}, errs.Wrap(errs.Invalid, err, "password_hash must be made with bcrypt (at most cost 14), "+
 				"PBKDF2 and SHA-512 (at most 2000000 iterations), argon2id (at most 256 MiB, 16 passes) or mosquitto_passwd")
 		}
-		sealed, err := r.core.Ring.Seal(importedPurpose+u.Principal().String(), []byte(hash.Reveal()))
+		sealed, err := r.core.Ring.Seal(tokens.ImportedPurpose+u.Principal().String(), []byte(hash.Reveal()))
 		// The token is told to nobody, and so lets nobody in.
 		return tokens.Fresh{Token: tokens.NewToken(), Imported: sealed}, err
 	})
@@ -44,7 +42,7 @@ func TakeImported(ctx context.Context, r *Service, cl records.Claim) error {
 	if err != nil || sealed == nil {
 		return err
 	}
-	stored, err := r.core.Ring.Open(importedPurpose+owner.String(), sealed)
+	stored, err := r.core.Ring.Open(tokens.ImportedPurpose+owner.String(), sealed)
 	if err != nil {
 		return fmt.Errorf("open imported hash: %w", err)
 	}

@@ -2,7 +2,6 @@ package verify
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 
 	"github.com/keepmq/keepmq/internal/iam"
@@ -12,20 +11,31 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/sasl"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-func (r *Service) openKeys(owner string, sealed []byte) (sasl.Keys, error) {
-	plain, err := r.core.Ring.Open(tokens.ScramPurpose+owner, sealed)
+// scramSalt returns the salt of p. Only a client that came from another server has a stored one, but the
+// work is the same for every name. If the store fails here, the check of the proof reports that.
+func (r *Service) scramSalt(ctx context.Context, p auth.Principal) []byte {
+	own := r.tokens.SaltOf(p)
+	owner := tokens.ScramOwner(p)
+	var sealed []byte
+	err := r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
+		table, where, args := records.TokenRow(p)
+		return tx.QueryRowContext(ctx, `SELECT scram FROM `+table+` WHERE `+where, args...).Scan(&sealed)
+	})
+	if err != nil || len(sealed) == 0 {
+		owner = decoyOwner
+		sealed, err = r.decoy()
+	}
 	if err != nil {
-		return sasl.Keys{}, err
+		return own
 	}
-	if len(plain) != tokens.ScramLength || plain[0] != tokens.ScramFormat1 {
-		return sasl.Keys{}, errors.New("stored SCRAM keys are of another format")
+	_, moved, err := r.tokens.OpenKeys(owner, sealed)
+	if err != nil || moved == nil {
+		return own
 	}
-	return sasl.Keys{
-		Stored: [sha256.Size]byte(plain[1 : 1+sha256.Size]),
-		Server: [sha256.Size]byte(plain[1+sha256.Size:]),
-	}, nil
+	return moved
 }
 
 // The decoy is opened in place of the keys of who has none: a refusal is to
@@ -58,10 +68,10 @@ func (e *exchange) scramFirst(ctx context.Context, data []byte) ([]byte, *auth.G
 	e.next = func(ctx context.Context, data []byte) ([]byte, *auth.Grant, error) {
 		return e.scramFinal(ctx, cl, s, data)
 	}
-	return s.Challenge(e.r.tokens.SaltOf(cl.Principal)), nil, nil
+	return s.Challenge(e.r.scramSalt(ctx, cl.Principal)), nil, nil
 }
 
-// scramFinal reads the client's proof. Only here the store is asked who it is.
+// scramFinal reads the client's proof.
 func (e *exchange) scramFinal(ctx context.Context, cl records.Claim, s *sasl.Scram, data []byte) ([]byte, *auth.Grant, error) {
 	p, err := s.Final(data)
 	if err != nil {
@@ -116,7 +126,7 @@ func (c *scramCheck) check(a *access.Account, t access.HeldToken) (sasl.Keys, bo
 			return sasl.Keys{}, false
 		}
 	}
-	k, err := c.r.openKeys(owner, sealed)
+	k, _, err := c.r.tokens.OpenKeys(owner, sealed)
 	if err != nil {
 		c.failed = err
 		return k, false

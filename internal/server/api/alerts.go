@@ -140,10 +140,11 @@ func (s *server) createWebhook(ctx context.Context, actor iam.Actor, in *struct 
 
 		Format      string `json:"format,omitempty" enum:"standard,slack,teams,discord,ntfy" doc:"Default: slack or discord for their URLs, otherwise standard."`
 		SkipCleared bool   `json:"skip_cleared,omitempty" doc:"Send nothing when an alarm clears."`
+		Disabled    bool   `json:"disabled,omitempty" doc:"Send nothing until it is enabled."`
 	}
 }) (*body[Webhook], error) {
 	h, plain, err := s.alerts.CreateWebhook(ctx, actor, alert.Webhook{Org: in.org(), Name: in.Body.Name, URL: in.Body.URL, Severity: alert.Severity(in.Body.Severity), Events: in.Body.Events,
-		Format: in.Body.Format, SkipCleared: in.Body.SkipCleared})
+		Format: in.Body.Format, SkipCleared: in.Body.SkipCleared, Disabled: in.Body.Disabled})
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/device/twin"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // interfaceDefinitions is the route of InterfaceDefinition, whose body may have maxDefinition bytes.
@@ -21,10 +22,14 @@ func (s *server) exportOrg(ctx context.Context, actor iam.Actor, in *InOrg) (*hu
 	if err := s.Exports.May(ctx, actor, in.org()); err != nil {
 		return nil, err
 	}
+	return s.streamExport(ctx, in.org(), ""), nil
+}
+
+func (s *server) streamExport(ctx context.Context, org auth.OrgID, moveKey string) *huma.StreamResponse {
 	request := requestOf(ctx).raw.WithContext(context.WithoutCancel(ctx)) // ctx ends before the stream begins
 	return s.streamed("application/zip", func(ctx context.Context, w io.Writer) error {
-		return s.Exports.Export(ctx, in.org(), w, func() (iam.Actor, error) { return s.caller(request) })
-	}), nil
+		return s.Exports.ExportFor(ctx, org, moveKey, w, func() (iam.Actor, error) { return s.caller(request) })
+	})
 }
 
 // InterfaceDefinition is a part of the data model of Watson's API.

@@ -122,6 +122,9 @@ func (s *server) updateOrg(ctx context.Context, actor iam.Actor, in *struct {
 	if err != nil {
 		return nil, err
 	}
+	if in.Body.Disabled != nil {
+		s.Edge.WakeFleets() // they rest while an organisation is disabled, as it is during an import
+	}
 	return s.getOrg(ctx, actor, &in.InOrg)
 }
 

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/url"
 	"os"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,10 +22,12 @@ import (
 )
 
 func orgExport(e *env) *cobra.Command {
-	var file string
+	var file, moveKey string
 	c := &cobra.Command{
 		Use: "export [ORG] --to FILE", Short: "Write all data of an organisation into a zip file", Args: args(0, 1),
-		Long:    "The file has JSON and CSV, and no tokens or passwords. Only an owner may export.",
+		Long: "The file has JSON and CSV, and no tokens or passwords. Only an owner may export.\n\n" +
+			"With --secrets-for, an owner who administers the server adds the hashes of clients' secrets, encrypted to\n" +
+			"the receiving server. Devices, MQTT users and API keys then connect there unchanged.",
 		Example: "  keepmq org export Plant --to plant.zip",
 		RunE: func(c *cobra.Command, a []string) error {
 			if file == "" {
@@ -32,9 +37,17 @@ func orgExport(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			err = replaceFile(file, func(w io.Writer) error { return r.stream(c.Context(), path+"/export", w) })
+			path += "/export"
+			withSecrets := c.Flags().Changed("secrets-for") // a script's empty variable must not leave them out
+			if withSecrets {
+				path += "/with-secrets?move_key=" + url.QueryEscape(strings.TrimSpace(moveKey))
+			}
+			err = replaceFile(file, func(w io.Writer) error { return r.stream(c.Context(), path, w) })
 			if err != nil {
 				return err
+			}
+			if withSecrets {
+				return e.printExportWithSecrets(id, file)
 			}
 			return e.result(map[string]string{"org": id, "file": file}, func() error {
 				return e.done("Exported %s to %s. The file has personal data and is not encrypted.", id, printable(file))
@@ -42,7 +55,42 @@ func orgExport(e *env) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&file, "to", "", "the zip file to write")
+	c.Flags().StringVar(&moveKey, "secrets-for", "", "carry clients' secrets to the server on which keepmq org move-key shows this key")
 	return c
+}
+
+func (e *env) printExportWithSecrets(org, file string) error {
+	path, err := textfile.Path(file)
+	if err != nil {
+		return err
+	}
+	carried, leftOut, err := transfer.CountSecrets(path)
+	if err != nil {
+		return fmt.Errorf("%s is written, but cannot be read again: %w", printable(file), err)
+	}
+	if leftOut > 0 {
+		e.note("The secrets of secrets-left-out.jsonl (%d) can only move after their clients have connected here once more; see: keepmq manual export", leftOut)
+	}
+	return e.result(map[string]any{"org": org, "file": file, "secrets": carried, "secrets_left_out": leftOut}, func() error {
+		return e.done("Exported %s to %s, with the secrets of %d clients. Only those are encrypted, and the rest has personal data.", org, printable(file), carried)
+	})
+}
+
+func orgMoveKey(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "move-key", Short: "Show the public key for moving an organisation here with its secrets", Args: args(0, 0),
+		Long: "Give it to keepmq org export --secrets-for on the other server.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			r, err := e.remote()
+			if err != nil {
+				return err
+			}
+			return one(c.Context(), e, r, http.MethodGet, "/server/move-key", nil, func(k client.MoveKey) error {
+				_, err := fmt.Fprintln(e.out, printable(k.Key))
+				return err
+			})
+		},
+	}
 }
 
 func orgImport(e *env) *cobra.Command {
@@ -50,7 +98,8 @@ func orgImport(e *env) *cobra.Command {
 	var credentials credentialFile
 	c := &cobra.Command{
 		Use: "import FILE", Short: "Create an organisation from the export of another server", Args: args(1, 1),
-		Long: "Devices, MQTT users and API keys get new secrets, which are written to a CSV file. After an interruption,\n" +
+		Long: "Unless the export carries their secrets, devices, MQTT users and API keys get new ones, which are written to\n" +
+			"a CSV file. The organisation is disabled until the import is complete. After an interruption,\n" +
 			"run the same command again. The exit code is 1 if the server has refused any part.",
 		Example: "  keepmq org import plant.zip\n  keepmq org import plant.zip --id test01 --name 'Plant (test)'",
 		RunE: func(c *cobra.Command, a []string) error {
@@ -87,6 +136,7 @@ func orgImport(e *env) *cobra.Command {
 	}
 	c.Flags().StringVar(&o.ID, "id", "", "the id of the new organisation (default: as exported, which keeps the devices' client ids)")
 	c.Flags().StringVar(&o.Name, "name", "", "its name (default: as exported)")
+	c.Flags().BoolVar(&o.NewSecrets, "new-secrets", false, "make new secrets even if the export carries the old ones")
 	c.Flags().StringVar(&credentials.name, "credentials", "", "the CSV file to add the new secrets to (default: ID-credentials.csv)")
 	return c
 }
@@ -143,6 +193,7 @@ func (e *env) printImportReport(report transfer.Report) error {
 	}
 	e.printLines("Refused:", report.Failures)
 	e.printLines("Left for you to do:", report.ToDo)
+	e.printLines("No export has:", report.LeftOut)
 	return nil
 }
 

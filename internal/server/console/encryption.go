@@ -16,13 +16,18 @@ const serverKeysPath = "/server/keys"
 type serverKeysPage struct {
 	frame
 	said
-	Keys keys.Status
-	Form keyring.Protection
+	Keys    keys.Status
+	Form    keyring.Protection
+	MoveKey string
 }
 
 func (s *server) showServerKeys(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := serverKeysPage{said: what}
 	if p.Keys, err = s.Keys.Status(r.Context(), actor); err != nil {
+		return err
+	}
+	p.MoveKey, err = s.Exports.MoveKey(actor)
+	if err != nil {
 		return err
 	}
 	p.Form = p.Keys.Protection

@@ -2,6 +2,7 @@ package console
 
 import (
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
@@ -13,8 +14,9 @@ func (s *server) exportOrg(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if err != nil {
 		return err
 	}
+	moveKey := strings.TrimSpace(r.PostFormValue("move_key"))
 	file := &download{w: w, name: "keepmq-" + string(org.ID) + "-" + time.Now().UTC().Format(time.DateOnly) + ".zip"}
-	err = s.Exports.Export(r.Context(), org.ID, file, func() (iam.Actor, error) { return s.session(r) })
+	err = s.Exports.ExportFor(r.Context(), org.ID, moveKey, file, func() (iam.Actor, error) { return s.session(r) })
 	if err != nil && file.begun {
 		s.log.ErrorContext(r.Context(), "download cut", "route", r.Pattern, "err", err)
 		return http.ErrAbortHandler

@@ -335,6 +335,7 @@ func (n *Node) openFaces(version string) (err error) {
 	mux.Handle(link.Path, rest) // these two last for hours, and would spoil the request times
 	mux.Handle("/api/v1/orgs/{org}/tunnels/{id}/stream", rest)
 	mux.Handle("/metrics", rest)
+	n.services.Exports.Forwarding, n.services.Exports.LastEvents = n.outlet, n.latest
 	forWatson := watson.New(watson.Config{Registry: n.registry, Manage: n.manage, Presence: n.presence, Latest: n.latest, Twin: n.twin, Outlet: n.outlet, Ready: n.ready, Domain: n.config.Domain, Log: n.log})
 	mux.Handle("/api/v0002", count(forWatson))
 	mux.Handle("/api/v0002/", count(forWatson))

@@ -3,5 +3,5 @@ package services
 import "github.com/keepmq/keepmq/internal/server/transfer"
 
 func newExports(c Config) *transfer.Exporter {
-	return &transfer.Exporter{DB: c.DB, Access: c.Registry.Access, History: c.History}
+	return &transfer.Exporter{DB: c.DB, Access: c.Registry.Access, History: c.History, Ring: c.Ring, Registry: c.Registry}
 }

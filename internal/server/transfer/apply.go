@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // setLimits makes the limits of a part what they were. That also clears those that a new organisation starts with.
@@ -93,79 +95,41 @@ func (im *importer) createDevice(ctx context.Context, device object) error {
 	if err := im.call(ctx, http.MethodPost, "/devices", request, &made); err != nil {
 		return err
 	}
-	return im.handOver(Credential{"device", device.name("{type}:{id}"), made.text("client_id"), made.text("token")})
+	holder := records.KindOf(made.text("class")).String() + device.name(":{type}:{id}")
+	return im.handOverNew(holder, Credential{"device", device.name("{type}:{id}"), made.text("client_id"), made.text("token")})
 }
 
 func (im *importer) createUser(ctx context.Context, user object) error {
-	var made object
-	if err := im.call(ctx, http.MethodPost, "/users", as[client.NewUser](user), &made); err != nil {
-		return err
-	}
-	return im.handOver(Credential{"MQTT user", user.text("name"), made.text("username"), made.text("password")})
-}
-
-// createAPIKey makes a key with a new id. A lock on the old one, or on its owner, disables it.
-func (im *importer) createAPIKey(ctx context.Context, key object) error {
-	request := as[client.NewApp](key)
-	if service, ok := strings.CutPrefix(key.text("maker"), "service:"); ok {
-		request = request.with("service", service)
-	}
-	disabled := key.is("disabled")
-	err := im.each("locks", func(lock object) error {
-		disabled = disabled || lock.text("target") == "application:"+key.text("key") || lock.text("target") == key.text("maker")
-		return nil
-	})
-	if err != nil {
-		return err
+	request := as[client.NewUser](user)
+	if !user.has("clients") {
+		request = request.with("clients", []string{}) // or its name would become one
 	}
 	var made object
-	if err := im.call(ctx, http.MethodPost, "/apps", request, &made); err != nil {
+	if err := im.call(ctx, http.MethodPost, "/users", request, &made); err != nil {
 		return err
 	}
-	im.keys[key.text("key")] = made.text("key")
-	if disabled {
-		if err := im.call(ctx, http.MethodPatch, made.path("/apps/{key}"), object{}.with("disabled", true), nil); err != nil {
-			return err
-		}
-	}
-	return im.handOver(Credential{"API key", key.text("name"), made.text("key"), made.text("token")})
+	return im.handOverNew(user.name("user:{name}"), Credential{"MQTT user", user.text("name"), made.text("username"), made.text("password")})
 }
 
-// setExpiry lets a new secret end when the old one would have.
+// setExpiry lets a secret end when the old one would have, or has.
 func (im *importer) setExpiry(ctx context.Context, credential object) error {
-	holder, path := credential.text("holder"), "/users/{name}/password"
-	names := object{}.with("name", holder)
-	switch credential.text("kind") {
-	case "device", "gateway":
-		typ, id, _ := strings.Cut(holder, ":")
-		names, path = object{}.with("type", typ).with("id", id), "/devices/{type}/{id}/token"
-	case "application":
-		if im.keys[holder] == "" {
-			im.fail("API keys", credential.text("name"), "set its expiry by hand; this run has not created it")
-			return nil
-		}
-		names, path = object{}.with("key", im.keys[holder]), "/apps/{key}/token"
+	if credential.text("kind") == "application" {
+		credential = credential.with("holder", im.keyID(credential.text("holder")))
 	}
-	expires := credential.time("expires")
-	if soonest := time.Now().Add(time.Minute); expires.Before(soonest) { // the server refuses the past
-		expires = soonest
-	}
-	return im.call(ctx, http.MethodPatch, names.path(path), object{}.with("expires", expires), nil)
+	request := credential.only("made", "expires").with("holder", credential.name("{kind}:{holder}"))
+	return unlessAbsent(im.call(ctx, http.MethodPost, "/import/expiries", request, nil))
 }
 
-// hasWholeURL reports whether an export has a webhook's address. That of a chat service is a secret.
+// hasWholeURL reports whether an export has a webhook's address. Only earlier releases showed one, and never that of a chat service.
 func hasWholeURL(webhook object) bool {
-	return !webhook.has("format") || webhook.text("format") == "standard"
+	return !webhook.is("url_hidden") && (!webhook.has("format") || webhook.text("format") == "standard")
 }
 
 // createWebhook leaves it disabled, because the old server may still be sending the same alerts.
 func (im *importer) createWebhook(ctx context.Context, webhook object) error {
 	var made object
-	request := webhook.only("events", "format", "name", "severity", "skip_cleared", "url")
+	request := webhook.only("events", "format", "name", "severity", "skip_cleared", "url").with("disabled", true)
 	if err := im.call(ctx, http.MethodPost, "/webhooks", request, &made); err != nil {
-		return err
-	}
-	if err := im.call(ctx, http.MethodPatch, made.path("/webhooks/{id}"), object{}.with("disabled", true), nil); err != nil {
 		return err
 	}
 	return im.handOver(Credential{"webhook", webhook.text("name"), "", made.text("secret")})
@@ -186,10 +150,26 @@ func newAlarmRule(rule object) object {
 	return request
 }
 
-// outlastsImport reports whether what a lock is for exists after an import. API keys and people do not.
-func outlastsImport(lock object) bool {
-	kind, _, _ := strings.Cut(lock.text("target"), ":")
-	return lock.text("kind") != "principal" || kind != "application" && kind != "person"
+// createLocks leaves out the locks that have ended, and those of people and API keys: createAPIKey disables those keys.
+func (im *importer) createLocks(ctx context.Context) error {
+	s := step{part: "locks", name: "{kind} {target} {expires}", creates: true, apply: im.createLock}
+	s.when = func(lock object) bool {
+		kind, _, _ := strings.Cut(lock.text("target"), ":")
+		return !lock.expired(time.Now()) && (lock.text("kind") != records.LockPrincipal || kind != "application" && kind != "person")
+	}
+	return im.run(ctx, s)
+}
+
+// createLock also locks the client id that a client has in an organisation with another id.
+func (im *importer) createLock(ctx context.Context, lock object) error {
+	request := as[client.NewLock](lock)
+	renamed := strings.Replace(lock.text("target"), ":"+im.archive.Manifest.Org+":", ":"+im.report.Org+":", 1)
+	if lock.text("kind") == records.LockClient && renamed != lock.text("target") {
+		if err := im.call(ctx, http.MethodPost, "/locks", request.with("target", renamed), nil); err != nil {
+			return err
+		}
+	}
+	return im.call(ctx, http.MethodPost, "/locks", request, nil)
 }
 
 // newest returns, for each parent in a part, its line with the highest number that has not been rolled back.
@@ -209,19 +189,35 @@ func (im *importer) newest(part, parent string) (map[string]object, error) {
 	return found, err
 }
 
+// fleetOrigin keeps a fleet stopped. It also halts one whose revision had not reached all its devices,
+// because the new server does not know which of them have failed.
+func fleetOrigin(fleet object) object {
+	state, devices := fleet.text("state"), fleet.child("devices")
+	switch {
+	case state == "paused" || state == "halted":
+		return fleet.only("state").with("reason", safetext.Chars(fleet.text("reason"), 1000))
+	case state == "done" && !devices.has("failed") && !devices.has("skipped"):
+		return object{}.with("state", "running")
+	}
+	return object{}.with("state", "halted").with("reason", "it was imported before all devices had this revision; resume it if that is still wanted")
+}
+
+// createEdgeFleet gives a fleet its newest revision, and the one that going back leads to.
 func (im *importer) createEdgeFleet(ctx context.Context, fleet object) error {
-	revision := object{}
+	revisions := map[string]object{}
 	err := im.each("edge-fleet-revisions", func(line object) error {
-		if line.name("{name}") == fleet.text("name") && line.text("number") == fleet.text("revision") {
-			revision = line
+		if line.name("{name}") == fleet.text("name") {
+			revisions[line.text("number")] = line
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	request := as[client.EdgeFleetChange](fleet.child("settings"))
-	maps.Copy(request, revision.only("text", "comment"))
+	newest := revisions[fleet.text("revision")]
+	origin := fleetOrigin(fleet).with("previous_text", revisions[newest.text("previous")].text("text"))
+	request := as[client.EdgeFleetChange](fleet.child("settings")).with("origin", origin)
+	maps.Copy(request, newest.only("text", "comment"))
 	return im.call(ctx, http.MethodPut, fleet.path("/edge-fleets/{name}"), request, nil)
 }
 
@@ -231,9 +227,17 @@ func (im *importer) configureEdgeDevices(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	manual := map[string]bool{} // taken out of their fleet, even if they still run its version
+	err = im.each("edge-variables", func(line object) error {
+		manual[line.text("device")] = line.is("manual")
+		return nil
+	})
+	if err != nil {
+		return err
+	}
 	s := step{label: "edge configurations", name: "{device}", apply: im.send(http.MethodPost, "/edge/{device}/versions", fields("text", "comment"))}
 	for _, device := range slices.Sorted(maps.Keys(versions)) {
-		if versions[device].has("fleet") {
+		if versions[device].has("fleet") && !manual[device] {
 			continue
 		}
 		if err := im.apply(ctx, s, versions[device]); err != nil {

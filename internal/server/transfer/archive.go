@@ -172,3 +172,6 @@ func (a *Archive) unknownFiles() []string {
 		return slices.ContainsFunc(parts, func(p part) bool { return p.file() == file })
 	})
 }
+
+// isEarly reports whether a release made the export that did not list its omissions, nor say which members were shut out.
+func (a *Archive) isEarly() bool { return len(a.Manifest.LeftOut) == 0 }

@@ -48,7 +48,7 @@ func TestOpenSaysWhatIsNotImported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	toDo := strings.Join(a.toDo(), "\n")
+	toDo := strings.Join(a.toDo(false), "\n")
 	for _, want := range []string{"Sign the artifacts (1)", "aggregates of older readings (1)", "later.jsonl"} {
 		if !strings.Contains(toDo, want) {
 			t.Errorf("%q is missing in:\n%s", want, toDo)

@@ -14,10 +14,14 @@ import (
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/recheck"
+	"github.com/keepmq/keepmq/internal/device/lastevent"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/integration/forwarding"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -26,12 +30,18 @@ import (
 //go:embed README.txt
 var readme string
 
-// An Exporter writes exports.
+// An Exporter writes exports, and takes in the secrets of other servers' exports.
 type Exporter struct {
-	API     http.Handler // the API sets it when it is built
-	DB      store.DB
-	Access  access.Checker
-	History *history.Service
+	API      http.Handler // the API sets it when it is built
+	DB       store.DB
+	Access   access.Checker
+	History  *history.Service
+	Ring     *keyring.Ring
+	Registry *registry.Registry
+
+	// Whoever builds these two sets them.
+	Forwarding *forwarding.Service
+	LastEvents *lastevent.Service
 }
 
 // May checks that a may export an organisation. That takes every permission, as an owner has it,
@@ -51,11 +61,19 @@ func (e *Exporter) May(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 //
 // caller authenticates whoever asks. It is called again while the file is written, so that a revocation ends the export.
 func (e *Exporter) Export(ctx context.Context, org auth.OrgID, w io.Writer, caller func() (iam.Actor, error)) error {
+	return e.ExportFor(ctx, org, "", w, caller)
+}
+
+// ExportFor is Export with the secrets of clients, for the server with a move key. Without a key, it leaves them out.
+func (e *Exporter) ExportFor(ctx context.Context, org auth.OrgID, moveKey string, w io.Writer, caller func() (iam.Actor, error)) error {
 	var a iam.Actor
 	check := func() (err error) {
 		a, err = caller()
 		if err != nil {
 			return err
+		}
+		if moveKey != "" {
+			return e.MayMove(ctx, a, org, moveKey)
 		}
 		return e.May(ctx, a, org)
 	}
@@ -63,17 +81,23 @@ func (e *Exporter) Export(ctx context.Context, org auth.OrgID, w io.Writer, call
 		return err
 	}
 	w = &recheck.Writer{To: w, Check: check}
+	var detail map[string]any
+	if moveKey != "" {
+		detail = map[string]any{"secrets_for": moveKey}
+	}
 	err := e.DB.Update(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		tx.Raise(store.Urgent) // a full disk is a reason to move
-		return a.Record(ctx, tx, org, "org.export", string(org), nil)
+		return a.Record(ctx, tx, org, "org.export", string(org), detail)
 	})
 	if err != nil {
 		return errs.While("record the export", err)
 	}
 	x := &export{
+		Exporter: e, actor: a, id: org, out: w, hashes: fileHashes{},
 		api: Local(e.API, a), org: "/orgs/" + string(org), zip: zip.NewWriter(w), kept: map[string][]object{},
 		manifest: Manifest{Format: format, Org: string(org), Created: time.Now().UTC().Truncate(time.Second), Lines: map[string]int{}},
 	}
+	x.manifest.LeftOut, x.manifest.SecretsFor = omissions, moveKey
 	for _, p := range parts {
 		if err := x.writePart(ctx, p); err != nil {
 			return fmt.Errorf("export %s: %w", p.name, err)
@@ -89,23 +113,41 @@ func (e *Exporter) Export(ctx context.Context, org auth.OrgID, w io.Writer, call
 	if err := x.writeFiles(ctx); err != nil {
 		return err
 	}
+	if moveKey != "" {
+		if err := x.writeSecrets(ctx); err != nil {
+			return fmt.Errorf("export the secrets: %w", err)
+		}
+	}
 	return x.finish()
 }
 
 // An export is a zip file that is being written.
 type export struct {
+	*Exporter
+	actor    iam.Actor
+	id       auth.OrgID
 	api      *client.Client
-	org      string // its path
+	org      string    // its path
+	out      io.Writer // below zip
 	zip      *zip.Writer
 	manifest Manifest
 	kept     map[string][]object // by part, the fields of its lines that later steps need
+
+	// These are for an export with secrets.
+	hashes   fileHashes
+	batchKey []byte
+	leftOut  []leftOutSecret
 }
 
 // laterFields are those fields.
 var laterFields = []string{"type", "id", "name", "device", "version", "state", "profile", "raw_days"}
 
 func (x *export) create(name string) (io.Writer, error) {
-	return x.zip.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Deflate, Modified: x.manifest.Created})
+	w, err := x.zip.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Deflate, Modified: x.manifest.Created})
+	if err != nil || x.manifest.SecretsFor == "" {
+		return w, err
+	}
+	return io.MultiWriter(w, x.hashes.add(name)), nil
 }
 
 func (x *export) writePart(ctx context.Context, p part) error {
@@ -130,10 +172,18 @@ func (x *export) writePart(ctx context.Context, p part) error {
 		}
 		return lines.Encode(item)
 	}
+	if p.read != nil {
+		return p.read(ctx, x, write)
+	}
 	if p.parent == "" {
 		return x.readPart(ctx, p, nil, write)
 	}
 	for _, parent := range x.kept[p.parent] {
+		// In a large fleet, minutes can pass without a line. An empty write renews the deadline of
+		// the download, which HTTP/2 also enforces between writes, and checks the caller again.
+		if _, err := x.out.Write(nil); err != nil {
+			return err
+		}
 		if err := x.readPart(ctx, p, parent.only(placeholders(p.path)...), write); err != nil {
 			return err
 		}
@@ -246,6 +296,11 @@ func (x *export) finish() error {
 			return err
 		}
 		if _, err := io.WriteString(w, file[1]); err != nil {
+			return err
+		}
+	}
+	if x.manifest.SecretsFor != "" {
+		if err := x.writeEnvelope(); err != nil {
 			return err
 		}
 	}

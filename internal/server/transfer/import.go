@@ -26,6 +26,8 @@ type Options struct {
 	ID, Name string // of the new organisation; "": as exported
 	// Anonymise imports only what a copy for development needs, without e-mail addresses.
 	Anonymise bool
+	// NewSecrets ignores the secrets that the export may carry.
+	NewSecrets bool
 	// Credential is given each new token or password, one at a time. It may be nil.
 	Credential func(Credential) error
 	// Progress is told how much is done, from 0 to 1. It may be nil.
@@ -43,6 +45,7 @@ type Report struct {
 	Failed   int      `json:"failed"`
 	Failures []string `json:"failures,omitempty"` // the first of them
 	ToDo     []string `json:"to_do,omitempty"`    // what an import cannot do, and a person must
+	LeftOut  []string `json:"left_out,omitempty"` // what no export has
 }
 
 // A Count is how many things of one kind an organisation has got.
@@ -54,26 +57,37 @@ type Count struct {
 // Import creates the organisation of an archive. What the server refuses is in the report, and the
 // import goes on. After an error, the same call continues where this one stopped.
 func Import(ctx context.Context, api *client.Client, archive *Archive, o Options) (Report, error) {
-	im := &importer{api: api, archive: archive, options: o, keys: map[string]string{}}
+	im := &importer{api: api, archive: archive, options: o, keys: map[string]bool{}}
 	im.report.Org = cmp.Or(o.ID, archive.Manifest.Org)
 	im.report.Name = cmp.Or(o.Name, archive.organisation.text("name"))
 	if o.Anonymise {
 		im.masker = &masker{}
 		im.report.Name = im.masker.text(im.report.Name)
 	}
+	if err := im.checkSecrets(ctx); err != nil {
+		return Report{}, err
+	}
 	if err := im.createOrganisation(ctx); err != nil {
 		return Report{}, err
+	}
+	if err := im.disableOrganisation(ctx); err != nil {
+		return im.report, err
 	}
 	for _, s := range im.steps() {
 		if o.Anonymise && !s.anonymous {
 			continue
 		}
+		failed := im.report.Failed
 		if err := im.run(ctx, s); err != nil {
 			return im.report, fmt.Errorf("import %s: %w", s.what(), err)
 		}
+		if s.restricts && im.report.Failed > failed {
+			im.unrestricted = append(im.unrestricted, s.what())
+		}
 	}
 	if !o.Anonymise {
-		im.report.ToDo = archive.toDo()
+		im.report.ToDo = append(im.report.ToDo, archive.toDo(im.envelope != nil)...)
+		im.report.LeftOut = omissions
 	}
 	return im.report, im.finish(ctx)
 }
@@ -84,7 +98,12 @@ type importer struct {
 	options Options
 	masker  *masker // nil unless it anonymises
 	resumed bool
-	keys    map[string]string // the new ids of API keys, by their old ones
+	keys    map[string]bool // the ids of the imported API keys
+
+	envelope *ExportEnvelope // nil unless it imports secrets
+	leftOut  map[string]bool // the holders who need a new secret even so
+
+	unrestricted []string // the steps whose restrictions the server has refused
 
 	mu     sync.Mutex // guards the fields below, and the calls of the functions in options
 	report Report
@@ -110,6 +129,9 @@ func (im *importer) createOrganisation(ctx context.Context) error {
 	}
 	name := safetext.Chars(im.report.Name, 80) + unfinished
 	request := as[client.NewOrg](im.archive.organisation).with("id", im.report.Org).with("name", name)
+	if request.has("home") {
+		request = request.with("home", request.child("home").with("anonymous", false)) // until it is disabled
+	}
 	err = im.api.Do(ctx, http.MethodPost, "/orgs", request, nil)
 	if statusOf(err) == http.StatusConflict {
 		return errs.E(errs.Conflict, "this server has, or had, an organisation with the id %s; choose another with --id", safetext.Quote(im.report.Org))
@@ -117,21 +139,32 @@ func (im *importer) createOrganisation(ctx context.Context) error {
 	return err
 }
 
-// finish gives the organisation its name, and then the settings that might shut out the caller.
+// disableOrganisation keeps all clients out until finish. Its members can still use the API.
+func (im *importer) disableOrganisation(ctx context.Context) error {
+	change := object{}.with("disabled", true)
+	if home := im.archive.organisation.child("home"); home.is("anonymous") {
+		change = change.with("home", home.only("anonymous"))
+	}
+	return errs.While("disable the organisation", im.call(ctx, http.MethodPatch, "", change, nil))
+}
+
+// finish is the commit point: one request gives the organisation its name and its state.
 func (im *importer) finish(ctx context.Context) error {
-	if err := im.call(ctx, http.MethodPatch, "", object{}.with("name", im.report.Name), nil); err != nil {
-		return fmt.Errorf("name the organisation: %w", err)
+	was := im.archive.organisation
+	change := object{}.with("name", im.report.Name).with("disabled", !im.options.Anonymise && was.is("disabled"))
+	if len(im.unrestricted) > 0 && !im.options.Anonymise {
+		change = change.with("disabled", true)
+		im.note("The organisation is disabled, because restrictions were refused (%s). Add them, then run: keepmq org enable %s",
+			strings.Join(im.unrestricted, ", "), im.report.Org)
 	}
-	for _, setting := range []string{"disabled", "second_factor"} {
-		if im.options.Anonymise || !im.archive.organisation.is(setting) {
-			continue
+	if was.is("second_factor") && !im.options.Anonymise {
+		err := im.call(ctx, http.MethodPatch, "", change.with("second_factor", true), nil)
+		if !isRefusal(err) {
+			return errs.While("name the organisation", err)
 		}
-		err := im.call(ctx, http.MethodPatch, "", object{}.with(setting, true), nil)
-		if err != nil {
-			im.fail("organisation", setting, describe(err))
-		}
+		im.fail("organisation", "second_factor", describe(err)) // the caller is its only member
 	}
-	return nil
+	return errs.While("name the organisation", im.call(ctx, http.MethodPatch, "", change, nil))
 }
 
 // A step imports the lines of one part, or else does something of its own.
@@ -144,6 +177,7 @@ type step struct {
 	creates   bool
 	parallel  bool // its lines do not depend on one another, and may be many
 	anonymous bool // it has no personal data, secrets or destinations, apart from what masker replaces
+	restricts bool // without it, somebody could do more than on the old server
 	when      func(object) bool
 	apply     func(context.Context, object) error
 	instead   func(context.Context) error
@@ -269,6 +303,13 @@ func (im *importer) fail(what, name, reason string) {
 		subject := strings.TrimSuffix(what+", "+name, ", ")
 		im.report.Failures = append(im.report.Failures, safetext.Line(subject+": "+reason, 500))
 	}
+}
+
+// note adds a line to what is left to do.
+func (im *importer) note(format string, args ...any) {
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	im.report.ToDo = append(im.report.ToDo, safetext.Line(fmt.Sprintf(format, args...), 500))
 }
 
 // readingsPerLine is how many readings take about as long as one line of a part.

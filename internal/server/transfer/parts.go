@@ -24,6 +24,9 @@ type part struct {
 
 	profile  string // of the organisations that have it; "": all
 	optional bool   // the API answers 404 until it is set, as it may for any nested part
+
+	// read gives the lines, if the API does not have all of them.
+	read func(ctx context.Context, x *export, write func(object) error) error
 }
 
 func (p part) file() string { return p.name + ".jsonl" }
@@ -46,7 +49,7 @@ var parts = []part{
 	{name: "usage", path: "/history?over=month"},
 
 	{name: "roles", path: "/roles"},
-	{name: "members", path: "/members", detail: "/members/{person}"},
+	{name: "members", path: "/members", detail: "/members/{person}", read: readMembers},
 	{name: "invitations", path: "/invitations"},
 	{name: "teams", path: "/teams", detail: "/teams/{id}"},
 	{name: "service-accounts", path: "/services", detail: "/services/{id}"},
@@ -110,12 +113,35 @@ var parts = []part{
 	{name: "rollouts", path: "/rollouts"},
 	{name: "rollout-devices", parent: "rollouts", path: "/rollouts/{id}/devices"},
 	{name: "edge-devices", path: "/edge"},
-	{name: "edge-variables", parent: "edge-devices", path: "/edge/{device}/variables", needs: []string{"values"}},
+	{name: "edge-variables", parent: "devices", path: "/edge/{type}:{id}/variables", needs: []string{"values", "manual"}},
 	{name: "edge-versions", parent: "edge-devices", path: "/edge/{device}/versions", detail: "/edge/{device}/versions/{number}"},
 	{name: "edge-fleets", path: "/edge-fleets"},
 	{name: "edge-fleet-devices", parent: "edge-fleets", path: "/edge-fleets/{name}/devices"},
 	{name: "edge-fleet-revisions", parent: "edge-fleets", path: "/edge-fleets/{name}/revisions", detail: "/edge-fleets/{name}/revisions/{number}"},
 	{name: "tunnels", path: "/tunnels"},
+
+	{name: "watson-services", read: readWatsonServices},
+	{name: "watson-connectors", read: readWatsonConnectors},
+	{name: "watson-actions", read: readWatsonActions},
+	{name: "watson-event-cache", read: readWatsonEventCache},
+	{name: "watson-types", read: readWatsonTypes},
+	{name: "watson-groups", read: readWatsonGroups},
+	{name: "watson-devices", read: readWatsonDevices},
+
+	{name: secretsLeftOut, read: readLeftOut}, // it has no lines before writeSecrets
+}
+
+// omissions is Manifest.LeftOut.
+var omissions = []string{
+	"people's passwords, second factors and private dashboards",
+	"private keys, and secrets for other systems",
+	"the server's own locks and limits",
+	"incidents",
+	"sessions and queued messages",
+	"retained messages below $",
+	"unfinished uploads",
+	"traces and recent refusals",
+	"Watson's last events, daily usage, states of things, and active versions that differ from their drafts",
 }
 
 func partNamed(name string) part {

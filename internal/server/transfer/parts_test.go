@@ -22,7 +22,7 @@ var notExported = strings.Fields(`
 `)
 
 // exportedAsFiles are the routes whose data an export has in other files than parts.
-var exportedAsFiles = strings.Fields(`/export /readings /readings/export /artifacts/*/*/content`)
+var exportedAsFiles = strings.Fields(`/export /export/with-secrets /readings /readings/export /artifacts/*/*/content`)
 
 // A new route of an organisation must be exported, or be listed above.
 func TestEveryRouteIsExportedOrExcused(t *testing.T) {
@@ -30,6 +30,7 @@ func TestEveryRouteIsExportedOrExcused(t *testing.T) {
 	for _, p := range parts {
 		for _, path := range []string{p.path, p.detail} {
 			path, _, _ = strings.Cut(path, "?")
+			path = strings.ReplaceAll(path, "{type}:{id}", "{device}")
 			known = append(known, placeholder.ReplaceAllString(path, "*"))
 		}
 	}

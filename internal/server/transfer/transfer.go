@@ -3,6 +3,10 @@
 // Both directions use the REST API. So an export has the documented shapes and no secret that the
 // API would not show, and an import is checked and audited like any other change. An export is not a
 // snapshot: what changes while it runs may be in it or not.
+//
+// The exceptions are what only Watson's API shows (direct.go) and, on request, the hashes of secrets (envelope.go).
+//
+// An import gives nobody more than they had. The organisation is disabled until every restriction is in place.
 package transfer
 
 import (
@@ -33,6 +37,11 @@ type Manifest struct {
 	Org     string         `json:"org"`
 	Created time.Time      `json:"created"`
 	Lines   map[string]int `json:"lines"` // of each part's file; a part without any has no file
+
+	LeftOut []string `json:"left_out,omitempty"` // the kinds of data that no file has
+
+	SecretsFor string `json:"secrets_for,omitempty"` // the move key of the server that can open its secrets
+	Secrets    int    `json:"secrets,omitempty"`     // how many holders those are of
 }
 
 // An object is a JSON object whose values keep their digits.
@@ -52,6 +61,18 @@ func (o object) time(field string) time.Time {
 	t, _ := time.Parse(time.RFC3339, o.text(field))
 	return t
 }
+
+// texts returns a field's strings. It returns none if the field is something else.
+func (o object) texts(field string) []string {
+	var all []string
+	if json.Unmarshal(o[field], &all) != nil {
+		return nil
+	}
+	return all
+}
+
+// expired reports whether o has an end, and that has come.
+func (o object) expired(now time.Time) bool { return o.has("expires") && !o.time("expires").After(now) }
 
 func (o object) is(field string) bool { return string(o[field]) == "true" }
 

@@ -76,7 +76,7 @@ const closed = `
 	installation.create installation.reissue interfaces.activate interfaces.deactivate invitation.delete issuer.delete issuer.keys
 	kind.limits lock.create lock.delete logical.create logical.delete logical.update mail.test member.join member.remove member.update
 	monitor.delete network.update
-	org.any-client-id org.brand org.create org.delete org.disable org.enable org.home org.latest org.limits org.reset org.restart
+	org.any-client-id org.brand org.create org.delete org.disable org.enable org.home org.latest org.limits org.import-secrets org.reset org.restart
 	org.restore org.rules org.second_factor org.update password.link password.reset password.set
 	person.confirm_address person.create person.delete person.disable person.enable person.rescue person.update
 	physical.create physical.delete physical.update policy.update queue.clear queue.delete recovery.update

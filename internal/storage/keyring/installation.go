@@ -71,3 +71,17 @@ func secretKey(generation []byte, purpose string, salt []byte) (cipher.AEAD, []b
 	key, err := cipher.NewGCM(block)
 	return key, derived[keySize:], err
 }
+
+// Derive returns a key for one purpose from each generation of the installation's key, the newest first.
+// Unlike with MAC, whoever has the keys from before a rotation does not have the newest.
+func (r *Ring) Derive(purpose string) ([][]byte, error) {
+	var keys [][]byte
+	for generation := range r.ownKey().all() {
+		key, err := hkdf.Key(sha256.New, generation, nil, "keepmq derived 1\x00"+purpose, keySize)
+		if err != nil {
+			return nil, fmt.Errorf("derive %s: %w", purpose, err)
+		}
+		keys = append(keys, key)
+	}
+	return keys, nil
+}

@@ -1,0 +1,184 @@
+package transfer
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+)
+
+// An API key never has more rights than its owner, and people are not imported. So an import works out from
+// the export what each key could really do, as access.Guard.KeyHolds does, and gives it at most that.
+
+// owners is what an export says about API keys and those who stand behind them.
+type owners struct {
+	roles, teams map[string]object // by name
+	principals   map[string]object // members, service accounts and keys, as the maker of a key names them
+	locked       map[string]bool
+	exporter     string // the person who made an export that does not say who is shut out
+	now          time.Time
+}
+
+func (a *Archive) owners(now time.Time) (*owners, error) {
+	o := &owners{roles: map[string]object{}, teams: map[string]object{}, principals: map[string]object{}, locked: map[string]bool{}, now: now}
+	for _, index := range []struct {
+		part, name string
+		into       map[string]object
+	}{
+		{"roles", "{name}", o.roles},
+		{"teams", "{id}", o.teams},
+		{"members", "person:{person}", o.principals},
+		{"service-accounts", "service:{id}", o.principals},
+		{"api-keys", "application:{key}", o.principals},
+	} {
+		err := a.each(index.part, func(line object) error {
+			name := line.name(index.name)
+			if index.into[name] == nil || !line.is("builtin") { // a custom role may have a built-in one's name
+				index.into[name] = line
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	if a.isEarly() {
+		o.exporter = a.exporter()
+	}
+	err := a.each("locks", func(lock object) error {
+		if lock.text("kind") == records.LockPrincipal && !lock.expired(now) {
+			o.locked[lock.text("target")] = true
+		}
+		return nil
+	})
+	return o, err
+}
+
+// exporter returns who made the last export in the audit log as "person:ID", or "" if that is not known.
+func (a *Archive) exporter() (who string) {
+	f, err := a.files.Open(auditFile)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	lines := bufio.NewScanner(f)
+	lines.Buffer(nil, maxLine)
+	for lines.Scan() {
+		var line struct {
+			Record struct{ Action, Actor string }
+		}
+		if json.Unmarshal(lines.Bytes(), &line) == nil && line.Record.Action == "org.export" {
+			actor := records.ParseLogged(line.Record.Actor)
+			who = actor.Kind.String() + ":" + actor.ID
+		}
+	}
+	if lines.Err() != nil {
+		return ""
+	}
+	return who
+}
+
+// given returns the rights that a line names by itself.
+func (o *owners) given(line object) rbac.Rights {
+	permissions := func(of object) rbac.Set { return rbac.Stored(strings.Join(of.texts("permissions"), " ")) }
+	rights := rbac.Rights{Set: permissions(o.roles[line.text("role")]), Limited: line.is("limited"), Groups: line.texts("groups")}
+	if line.has("permissions") {
+		rights.Set &= permissions(line)
+	}
+	return rights
+}
+
+// effective is what somebody could do on the old server.
+type effective struct {
+	rights  rbac.Held
+	until   time.Time // when a membership ends; zero: never
+	blocked string    // why the rights could not be used, or ""
+}
+
+// effectiveOf follows the owners of a key, of which depth more may be keys.
+func (o *owners) effectiveOf(who string, depth int) effective {
+	line := o.principals[who]
+	isKey := strings.HasPrefix(who, "application:")
+	if line == nil || isKey && depth < 0 {
+		return effective{blocked: who + " was not in the organisation"}
+	}
+	e := effective{rights: rbac.Held{o.given(line)}, until: line.time("expires")}
+	for _, team := range line.texts("teams") {
+		e.rights = append(e.rights, o.given(o.teams[team]))
+	}
+	if isKey && line.has("maker") {
+		e = o.effectiveOf(line.text("maker"), depth-1)
+		e.rights = e.rights.Within(o.given(line))
+	}
+	switch {
+	case line.is("disabled"):
+		e.blocked = who + " was disabled"
+	case o.locked[who] || line.is(shutOutField):
+		e.blocked = who + " was locked out"
+	case line.expired(o.now):
+		e.blocked = "the membership of " + who + " has ended"
+	case strings.HasPrefix(who, "person:") && !line.has(shutOutField) && who != o.exporter:
+		e.blocked = "this older export does not say whether the server had locked out " + who
+	}
+	return e
+}
+
+// widest returns the most of held that one key can have. Teams may give different permissions in different
+// groups, and a key has one set of permissions for one list of groups.
+func widest(held rbac.Held) rbac.Rights {
+	scopes := []rbac.Rights{{}} // from wide to narrow
+	var groups []string
+	for _, part := range held {
+		groups = append(groups, part.Groups...)
+	}
+	groups = iam.Tidy(groups)
+	if len(groups) <= records.MaxGroupsOf {
+		scopes = append(scopes, rbac.Rights{Limited: true, Groups: groups})
+	}
+	var best rbac.Rights
+	for _, scope := range append(scopes, held...) {
+		candidate := rbac.Rights{Limited: scope.Limited, Groups: scope.Groups}
+		for _, name := range held.Set().Names() {
+			scope.Set = rbac.Stored(name)
+			if held.Covers(scope) {
+				candidate.Set |= scope.Set
+			}
+		}
+		if len(candidate.Set.Names()) > len(best.Set.Names()) {
+			best = candidate
+		}
+	}
+	return best
+}
+
+// request returns what creates a key with no more than it had, and a note if that is not what its line says.
+func (o *owners) request(key object) (request object, note string) {
+	request = key.only("name", "role", "permissions", "limited", "groups")
+	own, had := o.given(key), o.effectiveOf("application:"+key.text("key"), records.MaxMakers)
+	rights := widest(had.rights)
+	if service, ok := strings.CutPrefix(key.text("maker"), "service:"); ok {
+		request, rights = request.with("service", service), own // which goes on limiting it
+	}
+	switch {
+	case rights.Set == 0: // an empty list would stand for all permissions
+		had.blocked = cmp.Or(had.blocked, "it had no rights left")
+	case !rights.Covers(own):
+		note = "is cut down to rights that its owner had"
+		request = request.with("permissions", rights.Set.Names()).with("limited", rights.Limited).with("groups", append([]string{}, rights.Groups...))
+	case key.has("permissions"): // its role may have lost some of them
+		request = request.with("permissions", own.Set.Names())
+	}
+	if had.until.After(o.now) {
+		request = request.with("expires", had.until)
+		note = cmp.Or(note, "ends when its owner's membership would have")
+	}
+	if had.blocked != "" && !key.is("disabled") {
+		note = "is disabled, because " + had.blocked
+	}
+	return request.with("disabled", had.blocked != ""), note
+}
