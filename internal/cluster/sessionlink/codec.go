@@ -91,6 +91,7 @@ const (
 	flagSender   = 16 // the message names its organisation and sender
 	flagSent     = 32
 	flagReleased = 64
+	flagReceived = 128 // the entry has its message's time; in a read request, the node understands that
 )
 
 func flag(set bool, bit byte) byte {
@@ -187,11 +188,16 @@ func (d *decoder) delivery() (how engine.Delivery, flags byte) {
 	return how, flags
 }
 
-func appendEntry(dst []byte, e *engine.Entry) []byte {
+// appendEntry includes Message.Received only if withTime is set, because earlier releases cannot read it.
+func appendEntry(dst []byte, e *engine.Entry, withTime bool) []byte {
+	withTime = withTime && !e.Released && e.Message.Received != 0
 	dst = binary.AppendUvarint(dst, uint64(e.Offset))
-	dst = appendDelivery(dst, e.Delivery, flag(e.Sent, flagSent)|flag(e.Released, flagReleased))
+	dst = appendDelivery(dst, e.Delivery, flag(e.Sent, flagSent)|flag(e.Released, flagReleased)|flag(withTime, flagReceived))
 	if e.Released {
 		return dst
+	}
+	if withTime {
+		dst = binary.AppendUvarint(dst, uint64(e.Message.Received))
 	}
 	return appendMessage(dst, e.Message, auth.Principal{})
 }
@@ -206,6 +212,10 @@ func (d *decoder) entries() []engine.Entry {
 		e.Delivery, flags = d.delivery()
 		e.Sent, e.Released = flags&flagSent != 0, flags&flagReleased != 0
 		if !e.Released {
+			last.Received = 0
+			if flags&flagReceived != 0 {
+				last.Received = int64(d.number())
+			}
 			d.message(&last, auth.Principal{})
 			e.Message = new(last)
 		}

@@ -47,7 +47,7 @@ const (
 	kindPublish                     // see appendPublication
 	kindSubscribe                   // []engine.Subscription → subscribed
 	kindUnsubscribe                 // engine.Subscription → bool
-	kindRead                        // offset and count → whether to read on, and see appendEntry
+	kindRead                        // offset, count and flags → whether to read on, and see appendEntry
 	kindAck                         // offset; has no number
 	kindRelease                     // offset
 	kindForget                      // packet identifier

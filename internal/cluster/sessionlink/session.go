@@ -191,6 +191,7 @@ func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.En
 func (s *session) readSome(ctx context.Context, after engine.Offset, count int) (_ []engine.Entry, more bool, _ error) {
 	body := binary.AppendUvarint(nil, uint64(after))
 	body = binary.AppendUvarint(body, uint64(count))
+	body = append(body, flagReceived) // an earlier release ignores it
 	var entries []engine.Entry
 	var stopped bool
 	err := s.exchange(ctx, kindRead, body, func(result []byte) error {
