@@ -221,7 +221,8 @@ func (b *Broker) deliverAwaited(w http.ResponseWriter, r *http.Request, a awaite
 		}
 		for _, e := range entries {
 			levels, ok := a.command(e.Message)
-			if !ok {
+			if !ok || a.grant.Predates(e.Message.Topic, e.Message.Received) {
+				b.metrics.dropDenied.Add(1)
 				a.sess.Ack(e.Offset)
 				break
 			}
@@ -264,7 +265,7 @@ var contentTypes = map[string]string{"json": "application/json", "text": "text/p
 // command returns the levels of the topic of m, iot-2/type/T/id/D/cmd/C/fmt/F, if it
 // is a command that the device may receive.
 func (a awaited) command(m *engine.Message) (levels []string, ok bool) {
-	if m == nil || !a.grant.Receives(m.Topic) || a.grant.Predates(m.Topic, m.Received) {
+	if m == nil || !a.grant.Receives(m.Topic) {
 		return nil, false
 	}
 	levels = strings.Split(m.Topic.String(), "/")

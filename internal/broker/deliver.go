@@ -145,7 +145,10 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 		return false // nothing follows a DISCONNECT
 	}
 	grant := c.grant.Load()
-	if !grant.Receives(m.Topic) || grant.Predates(m.Topic, m.Received) {
+	if m.Received != 0 && c.withholdStoredLocked(m) { // it may have waited in the connection
+		return false
+	}
+	if !grant.Receives(m.Topic) {
 		c.b.metrics.dropDenied.Add(1)
 		c.showWithheld(grant, m.Topic, "the client may not receive this topic")
 		return false
@@ -307,11 +310,23 @@ func (c *conn) sendEntryLocked(e *engine.Entry) (sent, ok bool) {
 		c.sendLocked(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 		return true, true
 	}
-	if !c.writeLocked(e.Message, &e.Delivery, id, e.Sent) {
+	if c.withholdStoredLocked(e.Message) || !c.writeLocked(e.Message, &e.Delivery, id, e.Sent) {
 		return false, o.end == nil // after the end it stays in the queue
 	}
 	o.inflight.put(id, outgoing{e.Offset, e.Delivery.QoS, false})
 	return true, true
+}
+
+// withholdStoredLocked reports whether a queued or retained message is about a deleted device whose
+// id one of the client's devices has now, and counts it if so. It is not for live messages without a time.
+func (c *conn) withholdStoredLocked(m *engine.Message) bool {
+	grant := c.grant.Load()
+	if !grant.Predates(m.Topic, m.Received) {
+		return false
+	}
+	c.b.metrics.dropDenied.Add(1)
+	c.showWithheld(grant, m.Topic, "the message is about a deleted device that had this id")
+	return true
 }
 
 // packetID derives the identifier from the place in the queue, so that it is

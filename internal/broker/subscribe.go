@@ -490,6 +490,9 @@ func (c *conn) sendOneRetained(m *engine.Message, job *retainedJob) bool {
 	if o.end != nil {
 		return false
 	}
+	if c.withholdStoredLocked(m) {
+		return true
+	}
 	if d.QoS == 0 {
 		c.writeLocked(m, &d, 0, false)
 	} else {

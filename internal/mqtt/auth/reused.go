@@ -8,10 +8,18 @@ import (
 
 // Predates reports whether a queued or retained message is about a deleted device whose id one of
 // the client's devices has now. received is when the engine took it, or 0 if that is not recorded.
+// A message that an earlier release has stored without a time is older than any reuse.
 func (g *Grant) Predates(n topic.Name, received int64) bool {
-	if len(g.reused) == 0 || received <= 0 {
+	if len(g.reused) == 0 {
 		return false
 	}
 	levels := strings.SplitN(n.String(), "/", 6)
-	return len(levels) == 6 && levels[1] == "type" && levels[3] == "id" && received < g.reused[levels[2]+":"+levels[4]]
+	if len(levels) < 6 || levels[1] != "type" || levels[3] != "id" {
+		return false
+	}
+	if received <= 0 && levels[0] != "iot-2" && levels[0] != "iotdm-1" {
+		return false // the engine records no time for other topics
+	}
+	reused, found := g.reused[levels[2]+":"+levels[4]]
+	return found && received < reused
 }
