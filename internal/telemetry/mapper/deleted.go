@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -24,9 +25,8 @@ func sourceOf(table *mapping.Table, key deviceKey) string {
 	return key.typ + ":" + id
 }
 
-// applyToDeleted reports whether an update is from a device that was deleted since. Then only its
-// readings count: it must not register the device again, or describe another with its id.
-func (st *Stream) applyToDeleted(ctx context.Context, key deviceKey, u *payload.Update, received int64) (bool, error) {
+// ofDeleted reports whether a message that was received at a time is about a device that was deleted since.
+func (st *Stream) ofDeleted(ctx context.Context, key deviceKey, received int64) (bool, error) {
 	lineages, err := st.s.Devices.Lineages(ctx, st.org)
 	if err != nil || lineages.Empty() {
 		return false, err
@@ -39,10 +39,19 @@ func (st *Stream) applyToDeleted(ctx context.Context, key deviceKey, u *payload.
 	if t.Reused == 0 && (received > t.Deleted || clockSetBack) {
 		return false, nil
 	}
-	if len(u.Event.Values) > 0 {
-		st.events = append(st.events, Event{Source: t.Source, Deleted: true, Event: u.Event})
-	}
 	return true, nil
+}
+
+// dropInfoOfDeleted removes a description that a decoder has kept from a deleted device's message.
+func (st *Stream) dropInfoOfDeleted(ctx context.Context, key deviceKey, u *payload.Update) error {
+	if u.InfoPublished.IsZero() {
+		return nil
+	}
+	deleted, err := st.ofDeleted(ctx, key, u.InfoPublished.UnixMilli())
+	if deleted {
+		u.Info = records.DeviceInfo{}
+	}
+	return err
 }
 
 // EachRetained calls fn with every retained message of a plain or home organisation that belongs

@@ -42,7 +42,10 @@ func (r *router) route(m *engine.Message, replayed bool) (mapping.Match, *payloa
 	match, matched := r.table.Match(m.Topic)
 	r.message = payload.Message{
 		Topic: m.Topic, Payload: m.Payload, From: m.From, Arrived: time.UnixMilli(m.Received),
-		Match: match, Replayed: replayed,
+		Match: match, Replayed: replayed, Published: time.UnixMilli(m.Received),
+	}
+	if replayed {
+		r.message.Arrived = time.Now()
 	}
 	clear(r.result.Updates)
 	r.result = payload.Result{Updates: r.result.Updates[:0]}

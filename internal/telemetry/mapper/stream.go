@@ -123,9 +123,7 @@ func (st *Stream) replayFilter(ctx context.Context, text string) error {
 		if err != nil {
 			return err
 		}
-		replayed := *m
-		replayed.Received = time.Now().UnixMilli()
-		_, err = st.read(ctx, &replayed, true)
+		_, err = st.read(ctx, m, true)
 		if err == nil && st.Full() {
 			err = st.Commit(ctx)
 		}
@@ -174,10 +172,16 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 	if u.Type != "" {
 		key.typ = u.Type
 	}
-	if !replayed {
-		if deleted, err := st.applyToDeleted(ctx, key, u, m.Received); deleted || err != nil {
-			return err
+	deleted, err := st.ofDeleted(ctx, key, m.Received)
+	if err != nil {
+		return err
+	}
+	if deleted && !replayed {
+		// Only its readings count: it must not register the device again.
+		if len(u.Event.Values) > 0 {
+			st.events = append(st.events, Event{Source: sourceOf(st.table, key), Deleted: true, Event: u.Event})
 		}
+		return nil
 	}
 	st.rememberUnits(key, u.Units)
 	registers := key.typ == typ && u.Presence != payload.Offline && (!replayed || st.adopt[typ])
@@ -190,6 +194,12 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 			st.report(typ, refusal.kind, reading.Problem{Text: refusal.explain(typ, m.Topic), Lost: 1})
 		}
 		return nil
+	}
+	if deleted {
+		return nil // what a deleted device has retained says nothing about its successor
+	}
+	if err := st.dropInfoOfDeleted(ctx, key, u); err != nil {
+		return err
 	}
 	st.directory.describe(d, u.Info, u.State)
 	if u.Presence != payload.Unchanged {
@@ -214,7 +224,7 @@ func (st *Stream) sight(d *device, m *engine.Message, offline, replayed bool) {
 	}
 	d.saidOffline = offline
 	st.sightings = append(st.sightings, presence.Sighting{
-		Device: d.principal, Created: d.created, From: m.From, Topic: name, At: time.UnixMilli(m.Received),
+		Device: d.principal, Created: d.created, From: m.From, Topic: name, At: st.router.message.Arrived,
 		Offline: offline, Replayed: replayed, OfflineAfter: st.table.Of(d.key.typ).OfflineAfter, Steady: &d.steady,
 	})
 }

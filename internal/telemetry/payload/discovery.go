@@ -3,6 +3,7 @@ package payload
 import (
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -14,8 +15,9 @@ const maxAvailabilities = 8
 type entity struct {
 	device    string
 	info      records.DeviceInfo
-	name      string // its channel
-	longName  string // its channel, if another entity of the device has the same name
+	published time.Time // of its latest config
+	name      string    // its channel
+	longName  string    // its channel, if another entity of the device has the same name
 	topic     string
 	template  valueTemplate
 	unit      string

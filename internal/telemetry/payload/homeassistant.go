@@ -68,7 +68,7 @@ func (d *homeAssistant) configure(m *Message, out *Result) {
 	config := discoveryConfig{from: m.From, sum: sha256.Sum256(m.Payload)}
 	before := d.configs[name]
 	if before.from == config.from && before.sum == config.sum {
-		d.announce(before.entities, out) // and keep what is known of their availability
+		d.announce(m, before.entities, out) // and keep what is known of their availability
 		return
 	}
 	d.remove(name)
@@ -86,7 +86,7 @@ func (d *homeAssistant) configure(m *Message, out *Result) {
 	if len(config.entities) > 0 {
 		d.configs[name] = config
 	}
-	d.announce(config.entities, out)
+	d.announce(m, config.entities, out)
 	if i := slices.IndexFunc(before.entities, isOwn); i >= 0 && len(d.devices[before.entities[i].device]) == 0 {
 		out.add(Update{Device: before.entities[i].device, Presence: Offline})
 	}
@@ -95,7 +95,10 @@ func (d *homeAssistant) configure(m *Message, out *Result) {
 func isOwn(e *entity) bool { return !e.foreign }
 
 // announce registers the device of a config's entities.
-func (d *homeAssistant) announce(entities []*entity, out *Result) {
+func (d *homeAssistant) announce(m *Message, entities []*entity, out *Result) {
+	for _, e := range entities {
+		e.published = m.Published
+	}
 	if i := slices.IndexFunc(entities, isOwn); i >= 0 {
 		out.add(Update{Device: entities[i].device, Info: entities[i].info})
 	}
@@ -235,7 +238,7 @@ func (d *homeAssistant) Describe(m *Message, out *Result) {
 func (d *homeAssistant) describe(m *Message, entities []*entity, u *Update) {
 	for _, e := range entities {
 		if !e.described && u.Info == (records.DeviceInfo{}) {
-			e.described, u.Info = true, e.info
+			e.described, u.Info, u.InfoPublished = true, e.info, e.published
 			if d.Table.Of(m.Match.Type).Shared() { // a bridge describes its devices itself, and better
 				u.Info = records.DeviceInfo{Description: e.info.Description}
 			}

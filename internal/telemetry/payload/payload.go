@@ -26,6 +26,8 @@ type Message struct {
 	Match mapping.Match
 	// Replayed says that it is a retained message of unknown age. Its readings are not recorded.
 	Replayed bool
+	// Published is Arrived, except that a replay does not move it.
+	Published time.Time
 }
 
 // A Presence is what a message says about whether a device can be reached.
@@ -49,6 +51,8 @@ type Update struct {
 	// Info has what the message says about the device; empty fields change nothing. The
 	// description is taken only if the device has none.
 	Info records.DeviceInfo
+	// InfoPublished is set if Info comes from an earlier message, to that one's Published.
+	InfoPublished time.Time
 	// Units are those of channels, for this and later events.
 	Units map[string]string
 	// State, unless it is empty, is stored with the device, and comes back in Config.States. It is UTF-8.
