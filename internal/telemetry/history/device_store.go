@@ -43,6 +43,7 @@ func storedName(lineages *devices.Lineages, name string) (stored string, erased 
 func successorName(t records.Tombstone) string { return fmt.Sprintf("%s#%d", t.Source, t.Deleted) }
 
 // shownName reverses storedName. It reports false for what nobody may see.
+// Only successorName puts a "#" into a name: neither a topic nor an id can have one.
 func shownName(lineages *devices.Lineages, stored string) (string, bool) {
 	source, _, _ := strings.Cut(stored, "#")
 	candidate := source

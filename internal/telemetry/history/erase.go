@@ -96,3 +96,22 @@ func (r *Reader) formerDevice(ctx context.Context, name string) (string, error) 
 	}
 	return name, nil
 }
+
+// PortableChannels returns all channels within reach, with those of deleted devices under their
+// former names. Another organisation has no tombstones, and would give a TYPE:ID to its next device.
+func (r *Reader) PortableChannels(ctx context.Context) ([]Channel, error) {
+	all, err := r.Channels(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	lineages, err := r.s.Devices.Lineages(ctx, r.org)
+	if err != nil {
+		return nil, err
+	}
+	for i, c := range all {
+		if t, deleted := lineages.Of(c.Source).Named(c.Source); deleted {
+			all[i].Source = t.FormerName()
+		}
+	}
+	return all, nil
+}
