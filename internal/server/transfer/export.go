@@ -225,7 +225,7 @@ func unlessAbsent(err error) error {
 }
 
 func (x *export) writeHistory(ctx context.Context, r *history.Reader) error {
-	channels, err := r.Channels(ctx, "")
+	channels, err := r.PortableChannels(ctx)
 	if err != nil {
 		return err
 	}
