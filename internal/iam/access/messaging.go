@@ -52,10 +52,15 @@ func (r *Guard) TopicGrant(ctx context.Context, a iam.Actor, org auth.OrgID) (*a
 		if err != nil {
 			return err
 		}
-		if reused, err = reusedIDs(ctx, tx, org, h); err != nil {
+		if err := ReachDevices(ctx, tx, org, account.Parts); err != nil {
 			return err
 		}
-		return ReachDevices(ctx, tx, org, account.Parts)
+		var names []string
+		for _, part := range account.Parts {
+			names = append(names, part.Devices...)
+		}
+		reused, err = reusedIDs(ctx, tx, org, h, names)
+		return err
 	})
 	if err != nil {
 		return nil, err

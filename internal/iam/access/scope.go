@@ -40,10 +40,11 @@ func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (De
 		if err != nil {
 			return err
 		}
-		if reused, err = reusedIDs(ctx, tx, org, h); err != nil {
+		names, err = devicesOf(ctx, tx, org, rbac.Rights{Limited: h.Limited, Groups: h.Groups})
+		if err != nil {
 			return err
 		}
-		names, err = devicesOf(ctx, tx, org, rbac.Rights{Limited: h.Limited, Groups: h.Groups})
+		reused, err = reusedIDs(ctx, tx, org, h, names)
 		return err
 	})
 	if err != nil {
