@@ -143,7 +143,11 @@ func TestSeparateRoles(t *testing.T) {
 
 	s.do("backup", "verify")
 	s.do("backup", "drill")
-	s.api.Call(http.MethodDelete, s.firstSchema(), nil, nil) // the restore brings it back
+	s.api.Call(http.MethodDelete, s.firstSchema(), nil, nil)        // the restore brings it back
+	s.do("device", "delete", s.first.Device.ID, "--erase", "--yes") // this too
+	if out := s.do("history", "export", "--format", "csv"); strings.Contains(out, ",1.125") {
+		t.Errorf("after the erasure:\n%s", out)
+	}
 	s.do("restore", "--from", disk, "--identity", "key.txt", "--org", s.first.Org, "--yes")
 	s.recorded(1)
 	s.refusesInvalidEvent()

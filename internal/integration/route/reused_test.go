@@ -20,12 +20,16 @@ func TestBacklogOfADeletedDeviceStaysOutOfItsSuccessorsGroup(t *testing.T) {
 	f.must(f.SetPaused(ctx, f.owner, ours, "mine", true))
 	f.publish(meter1, "1")
 
-	f.must(service.DeleteDevice(ctx, root, ours, "meter", "m1"))
-	_, _, err = service.CreateDevice(ctx, root, meter)
-	f.must(err)
+	for range 2 { // more reuses than the owner has devices, so that they are looked up by name
+		f.must(service.DeleteDevice(ctx, root, ours, "meter", "m1"))
+		_, _, err = service.CreateDevice(ctx, root, meter)
+		f.must(err)
+	}
 	f.must(service.ChangeGroupDevices(ctx, root, ours, "hall", []records.DeviceName{{Type: "meter", ID: "m1"}}, nil))
 	f.must(f.SetPaused(ctx, f.owner, ours, "mine", false))
 	f.publish(meter1, "2")
-	f.await("mine", idle)
+	if s := f.await("mine", idle); s.Filtered != 1 {
+		t.Errorf("the withheld message is not counted: %+v", s)
+	}
 	f.has("2")
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -289,4 +290,21 @@ func TestAlarmsGoWithTheHistoryOfADeletedDevice(t *testing.T) {
 	w.check(w.History.Delete(w.ctx, admin, org, "pump:b", ""))
 	w.has("")
 	w.stores(0, 1, 0)
+}
+
+func TestSourcesThatResembleStoredNames(t *testing.T) {
+	inBothProfiles(t, func(w *world) {
+		w.delete()
+		w.create()
+		values := []reading.Value{{Channel: "c", Time: time.Now().UnixMilli(), Number: 1}}
+		for _, source := range []string{"pump:b#1", "a#b", "a/#"} {
+			if w.History.Import(w.ctx, admin, org, source, values) == nil {
+				w.t.Errorf("%s is accepted", source)
+			}
+		}
+		for _, source := range []string{"a/b~20200101T000000.000", "pump:b~20200101T000000.000", "pump:b~x", "~/a"} {
+			must(w.series.Append(w.ctx, org, []tsdb.Reading{{Name: tsdb.Name{Source: source, Channel: "c"}, Time: values[0].Time, Value: 1}}, nil))
+		}
+		w.has("a/b~=1 b~=1 b~x=1 ~/a=1")
+	})
 }
