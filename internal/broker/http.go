@@ -138,7 +138,7 @@ func (b *Broker) postRefusal(err error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case errors.As(err, new(*http.MaxBytesError)):
-			b.refusedPost(w, r, http.StatusRequestEntityTooLarge, "the message is too large", err)
+			b.refusedPost(w, r, http.StatusRequestEntityTooLarge, "the message is too large for the limit client.payload", err)
 		case errors.Is(err, eventschema.ErrInvalid):
 			b.refusedPost(w, r, http.StatusUnprocessableEntity, errs.Message(err), err)
 		case errors.Is(err, engine.ErrQueueFull):

@@ -10,16 +10,21 @@ import (
 )
 
 const (
-	drainTime  = 10 * time.Second // for the whole rest of a refused body
-	drainStall = 2 * time.Second  // without a byte of it
+	drainTime         = 10 * time.Second // for the whole rest of a refused body
+	drainStall        = 2 * time.Second  // without a byte of it
+	maxDrainedStreams = 64               // of HTTP/2, where the number of connections does not bound them
 )
 
 // Drain lets HTTP/1 clients read a refusal that comes before the end of their request. Many send
 // the whole body before they read, and closing the connection meanwhile would reset it. So Drain
 // sends the complete refusal at once, and then discards the rest of the body for a bounded time.
+//
+// HTTP/2 can refuse early, but some versions of curl then lose the answer's text. That of a 413
+// names the limit, so there Drain discards the body first.
 func Drain(next http.Handler) http.Handler {
+	var streams atomic.Int64
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.ProtoMajor > 1 || r.ContentLength == 0 {
+		if r.ContentLength == 0 {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -31,10 +36,19 @@ func Drain(next http.Handler) http.Handler {
 		if held.status == 0 {
 			return
 		}
+		control := http.NewResponseController(w)
+		if r.ProtoMajor > 1 && held.status == http.StatusRequestEntityTooLarge {
+			if streams.Add(1) <= maxDrainedStreams {
+				discard(control, body)
+			}
+			streams.Add(-1)
+		}
 		if err := held.send(); err != nil {
 			return // the client is gone
 		}
-		discard(http.NewResponseController(w), body)
+		if r.ProtoMajor == 1 && control.Flush() == nil {
+			discard(control, body)
+		}
 	})
 }
 
@@ -107,8 +121,6 @@ func (w *refusalWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 func (w *refusalWriter) send() error {
 	w.Header().Set("Content-Length", strconv.Itoa(w.text.Len()))
 	w.ResponseWriter.WriteHeader(w.status)
-	if _, err := w.text.WriteTo(w.ResponseWriter); err != nil {
-		return err
-	}
-	return http.NewResponseController(w.ResponseWriter).Flush()
+	_, err := w.text.WriteTo(w.ResponseWriter)
+	return err
 }

@@ -3,6 +3,7 @@ package compat
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"mime"
 	"net/http"
@@ -19,9 +20,6 @@ type Call struct {
 	Request *http.Request
 	Status  int // of the answer, which a route may change
 }
-
-// errTooLarge is returned by Read for a body that is longer than it may be.
-var errTooLarge = errs.E(errs.Invalid, "the body is too large")
 
 // Path returns the part of the path that the route calls name.
 func (c *Call) Path(name string) string { return c.Request.PathValue(name) }
@@ -44,12 +42,13 @@ func (c *Call) Read(into any) error {
 			err = errors.Join(more, errors.New("there is more than one value"))
 		}
 	}
+	var over *http.MaxBytesError
 	var wrong *json.UnmarshalTypeError
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, new(*http.MaxBytesError)):
-		return errTooLarge
+	case errors.As(err, &over):
+		return errs.Wrap(errs.Invalid, err, fmt.Sprintf("the body is too large: it may have %d bytes; send less in one request", over.Limit))
 	case errs.CodeOf(err) == errs.Invalid: // from the type's own UnmarshalJSON
 		return err
 	case errors.As(err, &wrong) && wrong.Field != "":
@@ -60,7 +59,7 @@ func (c *Call) Read(into any) error {
 
 // status is the only translation of codes to HTTP in the faces of other platforms.
 func status(err error) int {
-	if errors.Is(err, errTooLarge) {
+	if errors.As(err, new(*http.MaxBytesError)) {
 		return http.StatusRequestEntityTooLarge
 	}
 	switch errs.CodeOf(err) {

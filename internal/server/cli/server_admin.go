@@ -32,8 +32,16 @@ func serverAdminAdd(e *env) *cobra.Command {
 					return e.facts("Administrator", x.ID, "Name", x.Name)
 				}
 				e.note("hand these over: each works once, within 24 hours. They then set a password and a second factor")
+				login := "keepmq login --server " + r.server
+				if r.broker != "" {
+					login += " --broker " + r.broker
+				}
+				if len(r.ca) > 0 {
+					login += " --ca ca.pem"
+					e.note("they also need a copy of the server's ca.pem")
+				}
 				return e.facts("Administrator", x.ID, "Name", x.Name, "Console", r.server+"/sign-in/"+x.ConsoleCode,
-					"Command line", "keepmq login --server "+r.server+" --code "+x.Code)
+					"Command line", login+" --code "+x.Code)
 			})
 		},
 	}
@@ -69,7 +77,7 @@ func serverAdminRemove(e *env) *cobra.Command {
 				return err
 			}
 			if !yes {
-				if err := e.confirmed("Remove "+printable(a[0])+" from the administrators?", "nobody was removed"); err != nil {
+				if err := e.agreed("Remove "+printable(a[0])+" from the administrators?", "nobody was removed"); err != nil {
 					return err
 				}
 			}

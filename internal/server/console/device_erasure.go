@@ -4,8 +4,10 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/erasure"
 )
 
@@ -27,10 +29,9 @@ func (s *server) eraseDevice(w http.ResponseWriter, r *http.Request, actor iam.A
 	if err := s.registry.Devices.MayErase(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
-	p.Device = input{Name: "device", Label: "Device", Hint: "As TYPE:ID. It may have been deleted earlier.", Value: r.PostFormValue("device"), Max: 93}
+	p.Device = input{Name: "device", Label: "Device", Hint: "A deleted device, as TYPE:ID or TYPE:ID~TIME.", Value: r.PostFormValue("device"), Max: 93}
 	if r.Method == http.MethodPost {
-		typ, id, _ := strings.Cut(strings.TrimSpace(p.Device.Value), ":")
-		p.Report, err = s.Erasure.Erase(r.Context(), actor, p.Org.ID, records.DeviceName{Type: typ, ID: id})
+		p.Report, err = s.erasePosted(r, actor, p.Org.ID)
 	}
 	if err != nil {
 		if err := p.refused(err); err != nil {
@@ -39,4 +40,19 @@ func (s *server) eraseDevice(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	s.render(w, r, p.status(), "erase_device.html", p)
 	return nil
+}
+
+// erasePosted erases the device of a form. The form for deleted devices must not hit a successor.
+func (s *server) erasePosted(r *http.Request, actor iam.Actor, org auth.OrgID) (erasure.DeviceErasure, error) {
+	typ, id, _ := strings.Cut(posted(r, "device"), ":")
+	if posted(r, "deleted") != "" {
+		_, err := s.registry.Devices.Device(r.Context(), actor, org, typ, id)
+		if err == nil {
+			err = errs.E(errs.Conflict, "a device has this id now; erase it on its own page, or name an earlier one as TYPE:ID~TIME")
+		}
+		if errs.CodeOf(err) != errs.NotFound {
+			return erasure.DeviceErasure{}, err
+		}
+	}
+	return s.Erasure.Erase(r.Context(), actor, org, records.DeviceName{Type: typ, ID: id})
 }

@@ -40,3 +40,9 @@ func (d *download) Write(p []byte) (int, error) {
 	_ = http.NewResponseController(d.w).SetWriteDeadline(time.Now().Add(30 * time.Second)) // without one, it only takes longer to fail
 	return d.w.Write(p)
 }
+
+// MoveKey returns the field with which an administrator exports the clients' secrets too.
+func (settingsPage) MoveKey() input {
+	return input{Name: "move_key", Label: "Move key of the receiving server", Max: 200, Optional: true,
+		Hint: "From its page Keys. The file then has the hashes of clients' secrets, encrypted to that server, and they connect there unchanged."}
+}
