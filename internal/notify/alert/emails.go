@@ -29,7 +29,8 @@ type EmailList struct {
 }
 
 // Emails returns to which addresses the alerts of an organisation go.
-// Somebody who may not change the list sees only the domains: a pager's address is its key.
+// A pager's address is its key, so somebody who may neither change the list nor read it in the
+// audit log sees only the domains.
 func (s *Service) Emails(ctx context.Context, a iam.Actor, org auth.OrgID) (list EmailList, err error) {
 	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return EmailList{}, err
@@ -45,7 +46,7 @@ func (s *Service) Emails(ctx context.Context, a iam.Actor, org auth.OrgID) (list
 	if err != nil {
 		return EmailList{}, err
 	}
-	if !allowed.Has(rbac.AlertWrite) {
+	if !allowed.Has(rbac.AlertWrite) && !allowed.Has(rbac.AuditRead) {
 		for i, address := range list.Addresses {
 			list.Addresses[i] = "…@" + address[strings.LastIndex(address, "@")+1:]
 		}
