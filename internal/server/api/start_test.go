@@ -15,6 +15,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
@@ -105,7 +106,7 @@ func start(t testing.TB) *fixture {
 		DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Locks: f.registry.Locks, Presence: present,
 		Manage: managed, Inventory: shared.Inventory, Log: logger,
 	})
-	s := httptest.NewUnstartedServer(api.Published(base.CA, logger, api.New(api.Config{
+	handler := api.Published(base.CA, logger, api.New(api.Config{
 		Registry: f.registry, Audit: base.Audit, Trace: traces, Backups: backups, History: past, Alarms: alarms,
 		Queues:   &queueadmin.Service{DB: db, Access: f.registry.Access, OrgLimits: f.registry.Limits, Verifier: f.registry.Verifier, Engine: f.engine},
 		Services: shared,
@@ -124,7 +125,9 @@ func start(t testing.TB) *fixture {
 			return map[quota.Limit]int64{quota.ClientQueue: int64(len(p.ID)), quota.ClientMessageRate: 7}, nil
 		},
 		LimitEvents: func(org auth.OrgID) []quota.Event { return f.events.Events(string(org)) },
-	})))
+	}))
+	// As in the program. Without Drain, an early refusal may reset the connection of a client that still writes.
+	s := httptest.NewUnstartedServer(inflight.Drain(handler))
 	cert, err := base.CA.ServerCertificate(ctx, []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1)})
 	must(t, err)
 	s.TLS = &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequestClientCert,
@@ -132,7 +135,7 @@ func start(t testing.TB) *fixture {
 	s.Config.ErrorLog = slog.NewLogLogger(logger.Handler(), slog.LevelInfo)
 	s.StartTLS()
 	t.Cleanup(s.Close)
-	f.url, f.handler = s.URL, s.Config.Handler
+	f.url, f.handler = s.URL, handler
 	f.client = f.with(nil)
 	f.token = f.signIn(t)
 	return f

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/lastevent"
@@ -141,7 +142,7 @@ func startWith(t testing.TB, times console.StreamTimes) *fixture {
 		LimitEvents: func(org auth.OrgID) []quota.Event { return f.events.Events(string(org)) }}, times)
 	must(t, err)
 
-	s := httptest.NewUnstartedServer(h)
+	s := httptest.NewUnstartedServer(inflight.Drain(h))
 	cert, err := base.CA.ServerCertificate(ctx, []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1)})
 	must(t, err)
 	s.TLS = &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12}
