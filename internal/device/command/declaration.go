@@ -178,7 +178,7 @@ func readDeclaration(ctx context.Context, tx *store.Tx, org auth.OrgID, typ stri
 
 // Declaration returns the commands that a device type declares. Without any, its Text is empty.
 func (s *Service) Declaration(ctx context.Context, a iam.Actor, org auth.OrgID, typ string) (d Declaration, err error) {
-	if err := s.cfg.Access.May(ctx, a, org, rbac.TypeRead, rbac.SomeDevices); err != nil {
+	if err := s.cfg.Access.May(ctx, a, org, rbac.TypeRead, rbac.Shared); err != nil {
 		return d, err
 	}
 	ctx = iam.ForOrg(ctx, org)

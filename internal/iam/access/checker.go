@@ -8,7 +8,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
-	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // A Checker is the questions that packages outside iam may ask of a Guard.
@@ -21,23 +20,4 @@ type Checker interface {
 	AlertReader(ctx context.Context, org auth.OrgID, person string) (AlertRecipient, error)
 	Allowed(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error)
 	AllowedForAll(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error)
-}
-
-// May checks that a may do p in org, with the devices that scope says.
-func (r *Guard) May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, scope rbac.Scope) error {
-	ctx, h, err := r.PermitAs(ctx, a, org, p)
-	if err != nil || scope == rbac.SomeDevices {
-		return err
-	}
-	if err := Unlimited(h); err != nil {
-		return err
-	}
-	if !h.System {
-		return nil
-	}
-	// The system may do everything, but only in an organisation that exists.
-	return r.core.View(ctx, func(tx *store.Tx) error {
-		_, err := records.ReadOrg(ctx, tx, org)
-		return err
-	})
 }

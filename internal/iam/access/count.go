@@ -18,7 +18,7 @@ func (r *Guard) CountOf(ctx context.Context, a iam.Actor, org auth.OrgID, table 
 
 // CountChosen counts the rows of table that q selects.
 func (r *Guard) CountChosen(ctx context.Context, a iam.Actor, org auth.OrgID, table string, q iam.Statement, p rbac.Permission) (n int64, err error) {
-	ctx, err = r.Permit(ctx, a, org, p)
+	ctx, _, err = r.Permit(ctx, a, org, p, rbac.Shared)
 	if err != nil {
 		return 0, err
 	}

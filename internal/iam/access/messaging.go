@@ -22,7 +22,7 @@ type Messaging interface {
 	MayDisconnect(ctx context.Context, a iam.Actor, who auth.Principal) error
 }
 
-// permitAny is PermitAs for the first of the permissions that a has. If a has none, the
+// permitAny is Permit for the first of the permissions that a has. If a has none, the
 // error names the first.
 func (r *Guard) permitAny(ctx context.Context, a iam.Actor, org auth.OrgID, permissions ...rbac.Permission) (context.Context, rbac.Holder, error) {
 	h, err := r.Holder(ctx, a, org)
@@ -30,7 +30,7 @@ func (r *Guard) permitAny(ctx context.Context, a iam.Actor, org auth.OrgID, perm
 		return ctx, h, err
 	}
 	i := slices.IndexFunc(permissions, rbac.Allow(h).Has)
-	return r.PermitAs(ctx, a, org, permissions[max(i, 0)])
+	return r.Permit(ctx, a, org, permissions[max(i, 0)], rbac.SomeDevices)
 }
 
 // TopicGrant returns the grant that a would have over MQTT now, for requests that reach
@@ -128,7 +128,7 @@ func (r *Guard) MayDisconnect(ctx context.Context, a iam.Actor, who auth.Princip
 	if !ok {
 		return errs.E(errs.Denied, "the server's own sessions cannot be disconnected")
 	}
-	return r.PermitAbout(ctx, a, who.Org, who, disconnect)
+	return r.May(ctx, a, who.Org, disconnect, About(who))
 }
 
 // MayDisconnectKind reports whether the permissions in set can cover clients of a kind.

@@ -16,85 +16,6 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Permit checks that a may do p in org. To whoever has no place in it an
-// organisation is simply not there. The context it returns is for what is done
-// then.
-//
-// The caller does not learn which devices a reaches. So Permit refuses every change to an
-// actor who is limited to resource groups; code that keeps a change within them uses PermitAs.
-func (r *Guard) Permit(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
-	if p.Changes() {
-		return r.PermitForAll(ctx, a, org, p)
-	}
-	ctx, _, err := r.PermitAs(ctx, a, org, p)
-	return ctx, err
-}
-
-// PermitAs is Permit, and returns as what a may do it.
-func (r *Guard) PermitAs(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, rbac.Holder, error) {
-	h, err := r.Holder(ctx, a, org)
-	if err != nil {
-		return ctx, h, err
-	}
-	ctx = iam.ForOrg(ctx, org) // from here on nothing else is to be seen
-	switch rbac.Decide(h, p) {
-	case rbac.Allowed:
-		h.Limited, h.Groups = h.Reach(p)
-		if err = r.UnlockedActor(ctx, a, org); err == nil && r.core.Permitted != nil {
-			r.core.Permitted(a, org, p)
-		}
-		return ctx, h, err
-	case rbac.Denied:
-		if h.Unverified {
-			return ctx, h, ErrUnverified
-		}
-		return ctx, h, errs.E(errs.Denied, "this requires the permission %q in organisation %q", p, string(org))
-	}
-	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: a.Principal.Org, Class: refusals.RefusedOrg, Who: a.Principal.String(), Address: a.Address})
-	return ctx, h, iam.NoOrg(org)
-}
-
-// PermitDevice is Permit for what is done with one device. A device outside the
-// resource groups that a is limited to is not there for it.
-func (r *Guard) PermitDevice(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string, p rbac.Permission) (context.Context, error) {
-	ctx, h, err := r.PermitAs(ctx, a, org, p)
-	if err != nil || !h.Limited {
-		return ctx, err
-	}
-	return ctx, r.core.View(ctx, func(tx *store.Tx) error {
-		for _, g := range h.Groups {
-			if is, err := records.InGroup(ctx, tx, org, g, typ, id); is || err != nil {
-				return err
-			}
-		}
-		return records.NoDevice(typ, id)
-	})
-}
-
-// PermitAbout is Permit for what is known about somebody; the zero who is everybody.
-// Rights that are limited to resource groups are for the devices in them.
-func (r *Guard) PermitAbout(ctx context.Context, a iam.Actor, org auth.OrgID, who auth.Principal, p rbac.Permission) error {
-	if who.Kind == auth.Device || who.Kind == auth.Gateway {
-		typ, id := who.TypeAndID()
-		_, err := r.PermitDevice(ctx, a, org, typ, id, p)
-		return err
-	}
-	_, h, err := r.PermitAs(ctx, a, org, p)
-	if err == nil {
-		err = Unlimited(h)
-	}
-	return err
-}
-
-// Unlimited refuses a holder whose rights are for some devices only, where there
-// is no telling whose devices are concerned.
-func Unlimited(h rbac.Holder) error {
-	if h.Limited {
-		return errs.E(errs.Denied, "rights that are limited to resource groups do not cover this")
-	}
-	return nil
-}
-
 // MayReceiveFrom checks that a may receive what one device sends.
 func (r *Guard) MayReceiveFrom(ctx context.Context, a iam.Actor, org auth.OrgID, d records.DeviceName) error {
 	_, err := r.Device(ctx, a, rbac.EventReceive, org, d.Type, d.ID)
@@ -352,7 +273,7 @@ func (r *Guard) Allowed(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.
 
 // Device returns one device to who may do p with it.
 func (r *Guard) Device(ctx context.Context, a iam.Actor, p rbac.Permission, org auth.OrgID, typ, id string) (records.Device, error) {
-	ctx, err := r.PermitDevice(ctx, a, org, typ, id, p)
+	ctx, _, err := r.Permit(ctx, a, org, p, rbac.Device{Type: typ, ID: id})
 	if err != nil {
 		return records.Device{}, err
 	}

@@ -28,7 +28,7 @@ func (s DeviceSet) Has(name string) bool { return s.all || s.names[name] || s.ev
 // Receivable returns the devices whose events a may receive now. It returns an error if
 // a lacks the permission altogether.
 func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (DeviceSet, error) {
-	ctx, h, err := r.PermitAs(ctx, a, org, rbac.EventReceive)
+	ctx, h, err := r.Permit(ctx, a, org, rbac.EventReceive, rbac.SomeDevices)
 	if err != nil {
 		return DeviceSet{}, err
 	}
@@ -76,16 +76,6 @@ func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (De
 		set.all, set.every = false, topics
 	}
 	return set, nil
-}
-
-// PermitForAll is Permit for a change that gives access to every device, such as trusting
-// an identity provider. It refuses an actor who is limited to resource groups.
-func (r *Guard) PermitForAll(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
-	ctx, h, err := r.PermitAs(ctx, a, org, p)
-	if err != nil {
-		return ctx, err
-	}
-	return ctx, Unlimited(h)
 }
 
 // AllowedForAll returns what a may do now in the whole organisation, not only in some

@@ -50,7 +50,7 @@ func (r *Service) CreateApplication(ctx context.Context, a iam.Actor, p records.
 }
 
 func (r *Service) create(ctx context.Context, a iam.Actor, p records.Application) (records.Application, secret.String, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, p.Org, rbac.ApplicationWrite)
+	ctx, h, err := r.access.Permit(ctx, a, p.Org, rbac.ApplicationWrite, rbac.SomeAccounts)
 	if err == nil {
 		err = a.MayStandBehind()
 	}
@@ -159,7 +159,7 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, p records.Application
 
 // Applications lists the API keys of an organisation by key.
 func (r *Service) Applications(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.Application, string, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.ApplicationRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.ApplicationRead, rbac.Shared)
 	if err != nil {
 		return nil, "", err
 	}
@@ -182,7 +182,7 @@ func (r *Service) Applications(ctx context.Context, a iam.Actor, org auth.OrgID,
 
 // Application returns one API key.
 func (r *Service) Application(ctx context.Context, a iam.Actor, org auth.OrgID, key string) (records.Application, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.ApplicationRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.ApplicationRead, rbac.Shared)
 	if err != nil {
 		return records.Application{}, err
 	}
@@ -202,7 +202,7 @@ func (r *Service) Application(ctx context.Context, a iam.Actor, org auth.OrgID, 
 // whoever gets its token has them, too.
 func Change(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, key, action string, takes bool,
 	do func(*store.Tx, records.Application, rbac.Holder, *iam.Effect) error) error {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.ApplicationWrite)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.ApplicationWrite, rbac.SomeAccounts)
 	if err != nil {
 		return err
 	}

@@ -116,7 +116,7 @@ func (b Bridge) detail() map[string]any {
 // CreateBridge makes a bridge, and the API key that it is. It never may do more than
 // a may: if they lose a right, so does the bridge.
 func (r *Service) CreateBridge(ctx context.Context, a iam.Actor, b Bridge) (Bridge, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, b.Org, rbac.BridgeWrite)
+	ctx, h, err := r.access.Permit(ctx, a, b.Org, rbac.BridgeWrite, rbac.WholeOrg)
 	if err == nil {
 		err = a.MayStandBehind()
 	}
@@ -212,7 +212,7 @@ func (b Bridge) public() Bridge {
 
 // Bridges lists the bridges of an organisation, without their secrets.
 func (r *Service) Bridges(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Bridge, error) {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.BridgeRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.BridgeRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, err
 	}
@@ -225,7 +225,7 @@ func (r *Service) Bridges(ctx context.Context, a iam.Actor, org auth.OrgID) ([]B
 
 // Bridge returns one bridge, without its secrets.
 func (r *Service) Bridge(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (b Bridge, err error) {
-	if ctx, err = r.access.PermitForAll(ctx, a, org, rbac.BridgeRead); err != nil {
+	if ctx, _, err = r.access.Permit(ctx, a, org, rbac.BridgeRead, rbac.WholeOrg); err != nil {
 		return Bridge{}, err
 	}
 	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
@@ -261,7 +261,7 @@ func (r *Service) DeleteBridge(ctx context.Context, a iam.Actor, org auth.OrgID,
 }
 
 func (r *Service) changeBridge(ctx context.Context, a iam.Actor, org auth.OrgID, name, action string, do func(context.Context, *store.Tx, Bridge) error) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.BridgeWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.BridgeWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

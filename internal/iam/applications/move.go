@@ -32,7 +32,7 @@ type Owner struct {
 
 // Owner describes a member to somebody who may change the whole organisation.
 func (r *Service) Owner(ctx context.Context, a iam.Actor, org auth.OrgID, person string) (Owner, error) {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.OrgWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg)
 	if err != nil {
 		return Owner{}, err
 	}

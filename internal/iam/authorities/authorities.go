@@ -153,7 +153,7 @@ func textHash(b []byte) string {
 
 // CreateAuthority takes in an authority, which lets nobody in before it is proved.
 func (r *Service) CreateAuthority(ctx context.Context, a iam.Actor, x ClientAuthority) (ClientAuthority, error) {
-	ctx, err := r.access.PermitForAll(ctx, a, x.Org, rbac.IssuerWrite)
+	ctx, _, err := r.access.Permit(ctx, a, x.Org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return ClientAuthority{}, err
 	}
@@ -223,7 +223,7 @@ func (r *Service) ProveAuthority(ctx context.Context, a iam.Actor, org auth.OrgI
 // VouchForAuthority trusts an authority without proof of its key, on the word of a server
 // administrator. An owner cannot do that, because it keeps other organisations from using the key.
 func (r *Service) VouchForAuthority(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (ClientAuthority, error) {
-	if _, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite); err != nil {
+	if _, _, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg); err != nil {
 		return ClientAuthority{}, err
 	}
 	if err := a.MayAdminister(); err != nil {
@@ -300,7 +300,7 @@ func set[T any](to, from *T) {
 
 // changeAuthority makes one change to one authority, which do is given as it was.
 func (r *Service) changeAuthority(ctx context.Context, a iam.Actor, org auth.OrgID, id, action string, do func(*store.Tx, *ClientAuthority) error) (ClientAuthority, error) {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return ClientAuthority{}, err
 	}
@@ -335,7 +335,7 @@ func readAuthority(ctx context.Context, tx *store.Tx, org auth.OrgID, id string)
 
 // Authorities lists the authorities that an organisation has brought.
 func (r *Service) Authorities(ctx context.Context, a iam.Actor, org auth.OrgID) ([]ClientAuthority, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -345,7 +345,7 @@ func (r *Service) Authorities(ctx context.Context, a iam.Actor, org auth.OrgID) 
 // DeleteAuthority forgets an authority. Its clients are disconnected; the devices
 // that it has made known stay.
 func (r *Service) DeleteAuthority(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -38,10 +37,7 @@ const inUse = `c.not_after > $2 AND EXISTS (SELECT 1 FROM device d WHERE d.org =
 
 // CertificateStandings returns how the devices of each type stand.
 func (r *Service) CertificateStandings(ctx context.Context, a iam.Actor, org auth.OrgID) ([]CertificateStanding, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.CredentialRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, err
 	}

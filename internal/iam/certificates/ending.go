@@ -7,7 +7,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -45,10 +44,7 @@ type EndingFilter struct {
 // EndingCertificates lists the devices whose newest certificate ends soon, or has ended
 // and could still be renewed.
 func (r *Service) EndingCertificates(ctx context.Context, a iam.Actor, org auth.OrgID, f EndingFilter, p iam.Page) ([]Ending, string, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.CredentialRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, "", err
 	}

@@ -43,7 +43,7 @@ func readRecovery(ctx context.Context, tx *store.Tx, org auth.OrgID) (RecoveryPo
 
 // Recovery returns the recovery policy of an organisation.
 func (r *Service) Recovery(ctx context.Context, a iam.Actor, org auth.OrgID) (RecoveryPolicy, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkRead, rbac.Shared)
 	if err != nil {
 		return RecoveryPolicy{}, err
 	}
@@ -60,7 +60,7 @@ func (r *Service) Recovery(ctx context.Context, a iam.Actor, org auth.OrgID) (Re
 
 // SetRecovery sets the recovery policy of an organisation.
 func (r *Service) SetRecovery(ctx context.Context, a iam.Actor, org auth.OrgID, p RecoveryPolicy) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -83,10 +82,7 @@ func (r *Service) mayRevoke(ctx context.Context, a iam.Actor, v Revocation) (con
 		d, err := r.access.Device(ctx, a, rbac.DeviceCredential, v.Org, v.Type, v.Device)
 		return iam.ForOrg(ctx, v.Org), d.Affected(), err
 	}
-	ctx, h, err := r.access.PermitAs(ctx, a, v.Org, rbac.DeviceCredential)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, v.Org, rbac.DeviceCredential, rbac.WholeOrg)
 	return ctx, []auth.Principal{{Org: v.Org}}, err
 }
 

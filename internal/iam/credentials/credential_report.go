@@ -9,7 +9,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -105,10 +104,7 @@ const credentialsPerPage = 5000
 // keys, then of MQTT users. A page may be short, or empty, and not the last: most of
 // those looked at may not be what the filter asks for.
 func (r *Service) Credentials(ctx context.Context, a iam.Actor, org auth.OrgID, f CredentialFilter, p iam.Page) ([]Credential, string, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.CredentialRead, rbac.WholeOrg)
 	if err == nil {
 		err = f.check()
 	}
@@ -153,10 +149,7 @@ func (r *Service) Credentials(ctx context.Context, a iam.Actor, org auth.OrgID, 
 // CredentialsOf returns what may be known of the tokens of API keys, or of MQTT users, by
 // their names. Who is not there is left out.
 func (r *Service) CredentialsOf(ctx context.Context, a iam.Actor, org auth.OrgID, kind auth.Kind, ids []string) (map[string]Credential, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.CredentialRead, rbac.WholeOrg)
 	if err == nil {
 		err = r.StoreUses(ctx)
 	}

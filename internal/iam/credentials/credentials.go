@@ -96,7 +96,7 @@ func ChangeToken(ctx context.Context, r *Service, a iam.Actor, p auth.Principal,
 				return do(tx, p, e)
 			})
 	case auth.User:
-		ctx, err := r.access.PermitForAll(ctx, a, p.Org, rbac.UserWrite)
+		ctx, _, err := r.access.Permit(ctx, a, p.Org, rbac.UserWrite, rbac.WholeOrg)
 		if err != nil {
 			return err
 		}

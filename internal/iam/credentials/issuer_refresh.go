@@ -201,7 +201,7 @@ func RefreshForToken(ctx context.Context, r *Service, i *Issuer) {
 
 // RefreshIssuer fetches an issuer's keys now, for example after one has leaked.
 func (r *Service) RefreshIssuer(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (Issuer, error) {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return Issuer{}, err
 	}

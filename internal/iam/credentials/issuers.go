@@ -114,7 +114,7 @@ var errTwoKeySources = errs.E(errs.Invalid, "give only one of jwks, jwks_url and
 // CreateIssuer has an organisation accept the tokens of an issuer. If its keys are fetched,
 // the first fetch must succeed.
 func (r *Service) CreateIssuer(ctx context.Context, a iam.Actor, i Issuer) (Issuer, error) {
-	ctx, err := r.access.PermitForAll(ctx, a, i.Org, rbac.IssuerWrite)
+	ctx, _, err := r.access.Permit(ctx, a, i.Org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return Issuer{}, err
 	}
@@ -180,7 +180,7 @@ func insertIssuer(ctx context.Context, tx *store.Tx, i *Issuer) error {
 
 // Issuers lists the issuers of an organisation by name.
 func (r *Service) Issuers(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]Issuer, string, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerRead, rbac.Shared)
 	if err != nil {
 		return nil, "", err
 	}
@@ -203,7 +203,7 @@ func (r *Service) Issuers(ctx context.Context, a iam.Actor, org auth.OrgID, p ia
 
 // Issuer returns one issuer.
 func (r *Service) Issuer(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (Issuer, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerRead, rbac.Shared)
 	if err != nil {
 		return Issuer{}, err
 	}
@@ -232,7 +232,7 @@ func readIssuer(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) 
 // Whoever was let in by a token of it has to authenticate again: what the token was
 // checked against is not there any more.
 func (r *Service) UpdateIssuer(ctx context.Context, a iam.Actor, to Issuer, edit func(*IssuerOptions)) (Issuer, error) {
-	ctx, err := r.access.PermitForAll(ctx, a, to.Org, rbac.IssuerWrite)
+	ctx, _, err := r.access.Permit(ctx, a, to.Org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return Issuer{}, err
 	}
@@ -350,7 +350,7 @@ func (i *Issuer) take(to Issuer) {
 // DeleteIssuer has an organisation accept no token of an issuer any more.
 // Connections that were made with one end.
 func (r *Service) DeleteIssuer(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.IssuerWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -55,7 +55,8 @@ func (r *Service) permitMove(ctx context.Context, a iam.Actor, org auth.OrgID) (
 	if err := a.MayAdminister(); err != nil {
 		return ctx, err
 	}
-	return r.access.PermitForAll(ctx, a, org, rbac.OrgWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg)
+	return ctx, err
 }
 
 // ExportSecrets calls fn for each holder of a token in org, outside any transaction. Tokens that were

@@ -9,7 +9,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -43,10 +42,7 @@ type MadeDevice struct {
 // those after a transaction that failed: what was made is always told, because its token
 // would be lost.
 func (r *Service) CreateDevices(ctx context.Context, a iam.Actor, org auth.OrgID, all []NewDevice) ([]MadeDevice, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceWrite)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.DeviceWrite, rbac.WholeOrg)
 	if err != nil {
 		return nil, err
 	}

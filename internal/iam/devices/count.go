@@ -16,7 +16,7 @@ func (r *Service) CountDeviceTypes(ctx context.Context, a iam.Actor, org auth.Or
 // CountGroups returns how many resource groups an organisation has, as far as they are
 // there for a.
 func (r *Service) CountGroups(ctx context.Context, a iam.Actor, org auth.OrgID) (int64, error) {
-	if _, h, err := r.access.PermitAs(ctx, a, org, rbac.GroupRead); err != nil || h.Limited {
+	if _, h, err := r.access.Permit(ctx, a, org, rbac.GroupRead, rbac.SomeDevices); err != nil || h.Limited {
 		return int64(len(h.Groups)), err
 	}
 	return r.access.CountOf(ctx, a, org, "resource_group", rbac.GroupRead)

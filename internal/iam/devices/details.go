@@ -49,7 +49,7 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 
 // DescribeDeviceType changes what is said about a device type.
 func (r *Service) DescribeDeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, id string, c records.DetailsChange) (records.DeviceType, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg)
 	if err != nil {
 		return records.DeviceType{}, err
 	}

@@ -127,7 +127,7 @@ func says(q *iam.Statement, i records.DeviceInfo) {
 
 // Devices lists the devices of an organisation that f chooses.
 func (r *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, f DeviceFilter, p iam.Page) ([]records.Device, string, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceRead)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, "", err
 	}
@@ -160,7 +160,7 @@ func (r *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, f De
 // DevicesNamed returns the devices that have these names, by type and id. One that is not
 // there, or not for a, is left out.
 func (r *Service) DevicesNamed(ctx context.Context, a iam.Actor, org auth.OrgID, names []records.DeviceName) (all []records.Device, err error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceRead)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil || h.Limited && len(h.Groups) == 0 {
 		return nil, err
 	}
@@ -187,7 +187,7 @@ func (r *Service) DevicesNamed(ctx context.Context, a iam.Actor, org auth.OrgID,
 // CountDevices returns how many devices of an organisation f chooses, as far as a may
 // see them. It looks at each of them: ask once, not for every page.
 func (r *Service) CountDevices(ctx context.Context, a iam.Actor, org auth.OrgID, f DeviceFilter) (n int64, err error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceRead)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return 0, err
 	}

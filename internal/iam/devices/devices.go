@@ -8,7 +8,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -49,10 +48,7 @@ func (r *Service) CreateDeviceWith(ctx context.Context, a iam.Actor, d records.D
 }
 
 func (r *Service) create(ctx context.Context, a iam.Actor, d records.Device, token secret.String, from origin) (records.Device, secret.String, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, d.Org, rbac.DeviceWrite)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, d.Org, rbac.DeviceWrite, rbac.WholeOrg)
 	if err != nil {
 		return records.Device{}, secret.String{}, err
 	}
@@ -165,7 +161,7 @@ func (r *Service) Device(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 // who may do p with it.
 func Change(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission, org auth.OrgID, typ, id, action string,
 	do func(*store.Tx, records.Device, *iam.Effect) error) error {
-	ctx, err := r.access.PermitDevice(ctx, a, org, typ, id, p)
+	ctx, _, err := r.access.Permit(ctx, a, org, p, rbac.Device{Type: typ, ID: id})
 	if err != nil {
 		return err
 	}
@@ -206,7 +202,7 @@ func (r *Service) SetDeviceGateway(ctx context.Context, a iam.Actor, org auth.Or
 		action = "device.detach"
 	}
 	if gatewayType, gatewayID, ok := strings.Cut(gateway, ":"); ok { // it changes what the gateway may do
-		if _, err := r.access.PermitDevice(ctx, a, org, gatewayType, gatewayID, rbac.DeviceWrite); err != nil {
+		if _, _, err := r.access.Permit(ctx, a, org, rbac.DeviceWrite, rbac.Device{Type: gatewayType, ID: gatewayID}); err != nil {
 			return err
 		}
 	}

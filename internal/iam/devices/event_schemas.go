@@ -18,7 +18,7 @@ import (
 
 // EventSchema returns the schema of a device type's events, or nil if it has none.
 func (r *Service) EventSchema(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (*eventschema.Definition, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.TypeRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (r *Service) EventSchema(ctx context.Context, a iam.Actor, org auth.OrgID, 
 // SetEventSchema replaces the schema of a device type's events or, with nil, removes it.
 // It applies to clients that are connected, too.
 func (r *Service) SetEventSchema(ctx context.Context, a iam.Actor, org auth.OrgID, id string, d *eventschema.Definition) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -15,19 +15,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// mayGroup is may for what is done with one resource group: one that a is not
-// limited to is not there for it.
-func (r *Service) mayGroup(ctx context.Context, a iam.Actor, org auth.OrgID, id string, p rbac.Permission) (context.Context, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, p)
-	if err == nil && h.Limited && !slices.Contains(h.Groups, id) {
-		err = records.NoGroup(id)
-	}
-	return ctx, err
-}
-
 // Groups lists the resource groups of an organisation by id.
 func (r *Service) Groups(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.Group, string, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.GroupRead)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.GroupRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, "", err
 	}
@@ -57,7 +47,7 @@ func (r *Service) Groups(ctx context.Context, a iam.Actor, org auth.OrgID, p iam
 
 // Group returns one resource group.
 func (r *Service) Group(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.Group, error) {
-	ctx, err := r.mayGroup(ctx, a, org, id, rbac.GroupRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.GroupRead, rbac.Group(id))
 	if err != nil {
 		return records.Group{}, err
 	}
@@ -71,10 +61,7 @@ func (r *Service) Group(ctx context.Context, a iam.Actor, org auth.OrgID, id str
 
 // CreateGroup makes a resource group without devices.
 func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group) (records.Group, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, g.Org, rbac.GroupWrite)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, g.Org, rbac.GroupWrite, rbac.WholeOrg)
 	if err != nil {
 		return records.Group{}, err
 	}
@@ -129,11 +116,7 @@ func (r *Service) DescribeGroup(ctx context.Context, a iam.Actor, to records.Gro
 // GroupsOf returns the resource groups that a device is in, as far as they are there for
 // a, and of a gateway first the one that it has itself.
 func (r *Service) GroupsOf(ctx context.Context, a iam.Actor, d records.Device) (all []string, err error) {
-	ctx, err = r.access.PermitDevice(ctx, a, d.Org, d.Type, d.ID, rbac.DeviceRead)
-	if err != nil {
-		return nil, err
-	}
-	_, h, err := r.access.PermitAs(ctx, a, d.Org, rbac.DeviceRead)
+	ctx, h, err := r.access.Permit(ctx, a, d.Org, rbac.DeviceRead, rbac.Device{Type: d.Type, ID: d.ID})
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +160,7 @@ func (r *Service) DeleteGroup(ctx context.Context, a iam.Actor, org auth.OrgID, 
 
 // changeGroup makes one change to one group, and to what those limited to it may do.
 func (r *Service) changeGroup(ctx context.Context, a iam.Actor, org auth.OrgID, id, action string, do func(*store.Tx, *iam.Effect) error) error {
-	ctx, err := r.mayGroup(ctx, a, org, id, rbac.GroupWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.GroupWrite, rbac.Group(id))
 	if err != nil {
 		return err
 	}
@@ -198,7 +181,7 @@ func (r *Service) changeGroup(ctx context.Context, a iam.Actor, org auth.OrgID, 
 
 // GroupDevices lists the devices in a resource group.
 func (r *Service) GroupDevices(ctx context.Context, a iam.Actor, org auth.OrgID, id string) ([]records.DeviceName, error) {
-	ctx, err := r.mayGroup(ctx, a, org, id, rbac.GroupRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.GroupRead, rbac.Group(id))
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ type Reach struct {
 // Reach returns with which devices of org a may do p, unless with none. The context
 // is for what is done then.
 func (r *Service) Reach(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, Reach, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, p)
+	ctx, h, err := r.access.Permit(ctx, a, org, p, rbac.SomeDevices)
 	return ctx, Reach{org, h.Limited, h.Groups}, err
 }
 

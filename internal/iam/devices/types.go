@@ -17,7 +17,7 @@ import (
 
 // CreateDeviceType creates a device type.
 func (r *Service) CreateDeviceType(ctx context.Context, a iam.Actor, t records.DeviceType) (records.DeviceType, error) {
-	ctx, err := r.access.Permit(ctx, a, t.Org, rbac.TypeWrite)
+	ctx, _, err := r.access.Permit(ctx, a, t.Org, rbac.TypeWrite, rbac.WholeOrg)
 	if err != nil {
 		return records.DeviceType{}, err
 	}
@@ -89,7 +89,7 @@ func (f TypeFilter) chosen(org auth.OrgID) iam.Statement {
 
 // DeviceTypes lists the device types of an organisation that f chooses, by id.
 func (r *Service) DeviceTypes(ctx context.Context, a iam.Actor, org auth.OrgID, f TypeFilter, p iam.Page) ([]records.DeviceType, string, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.TypeRead, rbac.Shared)
 	if err != nil {
 		return nil, "", err
 	}
@@ -114,7 +114,7 @@ func (r *Service) DeviceTypes(ctx context.Context, a iam.Actor, org auth.OrgID, 
 
 // DeviceType returns one device type.
 func (r *Service) DeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.DeviceType, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.TypeRead, rbac.Shared)
 	if err != nil {
 		return records.DeviceType{}, err
 	}
@@ -129,7 +129,7 @@ func (r *Service) DeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, i
 // SetCertificateHours sets how long certificates are good that devices of a type
 // get from now on; 0: as long as those of others.
 func (r *Service) SetCertificateHours(ctx context.Context, a iam.Actor, org auth.OrgID, id string, hours int) (records.DeviceType, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg)
 	if err != nil {
 		return records.DeviceType{}, err
 	}
@@ -154,7 +154,7 @@ func (r *Service) SetCertificateHours(ctx context.Context, a iam.Actor, org auth
 
 // DeleteDeviceType deletes a device type that has no devices.
 func (r *Service) DeleteDeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.TypeWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

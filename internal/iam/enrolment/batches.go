@@ -108,10 +108,7 @@ func (b Batch) allows(name records.DeviceName, now time.Time) error {
 // they are.
 func (r *Service) mayMakeBatch(ctx context.Context, a iam.Actor, org auth.OrgID) (context.Context, error) {
 	for _, p := range []rbac.Permission{rbac.DeviceWrite, rbac.DeviceCredential} {
-		within, h, err := r.access.PermitAs(ctx, a, org, p)
-		if err == nil {
-			err = access.Unlimited(h)
-		}
+		within, _, err := r.access.Permit(ctx, a, org, p, rbac.WholeOrg)
 		if err != nil {
 			return ctx, err
 		}
@@ -173,10 +170,7 @@ func (r *Service) CreateBatch(ctx context.Context, a iam.Actor, b Batch, life ti
 // Batches lists the batches of an organisation, the latest first, and those that
 // ended lately.
 func (r *Service) Batches(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Batch, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.CredentialRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, err
 	}
@@ -186,10 +180,7 @@ func (r *Service) Batches(ctx context.Context, a iam.Actor, org auth.OrgID) ([]B
 
 // EndBatch has nobody enrol with a batch any more. Who has stays.
 func (r *Service) EndBatch(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.DeviceCredential)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.DeviceCredential, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}
@@ -218,10 +209,7 @@ func (u *BatchUse) ScanRow(row iam.Scanner) error {
 
 // BatchUses lists the devices that enrolled with a batch.
 func (r *Service) BatchUses(ctx context.Context, a iam.Actor, org auth.OrgID, id string, p iam.Page) ([]BatchUse, string, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.CredentialRead)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.CredentialRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, "", err
 	}

@@ -78,7 +78,7 @@ func serverKeyPurpose(org auth.OrgID, id string) string {
 // RequestServerCertificate makes a key, and a request for the names of an
 // organisation that an authority of its choice signs.
 func (r *Service) RequestServerCertificate(ctx context.Context, a iam.Actor, org auth.OrgID) (ServerCertificate, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite, rbac.WholeOrg)
 	if err != nil {
 		return ServerCertificate{}, err
 	}
@@ -101,7 +101,7 @@ func (r *Service) RequestServerCertificate(ctx context.Context, a iam.Actor, org
 // UploadServerCertificate takes a certificate chain and its key, both PEM, into
 // use for those names of an organisation that the certificate is for.
 func (r *Service) UploadServerCertificate(ctx context.Context, a iam.Actor, org auth.OrgID, chain []byte, key secret.String) (ServerCertificate, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite, rbac.WholeOrg)
 	if err != nil {
 		return ServerCertificate{}, err
 	}
@@ -208,7 +208,7 @@ func (c *ServerCertificate) shownFor(names []string) error {
 // CompleteServerCertificate takes the chain (PEM) that an authority made from a
 // request into use, or another one for the same key.
 func (r *Service) CompleteServerCertificate(ctx context.Context, a iam.Actor, org auth.OrgID, id string, chain []byte) (ServerCertificate, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite, rbac.WholeOrg)
 	if err != nil {
 		return ServerCertificate{}, err
 	}
@@ -255,7 +255,7 @@ func readServerCertificate(ctx context.Context, tx *store.Tx, org auth.OrgID, id
 // ServerCertificates lists the server certificates of an organisation, and its
 // names.
 func (r *Service) ServerCertificates(ctx context.Context, a iam.Actor, org auth.OrgID) (all []ServerCertificate, names []string, err error) {
-	ctx, err = r.access.Permit(ctx, a, org, rbac.NetworkRead)
+	ctx, _, err = r.access.Permit(ctx, a, org, rbac.NetworkRead, rbac.Shared)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -279,7 +279,7 @@ func (r *Service) ServerCertificates(ctx context.Context, a iam.Actor, org auth.
 // DeleteServerCertificate has the server show a certificate no more, and forgets
 // its key.
 func (r *Service) DeleteServerCertificate(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

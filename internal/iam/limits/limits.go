@@ -73,7 +73,7 @@ func (r *Service) ClientLimits(ctx context.Context, a iam.Actor, p auth.Principa
 }
 
 func (r *Service) shownLimits(ctx context.Context, a iam.Actor, k iam.LimitKey) (Limits, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, k.Org, rbac.LimitRead)
+	ctx, h, err := r.access.Permit(ctx, a, k.Org, rbac.LimitRead, rbac.Shared)
 	if err != nil {
 		return Limits{}, err
 	}
@@ -90,10 +90,10 @@ func (r *Service) shownLimits(ctx context.Context, a iam.Actor, k iam.LimitKey) 
 // with the zero who, of everybody. They name devices and clients, so that an operator
 // of the installation, who may see limits, does not see them.
 func (r *Service) LimitEvents(ctx context.Context, a iam.Actor, org auth.OrgID, who auth.Principal, events []quota.Event) ([]quota.Event, error) {
-	if _, err := r.access.Permit(ctx, a, org, rbac.LimitRead); err != nil {
+	if _, _, err := r.access.Permit(ctx, a, org, rbac.LimitRead, rbac.Shared); err != nil {
 		return nil, err
 	}
-	if err := r.access.PermitAbout(ctx, a, org, who, rbac.DeviceRead); err != nil {
+	if err := r.access.May(ctx, a, org, rbac.DeviceRead, access.About(who)); err != nil {
 		return nil, err
 	}
 	if who == (auth.Principal{}) {
@@ -125,7 +125,7 @@ func (r *Service) SetOrgLimits(ctx context.Context, a iam.Actor, org auth.OrgID,
 // SetTypeLimits changes what is set for the devices of a type, or for a kind of
 // clients as ParseKind calls it. It can only lower what holds for them.
 func (r *Service) SetTypeLimits(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, change map[string]any) (Limits, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.LimitWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.LimitWrite, rbac.WholeOrg)
 	if err != nil {
 		return Limits{}, err
 	}

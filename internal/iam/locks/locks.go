@@ -22,11 +22,7 @@ func (r *Service) mayLock(ctx context.Context, a iam.Actor, org auth.OrgID, p rb
 	if org == "" {
 		return store.ForAll(ctx), rbac.Holder{System: true}, a.MayAdminister()
 	}
-	ctx, h, err := r.access.PermitAs(ctx, a, org, p)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
-	return ctx, h, err
+	return r.access.Permit(ctx, a, org, p, rbac.WholeOrg)
 }
 
 // CreateLock locks somebody or something out, and ends what they have open. It is

@@ -34,7 +34,7 @@ func Insert(ctx context.Context, tx *store.Tx, m records.Member) error {
 
 // Members lists the members of an organisation.
 func (r *Service) Members(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.Member, string, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
 	if err != nil {
 		return nil, "", err
 	}
@@ -79,7 +79,7 @@ func (r *Service) mayMember(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 		}
 		return iam.ForOrg(ctx, org), err
 	}
-	ctx, _, err := r.access.PermitAs(ctx, a, org, p)
+	ctx, _, err := r.access.Permit(ctx, a, org, p, rbac.SomeAccounts)
 	return ctx, err
 }
 
@@ -126,7 +126,7 @@ func (c MemberChange) apply(m *records.Member) {
 // SetMember changes what a member may do. It goes on with that, and so do the API
 // keys behind which it stands. Nobody gives or takes rights that they do not have.
 func (r *Service) SetMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string, c MemberChange) (records.Member, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.MemberWrite, rbac.SomeAccounts)
 	if err != nil {
 		return records.Member{}, err
 	}

@@ -74,7 +74,7 @@ func (r *Service) RoleCounts(ctx context.Context, a iam.Actor, org auth.OrgID) (
 // holders returns the query for everybody who has a role in org, or "" if a may see none
 // of them.
 func (r *Service) holders(ctx context.Context, a iam.Actor, org auth.OrgID) (context.Context, string, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.RoleRead)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.RoleRead, rbac.Shared)
 	if err != nil {
 		return ctx, "", err
 	}

@@ -20,7 +20,7 @@ const MaxRoles = 20
 // Roles lists the roles that can be given in an organisation: the built-in ones
 // and its own.
 func (r *Service) Roles(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Role, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.RoleRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.RoleRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -53,11 +53,8 @@ func Within(h rbac.Holder, rights rbac.Rights) error {
 // PutRole makes a role of an organisation's own, or changes it. Whoever has it
 // goes on with what it allows now.
 func (r *Service) PutRole(ctx context.Context, a iam.Actor, x records.Role) (records.Role, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, x.Org, rbac.RoleWrite)
+	ctx, h, err := r.access.Permit(ctx, a, x.Org, rbac.RoleWrite, rbac.WholeOrg)
 	if err != nil {
-		return records.Role{}, err
-	}
-	if err := access.Unlimited(h); err != nil {
 		return records.Role{}, err
 	}
 	if err := x.Check(); err != nil {
@@ -133,7 +130,7 @@ func countHolders(ctx context.Context, tx *store.Tx, org auth.OrgID, name string
 
 // DeleteRole deletes a role of an organisation's own that nobody has.
 func (r *Service) DeleteRole(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.RoleWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.RoleWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

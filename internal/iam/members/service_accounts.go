@@ -27,7 +27,7 @@ func Lasting(a iam.Actor) error {
 
 // Services lists the service accounts of an organisation.
 func (r *Service) Services(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Service, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (r *Service) Services(ctx context.Context, a iam.Actor, org auth.OrgID) ([]
 
 // Service returns one service account.
 func (r *Service) Service(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.Service, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
 	if err != nil {
 		return records.Service{}, err
 	}
@@ -51,7 +51,7 @@ func (r *Service) Service(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 // PutService makes a service account without API keys, or changes what those of
 // one may do, at once. Nobody gives or takes rights that they do not have.
 func (r *Service) PutService(ctx context.Context, a iam.Actor, s records.Service) (records.Service, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, s.Org, rbac.MemberWrite)
+	ctx, h, err := r.access.Permit(ctx, a, s.Org, rbac.MemberWrite, rbac.SomeAccounts)
 	if err == nil {
 		err = Lasting(a)
 	}
@@ -121,7 +121,7 @@ func MayService(ctx context.Context, tx *store.Tx, h rbac.Holder, s records.Serv
 // SetServiceDisabled locks all API keys of a service account out, which is always
 // possible to who may change members, or lets them in again.
 func (r *Service) SetServiceDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, id string, disabled bool) error {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.MemberWrite, rbac.SomeAccounts)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (r *Service) SetServiceDisabled(ctx context.Context, a iam.Actor, org auth.
 
 // DeleteService deletes a service account that has no API keys.
 func (r *Service) DeleteService(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.MemberWrite, rbac.SomeAccounts)
 	if err != nil {
 		return err
 	}

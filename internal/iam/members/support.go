@@ -130,7 +130,7 @@ func (r *Service) AskSupport(ctx context.Context, a iam.Actor, org auth.OrgID, r
 // first. An administrator of the installation sees their own.
 func (r *Service) Supports(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Support, error) {
 	person := ""
-	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
 	switch {
 	case err == nil:
 	case a.Admin && a.Principal.Kind == auth.Person && errs.CodeOf(err) == errs.Denied:
@@ -146,7 +146,7 @@ func (r *Service) Supports(ctx context.Context, a iam.Actor, org auth.OrgID) ([]
 // OpenSupport lists who may look into an organisation now, for everybody in it to
 // see.
 func (r *Service) OpenSupport(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Support, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.OrgRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.OrgRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (r *Service) OpenSupport(ctx context.Context, a iam.Actor, org auth.OrgID) 
 // says whether what devices say may be seen; it may be less than was asked for, and
 // never more.
 func (r *Service) GrantSupport(ctx context.Context, a iam.Actor, org auth.OrgID, id string, messages bool) (Support, error) {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.SupportWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.SupportWrite, rbac.WholeOrg)
 	if err != nil {
 		return Support{}, err
 	}
@@ -193,7 +193,7 @@ func (r *Service) GrantSupport(ctx context.Context, a iam.Actor, org auth.OrgID,
 // EndSupport ends it before its time, or refuses what was asked for. Whoever looks
 // in may end it, too.
 func (r *Service) EndSupport(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.SupportWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.SupportWrite, rbac.WholeOrg)
 	own := err != nil && a.Admin && errs.CodeOf(err) == errs.Denied
 	if err != nil && !own {
 		return err

@@ -24,7 +24,7 @@ const (
 
 // Teams lists the teams of an organisation.
 func (r *Service) Teams(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Team, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (r *Service) Teams(ctx context.Context, a iam.Actor, org auth.OrgID) ([]rec
 
 // Team returns one team.
 func (r *Service) Team(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.Team, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
 	if err != nil {
 		return records.Team{}, err
 	}
@@ -60,7 +60,7 @@ func (r *Service) TeamMembers(ctx context.Context, a iam.Actor, org auth.OrgID, 
 // PutTeam makes a team without members, or changes what one gives, to its members
 // at once. Nobody gives or takes rights that they do not have.
 func (r *Service) PutTeam(ctx context.Context, a iam.Actor, t records.Team) (records.Team, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, t.Org, rbac.MemberWrite)
+	ctx, h, err := r.access.Permit(ctx, a, t.Org, rbac.MemberWrite, rbac.SomeAccounts)
 	if err != nil {
 		return records.Team{}, err
 	}
@@ -127,7 +127,7 @@ func mayTeam(ctx context.Context, tx *store.Tx, h rbac.Holder, t records.Team) e
 // changeTeam makes one change to one team, and to what its members may do.
 func (r *Service) changeTeam(ctx context.Context, a iam.Actor, org auth.OrgID, id, action string,
 	do func(context.Context, *store.Tx, records.Team, rbac.Holder, *iam.Effect) error) error {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.MemberWrite, rbac.SomeAccounts)
 	if err != nil {
 		return err
 	}

@@ -82,7 +82,7 @@ func (n Network) text() string {
 
 // Network returns from where clients may connect to an organisation.
 func (r *Service) Network(ctx context.Context, a iam.Actor, org auth.OrgID) (Network, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkRead, rbac.Shared)
 	if err != nil {
 		return Network{}, err
 	}
@@ -112,7 +112,7 @@ func readNetwork(ctx context.Context, tx *store.Tx, org auth.OrgID) (Network, er
 // SetNetwork replaces from where clients may connect to an organisation. Who is
 // connected from elsewhere is disconnected.
 func (r *Service) SetNetwork(ctx context.Context, a iam.Actor, org auth.OrgID, n Network) (Network, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite, rbac.WholeOrg)
 	if err != nil {
 		return Network{}, err
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -100,7 +99,7 @@ func readPolicies(ctx context.Context, tx *store.Tx, org auth.OrgID) (Policies, 
 
 // Policies returns the connection security policies of an organisation.
 func (r *Service) Policies(ctx context.Context, a iam.Actor, org auth.OrgID) (Policies, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkRead, rbac.Shared)
 	if err != nil {
 		return Policies{}, err
 	}
@@ -133,7 +132,7 @@ func (p Policies) check() error {
 // SetPolicies changes the connection security policies of an organisation. Who is
 // connected without what they ask for is disconnected.
 func (r *Service) SetPolicies(ctx context.Context, a iam.Actor, org auth.OrgID, p Policies) (Policies, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkWrite, rbac.WholeOrg)
 	if err != nil {
 		return Policies{}, err
 	}
@@ -189,10 +188,7 @@ type Compliance struct {
 // changed as p says, which is not done: a look before the change. The zero p is no
 // change.
 func (r *Service) Compliance(ctx context.Context, a iam.Actor, org auth.OrgID, p Policies) ([]Compliance, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.NetworkRead)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, err
 	}
@@ -256,10 +252,7 @@ const hasCertificate = `(EXISTS (SELECT 1 FROM device_certificate c WHERE c.org 
 // NonCompliant lists the devices that have no certificate that is good now, though
 // their policy asks for one.
 func (r *Service) NonCompliant(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.DeviceName, string, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.NetworkRead)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, "", err
 	}

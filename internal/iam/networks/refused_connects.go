@@ -9,7 +9,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -27,10 +26,7 @@ type RefusedConnects struct {
 // RefusedConnects returns how many connects network rules and connection policies
 // refused from one hour until another, for each device type of which there were some.
 func (r *Service) RefusedConnects(ctx context.Context, a iam.Actor, org auth.OrgID, from, until time.Time) ([]RefusedConnects, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.NetworkRead)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkRead, rbac.WholeOrg)
 	if err == nil && !from.Before(until) {
 		err = errs.E(errs.Invalid, "from must be before until")
 	}

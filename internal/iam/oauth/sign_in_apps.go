@@ -127,7 +127,7 @@ func (x SignInApp) detail() map[string]any {
 // that name. If it may do less afterwards, or is disabled, who signed in to it does
 // so again.
 func (r *Service) PutSignInApp(ctx context.Context, a iam.Actor, x SignInApp) (SignInApp, error) {
-	ctx, err := r.access.Permit(ctx, a, x.Org, rbac.IssuerWrite)
+	ctx, _, err := r.access.Permit(ctx, a, x.Org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return SignInApp{}, err
 	}
@@ -180,7 +180,7 @@ func readSignInApp(ctx context.Context, tx *store.Tx, org auth.OrgID, id string)
 
 // SignInApps lists the applications that people sign in to.
 func (r *Service) SignInApps(ctx context.Context, a iam.Actor, org auth.OrgID) ([]SignInApp, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +190,7 @@ func (r *Service) SignInApps(ctx context.Context, a iam.Actor, org auth.OrgID) (
 // DeleteSignInApp deletes such an application, and ends all that it does in
 // anybody's name.
 func (r *Service) DeleteSignInApp(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -29,10 +28,7 @@ func (r *Service) MayReadAudit(ctx context.Context, a iam.Actor, org auth.OrgID)
 	if org == "" {
 		return audit.Scope{}, errs.E(errs.Denied, "only an administrator may read the whole audit log; name an organisation")
 	}
-	_, h, err := r.access.PermitAs(ctx, a, org, rbac.AuditRead)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	_, _, err := r.access.Permit(ctx, a, org, rbac.AuditRead, rbac.WholeOrg)
 	if code := errs.CodeOf(err); err != nil && a.Admin && (code == errs.Denied || code == errs.NotFound) {
 		return audit.Scope{Org: org, Operation: true}, nil
 	}

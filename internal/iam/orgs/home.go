@@ -18,7 +18,7 @@ type HomeChange struct{ Anonymous, V0 *bool }
 // SetHome changes what a home chooses. Whoever is connected goes on as the new
 // choice has it, or is disconnected.
 func (r *Service) SetHome(ctx context.Context, a iam.Actor, id auth.OrgID, c HomeChange) (records.Org, error) {
-	ctx, err := r.access.Permit(ctx, a, id, rbac.OrgWrite)
+	ctx, _, err := r.access.Permit(ctx, a, id, rbac.OrgWrite, rbac.WholeOrg)
 	if err != nil {
 		return records.Org{}, err
 	}

@@ -158,7 +158,7 @@ func (r *Service) Orgs(ctx context.Context, a iam.Actor, p iam.Page) ([]records.
 
 // Org returns one organisation.
 func (r *Service) Org(ctx context.Context, a iam.Actor, id auth.OrgID) (records.Org, error) {
-	ctx, err := r.access.Permit(ctx, a, id, rbac.OrgRead)
+	ctx, _, err := r.access.Permit(ctx, a, id, rbac.OrgRead, rbac.Shared)
 	if err != nil {
 		return records.Org{}, err
 	}
@@ -205,7 +205,7 @@ func (r *Service) ProfileOf(ctx context.Context, org auth.OrgID) (string, error)
 // UpdateOrg changes the name of an organisation. Its profile decides what every
 // topic of it means and cannot be changed.
 func (r *Service) UpdateOrg(ctx context.Context, a iam.Actor, o records.Org) (records.Org, error) {
-	ctx, err := r.access.Permit(ctx, a, o.ID, rbac.OrgWrite)
+	ctx, _, err := r.access.Permit(ctx, a, o.ID, rbac.OrgWrite, rbac.WholeOrg)
 	if err != nil {
 		return records.Org{}, err
 	}
@@ -252,7 +252,7 @@ func (r *Service) SetOrgDisabled(ctx context.Context, a iam.Actor, id auth.OrgID
 // reset, to have everything deleted that is kept for them. It is on the record before
 // it happens, which is up to the caller.
 func (r *Service) RestartOrg(ctx context.Context, a iam.Actor, org auth.OrgID, reset bool) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.OrgWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -123,7 +123,7 @@ func orgsEver(ctx context.Context, tx *store.Tx, person string) ([]auth.OrgID, e
 
 // mayRemove checks that a may remove a member from org.
 func (r *Service) mayRemove(ctx context.Context, a iam.Actor, org auth.OrgID, person string) error {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.MemberWrite, rbac.SomeAccounts)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pquerna/otp"
+	"github.com/pquerna/otp/totp"
+
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -17,8 +20,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
-	"github.com/pquerna/otp"
-	"github.com/pquerna/otp/totp"
 )
 
 // Parameters of second factors.
@@ -420,7 +421,7 @@ func (r *Service) newRecoveries(ctx context.Context, tx *store.Tx, person string
 // Who has not proved one in their session sees nothing of it but that. Who asks for
 // it must have proved one: else they would be the first who is shut out.
 func (r *Service) SetSecondFactor(ctx context.Context, a iam.Actor, org auth.OrgID, needed bool) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -88,7 +88,7 @@ func (i Invitation) check(life time.Duration) error {
 // proved that the address is theirs. life 0 is DefaultInvitation. Nobody invites
 // somebody to more rights than their own.
 func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life time.Duration) (Invitation, secret.String, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, i.Org, rbac.MemberWrite)
+	ctx, h, err := r.access.Permit(ctx, a, i.Org, rbac.MemberWrite, rbac.SomeAccounts)
 	if err != nil {
 		return Invitation{}, secret.String{}, err
 	}
@@ -241,7 +241,7 @@ func (i Invitation) gives(ctx context.Context, tx *store.Tx) (rbac.Held, error) 
 
 // Invitations lists the open invitations of an organisation.
 func (r *Service) Invitations(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Invitation, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.MemberRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -264,7 +264,7 @@ func (r *Service) Invitations(ctx context.Context, a iam.Actor, org auth.OrgID) 
 
 // Uninvite withdraws an invitation.
 func (r *Service) Uninvite(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.MemberWrite)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.MemberWrite, rbac.SomeAccounts)
 	if err != nil {
 		return err
 	}

@@ -159,10 +159,7 @@ func (p *SignInProvider) same(q SignInProvider) bool {
 // secret the one there is stays. If it would let others in, or with other rights,
 // sessions and memberships that came from it end: people sign in again.
 func (r *Service) PutSignInProvider(ctx context.Context, a iam.Actor, p SignInProvider, key secret.String) (SignInProvider, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, p.Org, rbac.IssuerWrite)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, h, err := r.access.Permit(ctx, a, p.Org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return SignInProvider{}, err
 	}
@@ -254,7 +251,7 @@ func readProvider(ctx context.Context, tx *store.Tx, org auth.OrgID, name string
 
 // SignInProviders lists the providers of an organisation.
 func (r *Service) SignInProviders(ctx context.Context, a iam.Actor, org auth.OrgID) ([]SignInProvider, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -264,7 +261,7 @@ func (r *Service) SignInProviders(ctx context.Context, a iam.Actor, org auth.Org
 // DeleteSignInProvider deletes a provider. Sessions and memberships that came from
 // it end.
 func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}
@@ -292,11 +289,8 @@ func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org aut
 
 // SetSignInProviderDisabled disables or enables a provider, unless a's own session depends on it.
 func (r *Service) SetSignInProviderDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, name string, disabled bool) error {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.IssuerWrite)
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
-		return err
-	}
-	if err := access.Unlimited(h); err != nil {
 		return err
 	}
 	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {

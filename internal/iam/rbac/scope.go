@@ -1,16 +1,35 @@
 package rbac
 
-// A Scope says for which devices a caller must hold a permission.
-type Scope uint8
+// A Scope says what an operation covers. That decides whether it is open to a caller whose rights
+// are limited to resource groups. It is one of the constants below, a Device or a Group.
+type Scope interface{ isScope() }
+
+type fixedScope uint8
 
 const (
-	// WholeOrg refuses a caller whose rights are limited to resource groups. It is for what
-	// concerns all devices, or cannot be told apart by device.
-	WholeOrg Scope = iota
-	// SomeDevices admits a limited caller too. Whatever then reads or changes a device must
-	// check that the caller reaches it.
+	// WholeOrg refuses a limited caller. It is for what concerns all devices, or cannot be told
+	// apart by device.
+	WholeOrg fixedScope = iota
+	// Shared is for what all groups have in common and names no device, such as types and roles.
+	// A limited caller may read it, and never change it.
+	Shared
+	// SomeDevices admits a limited caller. Whatever then reads or changes a device must check
+	// that the caller reaches it.
 	SomeDevices
+	// SomeAccounts admits a limited caller. Whatever then changes a member, a team or an API key
+	// must check that its rights lie within the caller's groups.
+	SomeAccounts
 )
+
+// A Device is the scope of one device. To a caller who does not reach it, it does not exist.
+type Device struct{ Type, ID string }
+
+// A Group is the scope of one resource group. To a caller who is limited to others, it does not exist.
+type Group string
+
+func (fixedScope) isScope() {}
+func (Device) isScope()     {}
+func (Group) isScope()      {}
 
 // Changes reports whether p lets its holder change something, and not only see it.
 func (p Permission) Changes() bool {

@@ -42,7 +42,7 @@ func TestSignInExternal(t *testing.T) {
 		return s.People.SignInExternal(ctx, p, x, "198.51.100.7", "Test")
 	}
 	may := func(a iam.Actor, org auth.OrgID, need rbac.Permission) error {
-		return second(s.access.Permit(ctx, a, org, need))
+		return s.access.May(ctx, a, org, need, rbac.SomeDevices)
 	}
 	token, _, err := in(people.External{Subject: "1", Name: "Ann", Groups: []string{"engineers", "admins"}})
 	check(t, err)
@@ -140,7 +140,7 @@ func TestChangedProvider(t *testing.T) {
 		if (err != nil) != tc.ends || tc.ends && len(heard) == 0 {
 			t.Errorf("%s: %v, heard %v", name, err, heard)
 		}
-		if _, err := s.access.Permit(ctx, a, s.iot, rbac.DeviceRead); (err != nil) != tc.ends {
+		if _, _, err := s.access.Permit(ctx, a, s.iot, rbac.DeviceRead, rbac.SomeDevices); (err != nil) != tc.ends {
 			t.Errorf("%s: the membership: %v", name, err)
 		}
 		// An attempt that began before does not come through.
@@ -157,7 +157,7 @@ func TestChangedProvider(t *testing.T) {
 	check(t, err)
 	check(t, s.People.DeleteSignInProvider(ctx, s.admin, s.iot, "corp"))
 	wantCode(t, second(s.People.Session(ctx, token, "198.51.100.7")), errs.Unauthenticated)
-	wantCode(t, second(s.access.Permit(ctx, a, s.iot, rbac.DeviceRead)), errs.NotFound)
+	wantCode(t, s.access.May(ctx, a, s.iot, rbac.DeviceRead, rbac.SomeDevices), errs.NotFound)
 	// One of the same name later is another.
 	p = s.put(t, s.corp())
 	_, b, err := s.People.SignInExternal(ctx, p, people.External{Subject: "1", Groups: []string{"engineers"}}, "", "")

@@ -15,7 +15,7 @@ import (
 // SetUserRole gives a user of a home another role. Its connections go on with
 // the rights of that.
 func (r *Service) SetUserRole(ctx context.Context, a iam.Actor, org auth.OrgID, name, role string) error {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.UserWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ const (
 
 // OrgRules returns the rules that hold for every user of an organisation.
 func (r *Service) OrgRules(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Rule, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.RuleRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.RuleRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (r *Service) SetOrgRules(ctx context.Context, a iam.Actor, org auth.OrgID, 
 // ChangeOrgRules is SetOrgRules with what to makes of the present rules, which nobody
 // else changes meanwhile. to may be called more than once.
 func (r *Service) ChangeOrgRules(ctx context.Context, a iam.Actor, org auth.OrgID, to func([]records.Rule) ([]records.Rule, error)) error {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.RuleWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.RuleWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func replaceClients(ctx context.Context, tx *store.Tx, org auth.OrgID, name stri
 // rules of a user. It may connect with any other too, and then gets nothing from
 // rules with %c.
 func (r *Service) SetUserClients(ctx context.Context, a iam.Actor, org auth.OrgID, name string, clients []string) error {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.UserWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (r *Service) SetUserClients(ctx context.Context, a iam.Actor, org auth.OrgI
 // SetAnyClient sets whether %c in an organisation's rules stands for any client identifier,
 // as in Mosquitto, or only for those that are assigned to the user.
 func (r *Service) SetAnyClient(ctx context.Context, a iam.Actor, org auth.OrgID, anyClient bool) error {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.RuleWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.RuleWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (r *Service) SetAnyClient(ctx context.Context, a iam.Actor, org auth.OrgID,
 
 // AnyClient returns what SetAnyClient has set.
 func (r *Service) AnyClient(ctx context.Context, a iam.Actor, org auth.OrgID) (bool, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.RuleRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.RuleRead, rbac.Shared)
 	if err != nil {
 		return false, err
 	}

@@ -34,7 +34,7 @@ func (r *Service) CreateUserWith(ctx context.Context, a iam.Actor, u records.Use
 
 // createUser creates a user with the token or the hash that makes returns.
 func (r *Service) createUser(ctx context.Context, a iam.Actor, u records.User, makes func() (tokens.Fresh, error)) (records.User, secret.String, error) {
-	ctx, err := r.access.PermitForAll(ctx, a, u.Org, rbac.UserWrite)
+	ctx, _, err := r.access.Permit(ctx, a, u.Org, rbac.UserWrite, rbac.WholeOrg)
 	if err != nil {
 		return records.User{}, secret.String{}, err
 	}
@@ -98,7 +98,7 @@ func (r *Service) storeUser(ctx context.Context, tx *store.Tx, u *records.User, 
 // Users lists the users of an organisation by name, without their client
 // identifiers.
 func (r *Service) Users(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.User, string, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.UserRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.UserRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, "", err
 	}
@@ -123,7 +123,7 @@ func (r *Service) Users(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.
 // skip of them: for who counts pages. What is skipped is read, too, so that Users is
 // better where it will do.
 func (r *Service) UsersFrom(ctx context.Context, a iam.Actor, org auth.OrgID, prefix string, skip, limit int) ([]records.User, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.UserRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.UserRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (r *Service) UsersFrom(ctx context.Context, a iam.Actor, org auth.OrgID, pr
 
 // User returns one user.
 func (r *Service) User(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (records.User, error) {
-	ctx, err := r.access.Permit(ctx, a, org, rbac.UserRead)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.UserRead, rbac.WholeOrg)
 	if err != nil {
 		return records.User{}, err
 	}
@@ -156,7 +156,7 @@ func (r *Service) User(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 
 // changeUser makes one change to one user: query with args behind org and name.
 func (r *Service) changeUser(ctx context.Context, a iam.Actor, org auth.OrgID, name, action, query string, args ...any) error {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.UserWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}
@@ -180,7 +180,7 @@ func (r *Service) SetUserRules(ctx context.Context, a iam.Actor, org auth.OrgID,
 // ChangeUserRules is SetUserRules with what to makes of the present rules, which
 // nobody else changes meanwhile. to may be called more than once.
 func (r *Service) ChangeUserRules(ctx context.Context, a iam.Actor, org auth.OrgID, name string, to func([]records.Rule) ([]records.Rule, error)) error {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.UserWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ func (r *Service) SetUserDisabled(ctx context.Context, a iam.Actor, org auth.Org
 
 // DeleteUser deletes a user.
 func (r *Service) DeleteUser(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
-	ctx, err := r.access.PermitForAll(ctx, a, org, rbac.UserWrite)
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.UserWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -40,10 +40,7 @@ type Explanation struct {
 // Explain says whether somebody may publish on, subscribe to or receive a topic,
 // and by which rule, as it is now. It changes nothing and lets nobody in.
 func (r *Service) Explain(ctx context.Context, a iam.Actor, q Question) (Explanation, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, q.Org, rbac.Explain)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, q.Org, rbac.Explain, rbac.WholeOrg)
 	if err != nil {
 		return Explanation{}, err
 	}
@@ -162,10 +159,7 @@ const ReadersPerPage = 1000
 // people, MQTT users, and the device and its gateway if one stands in the topic. A
 // page may be short, or empty, and not the last: most of those looked at may not.
 func (r *Service) Readers(ctx context.Context, a iam.Actor, org auth.OrgID, name string, p iam.Page) ([]Reader, string, error) {
-	ctx, h, err := r.access.PermitAs(ctx, a, org, rbac.Explain)
-	if err == nil {
-		err = access.Unlimited(h)
-	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.Explain, rbac.WholeOrg)
 	if err != nil {
 		return nil, "", err
 	}
@@ -294,13 +288,13 @@ func devicesIn(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (
 
 // Refused returns why something was refused, from the number in the refusal.
 func (r *Service) Refused(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (refusal.Refusal, error) {
-	_, h, err := r.access.PermitAs(ctx, a, org, rbac.Explain)
+	_, h, err := r.access.Permit(ctx, a, org, rbac.Explain, rbac.SomeDevices)
 	if err != nil {
 		return refusal.Refusal{}, err
 	}
 	found, ok := r.core.Refusals.Find(string(org), strings.TrimSpace(id))
 	if ok && h.Limited {
-		ok = r.access.PermitAbout(ctx, a, org, records.ParseLogged(found.Principal), rbac.Explain) == nil
+		ok = r.access.May(ctx, a, org, rbac.Explain, access.About(records.ParseLogged(found.Principal))) == nil
 	}
 	if !ok {
 		return refusal.Refusal{}, errs.E(errs.NotFound, "refusal %q not found; refusals are kept only briefly, and not across a restart", iam.Clip(id))
@@ -311,7 +305,7 @@ func (r *Service) Refused(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 // RefusedLately lists what was refused to somebody or, with the zero who, to anybody
 // of an organisation, the latest first.
 func (r *Service) RefusedLately(ctx context.Context, a iam.Actor, org auth.OrgID, who auth.Principal) ([]refusal.Refusal, error) {
-	if err := r.access.PermitAbout(ctx, a, org, who, rbac.Explain); err != nil {
+	if err := r.access.May(ctx, a, org, rbac.Explain, access.About(who)); err != nil {
 		return nil, err
 	}
 	all := r.core.Refusals.List(string(org))

@@ -40,7 +40,7 @@ type Change struct {
 
 // Get returns an organisation's brand.
 func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID) (Brand, error) {
-	if err := s.Access.May(ctx, a, org, rbac.OrgRead, rbac.SomeDevices); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.OrgRead, rbac.Shared); err != nil {
 		return Brand{}, err
 	}
 	return s.Of(ctx, org)

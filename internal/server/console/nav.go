@@ -79,7 +79,7 @@ var navigation = []struct {
 		{"Edge", "/edge", rbac.DeviceRead, anyGroup},
 		{"Edge fleets", "/edge/fleets", rbac.DeviceRead, anyGroup},
 		{"Remote access", "/tunnels", rbac.DeviceRead, anyGroup},
-		{"MQTT users", "/users", rbac.UserRead, anyGroup},
+		{"MQTT users", "/users", rbac.UserRead, wholeOrg},
 		{"Shared rules", "/users/rules", rbac.RuleRead, anyGroup},
 		{"Artifacts", "/artifacts", rbac.ArtifactRead, wholeOrg},
 		{"Connect", "/connect", rbac.OrgRead, anyGroup},

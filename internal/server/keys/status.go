@@ -41,7 +41,7 @@ func (s *Service) Status(ctx context.Context, a iam.Actor) (Status, error) {
 
 // OrgStatus describes the key of an organisation.
 func (s *Service) OrgStatus(ctx context.Context, a iam.Actor, org auth.OrgID) (keyring.KeyInfo, error) {
-	if err := s.Access.May(ctx, a, org, rbac.OrgRead, rbac.SomeDevices); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.OrgRead, rbac.Shared); err != nil {
 		return keyring.KeyInfo{}, err
 	}
 	return s.Ring.Info(ctx, org)

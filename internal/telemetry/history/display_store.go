@@ -22,7 +22,7 @@ import (
 
 // TypeDisplays returns what a device type sets for its channels, by channel.
 func (s *Service) TypeDisplays(ctx context.Context, a iam.Actor, org auth.OrgID, typ string) (all map[string]Display, err error) {
-	if err := s.Access.May(ctx, a, org, rbac.TypeRead, rbac.SomeDevices); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.TypeRead, rbac.Shared); err != nil {
 		return nil, err
 	}
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {

@@ -135,7 +135,7 @@ func settingsIn(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.Or
 
 // Settings returns an organisation's settings.
 func (s *Service) Settings(ctx context.Context, a iam.Actor, org auth.OrgID) (Settings, error) {
-	if err := s.Access.May(ctx, a, org, rbac.OrgRead, rbac.SomeDevices); err != nil {
+	if err := s.Access.May(ctx, a, org, rbac.OrgRead, rbac.Shared); err != nil {
 		return Settings{}, err
 	}
 	all, err := s.readSettings(store.ForOrg(ctx, string(org)), org)
