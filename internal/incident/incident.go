@@ -16,8 +16,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/containment"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -25,12 +25,9 @@ import (
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/ota/artifact"
-	"github.com/keepmq/keepmq/internal/ota/rollout"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
-	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 )
 
 const (
@@ -44,34 +41,37 @@ const (
 
 // A Config is what a Service works with. All fields are required except Post.
 type Config struct {
-	DB         store.DB
-	Ring       *keyring.Ring
-	Registry   *registry.Registry
-	Audit      *audit.Log
-	Reach      *exposure.Service
-	Alerts     *alert.Service
-	Artifacts  *artifact.Service
-	Dashboards *dashboard.Service
-	Rollouts   *rollout.Service
-	Manage     *mgmt.Service
-	Backups    Backups
-	Post       *mailqueue.Post
-	Server     func() string // the console's address
-	Log        *slog.Logger
-	Now        func() time.Time
+	DB       store.DB
+	Ring     *keyring.Ring
+	Registry *registry.Registry
+	Audit    *audit.Log
+	Reach    *exposure.Service
+	Alerts   *alert.Service
+	Backups  Backups
+	Post     *mailqueue.Post
+	Server   func() string // the console's address
+	Log      *slog.Logger
+	Now      func() time.Time
 }
 
 // A Service keeps the incidents of one store. It is safe for concurrent use.
 type Service struct {
 	Config
-	ways  map[string]Way // by kind
-	turns sync.Map       // organisation → *sync.Mutex; one containment, undo or close at a time
+	ways  containment.Ways // by kind
+	turns sync.Map         // organisation → *sync.Mutex; one containment, undo or close at a time
 }
 
 // New returns the Service of c.DB.
 func New(c Config) *Service {
-	s := &Service{Config: c}
-	s.ways = s.ownWays()
+	s := &Service{Config: c, ways: containment.Ways{}}
+	s.AddWays(c.Registry.Applications.Ways())
+	s.AddWays(c.Registry.Authorities.Ways())
+	s.AddWays(c.Registry.Credentials.Ways())
+	s.AddWays(c.Registry.Enrolment.Ways())
+	s.AddWays(c.Registry.Members.Ways())
+	s.AddWays(c.Registry.OAuth.Ways())
+	s.AddWays(c.Registry.People.Ways())
+	s.AddWays(c.Alerts.Ways())
 	return s
 }
 

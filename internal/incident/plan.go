@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/containment"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -87,9 +88,9 @@ func (s *Service) plan(ctx context.Context, x Incident, m Measures, taken []Step
 // A standing is the present state of a credential.
 type standing struct {
 	kind                    string
-	way                     Way  // zero for a kind that has none
-	everywhere              bool // the incident is the operator's
-	leads                   bool // it is the administrator's, who leads the incident about it
+	way                     containment.Way // zero for a kind that has none
+	everywhere              bool            // the incident is the operator's
+	leads                   bool            // it is the administrator's, who leads the incident about it
 	exists, enabled, locked bool
 	certificates, certified bool // it has valid certificates; it had some that this incident revoked
 	outside                 bool // something that KeepMQ did not issue lets it in too
@@ -130,7 +131,7 @@ func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, cr
 	if err != nil {
 		return st, err
 	}
-	st.locked, err = records.LockedFor(ctx, tx, org, lockReason, credential, "gateway:"+id)
+	st.locked, err = records.LockedFor(ctx, tx, org, containment.Reason, credential, "gateway:"+id)
 	return st, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,17 +15,31 @@ import (
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/applications"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/enrolment"
+	"github.com/keepmq/keepmq/internal/iam/locks"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/oauth"
+	"github.com/keepmq/keepmq/internal/iam/orgs"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
+	"github.com/keepmq/keepmq/internal/iam/users"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/server/branding"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -37,6 +52,8 @@ var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, A
 // A world is an installation with its first organisation, and a clock that can be moved ahead.
 type world struct {
 	*Service
+	Artifacts *artifact.Service
+
 	t     testing.TB
 	ctx   context.Context
 	r     *registry.Registry
@@ -57,6 +74,13 @@ func ok(err error) {
 	}
 }
 
+// declared are the resources that these tests use. The catalog of them all imports this package.
+var declared = slices.Concat(
+	Resources, alert.Resources, applications.Resources, artifact.Resources, authorities.Resources, branding.Resources,
+	certificates.Resources, credentials.Resources, devices.Resources, enrolment.Resources, locks.Resources,
+	members.Resources, oauth.Resources, orgs.Resources, people.Resources, refusals.Resources, users.Resources,
+)
+
 func start(t testing.TB) *world {
 	ctx := t.Context()
 	w := &world{t: t, ctx: ctx}
@@ -69,9 +93,6 @@ func start(t testing.TB) *world {
 	url := func() string { return "https://keepmq.example" }
 	sender := must(mail.New(mail.Config{Server: "127.0.0.1:1", From: "keepmq@example.com"})) // never run, so mail only queues
 	w.Service = New(Config{DB: db, Ring: ring, Registry: w.r, Audit: base.Audit, Log: log, Now: now, Server: url,
-		Artifacts: artifact.New(artifact.Config{DB: db, Ring: ring,
-			Access: w.r.Access, Devices: w.r.Devices, Orgs: w.r.Orgs, OrgLimits: w.r.Limits, Verifier: w.r.Verifier,
-			Log: log}),
 		Post: mailqueue.New(mailqueue.Config{DB: db, Ring: ring, Mail: sender, Server: url, Log: log, Now: now}),
 		Alerts: alert.New(alert.Config{
 			DB:           db,
@@ -92,7 +113,12 @@ func start(t testing.TB) *world {
 			Audit:    base.Audit,
 			Now:      now,
 			Activity: accesslog.New(accesslog.Config{DB: db, Ring: ring, Log: log, Now: now}),
+			Opens:    resource.ActionKinds(declared),
 		}})
+	w.Artifacts = artifact.New(artifact.Config{DB: db, Ring: ring,
+		Access: w.r.Access, Devices: w.r.Devices, Orgs: w.r.Orgs, OrgLimits: w.r.Limits, Verifier: w.r.Verifier,
+		Log: log})
+	w.AddWays(w.Artifacts.Ways())
 	return w
 }
 

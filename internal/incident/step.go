@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/containment"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
@@ -114,9 +115,6 @@ func newStep(action, credential string) Step {
 	return step
 }
 
-// lockReason is told to whoever is locked out, so it does not give away the incident's title.
-const lockReason = "suspended during an incident"
-
 // take makes the one audited change that an action stands for, and returns its secret, if any.
 func (s *Service) take(ctx context.Context, a iam.Actor, x Incident, action, credential string) (token secret.String, err error) {
 	r := s.Registry
@@ -169,7 +167,7 @@ func (s *Service) setLocked(ctx context.Context, a iam.Actor, who auth.Principal
 		if who.Kind == auth.User {
 			target = who.String() // its name may itself begin with the organisation's id
 		}
-		_, err := s.Registry.Locks.CreateLock(ctx, a, records.Lock{Org: who.Org, Kind: records.LockPrincipal, Target: target, Reason: lockReason})
+		_, err := s.Registry.Locks.CreateLock(ctx, a, records.Lock{Org: who.Org, Kind: records.LockPrincipal, Target: target, Reason: containment.Reason})
 		return err
 	}
 	all, err := s.Registry.Locks.Locks(ctx, a, who.Org)
@@ -177,7 +175,7 @@ func (s *Service) setLocked(ctx context.Context, a iam.Actor, who auth.Principal
 		return err
 	}
 	for _, l := range all {
-		if l.Target == target && l.Reason == lockReason {
+		if l.Target == target && l.Reason == containment.Reason {
 			return s.Registry.Locks.DeleteLock(ctx, a, who.Org, l.ID)
 		}
 	}

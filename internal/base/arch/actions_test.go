@@ -7,15 +7,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
 // actionText matches the name of an audit action, or its beginning.
 var actionText = regexp.MustCompile(`^[a-z][a-z_-]*\.[a-z._-]*$`)
 
 // Containment follows the actions that open a way in or out. So that a new one cannot be forgotten,
-// each action in the source must be declared in storage/audit.
+// each action in the source must be declared by a resource.
 func TestAuditActionsAreDeclared(t *testing.T) {
 	var files []sourceFile
 	for _, file := range sourceFiles(t) {
@@ -24,6 +22,7 @@ func TestAuditActionsAreDeclared(t *testing.T) {
 		}
 	}
 	positions := actionParameters(files)
+	actions := declaredNames(t, "Actions")
 	found := 0
 	for _, file := range files {
 		for node := range ast.Preorder(file.syntax) {
@@ -34,9 +33,9 @@ func TestAuditActionsAreDeclared(t *testing.T) {
 						continue
 					}
 					found++
-					if !isDeclared(action) {
+					if !isDeclared(actions, action) {
 						line := file.lines.Line(literal.Pos())
-						t.Errorf("%s:%d: declare in storage/audit/actions.go whether %q opens a way in or out", file.path, line, action)
+						t.Errorf("%s:%d: declare in the package's resources.go whether %q opens a way in or out", file.path, line, action)
 					}
 				}
 			}
@@ -48,8 +47,8 @@ func TestAuditActionsAreDeclared(t *testing.T) {
 }
 
 // isDeclared also takes the beginning of an action that is put together, such as "alert.".
-func isDeclared(action string) bool {
-	for _, declared := range audit.Actions() {
+func isDeclared(actions map[string]string, action string) bool {
+	for declared := range actions {
 		if declared == action || strings.HasSuffix(action, ".") && strings.HasPrefix(declared, action) {
 			return true
 		}

@@ -4,58 +4,13 @@ import (
 	"go/ast"
 	"go/token"
 	"maps"
-	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 )
-
-// tablesByOwner gives each SQL table to one package below internal/. Other packages call the
-// owner's functions, or build their queries from the SQL fragments that it exports.
-// The packages of iam count as one, because they change each other's rows in one transaction.
-// A new table needs no entry: it belongs to the first package that names it.
-var tablesByOwner = map[string]string{
-	"device/bulk":      `device_job device_job_failure`,
-	"device/command":   `command_declaration device_command`,
-	"device/desired":   `state_deleted_device state_document state_group_default state_org state_type_default`,
-	"device/lastevent": `latest_config latest_event`,
-	"device/mgmt": `action_bundle device_error_code device_location device_log managed_device management_request
-		management_target`,
-	"device/presence": `client_state usage_day`,
-	"device/twin":     `thing thing_part thing_state twin_draft twin_model twin_part twin_position twin_state`,
-	"edge/hub": `edge_device edge_fleet edge_fleet_device edge_fleet_revision edge_policy edge_skeleton edge_tunnel
-		edge_variables edge_version`,
-	"iam": `application bridge certificate_recovery client_authority client_authority_key client_certificate
-		client_list client_status credential_use device device_certificate device_type enrolment
-		enrolment_batch enrolment_batch_device history_setting installation invitation issuer kept_answer letter lockout
-		mailed_code member monitor mqtt_client mqtt_user org org_server_certificate org_server_name
-		password_ask person person_known person_passkey person_recovery person_session person_totp
-		recovery_policy refused_connect resource_group resource_group_device resource_group_holder
-		retired_org revoked_token rights_fact role service_account sign_in_app sign_in_code sign_in_provider
-		sign_in_subject support_access team team_member withdrawn_token`,
-	"incident":                   `incident incident_entry`,
-	"incident/accesslog":         `activity_segment`,
-	"integration/forwarding":     `outlet`,
-	"integration/route":          `route`,
-	"integration/route/delivery": `route_count route_failure`,
-	"notify/alert":               `alert alert_choice alert_delivery alert_setting webhook webhook_attempt`,
-	"ota/artifact": `artifact artifact_download artifact_retention artifact_root artifact_root_state artifact_signer
-		artifact_token artifact_upload`,
-	"ota/rollout":       `device_auto_confirm device_software rollout rollout_device`,
-	"pki/ca":            `ca_answer ca_authority ca_certificate ca_crl ca_mark ca_org_authority ca_server ca_untold`,
-	"pki/caremote":      `ca_forgotten ca_identity ca_invitation ca_link ca_peer`,
-	"pki/servercert":    `acme_cache`,
-	"server/backup":     `backup_setting restore_gap`,
-	"server/usage":      `history`,
-	"storage/audit":     `audit_event audit_hash audit_head audit_org audit_retention audit_search audit_signer`,
-	"storage/keyring":   `data_key`,
-	"telemetry/alarm":   `alarm alarm_checkpoint alarm_rule`,
-	"telemetry/history": `channel_unit reading_import`,
-}
 
 // wholeDatabase are the folders that create, protect or copy all tables alike.
 var wholeDatabase = []string{"internal/storage/store/migrations", "internal/storage/store/dump", "internal/storage/store/sqlite", "internal/server/personal",
@@ -72,68 +27,44 @@ var foreignUses = map[string]string{
 	"pki/caremote/organisation.go": "org retired_org",
 }
 
-var schemaChange = regexp.MustCompile(`(?im)^\s*(?:CREATE TABLE (?:IF NOT EXISTS )?(\w+)|DROP TABLE (?:IF EXISTS )?(\w+)|ALTER TABLE (\w+) RENAME TO (\w+))`)
-
-// migratedTables returns the tables that exist after the last migration.
-func migratedTables(t *testing.T) map[string]bool {
-	t.Helper()
-	files, err := filepath.Glob(repository + "/internal/storage/store/migrations/*.sql")
-	if err != nil {
-		t.Fatal(err)
+// ownerOf returns the package below internal/ for whose tables a file may have SQL. The packages of
+// iam count as one, because they change each other's rows in one transaction.
+func ownerOf(file sourceFile) string {
+	folder := path.Dir(strings.TrimPrefix(file.path, "internal/"))
+	if below(folder, "iam") {
+		return "iam"
 	}
-	tables := map[string]bool{}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range schemaChange.FindAllStringSubmatch(string(text), -1) {
-			created, dropped, renamed, newName := m[1], m[2], m[3], m[4]
-			switch {
-			case created != "":
-				tables[created] = true
-			case dropped != "":
-				delete(tables, dropped)
-			default:
-				delete(tables, renamed)
-				tables[newName] = true
-			}
-		}
-	}
-	return tables
+	return folder
 }
 
-// tableOwners returns the owner of each table.
-func tableOwners(t *testing.T) map[string]string {
+// declaredNames returns the names in one field of all resources, each with the package that declares it.
+func declaredNames(t *testing.T, field string) map[string]string {
 	t.Helper()
 	owners := map[string]string{}
-	for owner, tables := range tablesByOwner {
-		for table := range strings.FieldsSeq(tables) {
-			if other, ok := owners[table]; ok {
-				t.Errorf("the table %s has two owners, %s and %s", table, owner, other)
+	for _, file := range sourceFiles(t) {
+		if path.Base(file.path) != "resources.go" {
+			continue
+		}
+		for node := range ast.Preorder(file.syntax) {
+			pair, ok := node.(*ast.KeyValueExpr)
+			if !ok || lastName(pair.Key) != field {
+				continue
 			}
-			owners[table] = owner
+			for _, literal := range stringsIn(pair.Value) {
+				names, _ := strconv.Unquote(literal.Value) // the parser has accepted it
+				for name := range strings.FieldsSeq(names) {
+					owners[name] = ownerOf(file)
+				}
+			}
 		}
 	}
 	return owners
 }
 
-func TestListedTablesAndOwnersExist(t *testing.T) {
-	owners := tableOwners(t)
-	tables := migratedTables(t)
-	for table, owner := range owners {
-		if !tables[table] {
-			t.Errorf("%s owns the table %s, which no migration creates", owner, table)
-		}
-		if _, err := os.Stat("../../" + owner); err != nil {
-			t.Errorf("the owner of the table %s: %v", table, err)
-		}
-	}
-}
-
+// A table belongs to the package that declares it. Other packages call the owner's functions, or
+// build their queries from the SQL fragments that it exports.
 func TestOnlyOwnersNameTables(t *testing.T) {
-	owners := tableOwners(t)
-	tables := migratedTables(t)
+	owners := declaredNames(t, "Tables")
 	unused := map[[2]string]bool{} // exceptions, by file and table
 	for file, names := range foreignUses {
 		for table := range strings.FieldsSeq(names) {
@@ -146,14 +77,8 @@ func TestOnlyOwnersNameTables(t *testing.T) {
 			continue
 		}
 		name := strings.TrimPrefix(file.path, "internal/")
-		user := path.Dir(name)
-		if below(user, "iam") {
-			user = "iam"
-		}
+		user := ownerOf(file)
 		for _, mention := range mentionedTables(file) {
-			if tables[mention.table] && owners[mention.table] == "" {
-				owners[mention.table] = user
-			}
 			owner := owners[mention.table]
 			if owner == "" || owner == user {
 				continue

@@ -9,7 +9,7 @@ import (
 
 // EnabledQuery returns SQL that selects whether a credential of a kind is enabled, and no row
 // if it does not exist. It takes the organisation and the id; for a device, its type comes
-// before the id. It is "" for a kind that iam does not keep.
+// before the id. It is "" for other kinds.
 func EnabledQuery(kind string) string { return enabledQueries[kind] }
 
 var enabledQueries = map[string]string{
@@ -17,15 +17,6 @@ var enabledQueries = map[string]string{
 	"application": `SELECT NOT disabled FROM application WHERE org = $1 AND key = $2`,
 	"user":        `SELECT NOT disabled FROM mqtt_user WHERE org = $1 AND name = $2`,
 	"person":      `SELECT NOT disabled FROM person WHERE id = $2 AND ($1 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $1 AND person = $2))`,
-	"bridge":      `SELECT NOT disabled FROM bridge WHERE org = $1 AND name = $2`,
-	"authority":   `SELECT active FROM client_authority WHERE org = $1 AND id = $2`,
-	"batch":       `SELECT ended_at = 0 FROM enrolment_batch WHERE org = $1 AND id = $2`,
-	"invitation":  `SELECT TRUE FROM invitation WHERE org = $1 AND id = $2`,
-
-	"issuer":           `SELECT NOT disabled FROM issuer WHERE org = $1 AND name = $2`,
-	"sign-in-app":      `SELECT NOT disabled FROM sign_in_app WHERE org = $1 AND id = $2`,
-	"sign-in-provider": `SELECT NOT disabled FROM sign_in_provider WHERE org = $1 AND name = $2`,
-	"monitor":          `SELECT TRUE FROM monitor WHERE $1 = '' AND name = $2`,
 }
 
 // OtherProofs reports whether a device has certificates of ours, and whether something that

@@ -4,36 +4,56 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/authorities"
-	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// An account that is limited to a group cannot create a credential that is not.
-func TestLimitedAccountStaysLimited(t *testing.T) {
-	h := newHeld(t)
-	ctx := t.Context()
-	inHall := records.Application{Org: h.org, Key: h.key.Key, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}}
-	check(t, h.Applications.SetApplicationRights(ctx, h.admin, inHall))
-	limited := h.actor()
-	wider, _, err := h.Applications.CreateApplication(ctx, h.admin, records.Application{Org: h.org, Role: rbac.Application})
-	check(t, err)
-	user := auth.Principal{Org: h.org, Kind: auth.User, ID: "u"}
-	for name, err := range map[string]error{
-		"trust an issuer":       second(h.Credentials.CreateIssuer(ctx, limited, credentials.Issuer{Org: h.org, Name: "own"})),
-		"change an issuer":      second(h.Credentials.UpdateIssuer(ctx, limited, credentials.Issuer{Org: h.org, Name: "own"}, nil)),
-		"trust a CA":            second(h.Authorities.CreateAuthority(ctx, limited, authorities.ClientAuthority{Org: h.org, Name: "own"})),
-		"change a CA":           second(h.Authorities.UpdateAuthority(ctx, limited, h.org, "id", authorities.AuthorityChange{})),
-		"grant support":         second(h.Members.GrantSupport(ctx, limited, h.org, "id", true)),
-		"create a user":         third(h.Users.CreateUser(ctx, limited, records.User{Org: h.org, Name: user.ID})),
-		"rotate a password":     second(h.Credentials.RotateToken(ctx, limited, user, credentials.Rotation{})),
-		"change a user's rules": h.Users.SetUserRules(ctx, limited, h.org, user.ID, nil),
-		"change shared rules":   h.Users.SetOrgRules(ctx, limited, h.org, nil),
-		"rotate a wider key":    second(h.Credentials.RotateToken(ctx, limited, wider.Principal(), credentials.Rotation{})),
-		"create a wider key":    third(h.Applications.CreateApplication(ctx, limited, records.Application{Org: h.org, Role: rbac.Reader})),
-	} {
-		t.Run(name, func(t *testing.T) { wantCode(t, err, errs.Denied) })
+func TestScopes(t *testing.T) {
+	t.Parallel()
+	s, ctx := newScene(t), t.Context()
+	limited := s.limitedOwner(t, s.iot)
+	own := records.DeviceName{Type: "t", ID: "d"}
+	check(t, s.Devices.ChangeGroupDevices(ctx, s.admin, s.iot, "hall", []records.DeviceName{own}, nil))
+	may := func(p rbac.Permission, scope rbac.Scope) error {
+		t.Helper()
+		check(t, s.Access.May(ctx, s.admin, s.iot, p, scope))
+		wantCode(t, s.Access.May(ctx, limited, s.twin, p, scope), errs.NotFound)
+		return s.Access.May(ctx, limited, s.iot, p, scope)
 	}
+	check(t, may(rbac.TypeRead, rbac.Shared))
+	check(t, may(rbac.DeviceWrite, rbac.SomeDevices))
+	check(t, may(rbac.MemberWrite, rbac.SomeAccounts))
+	check(t, may(rbac.DeviceWrite, rbac.Device(own)))
+	check(t, may(rbac.GroupRead, rbac.Group("hall")))
+
+	wantCode(t, may(rbac.DeviceRead, rbac.WholeOrg), errs.Denied)
+	wantCode(t, may(rbac.TypeWrite, rbac.Shared), errs.Denied)
+	wantCode(t, may(rbac.DeviceRead, rbac.Device{Type: "g", ID: "g"}), errs.NotFound)
+	wantCode(t, may(rbac.GroupRead, rbac.Group("yard")), errs.NotFound)
+	if s.Access.May(ctx, s.admin, s.iot, rbac.DeviceRead, nil) == nil {
+		t.Error("a check without a scope has passed")
+	}
+}
+
+// Their names, client ids and topics tell of the devices of all groups.
+func TestLimitedAccountSeesNoMQTTUsers(t *testing.T) {
+	t.Parallel()
+	s, ctx := newScene(t), t.Context()
+	limited := s.limitedOwner(t, s.plain)
+	_, _, err := s.Users.Users(ctx, limited, s.plain, iam.Page{})
+	wantCode(t, err, errs.Denied)
+	wantCode(t, second(s.Users.UsersFrom(ctx, limited, s.plain, "a", 0, 10)), errs.Denied)
+	wantCode(t, second(s.Users.User(ctx, limited, s.plain, "ann")), errs.Denied)
+}
+
+// limitedOwner returns an API key that has every permission, for the new group "hall".
+func (s *scene) limitedOwner(t *testing.T, org auth.OrgID) iam.Actor {
+	t.Helper()
+	check(t, second(s.Devices.CreateGroup(t.Context(), s.admin, records.Group{Org: org, ID: "hall"})))
+	rights := records.Application{Org: org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}}
+	key, _, err := s.Applications.CreateApplication(t.Context(), s.admin, rights)
+	check(t, err)
+	return iam.Actor{Principal: key.Principal()}
 }

@@ -116,7 +116,7 @@ const ConnectorService = "connector-service"
 
 // opened returns the ways in or out that a record has opened, as KIND:ID.
 func (s *Service) opened(ctx context.Context, r *audit.Record) ([]string, error) {
-	kind, declared := audit.Opens(r.Action)
+	kind, declared := s.Opens[r.Action]
 	switch {
 	case !declared: // in doubt, somebody must look at it
 		return []string{"change:" + r.Action}, nil

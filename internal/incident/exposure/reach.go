@@ -103,6 +103,8 @@ type Service struct {
 	Audit    *audit.Log
 	Activity *accesslog.Log
 	Now      func() time.Time
+	// Opens has each audit action with the kind of way in or out that it opens: see resource.ActionKinds.
+	Opens map[string]string
 	// Plant returns the sources in the stored configurations of an edge device.
 	Plant func(ctx context.Context, org auth.OrgID, typ, id string) ([]PlantSource, error)
 

@@ -16,11 +16,6 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// EnabledQuery returns SQL that selects whether the route $2 of the organisation $1 runs, and no row if there is none.
-func (*Service) EnabledQuery() string {
-	return `SELECT NOT paused FROM route WHERE org = $1 AND name = $2`
-}
-
 // A record is a stored route. Its exported fields are the row's body.
 type record struct {
 	Spec    Spec      `json:"spec"` // as it is shown

@@ -118,6 +118,3 @@ func (s *Service) unreadable(ctx context.Context, x Artifact, cause error) error
 	s.Log.Error("an artifact cannot be read", "org", x.Org, "artifact", x.String(), "err", errors.Join(cause, err))
 	return errs.E(errs.Conflict, "the stored file of %s is damaged or missing; push it again", x)
 }
-
-// IsAvailable is SQL that selects whether the artifact $2, as NAME@VERSION, of the organisation $1 is served.
-const IsAvailable = `SELECT state = '` + Available + `' FROM artifact WHERE org = $1 AND name || '@' || version = $2`

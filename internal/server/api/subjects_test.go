@@ -18,7 +18,7 @@ func TestEveryRouteHasItsSubject(t *testing.T) {
 				t.Fatal(err)
 			}
 			if len(operation.Tags) != 1 || operation.Tags[0] == "" {
-				t.Errorf("%s has no subject; add its resource to subjects.go", path)
+				t.Errorf("%s has no subject; declare its Routes and Subject in the resources.go of its service", path)
 				continue
 			}
 			subjects[path] = operation.Tags[0]

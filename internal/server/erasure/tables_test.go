@@ -2,40 +2,16 @@ package erasure
 
 import (
 	"os"
+	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/server/catalog"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
-
-// outliving are the tables that may name a device and are not deleted with it, and what an erasure does there.
-var outliving = map[string]string{
-	"alarm":                  "alarm's devices.SetAside",
-	"alert":                  "alert.DeleteAbout",
-	"alert_delivery":         "alert.DeleteAbout",
-	"artifact_download":      "eraseRows",
-	"channel_unit":           "history's devices.SetAside",
-	"client_state":           "eraseRows",
-	"dashboard_link":         "eraseRows",
-	"enrolment_batch_device": "eraseRows",
-
-	"audit_search":         "remains",
-	"incident":             "remains",
-	"lockout":              "remains",
-	"device_job":           "only its id remains",
-	"device_job_failure":   "only its id remains",
-	"device_tombstone":     "only its id remains",
-	"installation":         "only its id remains",
-	"reading_import":       "only its id remains",
-	"state_deleted_device": "only its id and a version remain",
-
-	"client_authority": "an authority's subject",
-	"mqtt_client":      "an MQTT user's client id",
-	"sign_in_subject":  "a person",
-	"usage_day":        "a count",
-}
 
 func TestEveryReferenceToADeviceIsHandled(t *testing.T) {
 	const q = `SELECT DISTINCT m.name FROM sqlite_master m, pragma_table_info(m.name) c WHERE m.type = 'table'
@@ -47,8 +23,11 @@ func TestEveryReferenceToADeviceIsHandled(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, table := range tables {
-		if outliving[table] == "" {
-			t.Errorf("%s may name a device: let it cascade from device, or erase its rows and list it in outliving", table)
+		declared := func(rows resource.DeviceRows) bool {
+			return rows.Table == table && (rows.Erase != nil || rows.Note != "")
+		}
+		if !slices.ContainsFunc(catalog.DeviceRows, declared) {
+			t.Errorf("%s may name a device: let it cascade from device, or add it to its resource's DeviceRows", table)
 		}
 	}
 }

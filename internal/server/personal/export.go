@@ -14,7 +14,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/server/catalog"
 	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -51,15 +53,15 @@ func (s *Service) write(ctx context.Context, p records.Person, w io.Writer) erro
 	if err != nil {
 		return err
 	}
-	for _, h := range holdings {
+	for _, h := range catalog.PersonRows {
 		rows, err := s.read(ctx, h, p.ID)
 		if err != nil {
-			return fmt.Errorf("export %s: %w", h.table, err)
+			return fmt.Errorf("export %s: %w", h.Table, err)
 		}
 		if len(rows) == 0 {
 			continue
 		}
-		if err := writeJSON(archive, "data/"+h.table+".json", rows); err != nil {
+		if err := writeJSON(archive, "data/"+h.Table+".json", rows); err != nil {
 			return err
 		}
 	}
@@ -91,13 +93,13 @@ func writeJSON(archive *zip.Writer, name string, value any) error {
 }
 
 // read returns a person's rows of one table, with sealed values opened and times as RFC 3339.
-func (s *Service) read(ctx context.Context, h holding, person string) (all []object, err error) {
-	names := strings.Fields(h.export)
-	selected := strings.Fields(h.export)
+func (s *Service) read(ctx context.Context, h resource.PersonRows, person string) (all []object, err error) {
+	names := strings.Fields(h.Export)
+	selected := strings.Fields(h.Export)
 	closed := map[string]*sealed.Column{}
 	for i, name := range names {
 		for _, c := range sealed.Columns {
-			if c.Table == h.table && c.Name == name {
+			if c.Table == h.Table && c.Name == name {
 				closed[name], selected[i] = c, c.Stored()
 			}
 		}
@@ -129,7 +131,7 @@ func (s *Service) read(ctx context.Context, h holding, person string) (all []obj
 			}
 			all = append(all, row)
 			return nil
-		}, `SELECT `+strings.Join(selected, ", ")+` FROM `+h.table+` WHERE `+h.where, person)
+		}, `SELECT `+strings.Join(selected, ", ")+` FROM `+h.Table+` WHERE `+h.Where, person)
 	})
 	return all, err
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/server/catalog"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -44,9 +45,9 @@ func TestEveryReferenceToAPersonIsHandled(t *testing.T) {
 		t.Fatal(err)
 	}
 	handled := map[string]bool{}
-	for _, h := range holdings {
-		for _, word := range regexp.MustCompile(`\w+`).FindAllString(h.where+" "+h.export, -1) {
-			handled[h.table+"."+word] = true
+	for _, h := range catalog.PersonRows {
+		for _, word := range regexp.MustCompile(`\w+`).FindAllString(h.Where+" "+h.Export, -1) {
+			handled[h.Table+"."+word] = true
 		}
 	}
 	for c := range editors {
@@ -55,7 +56,7 @@ func TestEveryReferenceToAPersonIsHandled(t *testing.T) {
 	for _, column := range columns {
 		_, name, _ := strings.Cut(column, ".")
 		if aboutPeople.MatchString(name) && !handled[column] && excused[column] == "" {
-			t.Errorf("%s may refer to a person: add it to holdings or editors, or excuse it", column)
+			t.Errorf("%s may refer to a person: add it to its resource's PersonRows or to editors, or excuse it", column)
 		}
 	}
 	for _, c := range sealed.Columns {
@@ -67,9 +68,9 @@ func TestEveryReferenceToAPersonIsHandled(t *testing.T) {
 
 func TestStatementsFitTheSchema(t *testing.T) {
 	s, ctx := New(Config{DB: dbtest.Open(t, t.TempDir())}), store.ForAll(t.Context())
-	for _, h := range holdings {
+	for _, h := range catalog.PersonRows {
 		if _, err := s.read(ctx, h, "ann"); err != nil {
-			t.Errorf("%s: %v", h.table, err)
+			t.Errorf("%s: %v", h.Table, err)
 		}
 	}
 	if err := s.DB.Update(ctx, func(tx *store.Tx) error { return begin(ctx, tx, &identifiers{ID: "ann"}) }); err != nil {

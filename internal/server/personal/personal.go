@@ -1,7 +1,7 @@
 // Package personal exports what the server holds about a person, and erases it when their
 // account is deleted.
 //
-// Both work from the list in holdings.go, across the tables of all packages. A deletion removes
+// Both work from the resources' PersonRows, across the tables of all packages. A deletion removes
 // the account in one transaction, and leaves a row in the table erasure until the person's traces
 // in texts and in the audit log are gone too.
 package personal
@@ -20,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/server/catalog"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -96,12 +97,12 @@ func begin(ctx context.Context, tx *store.Tx, known *identifiers) error {
 	if len(open) > 0 {
 		return errs.E(errs.Conflict, "an open incident concerns this account, and deleting it would remove evidence; have the incident closed first")
 	}
-	for _, h := range holdings {
-		if h.erase == "" {
+	for _, h := range catalog.PersonRows {
+		if h.Erase == "" {
 			continue
 		}
-		if _, err := tx.ExecContext(ctx, h.erase+" WHERE "+h.where, known.ID); err != nil {
-			return fmt.Errorf("erase from %s: %w", h.table, err)
+		if _, err := tx.ExecContext(ctx, h.Erase+" WHERE "+h.Where, known.ID); err != nil {
+			return fmt.Errorf("erase from %s: %w", h.Table, err)
 		}
 	}
 	if known.AuditSize, err = audit.Size(ctx, tx); err != nil {

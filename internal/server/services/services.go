@@ -35,6 +35,7 @@ import (
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 	"github.com/keepmq/keepmq/internal/server/branding"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
+	"github.com/keepmq/keepmq/internal/server/catalog"
 	"github.com/keepmq/keepmq/internal/server/erasure"
 	"github.com/keepmq/keepmq/internal/server/keys"
 	"github.com/keepmq/keepmq/internal/server/personal"
@@ -42,6 +43,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
@@ -190,31 +192,32 @@ func New(c Config) Set {
 
 func newIncidents(c Config, s Set) *incident.Service {
 	incidents := incident.New(incident.Config{
-		DB:         c.DB,
-		Ring:       c.Ring,
-		Registry:   c.Registry,
-		Audit:      c.Audit,
-		Alerts:     c.Alerts,
-		Artifacts:  s.Artifacts,
-		Dashboards: s.Dashboards,
-		Rollouts:   s.Rollouts,
-		Manage:     c.Manage,
-		Backups:    c.Backups,
-		Post:       c.Post,
-		Server:     c.ConsoleURL,
-		Log:        c.Log,
-		Now:        time.Now,
+		DB:       c.DB,
+		Ring:     c.Ring,
+		Registry: c.Registry,
+		Audit:    c.Audit,
+		Alerts:   c.Alerts,
+		Backups:  c.Backups,
+		Post:     c.Post,
+		Server:   c.ConsoleURL,
+		Log:      c.Log,
+		Now:      time.Now,
 		Reach: &exposure.Service{
 			Access:   c.Registry.Access,
 			Ledger:   c.Registry.Ledger,
 			Audit:    c.Audit,
 			Activity: c.Activity,
+			Opens:    resource.ActionKinds(catalog.Resources),
 			Now:      time.Now,
 			Plant:    s.Edge.PlantSources,
 		},
 	})
 	incidents.AddWays(s.Edge.Ways())
-	incidents.AddWays(map[string]incident.Way{"route": {Open: incident.Query(s.Routes.EnabledQuery()), SetDisabled: s.Routes.SetPaused}})
+	incidents.AddWays(s.Artifacts.Ways())
+	incidents.AddWays(s.Dashboards.Ways())
+	incidents.AddWays(s.Rollouts.Ways())
+	incidents.AddWays(s.Routes.Ways())
+	incidents.AddWays(c.Manage.Ways())
 	return incidents
 }
 

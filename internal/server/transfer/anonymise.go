@@ -57,14 +57,8 @@ func (m *masker) line(line object) object {
 		out[field] = json.RawMessage(m.json(string(value)))
 	}
 	var payload []byte
-	if line.has("topic") && json.Unmarshal(line["payload"], &payload) == nil {
-		out = out.with("payload", []byte(m.json(string(payload))))
+	if line.Has("topic") && json.Unmarshal(line["payload"], &payload) == nil {
+		out = out.With("payload", []byte(m.json(string(payload))))
 	}
 	return out
-}
-
-// anonymousDevice returns the request for a device without its description, location, serial number and metadata.
-func anonymousDevice(device object) object {
-	info := device.child("info").only("manufacturer", "model", "device_class", "firmware_version", "hardware_version")
-	return device.only("type", "id", "gateway", "registers").with("info", info)
 }

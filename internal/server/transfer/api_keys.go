@@ -4,14 +4,10 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
-)
 
-// keyID returns the id of an API key after the import. It only changes with the organisation's.
-func (im *importer) keyID(old string) string {
-	return "a-" + im.report.Org + "-" + strings.TrimPrefix(old, "a-"+im.archive.Manifest.Org+"-")
-}
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
 
 // createAPIKeys leaves out the keys of bridges, whose tokens nobody ever had.
 func (im *importer) createAPIKeys(ctx context.Context) error {
@@ -20,35 +16,38 @@ func (im *importer) createAPIKeys(ctx context.Context) error {
 		return err
 	}
 	ofBridge := map[string]bool{}
-	err = im.each("bridges", func(bridge object) error {
-		ofBridge[bridge.text("key")] = true
+	err = im.Each("bridges", func(bridge object) error {
+		ofBridge[bridge.Text("key")] = true
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return im.run(ctx, step{part: "api-keys", label: "API keys", name: "{name}",
-		when:  func(key object) bool { return !ofBridge[key.text("key")] },
-		apply: func(ctx context.Context, key object) error { return im.createAPIKey(ctx, owners, key) },
+	return im.Run(ctx, resource.Step{Part: "api-keys", Label: "API keys", Name: "{name}",
+		When: func(key object) bool { return !ofBridge[key.Text("key")] },
+		Apply: func(ctx context.Context, _ resource.Importer, key object) error {
+			return im.createAPIKey(ctx, owners, key)
+		},
 	})
 }
 
 func (im *importer) createAPIKey(ctx context.Context, owners *owners, key object) error {
-	id := im.keyID(key.text("key"))
+	id := im.Target().KeyID(key.Text("key"))
 	im.keys[id] = true
 	request, note := owners.request(key)
 	var made object
-	err := im.call(ctx, http.MethodPost, "/import/api-keys", request.with("key", id), &made)
-	if im.resumed && statusOf(err) == http.StatusConflict {
-		err = im.call(ctx, http.MethodGet, "/apps/"+url.PathEscape(id), nil, nil)
+	err := im.Call(ctx, http.MethodPost, "/import/api-keys", request.With("key", id), &made)
+	if im.resumed && resource.StatusOf(err) == http.StatusConflict {
+		err = im.Call(ctx, http.MethodGet, "/apps/"+url.PathEscape(id), nil, nil)
 	}
 	if err != nil {
 		return err
 	}
 	if note != "" {
-		im.note("Check API key %s (%s): it %s.", id, key.text("name"), note)
+		im.note("Check API key %s (%s): it %s.", id, key.Text("name"), note)
 	}
-	return im.handOverNew("application:"+id, Credential{"API key", key.text("name"), id, made.text("token")})
+	credential := resource.Credential{Kind: "API key", Name: key.Text("name"), Login: id, Secret: made.Text("token")}
+	return im.HandOver("application:"+id, credential)
 }
 
 // disableOtherKeys is for an import that an earlier release began: it made keys with other ids, and too many rights.
@@ -56,11 +55,11 @@ func (im *importer) disableOtherKeys(ctx context.Context) error {
 	if !im.resumed {
 		return nil
 	}
-	return eachItem(ctx, im.api, im.orgPath()+"/apps", func(key object) error {
-		if im.keys[key.text("key")] {
+	return im.List(ctx, "/apps", func(key object) error {
+		if im.keys[key.Text("key")] {
 			return nil
 		}
-		im.note("Check API key %s (%s): it is disabled, because it is not in the export.", key.text("key"), key.text("name"))
-		return im.call(ctx, http.MethodPatch, key.path("/apps/{key}"), object{}.with("disabled", true), nil)
+		im.note("Check API key %s (%s): it is disabled, because it is not in the export.", key.Text("key"), key.Text("name"))
+		return im.Call(ctx, http.MethodPatch, key.Path("/apps/{key}"), object{}.With("disabled", true), nil)
 	})
 }

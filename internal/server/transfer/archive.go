@@ -18,6 +18,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/server/catalog"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 // maxLine bounds a line of a part. The longest are those of retained messages.
@@ -99,15 +101,15 @@ func (a *Archive) readManifest() error {
 }
 
 func (a *Archive) check() error {
-	for _, p := range parts {
-		if err := a.each(p.name, func(object) error { return nil }); err != nil {
+	for _, p := range catalog.Parts {
+		if err := a.each(p.Name, func(object) error { return nil }); err != nil {
 			return err
 		}
 	}
 	if err := a.each("organisation", func(o object) error { a.organisation = o; return nil }); err != nil {
 		return err
 	}
-	if !a.organisation.has("name") {
+	if !a.organisation.Has("name") {
 		return errors.New("organisation.jsonl does not describe an organisation")
 	}
 	if err := a.each("artifacts", a.checkArtifact); err != nil {
@@ -117,7 +119,7 @@ func (a *Archive) check() error {
 }
 
 func (a *Archive) checkArtifact(artifact object) error {
-	if artifact.text("state") != available {
+	if artifact.Text("state") != available {
 		return nil
 	}
 	f, err := a.files.Open(artifactFile(artifact))
@@ -133,7 +135,7 @@ func (a *Archive) checkArtifact(artifact object) error {
 
 // each calls fn with each line of a part.
 func (a *Archive) each(name string, fn func(object) error) error {
-	file := partNamed(name).file()
+	file := partNamed(name).File()
 	if a.Manifest.Lines[file] == 0 {
 		return nil
 	}
@@ -164,12 +166,12 @@ func (a *Archive) each(name string, fn func(object) error) error {
 }
 
 // lines returns how many lines a part had when it was exported.
-func (a *Archive) lines(name string) int { return a.Manifest.Lines[partNamed(name).file()] }
+func (a *Archive) lines(name string) int { return a.Manifest.Lines[partNamed(name).File()] }
 
 // unknownFiles returns the parts that a newer KeepMQ has added.
 func (a *Archive) unknownFiles() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.Manifest.Lines)), func(file string) bool {
-		return slices.ContainsFunc(parts, func(p part) bool { return p.file() == file })
+		return slices.ContainsFunc(catalog.Parts, func(p resource.Part) bool { return p.File() == file })
 	})
 }
 

@@ -97,7 +97,7 @@ func FuzzOpen(f *testing.F) {
 			return
 		}
 		im := importer{archive: a, masker: &masker{}}
-		if err := im.each("artifacts", func(object) error { return nil }); err != nil {
+		if err := im.Each("artifacts", func(object) error { return nil }); err != nil {
 			t.Errorf("an opened archive cannot be read: %v", err)
 		}
 	})

@@ -10,6 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/integration/compat/cloudmqtt"
 	"github.com/keepmq/keepmq/internal/integration/compat/watson"
+	"github.com/keepmq/keepmq/internal/server/catalog"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 // compatRoutes names, for the routes of the other platforms' APIs, the part that has what they show.
@@ -65,14 +67,14 @@ func TestEveryCompatRouteIsExportedOrListed(t *testing.T) {
 	known := strings.Fields(compatWithoutData)
 	for name, routes := range compatRoutes {
 		known = append(known, strings.Fields(routes)...)
-		a := archiveOf(map[string]string{partNamed(name).file(): "{}"})
+		a := archiveOf(map[string]string{partNamed(name).File(): "{}"})
 		if strings.HasPrefix(name, "watson-") && !strings.Contains(a.toDo(false)[0], name) {
 			t.Errorf("an import does not mention %s", name)
 		}
 	}
 	for words, routes := range compatOmissions {
 		known = append(known, strings.Fields(routes)...)
-		if !strings.Contains(strings.Join(omissions, "\n"), words) {
+		if !strings.Contains(strings.Join(catalog.LeftOut(), "\n"), words) {
 			t.Errorf("the omissions lack %q", words)
 		}
 	}
@@ -80,8 +82,7 @@ func TestEveryCompatRouteIsExportedOrListed(t *testing.T) {
 	instance, account := cloudmqtt.Faces(cloudmqtt.Config{Registry: unused})
 	for _, face := range []compat.Face{watson.Face(watson.Config{Registry: unused}), instance, account} {
 		for _, route := range face.Routes {
-			path := placeholder.ReplaceAllString(face.Base+strings.TrimPrefix(route.Path, "/draft"), "*")
-			path = strings.Replace(path, "/api/v0002/", "/", 1)
+			path := strings.TrimPrefix(resource.RoutePath(face.Base+route.Path), "watson")
 			if route.Method == http.MethodGet && !slices.Contains(known, path) {
 				t.Errorf("GET %s%s is neither exported nor listed as left out", face.Base, route.Path)
 			}

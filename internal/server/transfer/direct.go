@@ -9,31 +9,45 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 // This file reads from the services what our own API does not show. Most of that is reached only by Watson's.
+
+// readers give the lines of the parts of which the API does not have all.
+var readers = map[string]func(ctx context.Context, x *export, write func(object) error) error{
+	"members":            readMembers,
+	"watson-services":    readWatsonServices,
+	"watson-connectors":  readWatsonConnectors,
+	"watson-actions":     readWatsonActions,
+	"watson-event-cache": readWatsonEventCache,
+	"watson-types":       readWatsonTypes,
+	"watson-groups":      readWatsonGroups,
+	"watson-devices":     readWatsonDevices,
+	secretsLeftOut:       readLeftOut, // it has no lines before writeSecrets
+}
 
 // shutOutField is added to each member. It also covers what was done to the person for the whole server.
 const shutOutField = "shut_out"
 
 func readMembers(ctx context.Context, x *export, write func(object) error) error {
-	return x.readPart(ctx, part{path: "/members", detail: "/members/{person}"}, nil, func(member object) error {
-		owner, err := x.Registry.Applications.Owner(ctx, x.actor, x.id, member.text("person"))
+	return x.readPart(ctx, resource.Part{Path: "/members", Detail: "/members/{person}"}, nil, func(member object) error {
+		owner, err := x.Registry.Applications.Owner(ctx, x.actor, x.id, member.Text("person"))
 		if err != nil && errs.CodeOf(err) == errs.NotFound {
 			return nil // they have left meanwhile
 		}
 		if err != nil {
 			return err
 		}
-		if !member.has("email") && owner.Email != "" {
-			member = member.with("unconfirmed_email", owner.Email)
+		if !member.Has("email") && owner.Email != "" {
+			member = member.With("unconfirmed_email", owner.Email)
 		}
-		return write(member.with(shutOutField, owner.ShutOut))
+		return write(member.With(shutOutField, owner.ShutOut))
 	})
 }
 
 // objectOf returns the JSON of a struct.
-func objectOf(value any) object { return object{}.with("value", value).child("value") }
+func objectOf(value any) object { return object{}.With("value", value).Child("value") }
 
 func writeAll[T any](all []T, write func(object) error) error {
 	for _, item := range all {
@@ -70,7 +84,7 @@ func readWatsonServices(ctx context.Context, x *export, write func(object) error
 		return err
 	}
 	for _, service := range all {
-		if err := write(objectOf(service).with("host", service.Host())); err != nil {
+		if err := write(objectOf(service).With("host", service.Host())); err != nil {
 			return err
 		}
 	}
@@ -99,7 +113,7 @@ func readWatsonEventCache(ctx context.Context, x *export, write func(object) err
 	if err != nil || !choice.Kept {
 		return err
 	}
-	return write(object{}.with("enabled", true).with("ttlDays", choice.Days))
+	return write(object{}.With("enabled", true).With("ttlDays", choice.Days))
 }
 
 func readWatsonTypes(ctx context.Context, x *export, write func(object) error) error {
@@ -107,8 +121,8 @@ func readWatsonTypes(ctx context.Context, x *export, write func(object) error) e
 		return x.Registry.Devices.DeviceTypes(ctx, x.actor, x.id, devices.TypeFilter{}, p)
 	}
 	return eachPaged(list, func(t records.DeviceType) error {
-		line := object{"metadata": json.RawMessage(cmp.Or(t.Metadata, "{}"))}.with("id", t.ID).with("deviceInfo", t.Info)
-		if !line.has("metadata") && !line.has("deviceInfo") {
+		line := object{"metadata": json.RawMessage(cmp.Or(t.Metadata, "{}"))}.With("id", t.ID).With("deviceInfo", t.Info)
+		if !line.Has("metadata") && !line.Has("deviceInfo") {
 			return nil
 		}
 		return write(line)
@@ -123,7 +137,7 @@ func readWatsonGroups(ctx context.Context, x *export, write func(object) error) 
 		if cmp.Or(g.Name, g.ID) == g.ID && len(g.Tags) == 0 {
 			return nil
 		}
-		return write(object{}.with("id", g.ID).with("name", g.Name).with("searchTags", g.Tags))
+		return write(object{}.With("id", g.ID).With("name", g.Name).With("searchTags", g.Tags))
 	})
 }
 
@@ -136,6 +150,6 @@ func readWatsonDevices(ctx context.Context, x *export, write func(object) error)
 			return nil
 		}
 		line := object{"extensions": json.RawMessage(cmp.Or(d.Extensions, "{}"))}
-		return write(line.with("typeId", d.Type).with("deviceId", d.ID).with("alert", d.Alert))
+		return write(line.With("typeId", d.Type).With("deviceId", d.ID).With("alert", d.Alert))
 	})
 }

@@ -21,7 +21,9 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/forwarding"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/server/catalog"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -97,10 +99,10 @@ func (e *Exporter) ExportFor(ctx context.Context, org auth.OrgID, moveKey string
 		api: Local(e.API, a), org: "/orgs/" + string(org), zip: zip.NewWriter(w), kept: map[string][]object{},
 		manifest: Manifest{Format: format, Org: string(org), Created: time.Now().UTC().Truncate(time.Second), Lines: map[string]int{}},
 	}
-	x.manifest.LeftOut, x.manifest.SecretsFor = omissions, moveKey
-	for _, p := range parts {
+	x.manifest.LeftOut, x.manifest.SecretsFor = catalog.LeftOut(), moveKey
+	for _, p := range catalog.Parts {
 		if err := x.writePart(ctx, p); err != nil {
-			return fmt.Errorf("export %s: %w", p.name, err)
+			return fmt.Errorf("export %s: %w", p.Name, err)
 		}
 	}
 	readings, err := e.History.Reader(ctx, a, org)
@@ -150,41 +152,41 @@ func (x *export) create(name string) (io.Writer, error) {
 	return io.MultiWriter(w, x.hashes.add(name)), nil
 }
 
-func (x *export) writePart(ctx context.Context, p part) error {
-	if p.profile != "" && p.profile != x.kept["organisation"][0].text("profile") {
+func (x *export) writePart(ctx context.Context, p resource.Part) error {
+	if p.Profile != "" && p.Profile != x.kept["organisation"][0].Text("profile") {
 		return nil
 	}
-	isParent := slices.ContainsFunc(parts, func(child part) bool { return child.parent == p.name })
-	neededLater := isParent || slices.Contains([]string{"organisation", "recording", "artifacts"}, p.name)
+	isParent := slices.ContainsFunc(catalog.Parts, func(child resource.Part) bool { return child.Parent == p.Name })
+	neededLater := isParent || slices.Contains([]string{"organisation", "recording", "artifacts"}, p.Name)
 	var lines *json.Encoder
 	write := func(item object) error {
 		if lines == nil {
-			w, err := x.create(p.file())
+			w, err := x.create(p.File())
 			if err != nil {
 				return err
 			}
 			lines = json.NewEncoder(w)
 			lines.SetEscapeHTML(false)
 		}
-		x.manifest.Lines[p.file()]++
+		x.manifest.Lines[p.File()]++
 		if neededLater {
-			x.kept[p.name] = append(x.kept[p.name], item.only(laterFields...))
+			x.kept[p.Name] = append(x.kept[p.Name], item.Only(laterFields...))
 		}
 		return lines.Encode(item)
 	}
-	if p.read != nil {
-		return p.read(ctx, x, write)
+	if read := readers[p.Name]; read != nil {
+		return read(ctx, x, write)
 	}
-	if p.parent == "" {
+	if p.Parent == "" {
 		return x.readPart(ctx, p, nil, write)
 	}
-	for _, parent := range x.kept[p.parent] {
+	for _, parent := range x.kept[p.Parent] {
 		// In a large fleet, minutes can pass without a line. An empty write renews the deadline of
 		// the download, which HTTP/2 also enforces between writes, and checks the caller again.
 		if _, err := x.out.Write(nil); err != nil {
 			return err
 		}
-		if err := x.readPart(ctx, p, parent.only(placeholders(p.path)...), write); err != nil {
+		if err := x.readPart(ctx, p, parent.Only(resource.Placeholders(p.Path)...), write); err != nil {
 			return err
 		}
 	}
@@ -192,34 +194,26 @@ func (x *export) writePart(ctx context.Context, p part) error {
 }
 
 // readPart calls write with each line that a part has for one parent, which may be nil.
-func (x *export) readPart(ctx context.Context, p part, parent object, write func(object) error) error {
-	err := eachItem(ctx, x.api, x.org+parent.path(p.path), func(item object) error {
-		if p.detail != "" {
+func (x *export) readPart(ctx context.Context, p resource.Part, parent object, write func(object) error) error {
+	err := eachItem(ctx, x.api, x.org+parent.Path(p.Path), func(item object) error {
+		if p.Detail != "" {
 			var whole object
-			err := x.api.Do(ctx, http.MethodGet, x.org+item.with(parentField, parent).path(p.detail), nil, &whole)
+			err := x.api.Do(ctx, http.MethodGet, x.org+item.With(resource.ParentField, parent).Path(p.Detail), nil, &whole)
 			if err != nil {
-				return unlessAbsent(err)
+				return resource.UnlessAbsent(err)
 			}
 			item = whole
 		}
-		if p.needs != nil && !slices.ContainsFunc(p.needs, item.has) {
+		if p.Needs != nil && !slices.ContainsFunc(p.Needs, item.Has) {
 			return nil
 		}
 		if parent != nil {
-			item = item.with(parentField, parent)
+			item = item.With(resource.ParentField, parent)
 		}
 		return write(item)
 	})
-	if parent != nil || p.optional {
-		return unlessAbsent(err)
-	}
-	return err
-}
-
-// unlessAbsent returns nil for the refusal of something that was never set, or was deleted meanwhile.
-func unlessAbsent(err error) error {
-	if statusOf(err) == http.StatusNotFound {
-		return nil
+	if parent != nil || p.Optional {
+		return resource.UnlessAbsent(err)
 	}
 	return err
 }
@@ -256,12 +250,12 @@ func (x *export) writeHistory(ctx context.Context, r *history.Reader) error {
 // writeFiles adds the artifacts and the audit log.
 func (x *export) writeFiles(ctx context.Context) error {
 	for _, artifact := range x.kept["artifacts"] {
-		if artifact.text("state") != available {
+		if artifact.Text("state") != available {
 			continue
 		}
-		err := x.download(ctx, artifactFile(artifact), x.org+artifact.path("/artifacts/{name}/{version}/content"))
+		err := x.download(ctx, artifactFile(artifact), x.org+artifact.Path("/artifacts/{name}/{version}/content"))
 		if err != nil {
-			return fmt.Errorf("export artifact %s: %w", artifact.name("{name}@{version}"), err)
+			return fmt.Errorf("export artifact %s: %w", artifact.Name("{name}@{version}"), err)
 		}
 	}
 	err := x.download(ctx, auditFile, "/audit/export?org="+x.manifest.Org)

@@ -13,6 +13,8 @@ import (
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/server/catalog"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 // unfinished ends the name of an organisation until its import is complete. Only such an organisation is imported into again.
@@ -35,7 +37,7 @@ type Options struct {
 }
 
 // A Credential is what a client of the imported organisation needs to connect.
-type Credential struct{ Kind, Name, Login, Secret string }
+type Credential = resource.Credential
 
 // A Report says what became of an import.
 type Report struct {
@@ -59,7 +61,7 @@ type Count struct {
 func Import(ctx context.Context, api *client.Client, archive *Archive, o Options) (Report, error) {
 	im := &importer{api: api, archive: archive, options: o, keys: map[string]bool{}}
 	im.report.Org = cmp.Or(o.ID, archive.Manifest.Org)
-	im.report.Name = cmp.Or(o.Name, archive.organisation.text("name"))
+	im.report.Name = cmp.Or(o.Name, archive.organisation.Text("name"))
 	if o.Anonymise {
 		im.masker = &masker{}
 		im.report.Name = im.masker.text(im.report.Name)
@@ -73,25 +75,26 @@ func Import(ctx context.Context, api *client.Client, archive *Archive, o Options
 	if err := im.disableOrganisation(ctx); err != nil {
 		return im.report, err
 	}
-	for _, s := range im.steps() {
-		if o.Anonymise && !s.anonymous {
+	for _, s := range catalog.Steps() {
+		if o.Anonymise && !s.Anonymous {
 			continue
 		}
 		failed := im.report.Failed
-		if err := im.run(ctx, s); err != nil {
-			return im.report, fmt.Errorf("import %s: %w", s.what(), err)
+		if err := im.Run(ctx, s); err != nil {
+			return im.report, fmt.Errorf("import %s: %w", s.What(), err)
 		}
-		if s.restricts && im.report.Failed > failed {
-			im.unrestricted = append(im.unrestricted, s.what())
+		if s.Restricts && im.report.Failed > failed {
+			im.unrestricted = append(im.unrestricted, s.What())
 		}
 	}
 	if !o.Anonymise {
 		im.report.ToDo = append(im.report.ToDo, archive.toDo(im.envelope != nil)...)
-		im.report.LeftOut = omissions
+		im.report.LeftOut = catalog.LeftOut()
 	}
 	return im.report, im.finish(ctx)
 }
 
+// An importer is a running import. It implements resource.Importer.
 type importer struct {
 	api     *client.Client
 	archive *Archive
@@ -110,16 +113,29 @@ type importer struct {
 	done   int // see showProgress
 }
 
-// call makes a request below the new organisation.
-func (im *importer) call(ctx context.Context, method, path string, in, out any) error {
+// Call makes a request below the new organisation.
+func (im *importer) Call(ctx context.Context, method, path string, in, out any) error {
 	return im.api.Do(ctx, method, im.orgPath()+path, in, out)
+}
+
+func (im *importer) List(ctx context.Context, path string, fn func(object) error) error {
+	return eachItem(ctx, im.api, im.orgPath()+path, fn)
+}
+
+func (im *importer) Target() resource.Target {
+	return resource.Target{
+		ID:         im.report.Org,
+		ExportedID: im.archive.Manifest.Org,
+		Profile:    im.archive.organisation.Text("profile"),
+		Anonymised: im.options.Anonymise,
+	}
 }
 
 func (im *importer) orgPath() string { return "/orgs/" + url.PathEscape(im.report.Org) }
 
 func (im *importer) createOrganisation(ctx context.Context) error {
 	var existing client.Org
-	err := im.call(ctx, http.MethodGet, "", nil, &existing)
+	err := im.Call(ctx, http.MethodGet, "", nil, &existing)
 	if err == nil && strings.HasSuffix(existing.Name, unfinished) {
 		im.resumed = true
 		return nil
@@ -128,12 +144,12 @@ func (im *importer) createOrganisation(ctx context.Context) error {
 		return err
 	}
 	name := safetext.Chars(im.report.Name, 80) + unfinished
-	request := as[client.NewOrg](im.archive.organisation).with("id", im.report.Org).with("name", name)
-	if request.has("home") {
-		request = request.with("home", request.child("home").with("anonymous", false)) // until it is disabled
+	request := resource.As[client.NewOrg](im.archive.organisation).With("id", im.report.Org).With("name", name)
+	if request.Has("home") {
+		request = request.With("home", request.Child("home").With("anonymous", false)) // until it is disabled
 	}
 	err = im.api.Do(ctx, http.MethodPost, "/orgs", request, nil)
-	if statusOf(err) == http.StatusConflict {
+	if resource.StatusOf(err) == http.StatusConflict {
 		return errs.E(errs.Conflict, "this server has, or had, an organisation with the id %s; choose another with --id", safetext.Quote(im.report.Org))
 	}
 	return err
@@ -141,63 +157,58 @@ func (im *importer) createOrganisation(ctx context.Context) error {
 
 // disableOrganisation keeps all clients out until finish. Its members can still use the API.
 func (im *importer) disableOrganisation(ctx context.Context) error {
-	change := object{}.with("disabled", true)
-	if home := im.archive.organisation.child("home"); home.is("anonymous") {
-		change = change.with("home", home.only("anonymous"))
+	change := object{}.With("disabled", true)
+	if home := im.archive.organisation.Child("home"); home.Is("anonymous") {
+		change = change.With("home", home.Only("anonymous"))
 	}
-	return errs.While("disable the organisation", im.call(ctx, http.MethodPatch, "", change, nil))
+	return errs.While("disable the organisation", im.Call(ctx, http.MethodPatch, "", change, nil))
 }
 
 // finish is the commit point: one request gives the organisation its name and its state.
 func (im *importer) finish(ctx context.Context) error {
 	was := im.archive.organisation
-	change := object{}.with("name", im.report.Name).with("disabled", !im.options.Anonymise && was.is("disabled"))
+	change := object{}.With("name", im.report.Name).With("disabled", !im.options.Anonymise && was.Is("disabled"))
 	if len(im.unrestricted) > 0 && !im.options.Anonymise {
-		change = change.with("disabled", true)
+		change = change.With("disabled", true)
 		im.note("The organisation is disabled, because restrictions were refused (%s). Add them, then run: keepmq org enable %s",
 			strings.Join(im.unrestricted, ", "), im.report.Org)
 	}
-	if was.is("second_factor") && !im.options.Anonymise {
-		err := im.call(ctx, http.MethodPatch, "", change.with("second_factor", true), nil)
+	if was.Is("second_factor") && !im.options.Anonymise {
+		err := im.Call(ctx, http.MethodPatch, "", change.With("second_factor", true), nil)
 		if !isRefusal(err) {
 			return errs.While("name the organisation", err)
 		}
 		im.fail("organisation", "second_factor", describe(err)) // the caller is its only member
 	}
-	return errs.While("name the organisation", im.call(ctx, http.MethodPatch, "", change, nil))
+	return errs.While("name the organisation", im.Call(ctx, http.MethodPatch, "", change, nil))
 }
 
-// A step imports the lines of one part, or else does something of its own.
-type step struct {
-	part  string
-	label string // what it is called, if not as its part; "-": it is not counted
-	name  string // the template of a line's name, such as {id}
-	// creates says that applying a line twice would not be harmless. A resumed import then skips
-	// the lines whose name exists.
-	creates   bool
-	parallel  bool // its lines do not depend on one another, and may be many
-	anonymous bool // it has no personal data, secrets or destinations, apart from what masker replaces
-	restricts bool // without it, somebody could do more than on the old server
-	when      func(object) bool
-	apply     func(context.Context, object) error
-	instead   func(context.Context) error
-}
+const workers = 8 // so that the server commits several lines at once
 
-func (s step) what() string {
-	if s.label != "" && s.label != uncounted {
-		return s.label
+// runBuiltin takes a step that needs more of the archive than the lines of parts.
+func (im *importer) runBuiltin(ctx context.Context, part string) error {
+	switch part {
+	case "api-keys":
+		if err := im.createAPIKeys(ctx); err != nil {
+			return err
+		}
+		return im.disableOtherKeys(ctx)
+	case secretsLeftOut:
+		return im.importSecrets(ctx)
+	case "channels":
+		return im.importReadings(ctx)
+	case "artifacts":
+		return im.pushArtifacts(ctx)
 	}
-	return strings.ReplaceAll(s.part, "-", " ")
+	return errors.New("there is no built-in step for it")
 }
 
-const (
-	uncounted = "-"
-	workers   = 8 // so that the server commits several lines at once
-)
-
-func (im *importer) run(ctx context.Context, s step) error {
-	if s.instead != nil {
-		return s.instead(ctx)
+func (im *importer) Run(ctx context.Context, s resource.Step) error {
+	if s.Builtin {
+		return im.runBuiltin(ctx, s.Part)
+	}
+	if s.Instead != nil {
+		return s.Instead(ctx, im)
 	}
 	existing, err := im.existing(ctx, s)
 	if err != nil {
@@ -207,22 +218,22 @@ func (im *importer) run(ctx context.Context, s step) error {
 	defer stop(nil)
 	var running sync.WaitGroup
 	slots := make(chan struct{}, workers)
-	err = im.each(s.part, func(line object) error {
-		if s.when != nil && !s.when(line) {
+	err = im.Each(s.Part, func(line object) error {
+		if s.When != nil && !s.When(line) {
 			return nil
 		}
-		if name := line.name(s.name); existing[name] > 0 {
+		if name := line.Name(s.Name); existing[name] > 0 {
 			existing[name]--
-			im.count(s.what(), 1)
+			im.count(s.What(), 1)
 			return nil
 		}
-		if !s.parallel {
-			return im.apply(ctx, s, line)
+		if !s.Parallel {
+			return im.Apply(ctx, s, line)
 		}
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
-			if err := im.apply(ctx, s, line); err != nil {
+			if err := im.Apply(ctx, s, line); err != nil {
 				stop(err)
 			}
 		})
@@ -235,8 +246,8 @@ func (im *importer) run(ctx context.Context, s step) error {
 	return context.Cause(ctx)
 }
 
-// each is Archive.each, with e-mail addresses replaced if the import anonymises.
-func (im *importer) each(part string, fn func(object) error) error {
+// Each is Archive.each, with e-mail addresses replaced if the import anonymises.
+func (im *importer) Each(part string, fn func(object) error) error {
 	return im.archive.each(part, func(line object) error {
 		if im.masker != nil {
 			line = im.masker.line(line)
@@ -246,37 +257,37 @@ func (im *importer) each(part string, fn func(object) error) error {
 }
 
 // existing counts the names that an earlier run has created in a step.
-func (im *importer) existing(ctx context.Context, s step) (map[string]int, error) {
+func (im *importer) existing(ctx context.Context, s resource.Step) (map[string]int, error) {
 	names := map[string]int{}
-	if !im.resumed || !s.creates || im.archive.lines(s.part) == 0 {
+	if !im.resumed || !s.Creates || im.archive.lines(s.Part) == 0 {
 		return names, nil
 	}
-	err := eachItem(ctx, im.api, im.orgPath()+partNamed(s.part).path, func(item object) error {
-		names[item.name(s.name)]++
+	err := im.List(ctx, partNamed(s.Part).Path, func(item object) error {
+		names[item.Name(s.Name)]++
 		return nil
 	})
 	return names, err
 }
 
-func (im *importer) apply(ctx context.Context, s step, line object) error {
-	err := s.apply(ctx, line)
+func (im *importer) Apply(ctx context.Context, s resource.Step, line object) error {
+	err := s.Apply(ctx, im, line)
 	if err != nil {
-		return im.refused(s.what(), line.name(s.name), err)
+		return im.Refused(s.What(), line.Name(s.Name), err)
 	}
-	if s.label != uncounted {
-		im.count(s.what(), 1)
+	if s.Label != resource.Uncounted {
+		im.count(s.What(), 1)
 	}
 	return nil
 }
 
 // isRefusal reports whether the server has refused one request, so that others may still succeed.
 func isRefusal(err error) bool {
-	status := statusOf(err)
+	status := resource.StatusOf(err)
 	return status >= 300 && status < 500 && status != http.StatusUnauthorized
 }
 
-// refused puts a refusal into the report. It returns any other error.
-func (im *importer) refused(what, name string, err error) error {
+// Refused puts a refusal into the report. It returns any other error.
+func (im *importer) Refused(what, name string, err error) error {
 	if !isRefusal(err) {
 		return err
 	}
@@ -339,8 +350,9 @@ func (im *importer) count(what string, n int) {
 	im.report.Imported = append(im.report.Imported, Count{what, n})
 }
 
-func (im *importer) handOver(c Credential) error {
-	if im.options.Credential == nil || c.Secret == "" {
+func (im *importer) HandOver(holder string, c Credential) error {
+	carried := holder != "" && im.envelope != nil && !im.leftOut[holder] // importSecrets replaces it
+	if carried || im.options.Credential == nil || c.Secret == "" {
 		return nil
 	}
 	im.mu.Lock()

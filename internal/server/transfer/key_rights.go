@@ -37,8 +37,8 @@ func (a *Archive) owners(now time.Time) (*owners, error) {
 		{"api-keys", "application:{key}", o.principals},
 	} {
 		err := a.each(index.part, func(line object) error {
-			name := line.name(index.name)
-			if index.into[name] == nil || !line.is("builtin") { // a custom role may have a built-in one's name
+			name := line.Name(index.name)
+			if index.into[name] == nil || !line.Is("builtin") { // a custom role may have a built-in one's name
 				index.into[name] = line
 			}
 			return nil
@@ -51,8 +51,8 @@ func (a *Archive) owners(now time.Time) (*owners, error) {
 		o.exporter = a.exporter()
 	}
 	err := a.each("locks", func(lock object) error {
-		if lock.text("kind") == records.LockPrincipal && !lock.expired(now) {
-			o.locked[lock.text("target")] = true
+		if lock.Text("kind") == records.LockPrincipal && !lock.Expired(now) {
+			o.locked[lock.Text("target")] = true
 		}
 		return nil
 	})
@@ -85,9 +85,9 @@ func (a *Archive) exporter() (who string) {
 
 // given returns the rights that a line names by itself.
 func (o *owners) given(line object) rbac.Rights {
-	permissions := func(of object) rbac.Set { return rbac.Stored(strings.Join(of.texts("permissions"), " ")) }
-	rights := rbac.Rights{Set: permissions(o.roles[line.text("role")]), Limited: line.is("limited"), Groups: line.texts("groups")}
-	if line.has("permissions") {
+	permissions := func(of object) rbac.Set { return rbac.Stored(strings.Join(of.Texts("permissions"), " ")) }
+	rights := rbac.Rights{Set: permissions(o.roles[line.Text("role")]), Limited: line.Is("limited"), Groups: line.Texts("groups")}
+	if line.Has("permissions") {
 		rights.Set &= permissions(line)
 	}
 	return rights
@@ -107,22 +107,22 @@ func (o *owners) effectiveOf(who string, depth int) effective {
 	if line == nil || isKey && depth < 0 {
 		return effective{blocked: who + " was not in the organisation"}
 	}
-	e := effective{rights: rbac.Held{o.given(line)}, until: line.time("expires")}
-	for _, team := range line.texts("teams") {
+	e := effective{rights: rbac.Held{o.given(line)}, until: line.Time("expires")}
+	for _, team := range line.Texts("teams") {
 		e.rights = append(e.rights, o.given(o.teams[team]))
 	}
-	if isKey && line.has("maker") {
-		e = o.effectiveOf(line.text("maker"), depth-1)
+	if isKey && line.Has("maker") {
+		e = o.effectiveOf(line.Text("maker"), depth-1)
 		e.rights = e.rights.Within(o.given(line))
 	}
 	switch {
-	case line.is("disabled"):
+	case line.Is("disabled"):
 		e.blocked = who + " was disabled"
-	case o.locked[who] || line.is(shutOutField):
+	case o.locked[who] || line.Is(shutOutField):
 		e.blocked = who + " was locked out"
-	case line.expired(o.now):
+	case line.Expired(o.now):
 		e.blocked = "the membership of " + who + " has ended"
-	case strings.HasPrefix(who, "person:") && !line.has(shutOutField) && who != o.exporter:
+	case strings.HasPrefix(who, "person:") && !line.Has(shutOutField) && who != o.exporter:
 		e.blocked = "this older export does not say whether the server had locked out " + who
 	}
 	return e
@@ -158,27 +158,27 @@ func widest(held rbac.Held) rbac.Rights {
 
 // request returns what creates a key with no more than it had, and a note if that is not what its line says.
 func (o *owners) request(key object) (request object, note string) {
-	request = key.only("name", "role", "permissions", "limited", "groups")
-	own, had := o.given(key), o.effectiveOf("application:"+key.text("key"), records.MaxMakers)
+	request = key.Only("name", "role", "permissions", "limited", "groups")
+	own, had := o.given(key), o.effectiveOf("application:"+key.Text("key"), records.MaxMakers)
 	rights := widest(had.rights)
-	if service, ok := strings.CutPrefix(key.text("maker"), "service:"); ok {
-		request, rights = request.with("service", service), own // which goes on limiting it
+	if service, ok := strings.CutPrefix(key.Text("maker"), "service:"); ok {
+		request, rights = request.With("service", service), own // which goes on limiting it
 	}
 	switch {
 	case rights.Set == 0: // an empty list would stand for all permissions
 		had.blocked = cmp.Or(had.blocked, "it had no rights left")
 	case !rights.Covers(own):
 		note = "is cut down to rights that its owner had"
-		request = request.with("permissions", rights.Set.Names()).with("limited", rights.Limited).with("groups", append([]string{}, rights.Groups...))
-	case key.has("permissions"): // its role may have lost some of them
-		request = request.with("permissions", own.Set.Names())
+		request = request.With("permissions", rights.Set.Names()).With("limited", rights.Limited).With("groups", append([]string{}, rights.Groups...))
+	case key.Has("permissions"): // its role may have lost some of them
+		request = request.With("permissions", own.Set.Names())
 	}
 	if had.until.After(o.now) {
-		request = request.with("expires", had.until)
+		request = request.With("expires", had.until)
 		note = cmp.Or(note, "ends when its owner's membership would have")
 	}
-	if had.blocked != "" && !key.is("disabled") {
+	if had.blocked != "" && !key.Is("disabled") {
 		note = "is disabled, because " + had.blocked
 	}
-	return request.with("disabled", had.blocked != ""), note
+	return request.With("disabled", had.blocked != ""), note
 }

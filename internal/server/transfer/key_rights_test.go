@@ -76,10 +76,10 @@ func TestKeysKeepAtMostTheirEffectiveRights(t *testing.T) {
 		"person:both":        `false ` + all + ` true ["hall","yard"]`,
 		"person:mixed":       `false ` + all + ` true ["yard"]`,
 	} {
-		key := object{}.with("key", "k").with("role", "all").with("maker", maker)
+		key := object{}.With("key", "k").With("role", "all").With("maker", maker)
 		o.principals["application:k"] = key
 		request, note := o.request(key)
-		got := strings.Join(strings.Fields(request.name("{disabled} {permissions} {limited} {groups} {expires}")), " ")
+		got := strings.Join(strings.Fields(request.Name("{disabled} {permissions} {limited} {groups} {expires}")), " ")
 		if got != want || (note == "") != (want == unchanged) {
 			t.Errorf("a key of %q: got %s and the note %q, want %s", maker, got, note, want)
 		}

@@ -83,8 +83,8 @@ func (im *importer) importReadings(ctx context.Context) error {
 	}
 	scope := client.ImportScope{File: readingsFile, Readings: s.count, First: time.UnixMilli(s.first), Last: time.UnixMilli(s.last + 1)}
 	var started client.StartedImport
-	if err := im.call(ctx, http.MethodPost, "/readings/imports", scope, &started); err != nil {
-		return im.refused("readings", "", err)
+	if err := im.Call(ctx, http.MethodPost, "/readings/imports", scope, &started); err != nil {
+		return im.Refused("readings", "", err)
 	}
 	path := "/readings/imports/" + started.ID + "/batches"
 	var rows []reading.Row
@@ -113,7 +113,7 @@ func (im *importer) sendReadings(ctx context.Context, path string, rows []readin
 		batch := rows[:count]
 		rows = rows[count:]
 		var answer client.ImportOutcomes
-		err := im.call(ctx, http.MethodPost, path, client.ImportBatch{Csv: text}, &answer)
+		err := im.Call(ctx, http.MethodPost, path, client.ImportBatch{Csv: text}, &answer)
 		if err == nil {
 			im.countOutcomes(batch, answer)
 			continue
@@ -121,7 +121,7 @@ func (im *importer) sendReadings(ctx context.Context, path string, rows []readin
 		if isRefusal(err) && batch[0].Device != batch[count-1].Device {
 			err = im.sendByDevice(ctx, path, batch)
 		} else {
-			err = im.refused("readings", fmt.Sprintf("%d of %s", count, batch[0].Device), err)
+			err = im.Refused("readings", fmt.Sprintf("%d of %s", count, batch[0].Device), err)
 		}
 		if err != nil {
 			return err

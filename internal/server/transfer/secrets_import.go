@@ -58,23 +58,15 @@ func (im *importer) checkSecrets(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	request := object{}.with("org", im.report.Org).with("envelope", envelope)
+	request := object{}.With("org", im.report.Org).With("envelope", envelope)
 	if err := im.api.Do(ctx, http.MethodPost, "/server/move-key/check", request, nil); err != nil {
 		return err
 	}
 	im.envelope, im.leftOut = &envelope, map[string]bool{}
-	return im.each(secretsLeftOut, func(line object) error {
-		im.leftOut[line.text("holder")] = !line.is("previous")
+	return im.Each(secretsLeftOut, func(line object) error {
+		im.leftOut[line.Text("holder")] = !line.Is("previous")
 		return nil
 	})
-}
-
-// handOverNew is handOver for the first secret of a holder, unless importSecrets replaces that.
-func (im *importer) handOverNew(holder string, c Credential) error {
-	if im.envelope != nil && !im.leftOut[holder] {
-		return nil
-	}
-	return im.handOver(c)
 }
 
 // importSecrets ends the import at a refusal, because only an unfinished import can be repeated.
@@ -89,8 +81,8 @@ func (im *importer) importSecrets(ctx context.Context) error {
 	defer f.Close()
 	batches := bufio.NewScanner(f)
 	for batches.Scan() {
-		request := object{}.with("envelope", im.envelope).with("batch", batches.Text())
-		if err := im.call(ctx, http.MethodPost, "/import/secrets", request, nil); err != nil {
+		request := object{}.With("envelope", im.envelope).With("batch", batches.Text())
+		if err := im.Call(ctx, http.MethodPost, "/import/secrets", request, nil); err != nil {
 			return err
 		}
 	}

@@ -211,9 +211,6 @@ func (s *Service) RevokeLink(ctx context.Context, a iam.Actor, org auth.OrgID, i
 	return s.deleteLink(ctx, a, org, link)
 }
 
-// LinkExists is SQL that selects TRUE if the organisation $1 has the link $2, and otherwise no row.
-const LinkExists = `SELECT TRUE FROM dashboard_link WHERE org = $1 AND id = $2`
-
 // WithdrawLink is RevokeLink for whoever contains an incident, and need not see the link's dashboard.
 func (s *Service) WithdrawLink(ctx context.Context, a iam.Actor, org auth.OrgID, link string) error {
 	if err := s.Access.May(ctx, a, org, rbac.ApplicationWrite, rbac.WholeOrg); err != nil {

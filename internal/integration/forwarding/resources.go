@@ -4,16 +4,41 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/incident"
+	"github.com/keepmq/keepmq/internal/iam/containment"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "Watson's actions and connectors",
+	Routes:  "watson/actions watson/historianconnectors watson/s2s",
+	Actions: "action.delete connector.delete",
+	Opens: []resource.Opening{
+		{Kind: "action", Actions: "action.create action.update", Containment: resource.Stop},
+		{Kind: "connector", Actions: "connector.create connector.update", Containment: resource.Stop},
+		{Kind: "connector-service", Actions: "service.create service.update", Containment: resource.Stop},
+	},
+	Tables: resource.Tables{Org: "outlet"},
+	Export: []resource.Part{
+		{Name: "watson-services"},
+		{Name: "watson-connectors"},
+		{Name: "watson-actions"},
+	},
+	ToDo: []resource.Reminder{
+		{Part: "watson-services",
+			Text: "Create Watson's services of watson-services.jsonl (%d) with their credentials: POST /api/v0002/s2s/services"},
+		{Part: "watson-connectors", Text: "Create Watson's connectors of watson-connectors.jsonl (%d): POST /api/v0002/historianconnectors"},
+		{Part: "watson-actions", Text: "Create Watson's actions of watson-actions.jsonl (%d) with their requests: POST /api/v0002/actions"},
+	},
+}}
+
 // Ways returns how containment stops actions and connectors.
-func (s *Service) Ways() map[string]incident.Way {
+func (s *Service) Ways() containment.Ways {
 	const loss = "the messages that wait for it"
-	enabled := incident.Query(`SELECT enabled FROM outlet WHERE org = $1 AND id = $2`)
-	return map[string]incident.Way{
+	enabled := containment.Query(`SELECT enabled FROM outlet WHERE org = $1 AND id = $2`)
+	return containment.Ways{
 		anAction:   {Open: enabled, SetDisabled: s.setActionDisabled, Loss: loss},
 		aConnector: {Open: enabled, SetDisabled: s.setConnectorDisabled, Loss: loss},
 		// Whoever changes a service's address redirects the connectors of others.

@@ -1,0 +1,31 @@
+package certificates
+
+import (
+	"net/http"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "device certificate",
+	Subject: "certificates",
+	Routes: `org/certificates org/certificate-standings org/recovery org/revocations org/devices/*/*/certificates /renew
+		/server/renewals`,
+	Views:   "org/certificates org/certificate-standings",
+	Actions: "certificate.cloned certificate.readmit certificate.revoke certificate.sign recovery.update",
+	Opens:   []resource.Opening{{Kind: "device", Actions: "certificate.issue", Containment: resource.OwnSteps}},
+	Tables:  resource.Tables{Device: "certificate_recovery device_certificate", Org: "recovery_policy"},
+	Export: []resource.Part{
+		{Name: "device-certificates", Parent: "devices", Path: "/devices/{type}/{id}/certificates"},
+		{Name: "certificate-recovery", Path: "/recovery"},
+	},
+	Import: []resource.Step{
+		{Part: "certificate-recovery", Phase: resource.Settings, Label: resource.Uncounted, Anonymous: true, Restricts: true,
+			Apply: resource.Send(http.MethodPut, "/recovery", resource.As[client.Recovery])},
+	},
+	ToDo: []resource.Reminder{
+		{Part: "device-certificates", Text: "Enrol the devices that had certificates of the old server (%d certificates): keepmq device enrol"},
+	},
+}}

@@ -1,0 +1,126 @@
+package devices
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "device type",
+	Subject: "device types",
+	Routes:  "org/types org/mappings watson/device/types",
+	Views:   "org/mappings/presets org/mappings/suggestions",
+	Actions: "type.certificates type.create type.delete type.describe type.mapping type.schema",
+	Tables:  resource.Tables{Org: "device_type"},
+	Export: []resource.Part{
+		{Name: "types", Path: "/types"},
+		{Name: "type-schemas", Parent: "types", Path: "/types/{id}/schema", Needs: []string{"schema"}},
+		{Name: "watson-types"},
+	},
+	Import: []resource.Step{
+		{Part: "types", Phase: resource.Types, Name: "{id}", Anonymous: true, Apply: importType},
+		{Part: "type-schemas", Phase: resource.Rules, Name: "{id}", Anonymous: true, Restricts: true,
+			Apply: resource.Send(http.MethodPut, "/types/{id}/schema", resource.Fields("events", "on_invalid", "schema"))},
+	},
+	ToDo: []resource.Reminder{
+		{Part: "watson-types", Text: "Set the types' metadata and device information of watson-types.jsonl (%d) with Watson's API."},
+	},
+}, {
+	Name:    "device",
+	Subject: "devices",
+	Routes: `org/devices org/device-counts org/device-imports watson/device/types/*/devices watson/bulk/devices
+		watson/authorization/devices`,
+	Views: "org/device-counts",
+	Actions: `device.attach device.delete device.describe device.detach device.disable device.enable device.erase
+		device.expiry device.provision device.register device.registers device.restore device.retire device.revoke`,
+	Opens:      []resource.Opening{{Kind: "device", Actions: "device.create device.rotate", Containment: resource.OwnSteps}},
+	Tables:     resource.Tables{Device: "device", Org: "device_tombstone tombstone_backfill"},
+	DeviceRows: []resource.DeviceRows{{Table: "device_tombstone", Note: "only its id remains"}},
+	PersonRows: []resource.PersonRows{{Table: "device", Where: resource.ActorIs("maker"), Export: "org"}},
+	Export: []resource.Part{
+		{Name: "devices", Path: "/devices?limit=1000"},
+		{Name: "watson-devices"},
+	},
+	Import: []resource.Step{
+		{Part: "devices", Phase: resource.Devices, Name: "{type}:{id}", Creates: true, Parallel: true, Anonymous: true,
+			When:  isGateway,
+			Apply: importDevice},
+		{Part: "devices", Phase: resource.Devices, Name: "{type}:{id}", Creates: true, Parallel: true, Anonymous: true,
+			Apply: importDevice,
+			When:  func(line resource.Object) bool { return !isGateway(line) }},
+		{Part: "devices", Phase: resource.Restrictions, Name: "{type}:{id}", Label: resource.Uncounted, Parallel: true, Anonymous: true,
+			Restricts: true, When: resource.Being("disabled"),
+			Apply: resource.Restrict("/devices/{type}/{id}", "disabled", true)},
+	},
+	ToDo: []resource.Reminder{
+		{Part: "watson-devices", Text: "Set the devices' extensions and alerts of watson-devices.jsonl (%d) with Watson's API."},
+	},
+}, {
+	Name:    "resource group",
+	Subject: "resource groups",
+	Routes:  "org/groups watson/groups watson/accesscontrol",
+	Actions: "group.create group.delete group.describe group.devices",
+	Tables:  resource.Tables{Device: "resource_group_device", Org: "resource_group resource_group_holder"},
+	PersonRows: []resource.PersonRows{
+		{Table: "resource_group_holder", Where: `holder = $1`, Export: "org group_id",
+			Erase: `DELETE FROM resource_group_holder`},
+	},
+	Export: []resource.Part{
+		{Name: "groups", Path: "/groups"},
+		{Name: "group-devices", Parent: "groups", Path: "/groups/{id}/devices"},
+		{Name: "watson-groups"},
+	},
+	Import: []resource.Step{
+		{Part: "groups", Phase: resource.Groups, Name: "{id}", Creates: true, Anonymous: true,
+			Apply: resource.Send(http.MethodPost, "/groups", resource.As[client.NewGroup])},
+		{Part: "group-devices", Phase: resource.Groups, Name: "{id}", Parallel: true, Anonymous: true,
+			Apply: resource.Send(http.MethodPatch, "/groups/{id}/devices", func(line resource.Object) resource.Object {
+				return resource.Object{}.With("add", []resource.Object{line.Only("type", "id")})
+			})},
+	},
+	ToDo: []resource.Reminder{
+		{Part: "watson-groups", Text: "Set the groups' names and tags of watson-groups.jsonl (%d) with Watson's API."},
+	},
+}}
+
+// importType changes a type that exists already, as one does in every new home.
+func importType(ctx context.Context, im resource.Importer, typ resource.Object) error {
+	err := im.Call(ctx, http.MethodPost, "/types", resource.As[client.NewDeviceType](typ), nil)
+	if resource.StatusOf(err) != http.StatusConflict {
+		return err
+	}
+	if im.Call(ctx, http.MethodGet, typ.Path("/types/{id}"), nil, nil) != nil {
+		return err // the conflict is another
+	}
+	if !typ.Has("mapping") {
+		return nil
+	}
+	return im.Call(ctx, http.MethodPut, typ.Path("/types/{id}/mapping"), typ.Child("mapping"), nil)
+}
+
+func importDevice(ctx context.Context, im resource.Importer, device resource.Object) error {
+	request := resource.As[client.NewDevice](device)
+	if im.Target().Anonymised {
+		request = anonymousDevice(device)
+	}
+	var made resource.Object
+	if err := im.Call(ctx, http.MethodPost, "/devices", request, &made); err != nil {
+		return err
+	}
+	holder := records.KindOf(made.Text("class")).String() + device.Name(":{type}:{id}")
+	credential := resource.Credential{Kind: "device", Name: device.Name("{type}:{id}"), Login: made.Text("client_id"), Secret: made.Text("token")}
+	return im.HandOver(holder, credential)
+}
+
+// anonymousDevice returns the request for a device without its description, location, serial number and metadata.
+func anonymousDevice(device resource.Object) resource.Object {
+	info := device.Child("info").Only("manufacturer", "model", "device_class", "firmware_version", "hardware_version")
+	return device.Only("type", "id", "gateway", "registers").With("info", info)
+}
+
+func isGateway(device resource.Object) bool { return device.Text("class") == "Gateway" }

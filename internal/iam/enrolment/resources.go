@@ -1,0 +1,47 @@
+package enrolment
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam/containment"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "enrolment",
+	Subject: "certificates",
+	Routes:  "org/enrolments org/devices/*/*/enrolments /enrol /.well-known/est",
+	Actions: "batch.end enrolment.use",
+	Opens: []resource.Opening{
+		{Kind: "device", Actions: "enrolment.create", Containment: resource.OwnSteps},
+		{Kind: "batch", Actions: "batch.create", Containment: resource.Stop},
+	},
+	Tables:     resource.Tables{Device: "enrolment", Org: "enrolment_batch enrolment_batch_device"},
+	DeviceRows: []resource.DeviceRows{{Table: "enrolment_batch_device", Erase: eraseBatchUse}},
+	PersonRows: []resource.PersonRows{{Table: "enrolment_batch", Where: resource.ActorIs("maker"), Export: "org"}},
+	Export: []resource.Part{
+		{Name: "enrolments", Path: "/enrolments"},
+		{Name: "enrolment-devices", Parent: "enrolments", Path: "/enrolments/{id}/devices", NoStep: true},
+	},
+	ToDo: []resource.Reminder{
+		{Part: "enrolments", Text: "Make the enrolment tokens for batches (%d) again: keepmq enrolment create"},
+	},
+}}
+
+// eraseBatchUse leaves the row itself, which keeps the hardware from enrolling again with the batch's token.
+func eraseBatchUse(ctx context.Context, tx *store.Tx, d resource.ErasedDevice) error {
+	const q = `UPDATE enrolment_batch_device SET address = '', key_hash = substr(key_hash, 1, 1)
+		WHERE org = $1 AND batch IN (SELECT id FROM enrolment_batch WHERE org = $1) AND type = $2 AND device = $3
+		AND uid NOT IN (SELECT uid` + records.FromDevice + `)`
+	_, err := tx.ExecContext(ctx, q, d.Org, d.Type, d.ID)
+	return err
+}
+
+// Ways returns how containment stops batches.
+func (r *Service) Ways() containment.Ways {
+	open := containment.Query(`SELECT ended_at = 0 FROM enrolment_batch WHERE org = $1 AND id = $2`)
+	return containment.Ways{"batch": {Open: open, Cancel: r.EndBatch}}
+}

@@ -1,0 +1,68 @@
+package limits
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "limit",
+	Subject: "limits",
+	Routes: `org/limits org/limit-events org/kinds org/types/*/limits org/devices/*/*/limits org/apps/*/limits
+		org/users/*/limits`,
+	Views:   "org/limit-events org/kinds/*/limits org/devices/*/*/limits org/apps/*/limits org/users/*/limits",
+	Actions: "kind.limits org.limits type.limits",
+	Export: []resource.Part{
+		{Name: "limits", Path: "/limits"},
+		{Name: "limits-of-devices", Path: "/kinds/devices/limits"},
+		{Name: "limits-of-gateways", Path: "/kinds/gateways/limits"},
+		{Name: "limits-of-applications", Path: "/kinds/applications/limits"},
+		{Name: "type-limits", Parent: "types", Path: "/types/{id}/limits", Needs: []string{"set"}},
+	},
+	Import: []resource.Step{
+		limitsStep("limits", "/limits"),
+		limitsStep("limits-of-devices", "/kinds/devices/limits"),
+		limitsStep("limits-of-gateways", "/kinds/gateways/limits"),
+		limitsStep("limits-of-applications", "/kinds/applications/limits"),
+		{Part: "type-limits", Phase: resource.Types, Name: "{id}", Anonymous: true, Restricts: true,
+			Apply: resource.Send(http.MethodPatch, "/types/{id}/limits", func(limit resource.Object) resource.Object {
+				return resource.Object{limit.Text("name"): limit["set"]}
+			})},
+	},
+}}
+
+func limitsStep(part, path string) resource.Step {
+	return resource.Step{
+		Part: part, Phase: resource.Settings, Label: resource.Uncounted, Anonymous: true, Restricts: true,
+		Instead: func(ctx context.Context, im resource.Importer) error {
+			return im.Refused(part, "", importLimits(ctx, im, part, path))
+		},
+	}
+}
+
+// importLimits makes the limits of a part what they were. That also clears those that a new organisation starts with.
+func importLimits(ctx context.Context, im resource.Importer, part, path string) error {
+	wanted := resource.Object{}
+	err := im.Each(part, func(limit resource.Object) error {
+		wanted[limit.Text("name")] = limit["set"]
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	changes := resource.Object{}
+	err = im.List(ctx, path, func(limit resource.Object) error {
+		name := limit.Text("name")
+		if value := wanted[name]; value != nil && string(value) != string(limit["set"]) {
+			changes[name] = value
+		}
+		return nil
+	})
+	if err != nil || len(changes) == 0 {
+		return err
+	}
+	return im.Call(ctx, http.MethodPatch, path, changes, nil)
+}

@@ -1,0 +1,82 @@
+package members
+
+import (
+	"net/http"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/iam/containment"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "member",
+	Subject: "members",
+	Routes:  "org/members /me/memberships watson/authorization/users",
+	Actions: "member.join member.remove member.update",
+	Tables:  resource.Tables{Org: "member"},
+	PersonRows: []resource.PersonRows{
+		{Table: "member", Where: `person = $1`, Export: "org role limited disabled expires_at created_at"},
+	},
+	Export: []resource.Part{{Name: "members", Path: "/members", Detail: "/members/{person}"}},
+	ToDo: []resource.Reminder{
+		{Part: "members", Text: "Invite the people of members.jsonl (%d), and add them to their teams: keepmq member invite"},
+		{Part: "members", When: func(member resource.Object) bool { return !member.Has("email") && !member.Has("unconfirmed_email") },
+			Text: "Find the addresses of the members who have none in that file (%d): audit.jsonl has those that were invited, under invitation.create."},
+	},
+}, {
+	Name:    "role",
+	Subject: "roles",
+	Routes:  "org/roles",
+	Actions: "role.create role.delete role.update",
+	Tables:  resource.Tables{Org: "role"},
+	Export:  []resource.Part{{Name: "roles", Path: "/roles"}},
+	Import: []resource.Step{
+		{Part: "roles", Phase: resource.Accounts, Name: "{name}", Restricts: true, Anonymous: true,
+			When:  func(role resource.Object) bool { return !role.Is("builtin") },
+			Apply: resource.Send(http.MethodPut, "/roles/{name}", resource.As[client.NewRole])},
+	},
+}, {
+	Name:       "team",
+	Subject:    "teams",
+	Routes:     "org/teams",
+	Views:      "org/teams/*/members",
+	Actions:    "team.create team.delete team.members team.update",
+	Tables:     resource.Tables{Org: "team team_member"},
+	PersonRows: []resource.PersonRows{{Table: "team_member", Where: `person = $1`, Export: "org team"}},
+	Export:     []resource.Part{{Name: "teams", Path: "/teams", Detail: "/teams/{id}"}},
+	Import: []resource.Step{
+		{Part: "teams", Phase: resource.Accounts, Name: "{id}", Anonymous: true,
+			Apply: resource.Send(http.MethodPut, "/teams/{id}", resource.As[client.TeamGives])},
+	},
+}, {
+	Name:    "service account",
+	Subject: "service accounts",
+	Routes:  "org/services",
+	Actions: "service.delete service.disable service.enable", // package forwarding has service.create and service.update too
+	Tables:  resource.Tables{Org: "service_account"},
+	Export:  []resource.Part{{Name: "service-accounts", Path: "/services", Detail: "/services/{id}"}},
+	Import: []resource.Step{
+		{Part: "service-accounts", Phase: resource.Accounts, Name: "{id}", Anonymous: true,
+			Apply: resource.Send(http.MethodPut, "/services/{id}", resource.As[client.ServiceGives])},
+		{Part: "service-accounts", Phase: resource.Restrictions, Name: "{id}", Label: resource.Uncounted, Anonymous: true,
+			Restricts: true, When: resource.Being("disabled"),
+			Apply: resource.Restrict("/services/{id}", "disabled", true)},
+	},
+}, {
+	Name:    "support access",
+	Subject: "support access",
+	Routes:  "org/support",
+	Actions: "support.ask support.end",
+	Opens:   []resource.Opening{{Kind: "support-access", Actions: "support.grant", Containment: resource.Stop}},
+	Tables:  resource.Tables{Org: "support_access"},
+	PersonRows: []resource.PersonRows{
+		{Table: "support_access", Where: `person = $1`, Export: "org reason asked_at granted_at ended_at"},
+	},
+	Export: []resource.Part{{Name: "support", Path: "/support", NoStep: true}},
+}}
+
+// Ways returns how containment stops support access.
+func (r *Service) Ways() containment.Ways {
+	return containment.Ways{"support-access": {Open: r.SupportOpen, Cancel: r.EndSupport}}
+}

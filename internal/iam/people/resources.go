@@ -1,0 +1,91 @@
+package people
+
+import (
+	"github.com/keepmq/keepmq/internal/iam/containment"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "person",
+	Subject: "members",
+	Routes:  "/people",
+	Actions: `account.disown person.confirm_address person.create person.delete person.disable person.enable person.rescue
+		person.update`,
+	Opens:   []resource.Opening{{Kind: "export", Actions: "person.export", Containment: resource.OwnSteps}},
+	Tables:  resource.Tables{Person: "person", Server: "erasure"},
+	LeftOut: "people's passwords, second factors and private dashboards",
+}, {
+	Name:    "sign-in",
+	Subject: "sign-in",
+	Routes:  "/me /sign-in /sign-out",
+	Actions: `factor.confirm factor.delete password.link password.reset password.set session.revoke session.revoke_others
+		session.verify signin signin.ask_code signin.new_device signin.refuse signin.refused signout`,
+	Opens: []resource.Opening{
+		{Kind: "person", Actions: "signin.code", Containment: resource.OwnSteps},
+		{Kind: "second-factor", Actions: "factor.create recovery.create", Containment: resource.Review},
+	},
+	Tables: resource.Tables{
+		Person: "mailed_code person_known person_passkey person_recovery person_session person_totp sign_in_code",
+		Server: "password_ask",
+	},
+	PersonRows: []resource.PersonRows{
+		{Table: "mailed_code", Where: `person = $1`, Export: "person purpose address created_at expires_at"},
+		{Table: "person_known", Where: `person = $1`, Export: "seen_at"},
+		{Table: "person_passkey", Where: `person = $1`, Export: "name created_at used_at"},
+		{Table: "person_recovery", Where: `person = $1`, Export: "person"}, // one row for each code that is left
+		{Table: "person_session", Where: `person = $1`, Export: "purpose app address used_from user_agent created_at used_at expires_at"},
+		{Table: "person_totp", Where: `person = $1`, Export: "name confirmed created_at"},
+		{Table: "sign_in_code", Where: `person = $1`, Export: "purpose created_at expires_at"},
+	},
+	NoExport: resource.OfServer,
+}, {
+	Name:     "administrator",
+	Subject:  "administrators",
+	Routes:   "/server/admins",
+	Actions:  "administrator.remove",
+	Opens:    []resource.Opening{{Kind: "person", Actions: "administrator.add", Containment: resource.OwnSteps}},
+	NoExport: resource.OfServer,
+}, {
+	Name:    "invitation",
+	Subject: "members",
+	Routes:  "org/invitations /join",
+	Actions: "invitation.delete",
+	Opens:   []resource.Opening{{Kind: "invitation", Actions: "invitation.create", Containment: resource.Stop}},
+	Tables:  resource.Tables{Org: "invitation"},
+	PersonRows: []resource.PersonRows{
+		{Table: "invitation", Where: `maker = $1`, Export: "org created_at expires_at", Erase: `DELETE FROM invitation`},
+	},
+	Export: []resource.Part{{Name: "invitations", Path: "/invitations"}},
+	ToDo: []resource.Reminder{
+		{Part: "invitations", Text: "Send the invitations of invitations.jsonl (%d) again: keepmq member invite"},
+	},
+}, {
+	Name:    "sign-in provider",
+	Subject: "identity providers",
+	Routes:  "org/sign-in-providers",
+	Actions: "sign-in-provider.delete",
+	Opens: []resource.Opening{
+		{Kind: "sign-in-provider", Actions: "sign-in-provider.create sign-in-provider.update", Containment: resource.Stop},
+	},
+	Tables:     resource.Tables{Org: "sign_in_provider sign_in_subject"},
+	DeviceRows: []resource.DeviceRows{{Table: "sign_in_subject", Note: "the subject is a person"}},
+	PersonRows: []resource.PersonRows{
+		{Table: "sign_in_subject", Where: `person = $1`, Export: "org provider person subject"},
+	},
+	Export: []resource.Part{{Name: "sign-in-providers", Path: "/sign-in-providers"}},
+	ToDo: []resource.Reminder{
+		{Part: "sign-in-providers",
+			Text: "Add the sign-in providers of sign-in-providers.jsonl (%d) with their secrets: keepmq sign-in-provider"},
+	},
+}}
+
+// Ways returns how containment stops sign-in providers and invitations.
+func (r *Service) Ways() containment.Ways {
+	providerOpen := containment.Query(`SELECT NOT disabled FROM sign_in_provider WHERE org = $1 AND name = $2`)
+	invitationOpen := containment.Query(`SELECT TRUE FROM invitation WHERE org = $1 AND id = $2`)
+	return containment.Ways{
+		"sign-in-provider": {Open: providerOpen, SetDisabled: r.SetSignInProviderDisabled},
+		"invitation":       {Open: invitationOpen, Cancel: r.Uninvite},
+	}
+}

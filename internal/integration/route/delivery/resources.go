@@ -1,0 +1,13 @@
+package delivery
+
+import (
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:   "failed delivery",
+	Routes: "org/routes/*/failed",
+	Tables: resource.Tables{Org: "route_count route_failure"},
+	Export: []resource.Part{{Name: "route-failures", Parent: "routes", Path: "/routes/{name}/failed", NoStep: true}},
+}}

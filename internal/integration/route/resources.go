@@ -1,0 +1,27 @@
+package route
+
+import (
+	"github.com/keepmq/keepmq/internal/iam/containment"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "route",
+	Subject: "routes",
+	Routes:  "org/routes",
+	Actions: "route.delete route.discard route.pause route.retry",
+	Opens:   []resource.Opening{{Kind: "route", Actions: "route.create route.update route.resume", Containment: resource.Stop}},
+	Tables:  resource.Tables{Org: "route"},
+	Export:  []resource.Part{{Name: "routes", Path: "/routes", Detail: "/routes/{name}"}},
+	ToDo: []resource.Reminder{
+		{Part: "routes", When: func(route resource.Object) bool { return !route.Is("managed") }, // those are Watson's
+			Text: "Create the routes of routes.jsonl (%d) with their passwords: keepmq route create"},
+	},
+}}
+
+// Ways returns how containment stops routes.
+func (s *Service) Ways() containment.Ways {
+	open := containment.Query(`SELECT NOT paused FROM route WHERE org = $1 AND name = $2`)
+	return containment.Ways{"route": {Open: open, SetDisabled: s.SetPaused}}
+}

@@ -1,0 +1,105 @@
+package alert
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/containment"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "alert",
+	Subject: "alerts",
+	Routes:  "org/alerts org/alert-emails /me/alerts",
+	Actions: "alert.acknowledged alert.choose alert.open alert.raise alert.resolved",
+	Opens:   []resource.Opening{{Kind: "alert-emails", Actions: "alert.emails", Containment: resource.OwnSteps}},
+	Tables:  resource.Tables{Org: "alert alert_choice alert_delivery alert_setting"},
+	DeviceRows: []resource.DeviceRows{
+		{Table: "alert", Note: "DeleteAbout erases them"},
+		{Table: "alert_delivery", Note: "DeleteAbout erases them"},
+	},
+	PersonRows: []resource.PersonRows{
+		{Table: "alert", Where: resource.ActorIs("changed_by"), Export: "org changed_at"},
+		{Table: "alert_choice", Where: `person = $1`, Export: "org severity often"},
+		{Table: "alert_delivery", Where: `target = $1`, Export: "org kind state created_at",
+			Erase: `DELETE FROM alert_delivery`},
+	},
+	Export: []resource.Part{
+		{Name: "alerts", Path: "/alerts", NoStep: true},
+		{Name: "alert-emails", Path: "/alert-emails", Needs: []string{"emails"}},
+	},
+	ToDo: []resource.Reminder{
+		{Part: "alert-emails", Text: "Set the addresses of alert-emails.jsonl (%d list): keepmq alert"},
+	},
+}, {
+	Name:    "webhook",
+	Subject: "alerts",
+	Routes:  "org/webhooks",
+	Actions: "webhook.delete webhook.resend webhook.test",
+	Opens: []resource.Opening{
+		{Kind: "webhook", Actions: "webhook.create webhook.update webhook.rotate", Containment: resource.Stop},
+	},
+	Tables: resource.Tables{Org: "webhook webhook_attempt"},
+	Export: []resource.Part{
+		{Name: "webhooks", Path: "/webhooks"},
+		{Name: "webhook-deliveries", Parent: "webhooks", Path: "/webhooks/{id}/deliveries", NoStep: true},
+	},
+	Import: []resource.Step{
+		{Part: "webhooks", Phase: resource.Rules, Name: "{name}", Creates: true, When: hasWholeURL, Apply: importWebhook},
+	},
+	ToDo: []resource.Reminder{
+		{Part: "webhooks", When: hasWholeURL,
+			Text: "Give the receivers of the webhooks (%d) their new secrets, and enable them: keepmq webhook"},
+		{Part: "webhooks", When: func(webhook resource.Object) bool { return !hasWholeURL(webhook) },
+			Text: "Create the webhooks of webhooks.jsonl (%d) whose addresses are secret: keepmq webhook create"},
+		{Part: "webhooks", When: resource.Having("withheld"),
+			Text: "Check the webhooks from which details were withheld (%d): one that you make or enable gets them all."},
+	},
+}}
+
+// hasWholeURL reports whether an export has a webhook's address. Only earlier releases showed one, and never that of a chat service.
+func hasWholeURL(webhook resource.Object) bool {
+	return !webhook.Is("url_hidden") && (!webhook.Has("format") || webhook.Text("format") == "standard")
+}
+
+// importWebhook leaves it disabled, because the old server may still be sending the same alerts.
+func importWebhook(ctx context.Context, im resource.Importer, webhook resource.Object) error {
+	var made resource.Object
+	request := webhook.Only("events", "format", "name", "severity", "skip_cleared", "url").With("disabled", true)
+	if err := im.Call(ctx, http.MethodPost, "/webhooks", request, &made); err != nil {
+		return err
+	}
+	return im.HandOver("", resource.Credential{Kind: "webhook", Name: webhook.Text("name"), Secret: made.Text("secret")})
+}
+
+// Ways returns how containment stops webhooks and e-mails.
+func (s *Service) Ways() containment.Ways {
+	webhookOpen := containment.Query(`SELECT NOT disabled FROM webhook WHERE org = $1 AND id = $2`)
+	return containment.Ways{
+		"webhook":     {Open: webhookOpen, SetDisabled: s.setWebhookDisabled},
+		"alert-email": {Open: GetsEmails, SetDisabled: s.setEmailRemoved},
+	}
+}
+
+func (s *Service) setWebhookDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, id string, disabled bool) error {
+	_, err := s.UpdateWebhook(ctx, a, org, id, WebhookChange{Disabled: &disabled})
+	return err
+}
+
+func (s *Service) setEmailRemoved(ctx context.Context, a iam.Actor, org auth.OrgID, address string, removed bool) error {
+	list, err := s.Emails(ctx, a, org)
+	if err != nil {
+		return err
+	}
+	addresses := slices.DeleteFunc(list.Addresses, func(other string) bool { return other == address })
+	if !removed {
+		addresses = append(addresses, address)
+	}
+	_, err = s.SetEmails(ctx, a, org, addresses)
+	return err
+}

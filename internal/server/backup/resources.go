@@ -1,0 +1,20 @@
+package backup
+
+import (
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "backup",
+	Subject: "backups",
+	Routes:  "/backups",
+	Actions: `backup.create backup.drill backup.drop backup.forget backup.retention backup.revoke backup.shred org.restore
+		storage.damage`,
+	Opens: []resource.Opening{
+		{Kind: "backup-place", Actions: "backup.place", Containment: resource.OwnSteps},
+		{Kind: "backup-key", Actions: "backup.key", Containment: resource.OwnSteps},
+	},
+	Tables:   resource.Tables{Org: "restore_gap", Server: "backup_setting"},
+	NoExport: resource.OfServer,
+}}

@@ -1,0 +1,100 @@
+// Package resource is the vocabulary in which a package declares the life cycle of what it keeps:
+// export and import, erasure, containment and audit actions.
+//
+// Each package has its declarations in resources.go. Package server/catalog collects them, and
+// its tests compare them with the schema and the routes. "Nothing" is a valid answer to each
+// question, but where those tests cannot prove it, it must be written.
+package resource
+
+import "strings"
+
+// A Resource is one kind of thing that the server keeps or offers. Its lists of names are
+// separated by white space.
+type Resource struct {
+	Name string
+
+	// Subject is the heading of its routes in the API's reference. Routes below another resource's
+	// items, such as a device's location, stand under that resource's.
+	Subject string
+	// Routes are the prefixes of its paths in all APIs, as RoutePath writes them. The longest prefix wins.
+	Routes string
+	// Views are its GET routes in an organisation that are no Part: they show what other files of an
+	// export have, what is calculated, or what passes within days. One item of a Part needs no entry.
+	Views string
+
+	// Tables says what a foreign key deletes with a device, a person or an organisation.
+	Tables Tables
+	// DeviceRows are the rows that name a device and are not deleted with it.
+	DeviceRows []DeviceRows
+	// PersonRows are the rows that refer to a person.
+	PersonRows []PersonRows
+
+	// Actions are its audit actions that open nothing. They may still do harm, and may widen what an
+	// existing credential may do. Reach lists them as changes, and containment does not revert them.
+	Actions string
+	// Opens has its other audit actions, which containment follows.
+	Opens []Opening
+
+	// Export is its files in the export of an organisation.
+	Export []Part
+	// Import is what an import does with them, and ToDo what it leaves to a person.
+	Import []Step
+	ToDo   []Reminder
+	// LeftOut is what an export lacks of it, as the owner is told.
+	LeftOut string
+	// NoExport says why a resource has neither Export nor LeftOut.
+	NoExport string
+}
+
+// OfServer is the NoExport of what belongs to no organisation.
+const OfServer = "it belongs to the server"
+
+// An Opening is the audit actions that give their actor a way in, or a way to get data out, which
+// outlasts the credential that they used.
+type Opening struct {
+	Kind        string // of their target, as an incident names it
+	Actions     string
+	Containment Containment
+}
+
+// A Containment says how an incident deals with an Opening. The zero value is invalid.
+type Containment int
+
+const (
+	// Stop uses the containment.Way that the service has for the kind.
+	Stop Containment = iota + 1
+	// OwnSteps is for the kinds that have their own steps in an incident's plan, as credentials do.
+	OwnSteps
+	// Review asks a person to look at it.
+	Review
+)
+
+// RoutePath returns the short form of a route's path, with * for each parameter. Paths of our own
+// API lack /api/v1. "org/" stands for /orgs/{org}/ there, and "watson/" for /api/v0002/.
+func RoutePath(path string) string {
+	path, _, _ = strings.Cut(path, "?")
+	path = placeholder.ReplaceAllString(strings.TrimPrefix(path, "/api/v1"), "*")
+	if rest, ok := strings.CutPrefix(path, "/orgs/*/"); ok {
+		return "org/" + rest
+	}
+	if rest, ok := strings.CutPrefix(path, "/api/v0002/"); ok {
+		return "watson/" + strings.TrimPrefix(rest, "draft/")
+	}
+	return path
+}
+
+// ActionKinds has each declared audit action with the kind that it opens, such as "webhook", or with "".
+func ActionKinds(all []Resource) map[string]string {
+	kinds := map[string]string{}
+	for _, r := range all {
+		for action := range strings.FieldsSeq(r.Actions) {
+			kinds[action] = ""
+		}
+		for _, opening := range r.Opens {
+			for action := range strings.FieldsSeq(opening.Actions) {
+				kinds[action] = opening.Kind
+			}
+		}
+	}
+	return kinds
+}

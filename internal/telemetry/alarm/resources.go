@@ -1,0 +1,34 @@
+package alarm
+
+import (
+	"net/http"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:       "alarm",
+	Subject:    "alarms",
+	Routes:     "org/alarms org/alarm-rules",
+	Actions:    "alarm.acknowledge alarm.clear alarm.create alarm.delete alarm.reopen alarm.update",
+	Tables:     resource.Tables{Org: "alarm alarm_checkpoint alarm_rule"},
+	DeviceRows: []resource.DeviceRows{{Table: "alarm", Note: "setAside erases them"}},
+	PersonRows: []resource.PersonRows{{Table: "alarm", Where: resource.ActorIs("acked_by"), Export: "org acked_at"}},
+	Export: []resource.Part{
+		{Name: "alarm-rules", Path: "/alarm-rules"},
+		{Name: "alarms", Path: "/alarms?all=true", NoStep: true},
+	},
+	Import: []resource.Step{
+		{Part: "alarm-rules", Phase: resource.Rules, Name: "{name}", Creates: true, Anonymous: true,
+			Apply: resource.Send(http.MethodPost, "/alarm-rules", ruleRequest)},
+	},
+}}
+
+func ruleRequest(rule resource.Object) resource.Object {
+	request := resource.As[client.AlarmRule](rule)
+	delete(request, "condition") // the server derives these two
+	delete(request, "warning")
+	return request
+}

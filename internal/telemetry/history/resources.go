@@ -1,0 +1,63 @@
+package history
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// Resources declares the life cycle of what this package keeps.
+var Resources = []resource.Resource{{
+	Name:    "history",
+	Subject: "history",
+	Routes:  "org/recording org/channels org/readings org/prometheus org/types/*/channels watson/historian",
+	Views:   "org/readings org/readings/export",
+	Actions: "history.delete history.import history.update type.channels",
+	Tables:  resource.Tables{Org: "channel_display channel_unit reading_import"},
+	DeviceRows: []resource.DeviceRows{
+		{Table: "channel_unit", Note: "setAsideUnits erases them"},
+		{Table: "reading_import", Note: "only its id remains"},
+	},
+	PersonRows: []resource.PersonRows{{Table: "reading_import", Where: resource.ActorIs("maker"), Export: "org"}},
+	Export: []resource.Part{
+		{Name: "recording", Path: "/recording"},
+		{Name: "type-channels", Parent: "types", Path: "/types/{id}/channels"},
+		{Name: "channels", Path: "/channels?limit=1000"},
+	},
+	Import: []resource.Step{
+		{Part: "type-channels", Phase: resource.Types, Anonymous: true, Instead: importDisplays},
+		// Recording stays off for now, or it would take the retained messages for new readings.
+		{Part: "recording", Phase: resource.Data, Label: resource.Uncounted, Anonymous: true, Restricts: true,
+			Apply: resource.Send(http.MethodPatch, "/recording", func(line resource.Object) resource.Object {
+				return resource.As[client.Recording](line).With("enabled", false)
+			})},
+		{Part: "channels", Phase: resource.Data, Label: "readings", Anonymous: true, Builtin: true},
+		{Part: "recording", Phase: resource.Rules, Label: resource.Uncounted, Anonymous: true,
+			Apply: resource.Send(http.MethodPatch, "/recording", resource.As[client.Recording])},
+	},
+}}
+
+// importDisplays gives each type its labels and units, which are set all at once.
+func importDisplays(ctx context.Context, im resource.Importer) error {
+	byType := map[string][]resource.Object{}
+	err := im.Each("type-channels", func(line resource.Object) error {
+		typ := line.Name("{id}")
+		delete(line, resource.ParentField)
+		byType[typ] = append(byType[typ], line)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	s := resource.Step{Part: "type-channels", Name: "{id}", Apply: resource.Send(http.MethodPut, "/types/{id}/channels", resource.Fields("channels"))}
+	for _, typ := range slices.Sorted(maps.Keys(byType)) {
+		if err := im.Apply(ctx, s, resource.Object{}.With("id", typ).With("channels", byType[typ])); err != nil {
+			return err
+		}
+	}
+	return nil
+}
