@@ -10,9 +10,15 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/timeset"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/applications"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -54,7 +60,8 @@ func follow(t *testing.T, changes []change) *Lineage {
 		return nil
 	}))
 	during := timeset.Period{From: time.Now().Add(-time.Hour), Until: time.Now().Add(time.Hour)}
-	all, err := (&Service{Audit: log}).Follow(ctx, "plant1", "application:stolen", during)
+	declared := slices.Concat(alert.Resources, applications.Resources, devices.Resources, members.Resources, people.Resources)
+	all, err := (&Service{Audit: log, Opens: resource.ActionKinds(declared)}).Follow(ctx, "plant1", "application:stolen", during)
 	must(t, err)
 	return all[0]
 }
