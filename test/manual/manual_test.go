@@ -22,7 +22,7 @@ func TestREADME(t *testing.T) {
 	r.instead["make check"] = nothing
 	r.follow("README.md")
 	r.follow("docs/guides/organisations.md")
-	recorded := func() bool { return strings.Contains(r.run("keepmq history list kitchen"), "21.5") }
+	recorded := func() bool { return strings.Contains(r.run("keepmq history list balcony"), "21.5") }
 	if !eventually(recorded) {
 		t.Error("the reading never arrived")
 	}
