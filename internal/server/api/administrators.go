@@ -7,6 +7,13 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
+func (s *server) administratorRoutes(r router) {
+	get(r, "/server/admins", "list-administrators", "List the server's administrators",
+		byCaller(s.registry.People.Administrators, listOf(administratorOf)))
+	create(r, "/server/admins", "add-administrator", "Make somebody an administrator of the server", s.addAdministrator)
+	remove(r, "/server/admins/{person}", "remove-administrator", "Take an administrator's rights; the account stays", s.removeAdministrator)
+}
+
 // Administrator is a person who administers the server.
 type Administrator struct {
 	ID           string `json:"id"`
@@ -29,14 +36,9 @@ func administratorOf(x people.Administrator) Administrator {
 		Code: x.CLICode.Reveal(), ConsoleCode: x.ConsoleCode.Reveal()}
 }
 
-func (s *server) listAdministrators(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[Administrator]], error) {
-	all, err := s.registry.People.Administrators(ctx, actor)
-	return newList(all, "", administratorOf), err
-}
-
 func (s *server) addAdministrator(ctx context.Context, actor iam.Actor, in *struct{ Body NewAdministrator }) (*body[Administrator], error) {
 	x, err := s.registry.People.AddAdministrator(ctx, actor, in.Body.Person, in.Body.Name)
-	return &body[Administrator]{Body: administratorOf(x)}, err
+	return reply(x, err, administratorOf)
 }
 
 func (s *server) removeAdministrator(ctx context.Context, actor iam.Actor, in *InPerson) error {

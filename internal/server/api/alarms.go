@@ -10,6 +10,17 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
+func (s *server) alarmRoutes(r router) {
+	get(r, "/orgs/{org}/alarm-rules", "list-alarm-rules", "List alarm rules", byOrg(s.alarms.Rules, listOf(alarmRuleOf)))
+	create(r, "/orgs/{org}/alarm-rules", "create-alarm-rule", "Create an alarm rule", s.createAlarmRule)
+	update(r, "/orgs/{org}/alarm-rules/{name}", "update-alarm-rule", "Change an alarm rule", s.updateAlarmRule)
+	remove(r, "/orgs/{org}/alarm-rules/{name}", "delete-alarm-rule", "Delete an alarm rule, and clear its alarms",
+		doByID[InAlarmRule](s.alarms.Delete))
+	get(r, "/orgs/{org}/alarms", "list-alarms", "List alarms, active ones first", s.listAlarms)
+	get(r, "/orgs/{org}/alarms/{id}", "get-alarm", "Show an alarm", byID[InAlarm](s.alarms.Get, same[alarm.Alarm]))
+	act(r, "/orgs/{org}/alarms/{id}/acknowledge", "acknowledge-alarm", "Acknowledge an alarm", s.acknowledgeAlarm)
+}
+
 // AlarmRule is a condition on a channel: above, below, both for a range, rate, equals, or silence.
 type AlarmRule struct {
 	Name       string   `json:"name" maxLength:"80"`
@@ -35,26 +46,12 @@ func alarmRuleOf(r alarm.Rule) AlarmRule {
 		Hysteresis: r.Hysteresis, Severity: string(r.Severity), Condition: r.Condition(), Warning: r.Warning}
 }
 
-func (s *server) listAlarmRules(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[AlarmRule]], error) {
-	all, err := s.alarms.Rules(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", alarmRuleOf), nil
-}
-
-func (s *server) createAlarmRule(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body AlarmRule
-}) (*body[AlarmRule], error) {
+func (s *server) createAlarmRule(ctx context.Context, actor iam.Actor, in *inOrgBody[AlarmRule]) (*body[AlarmRule], error) {
 	b := in.Body
 	r, err := s.alarms.Create(ctx, actor, in.org(), alarm.Rule{Name: b.Name, Channel: b.Channel, Source: b.Device, Type: b.Type, Group: b.Group,
 		Above: b.Above, Below: b.Below, Rate: b.Rate, Equals: b.Equals, Silent: time.Duration(b.Silent) * time.Second,
 		For: time.Duration(b.For) * time.Second, Hysteresis: b.Hysteresis, Severity: alert.Severity(b.Severity)})
-	if err != nil {
-		return nil, err
-	}
-	return &body[AlarmRule]{Body: alarmRuleOf(r)}, nil
+	return reply(r, err, alarmRuleOf)
 }
 
 // AlarmRuleChange is a change of a rule. What is absent stays, except that a condition of
@@ -130,19 +127,14 @@ type InAlarmRule struct {
 	Name string `path:"name" maxLength:"80"`
 }
 
+func (in InAlarmRule) id() string { return in.Name }
+
 func (s *server) updateAlarmRule(ctx context.Context, actor iam.Actor, in *struct {
 	InAlarmRule
 	Body AlarmRuleChange
 }) (*body[AlarmRule], error) {
 	r, err := s.alarms.Update(ctx, actor, in.org(), in.Name, in.Body.apply)
-	if err != nil {
-		return nil, err
-	}
-	return &body[AlarmRule]{Body: alarmRuleOf(r)}, nil
-}
-
-func (s *server) deleteAlarmRule(ctx context.Context, actor iam.Actor, in *InAlarmRule) error {
-	return s.alarms.Delete(ctx, actor, in.org(), in.Name)
+	return reply(r, err, alarmRuleOf)
 }
 
 // listAlarms has the parameters of InPage, but for the higher limit that it was released with.
@@ -158,10 +150,7 @@ func (s *server) listAlarms(ctx context.Context, actor iam.Actor, in *struct {
 		f.Sources = []string{in.Device}
 	}
 	all, next, err := s.alarms.List(ctx, actor, in.org(), f, iam.Page{Limit: in.Limit, After: in.After})
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, func(a alarm.Alarm) alarm.Alarm { return a }), nil
+	return replyPage(all, next, err, same)
 }
 
 // InAlarm names an alarm.
@@ -170,10 +159,7 @@ type InAlarm struct {
 	ID string `path:"id" maxLength:"100"`
 }
 
-func (s *server) getAlarm(ctx context.Context, actor iam.Actor, in *InAlarm) (*body[alarm.Alarm], error) {
-	a, err := s.alarms.Get(ctx, actor, in.org(), in.ID)
-	return &body[alarm.Alarm]{Body: a}, err
-}
+func (in InAlarm) id() string { return in.ID }
 
 // AlarmComment is what somebody says when they acknowledge an alarm.
 type AlarmComment struct {

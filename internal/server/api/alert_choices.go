@@ -7,6 +7,12 @@ import (
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
+func (s *server) alertChoiceRoutes(r router) {
+	get(r, "/me/alerts", "list-alert-choices", "Show which alerts the caller gets by e-mail",
+		byCaller(s.alerts.Choices, listOf(choiceOf)))
+	replace(r, "/me/alerts/{org}", "put-alert-choice", "Choose which alerts the caller gets by e-mail", s.putAlertChoice)
+}
+
 // AlertChoice is which alerts of an organisation the caller is told of by e-mail.
 type AlertChoice struct {
 	Severity string `json:"severity" enum:"low,medium,high" doc:"The least."`
@@ -24,18 +30,7 @@ func choiceOf(c alert.Choice) OrgAlertChoice {
 	return OrgAlertChoice{string(c.Org), AlertChoice{string(c.Severity), c.Often}, c.Warning}
 }
 
-func (s *server) listAlertChoices(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[OrgAlertChoice]], error) {
-	all, err := s.alerts.Choices(ctx, actor)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", choiceOf), nil
-}
-
-func (s *server) putAlertChoice(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body AlertChoice
-}) (*body[OrgAlertChoice], error) {
+func (s *server) putAlertChoice(ctx context.Context, actor iam.Actor, in *inOrgBody[AlertChoice]) (*body[OrgAlertChoice], error) {
 	c := alert.Choice{Org: in.org(), Severity: alert.Severity(in.Body.Severity), Often: in.Body.Often}
 	if err := s.alerts.Choose(ctx, actor, c); err != nil {
 		return nil, err

@@ -4,9 +4,30 @@ import (
 	"context"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
+
+func (s *server) alertRoutes(r router) {
+	get(r, "/orgs/{org}/alerts", "list-alerts", "List alerts, newest first", s.listAlerts)
+	update(r, "/orgs/{org}/alerts/{id}", "update-alert", "Acknowledge, resolve or reopen an alert", s.updateAlert)
+	single(r, "/orgs/{org}/alert-emails", "get-alert-emails", "Show the e-mail addresses that get alerts",
+		byOrg(s.alerts.Emails, alertEmailsOf))
+	replace(r, "/orgs/{org}/alert-emails", "put-alert-emails", "Replace the e-mail recipients of alerts", s.putAlertEmails)
+	get(r, "/orgs/{org}/webhooks", "list-webhooks", "List the webhooks that alerts are sent to",
+		byOrg(s.alerts.AllWebhooks, listOf(webhookOf)))
+	create(r, "/orgs/{org}/webhooks", "create-webhook", "Create a webhook; its secret is shown once", s.createWebhook)
+	update(r, "/orgs/{org}/webhooks/{id}", "update-webhook", "Change, disable or enable a webhook", s.updateWebhook)
+	remove(r, "/orgs/{org}/webhooks/{id}", "delete-webhook", "Delete a webhook and its pending deliveries",
+		doByID[InOrgItem](s.alerts.DeleteWebhook))
+	get(r, "/orgs/{org}/webhooks/{id}/deliveries", "list-deliveries", "List a webhook's deliveries, newest first", s.listDeliveries)
+	get(r, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}", "get-delivery", "Show a delivery and the response to each attempt", s.getDelivery)
+	act(r, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}/resend", "resend-delivery", "Resend a webhook delivery", s.resendDelivery)
+	act(r, "/orgs/{org}/webhooks/{id}/test", "test-webhook", "Send a test to a webhook", byID[InOrgItem](s.alerts.Test, deliveryOf))
+	act(r, "/orgs/{org}/webhooks/{id}/secret", "rotate-webhook-secret", "Rotate a webhook's secret; both secrets sign for a day",
+		byID[InOrgItem](s.alerts.RotateSecret, webhookSecretOf))
+}
 
 // Alert says that something is unusual.
 type Alert struct {
@@ -30,11 +51,6 @@ func alertOf(a alert.Alert) Alert {
 		First: utc(a.First), Last: utc(a.Last), Changed: optional(a.Changed), ChangedBy: a.ChangedBy, Alarm: a.Alarm}
 }
 
-// InID names an alert or a webhook.
-type InID struct {
-	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The alert or webhook."`
-}
-
 // next is the position of the page after a full one.
 func next[T any](all []T, limit int, id func(T) string) string {
 	if len(all) < limit {
@@ -56,17 +72,13 @@ func (s *server) listAlerts(ctx context.Context, actor iam.Actor, in *struct {
 }
 
 func (s *server) updateAlert(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
+	InOrgItem
 	Body struct {
 		State string `json:"state" enum:"open,acknowledged,resolved"`
 	}
 }) (*body[Alert], error) {
 	a, err := s.alerts.SetState(ctx, actor, in.org(), in.ID, in.Body.State)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Alert]{Body: alertOf(a)}, nil
+	return reply(a, err, alertOf)
 }
 
 // AlertEmails is to which addresses alerts go.
@@ -76,27 +88,13 @@ type AlertEmails struct {
 	Withheld string `json:"withheld,omitempty" readOnly:"true" doc:"Space-separated permissions that somebody who added an address lacks. The e-mails leave out the details that need them."`
 }
 
-func alertEmailsOf(l alert.EmailList) *body[AlertEmails] {
-	return &body[AlertEmails]{Body: AlertEmails{Emails: append([]string{}, l.Addresses...), Withheld: l.Withheld.String()}}
+func alertEmailsOf(l alert.EmailList) AlertEmails {
+	return AlertEmails{Emails: append([]string{}, l.Addresses...), Withheld: l.Withheld.String()}
 }
 
-func (s *server) getAlertEmails(ctx context.Context, actor iam.Actor, in *InOrg) (*body[AlertEmails], error) {
-	list, err := s.alerts.Emails(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return alertEmailsOf(list), nil
-}
-
-func (s *server) putAlertEmails(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body AlertEmails
-}) (*body[AlertEmails], error) {
+func (s *server) putAlertEmails(ctx context.Context, actor iam.Actor, in *inOrgBody[AlertEmails]) (*body[AlertEmails], error) {
 	list, err := s.alerts.SetEmails(ctx, actor, in.org(), in.Body.Emails)
-	if err != nil {
-		return nil, err
-	}
-	return alertEmailsOf(list), nil
+	return reply(list, err, alertEmailsOf)
 }
 
 // Webhook is a receiver of alerts.
@@ -119,14 +117,6 @@ type Webhook struct {
 func webhookOf(h alert.Webhook) Webhook {
 	return Webhook{ID: h.ID, Name: h.Name, URL: h.URL, Severity: string(h.Severity), Events: h.Events, Disabled: h.Disabled,
 		Withheld: h.Withheld.String(), Created: utc(h.Created), Format: h.Format, SkipCleared: h.SkipCleared, URLHidden: h.URLHidden()}
-}
-
-func (s *server) listWebhooks(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Webhook]], error) {
-	all, err := s.alerts.AllWebhooks(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", webhookOf), nil
 }
 
 func (s *server) createWebhook(ctx context.Context, actor iam.Actor, in *struct {
@@ -154,8 +144,7 @@ func (s *server) createWebhook(ctx context.Context, actor iam.Actor, in *struct 
 }
 
 func (s *server) updateWebhook(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
+	InOrgItem
 	Body struct {
 		Name     *string         `json:"name,omitempty" minLength:"1" maxLength:"100"`
 		URL      *string         `json:"url,omitempty" minLength:"1" maxLength:"1000"`
@@ -168,17 +157,7 @@ func (s *server) updateWebhook(ctx context.Context, actor iam.Actor, in *struct 
 	}
 }) (*body[Webhook], error) {
 	h, err := s.alerts.UpdateWebhook(ctx, actor, in.org(), in.ID, alert.WebhookChange(in.Body))
-	if err != nil {
-		return nil, err
-	}
-	return &body[Webhook]{Body: webhookOf(h)}, nil
-}
-
-func (s *server) deleteWebhook(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) error {
-	return s.alerts.DeleteWebhook(ctx, actor, in.org(), in.ID)
+	return reply(h, err, webhookOf)
 }
 
 // Delivery is something that was or is to be sent.
@@ -202,8 +181,7 @@ func deliveryOf(d alert.Delivery) Delivery {
 }
 
 func (s *server) listDeliveries(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
+	InOrgItem
 	InPage
 }) (*body[list[Delivery]], error) {
 	all, err := s.alerts.Deliveries(ctx, actor, in.org(), in.ID, in.After, in.Limit)
@@ -215,8 +193,7 @@ func (s *server) listDeliveries(ctx context.Context, actor iam.Actor, in *struct
 
 // InDelivery names a delivery to a webhook.
 type InDelivery struct {
-	InOrg
-	InID
+	InOrgItem
 	Delivery string `path:"delivery" minLength:"1" maxLength:"64"`
 }
 
@@ -250,21 +227,7 @@ func (s *server) getDelivery(ctx context.Context, actor iam.Actor, in *InDeliver
 
 func (s *server) resendDelivery(ctx context.Context, actor iam.Actor, in *InDelivery) (*body[Delivery], error) {
 	d, err := s.alerts.Resend(ctx, actor, in.org(), in.ID, in.Delivery)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Delivery]{Body: deliveryOf(d)}, nil
-}
-
-func (s *server) testWebhook(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) (*body[Delivery], error) {
-	d, err := s.alerts.Test(ctx, actor, in.org(), in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Delivery]{Body: deliveryOf(d)}, nil
+	return reply(d, err, deliveryOf)
 }
 
 // WebhookSecret is the new secret of a webhook.
@@ -272,13 +235,4 @@ type WebhookSecret struct {
 	Secret string `json:"secret" doc:"Shown once."`
 }
 
-func (s *server) rotateWebhookSecret(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) (*body[WebhookSecret], error) {
-	plain, err := s.alerts.RotateSecret(ctx, actor, in.org(), in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return &body[WebhookSecret]{Body: WebhookSecret{plain.Reveal()}}, nil
-}
+func webhookSecretOf(plain secret.String) WebhookSecret { return WebhookSecret{plain.Reveal()} }

@@ -151,6 +151,9 @@ type server struct {
 func New(c Config) http.Handler {
 	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, usageLog: c.UsageLog, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
 		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, Set: c.Services, history: c.History, alarms: c.Alarms, backups: c.Backups, cluster: c.Cluster, promql: prom.New(), numbers: c.Metrics}
+	if s.registry == nil {
+		s.registry = new(registry.Registry) // routes name the methods of its services
+	}
 	if s.ready == nil {
 		s.ready = func(context.Context) error { return nil }
 	}

@@ -10,6 +10,15 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) appRoutes(r router) {
+	get(r, "/orgs/{org}/apps", "list-apps", "List API keys", byPage(s.registry.Applications.Applications, app))
+	create(r, "/orgs/{org}/apps", "create-app", "Create an API key; its token is shown once", s.createApp)
+	single(r, "/orgs/{org}/apps/{key}", "get-app", "Show an API key", s.getApp)
+	update(r, "/orgs/{org}/apps/{key}", "update-app", "Disable or enable an API key, or give it other rights", s.updateApp)
+	remove(r, "/orgs/{org}/apps/{key}", "delete-app", "Delete an API key", doByID[InApp](s.registry.Applications.DeleteApplication))
+	act(r, "/orgs/{org}/apps/{key}/token", "rotate-app-token", "Replace an API key's token", s.rotateAppToken)
+}
+
 // App is an API key as the API shows it.
 type App struct {
 	Key      string    `json:"key" doc:"The user name of the application, at MQTT and here."`
@@ -53,16 +62,7 @@ type InApp struct {
 	Key string `path:"key" minLength:"1" maxLength:"64" doc:"The API key."`
 }
 
-func (s *server) listApps(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InPage
-}) (*body[list[App]], error) {
-	apps, next, err := s.registry.Applications.Applications(ctx, actor, in.org(), in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(apps, next, app), nil
-}
+func (in InApp) id() string { return in.Key }
 
 // NewApp is what an API key is created from.
 type NewApp struct {
@@ -87,10 +87,7 @@ func (x NewApp) of(org auth.OrgID) records.Application {
 	return a
 }
 
-func (s *server) createApp(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewApp
-}) (*created[AppWithToken], error) {
+func (s *server) createApp(ctx context.Context, actor iam.Actor, in *inOrgBody[NewApp]) (*created[AppWithToken], error) {
 	a, token, err := s.registry.Applications.CreateApplication(ctx, actor, in.Body.of(in.org()))
 	if err != nil {
 		return nil, err
@@ -103,10 +100,7 @@ func (s *server) createApp(ctx context.Context, actor iam.Actor, in *struct {
 
 func (s *server) getApp(ctx context.Context, actor iam.Actor, in *InApp) (*body[App], error) {
 	a, err := s.registry.Applications.Application(ctx, actor, in.org(), in.Key)
-	if err != nil {
-		return nil, err
-	}
-	return &body[App]{Body: app(a)}, nil
+	return reply(a, err, app)
 }
 
 // AppChange is what to change of an API key; what is left out stays.
@@ -138,17 +132,10 @@ func (s *server) updateApp(ctx context.Context, actor iam.Actor, in *struct {
 	return s.getApp(ctx, actor, &in.InApp)
 }
 
-func (s *server) deleteApp(ctx context.Context, actor iam.Actor, in *InApp) error {
-	return s.registry.Applications.DeleteApplication(ctx, actor, in.org(), in.Key)
-}
-
 func (s *server) rotateAppToken(ctx context.Context, actor iam.Actor, in *struct {
 	InApp
 	Body *Rotation
 }) (*body[Token], error) {
 	token, err := s.registry.Credentials.RotateToken(ctx, actor, in.who(), in.Body.of())
-	if err != nil {
-		return nil, err
-	}
-	return &body[Token]{Body: Token{Token: token.Reveal()}}, nil
+	return reply(token, err, tokenOf)
 }

@@ -10,11 +10,19 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 )
+
+func (s *server) artifactUploadRoutes(r router) {
+	get(r, "/orgs/{org}/artifact-uploads", "list-artifact-uploads", "List the unfinished uploads",
+		byOrg(s.Artifacts.Uploads, listOf(artifactUploadOf)))
+	act(r, "/orgs/{org}/artifact-uploads", "start-artifact-upload", "Start or find the upload of a file; HEAD and PATCH of its ID continue it, as in tus",
+		byBody(s.Artifacts.StartUpload, artifactUploadOf))
+	remove(r, "/orgs/{org}/artifact-uploads/{id}", "cancel-artifact-upload", "Discard an unfinished upload",
+		doByID[InOrgItem](s.Artifacts.CancelUpload))
+}
 
 // These two routes are the core of the tus protocol, version 1.0.0. The body of
 // appendRoute is a piece of a file, and is not bound by maxBody.
@@ -26,25 +34,7 @@ const (
 // ArtifactUpload is a push that can be resumed.
 type ArtifactUpload artifact.Upload
 
-func (s *server) startArtifactUpload(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body artifact.UploadFile
-}) (*body[ArtifactUpload], error) {
-	u, err := s.Artifacts.StartUpload(ctx, actor, in.org(), in.Body)
-	return &body[ArtifactUpload]{ArtifactUpload(u)}, err
-}
-
-func (s *server) listArtifactUploads(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[ArtifactUpload]], error) {
-	all, err := s.Artifacts.Uploads(ctx, actor, in.org())
-	return newList(all, "", func(u artifact.Upload) ArtifactUpload { return ArtifactUpload(u) }), err
-}
-
-func (s *server) cancelArtifactUpload(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) error {
-	return s.Artifacts.CancelUpload(ctx, actor, in.org(), in.ID)
-}
+func artifactUploadOf(u artifact.Upload) ArtifactUpload { return ArtifactUpload(u) }
 
 // A tusHandler returns the offset of an upload after the request.
 type tusHandler func(ctx context.Context, w http.ResponseWriter, r *http.Request, org auth.OrgID) (int64, error)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"crypto/ed25519"
 	"encoding/json"
 	"net/http"
 	"time"
@@ -16,6 +17,35 @@ import (
 	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
 )
 
+func (s *server) artifactRoutes(r router) {
+	get(r, "/orgs/{org}/artifacts", "list-artifacts", "List the versions of artifacts", s.listArtifacts)
+	get(r, "/orgs/{org}/artifacts/{name}/{version}", "get-artifact", "Show a version, or the latest", s.getArtifact)
+	remove(r, "/orgs/{org}/artifacts/{name}/{version}", "delete-artifact", "Delete a version", s.deleteArtifact)
+	get(r, "/orgs/{org}/artifacts/{name}/{version}/content", "download-artifact", "Download a version; a PUT of the file with ?sha256= pushes one",
+		s.downloadArtifact)
+	act(r, "/orgs/{org}/artifacts/{name}/{version}/quarantine", "quarantine-artifact", "Stop the downloads and rollouts of a version", s.quarantineArtifact)
+	act(r, "/orgs/{org}/artifacts/{name}/{version}/release", "release-artifact", "End a quarantine", s.releaseArtifact)
+	get(r, "/orgs/{org}/artifact-downloads", "list-downloads", "List downloads, newest first", s.listDownloads)
+	get(r, "/orgs/{org}/artifact-retention", "list-artifact-retention", "List the retention rules",
+		byOrg(s.Artifacts.Retention, listOf(same[artifact.RetentionRule])))
+	end(r, "/orgs/{org}/artifact-retention", "set-artifact-retention", "Set which versions of a name are kept", s.setArtifactRetention)
+	get(r, "/orgs/{org}/artifact-tokens", "list-download-tokens", "List download tokens",
+		byOrg(s.Artifacts.Tokens, listOf(same[artifact.DownloadToken])))
+	create(r, "/orgs/{org}/artifact-tokens", "create-download-token", "Create a download token, which is shown once", s.createDownloadToken)
+	remove(r, "/orgs/{org}/artifact-tokens/{id}", "delete-download-token", "Revoke a download token",
+		doByID[InOrgItem](s.Artifacts.DeleteToken))
+	get(r, "/orgs/{org}/artifact-proof", "get-artifact-proof", "Show the signed TUF metadata",
+		byOrg(s.Artifacts.Proof, artifactProofOf))
+	create(r, "/orgs/{org}/artifact-keys", "create-artifact-key", "Create the next online signing key",
+		byOrg(s.Artifacts.NewKey, artifactKeyOf))
+	end(r, "/orgs/{org}/artifact-roots", "add-artifact-root", "Add the next TUF root", s.addArtifactRoot)
+	end(r, "/orgs/{org}/artifact-root-chains", "add-artifact-root-chain", "Add several TUF roots, to overtake those that a restore has lost",
+		s.addArtifactRootChain)
+	get(r, "/orgs/{org}/artifact-root-status", "get-artifact-root-status", "Show when the TUF root expires, and whether devices are ahead of it",
+		byOrg(s.Artifacts.RootStatus, same[artifact.RootStatus]))
+	remove(r, "/orgs/{org}/artifact-roots", "delete-artifact-roots", "Delete all TUF roots, to start again", s.deleteArtifactRoots)
+}
+
 // pushRoute is a route whose body is a file, and is not bound by maxBody.
 const pushRoute = "PUT " + base + "/orgs/{org}/artifacts/{name}/{version}/content"
 
@@ -26,16 +56,12 @@ type InArtifact struct {
 	Version string `path:"version" maxLength:"64"`
 }
 
-func pageWith[T any](items []T, next string) *body[list[T]] {
-	return newList(items, next, func(x T) T { return x })
-}
-
 func (s *server) listArtifacts(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Name string `query:"name" doc:"Only the versions of this name."`
 }) (*body[list[artifact.Artifact]], error) {
 	all, err := s.Artifacts.List(ctx, actor, in.org(), in.Name)
-	return pageWith(all, ""), err
+	return reply(all, err, listOf(same[artifact.Artifact]))
 }
 
 func (s *server) getArtifact(ctx context.Context, actor iam.Actor, in *InArtifact) (*body[artifact.Artifact], error) {
@@ -113,24 +139,11 @@ func (s *server) listDownloads(ctx context.Context, actor iam.Actor, in *struct 
 	Version string `query:"version" doc:"Only of this version."`
 }) (*body[list[artifact.Download]], error) {
 	all, next, err := s.Artifacts.Downloads(ctx, actor, in.org(), in.Name, in.Version, in.page())
-	return pageWith(all, next), err
+	return replyPage(all, next, err, same)
 }
 
-func (s *server) listArtifactRetention(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[artifact.RetentionRule]], error) {
-	all, err := s.Artifacts.Retention(ctx, actor, in.org())
-	return pageWith(all, ""), err
-}
-
-func (s *server) setArtifactRetention(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body artifact.RetentionRule
-}) error {
+func (s *server) setArtifactRetention(ctx context.Context, actor iam.Actor, in *inOrgBody[artifact.RetentionRule]) error {
 	return s.Artifacts.SetRetention(ctx, actor, in.org(), in.Body)
-}
-
-func (s *server) listDownloadTokens(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[artifact.DownloadToken]], error) {
-	all, err := s.Artifacts.Tokens(ctx, actor, in.org())
-	return pageWith(all, ""), err
 }
 
 // NewDownloadToken is a token with its secret.
@@ -139,48 +152,29 @@ type NewDownloadToken struct {
 	Token string `json:"token" doc:"Shown only this once."`
 }
 
-func (s *server) createDownloadToken(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body artifact.TokenTerms
-}) (*body[NewDownloadToken], error) {
+func (s *server) createDownloadToken(ctx context.Context, actor iam.Actor, in *inOrgBody[artifact.TokenTerms]) (*body[NewDownloadToken], error) {
 	t, token, err := s.Artifacts.CreateToken(ctx, actor, in.org(), in.Body)
 	return &body[NewDownloadToken]{NewDownloadToken{t, token.Reveal()}}, err
-}
-
-func (s *server) deleteDownloadToken(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) error {
-	return s.Artifacts.DeleteToken(ctx, actor, in.org(), in.ID)
 }
 
 // ArtifactProof is the TUF metadata of an organisation.
 type ArtifactProof tuf.Proof
 
-func (s *server) getArtifactProof(ctx context.Context, actor iam.Actor, in *InOrg) (*body[ArtifactProof], error) {
-	p, err := s.Artifacts.Proof(ctx, actor, in.org())
-	return &body[ArtifactProof]{ArtifactProof(p)}, err
-}
+func artifactProofOf(p tuf.Proof) ArtifactProof { return ArtifactProof(p) }
 
 // ArtifactKey is the online key that the next root must name.
 type ArtifactKey struct {
 	Public []byte `json:"public" doc:"Ed25519."`
 }
 
-func (s *server) createArtifactKey(ctx context.Context, actor iam.Actor, in *InOrg) (*body[ArtifactKey], error) {
-	key, err := s.Artifacts.NewKey(ctx, actor, in.org())
-	return &body[ArtifactKey]{ArtifactKey{key}}, err
-}
+func artifactKeyOf(key ed25519.PublicKey) ArtifactKey { return ArtifactKey{key} }
 
 // ArtifactRoot is a signed root.json.
 type ArtifactRoot struct {
 	Root string `json:"root" maxLength:"16000"`
 }
 
-func (s *server) addArtifactRoot(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body ArtifactRoot
-}) error {
+func (s *server) addArtifactRoot(ctx context.Context, actor iam.Actor, in *inOrgBody[ArtifactRoot]) error {
 	return s.Artifacts.AddRoots(ctx, actor, in.org(), in.Body.Root)
 }
 
@@ -189,16 +183,8 @@ type ArtifactRootChain struct {
 	Roots []string `json:"roots" maxItems:"100" doc:"In the order of their versions. The last names the online key."`
 }
 
-func (s *server) addArtifactRootChain(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body ArtifactRootChain
-}) error {
+func (s *server) addArtifactRootChain(ctx context.Context, actor iam.Actor, in *inOrgBody[ArtifactRootChain]) error {
 	return s.Artifacts.AddRoots(ctx, actor, in.org(), in.Body.Roots...)
-}
-
-func (s *server) getArtifactRootStatus(ctx context.Context, actor iam.Actor, in *InOrg) (*body[artifact.RootStatus], error) {
-	status, err := s.Artifacts.RootStatus(ctx, actor, in.org())
-	return &body[artifact.RootStatus]{status}, err
 }
 
 func (s *server) deleteArtifactRoots(ctx context.Context, actor iam.Actor, in *InOrg) error {

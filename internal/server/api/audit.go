@@ -15,6 +15,12 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
+func (s *server) auditRoutes(r router) {
+	get(r, "/audit", "list-audit", "Search audit events, newest first; a short page may not be the last", s.listAudit)
+	get(r, "/audit/checkpoint", "get-audit-checkpoint", "Get a signed checkpoint of the audit log", s.checkpoint)
+	get(r, "/audit/export", "export-audit", "Export the audit log with proofs for offline verification", s.exportAudit)
+}
+
 // AuditEvent is what happened.
 type AuditEvent struct {
 	Number  int64          `json:"number" doc:"Its place in the record, from 0."`

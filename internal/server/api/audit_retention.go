@@ -6,6 +6,11 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 )
 
+func (s *server) auditRetentionRoutes(r router) {
+	single(r, "/audit/retention", "get-audit-retention", "Show how long audit records are kept", s.auditRetention)
+	update(r, "/audit/retention", "update-audit-retention", "Set how long audit records are kept", s.updateAuditRetention)
+}
+
 // AuditRetention says for how long the texts of audit records are kept.
 type AuditRetention struct {
 	Days    int  `json:"days" doc:"The retention in effect, in days; 0: forever. Hashes are always kept, so the remaining entries can be verified."`

@@ -13,6 +13,18 @@ import (
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
+func (s *server) authorityRoutes(r router) {
+	get(r, "/orgs/{org}/authorities", "list-authorities", "List the organisation's own certificate authorities",
+		byOrg(s.registry.Authorities.Authorities, listOf(authority)))
+	create(r, "/orgs/{org}/authorities", "create-authority", "Upload a certificate authority; it is trusted after proof of possession", s.createAuthority)
+	act(r, "/orgs/{org}/authorities/{id}/proof", "prove-authority", "Prove that the organisation holds an authority's key", s.proveAuthority)
+	act(r, "/orgs/{org}/authorities/{id}/vouch", "vouch-for-authority", "Trust an authority without proof of its key; administrators only",
+		byID[InAuthority](s.registry.Authorities.VouchForAuthority, authority))
+	update(r, "/orgs/{org}/authorities/{id}", "update-authority", "Change an authority; deactivating it disconnects its devices", s.updateAuthority)
+	remove(r, "/orgs/{org}/authorities/{id}", "delete-authority", "Delete an authority; its devices are disconnected",
+		doByID[InAuthority](s.registry.Authorities.DeleteAuthority))
+}
+
 // Authority is a certificate authority that an organisation has brought.
 type Authority struct {
 	ID          string     `json:"id"`
@@ -64,13 +76,7 @@ type InAuthority struct {
 	ID string `path:"id" minLength:"1" maxLength:"36" doc:"The authority's id."`
 }
 
-func (s *server) listAuthorities(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Authority]], error) {
-	all, err := s.registry.Authorities.Authorities(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", authority), nil
-}
+func (in InAuthority) id() string { return in.ID }
 
 func (s *server) createAuthority(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
@@ -114,18 +120,7 @@ func (s *server) proveAuthority(ctx context.Context, actor iam.Actor, in *struct
 		return nil, err
 	}
 	x, err := s.registry.Authorities.ProveAuthority(ctx, actor, in.org(), in.ID, proof)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Authority]{authority(x)}, nil
-}
-
-func (s *server) vouchForAuthority(ctx context.Context, actor iam.Actor, in *InAuthority) (*body[Authority], error) {
-	x, err := s.registry.Authorities.VouchForAuthority(ctx, actor, in.org(), in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Authority]{authority(x)}, nil
+	return reply(x, err, authority)
 }
 
 func (s *server) updateAuthority(ctx context.Context, actor iam.Actor, in *struct {
@@ -153,12 +148,5 @@ func (s *server) updateAuthority(ctx context.Context, actor iam.Actor, in *struc
 		c.Types = &b.Types
 	}
 	x, err := s.registry.Authorities.UpdateAuthority(ctx, actor, in.org(), in.ID, c)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Authority]{authority(x)}, nil
-}
-
-func (s *server) deleteAuthority(ctx context.Context, actor iam.Actor, in *InAuthority) error {
-	return s.registry.Authorities.DeleteAuthority(ctx, actor, in.org(), in.ID)
+	return reply(x, err, authority)
 }

@@ -11,6 +11,20 @@ import (
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 )
 
+// backupRoutes are for the server's administrators.
+func (s *server) backupRoutes(r router) {
+	get(r, "/backups", "get-backups", "Show the places for backups, and their last results", s.getBackups)
+	act(r, "/backups", "create-backup", "Start a backup", s.createBackup)
+	act(r, "/backups/verify", "verify-backups", "Start verifying every backup", s.verifyBackups)
+	act(r, "/backups/restore", "restore-org", "Start restoring an organisation from its backup", s.restoreOrg)
+	act(r, "/backups/drop", "drop-backup", "Start deleting one backup", s.dropBackup)
+	get(r, "/backups/jobs/{id}", "get-backup-job", "Show whether a job is done", s.getBackupJob)
+	end(r, "/backups/key", "set-backup-key", "Set the public key for backups", s.setBackupKey)
+	end(r, "/backups/retention", "set-backup-retention", "Set how many backups are kept", s.setBackupRetention)
+	end(r, "/backups/forget", "forget-backup-place", "Stop backing up to a place", s.forgetBackupPlace)
+	end(r, "/backups/drills", "note-backup-drill", "Record the result of a drill", s.noteBackupDrill)
+}
+
 // Backups is the settings of the server's backups, and their results.
 type Backups struct {
 	Recipient string          `json:"recipient" doc:"The age public key; empty until one is set."`

@@ -8,6 +8,15 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
 )
 
+func (s *server) batchRoutes(r router) {
+	get(r, "/orgs/{org}/enrolments", "list-batches", "List batch enrolment tokens, newest first",
+		byOrg(s.registry.Enrolment.Batches, listOf(batch)))
+	create(r, "/orgs/{org}/enrolments", "create-batch", "Create a batch token that registers and enrols devices", s.createBatch)
+	get(r, "/orgs/{org}/enrolments/{id}/devices", "list-batch-devices", "List the devices that enrolled with a batch token", s.listBatchDevices)
+	remove(r, "/orgs/{org}/enrolments/{id}", "end-batch", "Revoke a batch token; enrolled devices stay",
+		doByID[InOrgItem](s.registry.Enrolment.EndBatch))
+}
+
 // NewBatch is what a token for many devices is made of.
 type NewBatch struct {
 	Description string   `json:"description,omitempty" maxLength:"200"`
@@ -37,18 +46,7 @@ func batch(b enrolment.Batch) Batch {
 		Maker: b.Maker.String(), Created: utc(b.Created), Expires: utc(b.Expires), Ended: optional(b.Ended)}
 }
 
-func (s *server) listBatches(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Batch]], error) {
-	all, err := s.registry.Enrolment.Batches(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", batch), nil
-}
-
-func (s *server) createBatch(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewBatch
-}) (*body[Batch], error) {
+func (s *server) createBatch(ctx context.Context, actor iam.Actor, in *inOrgBody[NewBatch]) (*body[Batch], error) {
 	n := in.Body
 	b, token, err := s.registry.Enrolment.CreateBatch(ctx, actor, enrolment.Batch{Org: in.org(), Description: n.Description, Types: n.Types,
 		Names: n.Names, Most: n.Devices}, time.Duration(n.TTL)*time.Second)
@@ -69,8 +67,7 @@ type BatchDevice struct {
 }
 
 func (s *server) listBatchDevices(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
+	InOrgItem
 	InPage
 }) (*body[list[BatchDevice]], error) {
 	all, next, err := s.registry.Enrolment.BatchUses(ctx, actor, in.org(), in.ID, in.page())
@@ -80,11 +77,4 @@ func (s *server) listBatchDevices(ctx context.Context, actor iam.Actor, in *stru
 	return newList(all, next, func(u enrolment.BatchUse) BatchDevice {
 		return BatchDevice{Type: u.Device.Type, ID: u.Device.ID, Time: utc(u.At), Address: u.Address}
 	}), nil
-}
-
-func (s *server) endBatch(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) error {
-	return s.registry.Enrolment.EndBatch(ctx, actor, in.org(), in.ID)
 }

@@ -11,6 +11,16 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/bridge"
 )
 
+func (s *server) bridgeRoutes(r router) {
+	get(r, "/orgs/{org}/bridges", "list-bridges", "List bridges and their status",
+		byOrg(s.registry.Applications.Bridges, listOf(s.bridge)))
+	create(r, "/orgs/{org}/bridges", "create-bridge", "Create a bridge with at most the caller's permissions", s.createBridge)
+	single(r, "/orgs/{org}/bridges/{name}", "get-bridge", "Show a bridge", s.getBridge)
+	update(r, "/orgs/{org}/bridges/{name}", "update-bridge", "Pause or resume a bridge; its queue is kept", s.updateBridge)
+	remove(r, "/orgs/{org}/bridges/{name}", "delete-bridge", "Delete a bridge and its queue",
+		doByID[InBridge](s.registry.Applications.DeleteBridge))
+}
+
 // BridgeRoute says which topics go which way over a bridge.
 type BridgeRoute struct {
 	Direction string `json:"direction" enum:"in,out,both" doc:"in: from the other broker to this organisation."`
@@ -79,18 +89,9 @@ type InBridge struct {
 	Name string `path:"name" minLength:"1" maxLength:"28" doc:"The bridge."`
 }
 
-func (s *server) listBridges(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Bridge]], error) {
-	all, err := s.registry.Applications.Bridges(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", s.bridge), nil
-}
+func (in InBridge) id() string { return in.Name }
 
-func (s *server) createBridge(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewBridge
-}) (*created[Bridge], error) {
+func (s *server) createBridge(ctx context.Context, actor iam.Actor, in *inOrgBody[NewBridge]) (*created[Bridge], error) {
 	x := in.Body
 	for _, text := range []*string{&x.Authority, &x.Certificate, &x.PrivateKey} {
 		*text = string(textfile.PEM([]byte(*text)))
@@ -109,10 +110,7 @@ func (s *server) createBridge(ctx context.Context, actor iam.Actor, in *struct {
 
 func (s *server) getBridge(ctx context.Context, actor iam.Actor, in *InBridge) (*body[Bridge], error) {
 	b, err := s.registry.Applications.Bridge(ctx, actor, in.org(), in.Name)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Bridge]{Body: s.bridge(b)}, nil
+	return reply(b, err, s.bridge)
 }
 
 func (s *server) updateBridge(ctx context.Context, actor iam.Actor, in *struct {
@@ -123,8 +121,4 @@ func (s *server) updateBridge(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	return s.getBridge(ctx, actor, &in.InBridge)
-}
-
-func (s *server) deleteBridge(ctx context.Context, actor iam.Actor, in *InBridge) error {
-	return s.registry.Applications.DeleteBridge(ctx, actor, in.org(), in.Name)
 }

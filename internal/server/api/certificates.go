@@ -11,6 +11,20 @@ import (
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
+func (s *server) certificateRoutes(r router) {
+	get(r, "/orgs/{org}/devices/{type}/{id}/certificates", "list-certificates", "List a device's certificates",
+		byDevice(s.registry.Certificates.Certificates, listOf(deviceCertificate)))
+	remove(r, "/orgs/{org}/devices/{type}/{id}/certificates/{serial}", "revoke-certificate", "Revoke one of a device's certificates", s.revokeCertificate)
+	act(r, "/orgs/{org}/revocations", "revoke-certificates", "Revoke device certificates, or count them in a dry run", s.revokeCertificates)
+	get(r, "/orgs/{org}/certificates", "list-ending-certificates", "List devices whose newest certificate expires soon or has expired", s.listEnding)
+	get(r, "/orgs/{org}/certificate-standings", "list-certificate-standings", "Summarise device certificates by type",
+		byOrg(s.registry.Certificates.CertificateStandings, listOf(certificateStandingOf)))
+	get(r, "/server/renewals", "get-renewals", "Summarise the device certificates of the whole installation", s.getRenewals)
+	single(r, "/orgs/{org}/recovery", "get-recovery", "Show whether devices may renew an expired certificate",
+		byOrg(s.registry.Certificates.Recovery, recoveryOf))
+	replace(r, "/orgs/{org}/recovery", "put-recovery", "Set how late and how often devices may renew an expired certificate", s.putRecovery)
+}
+
 // DeviceCertificate is a certificate that a device has.
 type DeviceCertificate struct {
 	Serial     string     `json:"serial"`
@@ -23,14 +37,6 @@ type DeviceCertificate struct {
 
 func deviceCertificate(c devices.Certificate) DeviceCertificate {
 	return DeviceCertificate{Serial: c.Serial, Issued: utc(c.Issued), Expires: utc(c.NotAfter), Generation: c.Generation, Key: c.Key, Used: optional(c.Used)}
-}
-
-func (s *server) listCertificates(ctx context.Context, actor iam.Actor, in *InDevice) (*body[list[DeviceCertificate]], error) {
-	all, err := s.registry.Certificates.Certificates(ctx, actor, in.org(), in.Type, in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", deviceCertificate), nil
 }
 
 func (s *server) revokeCertificate(ctx context.Context, actor iam.Actor, in *struct {
@@ -77,17 +83,11 @@ type CertificateStanding struct {
 	Ended int64  `json:"ended" doc:"Devices whose latest certificate has expired."`
 }
 
-func (s *server) certificateStandings(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[CertificateStanding]], error) {
-	all, err := s.registry.Certificates.CertificateStandings(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
+func certificateStandingOf(x certificates.CertificateStanding) CertificateStanding {
+	if x.Hours == 0 {
+		x.Hours = int(ca.DefaultTTL / time.Hour)
 	}
-	return newList(all, "", func(x certificates.CertificateStanding) CertificateStanding {
-		if x.Hours == 0 {
-			x.Hours = int(ca.DefaultTTL / time.Hour)
-		}
-		return CertificateStanding(x)
-	}), nil
+	return CertificateStanding(x)
 }
 
 // Renewals are how all devices stand, and how renewing goes.
@@ -117,18 +117,9 @@ type Recovery struct {
 	Times int `json:"times" minimum:"0" maximum:"100" doc:"How many times a device may do so before it needs an enrolment token."`
 }
 
-func (s *server) getRecovery(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Recovery], error) {
-	p, err := s.registry.Certificates.Recovery(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return &body[Recovery]{Body: Recovery(p)}, nil
-}
+func recoveryOf(p certificates.RecoveryPolicy) Recovery { return Recovery(p) }
 
-func (s *server) putRecovery(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body Recovery
-}) (*body[Recovery], error) {
+func (s *server) putRecovery(ctx context.Context, actor iam.Actor, in *inOrgBody[Recovery]) (*body[Recovery], error) {
 	if err := s.registry.Certificates.SetRecovery(ctx, actor, in.org(), certificates.RecoveryPolicy(in.Body)); err != nil {
 		return nil, err
 	}

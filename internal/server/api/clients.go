@@ -8,6 +8,14 @@ import (
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
 )
 
+// clientRoutes never have a client id in the path, since a client id can hold anything.
+func (s *server) clientRoutes(r router) {
+	get(r, "/orgs/{org}/clients", "list-clients", "List MQTT clients by client id", s.listClients)
+	act(r, "/orgs/{org}/clients/disconnect", "disconnect-client", "Disconnect a client; its will is published, and it may reconnect", s.disconnectClient)
+	get(r, "/orgs/{org}/stats", "list-broker-stats", "Show the statistics that MQTT clients get below $SYS",
+		byOrg(s.Broker.Stats, listOf(brokerStatOf)))
+}
+
 // MQTTClient is a connection, or a persistent session without one.
 type MQTTClient struct {
 	ID            string     `json:"id" doc:"Names the session. Unlike client_id, it is unique."`
@@ -43,6 +51,8 @@ type BrokerStat struct {
 	Value int64  `json:"value"`
 }
 
+func brokerStatOf(stat brokeradmin.Stat) BrokerStat { return BrokerStat(stat) }
+
 func newMQTTClient(c brokeradmin.Client) MQTTClient {
 	return MQTTClient{
 		ID: c.ID, ClientID: c.ClientID, Principal: c.Who.String(), Connected: c.Connected, Since: knownTime(c.Since),
@@ -59,28 +69,14 @@ func (s *server) listClients(ctx context.Context, actor iam.Actor, in *struct {
 }) (*body[list[MQTTClient]], error) {
 	query := brokeradmin.ClientQuery{Search: in.Search, Offline: in.Offline}
 	page, next, err := s.Broker.ListClients(ctx, actor, in.org(), query, in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(page, next, newMQTTClient), nil
+	return replyPage(page, next, err, newMQTTClient)
 }
 
-func (s *server) disconnectClient(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body ClientDisconnection
-}) (*body[DisconnectedClient], error) {
+func (s *server) disconnectClient(ctx context.Context, actor iam.Actor, in *inOrgBody[ClientDisconnection]) (*body[DisconnectedClient], error) {
 	done, err := s.Broker.Disconnect(ctx, actor, in.org(), brokeradmin.Disconnection(in.Body))
 	if err != nil {
 		return nil, err
 	}
 	out := DisconnectedClient{Client: newMQTTClient(done.Client), Disconnected: done.Disconnected, SessionDropped: done.SessionDropped}
 	return &body[DisconnectedClient]{Body: out}, nil
-}
-
-func (s *server) listBrokerStats(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[BrokerStat]], error) {
-	stats, err := s.Broker.Stats(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(stats, "", func(stat brokeradmin.Stat) BrokerStat { return BrokerStat(stat) }), nil
 }

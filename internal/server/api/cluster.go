@@ -7,6 +7,10 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 )
 
+func (s *server) clusterRoutes(r router) {
+	get(r, "/cluster", "get-cluster", "Show the nodes and groups of the cluster, and what is wrong", s.getCluster)
+}
+
 // Cluster is the state of the cluster. For a single server, the lists are empty.
 type Cluster struct {
 	Nodes    []ClusterNode    `json:"nodes"`

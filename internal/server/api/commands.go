@@ -13,6 +13,19 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) commandRoutes(r router) {
+	act(r, "/orgs/{org}/commands", "send-command", "Queue a command for some devices, or for none if one cannot get it", s.sendCommand)
+	get(r, "/orgs/{org}/commands", "list-commands", "List commands, newest first", s.listCommands)
+	get(r, "/orgs/{org}/commands/{id}", "get-command", "Show a command, its status and its reply",
+		byID[InCommand](s.Commands.Get, commandOf))
+	act(r, "/orgs/{org}/commands/{id}/cancel", "cancel-command", "Cancel a queued command",
+		byID[InCommand](s.Commands.Cancel, commandOf))
+	get(r, "/orgs/{org}/types/{type}/commands", "get-type-commands", "Show the commands that a device type declares", s.getTypeCommands)
+	replace(r, "/orgs/{org}/types/{type}/commands", "put-type-commands", "Declare the commands of a device type", s.putTypeCommands)
+	remove(r, "/orgs/{org}/types/{type}/commands", "delete-type-commands", "Let a type's devices be sent any command",
+		doByID[InType](s.Commands.Undeclare))
+}
+
 // commandsRoute ends the paths of commands, and of those that a type declares.
 const commandsRoute = "/commands"
 
@@ -77,10 +90,7 @@ func commandDevice(name string) (records.DeviceName, error) {
 	return records.DeviceName{Type: typ, ID: id}, nil
 }
 
-func (s *server) sendCommand(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewCommand
-}) (*body[list[Command]], error) {
+func (s *server) sendCommand(ctx context.Context, actor iam.Actor, in *inOrgBody[NewCommand]) (*body[list[Command]], error) {
 	b := in.Body
 	if b.Payload != "" && len(b.PayloadBase64) > 0 {
 		return nil, errs.E(errs.Invalid, "give payload or payload_base64, not both")
@@ -120,10 +130,7 @@ func (s *server) listCommands(ctx context.Context, actor iam.Actor, in *struct {
 		}
 	}
 	all, next, err := s.Commands.List(ctx, actor, in.org(), device, in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, commandOf), nil
+	return replyPage(all, next, err, commandOf)
 }
 
 // InCommand names a command in a path.
@@ -132,21 +139,7 @@ type InCommand struct {
 	ID string `path:"id" maxLength:"36" doc:"The command."`
 }
 
-func (s *server) getCommand(ctx context.Context, actor iam.Actor, in *InCommand) (*body[Command], error) {
-	c, err := s.Commands.Get(ctx, actor, in.org(), in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Command]{Body: commandOf(c)}, nil
-}
-
-func (s *server) cancelCommand(ctx context.Context, actor iam.Actor, in *InCommand) (*body[Command], error) {
-	c, err := s.Commands.Cancel(ctx, actor, in.org(), in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Command]{Body: commandOf(c)}, nil
-}
+func (in InCommand) id() string { return in.ID }
 
 // TypeCommands is the commands that a device type declares.
 type TypeCommands struct {
@@ -155,12 +148,12 @@ type TypeCommands struct {
 	Warnings    []string `json:"warnings,omitempty" readOnly:"true" doc:"What is likely a mistake."`
 }
 
-func typeCommandsOf(d command.Declaration) *body[TypeCommands] {
+func typeCommandsOf(d command.Declaration) TypeCommands {
 	out := TypeCommands{Declaration: d.Text, Warnings: d.Warnings()}
 	for _, c := range d.Commands {
 		out.Names = append(out.Names, c.Name)
 	}
-	return &body[TypeCommands]{Body: out}
+	return out
 }
 
 func (s *server) getTypeCommands(ctx context.Context, actor iam.Actor, in *InType) (*body[TypeCommands], error) {
@@ -171,7 +164,7 @@ func (s *server) getTypeCommands(ctx context.Context, actor iam.Actor, in *InTyp
 	if d.Text == "" {
 		return nil, errs.E(errs.NotFound, "device type %q declares no commands", in.Type)
 	}
-	return typeCommandsOf(d), nil
+	return &body[TypeCommands]{Body: typeCommandsOf(d)}, nil
 }
 
 func (s *server) putTypeCommands(ctx context.Context, actor iam.Actor, in *struct {
@@ -179,12 +172,5 @@ func (s *server) putTypeCommands(ctx context.Context, actor iam.Actor, in *struc
 	Body TypeCommands
 }) (*body[TypeCommands], error) {
 	d, err := s.Commands.Declare(ctx, actor, in.org(), in.Type, in.Body.Declaration)
-	if err != nil {
-		return nil, err
-	}
-	return typeCommandsOf(d), nil
-}
-
-func (s *server) deleteTypeCommands(ctx context.Context, actor iam.Actor, in *InType) error {
-	return s.Commands.Undeclare(ctx, actor, in.org(), in.Type)
+	return reply(d, err, typeCommandsOf)
 }

@@ -7,6 +7,11 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 )
 
+func (s *server) complianceRoutes(r router) {
+	get(r, "/orgs/{org}/compliance/refusals", "count-refused-connects", "How many connects the network rules and the policies refused, for each device type",
+		s.refusedConnects)
+}
+
 // RefusedConnects says how many connects of a device type were refused.
 type RefusedConnects struct {
 	Type    string `json:"type" doc:"Empty for applications, users and people."`

@@ -11,6 +11,16 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) credentialRoutes(r router) {
+	get(r, "/orgs/{org}/credentials", "list-credentials", "Report the age, expiry and last use of tokens; a short page may not be the last", s.listCredentials)
+	update(r, "/orgs/{org}/devices/{type}/{id}/token", "update-device-token", "Set when a device's token expires", s.updateDeviceToken)
+	remove(r, "/orgs/{org}/devices/{type}/{id}/token/before", "retire-device-token", "Revoke a device's previous token", s.retireDeviceToken)
+	update(r, "/orgs/{org}/apps/{key}/token", "update-app-token", "Set when an API key's token expires", s.updateAppToken)
+	remove(r, "/orgs/{org}/apps/{key}/token/before", "retire-app-token", "Revoke an API key's previous token", s.retireAppToken)
+	update(r, "/orgs/{org}/users/{name}/password", "update-user-password", "Set when an MQTT user's password expires", s.updateUserPassword)
+	remove(r, "/orgs/{org}/users/{name}/password/before", "retire-user-password", "Revoke an MQTT user's previous password", s.retireUserPassword)
+}
+
 // Rotation is how a token is replaced.
 type Rotation struct {
 	Overlap int64      `json:"overlap_seconds,omitempty" minimum:"0" maximum:"2592000" doc:"How long the old one stays valid. 0 or absent: it expires at once, and its connections close."`
@@ -156,8 +166,5 @@ func (s *server) listCredentials(ctx context.Context, actor iam.Actor, in *struc
 		f.Kind = who.Kind
 	}
 	all, next, err := s.registry.Credentials.Credentials(ctx, actor, in.org(), f, in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, credential), nil
+	return replyPage(all, next, err, credential)
 }

@@ -9,6 +9,20 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 )
 
+func (s *server) dashboardRoutes(r router) {
+	get(r, "/orgs/{org}/dashboards", "list-dashboards", "List the dashboards that the caller sees", s.listDashboards)
+	create(r, "/orgs/{org}/dashboards", "create-dashboard", "Create a dashboard, or import an exported one", s.createDashboard)
+	single(r, "/orgs/{org}/dashboards/{id}", "get-dashboard", "Show a dashboard", s.getDashboard)
+	replace(r, "/orgs/{org}/dashboards/{id}", "put-dashboard", "Replace what a dashboard shows", s.putDashboard)
+	remove(r, "/orgs/{org}/dashboards/{id}", "delete-dashboard", "Delete a dashboard and its links",
+		doByID[InDashboard](s.Dashboards.Delete))
+	replace(r, "/orgs/{org}/dashboards/{id}/sharing", "share-dashboard", "Set who sees a dashboard", s.shareDashboard)
+	get(r, "/orgs/{org}/dashboards/{id}/links", "list-dashboard-links", "List the read-only links of a dashboard",
+		byID[InDashboard](s.Dashboards.Links, listOf(dashboardLinkOf)))
+	create(r, "/orgs/{org}/dashboards/{id}/links", "create-dashboard-link", "Create a read-only link; its address is shown once", s.createDashboardLink)
+	remove(r, "/orgs/{org}/dashboards/{id}/links/{link}", "revoke-dashboard-link", "Revoke a read-only link", s.revokeDashboardLink)
+}
+
 // DashboardDefinition is what a dashboard shows, and the content of an exported file.
 type DashboardDefinition dashboard.Definition
 
@@ -37,6 +51,8 @@ type InDashboard struct {
 	ID string `path:"id" maxLength:"40"`
 }
 
+func (in InDashboard) id() string { return in.ID }
+
 func (s *server) dashboardOf(in InOrg, d dashboard.Dashboard) Dashboard {
 	page := s.Dashboards.URL() + "/dashboards/one?" + url.Values{"org": {in.Org}, "id": {d.ID}}.Encode()
 	return Dashboard{ID: d.ID, Definition: DashboardDefinition(d.Definition), Sharing: DashboardSharing(d.Sharing), Editable: d.Editable, URL: page}
@@ -61,10 +77,7 @@ func (s *server) listDashboards(ctx context.Context, actor iam.Actor, in *InOrg)
 	return newList(all, "", func(d dashboard.Dashboard) Dashboard { return s.dashboardOf(*in, d) }), nil
 }
 
-func (s *server) createDashboard(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewDashboard
-}) (*created[Dashboard], error) {
+func (s *server) createDashboard(ctx context.Context, actor iam.Actor, in *inOrgBody[NewDashboard]) (*created[Dashboard], error) {
 	sharing := dashboard.Sharing(valueOr(in.Body.Sharing, DashboardSharing{}))
 	d, err := s.Dashboards.Create(ctx, actor, in.org(), dashboard.Definition(in.Body.DashboardDefinition), sharing)
 	if err != nil {
@@ -109,10 +122,6 @@ func (s *server) shareDashboard(ctx context.Context, actor iam.Actor, in *struct
 	return &body[Dashboard]{Body: s.dashboardOf(in.InOrg, d)}, nil
 }
 
-func (s *server) deleteDashboard(ctx context.Context, actor iam.Actor, in *InDashboard) error {
-	return s.Dashboards.Delete(ctx, actor, in.org(), in.ID)
-}
-
 // DashboardLinkTerms say what a read-only link shows, and for how long.
 type DashboardLinkTerms struct {
 	Name    string    `json:"name,omitempty" doc:"Who or what it is for."`
@@ -135,14 +144,6 @@ type DashboardLink struct {
 
 func dashboardLinkOf(l dashboard.Link) DashboardLink {
 	return DashboardLink{ID: l.ID, Name: l.Name, Group: l.Group, Device: l.Device, Maker: l.Maker.String(), Created: l.Created, Expires: l.Expires}
-}
-
-func (s *server) listDashboardLinks(ctx context.Context, actor iam.Actor, in *InDashboard) (*body[list[DashboardLink]], error) {
-	all, err := s.Dashboards.Links(ctx, actor, in.org(), in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", dashboardLinkOf), nil
 }
 
 func (s *server) createDashboardLink(ctx context.Context, actor iam.Actor, in *struct {

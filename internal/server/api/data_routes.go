@@ -15,6 +15,21 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
+func (s *server) dataRoutes(r router) {
+	const one = "/orgs/{org}/routes/{name}"
+	get(r, "/orgs/{org}/routes", "list-routes", "List routes with their state, lag and rate", byOrg(s.Routes.List, listOf(routeOf)))
+	create(r, "/orgs/{org}/routes", "create-route", "Create a route with the caller's rights", s.createRoute)
+	get(r, one, "get-route", "Show a route", s.getRoute)
+	act(r, one+"/change", "change-route", "Change a route and take it over; its backlog is kept", s.changeRoute)
+	act(r, one+"/pause", "pause-route", "Stop delivering; messages wait in the backlog", s.pauseRoute(true))
+	act(r, one+"/resume", "resume-route", "Go on delivering", s.pauseRoute(false))
+	remove(r, one, "delete-route", "Delete a route with its backlog and its failed messages", doByID[InRoute](s.Routes.Delete))
+	act(r, one+"/test", "test-route", "Show what a route would do with a message, without delivering it", s.testRoute)
+	get(r, one+"/failed", "list-route-failures", "List the messages that a route could not deliver, oldest first", s.listRouteFailures)
+	act(r, one+"/retry", "retry-route", "Try failed messages again", s.retryRoute)
+	act(r, one+"/discard", "discard-route-failures", "Delete failed messages", s.discardRouteFailures)
+}
+
 // RouteSettings say what a route reads and where it writes.
 type RouteSettings struct {
 	From      string `json:"from" doc:"A topic filter, or kafka://HOST:PORT/TOPIC."`
@@ -115,25 +130,9 @@ type InRoute struct {
 	Name string `path:"name" minLength:"1" maxLength:"36" doc:"The route."`
 }
 
-func routeBody(r route.Route, err error) (*body[Route], error) {
-	if err != nil {
-		return nil, err
-	}
-	return &body[Route]{Body: routeOf(r)}, nil
-}
+func (in InRoute) id() string { return in.Name }
 
-func (s *server) listRoutes(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Route]], error) {
-	all, err := s.Routes.List(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", routeOf), nil
-}
-
-func (s *server) createRoute(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewRoute
-}) (*created[Route], error) {
+func (s *server) createRoute(ctx context.Context, actor iam.Actor, in *inOrgBody[NewRoute]) (*created[Route], error) {
 	x := in.Body
 	r, err := s.Routes.Create(ctx, actor, in.org(), x.Name, route.Spec{
 		From: x.From, To: x.To, Where: x.Where, Transform: x.Transform, Password: secret.New(x.Password),
@@ -146,14 +145,16 @@ func (s *server) createRoute(ctx context.Context, actor iam.Actor, in *struct {
 }
 
 func (s *server) getRoute(ctx context.Context, actor iam.Actor, in *InRoute) (*body[Route], error) {
-	return routeBody(s.Routes.Get(ctx, actor, in.org(), in.Name))
+	r, err := s.Routes.Get(ctx, actor, in.org(), in.Name)
+	return reply(r, err, routeOf)
 }
 
 func (s *server) changeRoute(ctx context.Context, actor iam.Actor, in *struct {
 	InRoute
 	Body RouteChange
 }) (*body[Route], error) {
-	return routeBody(s.Routes.Update(ctx, actor, in.org(), in.Name, route.Change(in.Body)))
+	r, err := s.Routes.Update(ctx, actor, in.org(), in.Name, route.Change(in.Body))
+	return reply(r, err, routeOf)
 }
 
 func (s *server) pauseRoute(paused bool) handler[InRoute, body[Route]] {
@@ -163,10 +164,6 @@ func (s *server) pauseRoute(paused bool) handler[InRoute, body[Route]] {
 		}
 		return s.getRoute(ctx, actor, in)
 	}
-}
-
-func (s *server) deleteRoute(ctx context.Context, actor iam.Actor, in *InRoute) error {
-	return s.Routes.Delete(ctx, actor, in.org(), in.Name)
 }
 
 // RouteSample is a made-up message. Without a payload, the test waits up to five seconds for live messages.
@@ -220,10 +217,7 @@ func (s *server) testRoute(ctx context.Context, actor iam.Actor, in *struct {
 		sample = &route.Sample{Topic: x.Topic, Key: x.Key, Payload: []byte(*x.Payload)}
 	}
 	trials, err := s.Routes.Test(ctx, actor, in.org(), in.Name, sample)
-	if err != nil {
-		return nil, err
-	}
-	return newList(trials, "", routeTrial), nil
+	return reply(trials, err, listOf(routeTrial))
 }
 
 // RouteFailure is a message that a route could not deliver, as it was published.

@@ -11,6 +11,23 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 )
 
+func (s *server) desiredStateRoutes(r router) {
+	const (
+		device = "/orgs/{org}/devices/{type}/{id}" + desiredStateRoute
+		typ    = "/orgs/{org}/types/{type}" + desiredStateRoute
+		group  = "/orgs/{org}/groups/{group}" + desiredStateRoute
+	)
+	get(r, device, "get-desired-state", "Show a device's desired and reported values, and their difference", s.getDesiredState)
+	update(r, device, "update-desired-state", "Change a device's own desired values", s.updateDesiredState)
+	remove(r, device, "delete-desired-state", "Delete a device's own desired values and all that it has reported", s.deleteDesiredState)
+	get(r, typ, "get-type-defaults", "Show the desired values of a device type", s.getTypeDefaults)
+	update(r, typ, "update-type-defaults", "Change the desired values of a device type", s.updateTypeDefaults)
+	get(r, group, "get-group-defaults", "Show the desired values of a resource group", s.getGroupDefaults)
+	update(r, group, "update-group-defaults", "Change the desired values of a resource group", s.updateGroupDefaults)
+	get(r, "/orgs/{org}/lagging-devices", "list-lagging-devices", "List the devices that have not caught up; a page may be empty and still have a next one",
+		s.listLaggingDevices)
+}
+
 // desiredStateRoute ends the paths of a device's state, and of the defaults of a type or a group.
 const desiredStateRoute = "/desired-state"
 
@@ -40,7 +57,7 @@ type StateValue struct {
 	Differs  bool   `json:"differs"`
 }
 
-func desiredStateOf(x desired.State) *body[DesiredState] {
+func desiredStateOf(x desired.State) DesiredState {
 	out := DesiredState{
 		Device: x.Device.Type + ":" + x.Device.ID, Version: x.Version, CaughtUp: len(x.Delta) == 0, Warning: x.Warning,
 		Own: x.Own.JSON(), Desired: x.Desired.JSON(), Reported: x.Reported.JSON(), Delta: x.Delta.JSON(), Values: []StateValue{},
@@ -49,7 +66,7 @@ func desiredStateOf(x desired.State) *body[DesiredState] {
 	for _, v := range x.Values() {
 		out.Values = append(out.Values, StateValue(v))
 	}
-	return &body[DesiredState]{Body: out}
+	return out
 }
 
 // StateChange changes the desired values of a device, or defaults.
@@ -70,10 +87,7 @@ func stateDevice(in InDevice) downlink.Device {
 
 func (s *server) getDesiredState(ctx context.Context, actor iam.Actor, in *InDevice) (*body[DesiredState], error) {
 	state, err := s.Desired.Get(ctx, actor, stateDevice(*in))
-	if err != nil {
-		return nil, err
-	}
-	return desiredStateOf(state), nil
+	return reply(state, err, desiredStateOf)
 }
 
 func (s *server) updateDesiredState(ctx context.Context, actor iam.Actor, in *struct {
@@ -85,10 +99,7 @@ func (s *server) updateDesiredState(ctx context.Context, actor iam.Actor, in *st
 		return nil, err
 	}
 	state, err := s.Desired.Set(ctx, actor, stateDevice(in.InDevice), change)
-	if err != nil {
-		return nil, err
-	}
-	return desiredStateOf(state), nil
+	return reply(state, err, desiredStateOf)
 }
 
 func (s *server) deleteDesiredState(ctx context.Context, actor iam.Actor, in *InDevice) error {

@@ -12,6 +12,10 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) detailRoutes(r router) {
+	get(r, "/orgs/{org}/devices/{type}/{id}/connection", "get-device-connection", "Show a device's connection state and recent connections", s.getConnection)
+}
+
 // DeviceInfo says what a device is.
 type DeviceInfo struct {
 	SerialNumber        string `json:"serial_number,omitempty" maxLength:"500"`

@@ -8,13 +8,14 @@ import (
 	"github.com/keepmq/keepmq/internal/server/erasure"
 )
 
+func (s *server) deviceErasureRoutes(r router) {
+	act(r, "/orgs/{org}/devices/{type}/{id}/erase", "erase-device", "Erase a device and all its data, also after its deletion", s.eraseDevice)
+}
+
 func (s *server) eraseDevice(ctx context.Context, actor iam.Actor, in *struct {
 	InType
 	ID string `path:"id" minLength:"1" maxLength:"56" doc:"The device id, or ID~TIME for a deleted device whose id was reused."`
 }) (*body[erasure.DeviceErasure], error) {
 	report, err := s.Erasure.Erase(ctx, actor, in.org(), records.DeviceName{Type: in.Type, ID: in.ID})
-	if err != nil {
-		return nil, err
-	}
-	return &body[erasure.DeviceErasure]{Body: report}, nil
+	return reply(report, err, same)
 }

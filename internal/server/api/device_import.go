@@ -9,6 +9,10 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/devices"
 )
 
+func (s *server) deviceImportRoutes(r router) {
+	act(r, "/orgs/{org}/device-imports", "import-devices", "Create up to 1,000 devices, and skip or update those that exist", s.importDevices)
+}
+
 // DeviceImport is a list of devices to create.
 type DeviceImport struct {
 	Devices []NewDevice `json:"devices" minItems:"1" maxItems:"1000" doc:"Gateways must come before the devices that are attached to them."`
@@ -32,10 +36,7 @@ type ImportedDevice struct {
 	Token    string `json:"token,omitempty" doc:"Of a created device that was given none. Shown this once; the server keeps a hash only."`
 }
 
-func (s *server) importDevices(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body DeviceImport
-}) (*body[DeviceImportResult], error) {
+func (s *server) importDevices(ctx context.Context, actor iam.Actor, in *inOrgBody[DeviceImport]) (*body[DeviceImportResult], error) {
 	wanted := make([]devices.NewDevice, len(in.Body.Devices))
 	for i, d := range in.Body.Devices {
 		if d.KeepHistory {

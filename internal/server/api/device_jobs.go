@@ -10,6 +10,14 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) deviceJobRoutes(r router) {
+	get(r, "/orgs/{org}/device-jobs", "list-device-jobs", "List the bulk jobs of the last 30 days, newest first", s.listJobs)
+	create(r, "/orgs/{org}/device-jobs", "create-device-job", "Start a background job on many devices", s.createJob)
+	get(r, "/orgs/{org}/device-jobs/{id}", "get-device-job", "Show a job's progress and failures", s.getJob)
+	end(r, "/orgs/{org}/device-jobs/{id}/cancel", "cancel-device-job", "Cancel a job for its remaining devices",
+		doByID[InJob](s.fleet.Cancel))
+}
+
 // DeviceFilter chooses devices. What is absent does not matter.
 type DeviceFilter struct {
 	Type    string `json:"type,omitempty" maxLength:"36" doc:"Of this type."`
@@ -56,10 +64,7 @@ func job(j bulk.Job) DeviceJob {
 		Total: j.Total, Done: j.Done, Failed: j.Failed}
 }
 
-func (s *server) listJobs(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InPage
-}) (*body[list[DeviceJob]], error) {
+func (s *server) listJobs(ctx context.Context, actor iam.Actor, in *inOrgPage) (*body[list[DeviceJob]], error) {
 	all, err := s.fleet.Jobs(ctx, actor, in.org(), in.After, in.Limit)
 	if err != nil {
 		return nil, err
@@ -67,10 +72,7 @@ func (s *server) listJobs(ctx context.Context, actor iam.Actor, in *struct {
 	return newList(all, next(all, in.Limit, func(j bulk.Job) string { return j.ID }), job), nil
 }
 
-func (s *server) createJob(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewDeviceJob
-}) (*created[DeviceJob], error) {
+func (s *server) createJob(ctx context.Context, actor iam.Actor, in *inOrgBody[NewDeviceJob]) (*created[DeviceJob], error) {
 	b := in.Body
 	if len(b.Devices) == 0 && b.Filter == nil {
 		return nil, errs.E(errs.Invalid, "name devices, or give a filter; an empty filter finds all")
@@ -98,6 +100,8 @@ type InJob struct {
 	ID string `path:"id" maxLength:"36" doc:"The job."`
 }
 
+func (in InJob) id() string { return in.ID }
+
 func (s *server) getJob(ctx context.Context, actor iam.Actor, in *InJob) (*body[DeviceJob], error) {
 	j, failures, err := s.fleet.Job(ctx, actor, in.org(), in.ID)
 	if err != nil {
@@ -108,8 +112,4 @@ func (s *server) getJob(ctx context.Context, actor iam.Actor, in *InJob) (*body[
 		out.Failures = append(out.Failures, DeviceFailure{DeviceName(f.Device), f.Message})
 	}
 	return &body[DeviceJob]{Body: out}, nil
-}
-
-func (s *server) cancelJob(ctx context.Context, actor iam.Actor, in *InJob) error {
-	return s.fleet.Cancel(ctx, actor, in.org(), in.ID)
 }

@@ -8,6 +8,11 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/devices"
 )
 
+func (s *server) deviceListRoutes(r router) {
+	get(r, "/orgs/{org}/devices", "list-devices", "List devices", s.listDevices)
+	single(r, "/orgs/{org}/device-counts", "count-devices", "Count the devices that are online, offline, refused and in alarm", s.countDevices)
+}
+
 // InDeviceFilter has the parameters that select devices for a list or a count.
 type InDeviceFilter struct {
 	Search  string `query:"search" maxLength:"200" doc:"Words, and phrases in quotation marks, that must all occur in the type, id, serial number, description, place or model. Case and accents do not matter."`
@@ -51,10 +56,7 @@ func (s *server) listDevices(ctx context.Context, actor iam.Actor, in *inDeviceL
 		return nil, err
 	}
 	rows, err := s.Inventory.Rows(ctx, actor, in.org(), found...)
-	if err != nil {
-		return nil, err
-	}
-	return newList(rows, next, listedDevice), nil
+	return replyPage(rows, next, err, listedDevice)
 }
 
 func listedDevice(row inventory.Row) Device {

@@ -11,6 +11,15 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) deviceRoutes(r router) {
+	create(r, "/orgs/{org}/devices", "create-device", "Create a device; its token is shown once", s.createDevice)
+	single(r, "/orgs/{org}/devices/{type}/{id}", "get-device", "Show a device", s.getDevice)
+	update(r, "/orgs/{org}/devices/{type}/{id}", "update-device", "Disable, enable, attach or describe a device, or let a gateway register devices",
+		s.updateDevice)
+	remove(r, "/orgs/{org}/devices/{type}/{id}", "delete-device", "Delete a device", s.deleteDevice)
+	act(r, "/orgs/{org}/devices/{type}/{id}/token", "rotate-device-token", "Replace a device's token", s.rotateDeviceToken)
+}
+
 // Device is a device or gateway as the API shows it.
 type Device struct {
 	Type     string `json:"type"`
@@ -59,10 +68,15 @@ type Token struct {
 	Token string `json:"token" doc:"Shown this once; the server keeps a hash only."`
 }
 
+func tokenOf(token secret.String) Token { return Token{Token: token.Reveal()} }
+
 type InDevice struct {
 	InType
 	ID string `path:"id" minLength:"1" maxLength:"36" doc:"The device id."`
 }
+
+// id hides that of InType, so that byID cannot mistake a device for its type.
+func (in InDevice) id() (typ, id string) { return in.Type, in.ID }
 
 // NewDevice is what a device is created from.
 type NewDevice struct {
@@ -90,10 +104,7 @@ func (n NewDevice) record(org auth.OrgID) records.Device {
 	return d
 }
 
-func (s *server) createDevice(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewDevice
-}) (*created[DeviceWithToken], error) {
+func (s *server) createDevice(ctx context.Context, actor iam.Actor, in *inOrgBody[NewDevice]) (*created[DeviceWithToken], error) {
 	names, err := s.registry.Hostnames.Directory(ctx)
 	if err != nil {
 		return nil, err
@@ -122,10 +133,7 @@ func (s *server) createDevice(ctx context.Context, actor iam.Actor, in *struct {
 
 func (s *server) getDevice(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Device], error) {
 	d, err := s.registry.Devices.Device(ctx, actor, in.org(), in.Type, in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Device]{Body: device(d)}, nil
+	return reply(d, err, device)
 }
 
 // DeviceChange is a change of a device; what is absent stays as it is.
@@ -181,8 +189,5 @@ func (s *server) rotateDeviceToken(ctx context.Context, actor iam.Actor, in *str
 	Body *Rotation
 }) (*body[Token], error) {
 	token, err := s.registry.Credentials.RotateToken(ctx, actor, in.who(), in.Body.of())
-	if err != nil {
-		return nil, err
-	}
-	return &body[Token]{Body: Token{Token: token.Reveal()}}, nil
+	return reply(token, err, tokenOf)
 }

@@ -12,6 +12,13 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
 
+func (s *server) displayRoutes(r router) {
+	get(r, "/orgs/{org}/types/{type}/channels", "list-channel-displays", "List the labels, units and precisions of a type's channels", s.listDisplays)
+	replace(r, "/orgs/{org}/types/{type}/channels", "put-channel-displays", "Set how some of a type's channels are shown", s.putDisplays)
+	get(r, "/orgs/{org}/brand", "get-brand", "Show an organisation's colour and logo", byOrg(s.Brands.Get, brandOf))
+	update(r, "/orgs/{org}/brand", "update-brand", "Set an organisation's colour or logo", s.updateBrand)
+}
+
 // brandRoute takes a logo, and so a body of more than maxBody.
 const brandRoute = "/orgs/{org}/brand"
 
@@ -60,21 +67,15 @@ type Brand struct {
 	Logo   string `json:"logo,omitempty" doc:"A data: URL."`
 }
 
+func brandOf(b branding.Brand) Brand { return Brand(b) }
+
 // BrandChange changes the fields that are present. An empty one goes back to the default.
 type BrandChange struct {
 	Colour *string `json:"colour,omitempty" doc:"Such as #1d4ed8."`
 	Logo   *string `json:"logo,omitempty" doc:"A PNG, JPEG, WebP or SVG file of up to 128 KiB, in base64."`
 }
 
-func (s *server) getBrand(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Brand], error) {
-	b, err := s.Brands.Get(ctx, actor, in.org())
-	return &body[Brand]{Body: Brand(b)}, err
-}
-
-func (s *server) updateBrand(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body BrandChange
-}) (*body[Brand], error) {
+func (s *server) updateBrand(ctx context.Context, actor iam.Actor, in *inOrgBody[BrandChange]) (*body[Brand], error) {
 	change := branding.Change{Colour: in.Body.Colour}
 	if in.Body.Logo != nil {
 		file, err := base64.StdEncoding.DecodeString(*in.Body.Logo)
@@ -84,5 +85,5 @@ func (s *server) updateBrand(ctx context.Context, actor iam.Actor, in *struct {
 		change.Logo = &file
 	}
 	b, err := s.Brands.Set(ctx, actor, in.org(), change)
-	return &body[Brand]{Body: Brand(b)}, err
+	return reply(b, err, brandOf)
 }

@@ -14,6 +14,17 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) edgeRoutes(r router) {
+	get(r, "/orgs/{org}/edge", "list-edge-devices", "List edge devices", s.listEdgeDevices)
+	get(r, "/orgs/{org}/edge/{device}", "get-edge-device", "Show what an edge device runs, and its problems", s.getEdgeDevice)
+	get(r, edgeVersions, "list-edge-versions", "List the versions of a device's configuration",
+		byID[InEdge](s.Edge.Versions, listOf(same[hub.EdgeVersion])))
+	create(r, edgeVersions, "create-edge-version", "Check a configuration, and send it to the device", s.createEdgeVersion)
+	get(r, edgeVersions+"/{number}", "get-edge-version", "Show a version of a device's configuration", s.getEdgeVersion)
+	act(r, "/orgs/{org}/edge/{device}/discover", "discover-edge-sources", "Discover the data sources that a device can read", s.discoverEdgeSources)
+	act(r, edgeImports, "import-edge-register-map", "Turn a Modbus register map into a configuration, without sending it", s.importEdgeRegisterMap)
+}
+
 // edgeVersions is a route whose body may be larger than maxBody.
 const edgeVersions = "/orgs/{org}/edge/{device}/versions"
 
@@ -26,18 +37,17 @@ type InEdge struct {
 	Device string `path:"device" maxLength:"200" doc:"ID or TYPE:ID."`
 }
 
+func (in InEdge) id() string { return in.Device }
+
 // EdgeConfiguration is a configuration of an edge device.
 type EdgeConfiguration struct {
 	Text    string `json:"text" doc:"YAML, at most 256 KiB."`
 	Comment string `json:"comment,omitempty" maxLength:"200"`
 }
 
-func (s *server) listEdgeDevices(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InPage
-}) (*body[list[hub.EdgeDevice]], error) {
+func (s *server) listEdgeDevices(ctx context.Context, actor iam.Actor, in *inOrgPage) (*body[list[hub.EdgeDevice]], error) {
 	all, next, err := s.Edge.List(ctx, actor, in.org(), in.After, in.Limit)
-	return &body[list[hub.EdgeDevice]]{list[hub.EdgeDevice]{all, next}}, err
+	return replyPage(all, next, err, same)
 }
 
 func (s *server) getEdgeDevice(ctx context.Context, actor iam.Actor, in *struct {
@@ -55,11 +65,6 @@ func (s *server) createEdgeVersion(ctx context.Context, actor iam.Actor, in *str
 	v, err := s.Edge.Configure(ctx, actor, in.org(), in.Device, in.Body.Text, in.Body.Comment)
 	v.Text = ""
 	return &body[hub.EdgeVersion]{v}, err
-}
-
-func (s *server) listEdgeVersions(ctx context.Context, actor iam.Actor, in *InEdge) (*body[list[hub.EdgeVersion]], error) {
-	all, err := s.Edge.Versions(ctx, actor, in.org(), in.Device)
-	return &body[list[hub.EdgeVersion]]{list[hub.EdgeVersion]{Items: all}}, err
 }
 
 func (s *server) getEdgeVersion(ctx context.Context, actor iam.Actor, in *struct {

@@ -9,6 +9,26 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 )
 
+func (s *server) edgeFleetRoutes(r router) {
+	get(r, "/orgs/{org}/edge-fleets", "list-edge-fleets", "List fleets of edge devices",
+		byOrg(s.Edge.Fleets, listOf(same[hub.EdgeFleet])))
+	get(r, edgeFleet, "get-edge-fleet", "Show the progress of a fleet", byID[InEdgeFleet](s.Edge.Fleet, same[hub.EdgeFleet]))
+	replace(r, edgeFleet, "apply-edge-fleet", "Create or change a fleet, and roll its template out in phases", s.applyEdgeFleet)
+	remove(r, edgeFleet, "delete-edge-fleet", "Delete a fleet; its devices keep what they run",
+		doByID[InEdgeFleet](s.Edge.DeleteFleet))
+	act(r, edgeFleet+"/control", "control-edge-fleet", "Pause or resume a fleet, or go back to an earlier revision", s.controlEdgeFleet)
+	get(r, edgeFleet+"/devices", "list-edge-fleet-devices", "List the devices of a fleet", s.listEdgeFleetDevices)
+	get(r, edgeFleet+"/revisions", "list-edge-fleet-revisions", "List the revisions of a fleet's template",
+		byID[InEdgeFleet](s.Edge.Revisions, listOf(same[hub.EdgeFleetRevision])))
+	get(r, edgeFleet+"/revisions/{number}", "get-edge-fleet-revision", "Show a revision of a fleet's template", s.getEdgeFleetRevision)
+	act(r, edgeVariables, "set-edge-variables", "Set and remove variables of edge devices", s.setEdgeVariables)
+	get(r, "/orgs/{org}/edge/{device}/variables", "get-edge-variables", "Show the variables and the fleet of a device",
+		byID[InEdge](s.Edge.Variables, same[hub.EdgeVariables]))
+	act(r, edgePreview, "preview-edge-configuration", "Render a template for a device, without sending it", s.previewEdgeConfiguration)
+	act(r, "/orgs/{org}/edge/{device}/adopt", "adopt-edge-device", "Hand a device that was configured by hand to its fleet",
+		byID[InEdge](s.Edge.Adopt, same[hub.EdgeVariables]))
+}
+
 // Routes whose bodies may be larger than maxBody.
 const (
 	edgeFleet     = "/orgs/{org}/edge-fleets/{name}"
@@ -22,6 +42,8 @@ type InEdgeFleet struct {
 	Name string `path:"name" maxLength:"200"`
 }
 
+func (in InEdgeFleet) id() string { return in.Name }
+
 // EdgeTemplate is a template to preview.
 type EdgeTemplate struct {
 	Text string `json:"text,omitempty" doc:"YAML with variables. Default: the template of the device's fleet."`
@@ -33,26 +55,12 @@ type EdgeVariableChanges struct {
 	CSV     string                   `json:"csv,omitempty" doc:"Instead of devices: up to 2 MiB with a column device, and one for each variable. An empty cell removes it."`
 }
 
-func (s *server) listEdgeFleets(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[hub.EdgeFleet]], error) {
-	all, err := s.Edge.Fleets(ctx, actor, in.org())
-	return &body[list[hub.EdgeFleet]]{list[hub.EdgeFleet]{Items: all}}, err
-}
-
-func (s *server) getEdgeFleet(ctx context.Context, actor iam.Actor, in *InEdgeFleet) (*body[hub.EdgeFleet], error) {
-	x, err := s.Edge.Fleet(ctx, actor, in.org(), in.Name)
-	return &body[hub.EdgeFleet]{x}, err
-}
-
 func (s *server) applyEdgeFleet(ctx context.Context, actor iam.Actor, in *struct {
 	InEdgeFleet
 	Body hub.EdgeFleetChange
 }) (*body[hub.EdgeFleetResult], error) {
 	result, err := s.Edge.ApplyFleet(ctx, actor, in.org(), in.Name, in.Body)
 	return &body[hub.EdgeFleetResult]{result}, err
-}
-
-func (s *server) deleteEdgeFleet(ctx context.Context, actor iam.Actor, in *InEdgeFleet) error {
-	return s.Edge.DeleteFleet(ctx, actor, in.org(), in.Name)
 }
 
 func (s *server) controlEdgeFleet(ctx context.Context, actor iam.Actor, in *struct {
@@ -69,12 +77,7 @@ func (s *server) listEdgeFleetDevices(ctx context.Context, actor iam.Actor, in *
 	State string `query:"state" maxLength:"20" doc:"Only those in this state, or problems for all with a reason."`
 }) (*body[list[hub.EdgeFleetDevice]], error) {
 	all, next, err := s.Edge.FleetDevices(ctx, actor, in.org(), in.Name, in.State, iam.Page{Limit: in.Limit, After: in.After})
-	return &body[list[hub.EdgeFleetDevice]]{list[hub.EdgeFleetDevice]{all, next}}, err
-}
-
-func (s *server) listEdgeFleetRevisions(ctx context.Context, actor iam.Actor, in *InEdgeFleet) (*body[list[hub.EdgeFleetRevision]], error) {
-	all, err := s.Edge.Revisions(ctx, actor, in.org(), in.Name)
-	return &body[list[hub.EdgeFleetRevision]]{list[hub.EdgeFleetRevision]{Items: all}}, err
+	return replyPage(all, next, err, same)
 }
 
 func (s *server) getEdgeFleetRevision(ctx context.Context, actor iam.Actor, in *struct {
@@ -89,10 +92,7 @@ func (s *server) getEdgeFleetRevision(ctx context.Context, actor iam.Actor, in *
 	return &body[hub.EdgeFleetRevision]{r}, err
 }
 
-func (s *server) setEdgeVariables(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body EdgeVariableChanges
-}) (*body[hub.EdgeVariableResult], error) {
+func (s *server) setEdgeVariables(ctx context.Context, actor iam.Actor, in *inOrgBody[EdgeVariableChanges]) (*body[hub.EdgeVariableResult], error) {
 	if in.Body.CSV != "" && len(in.Body.Devices) > 0 {
 		return nil, errs.E(errs.Invalid, "give devices or csv, not both")
 	}
@@ -104,20 +104,10 @@ func (s *server) setEdgeVariables(ctx context.Context, actor iam.Actor, in *stru
 	return &body[hub.EdgeVariableResult]{result}, err
 }
 
-func (s *server) getEdgeVariables(ctx context.Context, actor iam.Actor, in *InEdge) (*body[hub.EdgeVariables], error) {
-	x, err := s.Edge.Variables(ctx, actor, in.org(), in.Device)
-	return &body[hub.EdgeVariables]{x}, err
-}
-
 func (s *server) previewEdgeConfiguration(ctx context.Context, actor iam.Actor, in *struct {
 	InEdge
 	Body EdgeTemplate
 }) (*body[EdgeConfiguration], error) {
 	text, err := s.Edge.Preview(ctx, actor, in.org(), in.Device, in.Body.Text)
 	return &body[EdgeConfiguration]{EdgeConfiguration{Text: text}}, err
-}
-
-func (s *server) adoptEdgeDevice(ctx context.Context, actor iam.Actor, in *InEdge) (*body[hub.EdgeVariables], error) {
-	x, err := s.Edge.Adopt(ctx, actor, in.org(), in.Device)
-	return &body[hub.EdgeVariables]{x}, err
 }

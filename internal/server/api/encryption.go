@@ -9,6 +9,17 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 
+func (s *server) encryptionRoutes(r router) {
+	get(r, "/server/keys", "get-server-keys", "Show what protects the master key, and check that it unlocks",
+		byCaller(s.Keys.Status, ServerKeysOf))
+	act(r, "/server/keys/rotate", "rotate-server-keys", "Replace the master key and all data keys",
+		byCaller(s.Keys.Rotate, ServerKeysOf))
+	act(r, "/server/keys/protect", "protect-master-key", "Change what protects the master key, and rotate all keys", s.protectMasterKey)
+	get(r, "/orgs/{org}/key", "get-org-key", "Show the age of an organisation's data key", byOrg(s.Keys.OrgStatus, orgKeyOf))
+	act(r, "/orgs/{org}/key/rotate", "rotate-org-key", "Seal an organisation's data with a new key from now on",
+		byOrg(s.Keys.RotateOrg, orgKeyOf))
+}
+
 // KeyProtection says what locks the master key.
 type KeyProtection struct {
 	Kind    string `json:"kind" enum:"file,vault,aws-kms,pkcs11,systemd"`
@@ -41,6 +52,10 @@ type OrgKey struct {
 	Since       time.Time `json:"since" doc:"When the newest was made."`
 }
 
+func orgKeyOf(info keyring.KeyInfo) OrgKey {
+	return OrgKey{Generations: info.Generations, Since: info.Since}
+}
+
 // ServerKeysOf returns s as the API shows it.
 func ServerKeysOf(s keys.Status) ServerKeys {
 	out := ServerKeys{
@@ -61,27 +76,7 @@ func ServerKeysOf(s keys.Status) ServerKeys {
 	return out
 }
 
-func (s *server) getServerKeys(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[ServerKeys], error) {
-	status, err := s.Keys.Status(ctx, actor)
-	return &body[ServerKeys]{Body: ServerKeysOf(status)}, err
-}
-
-func (s *server) rotateServerKeys(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[ServerKeys], error) {
-	status, err := s.Keys.Rotate(ctx, actor)
-	return &body[ServerKeys]{Body: ServerKeysOf(status)}, err
-}
-
 func (s *server) protectMasterKey(ctx context.Context, actor iam.Actor, in *struct{ Body KeyProtection }) (*body[ServerKeys], error) {
 	status, err := s.Keys.Protect(ctx, actor, keyring.Protection(in.Body))
-	return &body[ServerKeys]{Body: ServerKeysOf(status)}, err
-}
-
-func (s *server) getOrgKey(ctx context.Context, actor iam.Actor, in *InOrg) (*body[OrgKey], error) {
-	info, err := s.Keys.OrgStatus(ctx, actor, in.org())
-	return &body[OrgKey]{Body: OrgKey{Generations: info.Generations, Since: info.Since}}, err
-}
-
-func (s *server) rotateOrgKey(ctx context.Context, actor iam.Actor, in *InOrg) (*body[OrgKey], error) {
-	info, err := s.Keys.RotateOrg(ctx, actor, in.org())
-	return &body[OrgKey]{Body: OrgKey{Generations: info.Generations, Since: info.Since}}, err
+	return reply(status, err, ServerKeysOf)
 }

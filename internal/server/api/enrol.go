@@ -14,6 +14,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) enrolRoutes(r router) {
+	create(r, "/orgs/{org}/devices/{type}/{id}/enrolments", "create-enrolment", "Create a one-time enrolment token for a device", s.createEnrolment)
+	open(r, "/enrol", "enrol", "Exchange an enrolment token and a certificate request for a certificate", s.enrol)
+	open(r, "/renew", "renew", "Renew the certificate that the connection presents", s.renew)
+}
+
 // NewEnrolment says how long an enrolment token is good.
 type NewEnrolment struct {
 	TTL int `json:"ttl_seconds,omitempty" minimum:"60" maximum:"604800" default:"3600" doc:"Seconds from now."`

@@ -8,6 +8,12 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/eventschema"
 )
 
+func (s *server) eventSchemaRoutes(r router) {
+	get(r, "/orgs/{org}/types/{type}/schema", "get-event-schema", "Show the JSON Schema of a device type's events", s.getEventSchema)
+	replace(r, "/orgs/{org}/types/{type}/schema", "put-event-schema", "Check a device type's events against a JSON Schema", s.putEventSchema)
+	remove(r, "/orgs/{org}/types/{type}/schema", "delete-event-schema", "Stop checking a device type's events", s.deleteEventSchema)
+}
+
 // EventSchema says what the events of a device type must look like.
 type EventSchema struct {
 	Schema    string   `json:"schema" doc:"The text of a JSON Schema, of at most 32 KiB. It may refer only to its own parts."`

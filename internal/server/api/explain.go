@@ -11,6 +11,13 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 )
 
+func (s *server) explainRoutes(r router) {
+	get(r, "/orgs/{org}/explain", "explain", "Check a topic permission, and show the deciding rule", s.explain)
+	get(r, "/orgs/{org}/readers", "list-readers", "List who may receive a topic", s.listReaders)
+	get(r, "/orgs/{org}/refusals", "list-refusals", "List refusals, newest first", s.listRefusals)
+	get(r, "/orgs/{org}/refusals/{id}", "get-refusal", "Explain a refusal by its reference number", s.getRefusal)
+}
+
 // Explanation says whether something is allowed, and why.
 type Explanation struct {
 	Allowed bool   `json:"allowed"`
@@ -117,8 +124,5 @@ func (s *server) getRefusal(ctx context.Context, actor iam.Actor, in *struct {
 	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The number in the refusal."`
 }) (*body[Refusal], error) {
 	r, err := s.registry.Verifier.Refused(ctx, actor, in.org(), in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Refusal]{Body: refused(r)}, nil
+	return reply(r, err, refused)
 }

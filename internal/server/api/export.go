@@ -12,6 +12,13 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) exportRoutes(r router) {
+	get(r, "/orgs/{org}/export", "export-org", "Download all data of an organisation as a zip file", s.exportOrg)
+	get(r, interfaceDefinitions, "list-interface-definitions", "List Watson's schemas, interfaces, rules and things, each after those it needs",
+		byOrg(s.twin.Definitions, listOf(interfaceDefinitionOf)))
+	end(r, interfaceDefinitions, "create-interface-definition", "Create one of them, with the id that it had on another server", s.createDefinition)
+}
+
 // interfaceDefinitions is the route of InterfaceDefinition, whose body may have maxDefinition bytes.
 const (
 	interfaceDefinitions = "/orgs/{org}/interface-definitions"
@@ -39,17 +46,10 @@ type InterfaceDefinition struct {
 	Definition json.RawMessage `json:"definition" format:"json" doc:"The draft, as a JSON object."`
 }
 
-func (s *server) listDefinitions(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[InterfaceDefinition]], error) {
-	all, err := s.twin.Definitions(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", func(d twin.Definition) InterfaceDefinition { return InterfaceDefinition{d.Kind, d.ID, d.Body} }), nil
+func interfaceDefinitionOf(d twin.Definition) InterfaceDefinition {
+	return InterfaceDefinition{d.Kind, d.ID, d.Body}
 }
 
-func (s *server) createDefinition(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body InterfaceDefinition
-}) error {
+func (s *server) createDefinition(ctx context.Context, actor iam.Actor, in *inOrgBody[InterfaceDefinition]) error {
 	return s.twin.Define(ctx, actor, in.org(), twin.Definition{Kind: in.Body.Kind, ID: in.Body.ID, Body: in.Body.Definition})
 }

@@ -9,6 +9,16 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) groupRoutes(r router) {
+	get(r, "/orgs/{org}/groups", "list-groups", "List resource groups", byPage(s.registry.Devices.Groups, group))
+	create(r, "/orgs/{org}/groups", "create-group", "Create a resource group", s.createGroup)
+	single(r, "/orgs/{org}/groups/{group}", "get-group", "Show a resource group", byID[InGroup](s.registry.Devices.Group, group))
+	remove(r, "/orgs/{org}/groups/{group}", "delete-group", "Delete a resource group; its devices stay",
+		doByID[InGroup](s.registry.Devices.DeleteGroup))
+	get(r, "/orgs/{org}/groups/{group}/devices", "list-group-devices", "List the devices in a resource group", s.listGroupDevices)
+	update(r, "/orgs/{org}/groups/{group}/devices", "update-group-devices", "Add and remove the devices of a resource group", s.updateGroupDevices)
+}
+
 // Group is a resource group: devices that the rights of a member or an API key
 // can be limited to.
 type Group struct {
@@ -26,16 +36,7 @@ type InGroup struct {
 	Group string `path:"group" minLength:"1" maxLength:"100" doc:"The resource group's id."`
 }
 
-func (s *server) listGroups(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InPage
-}) (*body[list[Group]], error) {
-	all, next, err := s.registry.Devices.Groups(ctx, actor, in.org(), in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, group), nil
-}
+func (in InGroup) id() string { return in.Group }
 
 // NewGroup is what a resource group is created from.
 type NewGroup struct {
@@ -43,27 +44,12 @@ type NewGroup struct {
 	Description string `json:"description,omitempty" maxLength:"200"`
 }
 
-func (s *server) createGroup(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewGroup
-}) (*created[Group], error) {
+func (s *server) createGroup(ctx context.Context, actor iam.Actor, in *inOrgBody[NewGroup]) (*created[Group], error) {
 	g, err := s.registry.Devices.CreateGroup(ctx, actor, records.Group{Org: in.org(), ID: in.Body.ID, Description: in.Body.Description})
 	if err != nil {
 		return nil, err
 	}
 	return &created[Group]{Location: base + "/orgs/" + in.Org + "/groups/" + url.PathEscape(g.ID), Body: group(g)}, nil
-}
-
-func (s *server) getGroup(ctx context.Context, actor iam.Actor, in *InGroup) (*body[Group], error) {
-	g, err := s.registry.Devices.Group(ctx, actor, in.org(), in.Group)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Group]{Body: group(g)}, nil
-}
-
-func (s *server) deleteGroup(ctx context.Context, actor iam.Actor, in *InGroup) error {
-	return s.registry.Devices.DeleteGroup(ctx, actor, in.org(), in.Group)
 }
 
 // DeviceName names a device.
@@ -72,12 +58,11 @@ type DeviceName struct {
 	ID   string `json:"id" minLength:"1" maxLength:"36"`
 }
 
+func deviceNameOf(d records.DeviceName) DeviceName { return DeviceName(d) }
+
 func (s *server) listGroupDevices(ctx context.Context, actor iam.Actor, in *InGroup) (*body[list[DeviceName]], error) {
 	all, err := s.registry.Devices.GroupDevices(ctx, actor, in.org(), in.Group)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", func(d records.DeviceName) DeviceName { return DeviceName(d) }), nil
+	return reply(all, err, listOf(deviceNameOf))
 }
 
 // GroupChange is which devices come into a resource group, and which leave it.

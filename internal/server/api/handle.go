@@ -13,61 +13,74 @@ import (
 // document, and its error is translated in one place.
 type handler[I, O any] func(ctx context.Context, actor iam.Actor, in *I) (*O, error)
 
-func get[I, O any](s *server, a huma.API, path, id, summary string, h handler[I, O]) {
-	register(s, a, http.MethodGet, path, id, summary, http.StatusOK, true, h)
+// An action is a handler that answers with no content.
+type action[I any] func(ctx context.Context, actor iam.Actor, in *I) error
+
+func (do action[I]) handle(ctx context.Context, actor iam.Actor, in *I) (*nothing, error) {
+	return nil, do(ctx, actor, in)
+}
+
+// A router takes the operations that the functions below register. All need a caller, except those of open and openEnd.
+type router struct {
+	*server
+	api huma.API
+}
+
+func get[I, O any](r router, path, id, summary string, h handler[I, O]) {
+	register(r, http.MethodGet, path, id, summary, http.StatusOK, true, h)
 }
 
 // single is get for one thing that can be changed: its answer has a tag.
-func single[I, O any](s *server, a huma.API, path, id, summary string, h handler[I, O]) {
-	s.tagged[path] = true
-	register(s, a, http.MethodGet, path, id, summary, http.StatusOK, true, h)
+// It must be registered before the operations that change the same path.
+func single[I, O any](r router, path, id, summary string, h handler[I, O]) {
+	r.tagged[path] = true
+	register(r, http.MethodGet, path, id, summary, http.StatusOK, true, h)
 }
 
-func create[I, O any](s *server, a huma.API, path, id, summary string, h handler[I, O]) {
-	register(s, a, http.MethodPost, path, id, summary, http.StatusCreated, true, h)
+func create[I, O any](r router, path, id, summary string, h handler[I, O]) {
+	register(r, http.MethodPost, path, id, summary, http.StatusCreated, true, h)
 }
 
-func act[I, O any](s *server, a huma.API, path, id, summary string, h handler[I, O]) {
-	register(s, a, http.MethodPost, path, id, summary, http.StatusOK, true, h)
+func act[I, O any](r router, path, id, summary string, h handler[I, O]) {
+	register(r, http.MethodPost, path, id, summary, http.StatusOK, true, h)
 }
 
-func update[I, O any](s *server, a huma.API, path, id, summary string, h handler[I, O]) {
-	register(s, a, http.MethodPatch, path, id, summary, http.StatusOK, true, h)
+func update[I, O any](r router, path, id, summary string, h handler[I, O]) {
+	register(r, http.MethodPatch, path, id, summary, http.StatusOK, true, h)
 }
 
-func replace[I, O any](s *server, a huma.API, path, id, summary string, h handler[I, O]) {
-	register(s, a, http.MethodPut, path, id, summary, http.StatusOK, true, h)
+func replace[I, O any](r router, path, id, summary string, h handler[I, O]) {
+	register(r, http.MethodPut, path, id, summary, http.StatusOK, true, h)
 }
 
-func remove[I any](s *server, a huma.API, path, id, summary string, h func(context.Context, iam.Actor, *I) error) {
-	register(s, a, http.MethodDelete, path, id, summary, http.StatusNoContent, true,
-		func(ctx context.Context, actor iam.Actor, in *I) (*nothing, error) {
-			return nil, h(ctx, actor, in)
-		})
+func remove[I any](r router, path, id, summary string, do action[I]) {
+	register(r, http.MethodDelete, path, id, summary, http.StatusNoContent, true, do.handle)
 }
 
-func end[I any](s *server, a huma.API, path, id, summary string, h func(context.Context, iam.Actor, *I) error) {
-	register(s, a, http.MethodPost, path, id, summary, http.StatusNoContent, true,
-		func(ctx context.Context, actor iam.Actor, in *I) (*nothing, error) {
-			return nil, h(ctx, actor, in)
-		})
+func end[I any](r router, path, id, summary string, do action[I]) {
+	register(r, http.MethodPost, path, id, summary, http.StatusNoContent, true, do.handle)
 }
 
-func open[I, O any](s *server, a huma.API, path, id, summary string, h handler[I, O]) {
-	register(s, a, http.MethodPost, path, id, summary, http.StatusOK, false, h)
+func open[I, O any](r router, path, id, summary string, h handler[I, O]) {
+	register(r, http.MethodPost, path, id, summary, http.StatusOK, false, h)
+}
+
+// openEnd is end for an operation that needs no caller.
+func openEnd[I any](r router, path, id, summary string, do action[I]) {
+	register(r, http.MethodPost, path, id, summary, http.StatusNoContent, false, do.handle)
 }
 
 // nothing is the answer of an operation that has none.
 type nothing struct{}
 
-func register[I, O any](s *server, a huma.API, method, path, id, summary string, status int, secured bool, h handler[I, O]) {
-	huma.Register(a, s.operation(method, path, id, summary, status, secured), func(ctx context.Context, in *I) (*O, error) {
+func register[I, O any](r router, method, path, id, summary string, status int, secured bool, h handler[I, O]) {
+	huma.Register(r.api, r.operation(method, path, id, summary, status, secured), func(ctx context.Context, in *I) (*O, error) {
 		ctx, cancel := context.WithTimeout(ctx, maxTime)
 		defer cancel()
 		out, err := h(ctx, actorOf(ctx), in)
 		if err != nil {
-			s.noteDenied(ctx, err)
-			return nil, s.problem(ctx, err)
+			r.noteDenied(ctx, err)
+			return nil, r.problem(ctx, err)
 		}
 		return out, nil
 	})

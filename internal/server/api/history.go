@@ -8,6 +8,10 @@ import (
 	"github.com/keepmq/keepmq/internal/server/usage"
 )
 
+func (s *server) historyRoutes(r router) {
+	get(r, "/orgs/{org}/history", "get-history", "Show what an organisation has used in the last hour, day or month", s.getHistory)
+}
+
 // HistoryPart is what an organisation used in a part of time.
 type HistoryPart struct {
 	Time        time.Time `json:"time" doc:"When it began."`

@@ -13,16 +13,36 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) incidentRoutes(r router) {
+	get(r, "/reach", "explain-reach", "Show what a credential and those made with it could do and did", s.explainReach)
+	get(r, "/incidents", "list-incidents", "List incidents, open ones first", s.listIncidents)
+	create(r, "/incidents", "open-incident", "Open an incident", s.openIncident)
+	single(r, "/incidents/{id}", "get-incident", "Show an incident", byID[InIncident](s.Incidents.Get, same[incident.Incident]))
+	update(r, "/incidents/{id}", "update-incident", "Change an incident's lead or the start of its exposure", s.updateIncident)
+	get(r, "/incidents/{id}/dossier", "get-incident-dossier", "Show an incident's steps, timeline and reach",
+		byID[InIncident](s.Incidents.Show, same[incident.Dossier]))
+	act(r, "/incidents/{id}/contain", "contain-incident", "Plan or take the steps that contain an incident's credentials", s.containIncident)
+	act(r, "/incidents/{id}/undo", "undo-incident-step", "Reverse one step of containment", s.undoIncidentStep)
+	act(r, "/incidents/{id}/updates", "send-incident-update", "Send an update to the people affected and to the status page", s.sendIncidentUpdate)
+	act(r, "/incidents/{id}/notes", "add-incident-note", "Add an internal note to the timeline", s.addIncidentNote)
+	act(r, "/incidents/{id}/close", "close-incident", "Close an incident", s.closeIncident)
+	get(r, "/incidents/{id}/report", "export-incident-report", "Download the signed report as a ZIP file", s.incidentReport)
+}
+
 // InIncidents says whose incidents are meant.
 type InIncidents struct {
 	Org auth.OrgID `query:"org" pattern:"^[a-z0-9]{6}$" patternDescription:"an organisation id" doc:"The organisation. Without it: across all organisations, for administrators only."`
 }
+
+func (in InIncidents) org() auth.OrgID { return in.Org }
 
 // InIncident names one incident.
 type InIncident struct {
 	InIncidents
 	ID string `path:"id" maxLength:"100"`
 }
+
+func (in InIncident) id() string { return in.ID }
 
 func (s *server) explainReach(ctx context.Context, actor iam.Actor, in *struct {
 	InIncidents
@@ -36,7 +56,7 @@ func (s *server) explainReach(ctx context.Context, actor iam.Actor, in *struct {
 
 func (s *server) listIncidents(ctx context.Context, actor iam.Actor, in *InIncidents) (*body[list[incident.Incident]], error) {
 	all, err := s.Incidents.List(ctx, actor, in.Org)
-	return &body[list[incident.Incident]]{Body: list[incident.Incident]{Items: all}}, err
+	return reply(all, err, listOf(same[incident.Incident]))
 }
 
 func anIncident(x incident.Incident, err error) (*body[incident.Incident], error) {
@@ -55,15 +75,6 @@ func (s *server) openIncident(ctx context.Context, actor iam.Actor, in *struct {
 	Body NewIncident
 }) (*body[incident.Incident], error) {
 	return anIncident(s.Incidents.Open(ctx, actor, in.Org, in.Body.Title, in.Body.Credential, in.Body.Since))
-}
-
-func (s *server) getIncident(ctx context.Context, actor iam.Actor, in *InIncident) (*body[incident.Incident], error) {
-	return anIncident(s.Incidents.Get(ctx, actor, in.Org, in.ID))
-}
-
-func (s *server) getDossier(ctx context.Context, actor iam.Actor, in *InIncident) (*body[incident.Dossier], error) {
-	d, err := s.Incidents.Show(ctx, actor, in.Org, in.ID)
-	return &body[incident.Dossier]{Body: d}, err
 }
 
 // IncidentChange changes the fields that it has.

@@ -12,6 +12,19 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
 )
 
+func (s *server) issuerRoutes(r router) {
+	get(r, "/orgs/{org}/issuers", "list-issuers", "List the identity providers whose tokens are accepted",
+		byPage(s.registry.Credentials.Issuers, s.issuer))
+	create(r, "/orgs/{org}/issuers", "create-issuer", "Accept the tokens of an identity provider", s.createIssuer)
+	single(r, "/orgs/{org}/issuers/{name}", "get-issuer", "Show an identity provider",
+		byID[InIssuer](s.registry.Credentials.Issuer, s.issuer))
+	update(r, "/orgs/{org}/issuers/{name}", "update-issuer", "Change an identity provider; its clients must authenticate again", s.updateIssuer)
+	act(r, "/orgs/{org}/issuers/{name}/refresh", "refresh-issuer", "Fetch the keys of an identity provider now",
+		byID[InIssuer](s.registry.Credentials.RefreshIssuer, s.issuer))
+	remove(r, "/orgs/{org}/issuers/{name}", "delete-issuer", "Delete an identity provider",
+		doByID[InIssuer](s.registry.Credentials.DeleteIssuer))
+}
+
 // Issuer is an identity provider as the API shows it.
 type Issuer struct {
 	Name       string          `json:"name"`
@@ -56,16 +69,7 @@ type InIssuer struct {
 	Name string `path:"name" minLength:"1" maxLength:"36" doc:"The issuer's name."`
 }
 
-func (s *server) listIssuers(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InPage
-}) (*body[list[Issuer]], error) {
-	issuers, next, err := s.registry.Credentials.Issuers(ctx, actor, in.org(), in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(issuers, next, s.issuer), nil
-}
+func (in InIssuer) id() string { return in.Name }
 
 // IssuerSettings are what an issuer is made of beside its name.
 type IssuerSettings struct {
@@ -131,10 +135,7 @@ func (s IssuerSettings) issuer(in InOrg, name string) (credentials.Issuer, error
 	return i, err
 }
 
-func (s *server) createIssuer(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewIssuer
-}) (*created[Issuer], error) {
+func (s *server) createIssuer(ctx context.Context, actor iam.Actor, in *inOrgBody[NewIssuer]) (*created[Issuer], error) {
 	i, err := in.Body.issuer(in.InOrg, in.Body.Name)
 	if err != nil {
 		return nil, err
@@ -144,14 +145,6 @@ func (s *server) createIssuer(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	return &created[Issuer]{Location: base + "/orgs/" + in.Org + "/issuers/" + url.PathEscape(i.Name), Body: s.issuer(i)}, nil
-}
-
-func (s *server) getIssuer(ctx context.Context, actor iam.Actor, in *InIssuer) (*body[Issuer], error) {
-	i, err := s.registry.Credentials.Issuer(ctx, actor, in.org(), in.Name)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Issuer]{Body: s.issuer(i)}, nil
 }
 
 func (s *server) updateIssuer(ctx context.Context, actor iam.Actor, in *struct {
@@ -166,16 +159,4 @@ func (s *server) updateIssuer(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	return &body[Issuer]{Body: s.issuer(i)}, nil
-}
-
-func (s *server) refreshIssuer(ctx context.Context, actor iam.Actor, in *InIssuer) (*body[Issuer], error) {
-	i, err := s.registry.Credentials.RefreshIssuer(ctx, actor, in.org(), in.Name)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Issuer]{Body: s.issuer(i)}, nil
-}
-
-func (s *server) deleteIssuer(ctx context.Context, actor iam.Actor, in *InIssuer) error {
-	return s.registry.Credentials.DeleteIssuer(ctx, actor, in.org(), in.Name)
 }

@@ -2,10 +2,7 @@ package api
 
 import (
 	"context"
-	"net/http"
 	"time"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -13,12 +10,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
-// openEnd is end for an operation that needs no caller.
-func openEnd[I any](s *server, a huma.API, path, id, summary string, h func(context.Context, iam.Actor, *I) error) {
-	register(s, a, http.MethodPost, path, id, summary, http.StatusNoContent, false,
-		func(ctx context.Context, actor iam.Actor, in *I) (*nothing, error) {
-			return nil, h(ctx, actor, in)
-		})
+func (s *server) letterRoutes(r router) {
+	act(r, "/me/email", "confirm-email", "Confirm the caller's e-mail address with the code that was sent there", s.confirmEmail)
+	get(r, "/letters", "list-letters", "List e-mails and their delivery status, newest first", s.listLetters)
+	openEnd(r, "/sign-in/forgotten", "forgot-password", "Send a password reset link; the response does not reveal whether the account exists", s.forgotPassword)
+	openEnd(r, "/sign-in/reset", "reset-password", "Reset a password with an e-mailed code, and end all sessions", s.resetPassword)
+	openEnd(r, "/sign-in/disown", "disown", "Report activity as someone else's; this ends all sessions and sends a reset link", s.disown)
 }
 
 func (s *server) confirmEmail(ctx context.Context, actor iam.Actor, in *struct{ Body Code }) (*body[Me], error) {

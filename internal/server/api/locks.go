@@ -9,6 +9,15 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) lockRoutes(r router) {
+	get(r, "/orgs/{org}/locks", "list-locks", "List an organisation's locks", byOrg(s.registry.Locks.Locks, listOf(lock)))
+	create(r, "/orgs/{org}/locks", "create-lock", "Create a lock, and disconnect those it matches", s.createLock)
+	remove(r, "/orgs/{org}/locks/{id}", "delete-lock", "Delete a lock", s.deleteLock)
+	get(r, "/locks", "list-all-locks", "List the installation's locks", s.listAllLocks)
+	create(r, "/locks", "create-lock-of-all", "Lock a person, an address, an authority or a client identifier out of the installation", s.createLockOfAll)
+	remove(r, "/locks/{id}", "delete-lock-of-all", "Delete a lock of the installation", s.deleteLockOfAll)
+}
+
 // Lock denies something every new connection and request, and has ended those
 // that there were.
 type Lock struct {
@@ -51,30 +60,12 @@ type InLock struct {
 	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The lock."`
 }
 
-func (s *server) locksOf(ctx context.Context, actor iam.Actor, org auth.OrgID) (*body[list[Lock]], error) {
-	all, err := s.registry.Locks.Locks(ctx, actor, org)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", lock), nil
-}
-
 func (s *server) lockOut(ctx context.Context, actor iam.Actor, l records.Lock) (*body[Lock], error) {
 	l, err := s.registry.Locks.CreateLock(ctx, actor, l)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Lock]{Body: lock(l)}, nil
+	return reply(l, err, lock)
 }
 
-func (s *server) listLocks(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Lock]], error) {
-	return s.locksOf(ctx, actor, in.org())
-}
-
-func (s *server) createLock(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewLock
-}) (*body[Lock], error) {
+func (s *server) createLock(ctx context.Context, actor iam.Actor, in *inOrgBody[NewLock]) (*body[Lock], error) {
 	return s.lockOut(ctx, actor, in.Body.of(in.org()))
 }
 
@@ -86,7 +77,8 @@ func (s *server) deleteLock(ctx context.Context, actor iam.Actor, in *struct {
 }
 
 func (s *server) listAllLocks(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[Lock]], error) {
-	return s.locksOf(ctx, actor, "")
+	all, err := s.registry.Locks.Locks(ctx, actor, "")
+	return reply(all, err, listOf(lock))
 }
 
 func (s *server) createLockOfAll(ctx context.Context, actor iam.Actor, in *struct{ Body NewLock }) (*body[Lock], error) {

@@ -11,6 +11,27 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) managementRoutes(r router) {
+	const device = "/orgs/{org}/devices/{type}/{id}"
+	get(r, device+"/management", "get-device-management", "What a managed device supports, and its firmware", s.getManaged)
+	get(r, device+"/location", "get-device-location", "Where a device is", s.getLocation)
+	replace(r, device+"/location", "put-device-location", "Set a device's location", s.putLocation)
+	get(r, device+"/diagnostics", "get-device-diagnostics", "List a device's log of the last seven days, newest first", s.getDiagnostics)
+	remove(r, device+"/diagnostics", "clear-device-diagnostics", "Clear a device's diagnostics", s.clearDiagnostics)
+	get(r, "/orgs/{org}/requests", "list-requests", "List management requests, newest first", s.listRequests)
+	create(r, "/orgs/{org}/requests", "create-request", "Send a management request; it is refused unless every device supports it", s.createRequest)
+	get(r, "/orgs/{org}/requests/{id}", "get-request", "Show a request to devices", byID[InOrgItem](s.manage.Request, askedOf))
+	get(r, "/orgs/{org}/requests/{id}/devices", "list-request-devices", "List a request's status for each device", s.listProgress)
+	end(r, "/orgs/{org}/requests/{id}/cancel", "cancel-request", "Cancel a request; devices finish what they have started",
+		doByID[InOrgItem](s.manage.Cancel))
+	remove(r, "/orgs/{org}/requests/{id}", "delete-request", "Forget a request", doByID[InOrgItem](s.manage.Delete))
+	get(r, "/orgs/{org}/action-bundles", "list-action-bundles", "List the organisation's custom device actions",
+		byOrg(s.manage.Bundles, listOf(bundle)))
+	replace(r, "/orgs/{org}/action-bundles/{id}", "put-action-bundle", "Create or change a bundle of custom actions", s.putBundle)
+	remove(r, "/orgs/{org}/action-bundles/{id}", "delete-action-bundle", "Delete a bundle of actions; running requests continue",
+		doByID[InOrgItem](s.manage.DeleteBundle))
+}
+
 func (in InDevice) name() mgmt.Name { return mgmt.Name{Org: in.org(), Type: in.Type, ID: in.ID} }
 
 // Firmware is the firmware of a managed device.
@@ -57,16 +78,13 @@ type Location struct {
 	Updated time.Time `json:"updated"`
 }
 
-func location(l mgmt.Location) *body[Location] {
-	return &body[Location]{Body: Location{Place{l.Longitude, l.Latitude, l.Elevation, l.Accuracy, optional(l.Measured)}, utc(l.Updated)}}
+func location(l mgmt.Location) Location {
+	return Location{Place{l.Longitude, l.Latitude, l.Elevation, l.Accuracy, optional(l.Measured)}, utc(l.Updated)}
 }
 
 func (s *server) getLocation(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Location], error) {
 	l, err := s.manage.Location(ctx, actor, in.name())
-	if err != nil {
-		return nil, err
-	}
-	return location(l), nil
+	return reply(l, err, location)
 }
 
 func (s *server) putLocation(ctx context.Context, actor iam.Actor, in *struct {
@@ -79,10 +97,7 @@ func (s *server) putLocation(ctx context.Context, actor iam.Actor, in *struct {
 		l.Measured = *p.Measured
 	}
 	l, err := s.manage.SetLocation(ctx, actor, in.name(), l)
-	if err != nil {
-		return nil, err
-	}
-	return location(l), nil
+	return reply(l, err, location)
 }
 
 // LogEntry is one thing that was noted about a device.
@@ -163,10 +178,7 @@ func askedOf(r mgmt.Request) Request {
 	return out
 }
 
-func (s *server) listRequests(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InPage
-}) (*body[list[Request]], error) {
+func (s *server) listRequests(ctx context.Context, actor iam.Actor, in *inOrgPage) (*body[list[Request]], error) {
 	all, err := s.manage.Requests(ctx, actor, in.org(), in.After, in.Limit)
 	if err != nil {
 		return nil, err
@@ -174,30 +186,13 @@ func (s *server) listRequests(ctx context.Context, actor iam.Actor, in *struct {
 	return newList(all, next(all, in.Limit, func(r mgmt.Request) string { return r.ID }), askedOf), nil
 }
 
-func (s *server) createRequest(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewRequest
-}) (*body[Request], error) {
+func (s *server) createRequest(ctx context.Context, actor iam.Actor, in *inOrgBody[NewRequest]) (*body[Request], error) {
 	n := mgmt.NewRequest{Action: in.Body.Action, Devices: deviceNames(in.Body.Devices), Timeout: time.Duration(in.Body.Timeout) * time.Second, Override: in.Body.Override}
 	for name, value := range in.Body.Parameters {
 		n.Parameters = append(n.Parameters, mgmt.Parameter{Name: name, Value: value})
 	}
 	r, err := s.manage.Initiate(ctx, actor, in.org(), n)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Request]{Body: askedOf(r)}, nil
-}
-
-func (s *server) getRequest(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) (*body[Request], error) {
-	r, err := s.manage.Request(ctx, actor, in.org(), in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Request]{Body: askedOf(r)}, nil
+	return reply(r, err, askedOf)
 }
 
 // Progress is what has become of a request for one device.
@@ -209,8 +204,7 @@ type Progress struct {
 }
 
 func (s *server) listProgress(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
+	InOrgItem
 	InPage
 }) (*body[list[Progress]], error) {
 	typ, id, _ := strings.Cut(in.After, ":")
@@ -222,20 +216,6 @@ func (s *server) listProgress(ctx context.Context, actor iam.Actor, in *struct {
 	return newList(all, last, func(p mgmt.Progress) Progress {
 		return Progress{DeviceName(p.Device), p.Status.String(), p.Message, utc(p.Updated)}
 	}), nil
-}
-
-func (s *server) cancelRequest(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) error {
-	return s.manage.Cancel(ctx, actor, in.org(), in.ID)
-}
-
-func (s *server) deleteRequest(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) error {
-	return s.manage.Delete(ctx, actor, in.org(), in.ID)
 }
 
 // ActionParameter is one that an action takes.
@@ -272,17 +252,8 @@ func bundle(b mgmt.Bundle) NamedBundle {
 	return out
 }
 
-func (s *server) listBundles(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[NamedBundle]], error) {
-	all, err := s.manage.Bundles(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", bundle), nil
-}
-
 func (s *server) putBundle(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
+	InOrgItem
 	Body ActionBundle
 }) (*body[NamedBundle], error) {
 	b := mgmt.Bundle{ID: in.ID, Version: in.Body.Version, Actions: map[string]mgmt.BundleAction{}}
@@ -300,15 +271,5 @@ func (s *server) putBundle(ctx context.Context, actor iam.Actor, in *struct {
 	if err != nil && errs.CodeOf(err) == errs.NotFound {
 		made, err = s.manage.PutBundle(ctx, actor, in.org(), b, false)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return &body[NamedBundle]{Body: bundle(made)}, nil
-}
-
-func (s *server) deleteBundle(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) error {
-	return s.manage.DeleteBundle(ctx, actor, in.org(), in.ID)
+	return reply(made, err, bundle)
 }

@@ -11,6 +11,14 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/payload"
 )
 
+func (s *server) mappingRoutes(r router) {
+	replace(r, "/orgs/{org}/types/{type}/mapping", "put-mapping", "Set the topics of a device type", s.putMapping)
+	remove(r, "/orgs/{org}/types/{type}/mapping", "delete-mapping", "Take its topics from a device type", s.deleteMapping)
+	get(r, "/orgs/{org}/mappings/presets", "list-mapping-presets", "List the presets of mappings", s.listPresets)
+	get(r, "/orgs/{org}/mappings/suggestions", "list-mapping-suggestions", "Suggest types for topics that belong to no device", s.suggestMappings)
+	act(r, "/orgs/{org}/mappings/preview", "preview-mapping", "Show what a mapping makes of live and retained messages", s.previewMapping)
+}
+
 // Mapping says how the devices of a type appear on topics of their own.
 type Mapping struct {
 	Preset string `json:"preset,omitempty" maxLength:"40" doc:"A well-known firmware or network server. It supplies the lists that are left out."`
@@ -72,10 +80,7 @@ func (s *server) putMapping(ctx context.Context, actor iam.Actor, in *struct {
 	Body Mapping
 }) (*body[DeviceType], error) {
 	t, err := s.registry.Devices.SetMapping(ctx, actor, in.org(), in.Type, in.Body.value())
-	if err != nil {
-		return nil, err
-	}
-	return &body[DeviceType]{Body: deviceType(t)}, nil
+	return reply(t, err, deviceType)
 }
 
 func (s *server) deleteMapping(ctx context.Context, actor iam.Actor, in *InType) error {
@@ -153,10 +158,7 @@ type MappedValue struct {
 	Time    *time.Time `json:"time,omitempty" doc:"The message's own time, if it has one."`
 }
 
-func (s *server) previewMapping(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body MappingTrial
-}) (*body[MappingPreview], error) {
+func (s *server) previewMapping(ctx context.Context, actor iam.Actor, in *inOrgBody[MappingTrial]) (*body[MappingPreview], error) {
 	b := in.Body
 	p, err := s.history.Mapper.Preview(ctx, actor, in.org(), b.Type, *b.Mapping.value(), time.Duration(b.Seconds)*time.Second)
 	if err != nil {

@@ -11,6 +11,16 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) meRoutes(r router) {
+	single(r, "/me", "get-me", "Who the caller is", s.me)
+	update(r, "/me", "update-me", "Change the caller's name or e-mail address", s.updateMe)
+	get(r, "/me/sessions", "list-sessions", "List where the caller is signed in", s.listSessions)
+	remove(r, "/me/sessions/{id}", "delete-session", "End one of the caller's sessions", s.deleteSession)
+	create(r, "/me/sign-in-codes", "create-sign-in-code", "Make a one-time sign-in code for the caller", s.createSignInCode)
+	open(r, "/sign-in", "sign-in", "Exchange a one-time code for an access token", s.signIn)
+	end(r, "/sign-out", "sign-out", "End the caller's access token", s.signOut)
+}
+
 // Me is who the caller is.
 type Me struct {
 	Kind  string `json:"kind" enum:"person,application"`
@@ -54,10 +64,7 @@ func (s *server) who(ctx context.Context, a iam.Actor) (Me, error) {
 
 func (s *server) me(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[Me], error) {
 	m, err := s.who(ctx, actor)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Me]{Body: m}, nil
+	return reply(m, err, same)
 }
 
 // SignIn exchanges a one-time code.

@@ -11,6 +11,23 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) memberRoutes(r router) {
+	get(r, "/orgs/{org}/members", "list-members", "List the people of an organisation", byPage(s.registry.Members.Members, member))
+	single(r, "/orgs/{org}/members/{person}", "get-member", "Show a member", byID[InMember](s.registry.Members.Member, member))
+	update(r, "/orgs/{org}/members/{person}", "update-member", "Change what a member may do", s.updateMember)
+	remove(r, "/orgs/{org}/members/{person}", "remove-member", "Remove a member, or leave",
+		doByID[InMember](s.registry.Members.RemoveMember))
+	get(r, "/orgs/{org}/invitations", "list-invitations", "List the open invitations",
+		byOrg(s.registry.People.Invitations, listOf(invitation)))
+	create(r, "/orgs/{org}/invitations", "create-invitation", "Invite a person by e-mail, or with a code that is shown once", s.createInvitation)
+	remove(r, "/orgs/{org}/invitations/{id}", "delete-invitation", "Withdraw an invitation", s.deleteInvitation)
+	act(r, "/me/memberships", "accept-invitation", "Accept an invitation as the caller", s.acceptInvitation)
+	get(r, "/me/memberships", "list-memberships", "List the organisations of which the caller is a member",
+		byCaller(s.registry.Members.Memberships, listOf(member)))
+	open(r, "/join", "join", "Accept an invitation as a new person, and get an access token", s.joinOrg)
+	update(r, "/people/{person}", "update-person", "Disable or enable a person", s.updatePerson)
+}
+
 // Member is a person in an organisation.
 type Member struct {
 	Org      string     `json:"org"`
@@ -42,24 +59,7 @@ type InMember struct {
 	Person string `path:"person" minLength:"1" maxLength:"64" doc:"The person's id."`
 }
 
-func (s *server) listMembers(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InPage
-}) (*body[list[Member]], error) {
-	all, next, err := s.registry.Members.Members(ctx, actor, in.org(), in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, member), nil
-}
-
-func (s *server) getMember(ctx context.Context, actor iam.Actor, in *InMember) (*body[Member], error) {
-	m, err := s.registry.Members.Member(ctx, actor, in.org(), in.Person)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Member]{Body: member(m)}, nil
-}
+func (in InMember) id() string { return in.Person }
 
 // MemberChange is what to change of a member; what is left out stays.
 type MemberChange struct {
@@ -75,14 +75,7 @@ func (s *server) updateMember(ctx context.Context, actor iam.Actor, in *struct {
 	Body MemberChange
 }) (*body[Member], error) {
 	m, err := s.registry.Members.SetMember(ctx, actor, in.org(), in.Person, members.MemberChange(in.Body))
-	if err != nil {
-		return nil, err
-	}
-	return &body[Member]{Body: member(m)}, nil
-}
-
-func (s *server) removeMember(ctx context.Context, actor iam.Actor, in *InMember) error {
-	return s.registry.Members.RemoveMember(ctx, actor, in.org(), in.Person)
+	return reply(m, err, member)
 }
 
 // Invitation lets a person become a member.
@@ -120,18 +113,7 @@ type InvitationWithCode struct {
 	Code string `json:"code,omitempty" doc:"Works once, for anyone who has it, and is shown only once. Absent: it was e-mailed."`
 }
 
-func (s *server) listInvitations(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Invitation]], error) {
-	all, err := s.registry.People.Invitations(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", invitation), nil
-}
-
-func (s *server) createInvitation(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewInvitation
-}) (*body[InvitationWithCode], error) {
+func (s *server) createInvitation(ctx context.Context, actor iam.Actor, in *inOrgBody[NewInvitation]) (*body[InvitationWithCode], error) {
 	mailed := s.registry.People.SendsMail()
 	if in.Body.ByMail != nil {
 		mailed = *in.Body.ByMail
@@ -158,18 +140,7 @@ type Accept struct {
 
 func (s *server) acceptInvitation(ctx context.Context, actor iam.Actor, in *struct{ Body Accept }) (*body[Member], error) {
 	m, err := s.registry.People.Accept(ctx, actor, secret.New(in.Body.Code))
-	if err != nil {
-		return nil, err
-	}
-	return &body[Member]{Body: member(m)}, nil
-}
-
-func (s *server) listMemberships(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[Member]], error) {
-	all, err := s.registry.Members.Memberships(ctx, actor)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", member), nil
+	return reply(m, err, member)
 }
 
 // Join is an invitation's code, and who accepts it.

@@ -9,6 +9,13 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/applications"
 )
 
+func (s *server) monitorRoutes(r router) {
+	get(r, "/monitors", "list-monitors", "List the programs that read the installation's metrics",
+		byCaller(s.registry.Applications.Monitors, listOf(monitor)))
+	create(r, "/monitors", "create-monitor", "Let a program read the installation's metrics; its token is shown once", s.createMonitor)
+	remove(r, "/monitors/{name}", "delete-monitor", "Revoke a metrics token", s.deleteMonitor)
+}
+
 // Monitor is a program that reads the metrics.
 type Monitor struct {
 	Name    string     `json:"name"`
@@ -24,14 +31,6 @@ type MonitorWithToken struct {
 
 func monitor(m applications.Monitor) Monitor {
 	return Monitor{Name: m.Name, Created: utc(m.Created), Used: optional(m.Used)}
-}
-
-func (s *server) listMonitors(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[Monitor]], error) {
-	all, err := s.registry.Applications.Monitors(ctx, actor)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", monitor), nil
 }
 
 func (s *server) createMonitor(ctx context.Context, actor iam.Actor, in *struct {

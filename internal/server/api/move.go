@@ -11,6 +11,17 @@ import (
 	"github.com/keepmq/keepmq/internal/server/transfer"
 )
 
+// moveRoutes move an organisation to another server. An import also uses the ordinary routes.
+func (s *server) moveRoutes(r router) {
+	get(r, "/orgs/{org}/export/with-secrets", "export-org-with-secrets", "Download it with the hashes of its clients' secrets, encrypted to another server",
+		s.exportOrgWithSecrets)
+	get(r, "/server/move-key", "get-move-key", "Show the public key to which other servers encrypt secrets for this one", s.getMoveKey)
+	end(r, "/server/move-key/check", "check-export-envelope", "Check that this server can open the secrets of an export", s.checkEnvelope)
+	act(r, "/orgs/{org}/import/api-keys", "import-app", "During an import, create an API key with the id that it had", s.importApp)
+	end(r, "/orgs/{org}/import/secrets", "import-secrets", "During an import, give clients the secrets that they had", s.importSecrets)
+	end(r, "/orgs/{org}/import/expiries", "import-expiry", "During an import, give a token the end that it had", s.importExpiry)
+}
+
 // MoveKey is the public key to which other servers encrypt the secrets of an export.
 type MoveKey struct {
 	Key string `json:"key" doc:"It is no secret. Exports for the keys from before a rotation still open."`
@@ -47,10 +58,7 @@ type ImportedSecrets struct {
 	Batch    string                  `json:"batch" maxLength:"60000" doc:"One line of secrets.txt."`
 }
 
-func (s *server) importSecrets(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body ImportedSecrets
-}) error {
+func (s *server) importSecrets(ctx context.Context, actor iam.Actor, in *inOrgBody[ImportedSecrets]) error {
 	return s.Exports.ImportSecrets(ctx, actor, in.org(), in.Body.Envelope, in.Body.Batch)
 }
 
@@ -61,10 +69,7 @@ type ImportedApp struct {
 	Disabled bool   `json:"disabled,omitempty"`
 }
 
-func (s *server) importApp(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body ImportedApp
-}) (*body[AppWithToken], error) {
+func (s *server) importApp(ctx context.Context, actor iam.Actor, in *inOrgBody[ImportedApp]) (*body[AppWithToken], error) {
 	if err := s.Exports.MayImport(ctx, actor, in.org()); err != nil {
 		return nil, err
 	}
@@ -84,10 +89,7 @@ type ImportedExpiry struct {
 	Expires time.Time `json:"expires" doc:"It may be in the past. A token that ends sooner is left alone."`
 }
 
-func (s *server) importExpiry(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body ImportedExpiry
-}) error {
+func (s *server) importExpiry(ctx context.Context, actor iam.Actor, in *inOrgBody[ImportedExpiry]) error {
 	if err := s.Exports.MayImport(ctx, actor, in.org()); err != nil {
 		return err
 	}

@@ -9,6 +9,14 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 )
 
+func (s *server) nameRoutes(r router) {
+	get(r, "/server/default-org", "get-default-org", "Show the organisation of user names without a prefix", s.getDefaultOrg)
+	replace(r, "/server/default-org", "put-default-org", "Set or unset the organisation of user names without a prefix", s.putDefaultOrg)
+	get(r, "/orgs/{org}/rules/client-ids", "get-client-id-rule", "Show which client identifiers %c stands for",
+		byOrg(s.registry.Users.AnyClient, clientIDRuleOf))
+	replace(r, "/orgs/{org}/rules/client-ids", "put-client-id-rule", "Set which client identifiers %c stands for", s.putClientIDRule)
+}
+
 // DefaultOrg is the organisation of MQTT user names without a prefix.
 type DefaultOrg struct {
 	Org      string   `json:"org" doc:"Its id; empty if there is none."`
@@ -40,18 +48,9 @@ type ClientIDRule struct {
 	Any bool `json:"any" doc:"Any identifier that a client chooses, as in Mosquitto. Otherwise only those assigned to the user."`
 }
 
-func (s *server) getClientIDRule(ctx context.Context, actor iam.Actor, in *InOrg) (*body[ClientIDRule], error) {
-	anyClient, err := s.registry.Users.AnyClient(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return &body[ClientIDRule]{ClientIDRule{Any: anyClient}}, nil
-}
+func clientIDRuleOf(anyClient bool) ClientIDRule { return ClientIDRule{Any: anyClient} }
 
-func (s *server) putClientIDRule(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body ClientIDRule
-}) (*body[ClientIDRule], error) {
+func (s *server) putClientIDRule(ctx context.Context, actor iam.Actor, in *inOrgBody[ClientIDRule]) (*body[ClientIDRule], error) {
 	if err := s.registry.Users.SetAnyClient(ctx, actor, in.org(), in.Body.Any); err != nil {
 		return nil, err
 	}

@@ -5,8 +5,20 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/networks"
-	"github.com/keepmq/keepmq/internal/iam/records"
 )
+
+func (s *server) networkRoutes(r router) {
+	single(r, "/orgs/{org}/network", "get-network", "Show where clients may connect from",
+		byOrg(s.registry.Networks.Network, networkOf))
+	replace(r, "/orgs/{org}/network", "put-network", "Replace the network rules, and disconnect clients that break them", s.putNetwork)
+	act(r, "/orgs/{org}/network/preview", "preview-network", "Preview which clients new network rules would disconnect", s.previewNetwork)
+	single(r, "/orgs/{org}/policies", "get-policies", "What devices must present to connect",
+		byOrg(s.registry.Networks.Policies, policiesOf))
+	update(r, "/orgs/{org}/policies", "update-policies", "Change the connection policies, and disconnect devices that break them", s.updatePolicies)
+	act(r, "/orgs/{org}/compliance", "preview-compliance", "Show how devices comply with current or proposed policies", s.compliance)
+	get(r, "/orgs/{org}/compliance/devices", "list-non-compliant", "List the devices that do not comply with their policy",
+		byPage(s.registry.Networks.NonCompliant, deviceNameOf))
+}
 
 // Network says from where clients may connect to an organisation's messaging. The
 // console and the API are not concerned.
@@ -16,23 +28,11 @@ type Network struct {
 	Countries []string `json:"countries,omitempty" maxItems:"300" doc:"ISO 3166-1 alpha-2 codes. They need the server to have a database of countries."`
 }
 
-func (s *server) getNetwork(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Network], error) {
-	n, err := s.registry.Networks.Network(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return &body[Network]{Body: Network(n)}, nil
-}
+func networkOf(n networks.Network) Network { return Network(n) }
 
-func (s *server) putNetwork(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body Network
-}) (*body[Network], error) {
+func (s *server) putNetwork(ctx context.Context, actor iam.Actor, in *inOrgBody[Network]) (*body[Network], error) {
 	n, err := s.registry.Networks.SetNetwork(ctx, actor, in.org(), networks.Network(in.Body))
-	if err != nil {
-		return nil, err
-	}
-	return &body[Network]{Body: Network(n)}, nil
+	return reply(n, err, networkOf)
 }
 
 // NetworkCut is whom network rules would disconnect.
@@ -41,10 +41,7 @@ type NetworkCut struct {
 	Refused   int64 `json:"refused" doc:"Those of them that the rules would refuse."`
 }
 
-func (s *server) previewNetwork(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body Network
-}) (*body[NetworkCut], error) {
+func (s *server) previewNetwork(ctx context.Context, actor iam.Actor, in *inOrgBody[Network]) (*body[NetworkCut], error) {
 	c, err := s.presence.CutOff(ctx, actor, in.org(), networks.Network(in.Body))
 	if err != nil {
 		return nil, err
@@ -59,23 +56,11 @@ type Policies struct {
 	Types   map[string]string `json:"types,omitempty" doc:"By device type. An empty value resets a type to the organisation's default."`
 }
 
-func (s *server) getPolicies(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Policies], error) {
-	p, err := s.registry.Networks.Policies(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return &body[Policies]{Body: Policies(p)}, nil
-}
+func policiesOf(p networks.Policies) Policies { return Policies(p) }
 
-func (s *server) updatePolicies(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body Policies
-}) (*body[Policies], error) {
+func (s *server) updatePolicies(ctx context.Context, actor iam.Actor, in *inOrgBody[Policies]) (*body[Policies], error) {
 	p, err := s.registry.Networks.SetPolicies(ctx, actor, in.org(), networks.Policies(in.Body))
-	if err != nil {
-		return nil, err
-	}
-	return &body[Policies]{Body: Policies(p)}, nil
+	return reply(p, err, policiesOf)
 }
 
 // Compliance says how many devices of a type have what its policy asks for.
@@ -95,15 +80,4 @@ func (s *server) compliance(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	return newList(all, "", func(c networks.Compliance) Compliance { return Compliance(c) }), nil
-}
-
-func (s *server) listNonCompliant(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InPage
-}) (*body[list[DeviceName]], error) {
-	all, next, err := s.registry.Networks.NonCompliant(ctx, actor, in.org(), in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, func(d records.DeviceName) DeviceName { return DeviceName(d) }), nil
 }

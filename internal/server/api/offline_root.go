@@ -13,6 +13,13 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
+func (s *server) offlineRootRoutes(r router) {
+	act(r, "/server/authorities/root-key", "export-root-key", "Export the encrypted root key", s.exportRoot)
+	end(r, "/server/authorities/root-key/removal", "remove-root-key", "Destroy the server's copy of the root key, given proof of possession", s.removeRootKey)
+	act(r, "/server/authorities/request", "request-own-authority", "Create a signing request for the next issuing authority", s.requestAuthority)
+	replace(r, "/server/authorities/request", "install-own-authority", "Install the certificate for a signing request", s.installAuthority)
+}
+
 // An OfflineRoot is a root whose key can be kept elsewhere.
 type OfflineRoot interface {
 	ExportRoot(ctx context.Context, by audit.Event) ([]byte, error)

@@ -10,6 +10,16 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) orgRoutes(r router) {
+	get(r, "/orgs", "list-orgs", "List organisations", s.listOrgs)
+	create(r, "/orgs", "create-org", "Create an organisation", s.createOrg)
+	single(r, "/orgs/{org}", "get-org", "Show an organisation", s.getOrg)
+	update(r, "/orgs/{org}", "update-org", "Rename, disable or enable an organisation, or change a home's settings", s.updateOrg)
+	remove(r, "/orgs/{org}", "delete-org", "Delete an organisation and shred its data", s.deleteOrg)
+	end(r, "/orgs/{org}/restart", "restart-org", "Make every client of an organisation reconnect", s.restartOrg(false))
+	end(r, "/orgs/{org}/reset", "reset-org", "Delete an organisation's sessions and retained messages, and disconnect its clients", s.restartOrg(true))
+}
+
 // Org is an organisation as the API shows it.
 type Org struct {
 	ID       string    `json:"id" doc:"Six lower-case letters or digits."`
@@ -40,10 +50,7 @@ func org(o records.Org) Org {
 
 func (s *server) listOrgs(ctx context.Context, actor iam.Actor, in *struct{ InPage }) (*body[list[Org]], error) {
 	orgs, next, err := s.registry.Orgs.Orgs(ctx, actor, in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(orgs, next, org), nil
+	return replyPage(orgs, next, err, org)
 }
 
 // NewOrg is what an organisation is created from.
@@ -65,10 +72,7 @@ func (s *server) createOrg(ctx context.Context, actor iam.Actor, in *struct{ Bod
 
 func (s *server) getOrg(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Org], error) {
 	o, err := s.registry.Orgs.Org(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return &body[Org]{Body: org(o)}, nil
+	return reply(o, err, org)
 }
 
 // OrgChange is a change of an organisation; what is absent stays as it is.
@@ -87,10 +91,7 @@ type HomeChange struct {
 	V0        *bool `json:"v0,omitempty" doc:"The topics of version 0 too."`
 }
 
-func (s *server) updateOrg(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body OrgChange
-}) (*body[Org], error) {
+func (s *server) updateOrg(ctx context.Context, actor iam.Actor, in *inOrgBody[OrgChange]) (*body[Org], error) {
 	o, err := s.registry.Orgs.Org(ctx, actor, in.org())
 	if err != nil {
 		return nil, err

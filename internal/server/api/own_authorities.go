@@ -13,6 +13,14 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
+func (s *server) ownAuthorityRoutes(r router) {
+	get(r, "/server/authorities", "list-own-authorities", "The roots and issuing authorities of the installation, and who depends on them",
+		s.listOwnAuthorities)
+	act(r, "/server/authorities", "rotate-own-authority", "Rotate the issuing authority or the root; the old ones stay valid", s.rotateAuthority)
+	act(r, "/server/authorities/revocations", "revoke-own-authority", "Revoke an authority and its certificates, or count them in a dry run", s.revokeAuthority)
+	remove(r, "/server/authorities/{serial}", "retire-own-authority", "Retire an old root, unless a device depends on it", s.retireAuthority)
+}
+
 // Authorities are the roots and issuing authorities of the installation.
 type Authorities interface {
 	// RootPEM returns the roots that are trusted now. Everybody is given them.

@@ -46,6 +46,26 @@ type InOrg struct {
 
 func (in InOrg) org() auth.OrgID { return auth.OrgID(in.Org) }
 
+// InOrgItem names something of an organisation by its id.
+type InOrgItem struct {
+	InOrg
+	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The alert or webhook."`
+}
+
+func (in InOrgItem) id() string { return in.ID }
+
+// inOrgPage asks for a page of one of an organisation's lists.
+type inOrgPage struct {
+	InOrg
+	InPage
+}
+
+// inOrgBody is a request to an organisation with a body of type B.
+type inOrgBody[B any] struct {
+	InOrg
+	Body B
+}
+
 // disable is the body of a change that only disables or enables.
 type disable struct {
 	Disabled bool `json:"disabled" doc:"Disabled: connections are closed at once and new ones refused."`

@@ -9,6 +9,19 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
+func (s *server) passwordRoutes(r router) {
+	end(r, "/me/password", "set-password", "Set the caller's password and end their other sessions", s.setPassword)
+	get(r, "/me/second-factors", "list-second-factors", "List the caller's second factors", s.listFactors)
+	create(r, "/me/second-factors", "create-second-factor", "Add an authenticator, to be confirmed", s.createFactor)
+	act(r, "/me/second-factors/{id}/confirm", "confirm-second-factor", "Confirm an authenticator with one of its codes", s.confirmFactor)
+	remove(r, "/me/second-factors/{id}", "delete-second-factor", "Delete an authenticator", s.deleteFactor)
+	act(r, "/me/recovery-codes", "renew-recovery-codes", "Replace the caller's recovery codes",
+		byCaller(s.registry.People.RenewRecoveries, recoveryCodes))
+	end(r, "/me/verify", "verify-session", "Verify a second factor in this session", s.verifyMe)
+	remove(r, "/me/sessions", "delete-other-sessions", "Sign the caller out everywhere else", s.deleteOtherSessions)
+	open(r, "/sign-in/password", "log-in", "Sign in with a password and, if there is one, a second factor", s.logIn)
+}
+
 // LogIn is what a person signs in with.
 type LogIn struct {
 	Email    string `json:"email" minLength:"3" maxLength:"254"`
@@ -123,12 +136,12 @@ type RecoveryCodes struct {
 	Codes []string `json:"recovery_codes,omitempty" doc:"Shown only once. Absent: the previous ones stay valid."`
 }
 
-func recoveryCodes(all []secret.String) *body[RecoveryCodes] {
-	var b body[RecoveryCodes]
+func recoveryCodes(all []secret.String) RecoveryCodes {
+	var out RecoveryCodes
 	for _, c := range all {
-		b.Body.Codes = append(b.Body.Codes, c.Reveal())
+		out.Codes = append(out.Codes, c.Reveal())
 	}
-	return &b
+	return out
 }
 
 func (s *server) confirmFactor(ctx context.Context, actor iam.Actor, in *struct {
@@ -136,22 +149,11 @@ func (s *server) confirmFactor(ctx context.Context, actor iam.Actor, in *struct 
 	Body Code
 }) (*body[RecoveryCodes], error) {
 	all, err := s.registry.People.ConfirmFactor(ctx, actor, in.ID, secret.New(in.Body.Code))
-	if err != nil {
-		return nil, err
-	}
-	return recoveryCodes(all), nil
+	return reply(all, err, recoveryCodes)
 }
 
 func (s *server) deleteFactor(ctx context.Context, actor iam.Actor, in *InFactor) error {
 	return s.registry.People.DeleteFactor(ctx, actor, in.ID)
-}
-
-func (s *server) renewRecovery(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[RecoveryCodes], error) {
-	all, err := s.registry.People.RenewRecoveries(ctx, actor)
-	if err != nil {
-		return nil, err
-	}
-	return recoveryCodes(all), nil
 }
 
 func (s *server) verifyMe(ctx context.Context, actor iam.Actor, in *struct{ Body Code }) error {

@@ -12,6 +12,14 @@ import (
 	"github.com/keepmq/keepmq/internal/server/personal"
 )
 
+func (s *server) personalRoutes(r router) {
+	get(r, "/me/export", "export-me", "Download what the server holds about the caller, as a ZIP file", s.exportMe)
+	act(r, "/me/delete", "delete-me", "Delete the caller's account", s.deleteMe)
+	get(r, "/people", "list-people", "List everybody who has an account", s.listPeople)
+	get(r, "/people/{person}/export", "export-person", "Download what the server holds about a person, as a ZIP file", s.exportPerson)
+	act(r, "/people/{person}/delete", "delete-person", "Delete a person's account", s.deletePerson)
+}
+
 // Account is a person who can sign in to this server.
 type Account struct {
 	ID       string    `json:"id"`
@@ -72,8 +80,5 @@ func (s *server) deleteAccount(ctx context.Context, actor iam.Actor, who string,
 
 func (s *server) listPeople(ctx context.Context, actor iam.Actor, in *struct{ InPage }) (*body[list[Account]], error) {
 	all, next, err := s.registry.People.People(ctx, actor, in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, account), nil
+	return replyPage(all, next, err, account)
 }

@@ -8,6 +8,14 @@ import (
 	"github.com/keepmq/keepmq/internal/server/queueadmin"
 )
 
+func (s *server) queueRoutes(r router) {
+	get(r, "/orgs/{org}/queues", "list-queues", "List the queues of persistent sessions, fullest first", s.listQueues)
+	act(r, "/orgs/{org}/queues/{id}/clear", "clear-queue", "Drop the messages that wait in a queue",
+		byID[InQueue](s.queues.Clear, clearedQueueOf))
+	remove(r, "/orgs/{org}/queues/{id}", "delete-queue", "End a persistent session, with its subscriptions and messages",
+		doByID[InQueue](s.queues.Delete))
+}
+
 // Queue is the waiting messages of one persistent session.
 type Queue struct {
 	ID           string     `json:"id"`
@@ -27,11 +35,15 @@ type ClearedQueue struct {
 	Dropped int64 `json:"dropped" doc:"Messages that were dropped."`
 }
 
+func clearedQueueOf(n int64) ClearedQueue { return ClearedQueue{n} }
+
 // InQueue names a queue.
 type InQueue struct {
 	InOrg
 	ID string `path:"id" maxLength:"100" doc:"The queue's ID."`
 }
+
+func (in InQueue) id() string { return in.ID }
 
 func (s *server) listQueues(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
@@ -56,16 +68,4 @@ func (s *server) listQueues(ctx context.Context, actor iam.Actor, in *struct {
 		out.Body.Items = append(out.Body.Items, x)
 	}
 	return out, nil
-}
-
-func (s *server) clearQueue(ctx context.Context, actor iam.Actor, in *InQueue) (*body[ClearedQueue], error) {
-	n, err := s.queues.Clear(ctx, actor, in.org(), in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return &body[ClearedQueue]{Body: ClearedQueue{n}}, nil
-}
-
-func (s *server) deleteQueue(ctx context.Context, actor iam.Actor, in *InQueue) error {
-	return s.queues.Delete(ctx, actor, in.org(), in.ID)
 }

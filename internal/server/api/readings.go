@@ -18,6 +18,16 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
+func (s *server) readingRoutes(r router) {
+	single(r, "/orgs/{org}/recording", "get-recording", "Show what is recorded, and for how long",
+		byOrg(s.history.Settings, recordingOf))
+	update(r, "/orgs/{org}/recording", "update-recording", "Turn history on or off, or change its retention", s.updateRecording)
+	get(r, "/orgs/{org}/channels", "list-channels", "List channels with their latest readings", s.listChannels)
+	get(r, "/orgs/{org}/readings", "list-readings", "Query the readings of a channel, or their aggregates", s.listReadings)
+	remove(r, "/orgs/{org}/readings", "delete-readings", "Delete a channel, or all channels of a device", s.deleteReadings)
+	get(r, "/orgs/{org}/readings/export", "export-readings", "Export readings as CSV or Parquet", s.exportReadings)
+}
+
 // Recording says what an organisation records, and for how many days it keeps it.
 type Recording struct {
 	Enabled    *bool    `json:"enabled,omitempty"`
@@ -30,21 +40,15 @@ type Recording struct {
 	MappedOnly bool `json:"mapped_only,omitempty" readOnly:"true" doc:"Only devices are recorded. Setting topics ends that."`
 }
 
-func recordingOf(s history.Settings, err error) (*body[Recording], error) {
-	return &body[Recording]{Body: Recording{&s.Enabled, s.Topics, s.Keep.Raw, s.Keep.Minutes, s.Keep.Hours, s.Keep.Days, s.MappedOnly}}, err
+func recordingOf(s history.Settings) Recording {
+	return Recording{&s.Enabled, s.Topics, s.Keep.Raw, s.Keep.Minutes, s.Keep.Hours, s.Keep.Days, s.MappedOnly}
 }
 
-func (s *server) getRecording(ctx context.Context, actor iam.Actor, in *InOrg) (*body[Recording], error) {
-	return recordingOf(s.history.Settings(ctx, actor, in.org()))
-}
-
-func (s *server) updateRecording(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body Recording
-}) (*body[Recording], error) {
+func (s *server) updateRecording(ctx context.Context, actor iam.Actor, in *inOrgBody[Recording]) (*body[Recording], error) {
 	b := in.Body
-	return recordingOf(s.history.Configure(ctx, actor, in.org(), history.Change{Enabled: b.Enabled, Topics: b.Topics,
-		Keep: tsdb.Retention{Raw: b.RawDays, Minutes: b.MinuteDays, Hours: b.HourDays, Days: b.DayDays}}))
+	settings, err := s.history.Configure(ctx, actor, in.org(), history.Change{Enabled: b.Enabled, Topics: b.Topics,
+		Keep: tsdb.Retention{Raw: b.RawDays, Minutes: b.MinuteDays, Hours: b.HourDays, Days: b.DayDays}})
+	return reply(settings, err, recordingOf)
 }
 
 // Reading is one value of a channel, or the aggregate of a step that starts at its time.

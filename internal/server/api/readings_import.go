@@ -10,6 +10,12 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
+func (s *server) readingsImportRoutes(r router) {
+	end(r, "/orgs/{org}/readings", "import-readings", "Add past readings of a channel", s.importReadings)
+	create(r, "/orgs/{org}/readings/imports", "start-import", "Start an import of many readings, with one audit record", s.startImport)
+	act(r, importBatches, "import-batch", "Add a batch of readings to an import", s.importBatch)
+}
+
 // ReadingImport is past readings of one channel. Those that exist already stay as they are.
 type ReadingImport struct {
 	Device  string    `json:"device" maxLength:"200"`
@@ -19,10 +25,7 @@ type ReadingImport struct {
 	Texts   []string  `json:"texts,omitempty" doc:"None, or one for each time. One that is not empty replaces the value."`
 }
 
-func (s *server) importReadings(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body ReadingImport
-}) error {
+func (s *server) importReadings(ctx context.Context, actor iam.Actor, in *inOrgBody[ReadingImport]) error {
 	b := in.Body
 	if len(b.Values) != len(b.Times) || len(b.Texts) > 0 && len(b.Texts) != len(b.Times) {
 		return errs.E(errs.Invalid, "values, and texts if given, must be as many as times")
@@ -74,10 +77,7 @@ type ImportOutcome struct {
 	Count   int    `json:"count"`
 }
 
-func (s *server) startImport(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body ImportScope
-}) (*body[StartedImport], error) {
+func (s *server) startImport(ctx context.Context, actor iam.Actor, in *inOrgBody[ImportScope]) (*body[StartedImport], error) {
 	b := in.Body
 	scope := history.ImportScope{File: b.File, Sources: b.Devices, Readings: b.Readings, First: b.First, Last: b.Last}
 	id, expires, err := s.history.StartImport(ctx, actor, in.org(), scope)

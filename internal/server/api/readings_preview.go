@@ -8,6 +8,10 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
+func (s *server) readingsPreviewRoutes(r router) {
+	act(r, "/orgs/{org}/readings/preview", "preview-import", "Preview how many channels an import would add", s.previewImport)
+}
+
 // ImportPlan names the channels that an import would write to.
 type ImportPlan struct {
 	Devices []ImportChannels `json:"devices" maxItems:"500"`
@@ -34,10 +38,7 @@ type DeviceCapacity struct {
 	Available int    `json:"available" doc:"How many more channels the device may have."`
 }
 
-func (s *server) previewImport(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body ImportPlan
-}) (*body[ImportPreview], error) {
+func (s *server) previewImport(ctx context.Context, actor iam.Actor, in *inOrgBody[ImportPlan]) (*body[ImportPreview], error) {
 	var wanted []history.SourceChannels
 	for _, d := range in.Body.Devices {
 		wanted = append(wanted, history.SourceChannels{Source: d.Device, Channels: d.Channels})

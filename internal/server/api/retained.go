@@ -10,6 +10,14 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
+// retainedRoutes never have a topic in the path, since a topic can hold anything.
+func (s *server) retainedRoutes(r router) {
+	get(r, "/orgs/{org}/retained", "list-retained", "List retained messages by topic", s.listRetained)
+	get(r, "/orgs/{org}/retained/message", "get-retained", "Read the retained message of a topic", s.getRetained)
+	end(r, retainedMessage, "set-retained", "Publish a retained message", s.setRetained)
+	act(r, "/orgs/{org}/retained/delete", "delete-retained", "Delete retained messages, or count them in a dry run", s.deleteRetained)
+}
+
 // RetainedTopic describes a retained message, without its payload.
 type RetainedTopic struct {
 	Topic     string     `json:"topic"`
@@ -115,10 +123,7 @@ func (s *server) listRetained(ctx context.Context, actor iam.Actor, in *struct {
 	Filter string `query:"filter" default:"#" doc:"A topic filter. Encode # as %23 and + as %2B."`
 }) (*body[list[RetainedTopic]], error) {
 	page, next, err := s.Broker.ListRetained(ctx, actor, in.org(), in.Filter, in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(page, next, newRetainedTopic), nil
+	return replyPage(page, next, err, newRetainedTopic)
 }
 
 func (s *server) getRetained(ctx context.Context, actor iam.Actor, in *struct {
@@ -135,10 +140,7 @@ func (s *server) getRetained(ctx context.Context, actor iam.Actor, in *struct {
 	return &body[RetainedMessage]{Body: out}, nil
 }
 
-func (s *server) deleteRetained(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body RetainedDeletion
-}) (*body[DeletedRetained], error) {
+func (s *server) deleteRetained(ctx context.Context, actor iam.Actor, in *inOrgBody[RetainedDeletion]) (*body[DeletedRetained], error) {
 	n, err := s.Broker.DeleteRetained(ctx, actor, in.org(), in.Body.Filter, in.Body.DryRun)
 	if err != nil {
 		return nil, err
@@ -146,10 +148,7 @@ func (s *server) deleteRetained(ctx context.Context, actor iam.Actor, in *struct
 	return &body[DeletedRetained]{Body: DeletedRetained{Messages: n}}, nil
 }
 
-func (s *server) setRetained(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewRetainedMessage
-}) error {
+func (s *server) setRetained(ctx context.Context, actor iam.Actor, in *inOrgBody[NewRetainedMessage]) error {
 	b := in.Body
 	m := brokeradmin.NewRetained{Topic: b.Topic, Payload: b.Payload, QoS: byte(b.QoS), Properties: b.properties(), Expires: b.Expires}
 	return s.Broker.SetRetained(ctx, actor, in.org(), m)

@@ -8,6 +8,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) roleRoutes(r router) {
+	get(r, "/orgs/{org}/roles", "list-roles", "List the roles that can be given", byOrg(s.registry.Members.Roles, listOf(role)))
+	replace(r, "/orgs/{org}/roles/{role}", "put-role", "Create or change a custom role", s.putRole)
+	remove(r, "/orgs/{org}/roles/{role}", "delete-role", "Delete an unused role", doByID[InRole](s.registry.Members.DeleteRole))
+}
+
 // Role is a named set of permissions.
 type Role struct {
 	Name        string   `json:"name"`
@@ -25,13 +31,7 @@ type InRole struct {
 	Role string `path:"role" minLength:"1" maxLength:"64" doc:"The role's name."`
 }
 
-func (s *server) listRoles(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Role]], error) {
-	all, err := s.registry.Members.Roles(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", role), nil
-}
+func (in InRole) id() string { return in.Role }
 
 // NewRole is what a role consists of.
 type NewRole struct {
@@ -48,12 +48,5 @@ func (s *server) putRole(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	r, err := s.registry.Members.PutRole(ctx, actor, records.Role{Org: in.org(), Name: in.Role, Description: in.Body.Description, Set: set})
-	if err != nil {
-		return nil, err
-	}
-	return &body[Role]{Body: role(r)}, nil
-}
-
-func (s *server) deleteRole(ctx context.Context, actor iam.Actor, in *InRole) error {
-	return s.registry.Members.DeleteRole(ctx, actor, in.org(), in.Role)
+	return reply(r, err, role)
 }

@@ -7,6 +7,19 @@ import (
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 )
 
+func (s *server) rolloutRoutes(r router) {
+	get(r, "/orgs/{org}/rollouts", "list-rollouts", "List rollouts, open ones first", s.listRollouts)
+	create(r, "/orgs/{org}/rollouts", "start-rollout", "Start a rollout", byBody(s.Rollouts.Start, same[rollout.Rollout]))
+	act(r, "/orgs/{org}/rollout-preview", "preview-rollout", "Show what a rollout would do, without starting it",
+		byBody(s.Rollouts.Preview, rolloutPreviewOf))
+	get(r, "/orgs/{org}/rollouts/{id}", "get-rollout", "Show the progress of a rollout",
+		byID[InOrgItem](s.Rollouts.Get, same[rollout.Rollout]))
+	act(r, "/orgs/{org}/rollouts/{id}/control", "control-rollout", "Pause, resume, roll back or cancel a rollout", s.controlRollout)
+	get(r, "/orgs/{org}/rollouts/{id}/devices", "list-rollout-devices", "List the devices of a rollout", s.listRolloutDevices)
+	get(r, "/orgs/{org}/devices/{type}/{id}/software", "list-device-software", "List the versions of artifacts that a device runs",
+		byDevice(s.Rollouts.SoftwareOf, listOf(deviceSoftwareOf)))
+}
+
 type (
 	// RolloutControl is an order to a rollout.
 	RolloutControl rollout.Control
@@ -16,58 +29,31 @@ type (
 	DeviceSoftware rollout.Software
 )
 
+func deviceSoftwareOf(x rollout.Software) DeviceSoftware { return DeviceSoftware(x) }
+
 func (s *server) listRollouts(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Limit int `query:"limit" minimum:"1" maximum:"1000" default:"30" doc:"The maximum number of results."`
 }) (*body[list[rollout.Rollout]], error) {
 	all, err := s.Rollouts.List(ctx, actor, in.org(), in.Limit)
-	return pageWith(all, ""), err
-}
-
-func (s *server) startRollout(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body rollout.Plan
-}) (*body[rollout.Rollout], error) {
-	r, err := s.Rollouts.Start(ctx, actor, in.org(), in.Body)
-	return &body[rollout.Rollout]{r}, err
+	return reply(all, err, listOf(same[rollout.Rollout]))
 }
 
 // RolloutPreview says what a plan would do if it were started now.
 type RolloutPreview rollout.Preview
 
-func (s *server) previewRollout(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body rollout.Plan
-}) (*body[RolloutPreview], error) {
-	preview, err := s.Rollouts.Preview(ctx, actor, in.org(), in.Body)
-	return &body[RolloutPreview]{RolloutPreview(preview)}, err
-}
-
-func (s *server) getRollout(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
-}) (*body[rollout.Rollout], error) {
-	r, err := s.Rollouts.Get(ctx, actor, in.org(), in.ID)
-	return &body[rollout.Rollout]{r}, err
-}
+func rolloutPreviewOf(preview rollout.Preview) RolloutPreview { return RolloutPreview(preview) }
 
 func (s *server) controlRollout(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
+	InOrgItem
 	Body RolloutControl
 }) (*body[rollout.Rollout], error) {
 	r, err := s.Rollouts.Control(ctx, actor, in.org(), in.ID, rollout.Control(in.Body))
 	return &body[rollout.Rollout]{r}, err
 }
 
-func (s *server) listDeviceSoftware(ctx context.Context, actor iam.Actor, in *InDevice) (*body[list[DeviceSoftware]], error) {
-	all, err := s.Rollouts.SoftwareOf(ctx, actor, in.org(), in.Type, in.ID)
-	return newList(all, "", func(x rollout.Software) DeviceSoftware { return DeviceSoftware(x) }), err
-}
-
 func (s *server) listRolloutDevices(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InID
+	InOrgItem
 	InPage
 	State string `query:"state" doc:"Only devices in this state; problems selects those with a reason."`
 }) (*body[list[RolloutDevice]], error) {

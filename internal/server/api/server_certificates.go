@@ -9,6 +9,20 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/hostnames"
 )
 
+func (s *server) orgServerCertificateRoutes(r router) {
+	get(r, "/orgs/{org}/server-certificates", "list-org-server-certificates", "List the organisation's server certificates", s.listOrgServerCertificates)
+	create(r, "/orgs/{org}/server-certificates", "create-org-server-certificate", "Upload a server certificate, or make a request for one to be signed",
+		s.createOrgServerCertificate)
+	replace(r, "/orgs/{org}/server-certificates/{id}", "complete-org-server-certificate", "Install the certificate for a signing request",
+		s.completeOrgServerCertificate)
+	remove(r, "/orgs/{org}/server-certificates/{id}", "delete-org-server-certificate", "Delete a server certificate and its key",
+		doByID[InServerCertificate](s.registry.Hostnames.DeleteServerCertificate))
+	end(r, "/orgs/{org}/server-names/{name}", "give-server-name", "Assign a host name to an organisation; administrators only",
+		doByID[InServerName](s.registry.Hostnames.GiveServerName))
+	remove(r, "/orgs/{org}/server-names/{name}", "take-server-name", "Remove a host name from an organisation",
+		doByID[InServerName](s.registry.Hostnames.TakeServerName))
+}
+
 // OrgServerCertificate is what the server shows to clients that ask for a name of
 // an organisation.
 type OrgServerCertificate struct {
@@ -61,10 +75,7 @@ type NewServerCertificate struct {
 	Key         string `json:"key,omitempty" maxLength:"50000" doc:"PEM. It is sealed, and never shown again."`
 }
 
-func (s *server) createOrgServerCertificate(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewServerCertificate
-}) (*created[OrgServerCertificate], error) {
+func (s *server) createOrgServerCertificate(ctx context.Context, actor iam.Actor, in *inOrgBody[NewServerCertificate]) (*created[OrgServerCertificate], error) {
 	var c hostnames.ServerCertificate
 	var err error
 	if in.Body.Certificate == "" && in.Body.Key == "" {
@@ -83,6 +94,8 @@ type InServerCertificate struct {
 	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The id of the server certificate."`
 }
 
+func (in InServerCertificate) id() string { return in.ID }
+
 func (s *server) completeOrgServerCertificate(ctx context.Context, actor iam.Actor, in *struct {
 	InServerCertificate
 	Body struct {
@@ -90,14 +103,7 @@ func (s *server) completeOrgServerCertificate(ctx context.Context, actor iam.Act
 	}
 }) (*body[OrgServerCertificate], error) {
 	c, err := s.registry.Hostnames.CompleteServerCertificate(ctx, actor, in.org(), in.ID, []byte(in.Body.Certificate))
-	if err != nil {
-		return nil, err
-	}
-	return &body[OrgServerCertificate]{Body: orgServerCertificate(c)}, nil
-}
-
-func (s *server) deleteOrgServerCertificate(ctx context.Context, actor iam.Actor, in *InServerCertificate) error {
-	return s.registry.Hostnames.DeleteServerCertificate(ctx, actor, in.org(), in.ID)
+	return reply(c, err, orgServerCertificate)
 }
 
 type InServerName struct {
@@ -105,10 +111,4 @@ type InServerName struct {
 	Name string `path:"name" minLength:"1" maxLength:"253" doc:"A host name."`
 }
 
-func (s *server) giveServerName(ctx context.Context, actor iam.Actor, in *InServerName) error {
-	return s.registry.Hostnames.GiveServerName(ctx, actor, in.org(), in.Name)
-}
-
-func (s *server) takeServerName(ctx context.Context, actor iam.Actor, in *InServerName) error {
-	return s.registry.Hostnames.TakeServerName(ctx, actor, in.org(), in.Name)
-}
+func (in InServerName) id() string { return in.Name }

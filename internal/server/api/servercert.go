@@ -8,6 +8,10 @@ import (
 	"github.com/keepmq/keepmq/internal/pki/servercert"
 )
 
+func (s *server) serverCertificateRoutes(r router) {
+	get(r, "/server/certificates", "list-server-certificates", "List the server's certificates, including missing ones", s.listServerCertificates)
+}
+
 // ServerCertificate is a certificate that the server shows, or should.
 type ServerCertificate struct {
 	From    string     `json:"from" enum:"own,file,acme,organisation" doc:"own: issued by KeepMQ's own authority."`

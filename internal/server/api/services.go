@@ -8,6 +8,15 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) serviceRoutes(r router) {
+	get(r, "/orgs/{org}/services", "list-services", "List service accounts", byOrg(s.registry.Members.Services, listOf(service)))
+	single(r, "/orgs/{org}/services/{service}", "get-service", "Show a service account", s.getService)
+	replace(r, "/orgs/{org}/services/{service}", "put-service", "Make a service account, or change what its API keys may do", s.putService)
+	update(r, "/orgs/{org}/services/{service}", "update-service", "Disable or enable a service account with all its API keys", s.updateService)
+	remove(r, "/orgs/{org}/services/{service}", "delete-service", "Delete a service account that has no API keys",
+		doByID[InService](s.registry.Members.DeleteService))
+}
+
 // Service is a service account.
 type Service struct {
 	ID string `json:"id"`
@@ -33,20 +42,11 @@ type InService struct {
 	Service string `path:"service" minLength:"1" maxLength:"36" doc:"The service account."`
 }
 
-func (s *server) listServices(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Service]], error) {
-	all, err := s.registry.Members.Services(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", service), nil
-}
+func (in InService) id() string { return in.Service }
 
 func (s *server) getService(ctx context.Context, actor iam.Actor, in *InService) (*body[Service], error) {
 	x, err := s.registry.Members.Service(ctx, actor, in.org(), in.Service)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Service]{Body: service(x)}, nil
+	return reply(x, err, service)
 }
 
 func (s *server) putService(ctx context.Context, actor iam.Actor, in *struct {
@@ -55,10 +55,7 @@ func (s *server) putService(ctx context.Context, actor iam.Actor, in *struct {
 }) (*body[Service], error) {
 	x, err := s.registry.Members.PutService(ctx, actor, records.Service{Org: in.org(), ID: in.Service, Description: in.Body.Description,
 		Role: in.Body.Role, Limited: in.Body.Limited, Groups: in.Body.Groups})
-	if err != nil {
-		return nil, err
-	}
-	return &body[Service]{Body: service(x)}, nil
+	return reply(x, err, service)
 }
 
 func (s *server) updateService(ctx context.Context, actor iam.Actor, in *struct {
@@ -69,8 +66,4 @@ func (s *server) updateService(ctx context.Context, actor iam.Actor, in *struct 
 		return nil, err
 	}
 	return s.getService(ctx, actor, &in.InService)
-}
-
-func (s *server) deleteService(ctx context.Context, actor iam.Actor, in *InService) error {
-	return s.registry.Members.DeleteService(ctx, actor, in.org(), in.Service)
 }

@@ -8,6 +8,15 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/oauth"
 )
 
+func (s *server) signInAppRoutes(r router) {
+	get(r, "/orgs/{org}/sign-in-apps", "list-sign-in-apps", "List the OAuth applications that act for people",
+		byOrg(s.registry.OAuth.SignInApps, listOf(signInApp)))
+	replace(r, "/orgs/{org}/sign-in-apps/{id}", "put-sign-in-app", "Create or change an OAuth application; reducing its scope signs its users out",
+		s.putSignInApp)
+	remove(r, "/orgs/{org}/sign-in-apps/{id}", "delete-sign-in-app", "Delete an OAuth application and revoke its access",
+		doByID[InSignInApp](s.registry.OAuth.DeleteSignInApp))
+}
+
 // SignInApp is an application of an organisation that people sign in to.
 type SignInApp struct {
 	ID          string    `json:"id"`
@@ -23,18 +32,12 @@ func signInApp(x oauth.SignInApp) SignInApp {
 	return SignInApp{ID: x.ID, ClientID: x.ClientID(), Name: x.Name, Redirects: x.Redirects, Permissions: x.Permissions, Disabled: x.Disabled, Created: utc(x.Created)}
 }
 
-func (s *server) listSignInApps(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[SignInApp]], error) {
-	all, err := s.registry.OAuth.SignInApps(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", signInApp), nil
-}
-
 type InSignInApp struct {
 	InOrg
 	ID string `path:"id" minLength:"1" maxLength:"36" doc:"The application."`
 }
+
+func (in InSignInApp) id() string { return in.ID }
 
 // SignInAppSettings are what such an application is made of beside its id.
 type SignInAppSettings struct {
@@ -50,12 +53,5 @@ func (s *server) putSignInApp(ctx context.Context, actor iam.Actor, in *struct {
 }) (*body[SignInApp], error) {
 	b := in.Body
 	x, err := s.registry.OAuth.PutSignInApp(ctx, actor, oauth.SignInApp{Org: in.org(), ID: in.ID, Name: b.Name, Redirects: b.Redirects, Permissions: b.Permissions, Disabled: b.Disabled})
-	if err != nil {
-		return nil, err
-	}
-	return &body[SignInApp]{Body: signInApp(x)}, nil
-}
-
-func (s *server) deleteSignInApp(ctx context.Context, actor iam.Actor, in *InSignInApp) error {
-	return s.registry.OAuth.DeleteSignInApp(ctx, actor, in.org(), in.ID)
+	return reply(x, err, signInApp)
 }

@@ -9,6 +9,15 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
+func (s *server) signInProviderRoutes(r router) {
+	get(r, "/orgs/{org}/sign-in-providers", "list-sign-in-providers", "List the OpenID Connect providers through which people sign in to the organisation",
+		byOrg(s.registry.People.SignInProviders, listOf(signInProvider)))
+	replace(r, "/orgs/{org}/sign-in-providers/{name}", "put-sign-in-provider", "Create or change a provider; changing its access signs its users out",
+		s.putSignInProvider)
+	remove(r, "/orgs/{org}/sign-in-providers/{name}", "delete-sign-in-provider", "Delete a provider; sessions and memberships that came from it end",
+		doByID[InSignInProvider](s.registry.People.DeleteSignInProvider))
+}
+
 // GroupRole says which role a group of a provider stands for.
 type GroupRole struct {
 	Group string `json:"group" minLength:"1" maxLength:"300"`
@@ -48,18 +57,12 @@ func orNone(s []string) []string {
 	return s
 }
 
-func (s *server) listSignInProviders(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[SignInProvider]], error) {
-	all, err := s.registry.People.SignInProviders(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", signInProvider), nil
-}
-
 type InSignInProvider struct {
 	InOrg
 	Name string `path:"name" minLength:"1" maxLength:"36" doc:"The provider's name, which people see."`
 }
+
+func (in InSignInProvider) id() string { return in.Name }
 
 // SignInSettings are what a provider is made of beside its name.
 type SignInSettings struct {
@@ -85,12 +88,5 @@ func (s *server) putSignInProvider(ctx context.Context, actor iam.Actor, in *str
 		p.Roles = append(p.Roles, people.GroupRole(g))
 	}
 	p, err := s.registry.People.PutSignInProvider(ctx, actor, p, secret.New(b.Secret))
-	if err != nil {
-		return nil, err
-	}
-	return &body[SignInProvider]{Body: signInProvider(p)}, nil
-}
-
-func (s *server) deleteSignInProvider(ctx context.Context, actor iam.Actor, in *InSignInProvider) error {
-	return s.registry.People.DeleteSignInProvider(ctx, actor, in.org(), in.Name)
+	return reply(p, err, signInProvider)
 }

@@ -8,6 +8,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 )
 
+func (s *server) stateRoutes(r router) {
+	get(r, "/orgs/{org}/devices/{type}/{id}/states", "list-device-states", "Show a device's state in each logical interface",
+		byDevice(s.twin.States, listOf(deviceState)))
+	remove(r, "/orgs/{org}/devices/{type}/{id}/states/{interface}", "reset-device-state", "Reset a device's state in one interface", s.resetState)
+}
+
 // DeviceState is what is known about a device, as one logical interface has it.
 type DeviceState struct {
 	Interface string         `json:"interface" doc:"The id of the logical interface."`
@@ -20,14 +26,6 @@ type DeviceState struct {
 
 func deviceState(x twin.Seen) DeviceState {
 	return DeviceState{Interface: x.Interface, Alias: x.Alias, Name: x.Name, Values: x.Values, Time: utc(x.Event), Changed: utc(x.Changed)}
-}
-
-func (s *server) listStates(ctx context.Context, actor iam.Actor, in *InDevice) (*body[list[DeviceState]], error) {
-	all, err := s.twin.States(ctx, actor, in.org(), in.Type, in.ID)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", deviceState), nil
 }
 
 func (s *server) resetState(ctx context.Context, actor iam.Actor, in *struct {

@@ -8,6 +8,15 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/members"
 )
 
+func (s *server) supportRoutes(r router) {
+	get(r, "/orgs/{org}/support", "list-support", "List requested and granted support access",
+		byOrg(s.registry.Members.Supports, listOf(support)))
+	create(r, "/orgs/{org}/support", "ask-support", "Request support access to an organisation", s.askSupport)
+	act(r, "/orgs/{org}/support/{id}/grant", "grant-support", "Grant support access for the requested time", s.grantSupport)
+	remove(r, "/orgs/{org}/support/{id}", "end-support", "End or refuse support access",
+		doByID[InSupport](s.registry.Members.EndSupport))
+}
+
 // Support is that the installation's operator looks into an organisation.
 type Support struct {
 	ID       string     `json:"id"`
@@ -38,14 +47,6 @@ func support(s members.Support) Support {
 	return x
 }
 
-func (s *server) listSupport(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Support]], error) {
-	all, err := s.registry.Members.Supports(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", support), nil
-}
-
 // NewSupport is what is asked for.
 type NewSupport struct {
 	Reason     string `json:"reason" minLength:"1" maxLength:"200" doc:"Shown to the organisation and written to its audit log."`
@@ -53,21 +54,17 @@ type NewSupport struct {
 	Messages   bool   `json:"messages,omitempty" doc:"Also request access to device messages."`
 }
 
-func (s *server) askSupport(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewSupport
-}) (*body[Support], error) {
+func (s *server) askSupport(ctx context.Context, actor iam.Actor, in *inOrgBody[NewSupport]) (*body[Support], error) {
 	x, err := s.registry.Members.AskSupport(ctx, actor, in.org(), in.Body.Reason, time.Duration(in.Body.TTLSeconds)*time.Second, in.Body.Messages)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Support]{Body: support(x)}, nil
+	return reply(x, err, support)
 }
 
 type InSupport struct {
 	InOrg
 	ID string `path:"id" minLength:"1" maxLength:"64" doc:"The support access."`
 }
+
+func (in InSupport) id() string { return in.ID }
 
 // GrantSupport is how far the operator may look in.
 type GrantSupport struct {
@@ -79,12 +76,5 @@ func (s *server) grantSupport(ctx context.Context, actor iam.Actor, in *struct {
 	Body GrantSupport
 }) (*body[Support], error) {
 	x, err := s.registry.Members.GrantSupport(ctx, actor, in.org(), in.ID, in.Body.Messages)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Support]{Body: support(x)}, nil
-}
-
-func (s *server) endSupport(ctx context.Context, actor iam.Actor, in *InSupport) error {
-	return s.registry.Members.EndSupport(ctx, actor, in.org(), in.ID)
+	return reply(x, err, support)
 }

@@ -8,6 +8,16 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) teamRoutes(r router) {
+	get(r, "/orgs/{org}/teams", "list-teams", "List teams", byOrg(s.registry.Members.Teams, listOf(team)))
+	single(r, "/orgs/{org}/teams/{team}", "get-team", "Show a team", byID[InTeam](s.registry.Members.Team, team))
+	replace(r, "/orgs/{org}/teams/{team}", "put-team", "Create a team, or change its permissions", s.putTeam)
+	remove(r, "/orgs/{org}/teams/{team}", "delete-team", "Delete a team; its members stay in the organisation",
+		doByID[InTeam](s.registry.Members.DeleteTeam))
+	get(r, "/orgs/{org}/teams/{team}/members", "list-team-members", "List the members of a team", s.listTeamMembers)
+	update(r, "/orgs/{org}/teams/{team}/members", "update-team-members", "Add and remove team members", s.updateTeamMembers)
+}
+
 // Team is members of an organisation who have a role together.
 type Team struct {
 	ID string `json:"id"`
@@ -32,21 +42,7 @@ type InTeam struct {
 	Team string `path:"team" minLength:"1" maxLength:"36" doc:"The team."`
 }
 
-func (s *server) listTeams(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Team]], error) {
-	all, err := s.registry.Members.Teams(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", team), nil
-}
-
-func (s *server) getTeam(ctx context.Context, actor iam.Actor, in *InTeam) (*body[Team], error) {
-	t, err := s.registry.Members.Team(ctx, actor, in.org(), in.Team)
-	if err != nil {
-		return nil, err
-	}
-	return &body[Team]{Body: team(t)}, nil
-}
+func (in InTeam) id() string { return in.Team }
 
 func (s *server) putTeam(ctx context.Context, actor iam.Actor, in *struct {
 	InTeam
@@ -54,22 +50,12 @@ func (s *server) putTeam(ctx context.Context, actor iam.Actor, in *struct {
 }) (*body[Team], error) {
 	t, err := s.registry.Members.PutTeam(ctx, actor, records.Team{Org: in.org(), ID: in.Team, Description: in.Body.Description,
 		Role: in.Body.Role, Limited: in.Body.Limited, Groups: in.Body.Groups})
-	if err != nil {
-		return nil, err
-	}
-	return &body[Team]{Body: team(t)}, nil
-}
-
-func (s *server) deleteTeam(ctx context.Context, actor iam.Actor, in *InTeam) error {
-	return s.registry.Members.DeleteTeam(ctx, actor, in.org(), in.Team)
+	return reply(t, err, team)
 }
 
 func (s *server) listTeamMembers(ctx context.Context, actor iam.Actor, in *InTeam) (*body[list[Member]], error) {
 	all, err := s.registry.Members.TeamMembers(ctx, actor, in.org(), in.Team)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", member), nil
+	return reply(all, err, listOf(member))
 }
 
 // TeamChange is who comes into a team, and who goes.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"reflect"
 	"sync"
 	"time"
 
@@ -15,6 +16,15 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
 )
+
+func (s *server) traceRoutes(r router) {
+	get(r, "/orgs/{org}/traces", "list-traces", "List the traces that run or can still be read", byOrg(s.traces.List, listOf(traceOf)))
+	create(r, "/orgs/{org}/traces", "create-trace", "Trace the packets of chosen clients", s.createTrace)
+	get(r, "/orgs/{org}/traces/{id}/events", "read-trace", "Read a trace until it ends: a stream of JSON objects, one a line", s.readTrace)
+	remove(r, "/orgs/{org}/traces/{id}", "end-trace", "Stop a trace early", doByID[InTrace](s.traces.Stop))
+	r.api.OpenAPI().Paths["/orgs/{org}/traces/{id}/events"].Get.Responses["200"].Content = map[string]*huma.MediaType{
+		ndjson: {Schema: r.api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[TraceEvent](), true, "")}}
+}
 
 // checkEvery is how often it is asked whether the reader of a stream may still read it.
 const checkEvery = 400 * time.Millisecond
@@ -49,27 +59,14 @@ type InTrace struct {
 	ID string `path:"id" minLength:"1" maxLength:"40" doc:"The trace."`
 }
 
-func (s *server) listTraces(ctx context.Context, actor iam.Actor, in *struct{ InOrg }) (*body[list[Trace]], error) {
-	all, err := s.traces.List(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", traceOf), nil
-}
+func (in InTrace) id() string { return in.ID }
 
-func (s *server) createTrace(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body TraceChoice
-}) (*created[Trace], error) {
+func (s *server) createTrace(ctx context.Context, actor iam.Actor, in *inOrgBody[TraceChoice]) (*created[Trace], error) {
 	t, err := s.traces.Start(ctx, actor, in.org(), packettrace.Choice(in.Body))
 	if err != nil {
 		return nil, err
 	}
 	return &created[Trace]{Location: base + "/orgs/" + in.Org + "/traces/" + t.ID, Body: traceOf(t)}, nil
-}
-
-func (s *server) endTrace(ctx context.Context, actor iam.Actor, in *InTrace) error {
-	return s.traces.Stop(ctx, actor, in.org(), in.ID)
 }
 
 // TraceEvent is one line of a trace.

@@ -13,48 +13,28 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
+func (s *server) tunnelRoutes(r router) {
+	get(r, "/orgs/{org}/tunnels", "list-tunnels", "List current and recent tunnels", byOrg(s.Edge.Tunnels, listOf(same[hub.Tunnel])))
+	create(r, "/orgs/{org}/tunnels", "create-tunnel", "Request a tunnel through an edge device",
+		byBody(s.Edge.Request, same[hub.Tunnel]))
+	get(r, "/orgs/{org}/tunnels/{id}", "get-tunnel", "Show a tunnel", byID[InTunnel](s.Edge.Tunnel, same[hub.Tunnel]))
+	act(r, "/orgs/{org}/tunnels/{id}/approve", "approve-tunnel", "Consent to a tunnel",
+		byID[InTunnel](s.Edge.Approve, same[hub.Tunnel]))
+	remove(r, "/orgs/{org}/tunnels/{id}", "close-tunnel", "Close a tunnel, or deny a request", doByID[InTunnel](s.Edge.Revoke))
+	single(r, "/orgs/{org}/tunnel-policy", "get-tunnel-policy", "Show the rules for tunnels",
+		byOrg(s.Edge.Policy, same[hub.TunnelPolicy]))
+	replace(r, "/orgs/{org}/tunnel-policy", "put-tunnel-policy", "Set the rules for tunnels, and close those that break them", s.putTunnelPolicy)
+}
+
 // InTunnel names a tunnel.
 type InTunnel struct {
 	InOrg
 	ID string `path:"id" maxLength:"100" doc:"The tunnel."`
 }
 
-func (s *server) listTunnels(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[hub.Tunnel]], error) {
-	all, err := s.Edge.Tunnels(ctx, actor, in.org())
-	return &body[list[hub.Tunnel]]{list[hub.Tunnel]{Items: all}}, err
-}
+func (in InTunnel) id() string { return in.ID }
 
-func (s *server) createTunnel(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body hub.TunnelRequest
-}) (*body[hub.Tunnel], error) {
-	t, err := s.Edge.Request(ctx, actor, in.org(), in.Body)
-	return &body[hub.Tunnel]{t}, err
-}
-
-func (s *server) getTunnel(ctx context.Context, actor iam.Actor, in *InTunnel) (*body[hub.Tunnel], error) {
-	t, err := s.Edge.Tunnel(ctx, actor, in.org(), in.ID)
-	return &body[hub.Tunnel]{t}, err
-}
-
-func (s *server) approveTunnel(ctx context.Context, actor iam.Actor, in *InTunnel) (*body[hub.Tunnel], error) {
-	t, err := s.Edge.Approve(ctx, actor, in.org(), in.ID)
-	return &body[hub.Tunnel]{t}, err
-}
-
-func (s *server) closeTunnel(ctx context.Context, actor iam.Actor, in *InTunnel) error {
-	return s.Edge.Revoke(ctx, actor, in.org(), in.ID)
-}
-
-func (s *server) getTunnelPolicy(ctx context.Context, actor iam.Actor, in *InOrg) (*body[hub.TunnelPolicy], error) {
-	p, err := s.Edge.Policy(ctx, actor, in.org())
-	return &body[hub.TunnelPolicy]{p}, err
-}
-
-func (s *server) putTunnelPolicy(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body hub.TunnelPolicy
-}) (*body[hub.TunnelPolicy], error) {
+func (s *server) putTunnelPolicy(ctx context.Context, actor iam.Actor, in *inOrgBody[hub.TunnelPolicy]) (*body[hub.TunnelPolicy], error) {
 	return &body[hub.TunnelPolicy]{in.Body}, s.Edge.SetPolicy(ctx, actor, in.org(), in.Body)
 }
 

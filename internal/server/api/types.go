@@ -10,6 +10,15 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) typeRoutes(r router) {
+	get(r, "/orgs/{org}/types", "list-types", "List device types", s.listTypes)
+	create(r, "/orgs/{org}/types", "create-type", "Create a device type", s.createType)
+	single(r, "/orgs/{org}/types/{type}", "get-type", "Show a device type", byID[InType](s.registry.Devices.DeviceType, deviceType))
+	update(r, "/orgs/{org}/types/{type}", "update-type", "Change the certificate lifetime of a device type", s.updateType)
+	remove(r, "/orgs/{org}/types/{type}", "delete-type", "Delete a device type that has no devices",
+		doByID[InType](s.registry.Devices.DeleteDeviceType))
+}
+
 // DeviceType is a device type as the API shows it.
 type DeviceType struct {
 	ID          string    `json:"id"`
@@ -32,15 +41,11 @@ type InType struct {
 	Type string `path:"type" minLength:"1" maxLength:"36" doc:"The device type."`
 }
 
-func (s *server) listTypes(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InPage
-}) (*body[list[DeviceType]], error) {
+func (in InType) id() string { return in.Type }
+
+func (s *server) listTypes(ctx context.Context, actor iam.Actor, in *inOrgPage) (*body[list[DeviceType]], error) {
 	types, next, err := s.registry.Devices.DeviceTypes(ctx, actor, in.org(), devices.TypeFilter{}, in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(types, next, deviceType), nil
+	return replyPage(types, next, err, deviceType)
 }
 
 // NewDeviceType is what a device type is created from.
@@ -54,10 +59,7 @@ type NewDeviceType struct {
 	Mapping *Mapping `json:"mapping,omitempty" doc:"Its topics, in an organisation with the profile plain or home."`
 }
 
-func (s *server) createType(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewDeviceType
-}) (*created[DeviceType], error) {
+func (s *server) createType(ctx context.Context, actor iam.Actor, in *inOrgBody[NewDeviceType]) (*created[DeviceType], error) {
 	t, err := s.registry.Devices.CreateDeviceType(ctx, actor, records.DeviceType{
 		Org: in.org(), ID: in.Body.ID, Class: in.Body.Class, Description: in.Body.Description, CertificateHours: in.Body.CertificateHours,
 		Mapping: in.Body.Mapping.value(),
@@ -66,14 +68,6 @@ func (s *server) createType(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	return &created[DeviceType]{Location: base + "/orgs/" + in.Org + "/types/" + url.PathEscape(t.ID), Body: deviceType(t)}, nil
-}
-
-func (s *server) getType(ctx context.Context, actor iam.Actor, in *InType) (*body[DeviceType], error) {
-	t, err := s.registry.Devices.DeviceType(ctx, actor, in.org(), in.Type)
-	if err != nil {
-		return nil, err
-	}
-	return &body[DeviceType]{Body: deviceType(t)}, nil
 }
 
 // TypeChange is a change of a device type.
@@ -86,12 +80,5 @@ func (s *server) updateType(ctx context.Context, actor iam.Actor, in *struct {
 	Body TypeChange
 }) (*body[DeviceType], error) {
 	t, err := s.registry.Devices.SetCertificateHours(ctx, actor, in.org(), in.Type, in.Body.CertificateHours)
-	if err != nil {
-		return nil, err
-	}
-	return &body[DeviceType]{Body: deviceType(t)}, nil
-}
-
-func (s *server) deleteType(ctx context.Context, actor iam.Actor, in *InType) error {
-	return s.registry.Devices.DeleteDeviceType(ctx, actor, in.org(), in.Type)
+	return reply(t, err, deviceType)
 }

@@ -11,6 +11,17 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+func (s *server) userRoutes(r router) {
+	get(r, "/orgs/{org}/users", "list-users", "List MQTT users", s.listUsers)
+	create(r, "/orgs/{org}/users", "create-user", "Create an MQTT user; its password is shown once", s.createUser)
+	single(r, "/orgs/{org}/users/{name}", "get-user", "Show an MQTT user", s.getUser)
+	update(r, "/orgs/{org}/users/{name}", "update-user", "Change the rules, client identifiers or role of an MQTT user, disable or enable it", s.updateUser)
+	remove(r, "/orgs/{org}/users/{name}", "delete-user", "Delete an MQTT user", doByID[InUser](s.registry.Users.DeleteUser))
+	act(r, "/orgs/{org}/users/{name}/password", "rotate-user-password", "Replace an MQTT user's password", s.rotateUserPassword)
+	single(r, "/orgs/{org}/rules", "get-rules", "Show the rules for every plain MQTT user", s.getRules)
+	update(r, "/orgs/{org}/rules", "update-rules", "Replace the rules for every plain MQTT user", s.updateRules)
+}
+
 // User is an MQTT user as the API shows it.
 type User struct {
 	Name     string    `json:"name"`
@@ -66,10 +77,7 @@ func (s *server) getRules(ctx context.Context, actor iam.Actor, in *InOrg) (*bod
 	return &body[Rules]{Body: Rules{Rules: rules(all)}}, nil
 }
 
-func (s *server) updateRules(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body Rules
-}) (*body[Rules], error) {
+func (s *server) updateRules(ctx context.Context, actor iam.Actor, in *inOrgBody[Rules]) (*body[Rules], error) {
 	if err := s.registry.Users.SetOrgRules(ctx, actor, in.org(), registryRules(in.Body.Rules)); err != nil {
 		return nil, err
 	}
@@ -92,10 +100,9 @@ type InUser struct {
 	Name string `path:"name" minLength:"1" maxLength:"256" doc:"The user's name. Escape a slash as %2F."`
 }
 
-func (s *server) listUsers(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	InPage
-}) (*body[list[User]], error) {
+func (in InUser) id() string { return in.Name }
+
+func (s *server) listUsers(ctx context.Context, actor iam.Actor, in *inOrgPage) (*body[list[User]], error) {
 	users, next, err := s.registry.Users.Users(ctx, actor, in.org(), in.page())
 	if err != nil {
 		return nil, err
@@ -121,10 +128,7 @@ type NewUser struct {
 	RequireCertificate bool `json:"require_certificate,omitempty" doc:"It must show a certificate of the organisation's own authority."`
 }
 
-func (s *server) createUser(ctx context.Context, actor iam.Actor, in *struct {
-	InOrg
-	Body NewUser
-}) (*created[UserWithPassword], error) {
+func (s *server) createUser(ctx context.Context, actor iam.Actor, in *inOrgBody[NewUser]) (*created[UserWithPassword], error) {
 	fresh := records.User{Org: in.org(), Name: in.Body.Name, Rules: registryRules(in.Body.Rules), Clients: in.Body.Clients, Role: in.Body.Role,
 		RequireCertificate: in.Body.RequireCertificate}
 	d, err := s.registry.Hostnames.Directory(ctx)
@@ -207,10 +211,6 @@ func (s *server) updateUser(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	return s.getUser(ctx, actor, &in.InUser)
-}
-
-func (s *server) deleteUser(ctx context.Context, actor iam.Actor, in *InUser) error {
-	return s.registry.Users.DeleteUser(ctx, actor, in.org(), in.Name)
 }
 
 func (s *server) rotateUserPassword(ctx context.Context, actor iam.Actor, in *struct {
