@@ -3,38 +3,36 @@ package store
 import (
 	"context"
 	"database/sql"
-	"time"
 )
 
-// Collect returns the rows of a query. fields says where the columns of a row go.
-func Collect[T any](ctx context.Context, tx *Tx, fields func(*T) []any, query string, args ...any) ([]T, error) {
-	rows, err := tx.QueryContext(ctx, query, args...)
+// List returns the rows of a query, or nil if there are none. scan reads one row; it is often a method of *T.
+func List[T any](ctx context.Context, from Viewer, scan func(*T, Scanner) error, query string, args ...any) ([]T, error) {
+	var all []T
+	err := Each(ctx, from, func(rows *sql.Rows) error {
+		var zero T
+		all = append(all, zero)
+		return scan(&all[len(all)-1], rows)
+	}, query, args...)
 	if err != nil {
 		return nil, err
 	}
-	defer rows.Close()
-	all := []T{}
-	for rows.Next() {
-		var v T
-		if err := rows.Scan(fields(&v)...); err != nil {
-			return nil, err
-		}
-		all = append(all, v)
-	}
-	return all, rows.Err()
+	return all, nil
 }
 
-// Time scans a column of microseconds into t. 0 is the zero time.
-func Time(t *time.Time) sql.Scanner { return microseconds{t} }
+// Column is List for a query with one column.
+func Column[T any](ctx context.Context, from Viewer, query string, args ...any) ([]T, error) {
+	return List(ctx, from, func(v *T, row Scanner) error { return row.Scan(v) }, query, args...)
+}
 
-type microseconds struct{ t *time.Time }
-
-func (m microseconds) Scan(column any) error {
-	var n sql.NullInt64
-	err := n.Scan(column)
-	*m.t = (time.Time{})
-	if n.Int64 != 0 {
-		*m.t = time.UnixMicro(n.Int64).UTC()
+// Collect is List for rows that need no decoding: fields says where the columns go.
+// Without rows it returns an empty slice, which is [] in JSON.
+func Collect[T any](ctx context.Context, from Viewer, fields func(*T) []any, query string, args ...any) ([]T, error) {
+	all, err := List(ctx, from, func(v *T, row Scanner) error { return row.Scan(fields(v)...) }, query, args...)
+	if err != nil {
+		return nil, err
 	}
-	return err
+	if all == nil {
+		return []T{}, nil
+	}
+	return all, nil
 }
