@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/device/lastevent"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
@@ -45,7 +46,7 @@ type Config struct {
 // goroutine.
 type Service struct {
 	Config
-	wake chan struct{} // of one: there is a new job
+	wake background.Signal // there is a new job
 }
 
 // New returns the Service of c.DB.
@@ -53,5 +54,5 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, wake: make(chan struct{}, 1)}
+	return &Service{Config: c, wake: background.NewSignal()}
 }

@@ -138,10 +138,7 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	if err != nil {
 		return Job{}, outage.Wrap(err)
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Notify()
 	return j, nil
 }
 

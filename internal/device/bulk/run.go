@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -20,22 +21,14 @@ const (
 
 // Run does the jobs, until ctx ends. What is left then is done after the next start.
 func (s *Service) Run(ctx context.Context) {
-	next := time.NewTimer(0)
-	defer next.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.wake:
-		case <-next.C:
-		}
-		wait := lookAt
-		if err := s.work(ctx); err != nil && ctx.Err() == nil {
-			s.Log.Error("a device job is stuck; retrying", "err", err)
-			wait = retry
-		}
-		next.Reset(wait)
-	}
+	background.Run(ctx, s.Log, background.Job{
+		Do:      s.work,
+		AtStart: true,
+		Next:    background.After(lookAt),
+		Wake:    s.wake,
+		Retry:   background.RetryAfter(retry),
+		Failure: "a device job is stuck; retrying",
+	})
 }
 
 // work does all jobs that there are, some devices of each in turn.

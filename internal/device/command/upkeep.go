@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/device/downlink"
@@ -28,22 +29,18 @@ const (
 
 // Run resumes the queues, and tidies the store until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	retry := sleep.Backoff{Min: time.Second, Max: time.Minute}
-	for {
-		err := s.resume(ctx)
-		if err == nil || ctx.Err() != nil {
-			break
-		}
-		s.cfg.Log.Warn("cannot read the queued commands; trying again", "err", err)
-		if !retry.Wait(ctx) {
-			return
-		}
-	}
-	for sleep.For(ctx, sweepInterval) {
-		if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("cannot delete old commands; trying again later", "err", err)
-		}
-	}
+	background.UntilDone(ctx, s.cfg.Log, background.Job{
+		Do:      s.resume,
+		Retry:   sleep.Backoff{Min: time.Second, Max: time.Minute},
+		Failure: "cannot read the queued commands; trying again",
+		Warn:    true,
+	})
+	background.Run(ctx, s.cfg.Log, background.Job{
+		Do:      s.sweep,
+		Next:    background.After(sweepInterval),
+		Failure: "cannot delete old commands; trying again later",
+		Warn:    true,
+	})
 }
 
 // resume wakes the queue of every device that has commands.

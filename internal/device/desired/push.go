@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -60,30 +61,32 @@ func (s *Service) serveChangedTypes(ctx context.Context) {
 	workers.Wait()
 }
 
+const cannotFindDevices = "cannot find the devices to send their state; trying again"
+
 // pushToType tells every device of a type that its defaults have changed.
 func (s *Service) pushToType(ctx context.Context, t typeName) {
 	const q = `SELECT d.type, d.id` + records.FromDevices + `AND d.type = $2 AND d.id > $3 AND NOT d.disabled ORDER BY d.id LIMIT $4`
 	ctx = iam.ForOrg(ctx, t.org)
-	after := ""
-	for ctx.Err() == nil {
-		var names []records.DeviceName
-		err := s.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-			names, err = readNames(ctx, tx, q, t.org, t.id, after, pushBatch)
-			return err
-		})
-		if err != nil {
-			s.pauseAfter(ctx, err)
-			continue
+	after := "" // a retry goes on from here
+	pushRest := func(ctx context.Context) error {
+		for {
+			names, err := readNames(ctx, s.cfg.DB, q, t.org, t.id, after, pushBatch)
+			if err != nil || len(names) == 0 {
+				return err
+			}
+			batch := pacer{Service: s}
+			for _, name := range names {
+				batch.push(ctx, downlink.Device{Org: t.org, Type: name.Type, ID: name.ID}, afterChange)
+			}
+			after = names[len(names)-1].ID
 		}
-		if len(names) == 0 {
-			return
-		}
-		batch := pacer{Service: s}
-		for _, name := range names {
-			batch.push(ctx, downlink.Device{Org: t.org, Type: name.Type, ID: name.ID}, afterChange)
-		}
-		after = names[len(names)-1].ID
 	}
+	background.UntilDone(ctx, s.cfg.Log, background.Job{
+		Do:      pushRest,
+		Retry:   background.RetryAfter(retryPause),
+		Failure: cannotFindDevices,
+		Warn:    true,
+	})
 }
 
 // serveChangedDevices sends their difference to devices that may have got a recipient.
@@ -107,17 +110,10 @@ func (s *Service) serveChangedDevices(ctx context.Context) {
 }
 
 // mayHaveState reports false if an organisation certainly has no state.
-func (s *Service) mayHaveState(ctx context.Context, org auth.OrgID) (has bool) {
+func (s *Service) mayHaveState(ctx context.Context, org auth.OrgID) bool {
 	const q = `SELECT EXISTS (SELECT 1 FROM state_document WHERE org = $1) OR EXISTS (SELECT 1 FROM state_type_default WHERE org = $1)`
-	err := s.cfg.DB.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error { return tx.QueryRowContext(ctx, q, org).Scan(&has) })
+	has, err := store.Value[bool](iam.ForOrg(ctx, org), s.cfg.DB, q, org)
 	return has || err != nil
-}
-
-func (s *Service) pauseAfter(ctx context.Context, err error) {
-	if ctx.Err() == nil {
-		s.cfg.Log.Warn("cannot find the devices to send their state; trying again", "err", err)
-	}
-	sleep.For(ctx, retryPause)
 }
 
 // A pacer pushes to many devices without flooding the downlink or the store.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -36,23 +37,30 @@ func (s *Service) subscribed(who auth.Principal, filter string) {
 }
 
 func (s *Service) serveSubscriptions(ctx context.Context) {
-	for ctx.Err() == nil {
-		batch := pacer{Service: s}
-		var failure error
-		for _, sub := range s.subscriptions.take(ctx) {
-			due, err := s.dueFor(ctx, sub)
-			if err != nil && errs.CodeOf(err) != errs.NotFound {
-				s.subscriptions.add(sub)
-				failure = err
-			}
-			for d, what := range due {
-				batch.push(ctx, d, what)
-			}
+	background.Run(ctx, s.cfg.Log, background.Job{
+		Do:      s.serveNewSubscriptions,
+		Next:    background.After(0),
+		Retry:   background.RetryAfter(retryPause),
+		Failure: cannotFindDevices,
+		Warn:    true,
+	})
+}
+
+// serveNewSubscriptions waits for subscriptions, and serves them. One that fails is put back.
+func (s *Service) serveNewSubscriptions(ctx context.Context) error {
+	batch := pacer{Service: s}
+	var failure error
+	for _, sub := range s.subscriptions.take(ctx) {
+		due, err := s.dueFor(ctx, sub)
+		if err != nil && errs.CodeOf(err) != errs.NotFound {
+			s.subscriptions.add(sub)
+			failure = err
 		}
-		if failure != nil {
-			s.pauseAfter(ctx, failure)
+		for d, what := range due {
+			batch.push(ctx, d, what)
 		}
 	}
+	return failure
 }
 
 // dueFor returns the devices for which a subscription receives state, and which of their messages.

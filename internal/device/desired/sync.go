@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/keepmq/keepmq/internal/base/background"
 )
 
 // A keyedLock is a mutex for each key. Waiters take turns in order. The zero value is ready.
@@ -54,12 +56,12 @@ func (k *keyedLock[K]) lock(ctx context.Context, key K) (unlock func(), err erro
 
 // A workSet collects work for one goroutine, each item once. Adding never waits.
 type workSet[K comparable] struct {
-	added chan struct{} // has room for one
-	mu    sync.Mutex    // guards items
+	added background.Signal
+	mu    sync.Mutex // guards items
 	items map[K]struct{}
 }
 
-func newWorkSet[K comparable]() workSet[K] { return workSet[K]{added: make(chan struct{}, 1)} }
+func newWorkSet[K comparable]() workSet[K] { return workSet[K]{added: background.NewSignal()} }
 
 func (w *workSet[K]) add(item K) {
 	w.mu.Lock()
@@ -68,10 +70,7 @@ func (w *workSet[K]) add(item K) {
 		w.items = map[K]struct{}{}
 	}
 	w.items[item] = struct{}{}
-	select {
-	case w.added <- struct{}{}:
-	default:
-	}
+	w.added.Notify()
 }
 
 func (w *workSet[K]) len() int {

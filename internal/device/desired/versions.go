@@ -97,8 +97,8 @@ func membersOf(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) 
 	return readNames(ctx, tx, query, args...)
 }
 
-func readNames(ctx context.Context, tx *store.Tx, query string, args ...any) ([]records.DeviceName, error) {
-	names, err := store.Collect(ctx, tx, func(d *records.DeviceName) []any { return []any{&d.Type, &d.ID} }, query, args...)
+func readNames(ctx context.Context, from store.Viewer, query string, args ...any) ([]records.DeviceName, error) {
+	names, err := store.Collect(ctx, from, func(d *records.DeviceName) []any { return []any{&d.Type, &d.ID} }, query, args...)
 	return names, errs.While("list devices", err)
 }
 

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -96,20 +97,13 @@ func (s *Service) catalog(org auth.OrgID) *catalog {
 
 // Run keeps the summaries current until ctx ends, so that a query has little to catch up on.
 func (s *Service) Run(ctx context.Context) {
-	tick := time.NewTicker(refreshEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	background.Every(ctx, refreshEvery, func() {
 		for org, c := range s.dropUnused() {
 			if err := c.update(ctx); err != nil && ctx.Err() == nil {
 				s.Log.Error("could not read changed devices; retrying", "org", org, "err", err)
 			}
 		}
-	}
+	})
 }
 
 // dropUnused frees the catalogs that nobody has asked for lately, and returns the others.

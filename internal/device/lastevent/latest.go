@@ -17,6 +17,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -171,25 +172,9 @@ func (s *Service) Run(ctx context.Context) {
 			s.Log.Error("could not subscribe to the latest events; retrying", "err", err)
 		})
 	})
-	write, tidy := time.NewTicker(writeEvery), time.NewTicker(tidyEvery)
-	defer write.Stop()
-	defer tidy.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-write.C:
-			s.try(ctx, "write the latest events", s.Write)
-		case <-tidy.C:
-			s.try(ctx, "delete old events", s.tidy)
-		}
-	}
-}
-
-func (s *Service) try(ctx context.Context, what string, do func(context.Context) error) {
-	if err := do(ctx); err != nil && ctx.Err() == nil {
-		s.Log.Error("could not "+what+"; retrying", "err", err)
-	}
+	background.Run(ctx, s.Log,
+		background.Job{Do: s.Write, Every: writeEvery, Failure: "could not write the latest events; retrying"},
+		background.Job{Do: s.tidy, Every: tidyEvery, Failure: "could not delete old events; retrying"})
 }
 
 // follow has a session for each organisation that wants one, and for no other.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -49,7 +50,7 @@ type Config struct {
 type Service struct {
 	Config
 	log     *slog.Logger
-	wake    chan struct{} // has room for one
+	wake    background.Signal
 	changes ratelimit.Limiter[Name]
 
 	mu    sync.Mutex // guards turns
@@ -61,7 +62,7 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, log: c.Log, wake: make(chan struct{}, 1), turns: map[auth.OrgID]*turn{}}
+	return &Service{Config: c, log: c.Log, wake: background.NewSignal(), turns: map[auth.OrgID]*turn{}}
 }
 
 // A Name names a device in its organisation.

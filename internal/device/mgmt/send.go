@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -55,38 +56,28 @@ func (s *Service) inTurn(ctx context.Context, org auth.OrgID, do func() error) e
 }
 
 // kick has what is to be sent looked for.
-func (s *Service) kick() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Service) kick() { s.wake.Notify() }
 
 // Run sends devices what they are asked, and ends what has taken too long, until ctx
 // ends. What it was about to send then is sent after the next start.
 func (s *Service) Run(ctx context.Context) {
-	end := time.NewTicker(sweep)
-	defer end.Stop()
-	next := time.NewTimer(0)
-	defer next.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.wake:
-		case <-next.C:
-		case <-end.C:
-			if err := s.end(ctx); err != nil && ctx.Err() == nil {
-				s.log.Error("device management: cannot expire requests", "err", err)
-			}
-		}
-		wait, err := s.sendDue(ctx)
-		if err != nil && ctx.Err() == nil {
-			s.log.Error("device management: cannot send pending requests; trying again", "err", err)
-			wait = retry
-		}
-		next.Reset(wait)
+	var wait time.Duration
+	send := background.Job{
+		Do: func(ctx context.Context) (err error) {
+			wait, err = s.sendDue(ctx)
+			return err
+		},
+		AtStart: true,
+		Next:    func(background.Result) time.Duration { return wait },
+		Wake:    s.wake,
+		Retry:   background.RetryAfter(retry),
+		Failure: "device management: cannot send pending requests; trying again",
 	}
+	expire := func(ctx context.Context) error {
+		defer s.wake.Notify()
+		return s.end(ctx)
+	}
+	background.Run(ctx, s.log, send, background.Job{Do: expire, Every: sweep, Failure: "device management: cannot expire requests"})
 }
 
 // A due is what is to be sent to a device.

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -239,31 +240,28 @@ func (s *Service) Run(ctx context.Context) {
 	}
 	s.try(ctx, "write that nobody is connected", s.keep)
 	s.try(ctx, "count devices", s.countDevices)
-	write, count := time.NewTicker(writeEvery), time.NewTicker(countEvery)
-	defer write.Stop()
-	defer count.Stop()
-	today, hours := dayOf(s.Now()), s.Now().Hour()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-write.C:
-			s.mapped.expire(s.Now())
-			s.try(ctx, "write who is connected", s.keep)
-		case <-count.C:
-			s.try(ctx, "write what was used", s.writeCarried)
-			now := s.Now().UTC()
-			if day := dayOf(now); day != today {
-				s.try(ctx, "count devices of yesterday", func(ctx context.Context) error { return s.countOn(ctx, today) })
-				today = day
-			}
-			if now.Hour() != hours {
-				s.try(ctx, "count devices", s.countDevices)
-				hours = now.Hour()
-				s.try(ctx, "forget clients", s.forget)
-			}
-		}
+	write := func(ctx context.Context) error {
+		s.mapped.expire(s.Now())
+		return s.keep(ctx)
 	}
+	today, hours := dayOf(s.Now()), s.Now().Hour()
+	count := func(ctx context.Context) error {
+		s.try(ctx, "write what was used", s.writeCarried)
+		now := s.Now().UTC()
+		if day := dayOf(now); day != today {
+			s.try(ctx, "count devices of yesterday", func(ctx context.Context) error { return s.countOn(ctx, today) })
+			today = day
+		}
+		if now.Hour() != hours {
+			s.try(ctx, "count devices", s.countDevices)
+			hours = now.Hour()
+			s.try(ctx, "forget clients", s.forget)
+		}
+		return nil
+	}
+	background.Run(ctx, s.Log,
+		background.Job{Do: write, Every: writeEvery, Failure: "could not write who is connected; retrying"},
+		background.Job{Do: count, Every: countEvery})
 }
 
 func (s *Service) try(ctx context.Context, what string, do func(context.Context) error) {

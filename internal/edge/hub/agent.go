@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/yamux"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/link"
@@ -22,8 +23,8 @@ type agent struct {
 	session *yamux.Session
 	life    context.Context
 	stop    func()
-	recheck chan struct{} // its rights may have changed
-	wake    chan struct{} // its configuration may have changed
+	recheck background.Signal // its rights may have changed
+	wake    background.Signal // its configuration may have changed
 }
 
 // An Upgrade turns a request into a connection. If it fails, it has answered the request.
@@ -43,7 +44,7 @@ func (s *Service) Attach(ctx context.Context, c auth.Credentials, upgrade Upgrad
 	if k := grant.Principal().Kind; k != auth.Device && k != auth.Gateway {
 		return stranger
 	}
-	a := &agent{device: deviceOf(grant.Principal()), ref: grant.Ref(), recheck: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	a := &agent{device: deviceOf(grant.Principal()), ref: grant.Ref(), recheck: background.NewSignal(), wake: background.NewSignal()}
 	if err := s.admit(a.device); err != nil {
 		return err
 	}
@@ -144,7 +145,7 @@ func (s *Service) agentOf(d device) (*agent, error) {
 
 // guard returns when the link ends, or the device may no longer connect.
 func (s *Service) guard(a *agent) {
-	for ends := time.After(time.Until(a.ref.Expires)); ; poke(a.wake) {
+	for ends := time.After(time.Until(a.ref.Expires)); ; a.wake.Notify() {
 		// The first check covers changes between Verify and enter.
 		if _, err := s.Verifier.Renew(a.life, a.ref); err != nil {
 			return

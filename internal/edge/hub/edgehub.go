@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -58,7 +59,7 @@ type Service struct {
 	importing fairqueue.Queue // of files with variables
 
 	started   time.Time
-	fleetWake chan struct{}
+	fleetWake background.Signal
 
 	mu      sync.Mutex // guards the fields below
 	running bool
@@ -71,7 +72,7 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, agents: map[auth.OrgID]map[device]*agent{}, started: c.Now(), fleetWake: make(chan struct{}, 1)}
+	return &Service{Config: c, agents: map[auth.OrgID]map[device]*agent{}, started: c.Now(), fleetWake: background.NewSignal()}
 }
 
 // Run has agents checked again whenever their rights change. When ctx ends, it
@@ -83,7 +84,7 @@ func (s *Service) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		changes := s.Verifier.Changes(ctx)
 		for _, a := range s.setRunning(true) { // changes may have been missed
-			poke(a.recheck)
+			a.recheck.Notify()
 		}
 		for c, err := range changes {
 			if err == nil && !c.Limits {
@@ -112,17 +113,10 @@ func (s *Service) changed(p auth.Principal) {
 	defer s.mu.Unlock()
 	if p.Kind == auth.AnyKind {
 		for _, a := range s.agents[p.Org] {
-			poke(a.recheck)
+			a.recheck.Notify()
 		}
 	} else if a := s.agents[p.Org][deviceOf(p)]; a != nil {
-		poke(a.recheck)
-	}
-}
-
-func poke(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		a.recheck.Notify()
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -17,34 +17,38 @@ import (
 const parseTime = time.Second
 
 // WakeFleets makes RunFleets look at the fleets soon.
-func (s *Service) WakeFleets() { poke(s.fleetWake) }
+func (s *Service) WakeFleets() { s.fleetWake.Notify() }
 
 // RunFleets brings devices to their fleets' configurations until ctx ends.
 func (s *Service) RunFleets(ctx context.Context) {
 	runner := fleetRunner{Service: s}
-	for ctx.Err() == nil {
-		began := time.Now()
-		busy, err := runner.step(ctx)
-		took := time.Since(began)
-		idle := min(max(time.Second, 30*took), 30*time.Second) // polling finds joiners, and the ends of soaks
-		switch {
-		case err != nil && ctx.Err() == nil:
-			s.Log.Error("cannot advance an edge fleet; retrying", "err", err)
-			idle = 10 * time.Second
-		case len(runner.templates) == 0:
-			idle = time.Minute
-		}
-		rest := min(max(took, 50*time.Millisecond), time.Second) // other writers need the database too
-		if !busy {
-			rest = min(max(4*took, rest), 5*time.Second)
-			select {
-			case <-ctx.Done():
-			case <-s.fleetWake:
-			case <-time.After(idle):
+	var busy bool
+	background.Run(ctx, s.Log, background.Job{
+		Do: func(ctx context.Context) (err error) {
+			busy, err = runner.step(ctx)
+			return err
+		},
+		AtStart: true,
+		Wake:    s.fleetWake,
+		Next: func(last background.Result) time.Duration {
+			switch {
+			case busy:
+				return 0
+			case last.Err != nil:
+				return 10 * time.Second
+			case len(runner.templates) == 0:
+				return time.Minute
 			}
-		}
-		sleep.For(ctx, rest-(time.Since(began)-took))
-	}
+			return min(max(time.Second, 30*last.Took), 30*time.Second) // polling finds joiners, and the ends of soaks
+		},
+		Rest: func(last background.Result) time.Duration {
+			if busy { // other writers need the database too
+				return min(max(last.Took, 50*time.Millisecond), time.Second)
+			}
+			return min(max(4*last.Took, 50*time.Millisecond), 5*time.Second)
+		},
+		Failure: "cannot advance an edge fleet; retrying",
+	})
 }
 
 // A fleetRunner is the memory of RunFleets. It only saves work, and may be lost at any time.

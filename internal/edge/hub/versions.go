@@ -120,7 +120,7 @@ func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, na
 // wakeAgent has a device's newest version sent, if it is online.
 func (s *Service) wakeAgent(d device) {
 	if agent, offline := s.agentOf(d); offline == nil {
-		poke(agent.wake)
+		agent.wake.Notify()
 	}
 }
 

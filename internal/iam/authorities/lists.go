@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -277,18 +278,9 @@ func (r *Service) fetchList(ctx context.Context, key listKey, x *revocationList)
 // KeepLists fetches revocation lists again in time, until ctx ends. Who is on a new
 // one is disconnected, and so is everybody whose list has ended.
 func (r *Service) KeepLists(ctx context.Context) {
-	tick := time.NewTicker(listsTick)
-	defer tick.Stop()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			RefreshLists(ctx, r, &wg)
-		}
-	}
+	background.Every(ctx, listsTick, func() { RefreshLists(ctx, r, &wg) })
 }
 
 // RefreshLists starts to fetch the lists that are due. Each organisation gets only a

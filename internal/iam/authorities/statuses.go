@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
@@ -258,23 +259,16 @@ func (r *Service) noteSilent(x *certStatus, why error) {
 // KeepStatuses asks responders again in time, until ctx ends. Whose certificate is
 // revoked by then is disconnected, and so is who has had no answer for too long.
 func (r *Service) KeepStatuses(ctx context.Context) {
-	tick, drop := time.NewTicker(listsTick), time.NewTicker(dropTick)
-	defer tick.Stop()
-	defer drop.Stop()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			RefreshStatuses(ctx, r, &wg)
-		case <-drop.C:
-			if err := DropStatuses(ctx, r); err != nil {
-				r.core.Log.ErrorContext(ctx, "old statuses of certificates are not deleted", "err", err)
-			}
-		}
+	refresh := func(ctx context.Context) error {
+		RefreshStatuses(ctx, r, &wg)
+		return nil
 	}
+	drop := func(ctx context.Context) error { return DropStatuses(ctx, r) }
+	background.Run(ctx, r.core.Log,
+		background.Job{Do: refresh, Every: listsTick},
+		background.Job{Do: drop, Every: dropTick, Failure: "old statuses of certificates are not deleted"})
 }
 
 // RefreshStatuses begins to ask for all whose time has come. No organisation waits

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -119,14 +119,12 @@ func elapsed(then, now time.Time, d time.Duration) bool {
 
 // KeepKeys refreshes the keys of all issuers until ctx ends.
 func (r *Service) KeepKeys(ctx context.Context) {
-	for {
-		if err := r.RefreshDueKeys(ctx); err != nil && ctx.Err() == nil {
-			r.core.Log.Error("cannot list the issuers whose keys are fetched", "err", err)
-		}
-		if !sleep.For(ctx, refreshTick) {
-			return
-		}
-	}
+	background.Run(ctx, r.core.Log, background.Job{
+		Do:      r.RefreshDueKeys,
+		AtStart: true,
+		Next:    background.After(refreshTick),
+		Failure: "cannot list the issuers whose keys are fetched",
+	})
 }
 
 // An issuerRow identifies an issuer.

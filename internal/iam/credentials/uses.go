@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -39,14 +40,14 @@ type use struct {
 type Uses struct {
 	mu   sync.Mutex // guards the fields below
 	of   map[useKey]use
-	full chan struct{} // of one: it is time to store them
+	full background.Signal // it is time to store them
 }
 
 func (u *Uses) filled() chan struct{} {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.full == nil {
-		u.full = make(chan struct{}, 1)
+		u.full = background.NewSignal()
 	}
 	return u.full
 }
@@ -60,10 +61,7 @@ func (u *Uses) Note(a *access.Account, version int, at time.Time, address string
 	}
 	u.of[useKey{a.Principal.Org, a.UID, version}] = use{at, address, a.Principal}
 	if len(u.of) >= usesSoon && u.full != nil {
-		select {
-		case u.full <- struct{}{}:
-		default:
-		}
+		u.full.Notify()
 	}
 }
 
@@ -94,20 +92,12 @@ func (u *Uses) back(of map[useKey]use) {
 // KeepUses stores when tokens were last used, a while later and many at a time,
 // until ctx ends. What is used from then on is for StoreUses.
 func (r *Service) KeepUses(ctx context.Context) {
-	full := r.uses.filled()
-	tick := time.NewTicker(keepUsesEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		case <-full:
-		}
-		if err := r.StoreUses(ctx); err != nil && ctx.Err() == nil {
-			r.core.Log.Error("cannot store when tokens were last used; will retry", "err", err)
-		}
-	}
+	background.Run(ctx, r.core.Log, background.Job{
+		Do:      r.StoreUses,
+		Every:   keepUsesEvery,
+		Wake:    r.uses.filled(),
+		Failure: "cannot store when tokens were last used; will retry",
+	})
 }
 
 // StoreUses stores when tokens were last used. What cannot be stored stays

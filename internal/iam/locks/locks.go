@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
@@ -229,24 +230,20 @@ const endLocksEvery = 10 * time.Second
 // EndLocks has gateways speak again for the devices whose lock ended, until ctx
 // ends. Whoever is locked out themselves comes back when they connect.
 func (r *Service) EndLocks(ctx context.Context) {
-	tick := time.NewTicker(endLocksEvery)
-	defer tick.Stop()
 	since := r.core.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			now := r.core.Now()
-			if err := TellEndedLocks(ctx, r, since, now); err != nil {
-				if ctx.Err() == nil {
-					r.core.Log.Error("cannot check for expired locks; retrying", "err", err)
-				}
-				continue
-			}
-			since = now
+	tell := func(ctx context.Context) error {
+		now := r.core.Now()
+		if err := TellEndedLocks(ctx, r, since, now); err != nil {
+			return err
 		}
+		since = now
+		return nil
 	}
+	background.Run(ctx, r.core.Log, background.Job{
+		Do:      tell,
+		Every:   endLocksEvery,
+		Failure: "cannot check for expired locks; retrying",
+	})
 }
 
 // TellEndedLocks has everybody asked for again in the organisations where a lock

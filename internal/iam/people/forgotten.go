@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -71,18 +72,11 @@ func (r *Service) ForgotPassword(ctx context.Context, email, address string) err
 // AnswerForgotten makes links for those who forgot their password until ctx ends. It
 // does not begin at once: whoever asks twice could measure how much there was to do.
 func (r *Service) AnswerForgotten(ctx context.Context) {
-	tick := time.NewTicker(asksLook)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		if err := AnswerAsks(ctx, r); err != nil && ctx.Err() == nil {
-			r.core.Log.ErrorContext(ctx, "cannot create password reset links; retrying", "err", err)
-		}
-	}
+	background.Run(ctx, r.core.Log, background.Job{
+		Do:      func(ctx context.Context) error { return AnswerAsks(ctx, r) },
+		Every:   asksLook,
+		Failure: "cannot create password reset links; retrying",
+	})
 }
 
 // An ask is somebody's word that they forgot the password of an address.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
@@ -270,21 +271,14 @@ func recordTally(ctx context.Context, tx *store.Tx, k tallyKey, t tally) error {
 
 // KeepRefusals records refusals every minute until ctx ends, and then the rest.
 func (r *Service) KeepRefusals(ctx context.Context) {
-	tick := time.NewTicker(time.Minute)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-			defer cancel()
-			if err := r.RecordRefusals(last, true); err != nil {
-				r.core.Log.Error("the last refusals are not in the audit log", "err", err)
-			}
-			return
-		case <-tick.C:
-			if err := r.RecordRefusals(ctx, false); err != nil && ctx.Err() == nil {
-				r.core.Log.Error("refusals could not be written to the audit log; they stay counted", "err", err)
-			}
-		}
+	background.Run(ctx, r.core.Log, background.Job{
+		Do:      func(ctx context.Context) error { return r.RecordRefusals(ctx, false) },
+		Every:   time.Minute,
+		Failure: "refusals could not be written to the audit log; they stay counted",
+	})
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	if err := r.RecordRefusals(last, true); err != nil {
+		r.core.Log.Error("the last refusals are not in the audit log", "err", err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -124,22 +125,9 @@ func (l *Log) snapshot(org auth.OrgID) []segment {
 
 // Run writes and prunes until ctx ends. Call Write after the last client has gone.
 func (l *Log) Run(ctx context.Context) {
-	write, prune := time.NewTicker(writeEvery), time.NewTicker(time.Hour)
-	defer write.Stop()
-	defer prune.Stop()
-	for failing := false; ; {
-		var err error
-		select {
-		case <-ctx.Done():
-			return
-		case <-write.C:
-			err = l.Write(ctx)
-		case <-prune.C:
-			err = l.prune(ctx, maxStored)
-		}
-		if err != nil && !failing && ctx.Err() == nil {
-			l.Log.Error("cannot write the activity log; retrying", "err", err)
-		}
-		failing = err != nil
-	}
+	const failure = "cannot write the activity log; retrying"
+	prune := func(ctx context.Context) error { return l.prune(ctx, maxStored) }
+	background.Run(ctx, l.Log,
+		background.Job{Do: l.Write, Every: writeEvery, Failure: failure},
+		background.Job{Do: prune, Every: time.Hour, Failure: failure})
 }

@@ -13,12 +13,15 @@ package bridge
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
@@ -44,7 +47,7 @@ type Config struct {
 // goroutine.
 type Service struct {
 	cfg  Config
-	wake chan struct{} // has room for one
+	wake background.Signal
 
 	mu      sync.Mutex              // guards the fields below
 	changed map[auth.OrgID]bool     // whose bridges are to be looked at; "": all
@@ -53,7 +56,7 @@ type Service struct {
 
 // New returns a Service that runs nothing before Run.
 func New(c Config) *Service {
-	return &Service{cfg: c, wake: make(chan struct{}, 1), changed: map[auth.OrgID]bool{}, running: map[auth.Principal]*run{}}
+	return &Service{cfg: c, wake: background.NewSignal(), changed: map[auth.OrgID]bool{}, running: map[auth.Principal]*run{}}
 }
 
 // Create makes a bridge, which runs at once.
@@ -82,10 +85,7 @@ func (s *Service) look(org auth.OrgID) {
 	s.mu.Lock()
 	s.changed[org] = true
 	s.mu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Notify()
 }
 
 // retryList is the pause after bridges could not be listed.
@@ -96,29 +96,29 @@ func (s *Service) Run(ctx context.Context) {
 	var parts sync.WaitGroup
 	defer parts.Wait()
 	parts.Go(func() { s.watch(ctx) })
-	again := time.NewTimer(retryList)
-	again.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.wake:
-		case <-again.C:
-		}
-		s.mu.Lock()
-		orgs := s.changed
-		s.changed = map[auth.OrgID]bool{}
-		s.mu.Unlock()
-		for org := range orgs {
-			if err := s.settle(ctx, &parts, org); err != nil && ctx.Err() == nil {
-				s.cfg.Log.Error("cannot list bridges; retrying", "org", string(org), "err", err)
-				s.mu.Lock()
-				s.changed[org] = true
-				s.mu.Unlock()
-				again.Reset(retryList)
-			}
+	background.Run(ctx, s.cfg.Log, background.Job{
+		Do:      func(ctx context.Context) error { return s.settleChanged(ctx, &parts) },
+		Wake:    s.wake,
+		Retry:   background.RetryAfter(retryList),
+		Failure: "cannot list bridges; retrying",
+	})
+}
+
+// settleChanged settles the organisations that have changed. One that fails stays marked for the retry.
+func (s *Service) settleChanged(ctx context.Context, parts *sync.WaitGroup) (failed error) {
+	s.mu.Lock()
+	orgs := s.changed
+	s.changed = map[auth.OrgID]bool{}
+	s.mu.Unlock()
+	for org := range orgs {
+		if err := s.settle(ctx, parts, org); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("organisation %s: %w", org, err))
+			s.mu.Lock()
+			s.changed[org] = true
+			s.mu.Unlock()
 		}
 	}
+	return failed
 }
 
 // watch notes whose bridges may have changed. Who lost a right loses the connection

@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -53,7 +54,7 @@ type Config struct {
 type Service struct {
 	cfg   Config
 	retry time.Duration       // until a start is tried again
-	wake  chan struct{}       // has room for one
+	wake  background.Signal   // has room for one
 	has   map[auth.OrgID]bool // what Config.Has has said; used by Run only
 
 	mu        sync.Mutex // guards the fields below
@@ -65,7 +66,7 @@ type Service struct {
 
 // New returns a Service.
 func New(c Config) *Service {
-	s := &Service{cfg: c, retry: retryAfter, wake: make(chan struct{}, 1), has: map[auth.OrgID]bool{}, most: maxWaiting}
+	s := &Service{cfg: c, retry: retryAfter, wake: background.NewSignal(), has: map[auth.OrgID]bool{}, most: maxWaiting}
 	if c.Settle != nil {
 		s.continued = map[orgTopic]bool{}
 	}
@@ -114,10 +115,7 @@ func (s *Service) Note(e Event) {
 		s.thin()
 	}
 	s.waiting = append(s.waiting, e)
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Notify()
 }
 
 // Forget takes note that a device or gateway does not exist any more.

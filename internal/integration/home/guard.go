@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -52,12 +53,12 @@ type Keeper struct {
 	mu    sync.Mutex                   // guards the fields below
 	left  map[auth.OrgID]map[gone]bool // what the janitor has to see to
 	order []auth.OrgID                 // of those, who came first
-	wake  chan struct{}                // has room for one
+	wake  background.Signal            // has room for one
 }
 
 // New returns a Keeper.
 func New(c Config) *Keeper {
-	k := &Keeper{cfg: c, seed: maphash.MakeSeed(), retry: retryAfter, left: map[auth.OrgID]map[gone]bool{}, wake: make(chan struct{}, 1)}
+	k := &Keeper{cfg: c, seed: maphash.MakeSeed(), retry: retryAfter, left: map[auth.OrgID]map[gone]bool{}, wake: background.NewSignal()}
 	for i := range k.turn {
 		k.turn[i] = make(chan struct{}, 1)
 	}

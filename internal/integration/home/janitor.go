@@ -32,10 +32,7 @@ func (k *Keeper) leave(org auth.OrgID, g gone) {
 		k.order = append(k.order, org)
 	}
 	k.left[org][g] = true
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
+	k.wake.Notify()
 }
 
 // first takes the organisation that waits longest.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -86,7 +87,7 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	s := &Service{Config: c, facts: facts{wake: make(chan struct{}, 1)}}
+	s := &Service{Config: c, facts: facts{wake: background.NewSignal()}}
 	s.outbox = s.newOutbox()
 	return s
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 )
 
@@ -14,21 +15,16 @@ const everyLate = 5 * time.Minute
 // WatchCertificates raises an alert when devices have not renewed their certificates
 // in time, once for each, before they end. It returns when ctx ends.
 func (s *Service) WatchCertificates(ctx context.Context) {
-	tick := time.NewTicker(everyLate)
-	defer tick.Stop()
 	var since time.Time // the first time, whoever is late
-	for {
-		next, err := s.raiseLate(ctx, since)
-		if err != nil && ctx.Err() == nil {
-			s.Log.Error("cannot check for expiring certificates; retrying", "err", err)
-		}
-		since = next
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
+	background.Run(ctx, s.Log, background.Job{
+		Do: func(ctx context.Context) (err error) {
+			since, err = s.raiseLate(ctx, since)
+			return err
+		},
+		AtStart: true,
+		Every:   everyLate,
+		Failure: "cannot check for expiring certificates; retrying",
+	})
 }
 
 // raiseLate raises an alert for each device type of which some should have renewed

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/people"
@@ -35,7 +36,7 @@ type signedIn struct {
 
 // facts is what waits to be looked at.
 type facts struct {
-	wake chan struct{} // something waits
+	wake background.Signal // something waits
 	lost atomic.Int64
 
 	mu      sync.Mutex // guards the fields below
@@ -52,10 +53,7 @@ func put[T any](f *facts, others *[]T, x T) {
 		return
 	}
 	*others = append(*others, x)
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	f.wake.Notify()
 }
 
 // take returns what waits.
@@ -134,26 +132,25 @@ func (s *Service) NoteMissingList(m authorities.MissingList) {
 // returns how many messages each device has sent since it was asked last.
 func (s *Service) Watch(ctx context.Context, traffic func() iter.Seq2[auth.Principal, int64]) {
 	d := NewDetector()
-	tick := time.NewTicker(everyMinute)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.facts.wake:
-			time.Sleep(gathering)
-			s.look(ctx, d)
-		case <-tick.C:
-			for who, n := range traffic() {
-				if a, ok := d.Traffic(who, n); ok {
-					s.raise(ctx, a)
-				}
-			}
-			if n := s.facts.lost.Swap(0); n > 0 {
-				s.Log.Warn("too many events: some were not checked for unusual activity", "left_out", n)
+	checkFacts := func(ctx context.Context) error {
+		time.Sleep(gathering)
+		s.look(ctx, d)
+		return nil
+	}
+	checkTraffic := func(ctx context.Context) error {
+		for who, n := range traffic() {
+			if a, ok := d.Traffic(who, n); ok {
+				s.raise(ctx, a)
 			}
 		}
+		if n := s.facts.lost.Swap(0); n > 0 {
+			s.Log.Warn("too many events: some were not checked for unusual activity", "left_out", n)
+		}
+		return nil
 	}
+	background.Run(ctx, s.Log,
+		background.Job{Do: checkFacts, Wake: s.facts.wake},
+		background.Job{Do: checkTraffic, Every: everyMinute})
 }
 
 // look looks at all that waits.

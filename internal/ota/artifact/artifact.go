@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
@@ -73,7 +74,7 @@ type Service struct {
 	Config
 	tenants sync.Map // auth.OrgID to *tenant
 	writing sync.Map // an upload's ID to the channel that closes when its writer is done
-	wake    chan struct{}
+	wake    background.Signal
 }
 
 // A tenant is what is kept in memory for an organisation.
@@ -93,7 +94,7 @@ func New(c Config) *Service {
 	if c.Restored == nil {
 		c.Restored = func(auth.OrgID) time.Time { return time.Time{} }
 	}
-	return &Service{Config: c, wake: make(chan struct{}, 1)}
+	return &Service{Config: c, wake: background.NewSignal()}
 }
 
 func (s *Service) tenant(org auth.OrgID) *tenant {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -94,38 +95,31 @@ func (s *Service) expire(ctx context.Context, tx *store.Tx, org auth.OrgID) erro
 }
 
 // Tidy asks Run for a round.
-func (s *Service) Tidy() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Service) Tidy() { s.wake.Notify() }
 
 // Run applies retention, deletes files that nothing needs, and warns of expiring roots, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	watcher.Go(func() { s.watchDeletions(ctx) })
-	for ctx.Err() == nil {
-		began, wait := time.Now(), tidyEvery
-		if err := s.tidy(ctx); err != nil && ctx.Err() == nil {
-			wait = 10 * time.Second
-			if !errors.Is(err, blob.ErrBusy) {
-				wait = time.Minute
-				s.Log.Error("cannot clean up the artifact store", "err", err)
+	var wait time.Duration
+	background.Run(ctx, s.Log, background.Job{
+		Do: func(ctx context.Context) error {
+			wait = tidyEvery
+			err := s.tidy(ctx)
+			if errors.Is(err, blob.ErrBusy) {
+				wait = 10 * time.Second
+				return nil
 			}
-		}
-		rest := time.After(min(4*time.Since(began), 10*time.Second))
-		select {
-		case <-ctx.Done():
-		case <-s.wake:
-		case <-time.After(wait):
-		}
-		select {
-		case <-ctx.Done():
-		case <-rest:
-		}
-	}
+			return err
+		},
+		AtStart: true,
+		Wake:    s.wake,
+		Next:    func(background.Result) time.Duration { return wait },
+		Rest:    func(last background.Result) time.Duration { return min(4*last.Took, 10*time.Second) },
+		Retry:   background.RetryAfter(time.Minute),
+		Failure: "cannot clean up the artifact store",
+	})
 }
 
 // watchDeletions frees the space of a deleted organisation at once. Its files are

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -16,34 +17,30 @@ import (
 )
 
 // Wake makes Run look at the rollouts soon.
-func (s *Service) Wake() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Service) Wake() { s.wake.Notify() }
 
 // Run advances the rollouts until ctx ends. It works at most a fifth of the time.
 func (s *Service) Run(ctx context.Context) {
-	for ctx.Err() == nil {
-		began, wait := time.Now(), time.Second
-		if n, err := s.round(ctx); err != nil && ctx.Err() == nil {
-			s.Log.Error("cannot advance a rollout", "err", err)
-			wait = 10 * time.Second
-		} else if n == 0 {
-			wait = time.Minute
-		}
-		rest := time.After(min(max(4*time.Since(began), 50*time.Millisecond), 10*time.Second))
-		select {
-		case <-ctx.Done():
-		case <-s.wake:
-		case <-time.After(max(wait, min(30*time.Since(began), 10*time.Second))): // a large rollout may idle for weeks
-		}
-		select {
-		case <-ctx.Done():
-		case <-rest:
-		}
-	}
+	var open int
+	background.Run(ctx, s.Log, background.Job{
+		Do: func(ctx context.Context) (err error) {
+			open, err = s.round(ctx)
+			return err
+		},
+		AtStart: true,
+		Wake:    s.wake,
+		Next: func(last background.Result) time.Duration {
+			if open == 0 {
+				return time.Minute
+			}
+			return min(max(30*last.Took, time.Second), 10*time.Second) // a large rollout may idle for weeks
+		},
+		Rest: func(last background.Result) time.Duration {
+			return min(max(4*last.Took, 50*time.Millisecond), 10*time.Second)
+		},
+		Retry:   background.RetryAfter(10 * time.Second),
+		Failure: "cannot advance a rollout",
+	})
 }
 
 // round takes one step with each rollout that has work, and returns how many have.

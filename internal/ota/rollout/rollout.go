@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
@@ -66,7 +67,7 @@ type Config struct {
 type Service struct {
 	Config
 	started time.Time // deadlines leave out the time before, when no device could answer
-	wake    chan struct{}
+	wake    background.Signal
 	turns   sync.Map // auth.OrgID to the *sync.Mutex that its devices take to write
 }
 
@@ -75,7 +76,7 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, started: c.Now(), wake: make(chan struct{}, 1)}
+	return &Service{Config: c, started: c.Now(), wake: background.NewSignal()}
 }
 
 // A Rollout is a plan and its progress. Its JSON is that of the API and of webhooks.

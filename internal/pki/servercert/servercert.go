@@ -27,6 +27,7 @@ import (
 
 	"golang.org/x/crypto/acme"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -280,15 +281,10 @@ func (s *Server) Run(ctx context.Context) {
 
 // every calls do at once and then after each pause, until ctx ends.
 func every(ctx context.Context, pause time.Duration, do func()) {
-	tick := time.NewTicker(pause)
-	defer tick.Stop()
-	for ctx.Err() == nil {
+	if ctx.Err() == nil {
 		do()
-		select {
-		case <-ctx.Done():
-		case <-tick.C:
-		}
 	}
+	background.Every(ctx, pause, do)
 }
 
 // work takes what others have changed, renews what is stapled, and says what was

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/registry"
@@ -82,6 +83,7 @@ type Config struct {
 type Service struct {
 	Config
 	waiting chan *Job
+	wake    background.Signal    // a job may be waiting
 	schema  dump.Schema          // only Run uses it
 	warned  map[string]time.Time // the same; by place and alert
 	gaps    sync.Map             // auth.OrgID to Gap
@@ -94,7 +96,7 @@ type Service struct {
 
 // Open returns a Service. Jobs wait until Run is called.
 func Open(ctx context.Context, c Config) (*Service, error) {
-	s := &Service{Config: c, waiting: make(chan *Job, maxWaiting), warned: map[string]time.Time{}}
+	s := &Service{Config: c, waiting: make(chan *Job, maxWaiting), wake: background.NewSignal(), warned: map[string]time.Time{}}
 	return s, s.loadGaps(ctx)
 }
 
@@ -126,10 +128,22 @@ func (s *Service) startRestore(run func(context.Context) (lost []string, err err
 	select {
 	case s.waiting <- j:
 		s.jobs = append(s.jobs[max(0, len(s.jobs)-maxJobs):], j)
+		s.wake.Notify()
 		return *j, nil
 	default:
 		return Job{}, errs.E(errs.Conflict, "%d backup jobs are waiting already; try again when they are done", maxWaiting)
 	}
+}
+
+// doNext does the job that has waited longest, if there is one. The job keeps its own error.
+func (s *Service) doNext(ctx context.Context) error {
+	select {
+	case j := <-s.waiting:
+		s.do(ctx, j)
+		s.wake.Notify()
+	default:
+	}
+	return nil
 }
 
 func (s *Service) do(ctx context.Context, j *Job) {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 )
 
@@ -50,10 +51,8 @@ func (p Place) Warnings() []string {
 // Run does jobs, scheduled backups and pending deletions until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	_ = os.RemoveAll(s.scratch()) // left by a crash; if it stays, its next use says so
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
 	failed := map[string]time.Time{}
-	look := func() {
+	look := func(ctx context.Context) error {
 		err := s.each(ctx, func(set *settings, t *target) (err error) {
 			due := time.Since(t.Last()) >= every
 			if (due || len(t.Pending) > 0) && time.Since(failed[t.Address]) > retryAfter {
@@ -70,19 +69,14 @@ func (s *Service) Run(ctx context.Context) {
 			}
 			return err
 		})
-		if err != nil && !errors.Is(err, errNoPlace) && ctx.Err() == nil {
-			s.Log.Error("backup failed; will retry", "err", err)
+		if errors.Is(err, errNoPlace) {
+			return nil
 		}
+		return err
 	}
-	for look(); ctx.Err() == nil; {
-		select {
-		case <-ctx.Done():
-		case j := <-s.waiting:
-			s.do(ctx, j)
-		case <-tick.C:
-			look()
-		}
-	}
+	background.Run(ctx, s.Log,
+		background.Job{Do: look, AtStart: true, Every: lookEvery, Failure: "backup failed; will retry"},
+		background.Job{Do: s.doNext, Wake: s.wake})
 }
 
 func (s *Service) catchUp(ctx context.Context, set *settings, t *target, due bool) error {

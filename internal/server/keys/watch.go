@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -21,17 +21,24 @@ const (
 func (s *Service) Run(ctx context.Context) {
 	var failedBefore bool
 	var alerted time.Time
-	for sleep.For(ctx, watchEvery) {
+	check := func(ctx context.Context) error {
 		failing := s.logLocked(ctx)
-		if failing && failedBefore && time.Since(alerted) > remindAfter {
-			if err := s.raise(ctx); err != nil {
-				s.Log.Error("cannot raise the alert about the master key", "err", err)
-			} else {
-				alerted = time.Now()
-			}
-		}
+		due := failing && failedBefore && time.Since(alerted) > remindAfter
 		failedBefore = failing
+		if !due {
+			return nil
+		}
+		if err := s.raise(ctx); err != nil {
+			return err
+		}
+		alerted = time.Now()
+		return nil
 	}
+	background.Run(ctx, s.Log, background.Job{
+		Do:      check,
+		Next:    background.After(watchEvery),
+		Failure: "cannot raise the alert about the master key",
+	})
 }
 
 // logLocked reports whether a node that runs could not start again.

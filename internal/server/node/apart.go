@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/cluster/rolelink"
@@ -116,18 +117,14 @@ func (a *Authority) Run(ctx context.Context) error {
 
 // keepLedger removes entries that ended long ago.
 func (a *Authority) keepLedger(ctx context.Context) {
-	tick := time.NewTicker(10 * time.Minute)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			if _, err := a.node.ca.Prune(ctx); err != nil && ctx.Err() == nil {
-				a.node.log.Error("the ledger of certificates could not be pruned", "err", err)
-			}
-		}
-	}
+	background.Run(ctx, a.node.log, background.Job{
+		Do: func(ctx context.Context) error {
+			_, err := a.node.ca.Prune(ctx)
+			return err
+		},
+		Every:   10 * time.Minute,
+		Failure: "the ledger of certificates could not be pruned",
+	})
 }
 
 // Close closes what OpenAuthority opened. Run does it by itself.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -17,15 +19,7 @@ const checkAudit = 24 * time.Hour
 // then every hour, until ctx ends. Then it looks whether the record is whole, if it has
 // not done so for a day, or was not content the last time.
 func (n *Node) keepAudit(ctx context.Context) {
-	tick := time.NewTimer(time.Minute)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			tick.Reset(time.Hour)
-		}
+	upkeep := func(ctx context.Context) error {
 		removed, err := n.audit.Prune(ctx, n.config.Audit.KeepDays)
 		switch {
 		case errors.Is(err, audit.ErrReading):
@@ -40,7 +34,10 @@ func (n *Node) keepAudit(ctx context.Context) {
 				n.log.Error("the audit log is damaged, or could not be checked", "records", c.Records, "err", c.Err)
 			}
 		}
+		return nil
 	}
+	sleep.For(ctx, time.Minute)
+	background.Run(ctx, n.log, background.Job{Do: upkeep, AtStart: true, Every: time.Hour})
 }
 
 // noteRefused has a CONNECT that the broker refused counted for the audit record.

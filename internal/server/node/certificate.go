@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
 	"github.com/keepmq/keepmq/internal/server/api"
@@ -150,24 +151,17 @@ func (n *Node) openCertificates(ctx context.Context) (err error) {
 // machine's names change, until ctx ends. Connections that are open keep theirs.
 // It renews the keys of session tickets too.
 func (n *Node) keepCertificate(ctx context.Context) {
-	tick := time.NewTicker(10 * time.Minute)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			if err := n.renewCertificate(ctx); err != nil && ctx.Err() == nil {
-				n.log.Error("the server certificate could not be checked; the current one stays in use", "err", err)
-			}
-			if err := n.renewTickets(ctx, time.Now()); err != nil && ctx.Err() == nil {
-				n.log.Error("the keys of session tickets could not be renewed; the current ones stay in use", "err", err)
-			}
-			if _, err := n.ca.Prune(ctx); err != nil && ctx.Err() == nil {
-				n.log.Error("the ledger of certificates could not be pruned", "err", err)
-			}
+	background.Every(ctx, 10*time.Minute, func() {
+		if err := n.renewCertificate(ctx); err != nil && ctx.Err() == nil {
+			n.log.Error("the server certificate could not be checked; the current one stays in use", "err", err)
 		}
-	}
+		if err := n.renewTickets(ctx, time.Now()); err != nil && ctx.Err() == nil {
+			n.log.Error("the keys of session tickets could not be renewed; the current ones stay in use", "err", err)
+		}
+		if _, err := n.ca.Prune(ctx); err != nil && ctx.Err() == nil {
+			n.log.Error("the ledger of certificates could not be pruned", "err", err)
+		}
+	})
 }
 
 // tlsConfig is what both ports speak. A client certificate is asked for and,

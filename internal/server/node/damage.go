@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -162,20 +163,15 @@ func (n *Node) saveAuditTail(ctx context.Context) error {
 
 // tendFolder refills the reserve and saves the audit checkpoint until ctx ends.
 func (n *Node) tendFolder(ctx context.Context) {
-	tick := time.NewTicker(tendEvery)
-	defer tick.Stop()
-	for failing := false; ctx.Err() == nil; {
-		select {
-		case <-ctx.Done():
-		case <-tick.C:
-		}
+	const failure = "cannot save the audit checkpoint"
+	tend := func(ctx context.Context) error {
 		n.folder.reserve.Fill()
 		within, cancel := context.WithTimeout(context.WithoutCancel(ctx), tendEvery)
-		err := n.saveAuditTail(within)
-		cancel()
-		if err != nil && !failing {
-			n.log.Warn("cannot save the audit checkpoint", "err", err)
-		}
-		failing = err != nil
+		defer cancel()
+		return n.saveAuditTail(within)
+	}
+	background.Run(ctx, n.log, background.Job{Do: tend, Every: tendEvery, Failure: failure, Warn: true})
+	if err := tend(ctx); err != nil {
+		n.log.Warn(failure, "err", err)
 	}
 }

@@ -3,8 +3,8 @@ package node
 import (
 	"context"
 	"strings"
-	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -24,14 +24,7 @@ func (n *Node) recordRights(ctx context.Context) {
 
 // keepEvidence does the daily upkeep of the records behind reach, until ctx ends.
 func (n *Node) keepEvidence(ctx context.Context) {
-	tick := time.NewTicker(accesslog.Repeat)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	background.Every(ctx, accesslog.Repeat, func() {
 		told := 0
 		n.broker.Retell(func(c broker.Connect) {
 			n.noteActivity(c, accesslog.Event{Kind: accesslog.Connect})
@@ -40,7 +33,7 @@ func (n *Node) keepEvidence(ctx context.Context) {
 			}
 		})
 		n.recordRights(ctx)
-	}
+	})
 }
 
 // noteActivity records an event of a connection.

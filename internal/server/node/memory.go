@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 	"unsafe"
+
+	"github.com/keepmq/keepmq/internal/base/background"
 )
 
 // Go's runtime lets a heap grow to twice what lives in it before it looks for
@@ -47,15 +49,8 @@ const (
 
 // giveBack gives memory back to the system in quiet times, until ctx ends. It calls pack first.
 func giveBack(ctx context.Context, pack func()) {
-	t := time.NewTicker(quietEvery)
-	defer t.Stop()
 	var q quiet
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
+	background.Every(ctx, quietEvery, func() {
 		h := readHeap()
 		h.live -= min(h.live, headroom)
 		h.held -= min(h.held, headroom)
@@ -68,7 +63,7 @@ func giveBack(ctx context.Context, pack func()) {
 			debug.FreeOSMemory()
 			q.done = readHeap().allocs
 		}
-	}
+	})
 }
 
 // A heap is what the runtime says of its memory, in bytes.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
@@ -35,19 +36,13 @@ func (n *Node) sealOldData(ctx context.Context) {
 
 // keepSealing finishes what sealOldData left.
 func (n *Node) keepSealing(ctx context.Context) {
-	retry := sleep.Backoff{Min: time.Second, Max: 10 * time.Minute}
-	for n.sealing {
-		err := n.sealOld(ctx)
-		if err == nil {
-			n.log.Info("personal data from an earlier release is sealed; the next start removes the last clear text from the database file")
-			return
-		}
-		if ctx.Err() == nil {
-			n.log.Error("cannot seal personal data from an earlier release; retrying", "err", err)
-		}
-		if !retry.Wait(ctx) {
-			return
-		}
+	seal := background.Job{
+		Do:      n.sealOld,
+		Retry:   sleep.Backoff{Min: time.Second, Max: 10 * time.Minute},
+		Failure: "cannot seal personal data from an earlier release; retrying",
+	}
+	if n.sealing && background.UntilDone(ctx, n.log, seal) {
+		n.log.Info("personal data from an earlier release is sealed; the next start removes the last clear text from the database file")
 	}
 }
 

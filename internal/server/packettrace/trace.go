@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -53,7 +54,7 @@ type Config struct {
 // A Service runs traces. Its methods may be called from any goroutine.
 type Service struct {
 	Config
-	wake chan struct{} // of one: there is another end to wait for
+	wake background.Signal // there is another end to wait for
 
 	mu     sync.Mutex // guards traces, and the fields of them that say so
 	traces map[string]*running
@@ -64,7 +65,7 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, wake: make(chan struct{}, 1), traces: map[string]*running{}}
+	return &Service{Config: c, wake: background.NewSignal(), traces: map[string]*running{}}
 }
 
 // A Trace is what is looked at, until when, and by whom it was started.
@@ -115,10 +116,7 @@ func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, c Choi
 	s.mu.Lock()
 	t.stop, t.begun = stop, true
 	s.mu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Notify()
 	return t.Trace, nil
 }
 
@@ -253,21 +251,19 @@ func (s *Service) end(ctx context.Context, a iam.Actor, t *running, at time.Time
 
 // Run ends traces when their time is over, and all of them when ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	for {
-		next := s.tidy(ctx)
-		t := time.NewTimer(next)
-		select {
-		case <-ctx.Done():
-			t.Stop()
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-			defer cancel()
-			s.endAll(last, func(*running) bool { return true })
-			return
-		case <-s.wake:
-			t.Stop()
-		case <-t.C:
-		}
-	}
+	var wait time.Duration
+	background.Run(ctx, s.Log, background.Job{
+		Do: func(ctx context.Context) error {
+			wait = s.tidy(ctx)
+			return nil
+		},
+		AtStart: true,
+		Next:    func(background.Result) time.Duration { return wait },
+		Wake:    s.wake,
+	})
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	s.endAll(last, func(*running) bool { return true })
 }
 
 // tidy ends what is over and forgets what is old. It returns when to come again.

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -73,21 +74,19 @@ func New(c Config) *Service {
 
 // Run writes what each minute has brought when it is over, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	for {
-		now := s.Now()
-		next := now.Truncate(step).Add(step)
-		t := time.NewTimer(next.Sub(now))
-		select {
-		case <-ctx.Done():
-			t.Stop()
-			return
-		case <-t.C:
-		}
-		if err := s.write(ctx, next.Add(-step)); err != nil && ctx.Err() == nil {
-			s.Log.Error("cannot store usage; retrying", "err", err)
-		}
-		s.forget()
-	}
+	var minute time.Time // the start of the one to write next
+	background.Run(ctx, s.Log, background.Job{
+		Do: func(ctx context.Context) error {
+			defer s.forget()
+			return s.write(ctx, minute)
+		},
+		Next: func(background.Result) time.Duration {
+			now := s.Now()
+			minute = now.Truncate(step)
+			return minute.Add(step).Sub(now)
+		},
+		Failure: "cannot store usage; retrying",
+	})
 }
 
 // Close writes what the present minute has brought, when Run has ended and nobody is

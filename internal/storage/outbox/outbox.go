@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -73,32 +74,23 @@ type Result struct {
 // An Outbox sends the rows of one table.
 type Outbox struct {
 	cfg  Config
-	wake chan struct{}
+	wake background.Signal
 }
 
 // New returns an Outbox that sends nothing until Run is called.
-func New(cfg Config) *Outbox { return &Outbox{cfg: cfg, wake: make(chan struct{}, 1)} }
+func New(cfg Config) *Outbox { return &Outbox{cfg: cfg, wake: background.NewSignal()} }
 
 // Wake says that a row may be due. It does not wait.
-func (o *Outbox) Wake() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
-}
+func (o *Outbox) Wake() { o.wake.Notify() }
 
 // Run sends what is due until ctx ends.
 func (o *Outbox) Run(ctx context.Context) {
-	tick := time.NewTicker(pollEvery)
-	defer tick.Stop()
 	var tidied time.Time
-	for ctx.Err() == nil {
+	send := func(ctx context.Context) error {
 		sent, err := o.SendDue(ctx)
-		if err != nil && ctx.Err() == nil {
-			o.cfg.Log.Error("cannot send what is due", "err", err)
-		}
 		if o.cfg.Fill != nil && o.cfg.Fill(ctx) {
-			continue
+			o.wake.Notify()
+			return err
 		}
 		if now := o.cfg.Now(); now.Sub(tidied) > time.Hour {
 			tidied = now
@@ -107,14 +99,17 @@ func (o *Outbox) Run(ctx context.Context) {
 			}
 		}
 		if sent > 0 {
-			continue // there may be more
+			o.wake.Notify() // there may be more
 		}
-		select {
-		case <-ctx.Done():
-		case <-o.wake:
-		case <-tick.C:
-		}
+		return err
 	}
+	background.Run(ctx, o.cfg.Log, background.Job{
+		Do:      send,
+		AtStart: true,
+		Every:   pollEvery,
+		Wake:    o.wake,
+		Failure: "cannot send what is due",
+	})
 }
 
 // SendDue makes an attempt for each row that Config.Due returns. It returns their number, or 0 and an error of the store.

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -50,10 +51,10 @@ type Config struct {
 // A Service is the alarms of all organisations. It is safe for concurrent use.
 type Service struct {
 	Config
-	boards  sync.Map      // auth.OrgID to *board
-	changed chan struct{} // something is to be published
-	resumed atomic.Int64  // when the process last woke from being suspended, in Unix milliseconds
-	stamped atomic.Int64  // the last result of stamp
+	boards  sync.Map          // auth.OrgID to *board
+	changed background.Signal // something is to be published
+	resumed atomic.Int64      // when the process last woke from being suspended, in Unix milliseconds
+	stamped atomic.Int64      // the last result of stamp
 
 	// Tests replace these.
 	now      func() time.Time
@@ -63,7 +64,7 @@ type Service struct {
 // New returns a Service, which needs Run. It attaches itself to c.History and c.Alerts; the
 // caller passes the history's readings to Observe.
 func New(c Config) *Service {
-	s := &Service{Config: c, changed: make(chan struct{}, 1), now: time.Now, progress: c.History.Progress}
+	s := &Service{Config: c, changed: background.NewSignal(), now: time.Now, progress: c.History.Progress}
 	c.History.SetWatcher(s)
 	c.Devices.OnSetAside(s.setAside)
 	c.Alerts.AlarmFollows = s.followAlert

@@ -21,12 +21,7 @@ const (
 	suspendedAfter = 3 * time.Second
 )
 
-func (s *Service) wake() {
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
-}
+func (s *Service) wake() { s.changed.Notify() }
 
 // Run rings the alarms that depend on time, and publishes changes, until ctx ends.
 func (s *Service) Run(ctx context.Context) {

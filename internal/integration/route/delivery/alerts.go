@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
@@ -16,16 +17,7 @@ const (
 )
 
 func (r *Runner) keepTending(ctx context.Context) {
-	tick := time.NewTicker(tendEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			r.Tend(ctx, now)
-		}
-	}
+	background.Every(ctx, tendEvery, func() { r.Tend(ctx, time.Now()) })
 }
 
 // Tend stores the counts, raises the alerts that are due at now, and has idle workers check their rights.
