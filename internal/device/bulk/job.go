@@ -2,7 +2,6 @@ package bulk
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -68,16 +67,12 @@ type Failure struct {
 
 const jobColumns = `org, id, action, filter, devices, actor, created_at, ended_at, state, problem, position, total, done, failed`
 
-func (j *Job) scan(row interface{ Scan(...any) error }) error {
+func (j *Job) scan(row store.Scanner) error {
 	var action, filter, devices, actor string
-	var created, ended int64
-	err := row.Scan(&j.Org, &j.ID, &action, &filter, &devices, &actor, &created, &ended, &j.State, &j.Problem, &j.position, &j.Total, &j.Done, &j.Failed)
+	err := row.Scan(&j.Org, &j.ID, &action, &filter, &devices, &actor, store.UnixTime(&j.Created),
+		store.Time(&j.Ended), &j.State, &j.Problem, &j.position, &j.Total, &j.Done, &j.Failed)
 	if err != nil {
 		return err
-	}
-	j.Created = time.UnixMicro(created).UTC()
-	if ended != 0 {
-		j.Ended = time.UnixMicro(ended).UTC()
 	}
 	for line := range strings.Lines(devices) {
 		typ, id, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":")
@@ -221,11 +216,8 @@ func (s *Service) Jobs(ctx context.Context, a iam.Actor, org auth.OrgID, before 
 	if reach.All() != nil {
 		by = a.Principal.String()
 	}
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		const q = `SELECT ` + jobColumns + ` FROM device_job WHERE org = $1 AND id < $2 AND ($3 = '' OR maker = $3) ORDER BY id DESC LIMIT $4`
-		all, err = list[Job](ctx, tx, q, org, before, by, min(max(limit, 1), maxPage))
-		return err
-	})
+	const q = `SELECT ` + jobColumns + ` FROM device_job WHERE org = $1 AND id < $2 AND ($3 = '' OR maker = $3) ORDER BY id DESC LIMIT $4`
+	all, err = store.List(ctx, s.DB, (*Job).scan, q, org, before, by, min(max(limit, 1), maxPage))
 	return all, outage.Wrap(err)
 }
 
@@ -243,7 +235,8 @@ func (s *Service) Job(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 		if err != nil {
 			return err
 		}
-		failures, err = list[Failure](ctx, tx, `SELECT type, device, message FROM device_job_failure WHERE org = $1 AND job = $2 ORDER BY type, device`, org, id)
+		failures, err = store.List(ctx, tx, (*Failure).scan,
+			`SELECT type, device, message FROM device_job_failure WHERE org = $1 AND job = $2 ORDER BY type, device`, org, id)
 		return err
 	})
 	return j, failures, outage.Wrap(err)
@@ -251,10 +244,7 @@ func (s *Service) Job(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 
 func readJob(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (j Job, err error) {
 	err = j.scan(tx.QueryRowContext(ctx, `SELECT `+jobColumns+` FROM device_job WHERE org = $1 AND id = $2`, org, id))
-	if errors.Is(err, sql.ErrNoRows) {
-		return j, noJob(id)
-	}
-	return j, errs.While("read job", err)
+	return j, store.NoRow(err, noJob(id))
 }
 
 // Cancel ends a job: with devices that it has not come to, nothing is done.
@@ -267,39 +257,17 @@ func (s *Service) Cancel(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 		return err
 	}
 	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		res, err := tx.ExecContext(ctx, `UPDATE device_job SET state = $3, ended_at = $4 WHERE org = $1 AND id = $2 AND state = 'running'`, org, id, Cancelled, s.Now().UnixMicro())
-		if err != nil {
-			return fmt.Errorf("cancel job: %w", err)
-		}
-		if n, err := res.RowsAffected(); err != nil || n == 0 {
+		n, err := store.Affected(ctx, tx, `UPDATE device_job SET state = $3, ended_at = $4 WHERE org = $1 AND id = $2 AND state = 'running'`,
+			org, id, Cancelled, s.Now().UnixMicro())
+		if err != nil || n == 0 {
 			return errs.While("cancel job", err)
 		}
 		return a.Record(ctx, tx, j.Org, "devices.cancel", j.ID, nil)
 	}))
 }
 
-func (f *Failure) scan(row interface{ Scan(...any) error }) error {
+func (f *Failure) scan(row store.Scanner) error {
 	return row.Scan(&f.Device.Type, &f.Device.ID, &f.Message)
-}
-
-// list reads all rows.
-func list[T any, P interface {
-	*T
-	scan(interface{ Scan(...any) error }) error
-}](ctx context.Context, tx *store.Tx, q string, args ...any) (all []T, err error) {
-	rows, err := tx.QueryContext(ctx, q, args...)
-	if err != nil {
-		return nil, fmt.Errorf("list: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var x T
-		if err := P(&x).scan(rows); err != nil {
-			return nil, fmt.Errorf("read row: %w", err)
-		}
-		all = append(all, x)
-	}
-	return all, errs.While("list", rows.Err())
 }
 
 // outage is what callers see when the store fails.

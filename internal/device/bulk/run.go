@@ -34,11 +34,8 @@ func (s *Service) Run(ctx context.Context) {
 // work does all jobs that there are, some devices of each in turn.
 func (s *Service) work(ctx context.Context) error {
 	for ctx.Err() == nil {
-		var all []Job
-		err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-			all, err = list[Job](ctx, tx, `SELECT `+jobColumns+` FROM device_job WHERE state = 'running' ORDER BY id`)
-			return err
-		})
+		all, err := store.List(store.ForAll(ctx), s.DB, (*Job).scan,
+			`SELECT `+jobColumns+` FROM device_job WHERE state = 'running' ORDER BY id`)
 		if err != nil || len(all) == 0 {
 			return err
 		}

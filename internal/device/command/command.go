@@ -111,7 +111,7 @@ func (s *Service) updateRow(ctx context.Context, tx *store.Tx, r *row) error {
 	r.Updated = s.now()
 	const q = `UPDATE device_command SET status = $3, reason = $4, sends = $5, delivered_at = $6, updated_at = $7, reply = $8, size = $9,
 		can_reply = $10 WHERE org = $1 AND id = $2`
-	_, err := tx.ExecContext(ctx, q, r.Device.Org, r.ID, string(r.Status), r.Reason, r.sends, iam.Expiry(r.Delivered), iam.Micros(r.Updated),
+	_, err := tx.ExecContext(ctx, q, r.Device.Org, r.ID, string(r.Status), r.Reason, r.sends, store.MicrosOrZero(r.Delivered), r.Updated.UnixMicro(),
 		iam.OrNull(r.Reply), len(r.Payload)+len(r.Reply), r.CanReply)
 	return errs.While("update command", err)
 }

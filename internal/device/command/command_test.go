@@ -62,7 +62,7 @@ func TestCommandsWaitAndKeepTheirOrder(t *testing.T) {
 func TestEndedCommandsAreNotSent(t *testing.T) {
 	f := start(t)
 	restored := f.send("restored", "")
-	f.restored.Store(iam.Micros(f.now()))
+	f.restored.Store(f.now().UnixMicro())
 	f.ahead.Store(int64(time.Second))
 	expired, cancelled := f.send("expired", ""), f.send("cancelled", "")
 	_, err := f.Cancel(t.Context(), f.admin, f.org, cancelled)

@@ -182,12 +182,11 @@ func (s *Service) Declaration(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		return d, err
 	}
 	ctx = iam.ForOrg(ctx, org)
-	err = s.cfg.DB.View(ctx, func(tx *store.Tx) error {
+	d, err = store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (Declaration, error) {
 		if _, err := records.ReadType(ctx, tx, org, typ); err != nil {
-			return err
+			return Declaration{}, err
 		}
-		d, err = readDeclaration(ctx, tx, org, typ)
-		return err
+		return readDeclaration(ctx, tx, org, typ)
 	})
 	return d, outage.Wrap(err)
 }

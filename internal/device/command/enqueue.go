@@ -72,7 +72,7 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, c Command, sealer *k
 			created_at, expires_at, delivered_at, updated_at, payload)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, 'queued', '', $8, $9, $10, 0, $11, $12, $13, 0, $12, $14)`
 	_, err := tx.ExecContext(ctx, q, d.Org, c.ID, d.Type, d.ID, last+1, c.Name, c.Format, c.Sender, rights, c.CanReply, len(sealed),
-		iam.Micros(c.Created), iam.Micros(c.Expires), sealed)
+		c.Created.UnixMicro(), c.Expires.UnixMicro(), sealed)
 	return errs.While("insert command", err)
 }
 

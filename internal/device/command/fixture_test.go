@@ -83,7 +83,7 @@ func start(t *testing.T) *fixture {
 	f.Service = New(Config{
 		DB: fillableDB{db, &f.updatesLeft}, Ring: base.Ring, Access: r.Access, Devices: r.Devices, Downlink: dispatcher, Manage: manage, Log: log,
 		Now:      func() time.Time { return time.Now().Add(time.Duration(f.ahead.Load())) },
-		Restored: func(auth.OrgID) time.Time { return iam.OrZero(f.restored.Load()) },
+		Restored: func(auth.OrgID) time.Time { return store.TimeOrZero(f.restored.Load()) },
 	})
 	keys := httptest.NewTLSServer(nil)
 	keys.Close()

@@ -31,10 +31,8 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 		return Command{}, noCommand(id)
 	}
 	ctx = iam.ForOrg(ctx, org)
-	var r row
-	err := s.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-		r, err = s.readRow(ctx, tx, org, id)
-		return err
+	r, err := store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (row, error) {
+		return s.readRow(ctx, tx, org, id)
 	})
 	if err != nil {
 		return Command{}, outage.Wrap(err)

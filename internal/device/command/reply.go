@@ -82,10 +82,8 @@ func (s *Service) storeReply(ctx context.Context, match mapping.Match, m *engine
 		return nil // it deletes a retained message
 	}
 	d := downlink.Device{Org: m.Org, Type: match.Type, ID: match.Device}
-	var candidates []string
-	err := s.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-		candidates, err = s.findAnswered(ctx, tx, d, match.Name, m)
-		return err
+	candidates, err := store.Read(ctx, s.cfg.DB, func(tx *store.Tx) ([]string, error) {
+		return s.findAnswered(ctx, tx, d, match.Name, m)
 	})
 	if err != nil || len(candidates) == 0 {
 		return err
@@ -137,7 +135,7 @@ func (s *Service) findAnswered(ctx context.Context, tx *store.Tx, d downlink.Dev
 		if len(field) == 0 {
 			const byOrder = unanswered + `AND $4 IN ('', name) AND can_reply AND sends > 0 AND expires_at > $5
 				AND status IN ('queued', 'sent', 'delivered', 'cancelled') ORDER BY seq`
-			return store.Column[string](ctx, tx, byOrder, d.Org, d.Type, d.ID, name, iam.Micros(s.now()))
+			return store.Column[string](ctx, tx, byOrder, d.Org, d.Type, d.ID, name, s.now().UnixMicro())
 		}
 		id = textOf(fieldsOf(m.Payload)[field[0]])
 	}

@@ -80,7 +80,7 @@ func (s *Service) now() time.Time { return s.cfg.Now().UTC().Truncate(time.Micro
 const isWaiting = ` org = $1 AND status = 'queued' AND expires_at > $2 AND created_at > $3 `
 
 func (s *Service) waitingArgs(org auth.OrgID, more ...any) []any {
-	return append([]any{org, iam.Micros(s.now()), iam.Expiry(s.cfg.Restored(org))}, more...)
+	return append([]any{org, s.now().UnixMicro(), store.MicrosOrZero(s.cfg.Restored(org))}, more...)
 }
 
 // change applies edit to a command, and stores it if edit reports a change. A command that was

@@ -8,7 +8,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
-	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -46,12 +45,8 @@ func (s *Service) Run(ctx context.Context) {
 // resume wakes the queue of every device that has commands.
 func (s *Service) resume(ctx context.Context) error {
 	ctx = store.ForAll(ctx)
-	var waiting []downlink.Device
-	err := s.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-		const q = `SELECT DISTINCT org, type, device FROM device_command WHERE status = 'queued'`
-		waiting, err = store.Collect(ctx, tx, deviceFields, q)
-		return err
-	})
+	const q = `SELECT DISTINCT org, type, device FROM device_command WHERE status = 'queued'`
+	waiting, err := store.Collect(ctx, s.cfg.DB, deviceFields, q)
 	for _, d := range waiting {
 		s.queue.Wake(d)
 	}
@@ -60,11 +55,7 @@ func (s *Service) resume(ctx context.Context) error {
 
 // sweep stores the ends of commands that can no longer be sent, and deletes the oldest.
 func (s *Service) sweep(ctx context.Context) error {
-	var orgs []auth.OrgID
-	err := s.cfg.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		orgs, err = store.Column[auth.OrgID](ctx, tx, `SELECT DISTINCT org FROM device_command`)
-		return err
-	})
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), s.cfg.DB, `SELECT DISTINCT org FROM device_command`)
 	if err != nil {
 		return err
 	}
@@ -82,10 +73,7 @@ func (s *Service) sweep(ctx context.Context) error {
 
 func (s *Service) endOverdue(ctx context.Context, org auth.OrgID) error {
 	const overdue = ` WHERE org = $1 AND status = 'queued' AND (expires_at <= $2 OR created_at <= $3)`
-	var count int
-	err := s.cfg.DB.View(ctx, func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM device_command`+overdue, s.waitingArgs(org)...).Scan(&count)
-	})
+	count, err := store.Value[int](ctx, s.cfg.DB, `SELECT COUNT(*) FROM device_command`+overdue, s.waitingArgs(org)...)
 	if err != nil || count == 0 {
 		return errs.While("count expired commands", err)
 	}
@@ -101,7 +89,7 @@ func (s *Service) endOverdue(ctx context.Context, org auth.OrgID) error {
 
 // prune deletes the ended commands that are too old or too many.
 func (s *Service) prune(ctx context.Context, org auth.OrgID) error {
-	oldest := iam.Micros(s.now().AddDate(0, 0, -keptDays))
+	oldest := s.now().AddDate(0, 0, -keptDays).UnixMicro()
 	var newestToDelete string
 	var excess int
 	err := s.cfg.DB.View(ctx, func(tx *store.Tx) error {
@@ -128,8 +116,7 @@ func (s *Service) prune(ctx context.Context, org auth.OrgID) error {
 		err = s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
 			const q = `DELETE FROM device_command WHERE org = $1 AND id IN
 				(SELECT id FROM device_command WHERE org = $1 AND id <= $2 AND status <> 'queued' LIMIT $3)`
-			_, err := tx.ExecContext(ctx, q, org, newestToDelete, deleteBatch)
-			return err
+			return store.Exec(ctx, tx, q, org, newestToDelete, deleteBatch)
 		})
 	}
 	return errs.While("delete old commands", err)

@@ -21,9 +21,8 @@ type Recipient struct {
 func Recipients(db store.DB) func(context.Context, Device) ([]Recipient, error) {
 	return func(ctx context.Context, d Device) (all []Recipient, err error) {
 		ctx = store.ForOrg(ctx, string(d.Org))
-		err = db.View(ctx, func(tx *store.Tx) error {
-			all, err = ReadRecipients(ctx, tx, d)
-			return err
+		all, err = store.Read(ctx, db, func(tx *store.Tx) ([]Recipient, error) {
+			return ReadRecipients(ctx, tx, d)
 		})
 		return all, err
 	}

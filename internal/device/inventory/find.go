@@ -157,10 +157,7 @@ func (s *Service) namesWithin(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	}
 	var reached []records.DeviceName
 	query, args := reach.Names([]any{org})
-	err := s.DB.View(ctx, func(tx *store.Tx) (err error) {
-		reached, err = store.Collect(ctx, tx, func(d *records.DeviceName) []any { return []any{&d.Type, &d.ID} }, query, args...)
-		return err
-	})
+	reached, err := store.Collect(ctx, s.DB, func(d *records.DeviceName) []any { return []any{&d.Type, &d.ID} }, query, args...)
 	if err != nil || group == "" {
 		return reached, outage.Wrap(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // The states of a device. It is in exactly one of them.
@@ -103,13 +104,13 @@ func (s *Service) rows(ctx context.Context, a iam.Actor, org auth.OrgID, devices
 	for i, d := range devices {
 		name := nameOf(d)
 		own, gateway := connections[name], gateways[d.Gateway]
-		l := link{disabled: d.Disabled, connected: own.Connected, leftAt: iam.Expiry(own.Until), refusedAt: refusedAt[name]}
+		l := link{disabled: d.Disabled, connected: own.Connected, leftAt: store.MicrosOrZero(own.Until), refusedAt: refusedAt[name]}
 		l.gatewayConnected, l.gatewayLeftAt = gateway.connected, gateway.leftAt
 		all[i] = Row{Device: d, State: stateNames[l.state()], Connection: own, Alarms: alarms[d.Type+":"+d.ID]}
 		if l.state() == online {
 			all[i].ViaGateway = !own.Connected
 		} else {
-			all[i].LastSeen = iam.OrZero(l.lastSeen())
+			all[i].LastSeen = store.TimeOrZero(l.lastSeen())
 		}
 	}
 	return all, nil

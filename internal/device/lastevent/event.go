@@ -3,7 +3,6 @@ package lastevent
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"time"
 
@@ -36,20 +35,16 @@ func (s *Service) Choice(ctx context.Context, a iam.Actor, org auth.OrgID) (c Ch
 	if err != nil {
 		return c, err
 	}
-	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
-		c, err = readChoice(ctx, tx, org)
-		return err
-	}))
-	return c, err
+	c, err = store.Read(ctx, s.DB, func(tx *store.Tx) (Choice, error) {
+		return readChoice(ctx, tx, org)
+	})
+	return c, outage.Wrap(err)
 }
 
 func readChoice(ctx context.Context, tx *store.Tx, org auth.OrgID) (Choice, error) {
 	c := Choice{Days: DefaultDays}
 	err := tx.QueryRowContext(ctx, `SELECT kept, days FROM latest_config WHERE org = $1`, org).Scan(&c.Kept, &c.Days)
-	if errors.Is(err, sql.ErrNoRows) {
-		return c, nil
-	}
-	return c, errs.While("read choice", err)
+	return c, store.NoRow(err, nil)
 }
 
 // Choose changes what is kept. What was kept goes when nothing is to be kept any more.
@@ -154,19 +149,13 @@ func (s *Service) Events(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 func read(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, device, event string, since int64) (all []Event, err error) {
 	const q = `SELECT event, format, payload, received_at FROM latest_event
 		WHERE org = $1 AND type = $2 AND device = $3 AND received_at >= $4 AND ($5 = '' OR event = $5) ORDER BY event`
-	rows, err := tx.QueryContext(ctx, q, org, typ, device, since, event)
-	if err != nil {
-		return nil, fmt.Errorf("list events: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
+	err = store.Each(ctx, tx, func(rows *sql.Rows) error {
 		e := Event{Type: typ, Device: device}
-		var at int64
-		if err := rows.Scan(&e.Name, &e.Format, &e.Payload, &at); err != nil {
-			return nil, fmt.Errorf("read event: %w", err)
+		if err := rows.Scan(&e.Name, &e.Format, &e.Payload, store.UnixTime(&e.Received)); err != nil {
+			return err
 		}
-		e.Received = time.UnixMicro(at).UTC()
 		all = append(all, e)
-	}
-	return all, errs.While("list events", rows.Err())
+		return nil
+	}, q, org, typ, device, since, event)
+	return all, errs.While("list events", err)
 }

@@ -343,7 +343,7 @@ func (s *Service) managed(ctx context.Context, tx *store.Tx, by iam.Actor, d Nam
 // asked to do.
 func (s *Service) unmanage(ctx context.Context, tx *store.Tx, by iam.Actor, d Name, action string) error {
 	res, err := tx.ExecContext(ctx, `DELETE FROM managed_device WHERE org = $1 AND type = $2 AND device = $3`, d.Org, d.Type, d.ID)
-	if err := found("delete managed device", res, err, notManaged(d)); err != nil {
+	if err := store.Found(res, err, notManaged(d)); err != nil {
 		return err
 	}
 	const q = `UPDATE management_target SET status = $4, message = 'the device is not managed any more', send_at = 0, asked = '', updated_at = $5

@@ -155,10 +155,10 @@ func readBundle(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (b
 	var at int64
 	const q = `SELECT bundle, updated_at FROM action_bundle WHERE org = $1 AND id = $2`
 	if err := tx.QueryRowContext(ctx, q, org, id).Scan(&text, &at); err != nil {
-		return b, noRow("read bundle", err, noBundle(id))
+		return b, store.NoRow(err, noBundle(id))
 	}
 	err = json.Unmarshal([]byte(text), &b)
-	b.Updated = stored(at)
+	b.Updated = store.FromMicros(at)
 	return b, errs.While("read bundle", err)
 }
 
@@ -168,29 +168,20 @@ func (s *Service) Bundles(ctx context.Context, a iam.Actor, org auth.OrgID) (all
 	if err != nil {
 		return nil, err
 	}
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		all = nil
-		rows, err := tx.QueryContext(ctx, `SELECT bundle, updated_at FROM action_bundle WHERE org = $1 ORDER BY id`, org)
-		if err != nil {
-			return fmt.Errorf("list bundles: %w", err)
+	const q = `SELECT bundle, updated_at FROM action_bundle WHERE org = $1 ORDER BY id`
+	all, err = store.List(ctx, s.DB, func(b *Bundle, row store.Scanner) error {
+		var text string
+		var at int64
+		if err := row.Scan(&text, &at); err != nil {
+			return err
 		}
-		defer rows.Close()
-		for rows.Next() {
-			var b Bundle
-			var text string
-			var at int64
-			if err := rows.Scan(&text, &at); err != nil {
-				return fmt.Errorf("read bundle: %w", err)
-			}
-			if err := json.Unmarshal([]byte(text), &b); err != nil {
-				return fmt.Errorf("read bundle: %w", err)
-			}
-			b.Updated = stored(at)
-			all = append(all, b)
+		if err := json.Unmarshal([]byte(text), b); err != nil {
+			return fmt.Errorf("read bundle: %w", err)
 		}
-		return errs.While("list bundles", rows.Err())
-	})
-	return all, outage.Wrap(err)
+		b.Updated = store.FromMicros(at)
+		return nil
+	}, q, org)
+	return all, outage.Wrap(errs.While("list bundles", err))
 }
 
 // Bundle returns one action bundle.
@@ -199,9 +190,8 @@ func (s *Service) Bundle(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 	if err != nil {
 		return b, err
 	}
-	err = s.DB.View(ctx, func(tx *store.Tx) (err error) {
-		b, err = readBundle(ctx, tx, org, id)
-		return err
+	b, err = store.Read(ctx, s.DB, func(tx *store.Tx) (Bundle, error) {
+		return readBundle(ctx, tx, org, id)
 	})
 	return b, outage.Wrap(err)
 }
@@ -227,7 +217,7 @@ func (s *Service) PutBundle(ctx context.Context, a iam.Actor, org auth.OrgID, b 
 	return b, s.changeBundles(ctx, a, org, action, b.ID, func(ctx context.Context, tx *store.Tx) error {
 		if replace {
 			res, err := tx.ExecContext(ctx, `UPDATE action_bundle SET bundle = $3, updated_at = $4 WHERE org = $1 AND id = $2`, org, b.ID, string(text), b.Updated.UnixMicro())
-			return found("update bundle", res, err, noBundle(b.ID))
+			return store.Found(res, err, noBundle(b.ID))
 		}
 		var n int
 		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM action_bundle WHERE org = $1`, org).Scan(&n); err != nil {
@@ -248,7 +238,7 @@ func (s *Service) PutBundle(ctx context.Context, a iam.Actor, org auth.OrgID, b 
 func (s *Service) DeleteBundle(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	return s.changeBundles(ctx, a, org, "bundle.delete", safetext.Bytes(id, maxQuoted), func(ctx context.Context, tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM action_bundle WHERE org = $1 AND id = $2`, org, id)
-		return found("delete bundle", res, err, noBundle(id))
+		return store.Found(res, err, noBundle(id))
 	})
 }
 

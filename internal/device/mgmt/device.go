@@ -42,11 +42,11 @@ func (s *Service) readManaged(ctx context.Context, tx *store.Tx, d Name) (m Mana
 		WHERE org = $1 AND type = $2 AND device = $3 AND (dormant_at = 0 OR dormant_at > $4)`
 	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, s.Now().UnixMicro()).Scan(&supports, &dormant, &active, &firmware)
 	if err != nil {
-		return m, noRow("read managed device", err, notManaged(d))
+		return m, store.NoRow(err, notManaged(d))
 	}
-	m.Supports, m.Active = strings.Fields(supports), stored(active)
+	m.Supports, m.Active = strings.Fields(supports), store.FromMicros(active)
 	if dormant != 0 {
-		m.Dormant = stored(dormant)
+		m.Dormant = store.FromMicros(dormant)
 	}
 	return m, errs.While("read firmware", json.Unmarshal([]byte(firmware), &m.Firmware))
 }
@@ -84,16 +84,14 @@ func readAsks(ctx context.Context, tx *store.Tx, d Name) (all []ask, err error) 
 	const q = `SELECT t.request, t.status, t.message, t.stage, t.reached, t.asked, t.sends, t.sent_at, t.send_at, r.action, r.parameters
 		FROM management_target t JOIN management_request r ON r.org = t.org AND r.id = t.request
 		WHERE t.org = $1 AND t.type = $2 AND t.device = $3 AND t.status = 1 ORDER BY t.request`
-	err = each(ctx, tx, q, []any{d.Org, d.Type, d.ID}, func(scan func(...any) error) error {
-		var x ask
+	all, err = store.List(ctx, tx, func(x *ask, row store.Scanner) error {
 		var parameters string
-		if err := scan(&x.request, &x.status, &x.message, &x.stage, &x.reached, &x.id, &x.sends, &x.sent, &x.send, &x.action, &parameters); err != nil {
+		if err := row.Scan(&x.request, &x.status, &x.message, &x.stage, &x.reached, &x.id, &x.sends, &x.sent, &x.send, &x.action, &parameters); err != nil {
 			return err
 		}
 		x.kind = kinds[x.action]
-		all = append(all, x)
-		return json.Unmarshal([]byte(parameters), &all[len(all)-1].parameters)
-	})
+		return json.Unmarshal([]byte(parameters), &x.parameters)
+	}, q, d.Org, d.Type, d.ID)
 	return all, err
 }
 

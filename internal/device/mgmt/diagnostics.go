@@ -59,31 +59,16 @@ func (e LogEntry) check() error {
 
 const logColumns = `id, message, severity, data, logged_at`
 
-func (e *LogEntry) scan(row interface{ Scan(...any) error }) error {
-	var logged int64
-	err := row.Scan(&e.ID, &e.Message, &e.Severity, &e.Data, &logged)
-	e.Logged = stored(logged)
-	return err
+func (e *LogEntry) scan(row store.Scanner) error {
+	return row.Scan(&e.ID, &e.Message, &e.Severity, &e.Data, store.UnixTime(&e.Logged))
 }
 
 // Log returns what was noted about a device in the last seven days, the latest first.
 func (s *Service) Log(ctx context.Context, a iam.Actor, d Name) (all []LogEntry, err error) {
-	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
-		all = nil
+	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) (err error) {
 		const q = `SELECT ` + logColumns + ` FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND received_at > $4 ORDER BY id DESC`
-		rows, err := tx.QueryContext(ctx, q, d.Org, d.Type, d.ID, s.Now().Add(-KeepLog).UnixMicro())
-		if err != nil {
-			return fmt.Errorf("list log: %w", err)
-		}
-		defer rows.Close()
-		for rows.Next() {
-			var e LogEntry
-			if err := e.scan(rows); err != nil {
-				return fmt.Errorf("read log entry: %w", err)
-			}
-			all = append(all, e)
-		}
-		return errs.While("list log", rows.Err())
+		all, err = store.List(ctx, tx, (*LogEntry).scan, q, d.Org, d.Type, d.ID, s.Now().Add(-KeepLog).UnixMicro())
+		return errs.While("list log", err)
 	})
 	return all, err
 }
@@ -97,7 +82,7 @@ func (s *Service) LogEntry(ctx context.Context, a iam.Actor, d Name, id string) 
 	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
 		const q = `SELECT ` + logColumns + ` FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND id = $4 AND received_at > $5`
 		err := e.scan(tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, id, s.Now().Add(-KeepLog).UnixMicro()))
-		return noRow("read log entry", err, noEntry(id))
+		return store.NoRow(err, noEntry(id))
 	})
 	return e, err
 }
@@ -143,7 +128,7 @@ func (s *Service) writeLog(ctx context.Context, tx *store.Tx, d Name, e LogEntry
 func (s *Service) DeleteLogEntry(ctx context.Context, a iam.Actor, d Name, id string) error {
 	return s.change(ctx, a, d, "device.log.delete", map[string]any{"entry": safetext.Bytes(id, maxQuoted)}, func(ctx context.Context, tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND id = $4`, d.Org, d.Type, d.ID, id)
-		return found("delete log entry", res, err, noEntry(id))
+		return store.Found(res, err, noEntry(id))
 	})
 }
 
@@ -159,24 +144,12 @@ func clearLog(ctx context.Context, tx *store.Tx, d Name) error {
 
 // ErrorCodes returns the error codes of a device, the latest first.
 func (s *Service) ErrorCodes(ctx context.Context, a iam.Actor, d Name) (all []ErrorCode, err error) {
-	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
-		all = nil
+	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) (err error) {
 		const q = `SELECT code, logged_at FROM device_error_code WHERE org = $1 AND type = $2 AND device = $3 ORDER BY id DESC`
-		rows, err := tx.QueryContext(ctx, q, d.Org, d.Type, d.ID)
-		if err != nil {
-			return fmt.Errorf("list error codes: %w", err)
-		}
-		defer rows.Close()
-		for rows.Next() {
-			var e ErrorCode
-			var logged int64
-			if err := rows.Scan(&e.Code, &logged); err != nil {
-				return fmt.Errorf("read error code: %w", err)
-			}
-			e.Logged = stored(logged)
-			all = append(all, e)
-		}
-		return errs.While("list error codes", rows.Err())
+		all, err = store.List(ctx, tx, func(e *ErrorCode, row store.Scanner) error {
+			return row.Scan(&e.Code, store.UnixTime(&e.Logged))
+		}, q, d.Org, d.Type, d.ID)
+		return errs.While("list error codes", err)
 	})
 	return all, err
 }

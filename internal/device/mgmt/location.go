@@ -55,9 +55,9 @@ func readLocation(ctx context.Context, tx *store.Tx, d Name) (l Location, err er
 	const q = `SELECT place, measured_at, updated_at FROM device_location WHERE org = $1 AND type = $2 AND device = $3`
 	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID).Scan(&place, &measured, &updated)
 	if err != nil {
-		return l, noRow("read location", err, errs.E(errs.NotFound, "device %q of type %q has no location", d.ID, d.Type))
+		return l, store.NoRow(err, errs.E(errs.NotFound, "device %q of type %q has no location", d.ID, d.Type))
 	}
-	l.Measured, l.Updated = stored(measured), stored(updated)
+	l.Measured, l.Updated = store.FromMicros(measured), store.FromMicros(updated)
 	return l, errs.While("read location", json.Unmarshal([]byte(place), &l.Place))
 }
 

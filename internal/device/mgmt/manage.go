@@ -12,8 +12,6 @@ package mgmt
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -111,30 +109,8 @@ func (s *Service) change(ctx context.Context, a iam.Actor, d Name, action string
 // outage is what callers see when the store fails.
 const outage errs.Outage = "device management is unavailable; try again"
 
-// noRow turns "there is no row" into missing.
-func noRow(what string, err, missing error) error {
-	if errors.Is(err, sql.ErrNoRows) {
-		return missing
-	}
-	return errs.While(what, err)
-}
-
-// found turns "no row was changed" into missing.
-func found(what string, res sql.Result, err, missing error) error {
-	if err != nil {
-		return errs.While(what, err)
-	}
-	n, err := res.RowsAffected()
-	if err == nil && n == 0 {
-		return missing
-	}
-	return errs.While(what, err)
-}
-
 // newID returns an id that comes after all before.
 func newID() (string, error) {
 	id, err := uuid.NewV7()
 	return id.String(), errs.While("make id", err)
 }
-
-func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }

@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -41,12 +42,7 @@ func (s *Service) Places(ctx context.Context, a iam.Actor, org auth.OrgID, names
 }
 
 func readPlaces(ctx context.Context, tx *store.Tx, query string, args []any, into map[records.DeviceName]Place) error {
-	rows, err := tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
+	return store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var name records.DeviceName
 		var text string
 		if err := rows.Scan(&name.Type, &name.ID, &text); err != nil {
@@ -57,6 +53,6 @@ func readPlaces(ctx context.Context, tx *store.Tx, query string, args []any, int
 			return err
 		}
 		into[name] = place
-	}
-	return rows.Err()
+		return nil
+	}, query, args...)
 }

@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -147,13 +148,13 @@ func (s *Service) supported(ctx context.Context, tx *store.Tx, org auth.OrgID, n
 		in, args := among("type, device", some, []any{org, s.Now().UnixMicro()})
 		const q = `SELECT type, device, supports FROM managed_device WHERE org = $1 AND (dormant_at = 0 OR dormant_at > $2) AND `
 		able := map[records.DeviceName]bool{}
-		err := each(ctx, tx, q+in, args, func(scan func(...any) error) error {
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var d records.DeviceName
 			var supports string
-			err := scan(&d.Type, &d.ID, &supports)
+			err := rows.Scan(&d.Type, &d.ID, &supports)
 			able[d] = slices.Contains(strings.Fields(supports), need)
 			return err
-		})
+		}, q+in, args...)
 		if err != nil {
 			return err
 		}
@@ -180,15 +181,15 @@ func (s *Service) free(ctx context.Context, tx *store.Tx, org auth.OrgID, n NewR
 			device  records.DeviceName
 		}
 		var all []busy
-		err := each(ctx, tx, q+in, args, func(scan func(...any) error) error {
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var b busy
 			var action string
-			err := scan(&b.request, &b.device.Type, &b.device.ID, &action)
+			err := rows.Scan(&b.request, &b.device.Type, &b.device.ID, &action)
 			if needs(action) == needs(n.Action) {
 				all = append(all, b)
 			}
 			return err
-		})
+		}, q+in, args...)
 		if err != nil {
 			return nil, err
 		}
@@ -206,21 +207,6 @@ func (s *Service) free(ctx context.Context, tx *store.Tx, org auth.OrgID, n NewR
 	}
 	slices.Sort(ended)
 	return slices.Compact(ended), nil
-}
-
-// each calls do for every row that q finds.
-func each(ctx context.Context, tx *store.Tx, q string, args []any, do func(scan func(...any) error) error) error {
-	rows, err := tx.QueryContext(ctx, q, args...)
-	if err != nil {
-		return fmt.Errorf("list: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := do(rows.Scan); err != nil {
-			return fmt.Errorf("read row: %w", err)
-		}
-	}
-	return errs.While("list", rows.Err())
 }
 
 func (s *Service) insert(ctx context.Context, tx *store.Tx, r Request, devices []records.DeviceName) error {
@@ -272,22 +258,18 @@ func makeRoom(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 	const q = `DELETE FROM management_request WHERE org = $1 AND id = (SELECT id FROM management_request r WHERE org = $1 AND NOT EXISTS (
 		SELECT 1 FROM management_target t WHERE t.org = r.org AND t.request = r.id AND t.status = 1) ORDER BY id LIMIT 1)`
 	res, err := tx.ExecContext(ctx, q, org)
-	return found("delete old request", res, err, errs.E(errs.Exhausted, "an organisation may have %d requests that run; cancel some", maxRequests))
+	return store.Found(res, err, errs.E(errs.Exhausted, "an organisation may have %d requests that run; cancel some", maxRequests))
 }
 
 const requestColumns = `org, id, action, parameters, maker, created_at, expires_at, cancelled_at,
 	(SELECT COUNT(*) FROM management_target t WHERE t.org = r.org AND t.request = r.id),
 	(SELECT COUNT(*) FROM management_target t WHERE t.org = r.org AND t.request = r.id AND t.status = 1)`
 
-func (r *Request) scan(scan func(...any) error) error {
+func (r *Request) scan(row store.Scanner) error {
 	var parameters string
-	var created, expires, cancelled int64
-	if err := scan(&r.Org, &r.ID, &r.Action, &parameters, &r.Maker, &created, &expires, &cancelled, &r.Devices, &r.Running); err != nil {
+	if err := row.Scan(&r.Org, &r.ID, &r.Action, &parameters, &r.Maker, store.UnixTime(&r.Created),
+		store.UnixTime(&r.Expires), store.Time(&r.Cancelled), &r.Devices, &r.Running); err != nil {
 		return err
-	}
-	r.Created, r.Expires = stored(created), stored(expires)
-	if cancelled != 0 {
-		r.Cancelled = stored(cancelled)
 	}
 	return json.Unmarshal([]byte(parameters), &r.Parameters)
 }
@@ -315,16 +297,8 @@ func (s *Service) Requests(ctx context.Context, a iam.Actor, org auth.OrgID, bef
 	if before == "" {
 		before = "~" // after every id
 	}
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		all = nil
-		const q = `SELECT ` + requestColumns + ` FROM management_request r WHERE org = $1 AND id < $2 ORDER BY id DESC LIMIT $3`
-		return each(ctx, tx, q, []any{org, before, limit}, func(scan func(...any) error) error {
-			var r Request
-			err := r.scan(scan)
-			all = append(all, r)
-			return err
-		})
-	})
+	const q = `SELECT ` + requestColumns + ` FROM management_request r WHERE org = $1 AND id < $2 ORDER BY id DESC LIMIT $3`
+	all, err = store.List(ctx, s.DB, (*Request).scan, q, org, before, limit)
 	return all, outage.Wrap(err)
 }
 
@@ -334,10 +308,8 @@ func (s *Service) CountRequests(ctx context.Context, a iam.Actor, org auth.OrgID
 	if err != nil {
 		return 0, err
 	}
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		return errs.While("count requests", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM management_request WHERE org = $1`, org).Scan(&n))
-	})
-	return n, outage.Wrap(err)
+	err = store.Row(ctx, s.DB, `SELECT COUNT(*) FROM management_request WHERE org = $1`, org).Scan(&n)
+	return n, outage.Wrap(errs.While("count requests", err))
 }
 
 // Request returns one request.
@@ -348,7 +320,8 @@ func (s *Service) Request(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 	}
 	err = s.DB.View(ctx, func(tx *store.Tx) error {
 		r = Request{}
-		return noRow("read request", r.scan(tx.QueryRowContext(ctx, `SELECT `+requestColumns+` FROM management_request r WHERE org = $1 AND id = $2`, org, id).Scan), noRequest(id))
+		return store.NoRow(r.scan(tx.QueryRowContext(ctx, `SELECT `+requestColumns+` FROM management_request r WHERE org = $1 AND id = $2`, org, id)),
+			noRequest(id))
 	})
 	return r, outage.Wrap(err)
 }
@@ -363,11 +336,8 @@ type Progress struct {
 
 const progressColumns = `type, device, status, message, updated_at`
 
-func (p *Progress) scan(scan func(...any) error) error {
-	var at int64
-	err := scan(&p.Device.Type, &p.Device.ID, &p.Status, &p.Message, &at)
-	p.Updated = stored(at)
-	return err
+func (p *Progress) scan(row store.Scanner) error {
+	return row.Scan(&p.Device.Type, &p.Device.ID, &p.Status, &p.Message, store.UnixTime(&p.Updated))
 }
 
 // Progress lists what has become of a request for each device, by name, after that of
@@ -376,16 +346,8 @@ func (s *Service) Progress(ctx context.Context, a iam.Actor, org auth.OrgID, id 
 	if _, err := s.Request(ctx, a, org, id); err != nil {
 		return nil, err
 	}
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		all = nil
-		const q = `SELECT ` + progressColumns + ` FROM management_target WHERE org = $1 AND request = $2 AND (type, device) > ($3, $4) ORDER BY type, device LIMIT $5`
-		return each(ctx, tx, q, []any{org, id, after.Type, after.ID, limit}, func(scan func(...any) error) error {
-			var p Progress
-			err := p.scan(scan)
-			all = append(all, p)
-			return err
-		})
-	})
+	const q = `SELECT ` + progressColumns + ` FROM management_target WHERE org = $1 AND request = $2 AND (type, device) > ($3, $4) ORDER BY type, device LIMIT $5`
+	all, err = store.List(store.ForOrg(ctx, string(org)), s.DB, (*Progress).scan, q, org, id, after.Type, after.ID, limit)
 	return all, outage.Wrap(err)
 }
 
@@ -393,7 +355,7 @@ func (s *Service) Progress(ctx context.Context, a iam.Actor, org auth.OrgID, id 
 func (s *Service) ProgressOf(ctx context.Context, a iam.Actor, d Name, id string) (p Progress, err error) {
 	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
 		const q = `SELECT ` + progressColumns + ` FROM management_target WHERE org = $1 AND request = $2 AND type = $3 AND device = $4`
-		return noRow("read request", p.scan(tx.QueryRowContext(ctx, q, d.Org, id, d.Type, d.ID).Scan), noRequest(id))
+		return store.NoRow(p.scan(tx.QueryRowContext(ctx, q, d.Org, id, d.Type, d.ID)), noRequest(id))
 	})
 	return p, err
 }
@@ -408,7 +370,7 @@ func (s *Service) Cancel(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 	return outage.Wrap(s.DB.Update(ctx, func(tx *store.Tx) error {
 		now := s.Now().UnixMicro()
 		res, err := tx.ExecContext(ctx, `UPDATE management_request SET cancelled_at = $3 WHERE org = $1 AND id = $2`, org, id, now)
-		if err := found("cancel request", res, err, noRequest(id)); err != nil {
+		if err := store.Found(res, err, noRequest(id)); err != nil {
 			return err
 		}
 		const q = `UPDATE management_target SET status = $3, message = 'cancelled', send_at = 0, asked = '', updated_at = $4 WHERE org = $1 AND request = $2 AND status = 1`
@@ -427,7 +389,7 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 	}
 	return outage.Wrap(s.DB.Update(ctx, func(tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM management_request WHERE org = $1 AND id = $2`, org, id)
-		if err := found("delete request", res, err, noRequest(id)); err != nil {
+		if err := store.Found(res, err, noRequest(id)); err != nil {
 			return err
 		}
 		return a.Record(ctx, tx, org, "request.delete", id, nil)

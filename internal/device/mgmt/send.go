@@ -150,24 +150,17 @@ func (s *Service) sendAll(ctx context.Context, all []due) error {
 	return nil
 }
 
-func (s *Service) due(ctx context.Context) (all []due, err error) {
-	err = s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		all = nil
-		const q = `SELECT t.org, t.type, t.device, t.request, t.stage, t.asked, t.send_at, r.action, r.parameters
+func (s *Service) due(ctx context.Context) ([]due, error) {
+	const q = `SELECT t.org, t.type, t.device, t.request, t.stage, t.asked, t.send_at, r.action, r.parameters
 			FROM management_target t JOIN management_request r ON r.org = t.org AND r.id = t.request
 			WHERE t.send_at <> 0 ORDER BY t.send_at LIMIT $1`
-		return each(ctx, tx, q, []any{batch}, func(scan func(...any) error) error {
-			var x due
-			var parameters string
-			if err := scan(&x.device.Org, &x.device.Type, &x.device.ID, &x.request, &x.stage, &x.id, &x.at, &x.action, &parameters); err != nil {
-				return err
-			}
-			err := json.Unmarshal([]byte(parameters), &x.parameters)
-			all = append(all, x)
+	return store.List(store.ForAll(ctx), s.DB, func(x *due, row store.Scanner) error {
+		var parameters string
+		if err := row.Scan(&x.device.Org, &x.device.Type, &x.device.ID, &x.request, &x.stage, &x.id, &x.at, &x.action, &parameters); err != nil {
 			return err
-		})
-	})
-	return all, err
+		}
+		return json.Unmarshal([]byte(parameters), &x.parameters)
+	}, q, batch)
 }
 
 // noteSent stores what was sent, unless the device was asked something else since.
@@ -231,14 +224,10 @@ func (s *Service) endLate(ctx context.Context) (n int, err error) {
 			request string
 			devices int
 		}
-		var all []late
 		const q = `SELECT org, request, COUNT(*) FROM management_target WHERE status = 1 AND expires_at <= $1 GROUP BY org, request ORDER BY org, request LIMIT $2`
-		err := each(ctx, tx, q, []any{now, lateAtOnce}, func(scan func(...any) error) error {
-			var x late
-			err := scan(&x.org, &x.request, &x.devices)
-			all = append(all, x)
-			return err
-		})
+		all, err := store.List(ctx, tx, func(x *late, row store.Scanner) error {
+			return row.Scan(&x.org, &x.request, &x.devices)
+		}, q, now, lateAtOnce)
 		if err != nil {
 			return err
 		}
@@ -260,14 +249,10 @@ func (s *Service) endLate(ctx context.Context) (n int, err error) {
 
 func (s *Service) endDormant(ctx context.Context) (n int, err error) {
 	err = s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		var all []Name
 		const q = `SELECT org, type, device FROM managed_device WHERE dormant_at <> 0 AND dormant_at <= $1 ORDER BY dormant_at LIMIT $2`
-		err := each(ctx, tx, q, []any{s.Now().UnixMicro(), batch}, func(scan func(...any) error) error {
-			var d Name
-			err := scan(&d.Org, &d.Type, &d.ID)
-			all = append(all, d)
-			return err
-		})
+		all, err := store.List(ctx, tx, func(d *Name, row store.Scanner) error {
+			return row.Scan(&d.Org, &d.Type, &d.ID)
+		}, q, s.Now().UnixMicro(), batch)
 		if err != nil {
 			return err
 		}

@@ -36,7 +36,7 @@ func (s *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, conn
 			}
 			reached, args := reach.Where("d", []any{org, connected, from, end, types[i], limit - len(all)})
 			var some []State
-			some, err = list(ctx, tx, `SELECT `+stateColumns+match+` AND c.type = $5
+			some, err = store.List(ctx, tx, (*State).scan, `SELECT `+stateColumns+match+` AND c.type = $5
 				AND c.uid = (SELECT d.uid`+records.FromDeviceOf("c")+`AND `+reached+`)
 				ORDER BY c.device LIMIT $6`, args...)
 			all = append(all, some...)
@@ -64,7 +64,7 @@ func (s *Service) Of(ctx context.Context, a iam.Actor, org auth.OrgID, devices [
 				q += fmt.Sprintf("$%d", len(args))
 			}
 			is, args := there(reach, args)
-			states, err := list(ctx, tx, q+") AND "+is, args...)
+			states, err := store.List(ctx, tx, (*State).scan, q+") AND "+is, args...)
 			if err != nil {
 				return err
 			}

@@ -2,6 +2,7 @@ package presence
 
 import (
 	"context"
+	"database/sql"
 	"net/netip"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -34,23 +35,20 @@ func (s *Service) CutOff(ctx context.Context, a iam.Actor, org auth.OrgID, n net
 	}
 	return c, outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		c = Cut{}
-		rows, err := tx.QueryContext(ctx, `SELECT address, COUNT(*) FROM client_state WHERE org = $1 AND connected GROUP BY address`, org)
-		if err != nil {
-			return errs.While("list addresses", err)
-		}
-		defer rows.Close()
-		for rows.Next() {
+		const q = `SELECT address, COUNT(*) FROM client_state WHERE org = $1 AND connected GROUP BY address`
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var address string
 			var clients int64
 			if err := rows.Scan(&address, &clients); err != nil {
-				return errs.While("read address", err)
+				return err
 			}
 			c.Connected += clients
 			if !admits(addressOf(address)) { // what cannot be read is nowhere
 				c.Refused += clients
 			}
-		}
-		return errs.While("list addresses", rows.Err())
+			return nil
+		}, q, org)
+		return errs.While("list addresses", err)
 	}))
 }
 

@@ -377,12 +377,9 @@ func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
 			connected_at = CASE WHEN excluded.connected_at > 0 OR client_state.uid <> excluded.uid THEN excluded.connected_at ELSE client_state.connected_at END,
 			disconnected_at = CASE WHEN excluded.disconnected_at > 0 OR client_state.uid <> excluded.uid THEN excluded.disconnected_at ELSE client_state.disconnected_at END,
 			log = CASE WHEN client_state.uid <> excluded.uid THEN excluded.log ELSE substr(excluded.log || client_state.log, 1, ` + fmt.Sprint(maxLog) + `) END`
-	res, err := tx.ExecContext(ctx, q, k.org, k.client, int64(n.Who.Kind), typ, id, n.Connected, n.connected, n.disconnected,
+	written, err := store.Affected(ctx, tx, q, k.org, k.client, int64(n.Who.Kind), typ, id, n.Connected, n.connected, n.disconnected,
 		n.Cause, printable(n.Reason), n.Protocol, n.Address, n.log)
-	if err != nil {
-		return fmt.Errorf("write state of client: %w", err)
-	}
-	if written, err := res.RowsAffected(); err != nil || written > 0 {
+	if err != nil || written > 0 {
 		return errs.While("write state of client", err)
 	}
 	return writeGone(ctx, tx, k, n)

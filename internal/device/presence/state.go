@@ -2,8 +2,6 @@ package presence
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -51,19 +49,13 @@ func there(reach devices.Reach, args []any) (string, []any) {
 	return is, args
 }
 
-func (x *State) scan(row interface{ Scan(...any) error }) error {
-	var since, until, kind int64
+func (x *State) scan(row store.Scanner) error {
+	var kind int64
 	var log string
-	err := row.Scan(&x.Client, &kind, &x.Type, &x.Device, &x.Connected, &since, &until, &x.Cause, &x.Reason, &x.Protocol, &x.Address, &log)
-	x.Kind, x.Since, x.Until, x.Log = auth.Kind(kind), timeOf(since), timeOf(until), readLog(log)
+	err := row.Scan(&x.Client, &kind, &x.Type, &x.Device, &x.Connected, store.Time(&x.Since),
+		store.Time(&x.Until), &x.Cause, &x.Reason, &x.Protocol, &x.Address, &log)
+	x.Kind, x.Log = auth.Kind(kind), readLog(log)
 	return err
-}
-
-func timeOf(us int64) time.Time {
-	if us == 0 {
-		return time.Time{}
-	}
-	return time.UnixMicro(us).UTC()
 }
 
 // readLog reads lines as Note writes them. The last may have been cut.
@@ -116,10 +108,8 @@ func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, f Filt
 		return 0, err
 	}
 	where, args := f.where(org, "", reach)
-	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
-		return errs.While("count clients", tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM client_state c WHERE `+where, args...).Scan(&n))
-	}))
-	return n, err
+	err = store.Row(ctx, s.DB, `SELECT COUNT(*) FROM client_state c WHERE `+where, args...).Scan(&n)
+	return n, outage.Wrap(errs.While("count clients", err))
 }
 
 // States lists clients of an organisation by identifier, after the one named after.
@@ -136,29 +126,13 @@ func (s *Service) States(ctx context.Context, a iam.Actor, org auth.OrgID, f Fil
 	q := `SELECT ` + stateColumns + ` FROM client_state c WHERE ` + where + fmt.Sprintf(` ORDER BY c.client LIMIT $%d`, len(args))
 	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		next = ""
-		if all, err = list(ctx, tx, q, args...); len(all) > limit {
+		if all, err = store.List(ctx, tx, (*State).scan, q, args...); len(all) > limit {
 			all = all[:limit]
 			next = all[limit-1].Client
 		}
 		return err
 	}))
 	return all, next, err
-}
-
-func list(ctx context.Context, tx *store.Tx, q string, args ...any) (all []State, err error) {
-	rows, err := tx.QueryContext(ctx, q, args...)
-	if err != nil {
-		return nil, fmt.Errorf("list clients: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var x State
-		if err := x.scan(rows); err != nil {
-			return nil, fmt.Errorf("read client: %w", err)
-		}
-		all = append(all, x)
-	}
-	return all, errs.While("list clients", rows.Err())
 }
 
 // State returns the state of one client. errs.NotFound: it was never connected, or is
@@ -171,10 +145,7 @@ func (s *Service) State(ctx context.Context, a iam.Actor, org auth.OrgID, client
 	is, args := there(reach, []any{org, client})
 	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		err := x.scan(tx.QueryRowContext(ctx, `SELECT `+stateColumns+` FROM client_state c WHERE c.org = $1 AND c.client = $2 AND `+is, args...))
-		if errors.Is(err, sql.ErrNoRows) {
-			return errs.E(errs.NotFound, "there is no such client, or it was not connected lately")
-		}
-		return errs.While("read client", err)
+		return store.NoRow(err, errs.E(errs.NotFound, "there is no such client, or it was not connected lately"))
 	}))
 	if err != nil {
 		return State{}, err

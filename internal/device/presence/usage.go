@@ -2,6 +2,7 @@ package presence
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"time"
 
@@ -94,19 +95,16 @@ func (s *Service) Usage(ctx context.Context, a iam.Actor, org auth.OrgID, from, 
 				return fmt.Errorf("count devices: %w", err)
 			}
 		}
-		rows, err := tx.QueryContext(ctx, `SELECT day, bytes, devices FROM usage_day WHERE org = $1 AND day BETWEEN $2 AND $3`, org, first, last)
-		if err != nil {
-			return fmt.Errorf("list usage: %w", err)
-		}
-		defer rows.Close()
-		for rows.Next() {
+		const query = `SELECT day, bytes, devices FROM usage_day WHERE org = $1 AND day BETWEEN $2 AND $3`
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var day, bytes, devices int64
 			if err := rows.Scan(&day, &bytes, &devices); err != nil {
-				return fmt.Errorf("read usage: %w", err)
+				return err
 			}
 			all[day-first].Bytes, all[day-first].Devices = bytes, max(devices, all[day-first].Devices)
-		}
-		return errs.While("list usage", rows.Err())
+			return nil
+		}, query, org, first, last)
+		return errs.While("list usage", err)
 	}))
 	return all, err
 }

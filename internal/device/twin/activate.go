@@ -2,6 +2,7 @@ package twin
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -49,11 +50,12 @@ func gather(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (part
 			err = p.add(ctx, tx, org, Logical, id)
 		}
 		if err == nil {
-			err = each(ctx, tx, `SELECT `+draftColumns+` FROM twin_draft WHERE org = $1 AND kind = $2 AND parent = $3`, []any{org, Rule, id}, func(scan func(...any) error) error {
-				r, err := scanItem(scan)
+			const q = `SELECT ` + draftColumns + ` FROM twin_draft WHERE org = $1 AND kind = $2 AND parent = $3`
+			err = store.Each(ctx, tx, func(rows *sql.Rows) error {
+				r, err := scanItem(rows)
 				p.put(Rule, r)
 				return err
-			})
+			}, q, org, Rule, id)
 		}
 	}
 	return p, err
@@ -208,12 +210,13 @@ func typesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, logical string, 
 		})
 		return all, err
 	}
-	err = each(ctx, tx, `SELECT type FROM twin_part WHERE org = $1 AND kind = $2 AND id = $3 ORDER BY type`, []any{org, Logical, logical}, func(scan func(...any) error) error {
+	const q = `SELECT type FROM twin_part WHERE org = $1 AND kind = $2 AND id = $3 ORDER BY type`
+	err = store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var t string
-		err := scan(&t)
+		err := rows.Scan(&t)
 		all = append(all, t)
 		return err
-	})
+	}, q, org, Logical, logical)
 	return all, err
 }
 
@@ -334,7 +337,7 @@ func (s *Service) Deactivate(ctx context.Context, a iam.Actor, org auth.OrgID, t
 		none := errs.E(errs.NotFound, "nothing of this is active")
 		for _, typ := range types {
 			res, err := tx.ExecContext(ctx, `UPDATE twin_model SET active = '', activated_at = 0 WHERE org = $1 AND type = $2 AND active <> ''`, org, typ)
-			if err := found("deactivate device type", res, err, none); err != nil {
+			if err := store.Found(res, err, none); err != nil {
 				return nil, err
 			}
 			for _, table := range []string{"twin_part", "twin_state", "thing_state"} {
@@ -424,12 +427,14 @@ func readActive(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (
 	if err != nil {
 		return p, err
 	}
-	return p, each(ctx, tx, `SELECT kind, body, content FROM twin_part WHERE org = $1 AND type = $2`, []any{org, typ}, func(scan func(...any) error) error {
+	const q = `SELECT kind, body, content FROM twin_part WHERE org = $1 AND type = $2`
+	err = store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var k Kind
-		i, err := scanItem(func(to ...any) error { return scan(append([]any{&k}, to...)...) })
+		i, err := scanItem(store.ScanFunc(func(to ...any) error { return rows.Scan(append([]any{&k}, to...)...) }))
 		p.put(k, i)
 		return err
-	})
+	}, q, org, typ)
+	return p, err
 }
 
 func everyView(Item) bool { return true }

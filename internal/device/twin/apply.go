@@ -91,7 +91,7 @@ func (f *feed) apply(ctx context.Context, events []arrived) (n int, err error) {
 			// Commit point: from here on these events have counted, and do not again.
 			const q = `UPDATE twin_position SET position = $3 WHERE org = $1 AND session = $2 AND position = $4`
 			res, err := tx.ExecContext(ctx, q, f.org, f.name, int64(last), int64(position))
-			return found("write position", res, err, errors.New("the events have counted already"))
+			return store.Found(res, err, errors.New("the events have counted already"))
 		})
 		if err != nil {
 			return 0, err
@@ -129,7 +129,7 @@ func (f *feed) load(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, l
 		d := &device{typ: e.typ, id: e.device}
 		const q = `SELECT d.created_at, d.info, d.metadata, t.metadata` + records.FromAllDevices + records.JoinType + `
 			WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
-		err := noRow("read device", tx.QueryRowContext(ctx, q, f.org, e.typ, e.device).Scan(&d.made, &info, &metadata, &ofType), errNone)
+		err := store.NoRow(tx.QueryRowContext(ctx, q, f.org, e.typ, e.device).Scan(&d.made, &info, &metadata, &ofType), errNone)
 		if errors.Is(err, errNone) {
 			l.devices[name] = nil
 			continue

@@ -2,6 +2,7 @@ package twin
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -149,11 +150,12 @@ func (f *feed) loadStates(ctx context.Context, tx *store.Tx, sealer *keyring.Sea
 		views[v.id] = v
 	}
 	table, column := statesOf(d.typ)
-	return each(ctx, tx, `SELECT interface, `+stateColumns+` FROM `+table+` WHERE org = $1 AND type = $2 AND `+column+` = $3`, []any{f.org, d.typ, d.id}, func(scan func(...any) error) error {
+	q := `SELECT interface, ` + stateColumns + ` FROM ` + table + ` WHERE org = $1 AND type = $2 AND ` + column + ` = $3`
+	return store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var id string
 		var sealed []byte
 		var times [3]int64
-		if err := scan(&id, &sealed, &times[0], &times[1], &times[2]); err != nil || views[id] == nil {
+		if err := rows.Scan(&id, &sealed, &times[0], &times[1], &times[2]); err != nil || views[id] == nil {
 			return err
 		}
 		s, err := readState(sealer, views[id], d.typ, d.id, func(to ...any) error {
@@ -162,7 +164,7 @@ func (f *feed) loadStates(ctx context.Context, tx *store.Tx, sealer *keyring.Sea
 		})
 		l.states[key{d.typ, d.id, views[id]}] = s
 		return err
-	})
+	}, q, f.org, d.typ, d.id)
 }
 
 // statesOf returns the table of the states of a type, and its column of who has them.

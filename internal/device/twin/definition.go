@@ -2,6 +2,7 @@ package twin
 
 import (
 	"context"
+	"database/sql"
 	"encoding/hex"
 	"encoding/json"
 	"slices"
@@ -54,13 +55,13 @@ func (s *Service) Definitions(ctx context.Context, a iam.Actor, org auth.OrgID) 
 		all = nil
 		for _, kind := range itemKinds {
 			const q = `SELECT ` + draftColumns + ` FROM twin_draft WHERE org = $1 AND kind = $2 ORDER BY id`
-			err := each(ctx, tx, q, []any{org, kind}, func(scan func(...any) error) error {
-				item, err := scanItem(scan)
+			err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+				item, err := scanItem(rows)
 				if err != nil {
 					return err
 				}
 				return add(string(kind), item.ID, itemBody{item, item.Content})
-			})
+			}, q, org, kind)
 			if err != nil {
 				return err
 			}
@@ -94,20 +95,16 @@ func (s *Service) Definitions(ctx context.Context, a iam.Actor, org auth.OrgID) 
 
 // readTypeBodies returns the device types, and then the thing types in the order of their activation.
 // A thing type can only be activated after the types of its parts.
-func readTypeBodies(ctx context.Context, tx *store.Tx, org auth.OrgID) (all []typeBody, err error) {
+func readTypeBodies(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]typeBody, error) {
 	const q = `SELECT type, draft, active <> '' FROM twin_model WHERE org = $1 AND draft <> ''
 		ORDER BY device_type IS NULL, COALESCE(activated_at, 0), type`
-	err = each(ctx, tx, q, []any{org}, func(scan func(...any) error) error {
-		var t typeBody
+	return store.List(ctx, tx, func(t *typeBody, row store.Scanner) error {
 		var draft string
-		if err := scan(&t.Type.Type, &draft, &t.Active); err != nil {
+		if err := row.Scan(&t.Type.Type, &draft, &t.Active); err != nil {
 			return err
 		}
-		err := json.Unmarshal([]byte(draft), &t.Type)
-		all = append(all, t)
-		return err
-	})
-	return all, err
+		return json.Unmarshal([]byte(draft), &t.Type)
+	}, q, org)
 }
 
 // Define creates what Definitions has returned on another server, with the same id. A type that was

@@ -110,7 +110,7 @@ func readType(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, act
 		q = `SELECT draft, active FROM twin_model WHERE org = $1 AND type = $2`
 	}
 	if err := tx.QueryRowContext(ctx, q, org, typ).Scan(&draft, &now); err != nil {
-		return t, noRow("read device type", err, noType(typ))
+		return t, store.NoRow(err, noType(typ))
 	}
 	if active {
 		draft = now
@@ -123,17 +123,18 @@ func readType(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, act
 
 // eachType calls do with all drafts of an organisation.
 func eachType(ctx context.Context, tx *store.Tx, org auth.OrgID, do func(Type) error) error {
-	return each(ctx, tx, `SELECT type, draft FROM twin_model WHERE org = $1 AND draft <> '' ORDER BY type`, []any{org}, func(scan func(...any) error) error {
+	const q = `SELECT type, draft FROM twin_model WHERE org = $1 AND draft <> '' ORDER BY type`
+	return store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var t Type
 		var text string
-		if err := scan(&t.Type, &text); err != nil {
+		if err := rows.Scan(&t.Type, &text); err != nil {
 			return err
 		}
 		if err := json.Unmarshal([]byte(text), &t); err != nil {
 			return err
 		}
 		return do(t)
-	})
+	}, q, org)
 }
 
 // DeviceType returns what is said about a device type.

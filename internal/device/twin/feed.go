@@ -93,7 +93,7 @@ func (s *Service) open(ctx context.Context, org auth.OrgID) (*feed, error) {
 func (s *Service) position(ctx context.Context, org auth.OrgID) (name string, position int64, err error) {
 	none := errors.New("none")
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		return noRow("read position", tx.QueryRowContext(ctx, `SELECT session, position FROM twin_position WHERE org = $1`, org).Scan(&name, &position), none)
+		return store.NoRow(tx.QueryRowContext(ctx, `SELECT session, position FROM twin_position WHERE org = $1`, org).Scan(&name, &position), none)
 	})
 	if errors.Is(err, none) {
 		return s.rename(ctx, org)

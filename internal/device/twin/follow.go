@@ -2,6 +2,7 @@ package twin
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -34,16 +35,14 @@ func (s *Service) Run(ctx context.Context) {
 // follow has a feed for each organisation that has something active, and for no other.
 func (s *Service) follow(ctx context.Context) error {
 	active := map[auth.OrgID]version{}
-	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		clear(active)
-		return each(ctx, tx, `SELECT org, COUNT(*), MAX(activated_at) FROM twin_model WHERE active <> '' GROUP BY org`, nil, func(scan func(...any) error) error {
-			var org auth.OrgID
-			var v version
-			err := scan(&org, &v.types, &v.latest)
-			active[org] = v
-			return err
-		})
-	})
+	const q = `SELECT org, COUNT(*), MAX(activated_at) FROM twin_model WHERE active <> '' GROUP BY org`
+	err := store.Each(store.ForAll(ctx), s.DB, func(rows *sql.Rows) error {
+		var org auth.OrgID
+		var v version
+		err := rows.Scan(&org, &v.types, &v.latest)
+		active[org] = v
+		return err
+	}, q)
 	if err != nil {
 		return err
 	}
@@ -106,12 +105,10 @@ func (s *Service) follow(ctx context.Context) error {
 // TypeChanged has the service follow a change of a device type's topics.
 func (s *Service) TypeChanged(ctx context.Context) { s.supervisor.Sync(ctx) }
 
-func (s *Service) topics(ctx context.Context, org auth.OrgID) (table *mapping.Table, err error) {
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		table, err = records.ReadTopics(ctx, tx, org)
-		return err
+func (s *Service) topics(ctx context.Context, org auth.OrgID) (*mapping.Table, error) {
+	return store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (*mapping.Table, error) {
+		return records.ReadTopics(ctx, tx, org)
 	})
-	return table, err
 }
 
 func (s *Service) set(org auth.OrgID, f *feed) {

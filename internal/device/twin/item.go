@@ -2,6 +2,7 @@ package twin
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -160,17 +161,17 @@ func (i *Item) refers(k Kind) map[Kind][]string {
 
 const draftColumns = `body, content`
 
-func scanItem(scan func(...any) error) (i Item, err error) {
+func scanItem(row store.Scanner) (i Item, err error) {
 	var body string
-	if err := scan(&body, &i.Content); err != nil {
+	if err := row.Scan(&body, &i.Content); err != nil {
 		return i, err
 	}
 	return i, json.Unmarshal([]byte(body), &i)
 }
 
 func readDraft(ctx context.Context, tx *store.Tx, org auth.OrgID, k Kind, id string) (Item, error) {
-	i, err := scanItem(tx.QueryRowContext(ctx, `SELECT `+draftColumns+` FROM twin_draft WHERE org = $1 AND kind = $2 AND id = $3`, org, k, id).Scan)
-	return i, noRow("read "+k.String(), err, noItem(k, id))
+	i, err := scanItem(tx.QueryRowContext(ctx, `SELECT `+draftColumns+` FROM twin_draft WHERE org = $1 AND kind = $2 AND id = $3`, org, k, id))
+	return i, store.NoRow(err, noItem(k, id))
 }
 
 // Create makes an Item, and gives it an id.
@@ -256,11 +257,12 @@ func writeDraft(ctx context.Context, tx *store.Tx, org auth.OrgID, k Kind, i Ite
 	}
 	if i.Alias != "" {
 		var clash bool
-		err := each(ctx, tx, `SELECT `+draftColumns+` FROM twin_draft WHERE org = $1 AND kind = $2 AND id <> $3`, []any{org, k, i.ID}, func(scan func(...any) error) error {
-			other, err := scanItem(scan)
+		const query = `SELECT ` + draftColumns + ` FROM twin_draft WHERE org = $1 AND kind = $2 AND id <> $3`
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+			other, err := scanItem(rows)
 			clash = clash || other.Alias == i.Alias || other.ID == i.Alias
 			return err
-		})
+		}, query, org, k, i.ID)
 		if err != nil {
 			return err
 		}
@@ -316,7 +318,7 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, k Kin
 			return nil, fmt.Errorf("delete rules: %w", err)
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM twin_draft WHERE org = $1 AND kind = $2 AND id = $3`, org, k, id)
-		return i.said(), found("delete "+k.String(), res, err, noItem(k, id))
+		return i.said(), store.Found(res, err, noItem(k, id))
 	})
 }
 
@@ -326,13 +328,14 @@ func unused(ctx context.Context, tx *store.Tx, org auth.OrgID, k Kind, id string
 		return errs.E(errs.Conflict, "%v %q is in use by %s", k, safetext.Bytes(id, maxQuoted), by)
 	}
 	for _, kind := range []Kind{EventType, Physical, Logical} {
-		err := each(ctx, tx, `SELECT `+draftColumns+` FROM twin_draft WHERE org = $1 AND kind = $2`, []any{org, kind}, func(scan func(...any) error) error {
-			i, err := scanItem(scan)
+		const q = `SELECT ` + draftColumns + ` FROM twin_draft WHERE org = $1 AND kind = $2`
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+			i, err := scanItem(rows)
 			if err == nil && slices.Contains(i.refers(kind)[k], id) {
 				err = inUse(kind.String() + " " + i.ID)
 			}
 			return err
-		})
+		}, q, org, kind)
 		if err != nil {
 			return err
 		}
@@ -370,12 +373,12 @@ func (s *Service) Items(ctx context.Context, a iam.Actor, org auth.OrgID, k Kind
 	table, where := q.from()
 	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
 		all = nil
-		return each(ctx, tx, `SELECT body, '' FROM `+table+` t WHERE org = $1 AND kind = $2 AND id > $3 AND ($4 = '' OR name = $4) AND ($5 = '' OR parent = $5)`+where+` ORDER BY id LIMIT $6`,
-			[]any{org, k, q.After, q.Name, q.Parent, q.Limit}, func(scan func(...any) error) error {
-				i, err := scanItem(scan)
-				all = append(all, i)
-				return err
-			})
+		query := `SELECT body, '' FROM ` + table + ` t WHERE org = $1 AND kind = $2 AND id > $3 AND ($4 = '' OR name = $4) AND ($5 = '' OR parent = $5)` + where + ` ORDER BY id LIMIT $6`
+		return store.Each(ctx, tx, func(rows *sql.Rows) error {
+			i, err := scanItem(rows)
+			all = append(all, i)
+			return err
+		}, query, org, k, q.After, q.Name, q.Parent, q.Limit)
 	})
 	return all, err
 }
@@ -393,8 +396,8 @@ func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, k Kind
 func (s *Service) Item(ctx context.Context, a iam.Actor, org auth.OrgID, k Kind, id string, active bool) (i Item, err error) {
 	table, where := Query{Active: active}.from()
 	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
-		i, err = scanItem(tx.QueryRowContext(ctx, `SELECT `+draftColumns+` FROM `+table+` t WHERE org = $1 AND kind = $2 AND id = $3`+where, org, k, id).Scan)
-		return noRow("read "+k.String(), err, noItem(k, id))
+		i, err = scanItem(tx.QueryRowContext(ctx, `SELECT `+draftColumns+` FROM `+table+` t WHERE org = $1 AND kind = $2 AND id = $3`+where, org, k, id))
+		return store.NoRow(err, noItem(k, id))
 	})
 	return i, err
 }

@@ -2,6 +2,7 @@ package twin
 
 import (
 	"context"
+	"database/sql"
 	"math"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -73,12 +74,12 @@ func (s *Service) activeMemory(ctx context.Context, tx *store.Tx, org auth.OrgID
 func activeTypes(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[string]int64, error) {
 	activated := map[string]int64{}
 	const q = `SELECT type, activated_at FROM twin_model WHERE org = $1 AND active <> ''`
-	err := each(ctx, tx, q, []any{org}, func(scan func(...any) error) error {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var typ string
 		var at int64
-		err := scan(&typ, &at)
+		err := rows.Scan(&typ, &at)
 		activated[typ] = at
 		return err
-	})
+	}, q, org)
 	return activated, err
 }

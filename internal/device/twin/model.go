@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/safeschema"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // Limits of values.
@@ -91,7 +92,7 @@ type State struct {
 // initial is the state of a device of which nothing was heard since a configuration
 // was activated.
 func (v *view) initial() State {
-	at := stored(v.activated)
+	at := store.FromMicros(v.activated)
 	return State{Values: v.form.initial(), Event: at, Changed: at}
 }
 

@@ -47,7 +47,7 @@ func readState(sealer *keyring.Sealer, v *view, typ, id string, scan func(...any
 	if activated != v.activated && v.form.fits(kept.Values) != nil {
 		return v.initial(), nil
 	}
-	return State{Values: kept.Values, Event: stored(event), Changed: stored(changed), rules: kept.Rules}, nil
+	return State{Values: kept.Values, Event: store.FromMicros(event), Changed: store.FromMicros(changed), rules: kept.Rules}, nil
 }
 
 const stateColumns = `state, event_at, changed_at, activated_at`
@@ -77,7 +77,7 @@ func findView(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, name strin
 	}
 	var activated int64
 	if err := tx.QueryRowContext(ctx, `SELECT activated_at FROM twin_model WHERE org = $1 AND type = $2 AND active <> ''`, org, typ).Scan(&activated); err != nil {
-		return nil, noRow("read activation", err, missing)
+		return nil, store.NoRow(err, missing)
 	}
 	m, err := p.compiled(activated, func(i Item) bool { return i.ID == name || name != "" && i.Alias == name }, math.MaxInt)
 	if err != nil {
@@ -126,7 +126,7 @@ func (s *Service) State(ctx context.Context, a iam.Actor, org auth.OrgID, typ, i
 		state, err = readState(sealer, v, typ, id, func(to ...any) error {
 			table, who := statesOf(typ)
 			q := `SELECT ` + stateColumns + ` FROM ` + table + ` WHERE org = $1 AND type = $2 AND ` + who + ` = $3 AND interface = $4`
-			return noRow("read state", tx.QueryRowContext(ctx, q, org, typ, id, v.id).Scan(to...), errNone)
+			return store.NoRow(tx.QueryRowContext(ctx, q, org, typ, id, v.id).Scan(to...), errNone)
 		})
 		if errors.Is(err, errNone) {
 			state, err = v.initial(), nil
@@ -199,13 +199,11 @@ func (s *Service) States(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 	if err != nil {
 		return nil, err
 	}
-	var p parts
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
+	p, err := store.Read(ctx, s.DB, func(tx *store.Tx) (parts, error) {
 		if err := reached(ctx, tx, reach, org, typ, id); err != nil {
-			return err
+			return parts{}, err
 		}
-		p, err = readActive(ctx, tx, org, typ)
-		return err
+		return readActive(ctx, tx, org, typ)
 	})
 	for _, logical := range p.Logical {
 		if err != nil {

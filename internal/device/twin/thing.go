@@ -2,6 +2,7 @@ package twin
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -139,7 +140,8 @@ func writeParts(ctx context.Context, tx *store.Tx, org auth.OrgID, typ Type, t T
 		}
 		q := `INSERT INTO thing_part (org, type, thing, name, ` + columns + `) SELECT org, $2, $3, $4, type, id FROM ` + table + ` WHERE org = $1 AND type = $5 AND id = $6`
 		res, err := tx.ExecContext(ctx, q, org, typ.Type, t.ID, name, of, p.ID)
-		if err := found("write part", res, err, errs.E(errs.Invalid, "part %q: there is no %s %q of type %q", name, p.Kind, safetext.Bytes(p.ID, maxQuoted), safetext.Bytes(p.Type, maxQuoted))); err != nil {
+		if err := store.Found(res, err, errs.E(errs.Invalid, "part %q: there is no %s %q of type %q", name,
+			p.Kind, safetext.Bytes(p.ID, maxQuoted), safetext.Bytes(p.Type, maxQuoted))); err != nil {
 			return err
 		}
 		wholes, err := wholesOf(ctx, tx, org, of, p.ID)
@@ -178,18 +180,15 @@ func levels(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string) (
 type ref struct{ typ, id, name string }
 
 // wholesOf returns the things that a device, or a thing, is part of.
-func wholesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string) (all []ref, err error) {
+func wholesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string) ([]ref, error) {
 	where := `device_type = $2 AND device = $3`
 	if isThing(typ) {
 		where = `part_type = $2 AND part = $3`
 	}
-	err = each(ctx, tx, `SELECT type, thing, name FROM thing_part WHERE org = $1 AND `+where+` ORDER BY type, thing, name`, []any{org, typ, id}, func(scan func(...any) error) error {
-		var r ref
-		err := scan(&r.typ, &r.id, &r.name)
-		all = append(all, r)
-		return err
-	})
-	return all, err
+	q := `SELECT type, thing, name FROM thing_part WHERE org = $1 AND ` + where + ` ORDER BY type, thing, name`
+	return store.List(ctx, tx, func(r *ref, row store.Scanner) error {
+		return row.Scan(&r.typ, &r.id, &r.name)
+	}, q, org, typ, id)
 }
 
 // UpdateThing changes a thing as change says. Its type and id stay.
@@ -229,7 +228,7 @@ func (s *Service) UpdateThing(ctx context.Context, a iam.Actor, org auth.OrgID, 
 func (s *Service) DeleteThing(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) error {
 	return s.changeThing(ctx, a, org, "thing.delete", &Thing{Type: typ, ID: id}, func(ctx context.Context, tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM thing WHERE org = $1 AND type = $2 AND id = $3`, org, OfThings(typ), id)
-		return found("delete thing", res, err, noThing(id))
+		return store.Found(res, err, noThing(id))
 	})
 }
 
@@ -237,22 +236,23 @@ func readThing(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string
 	t := Thing{Type: typ, ID: id, Parts: map[string]Part{}}
 	var body string
 	if err := tx.QueryRowContext(ctx, `SELECT body FROM thing WHERE org = $1 AND type = $2 AND id = $3`, org, OfThings(typ), id).Scan(&body); err != nil {
-		return t, noRow("read thing", err, noThing(id))
+		return t, store.NoRow(err, noThing(id))
 	}
 	if err := json.Unmarshal([]byte(body), &t); err != nil {
 		return t, fmt.Errorf("read thing: %w", err)
 	}
 	const q = `SELECT name, COALESCE(device_type, ''), COALESCE(device, ''), COALESCE(part_type, ''), COALESCE(part, '') FROM thing_part WHERE org = $1 AND type = $2 AND thing = $3`
-	return t, each(ctx, tx, q, []any{org, OfThings(typ), id}, func(scan func(...any) error) error {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		p := Part{Kind: "device"}
 		var name, of, part string
-		err := scan(&name, &p.Type, &p.ID, &of, &part)
+		err := rows.Scan(&name, &p.Type, &p.ID, &of, &part)
 		if part != "" {
 			p = Part{"thing", of[len(thingPrefix):], part}
 		}
 		t.Parts[name] = p
 		return err
-	})
+	}, q, org, OfThings(typ), id)
+	return t, err
 }
 
 // viewThings runs fn for who may see devices, and all of them.
@@ -287,13 +287,8 @@ func (s *Service) Things(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM thing WHERE org = $1 AND type = $2`, org, OfThings(typ)).Scan(&n); err != nil {
 			return fmt.Errorf("count things: %w", err)
 		}
-		var ids []string
-		err := each(ctx, tx, `SELECT id FROM thing WHERE org = $1 AND type = $2 AND id > $3 ORDER BY id LIMIT $4`, []any{org, OfThings(typ), after, limit}, func(scan func(...any) error) error {
-			var id string
-			err := scan(&id)
-			ids = append(ids, id)
-			return err
-		})
+		const q = `SELECT id FROM thing WHERE org = $1 AND type = $2 AND id > $3 ORDER BY id LIMIT $4`
+		ids, err := store.Column[string](ctx, tx, q, org, OfThings(typ), after, limit)
 		for _, id := range ids {
 			if err != nil {
 				return err

@@ -3,6 +3,7 @@ package twin
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -153,18 +154,16 @@ func (s *Service) ThingTypes(ctx context.Context, a iam.Actor, org auth.OrgID, a
 	if active {
 		column = "active"
 	}
-	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) error {
-		all = nil
-		return each(ctx, tx, `SELECT type, `+column+` FROM twin_model WHERE org = $1 AND device_type IS NULL AND `+column+` <> '' ORDER BY type`, []any{org}, func(scan func(...any) error) error {
-			var t Type
+	err = s.view(ctx, a, org, func(ctx context.Context, tx *store.Tx) (err error) {
+		q := `SELECT type, ` + column + ` FROM twin_model WHERE org = $1 AND device_type IS NULL AND ` + column + ` <> '' ORDER BY type`
+		all, err = store.List(ctx, tx, func(t *Type, row store.Scanner) error {
 			var text string
-			if err := scan(&t.Type, &text); err != nil {
+			if err := row.Scan(&t.Type, &text); err != nil {
 				return err
 			}
-			err := json.Unmarshal([]byte(text), &t)
-			all = append(all, t)
-			return err
-		})
+			return json.Unmarshal([]byte(text), t)
+		}, q, org)
+		return err
 	})
 	slices.SortFunc(all, func(a, b Type) int { return cmp.Compare(a.Type, b.Type) }) // as here, whatever the database's language
 	return all, err
@@ -213,15 +212,16 @@ func (p *parts) compose(ctx context.Context, tx *store.Tx, org auth.OrgID) error
 	for name := range refs {
 		t.Parts[name] = ""
 	}
-	err = each(ctx, tx, `SELECT `+draftColumns+` FROM twin_draft WHERE org = $1 AND kind = $2`, []any{org, Logical}, func(scan func(...any) error) error {
-		i, err := scanItem(scan)
+	const q = `SELECT ` + draftColumns + ` FROM twin_draft WHERE org = $1 AND kind = $2`
+	err = store.Each(ctx, tx, func(rows *sql.Rows) error {
+		i, err := scanItem(rows)
 		for name, ref := range refs {
 			if ref != "" && (ref == i.ID || ref == i.Alias) {
 				t.Parts[name], schemas[name] = i.ID, i.Schema
 			}
 		}
 		return err
-	})
+	}, q, org, Logical)
 	for name, id := range schemas {
 		if err != nil {
 			return err

@@ -16,11 +16,8 @@ package twin
 import (
 	"context"
 	"crypto/rand"
-	"database/sql"
 	"encoding/binary"
 	"encoding/hex"
-	"errors"
-	"fmt"
 	"log/slog"
 	"runtime"
 	"sync"
@@ -107,41 +104,6 @@ func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, actio
 // outage is what callers see when the store fails.
 const outage errs.Outage = "device states are unavailable now; try again"
 
-// found turns "no row was changed" into missing.
-func found(what string, res sql.Result, err, missing error) error {
-	if err != nil {
-		return errs.While(what, err)
-	}
-	n, err := res.RowsAffected()
-	if err == nil && n == 0 {
-		return missing
-	}
-	return errs.While(what, err)
-}
-
-// noRow turns "there is no row" into missing.
-func noRow(what string, err, missing error) error {
-	if errors.Is(err, sql.ErrNoRows) {
-		return missing
-	}
-	return errs.While(what, err)
-}
-
-// each calls do with each row of a query.
-func each(ctx context.Context, tx *store.Tx, q string, args []any, do func(scan func(...any) error) error) error {
-	rows, err := tx.QueryContext(ctx, q, args...)
-	if err != nil {
-		return fmt.Errorf("list: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := do(rows.Scan); err != nil {
-			return fmt.Errorf("read row: %w", err)
-		}
-	}
-	return errs.While("list", rows.Err())
-}
-
 // newID returns an id that comes after those before. It has 24 hexadecimal digits, as
 // programs for the Watson IoT Platform expect.
 func newID(now time.Time) string {
@@ -150,8 +112,6 @@ func newID(now time.Time) string {
 	_, _ = rand.Read(b[8:]) // it never fails
 	return hex.EncodeToString(b[2:])
 }
-
-func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }
 
 // maxQuoted limits how much untrusted text a message repeats.
 const maxQuoted = 100

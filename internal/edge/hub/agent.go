@@ -79,8 +79,7 @@ func (s *Service) noteSeen(a *agent) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(a.life), checkWithin)
 	defer cancel()
 	_ = s.DB.Update(ctx, func(tx *store.Tx) error { // or the time of its last change stays
-		_, err := tx.ExecContext(ctx, `UPDATE edge_device SET reported_at = $4 WHERE`+ofDevice, a.args(time.Now().UnixMicro())...)
-		return err
+		return store.Exec(ctx, tx, `UPDATE edge_device SET reported_at = $4 WHERE`+ofDevice, a.args(time.Now().UnixMicro())...)
 	})
 }
 

@@ -27,7 +27,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota/fairqueue"
 	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -145,10 +144,8 @@ func (s *Service) find(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 		return ctx, device{}, err
 	}
 	ctx = store.ForOrg(ctx, string(org))
-	var d device
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		d, err = findIn(ctx, tx, org, reach, name)
-		return err
+	d, err := store.Read(ctx, s.DB, func(tx *store.Tx) (device, error) {
+		return findIn(ctx, tx, org, reach, name)
 	})
 	return ctx, d, err
 }
@@ -180,31 +177,4 @@ const maxLine = 200
 
 func oneLine(s string) bool {
 	return safetext.IsLine(s, maxLine)
-}
-
-// collect runs a query, and scans each row with scan.
-func collect[T any](ctx context.Context, tx *store.Tx, scan func(sealed.Scanner) (T, error), query string, args ...any) ([]T, error) {
-	rows, err := tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	all := []T{}
-	for rows.Next() {
-		x, err := scan(sealed.Opening(ctx, tx, rows))
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, x)
-	}
-	return all, rows.Err()
-}
-
-// view is collect in a transaction of its own.
-func view[T any](ctx context.Context, db store.DB, scan func(sealed.Scanner) (T, error), query string, args ...any) (all []T, err error) {
-	err = db.View(ctx, func(tx *store.Tx) error {
-		all, err = collect(ctx, tx, scan, query, args...)
-		return err
-	})
-	return all, err
 }

@@ -136,12 +136,11 @@ func (f fleet) save(ctx context.Context, tx *store.Tx) error {
 	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO edge_fleet (`+fleetColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)
+	return store.Exec(ctx, tx, `INSERT INTO edge_fleet (`+fleetColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)
 		ON CONFLICT (org, name) DO UPDATE SET settings = $3, group_created_at = $4, revision = $5, state = $6, reason = $7, phase = $8,
 			checked = $9, skip_invalid = $10, ignore_window = $11, changed_at = $13`,
 		f.org, f.name, string(settings), f.groupCreated, f.revision, f.state, f.reason, f.phase,
 		f.checked, f.skipInvalid, f.ignoreWindow, f.created.UnixMicro(), f.changed.UnixMicro())
-	return err
 }
 
 func (f fleet) lastPhase() bool { return f.phase >= f.schedule.Phases() }

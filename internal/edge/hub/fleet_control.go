@@ -63,8 +63,7 @@ func (f *fleet) resume(ctx context.Context, tx *store.Tx, skipFailed bool) error
 		return f.retry(ctx, tx, `'failed'`)
 	}
 	f.skipInvalid = true
-	_, err := tx.ExecContext(ctx, `UPDATE edge_fleet_device SET state = 'skipped' WHERE org = $1 AND fleet = $2 AND state = 'failed'`, f.org, f.name)
-	return err
+	return store.Exec(ctx, tx, `UPDATE edge_fleet_device SET state = 'skipped' WHERE org = $1 AND fleet = $2 AND state = 'failed'`, f.org, f.name)
 }
 
 // goBack makes an earlier text the newest revision, without phases, and returns its number.

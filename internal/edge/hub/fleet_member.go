@@ -141,11 +141,10 @@ func (m *member) enter(state, reason string, now time.Time) {
 }
 
 func (m *member) save(ctx context.Context, tx *store.Tx, fleet string) error {
-	_, err := tx.ExecContext(ctx, `INSERT INTO edge_fleet_device (org, type, device, fleet, state, reason, digest, stale, phased, sent, problems, changed_at)
+	return store.Exec(ctx, tx, `INSERT INTO edge_fleet_device (org, type, device, fleet, state, reason, digest, stale, phased, sent, problems, changed_at)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) ON CONFLICT (org, fleet, type, device)
 		DO UPDATE SET state = $5, reason = $6, digest = $7, stale = $8, phased = $9, sent = $10, problems = $11, changed_at = $12`,
 		m.args(fleet, m.state, m.reason, m.digest, m.stale, m.phased, m.sent, m.problems, m.changed.UnixMicro())...)
-	return err
 }
 
 // An EdgeFleetDevice is a device that a fleet matches.
@@ -201,8 +200,7 @@ func (s *Service) withheld(ctx context.Context, d device, v EdgeVersion) (withhe
 	if v.Fleet == "" || v.Outcome != "" {
 		return false, nil
 	}
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT NOT EXISTS (SELECT 1 FROM edge_fleet_device WHERE`+ofDevice+`AND state = 'trial')`, d.args()...).Scan(&withheld)
-	})
+	err = store.Row(ctx, s.DB,
+		`SELECT NOT EXISTS (SELECT 1 FROM edge_fleet_device WHERE`+ofDevice+`AND state = 'trial')`, d.args()...).Scan(&withheld)
 	return withheld, err
 }

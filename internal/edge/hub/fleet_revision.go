@@ -29,10 +29,9 @@ type EdgeFleetRevision struct {
 	id string
 }
 
-func (f fleet) scanRevision(row sealed.Scanner) (r EdgeFleetRevision, err error) {
+func (f fleet) scanRevision(r *EdgeFleetRevision, row store.Scanner) error {
 	author := sealed.RevisionAuthor.Into(&r.CreatedBy, f.org, f.name, &r.Number)
-	err = row.Scan(&r.Number, &r.id, &r.Previous, &r.Comment, author, store.Time(&r.Created), &r.Text)
-	return r, err
+	return row.Scan(&r.Number, &r.id, &r.Previous, &r.Comment, author, store.Time(&r.Created), &r.Text)
 }
 
 const selectRevisions = `SELECT number, id, previous, comment, created_by, created_at, `
@@ -42,7 +41,7 @@ func (f fleet) readRevision(ctx context.Context, tx *store.Tx, number int64) (Ed
 	if number == 0 {
 		number = f.revision
 	}
-	all, err := collect(ctx, tx, f.scanRevision,
+	all, err := sealed.List(ctx, tx, f.scanRevision,
 		selectRevisions+`content FROM edge_fleet_revision WHERE org = $1 AND fleet = $2 AND number = $3`, f.org, f.name, number)
 	if err != nil {
 		return EdgeFleetRevision{}, err
@@ -89,22 +88,20 @@ func (s *Service) addRevision(ctx context.Context, tx *store.Tx, a iam.Actor, f 
 
 // retry has the devices in some states, given as SQL, wait for another turn.
 func (f fleet) retry(ctx context.Context, tx *store.Tx, states string) error {
-	_, err := tx.ExecContext(ctx, `UPDATE edge_fleet_device SET state = 'waiting', reason = '', sent = FALSE
+	return store.Exec(ctx, tx, `UPDATE edge_fleet_device SET state = 'waiting', reason = '', sent = FALSE
 		WHERE org = $1 AND fleet = $2 AND state IN (`+states+`)`, f.org, f.name)
-	return err
 }
 
 // dropSkeletons deletes the skeletons that no version needs.
 func dropSkeletons(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
-	_, err := tx.ExecContext(ctx, `DELETE FROM edge_skeleton WHERE org = $1
+	return store.Exec(ctx, tx, `DELETE FROM edge_skeleton WHERE org = $1
 		AND NOT EXISTS (SELECT 1 FROM edge_version v WHERE v.org = $1 AND v.skeleton = edge_skeleton.id)`, org)
-	return err
 }
 
 // Revisions lists a fleet's revisions without their texts, newest first.
 func (s *Service) Revisions(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (all []EdgeFleetRevision, err error) {
 	err = s.withFleet(ctx, a, org, name, rbac.DeviceRead, func(ctx context.Context, tx *store.Tx, f fleet) error {
-		all, err = collect(ctx, tx, f.scanRevision,
+		all, err = sealed.List(ctx, tx, f.scanRevision,
 			selectRevisions+`'' FROM edge_fleet_revision WHERE org = $1 AND fleet = $2 ORDER BY number DESC`, org, f.name)
 		return err
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -211,7 +212,7 @@ func (r *round) watch(ctx context.Context, m *member, since time.Time) error {
 
 // report returns what a device last said about itself.
 func (r *round) report(ctx context.Context, m *member) (EdgeDevice, error) {
-	all, err := collect(ctx, r.snapshot, scanDevice, selectDevices+`WHERE`+ofDevice, m.args()...)
+	all, err := sealed.List(ctx, r.snapshot, scanDevice, selectDevices+`WHERE`+ofDevice, m.args()...)
 	if err != nil || len(all) == 0 {
 		return EdgeDevice{}, err
 	}

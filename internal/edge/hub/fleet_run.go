@@ -75,11 +75,8 @@ func (h *fleetHead) fields() []any { return []any{&h.org, &h.name, &h.revisionID
 
 // step takes one round with each fleet. It reports whether one has more to do at once.
 func (x *fleetRunner) step(ctx context.Context) (busy bool, err error) {
-	var heads []fleetHead
-	err = x.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		heads, err = store.Collect(ctx, tx, (*fleetHead).fields, selectHeads+`WHERE f.org IN (`+records.EnabledOrgs+`)`)
-		return err
-	})
+	heads, err := store.Collect(store.ForAll(ctx), x.DB, (*fleetHead).fields,
+		selectHeads+`WHERE f.org IN (`+records.EnabledOrgs+`)`)
 	if err != nil {
 		return false, err
 	}
@@ -134,12 +131,9 @@ func (x *fleetRunner) template(ctx context.Context, h fleetHead) (*parsedRevisio
 	if parsed := x.templates[h.revisionID]; parsed != nil {
 		return parsed, nil
 	}
-	var texts []string
-	err := x.DB.View(ctx, func(tx *store.Tx) (err error) {
-		texts, err = store.Column[string](ctx, tx, `SELECT content FROM edge_fleet_revision WHERE org = $1 AND fleet = $2 AND id = $3`,
-			h.org, h.name, h.revisionID)
-		return err
-	})
+	texts, err := store.Column[string](ctx, x.DB,
+		`SELECT content FROM edge_fleet_revision WHERE org = $1 AND fleet = $2 AND id = $3`,
+		h.org, h.name, h.revisionID)
 	if err != nil || len(texts) == 0 {
 		return nil, err
 	}

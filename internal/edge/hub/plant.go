@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -19,7 +20,8 @@ import (
 // versions count, because their password files stay on the device. It checks no permission.
 func (s *Service) PlantSources(ctx context.Context, org auth.OrgID, typ, id string) ([]exposure.PlantSource, error) {
 	d := device{org, typ, id}
-	versions, err := view(store.ForOrg(ctx, string(org)), s.DB, scanVersion, selectVersions+withText+ofDevice+`ORDER BY number DESC`, d.args()...)
+	versions, err := sealed.List(store.ForOrg(ctx, string(org)), s.DB, scanVersion,
+		selectVersions+withText+ofDevice+`ORDER BY number DESC`, d.args()...)
 	if err != nil || len(versions) == 0 {
 		return nil, errs.While("read edge configurations", err)
 	}

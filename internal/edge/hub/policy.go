@@ -33,11 +33,9 @@ func (s *Service) Policy(ctx context.Context, a iam.Actor, org auth.OrgID) (p Tu
 	if ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead); err != nil {
 		return p, err
 	}
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		p, err = readPolicy(ctx, tx, org)
-		return err
+	return store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (TunnelPolicy, error) {
+		return readPolicy(ctx, tx, org)
 	})
-	return p, err
 }
 
 // SetPolicy replaces the rules, and ends the tunnels that break the new ones.

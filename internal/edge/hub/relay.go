@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -139,7 +140,7 @@ func (s *Service) end(ctx context.Context, a iam.Actor, t Tunnel, why string, de
 // endOrphans records the end of the tunnels that were open when the server was killed.
 func (s *Service) endOrphans(ctx context.Context) error {
 	ctx = store.ForAll(ctx)
-	all, err := view(ctx, s.DB, scanTunnel, selectTunnels+`WHERE e.state = 'open'`)
+	all, err := sealed.List(ctx, s.DB, scanTunnel, selectTunnels+`WHERE e.state = 'open'`)
 	for _, t := range all {
 		system := iam.Actor{Principal: auth.Principal{Org: t.device.org, Kind: auth.System, ID: "edge"}}
 		err = errors.Join(err, s.end(ctx, system, t, "the server stopped", map[string]any{}))

@@ -72,22 +72,19 @@ const selectDevices = `SELECT e.org, e.type, e.device, e.state, e.reported_at, e
 // withDevice joins a table e to the device table d that a Reach asks about.
 var withDevice = records.JoinDevice("e") + `WHERE e.org = $1 AND `
 
-func scanDevice(rows sealed.Scanner) (x EdgeDevice, err error) {
+func scanDevice(x *EdgeDevice, rows store.Scanner) error {
 	var text []byte
-	var reported int64
-	if err := rows.Scan(&x.device.org, &x.device.typ, &x.device.id, &text, &reported, &x.Wanted, &x.wantedID); err != nil {
-		return x, err
+	if err := rows.Scan(&x.device.org, &x.device.typ, &x.device.id, &text,
+		store.Time(&x.Reported), &x.Wanted, &x.wantedID); err != nil {
+		return err
 	}
-	if reported != 0 {
-		x.Reported = time.UnixMicro(reported).UTC()
-	}
-	err = json.Unmarshal(text, &x.state)
+	err := json.Unmarshal(text, &x.state)
 	x.show(x.state)
-	return x, err
+	return err
 }
 
 func (s *Service) stored(ctx context.Context, d device) (EdgeDevice, error) {
-	all, err := view(ctx, s.DB, scanDevice, selectDevices+`WHERE`+ofDevice, d.args()...)
+	all, err := sealed.List(ctx, s.DB, scanDevice, selectDevices+`WHERE`+ofDevice, d.args()...)
 	if len(all) == 0 {
 		return EdgeDevice{Device: d.String(), Progress: Unconfigured, device: d}, err
 	}
@@ -105,7 +102,7 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, after s
 	}
 	typ, id, _ := strings.Cut(after, ":")
 	where, args := reach.Where("d", []any{org, typ, id, limit + 1})
-	all, err = view(store.ForOrg(ctx, string(org)), s.DB, scanDevice,
+	all, err = sealed.List(store.ForOrg(ctx, string(org)), s.DB, scanDevice,
 		selectDevices+withDevice+where+` AND (e.type, e.device) > ($2, $3) ORDER BY e.type, e.device LIMIT $4`, args...)
 	if len(all) > limit {
 		all, next = all[:limit], all[limit-1].Device

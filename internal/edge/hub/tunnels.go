@@ -75,16 +75,16 @@ const selectTunnels = `SELECT e.org, e.type, e.device, e.id, e.target, e.reason,
 
 const timeIsUp = "its time is up"
 
-func scanTunnel(rows sealed.Scanner) (t Tunnel, err error) {
-	var requested, ends int64
-	err = rows.Scan(&t.device.org, &t.device.typ, &t.device.id, &t.ID, &t.Target, &t.Reason, &t.Seconds, &t.certificate, &t.State, &t.RequestedBy,
-		sealed.TunnelRequester.Into(&t.Requester, &t.device.org, &t.ID), &requested, sealed.TunnelApprover.Into(&t.ApprovedBy, &t.device.org, &t.ID),
-		&ends, sealed.TunnelEnding.Into(&t.Ending, &t.device.org, &t.ID))
-	t.Device, t.Requested, t.Ends = t.device.String(), time.UnixMicro(requested).UTC(), time.UnixMicro(ends).UTC()
+func scanTunnel(t *Tunnel, rows store.Scanner) error {
+	err := rows.Scan(&t.device.org, &t.device.typ, &t.device.id, &t.ID, &t.Target, &t.Reason, &t.Seconds, &t.certificate, &t.State, &t.RequestedBy,
+		sealed.TunnelRequester.Into(&t.Requester, &t.device.org, &t.ID),
+		store.UnixTime(&t.Requested), sealed.TunnelApprover.Into(&t.ApprovedBy, &t.device.org, &t.ID),
+		store.UnixTime(&t.Ends), sealed.TunnelEnding.Into(&t.Ending, &t.device.org, &t.ID))
+	t.Device = t.device.String()
 	if t.State != Closed && !time.Now().Before(t.Ends) {
 		t.State, t.Ending = Closed, map[string]string{Waiting: "nobody approved it", Ready: "it was not used", Open: timeIsUp}[t.State]
 	}
-	return t, err
+	return err
 }
 
 func (t Tunnel) record(ctx context.Context, tx *store.Tx, a iam.Actor, action string, more map[string]any) error {
@@ -154,8 +154,8 @@ func insertTunnel(ctx context.Context, tx *store.Tx, t Tunnel) error {
 	if _, err := tx.ExecContext(ctx, `DELETE FROM edge_tunnel WHERE org = $1 AND ends_at < $2`, d.org, now-listedFor.Microseconds()); err != nil {
 		return err
 	}
-	var n int
-	err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM edge_tunnel WHERE`+ofDevice+`AND state <> 'closed' AND ends_at > $4`, d.args(now)...).Scan(&n)
+	n, err := store.Value[int](ctx, tx,
+		`SELECT COUNT(*) FROM edge_tunnel WHERE`+ofDevice+`AND state <> 'closed' AND ends_at > $4`, d.args(now)...)
 	if err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (s *Service) tunnels(ctx context.Context, a iam.Actor, org auth.OrgID, p rb
 		return nil, err
 	}
 	where, args := reach.Where("d", append([]any{org}, args...))
-	return view(store.ForOrg(ctx, string(org)), s.DB, scanTunnel, selectTunnels+withDevice+where+rest, args...)
+	return sealed.List(store.ForOrg(ctx, string(org)), s.DB, scanTunnel, selectTunnels+withDevice+where+rest, args...)
 }
 
 // Tunnel returns one tunnel.

@@ -57,8 +57,7 @@ type EdgeVariableResult struct {
 func ownerOf(ctx context.Context, tx *store.Tx, all []fleet, d device) (fleet, error) {
 	last := fleet{settings: EdgeFleetSettings{Priority: -maxPriority - 1}}
 	claimedBy, args := last.claimedBy(all, d.args())
-	var name string
-	err := tx.QueryRowContext(ctx, `SELECT `+claimedBy+records.FromDevice, args...).Scan(&name)
+	name, err := store.Value[string](ctx, tx, `SELECT `+claimedBy+records.FromDevice, args...)
 	if i := slices.IndexFunc(all, func(f fleet) bool { return f.name == name }); i >= 0 {
 		return all[i], err
 	}

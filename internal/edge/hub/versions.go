@@ -51,19 +51,18 @@ type versionBody struct {
 	digest   string // of the rendering
 }
 
-func scanVersion(rows sealed.Scanner) (v EdgeVersion, err error) {
-	var created int64
+func scanVersion(v *EdgeVersion, rows store.Scanner) error {
 	var skeleton sql.NullString
 	var d device
 	author := sealed.VersionAuthor.Into(&v.CreatedBy, &d.org, &d.typ, &d.id, &v.Number)
-	err = rows.Scan(&d.org, &d.typ, &d.id, &v.Number, &v.Comment, author, &created, &v.Outcome, &v.Reason, &v.Fleet, &v.Revision, &v.Text, &skeleton)
-	v.Created = time.UnixMicro(created).UTC()
+	err := rows.Scan(&d.org, &d.typ, &d.id, &v.Number, &v.Comment, author, store.UnixTime(&v.Created),
+		&v.Outcome, &v.Reason, &v.Fleet, &v.Revision, &v.Text, &skeleton)
 	if err == nil && skeleton.Valid {
 		var fills []string
 		err = json.Unmarshal([]byte(v.Text), &fills)
 		v.Text = template.Expand(skeleton.String, fills)
 	}
-	return v, err
+	return err
 }
 
 // checkConfiguration returns a valid configuration as it is to be stored.
@@ -94,7 +93,7 @@ func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, na
 		return v, err
 	}
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {
-		last, err := collect(ctx, tx, scanVersion, selectVersions+withText+ofDevice+`ORDER BY number DESC LIMIT 1`, d.args()...)
+		last, err := sealed.List(ctx, tx, scanVersion, selectVersions+withText+ofDevice+`ORDER BY number DESC LIMIT 1`, d.args()...)
 		if err != nil {
 			return err
 		}
@@ -139,9 +138,8 @@ func insertVersion(ctx context.Context, tx *store.Tx, d device, v *EdgeVersion, 
 	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `DELETE FROM edge_version WHERE`+ofDevice+`AND number <= $4
+	return store.Exec(ctx, tx, `DELETE FROM edge_version WHERE`+ofDevice+`AND number <= $4
 		AND number <> (SELECT COALESCE(MAX(number), 0) FROM edge_version WHERE`+ofDevice+`AND outcome = 'applied')`, d.args(v.Number-keptVersions)...)
-	return err
 }
 
 // nameOf returns how people know an actor: by name, or as an API key.
@@ -158,7 +156,7 @@ func (s *Service) Versions(ctx context.Context, a iam.Actor, org auth.OrgID, nam
 	if err != nil {
 		return nil, err
 	}
-	return view(ctx, s.DB, scanVersion, selectVersions+withoutText+ofDevice+`ORDER BY number DESC`, d.args()...)
+	return sealed.List(ctx, s.DB, scanVersion, selectVersions+withoutText+ofDevice+`ORDER BY number DESC`, d.args()...)
 }
 
 // Version returns one version or, for 0, the newest.
@@ -171,7 +169,8 @@ func (s *Service) Version(ctx context.Context, a iam.Actor, org auth.OrgID, name
 }
 
 func (s *Service) version(ctx context.Context, d device, number int64) (EdgeVersion, error) {
-	all, err := view(ctx, s.DB, scanVersion, selectVersions+withText+ofDevice+`AND (number = $4 OR $4 = 0) ORDER BY number DESC LIMIT 1`, d.args(number)...)
+	all, err := sealed.List(ctx, s.DB, scanVersion,
+		selectVersions+withText+ofDevice+`AND (number = $4 OR $4 = 0) ORDER BY number DESC LIMIT 1`, d.args(number)...)
 	if err != nil {
 		return EdgeVersion{}, err
 	}

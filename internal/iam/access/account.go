@@ -173,9 +173,9 @@ func readAccount(ctx context.Context, tx *store.Tx, p auth.Principal) (*Account,
 	case class != "" && records.KindOf(class) != p.Kind:
 		return nil, refusals.ErrNobody // a device that calls itself a gateway, or the other way round
 	}
-	a.token.until = iam.OrZero(until)
+	a.token.until = store.TimeOrZero(until)
 	if len(a.before.Hash) > 0 {
-		a.before.version, a.before.until = a.token.version-1, iam.FromMicros(oldUntil)
+		a.before.version, a.before.until = a.token.version-1, store.FromMicros(oldUntil)
 	}
 	if a.rules, err = StoredRules(rules); err != nil {
 		return nil, err
@@ -191,20 +191,16 @@ func readAttached(ctx context.Context, tx *store.Tx, p auth.Principal) ([]string
 	typ, id := p.TypeAndID()
 	const q = `SELECT type, id FROM device
 		WHERE org = $1 AND gateway_type = $2 AND gateway_id = $3 AND gateway_id <> '' AND NOT disabled ORDER BY type, id`
-	rows, err := tx.QueryContext(ctx, q, p.Org, typ, id)
-	if err != nil {
-		return nil, fmt.Errorf("list attached devices: %w", err)
-	}
-	defer rows.Close()
 	var all []string
-	for rows.Next() {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var typ, id string
 		if err := rows.Scan(&typ, &id); err != nil {
-			return nil, fmt.Errorf("read attached device: %w", err)
+			return err
 		}
 		all = append(all, typ+":"+id)
-	}
-	return all, errs.While("list attached devices", rows.Err())
+		return nil
+	}, q, p.Org, typ, id)
+	return all, errs.While("list attached devices", err)
 }
 
 // StoredRules reads rules from the store; an empty text is none.

@@ -102,11 +102,9 @@ func (r *Guard) VisibleClients(ctx context.Context, a iam.Actor, org auth.OrgID)
 	if err != nil {
 		return nil, err
 	}
-	var names []string
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+	names, err := store.Read(ctx, r.core, func(tx *store.Tx) ([]string, error) {
 		limited, groups := h.Reach(rbac.DeviceRead)
-		names, err = devicesOf(ctx, tx, org, rbac.Rights{Limited: limited, Groups: groups})
-		return err
+		return devicesOf(ctx, tx, org, rbac.Rights{Limited: limited, Groups: groups})
 	})
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"time"
@@ -179,23 +180,19 @@ func devicesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, rights rbac.Ri
 	seen := map[string]bool{}
 	for _, g := range rights.Groups {
 		q, args := records.GroupDevices(org, g)
-		rows, err := tx.QueryContext(ctx, q, args...)
-		if err != nil {
-			return nil, fmt.Errorf("list devices of group: %w", err)
-		}
-		err = iam.Each(rows, func() error {
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var typ, id string
 			if err := rows.Scan(&typ, &id); err != nil {
-				return fmt.Errorf("read device of group: %w", err)
+				return err
 			}
 			if d := typ + ":" + id; !seen[d] {
 				seen[d] = true
 				all = append(all, d)
 			}
 			return nil
-		})
+		}, q, args...)
 		if err != nil {
-			return nil, err
+			return nil, errs.While("list devices of group", err)
 		}
 	}
 	return all, nil
@@ -205,19 +202,16 @@ func devicesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, rights rbac.Ri
 // groups or makers: the API keys and the people of org, not its devices and users.
 func AffectHolders(ctx context.Context, tx *store.Tx, org auth.OrgID, e *iam.Effect) error {
 	const q = `SELECT 3, key FROM application WHERE org = $1 UNION ALL SELECT 5, person FROM member WHERE org = $1`
-	rows, err := tx.QueryContext(ctx, q, org)
-	if err != nil {
-		return fmt.Errorf("list holders: %w", err)
-	}
-	return iam.Each(rows, func() error {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var kind int64
 		var id string
 		if err := rows.Scan(&kind, &id); err != nil {
-			return fmt.Errorf("read holder: %w", err)
+			return err
 		}
 		e.Affected = append(e.Affected, auth.Principal{Org: org, Kind: auth.Kind(kind), ID: id})
 		return nil
-	})
+	}, q, org)
+	return errs.While("list holders", err)
 }
 
 // An AlertRecipient is a person who gets the alerts of an organisation by e-mail.
@@ -277,15 +271,12 @@ func (r *Guard) Device(ctx context.Context, a iam.Actor, p rbac.Permission, org 
 	if err != nil {
 		return records.Device{}, err
 	}
-	var d records.Device
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Device, error) {
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
-			return err
+			return records.Device{}, err
 		}
-		d, err = records.ReadDevice(ctx, tx, org, typ, id)
-		return err
+		return records.ReadDevice(ctx, tx, org, typ, id)
 	})
-	return d, err
 }
 
 // IsAbout reports whether "kind:org:id", as logs have it, is who. A gateway may be

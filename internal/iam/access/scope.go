@@ -85,10 +85,8 @@ func (r *Guard) AllowedForAll(ctx context.Context, a iam.Actor, org auth.OrgID) 
 	if err != nil {
 		return 0, err
 	}
-	var o records.Org
-	err = r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
-		o, err = records.ReadOrg(ctx, tx, org)
-		return err
+	o, err := store.Read(iam.ForOrg(ctx, org), r.core, func(tx *store.Tx) (records.Org, error) {
+		return records.ReadOrg(ctx, tx, org)
 	})
 	if err != nil {
 		return 0, err

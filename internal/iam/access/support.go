@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -21,7 +20,7 @@ func (r *Guard) supported(ctx context.Context, tx *store.Tx, org auth.OrgID, per
 		ORDER BY s.messages DESC, s.expires_at DESC LIMIT 1`
 	var expires int64
 	var messages bool
-	switch err := tx.QueryRowContext(ctx, q, org, person, iam.Micros(r.core.Now())).Scan(&expires, &messages); {
+	switch err := tx.QueryRowContext(ctx, q, org, person, r.core.Now().UnixMicro()).Scan(&expires, &messages); {
 	case errors.Is(err, sql.ErrNoRows):
 		return Membership{}, nil
 	case err != nil:
@@ -32,7 +31,7 @@ func (r *Guard) supported(ctx context.Context, tx *store.Tx, org auth.OrgID, per
 		name = rbac.SupportData
 	}
 	role, _ := rbac.Builtin(name)
-	m := Membership{Holds: true, Parts: []profile.Part{{Rights: rbac.Rights{Set: role.Set}}}, Until: iam.FromMicros(expires)}
+	m := Membership{Holds: true, Parts: []profile.Part{{Rights: rbac.Rights{Set: role.Set}}}, Until: store.FromMicros(expires)}
 	err := tx.QueryRowContext(ctx, `SELECT second_factor FROM org WHERE id = $1`, org).Scan(&m.Factor)
 	return m, errs.While("read organisation", err)
 }

@@ -146,8 +146,8 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, p records.Application
 	const q = `INSERT INTO application (org, key, uid, name, token_hash, token_version, created_at, token_at, scram, role, permissions, limited, maker_kind, maker, token_until,
 			disabled)
 		VALUES ($1, $2, $3, $4, $5, 1, $6, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
-	_, err = tx.ExecContext(ctx, q, p.Org, p.Key, uid, p.Name, tokens.HashToken(r.core.Ring, p.Principal(), f.Token), iam.Micros(p.Created), f.Scram,
-		p.Role, strings.Join(p.Permissions, " "), p.Limited, int64(p.Maker.Kind), p.Maker.ID, iam.Expiry(p.Expires), p.Disabled)
+	_, err = tx.ExecContext(ctx, q, p.Org, p.Key, uid, p.Name, tokens.HashToken(r.core.Ring, p.Principal(), f.Token), p.Created.UnixMicro(), f.Scram,
+		p.Role, strings.Join(p.Permissions, " "), p.Limited, int64(p.Maker.Kind), p.Maker.ID, store.MicrosOrZero(p.Expires), p.Disabled)
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "API key %q exists", p.Key)
 	}
@@ -186,15 +186,12 @@ func (r *Service) Application(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err != nil {
 		return records.Application{}, err
 	}
-	var p records.Application
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Application, error) {
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
-			return err
+			return records.Application{}, err
 		}
-		p, err = records.ReadApplication(ctx, tx, org, key)
-		return err
+		return records.ReadApplication(ctx, tx, org, key)
 	})
-	return p, err
 }
 
 // Change makes one change to one API key, which do is given as it was.

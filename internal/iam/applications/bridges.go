@@ -81,13 +81,11 @@ func (b Bridge) sealedFor() []byte { return []byte("bridge secrets 1\x00" + b.Ke
 const bridgeColumns = `org, name, key, settings, secrets, disabled, created_at`
 
 // ScanRow reads the value from a database row.
-func (b *Bridge) ScanRow(row iam.Scanner) error {
-	var created int64
+func (b *Bridge) ScanRow(row store.Scanner) error {
 	var settings string
-	if err := row.Scan(&b.Org, &b.Name, &b.Key, &settings, &b.sealed, &b.Disabled, &created); err != nil {
+	if err := row.Scan(&b.Org, &b.Name, &b.Key, &settings, &b.sealed, &b.Disabled, store.UnixTime(&b.Created)); err != nil {
 		return err
 	}
-	b.Created = iam.FromMicros(created)
 	return errs.While("decode bridge", json.Unmarshal([]byte(settings), &b.BridgeSettings))
 }
 
@@ -197,7 +195,7 @@ func insertBridge(ctx context.Context, tx *store.Tx, b Bridge) error {
 		return errs.E(errs.Exhausted, "an organisation may have %d bridges; remove one first", maxBridges)
 	}
 	const q = `INSERT INTO bridge (org, name, key, settings, secrets, created_at) VALUES ($1, $2, $3, $4, $5, $6)`
-	_, err = tx.ExecContext(ctx, q, b.Org, b.Name, b.Key, string(settings), b.sealed, iam.Micros(b.Created))
+	_, err = tx.ExecContext(ctx, q, b.Org, b.Name, b.Key, string(settings), b.sealed, b.Created.UnixMicro())
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "bridge %q exists", b.Name)
 	}
@@ -228,9 +226,8 @@ func (r *Service) Bridge(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	if ctx, _, err = r.access.Permit(ctx, a, org, rbac.BridgeRead, rbac.WholeOrg); err != nil {
 		return Bridge{}, err
 	}
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		b, err = readBridge(ctx, tx, org, name)
-		return err
+	b, err = store.Read(ctx, r.core, func(tx *store.Tx) (Bridge, error) {
+		return readBridge(ctx, tx, org, name)
 	})
 	return b.public(), err
 }
@@ -279,7 +276,7 @@ func (r *Service) changeBridge(ctx context.Context, a iam.Actor, org auth.OrgID,
 func notOfBridge(ctx context.Context, tx *store.Tx, p records.Application) error {
 	var name string
 	const q = `SELECT name FROM bridge WHERE org = $1 AND key = $2`
-	switch err := iam.NoRow(tx.QueryRowContext(ctx, q, p.Org, p.Key).Scan(&name), refusals.ErrNobody); err {
+	switch err := store.NoRow(tx.QueryRowContext(ctx, q, p.Org, p.Key).Scan(&name), refusals.ErrNobody); err {
 	case refusals.ErrNobody:
 		return nil
 	case nil:

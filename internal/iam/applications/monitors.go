@@ -28,11 +28,8 @@ type Monitor struct {
 }
 
 // ScanRow reads the value from a database row.
-func (m *Monitor) ScanRow(row iam.Scanner) error {
-	var created, used int64
-	err := row.Scan(&m.Name, &created, &used)
-	m.Created, m.Used = iam.FromMicros(created), iam.OrZero(used)
-	return err
+func (m *Monitor) ScanRow(row store.Scanner) error {
+	return row.Scan(&m.Name, store.UnixTime(&m.Created), store.Time(&m.Used))
 }
 
 // Monitors lists all monitors by name.
@@ -65,7 +62,8 @@ func (r *Service) CreateMonitor(ctx context.Context, a iam.Actor, name string) (
 		case all >= maxMonitors:
 			return e, errs.E(errs.Exhausted, "there are already %d monitors, the maximum; delete one first", all)
 		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO monitor (name, hash, created_at) VALUES ($1, $2, $3)`, name, tokens.FindHash(r.core.Ring, monitorToken, token), iam.Micros(m.Created))
+		_, err := tx.ExecContext(ctx, `INSERT INTO monitor (name, hash, created_at) VALUES ($1, $2, $3)`,
+			name, tokens.FindHash(r.core.Ring, monitorToken, token), m.Created.UnixMicro())
 		return e, errs.While("insert monitor", err)
 	})
 	if err != nil {
@@ -83,7 +81,7 @@ func (r *Service) DeleteMonitor(ctx context.Context, a iam.Actor, name string) e
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Action: "monitor.delete", Target: name}
 		res, err := tx.ExecContext(ctx, `DELETE FROM monitor WHERE name = $1`, name)
-		return e, iam.Found(res, err, errs.E(errs.NotFound, "monitor %q not found", iam.Clip(name)))
+		return e, store.Found(res, err, errs.E(errs.NotFound, "monitor %q not found", iam.Clip(name)))
 	})
 }
 
@@ -100,8 +98,7 @@ func (r *Service) CheckMonitor(ctx context.Context, token secret.String) error {
 	}
 	if now := r.core.Now(); now.Sub(m.Used) >= monitorMoment {
 		err := r.core.DB.Update(ctx, func(tx *store.Tx) error {
-			_, err := tx.ExecContext(ctx, `UPDATE monitor SET used_at = $2 WHERE name = $1`, m.Name, iam.Micros(now))
-			return err
+			return store.Exec(ctx, tx, `UPDATE monitor SET used_at = $2 WHERE name = $1`, m.Name, now.UnixMicro())
 		})
 		if err != nil { // the numbers are needed most when nothing can be written
 			r.core.Log.ErrorContext(ctx, "cannot store when a monitor was last used", "monitor", m.Name, "err", err)

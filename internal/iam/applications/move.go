@@ -36,13 +36,11 @@ func (r *Service) Owner(ctx context.Context, a iam.Actor, org auth.OrgID, person
 	if err != nil {
 		return Owner{}, err
 	}
-	var p records.Person
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+	p, err := store.Read(ctx, r.core, func(tx *store.Tx) (records.Person, error) {
 		if _, err := records.ReadMember(ctx, tx, org, person); err != nil {
-			return err
+			return records.Person{}, err
 		}
-		p, err = records.ReadPerson(ctx, tx, person)
-		return err
+		return records.ReadPerson(ctx, tx, person)
 	})
 	if err != nil {
 		return Owner{}, err

@@ -81,16 +81,15 @@ const authorityColumns = `org, id, name, certificate, code, proved_at, active, u
 	name_source, register_users, revoked`
 
 // ScanRow reads the value from a database row.
-func (x *ClientAuthority) ScanRow(row iam.Scanner) error {
+func (x *ClientAuthority) ScanRow(row store.Scanner) error {
 	var der []byte
 	var types string
-	var proved, created int64
-	err := row.Scan(&x.Org, &x.ID, &x.Name, &der, &x.Code, &proved, &x.Active, &x.Unchecked, &types, &x.Most, &x.Made, &created,
+	err := row.Scan(&x.Org, &x.ID, &x.Name, &der, &x.Code, store.Time(&x.Proved),
+		&x.Active, &x.Unchecked, &types, &x.Most, &x.Made, store.UnixTime(&x.Created),
 		&x.Identity, &x.RegisterUsers, &x.revoked)
 	if err != nil {
 		return err
 	}
-	x.Proved, x.Created = iam.OrZero(proved), iam.FromMicros(created)
 	if err := json.Unmarshal([]byte(types), &x.Types); err != nil {
 		return fmt.Errorf("decode types: %w", err)
 	}
@@ -186,7 +185,7 @@ func (r *Service) CreateAuthority(ctx context.Context, a iam.Actor, x ClientAuth
 		const q = `INSERT INTO client_authority (org, id, name, certificate, subject, key_hash, code, active, unchecked, types, most, created_at,
 			name_source, register_users, revoked) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15)`
 		_, err := tx.ExecContext(ctx, q, x.Org, x.ID, x.Name, x.Certificate.Raw, textHash(x.Certificate.RawSubject), textHash(x.Certificate.RawSubjectPublicKeyInfo),
-			x.Code, x.Active, x.Unchecked, string(types), x.Most, iam.Micros(x.Created), string(x.Identity), x.RegisterUsers, x.revoked)
+			x.Code, x.Active, x.Unchecked, string(types), x.Most, x.Created.UnixMicro(), string(x.Identity), x.RegisterUsers, x.revoked)
 		return e, errs.While("insert authority", err)
 	})
 	if err != nil {
@@ -321,9 +320,9 @@ func (r *Service) changeAuthority(ctx context.Context, a iam.Actor, org auth.Org
 		e.Detail = x.detail()
 		const q = `UPDATE client_authority SET name = $3, proved_at = $4, active = $5, unchecked = $6, types = $7, most = $8,
 			name_source = $9, register_users = $10, revoked = $11 WHERE org = $1 AND id = $2`
-		res, err := tx.ExecContext(ctx, q, org, id, x.Name, iam.Expiry(x.Proved), x.Active, x.Unchecked, string(types), x.Most,
+		res, err := tx.ExecContext(ctx, q, org, id, x.Name, store.MicrosOrZero(x.Proved), x.Active, x.Unchecked, string(types), x.Most,
 			string(x.Identity), x.RegisterUsers, x.revoked)
-		return e, iam.Found(res, err, noAuthority(id))
+		return e, store.Found(res, err, noAuthority(id))
 	})
 	return x, err
 }

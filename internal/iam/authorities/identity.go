@@ -144,5 +144,5 @@ func (r *Service) provisionUser(ctx context.Context, cl records.Claim, by *Clien
 func countRegistered(ctx context.Context, tx *store.Tx, by *ClientAuthority, what string) error {
 	const q = `UPDATE client_authority SET made = made + 1 WHERE org = $1 AND id = $2 AND made < most AND active`
 	res, err := tx.ExecContext(ctx, q, by.Org, by.ID)
-	return iam.Found(res, err, errs.E(errs.Denied, "the authority %s has reached its limit of registered %s", safetext.Quote(by.Name), what))
+	return store.Found(res, err, errs.E(errs.Denied, "the authority %s has reached its limit of registered %s", safetext.Quote(by.Name), what))
 }

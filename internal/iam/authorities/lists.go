@@ -96,11 +96,8 @@ func (l *lists) know(ctx context.Context, r *Service, by *ClientAuthority, id, u
 	// Whoever came first may be gone before the list is there; the others are not.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listWait)
 	defer cancel()
-	var stored []byte
-	err = r.core.DB.View(iam.ForOrg(ctx, by.Org), func(tx *store.Tx) error {
-		const q = `SELECT list FROM client_list WHERE org = $1 AND authority = $2 AND id = $3`
-		return tx.QueryRowContext(ctx, q, by.Org, by.ID, id).Scan(&stored)
-	})
+	const q = `SELECT list FROM client_list WHERE org = $1 AND authority = $2 AND id = $3`
+	stored, err := store.Value[[]byte](iam.ForOrg(ctx, by.Org), r.core.DB, q, by.Org, by.ID, id)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		r.core.Log.ErrorContext(ctx, "a revocation list cannot be read; it is fetched", "org", string(by.Org), "err", err)
 	}
@@ -263,7 +260,7 @@ func (r *Service) fetchList(ctx context.Context, key listKey, x *revocationList)
 		}
 		const q = `INSERT INTO client_list (org, authority, id, url, list, fetched_at, ends_at) VALUES ($1, $2, $3, $4, $5, $6, $7)
 			ON CONFLICT (org, authority, id) DO UPDATE SET list = excluded.list, fetched_at = excluded.fetched_at, ends_at = excluded.ends_at`
-		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.id, x.url, list.der, iam.Micros(now), iam.Micros(list.ends))
+		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.id, x.url, list.der, now.UnixMicro(), list.ends.UnixMicro())
 		return errs.While("store revocation list", err)
 	})
 	if err != nil {

@@ -98,9 +98,7 @@ func (r *Service) hasOutside(ctx context.Context) (bool, error) {
 		return r.outside.Load(), nil // it may have changed in between
 	}
 	n := 0
-	err := r.core.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM client_authority`).Scan(&n)
-	})
+	err := store.Row(store.ForAll(ctx), r.core.DB, `SELECT COUNT(*) FROM client_authority`).Scan(&n)
 	if err != nil {
 		return true, fmt.Errorf("count authorities: %w", err)
 	}
@@ -216,14 +214,13 @@ func NoteOutside(ctx context.Context, r *Service, p auth.Principal, with Present
 	known := 0
 	err := r.core.DB.View(ctx, func(tx *store.Tx) error {
 		const q = `SELECT COUNT(*) FROM client_certificate WHERE org = $1 AND type = $2 AND device = $3 AND authority = $4 AND ends_at >= $5`
-		return tx.QueryRowContext(ctx, q, p.Org, typ, id, with.By, iam.Micros(with.Expires)).Scan(&known)
+		return tx.QueryRowContext(ctx, q, p.Org, typ, id, with.By, with.Expires.UnixMicro()).Scan(&known)
 	})
 	if err == nil && known == 0 {
 		err = r.core.DB.Update(ctx, func(tx *store.Tx) error {
 			const q = `INSERT INTO client_certificate (org, type, device, authority, ends_at) VALUES ($1, $2, $3, $4, $5)
 				ON CONFLICT (org, type, device) DO UPDATE SET authority = excluded.authority, ends_at = excluded.ends_at`
-			_, err := tx.ExecContext(ctx, q, p.Org, typ, id, with.By, iam.Micros(with.Expires))
-			return err
+			return store.Exec(ctx, tx, q, p.Org, typ, id, with.By, with.Expires.UnixMicro())
 		})
 	}
 	return errs.While("note certificate", err)

@@ -161,10 +161,8 @@ func (s *statuses) revoked(org auth.OrgID, p records.OutsideProof, now time.Time
 func (r *Service) storedStatus(ctx context.Context, key statusKey, x *certStatus) (known bool, err error) {
 	var revoked bool
 	var ends int64
-	err = r.core.DB.View(iam.ForOrg(ctx, key.org), func(tx *store.Tx) error {
-		const q = `SELECT revoked, ends_at FROM client_status WHERE org = $1 AND authority = $2 AND serial = $3`
-		return tx.QueryRowContext(ctx, q, key.org, key.authority, key.serial).Scan(&revoked, &ends)
-	})
+	const q = `SELECT revoked, ends_at FROM client_status WHERE org = $1 AND authority = $2 AND serial = $3`
+	err = store.Row(iam.ForOrg(ctx, key.org), r.core.DB, q, key.org, key.authority, key.serial).Scan(&revoked, &ends)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}
@@ -173,7 +171,7 @@ func (r *Service) storedStatus(ctx context.Context, key statusKey, x *certStatus
 	}
 	r.statuses.mu.Lock()
 	defer r.statuses.mu.Unlock()
-	x.revoked, x.ends, x.next = revoked, iam.FromMicros(ends), r.core.Clock() // a newer one soon
+	x.revoked, x.ends, x.next = revoked, store.FromMicros(ends), r.core.Clock() // a newer one soon
 	return r.core.Clock().Before(x.ends), nil
 }
 
@@ -199,7 +197,7 @@ func (r *Service) askStatus(ctx context.Context, key statusKey, x *certStatus) e
 		}
 		const q = `INSERT INTO client_status (org, authority, serial, revoked, ends_at, cert_ends) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (org, authority, serial) DO UPDATE SET revoked = excluded.revoked, ends_at = excluded.ends_at`
-		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.serial, w.State == ocsp.Revoked, iam.Micros(w.Until), iam.Micros(x.expires))
+		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.serial, w.State == ocsp.Revoked, w.Until.UnixMicro(), x.expires.UnixMicro())
 		return errs.While("store status", err)
 	})
 	if err != nil {
@@ -350,7 +348,7 @@ func (r *Service) refreshStatus(ctx context.Context, k statusKey) {
 func DropStatuses(ctx context.Context, r *Service) error {
 	return r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `DELETE FROM client_status WHERE ends_at < $1 AND (NOT revoked OR cert_ends < $1)`
-		_, err := tx.ExecContext(ctx, q, iam.Micros(r.core.Now()))
+		_, err := tx.ExecContext(ctx, q, r.core.Now().UnixMicro())
 		return errs.While("delete statuses", err)
 	})
 }

@@ -24,7 +24,7 @@ type CertificateStanding struct {
 }
 
 // ScanRow reads the value from a database row.
-func (s *CertificateStanding) ScanRow(row iam.Scanner) error {
+func (s *CertificateStanding) ScanRow(row store.Scanner) error {
 	return row.Scan(&s.Type, &s.Hours, &s.Good, &s.Late, &s.Ended)
 }
 
@@ -45,7 +45,7 @@ func (r *Service) CertificateStandings(ctx context.Context, a iam.Actor, org aut
 	const q = `SELECT t.id, t.certificate_hours, ` + counted + ` FROM device_type t
 		LEFT JOIN device_certificate c ON c.org = t.org AND c.type = t.id AND ` + inUse + `
 		WHERE t.org = $3 GROUP BY t.id, t.certificate_hours ORDER BY t.id`
-	return iam.List[CertificateStanding](ctx, r.core, q, iam.Micros(now), iam.Micros(now.AddDate(0, 0, -MaxRecoveryDays)), org)
+	return iam.List[CertificateStanding](ctx, r.core, q, now.UnixMicro(), now.AddDate(0, 0, -MaxRecoveryDays).UnixMicro(), org)
 }
 
 // CertificateTotals are the numbers of the whole installation.
@@ -74,10 +74,9 @@ func (r *Service) CertificateTotals(ctx context.Context) (CertificateTotals, err
 	defer n.mu.Unlock()
 	if now := r.core.Now(); now.Sub(n.counted).Abs() >= TotalsFor {
 		var t CertificateTotals
-		err := r.core.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-			const q = `SELECT ` + counted + ` FROM device_certificate c WHERE ` + inUse
-			return tx.QueryRowContext(ctx, q, iam.Micros(now), iam.Micros(now.AddDate(0, 0, -MaxRecoveryDays))).Scan(&t.Good, &t.Late, &t.Ended)
-		})
+		const q = `SELECT ` + counted + ` FROM device_certificate c WHERE ` + inUse
+		err := store.Row(store.ForAll(ctx), r.core.DB, q, now.UnixMicro(),
+			now.AddDate(0, 0, -MaxRecoveryDays).UnixMicro()).Scan(&t.Good, &t.Late, &t.Ended)
 		if err != nil {
 			return t, iam.Outage.Wrap(fmt.Errorf("count certificates: %w", err))
 		}

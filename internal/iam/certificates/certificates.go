@@ -43,7 +43,7 @@ func (r *Service) RevokeCertificate(ctx context.Context, a iam.Actor, org auth.O
 		e.Detail = map[string]any{"serial": serial}
 		const q = `DELETE FROM device_certificate WHERE serial = $1 AND org = $2 AND type = $3 AND device = $4`
 		res, err := tx.ExecContext(ctx, q, serial, org, typ, id)
-		return iam.Found(res, err, missing)
+		return store.Found(res, err, missing)
 	})
 }
 
@@ -98,9 +98,9 @@ func (r *Service) endOf(ctx context.Context, p auth.Principal, serial string) (t
 	var end int64
 	err := r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 		const q = `SELECT not_after FROM device_certificate WHERE serial = $1 AND org = $2 AND type = $3 AND device = $4`
-		return iam.NoRow(tx.QueryRowContext(ctx, q, serial, p.Org, typ, id).Scan(&end), refusals.ErrCertificateBad)
+		return store.NoRow(tx.QueryRowContext(ctx, q, serial, p.Org, typ, id).Scan(&end), refusals.ErrCertificateBad)
 	})
-	return iam.FromMicros(end), err
+	return store.FromMicros(end), err
 }
 
 // Certify has a certificate issued for the device a, and notes it. What is not
@@ -151,7 +151,7 @@ func (r *Service) roomForCertificate(ctx context.Context, tx *store.Tx, p auth.P
 	typ, id := p.TypeAndID()
 	const q = `SELECT COUNT(*) FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND not_after > $4`
 	var n int
-	if err := tx.QueryRowContext(ctx, q, p.Org, typ, id, iam.Micros(r.core.Now())).Scan(&n); err != nil {
+	if err := tx.QueryRowContext(ctx, q, p.Org, typ, id, r.core.Now().UnixMicro()).Scan(&n); err != nil {
 		return fmt.Errorf("count certificates: %w", err)
 	}
 	if n >= MaxCertificates {

@@ -58,12 +58,12 @@ func CheckCertificate(ctx context.Context, r *Service, p auth.Principal, serial 
 		WHERE serial = $1 AND org = $2 AND type = $3 AND device = $4 AND not_after > $5`
 	var end int64
 	err = r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
-		return iam.NoRow(tx.QueryRowContext(ctx, q, serial, p.Org, typ, id, iam.Micros(r.core.Now())).Scan(&known, &end), refusals.ErrCertificateBad)
+		return store.NoRow(tx.QueryRowContext(ctx, q, serial, p.Org, typ, id, r.core.Now().UnixMicro()).Scan(&known, &end), refusals.ErrCertificateBad)
 	})
 	if err != nil {
 		return false, ends, err
 	}
-	return known, iam.FromMicros(end), Unrevoked(ctx, r, serial)
+	return known, store.FromMicros(end), Unrevoked(ctx, r, serial)
 }
 
 // Unrevoked asks the authority about a certificate.

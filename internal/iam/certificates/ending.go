@@ -24,11 +24,9 @@ type Ending struct {
 }
 
 // ScanRow reads the value from a database row.
-func (e *Ending) ScanRow(row iam.Scanner) error {
-	var issued, notAfter int64
-	err := row.Scan(&e.Device.Type, &e.Device.ID, &e.Serial, &issued, &notAfter, &e.Generation)
-	e.Issued, e.NotAfter = iam.FromMicros(issued), iam.FromMicros(notAfter)
-	return err
+func (e *Ending) ScanRow(row store.Scanner) error {
+	return row.Scan(&e.Device.Type, &e.Device.ID, &e.Serial,
+		store.UnixTime(&e.Issued), store.UnixTime(&e.NotAfter), &e.Generation)
 }
 
 // newest says of a row c of device_certificate that it is the device's last to end.
@@ -67,7 +65,8 @@ func (r *Service) EndingCertificates(ctx context.Context, a iam.Actor, org auth.
 	const q = `SELECT c.type, c.device, c.serial, c.issued_at, c.not_after, c.generation FROM device_certificate c
 		WHERE c.org = $1 AND (c.type, c.device) > ($2, $3) AND c.not_after <= $4 AND c.not_after > $5 AND c.late_at <= $6 AND ` + newest + `
 		ORDER BY c.type, c.device LIMIT $7`
-	all, err := iam.List[Ending](ctx, r.core, q, org, key[0], key[1], iam.Micros(now.Add(f.Within)), iam.Micros(now.AddDate(0, 0, -MaxRecoveryDays)), iam.Micros(late), size+1)
+	all, err := iam.List[Ending](ctx, r.core, q, org, key[0], key[1], now.Add(f.Within).UnixMicro(),
+		now.AddDate(0, 0, -MaxRecoveryDays).UnixMicro(), late.UnixMicro(), size+1)
 	if err != nil {
 		return nil, "", err
 	}
@@ -96,11 +95,8 @@ type Lateness struct {
 }
 
 // ScanRow reads the value from a database row.
-func (l *Lateness) ScanRow(row iam.Scanner) error {
-	var ends int64
-	err := row.Scan(&l.Org, &l.Type, &l.Devices, &l.First, &ends)
-	l.Ends = iam.FromMicros(ends)
-	return err
+func (l *Lateness) ScanRow(row store.Scanner) error {
+	return row.Scan(&l.Org, &l.Type, &l.Devices, &l.First, store.UnixTime(&l.Ends))
 }
 
 // Late returns who should have renewed by now and should not yet have by since:
@@ -111,7 +107,7 @@ func (r *Service) Late(ctx context.Context, since, now time.Time) ([]Lateness, e
 		JOIN device d ON d.org = c.org AND d.type = c.type AND d.id = c.device
 		WHERE c.late_at > $1 AND c.late_at <= $2 AND c.not_after > $2 AND d.disabled = FALSE AND ` + newest + `
 		GROUP BY c.org, c.type ORDER BY c.org, c.type`
-	all, err := iam.List[Lateness](store.ForAll(ctx), r.core, q, iam.Micros(since), iam.Micros(now))
+	all, err := iam.List[Lateness](store.ForAll(ctx), r.core, q, since.UnixMicro(), now.UnixMicro())
 	if err != nil {
 		return nil, fmt.Errorf("look for late renewals: %w", err)
 	}

@@ -56,7 +56,8 @@ func insertCertificate(ctx context.Context, tx *store.Tx, p auth.Principal, c *x
 	// whether there are two parties.
 	const prune = `DELETE FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND not_after < $4
 		AND (line <> $5 OR generation < $6 OR not_after < $7)`
-	if _, err := tx.ExecContext(ctx, prune, p.Org, typ, id, iam.Micros(now), at.Line, at.Generation-1, iam.Micros(now.AddDate(0, 0, -MaxRecoveryDays))); err != nil {
+	if _, err := tx.ExecContext(ctx, prune, p.Org, typ, id, now.UnixMicro(), at.Line,
+		at.Generation-1, now.AddDate(0, 0, -MaxRecoveryDays).UnixMicro()); err != nil {
 		return fmt.Errorf("delete ended certificates: %w", err)
 	}
 	// Who asks again and again, because no answer comes or none can be kept, must not
@@ -70,7 +71,7 @@ func insertCertificate(ctx context.Context, tx *store.Tx, p auth.Principal, c *x
 	const q = `INSERT INTO device_certificate (serial, org, type, device, issued_at, not_after, line, generation, key_hash, late_at, authority)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
 	late := c.NotAfter.Add(-c.NotAfter.Sub(now) / 6)
-	_, err := tx.ExecContext(ctx, q, serial, p.Org, typ, id, iam.Micros(now), iam.Micros(c.NotAfter), at.Line, at.Generation, key[:], iam.Micros(late),
+	_, err := tx.ExecContext(ctx, q, serial, p.Org, typ, id, now.UnixMicro(), c.NotAfter.UnixMicro(), at.Line, at.Generation, key[:], late.UnixMicro(),
 		hex.EncodeToString(c.AuthorityKeyId))
 	return errs.While("insert certificate", err)
 }
@@ -97,20 +98,13 @@ type kin struct {
 func readLine(ctx context.Context, tx *store.Tx, p auth.Principal, line string) ([]kin, error) {
 	typ, id := p.TypeAndID()
 	const q = `SELECT serial, generation, key_hash, used_at <> 0 FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND line = $4`
-	rows, err := tx.QueryContext(ctx, q, p.Org, typ, id, line)
-	if err != nil {
-		return nil, fmt.Errorf("list certificates: %w", err)
-	}
-	var all []kin
-	err = iam.Each(rows, func() error {
-		var k kin
+	all, err := store.List(ctx, tx, func(k *kin, row store.Scanner) error {
 		var key []byte
-		err := rows.Scan(&k.serial, &k.generation, &key, &k.used)
+		err := row.Scan(&k.serial, &k.generation, &key, &k.used)
 		k.key = hex.EncodeToString(key)
-		all = append(all, k)
-		return errs.While("read certificate", err)
-	})
-	return all, err
+		return err
+	}, q, p.Org, typ, id, line)
+	return all, errs.While("list certificates", err)
 }
 
 // next returns the descent of the certificate that follows the one of that serial
@@ -151,7 +145,7 @@ func NotePresented(ctx context.Context, r *Service, p auth.Principal, serial, ow
 	}
 	err = r.core.DB.Update(ctx, func(tx *store.Tx) (err error) {
 		const q = `UPDATE device_certificate SET used_at = $3 WHERE org = $1 AND serial = $2 AND used_at = 0`
-		if _, err := tx.ExecContext(ctx, q, p.Org, serial, iam.Micros(r.core.Now())); err != nil {
+		if _, err := tx.ExecContext(ctx, q, p.Org, serial, r.core.Now().UnixMicro()); err != nil {
 			return fmt.Errorf("note use of certificate: %w", err)
 		}
 		line, err = readLine(ctx, tx, p, at.Line)

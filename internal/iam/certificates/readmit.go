@@ -27,7 +27,7 @@ func (r *Service) Readmit(ctx context.Context, p auth.Principal, c *x509.Certifi
 		const q = `SELECT serial, line, generation + 1 FROM (SELECT * FROM device_certificate
 				WHERE org = $1 AND type = $2 AND device = $3 ORDER BY issued_at DESC LIMIT 1) AS newest
 			WHERE issued_at <= $4 AND not_after <= $5 AND NOT EXISTS (SELECT 1 FROM device_certificate WHERE serial = $6)`
-		return tx.QueryRowContext(ctx, q, p.Org, typ, id, iam.Micros(backup), iam.Micros(c.NotAfter), SerialOf(c)).Scan(&before, &at.Line, &at.Generation)
+		return tx.QueryRowContext(ctx, q, p.Org, typ, id, backup.UnixMicro(), c.NotAfter.UnixMicro(), SerialOf(c)).Scan(&before, &at.Line, &at.Generation)
 	}
 	err := r.core.DB.View(ctx, follows)
 	if err == nil {

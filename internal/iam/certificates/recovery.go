@@ -47,15 +47,12 @@ func (r *Service) Recovery(ctx context.Context, a iam.Actor, org auth.OrgID) (Re
 	if err != nil {
 		return RecoveryPolicy{}, err
 	}
-	var p RecoveryPolicy
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
+	return store.Read(ctx, r.core, func(tx *store.Tx) (RecoveryPolicy, error) {
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
-			return err
+			return RecoveryPolicy{}, err
 		}
-		p, err = readRecovery(ctx, tx, org)
-		return err
+		return readRecovery(ctx, tx, org)
 	})
-	return p, err
 }
 
 // SetRecovery sets the recovery policy of an organisation.
@@ -110,7 +107,7 @@ func mayRecoverAgain(ctx context.Context, tx *store.Tx, p auth.Principal, at Des
 	typ, id := p.TypeAndID()
 	var again, times int
 	const same = `SELECT COUNT(*) FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND line = $4 AND generation = $5 AND key_hash = $6 AND not_after > $7`
-	if err := tx.QueryRowContext(ctx, same, p.Org, typ, id, at.Line, at.Generation, key, iam.Micros(now)).Scan(&again); err != nil {
+	if err := tx.QueryRowContext(ctx, same, p.Org, typ, id, at.Line, at.Generation, key, now.UnixMicro()).Scan(&again); err != nil {
 		return false, fmt.Errorf("look for certificate: %w", err)
 	}
 	if again > 0 {

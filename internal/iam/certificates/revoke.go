@@ -112,8 +112,7 @@ func (r *Service) Fallen(ctx context.Context, orgs []ca.OrgFall) error {
 	for _, p := range all {
 		err := r.core.DB.Update(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 			tx.Raise(store.Urgent)
-			_, err := tx.ExecContext(ctx, q, p.Org)
-			return err
+			return store.Exec(ctx, tx, q, p.Org)
 		})
 		if err != nil {
 			return iam.Outage.Wrap(errs.While("delete revoked certificates", err))

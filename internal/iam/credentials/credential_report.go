@@ -2,6 +2,7 @@ package credentials
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strconv"
@@ -169,15 +170,13 @@ func (r *Service) CredentialsOf(ctx context.Context, a iam.Actor, org auth.OrgID
 	is := q.In(column, ids)
 	scan := credentialScan{org: org, now: r.core.Now()}
 	return all, r.core.View(ctx, func(tx *store.Tx) error {
-		rows, err := tx.QueryContext(ctx, `SELECT `+from+tokenUses+`WHERE h.org = $1 AND `+is, q.Args...)
-		if err != nil {
-			return fmt.Errorf("read tokens: %w", err)
-		}
-		return iam.Each(rows, func() error {
+		query := `SELECT ` + from + tokenUses + `WHERE h.org = $1 AND ` + is
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			c, id, _, err := scan.read(kind, rows)
 			all[id] = c
-			return errs.While("read token", err)
-		})
+			return err
+		}, query, q.Args...)
+		return errs.While("read tokens", err)
 	})
 }
 
@@ -196,16 +195,12 @@ type credentialScan struct {
 var errFull = errors.New("the page is full")
 
 // ScanRow looks at one source behind (x, y), and reports whether the page is full.
-func (s *credentialScan) ScanRow(ctx context.Context, tx *store.Tx, i int, x, y string) (full bool, err error) {
+func (s *credentialScan) ScanRow(ctx context.Context, tx *store.Tx, i int, x, y string) (bool, error) {
 	from := credentialSources[i]
 	if k := s.filter.Kind; k != 0 && k != from.kind && (k != auth.Gateway || from.kind != auth.Device) {
 		return false, nil
 	}
-	rows, err := tx.QueryContext(ctx, from.query, s.org, x, y, s.left+1)
-	if err != nil {
-		return false, fmt.Errorf("list tokens: %w", err)
-	}
-	err = iam.Each(rows, func() error {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		if s.left == 0 || len(s.found) == s.size {
 			s.next = iam.Cursor("credential", strconv.Itoa(i), x, y)
 			return errFull
@@ -220,26 +215,26 @@ func (s *credentialScan) ScanRow(ctx context.Context, tx *store.Tx, i int, x, y 
 			s.found = append(s.found, c)
 		}
 		return nil
-	})
+	}, from.query, s.org, x, y, s.left+1)
 	if errors.Is(err, errFull) {
 		return true, nil
 	}
 	return false, err
 }
 
-func (s *credentialScan) read(kind auth.Kind, row iam.Scanner) (c Credential, x, y string, err error) {
+func (s *credentialScan) read(kind auth.Kind, row store.Scanner) (c Credential, x, y string, err error) {
 	var class string
-	var made, until, oldUntil, last, before, without int64
+	var oldUntil int64
 	var two bool
-	err = row.Scan(&x, &y, &class, &c.Name, &c.Version, &made, &until, &two, &oldUntil, &c.Disabled,
-		&last, &c.Last.Address, &before, &c.LastBefore.Address, &without, &c.LastWithout.Address)
+	err = row.Scan(&x, &y, &class, &c.Name, &c.Version, store.UnixTime(&c.Made),
+		store.Time(&c.Expires), &two, &oldUntil, &c.Disabled,
+		store.Time(&c.Last.At), &c.Last.Address, store.Time(&c.LastBefore.At), &c.LastBefore.Address,
+		store.Time(&c.LastWithout.At), &c.LastWithout.Address)
 	c.Holder = auth.Principal{Org: s.org, Kind: kind, ID: x}
 	if kind == auth.Device {
 		c.Holder.Kind, c.Holder.ID = records.KindOf(class), x+":"+y
 	}
-	c.Made, c.Expires = iam.FromMicros(made), iam.OrZero(until)
-	c.Last.At, c.LastBefore.At, c.LastWithout.At = iam.OrZero(last), iam.OrZero(before), iam.OrZero(without)
-	if c.Before = iam.OrZero(oldUntil); !two || !s.now.Before(c.Before) {
+	if c.Before = store.TimeOrZero(oldUntil); !two || !s.now.Before(c.Before) {
 		c.Before, c.LastBefore = time.Time{}, Used{}
 	}
 	return c, x, y, err

@@ -71,10 +71,9 @@ func readStoredToken(ctx context.Context, tx *store.Tx, p auth.Principal) (t sto
 	if p.Kind == auth.User {
 		imported = "imported IS NOT NULL"
 	}
-	var made, until, old int64
 	q := `SELECT scram, token_version, token_at, token_until, old_hash IS NOT NULL, old_until, ` + imported + ` FROM ` + table + ` WHERE ` + where
-	err = tx.QueryRowContext(ctx, q, args...).Scan(&t.scram, &t.version, &made, &until, &t.before, &old, &t.imported)
-	t.made, t.until, t.oldUntil = iam.FromMicros(made), iam.OrZero(until), iam.OrZero(old)
+	err = tx.QueryRowContext(ctx, q, args...).Scan(&t.scram, &t.version, store.UnixTime(&t.made),
+		store.Time(&t.until), &t.before, store.Time(&t.oldUntil), &t.imported)
 	return t, errs.While("read token", err)
 }
 
@@ -174,7 +173,8 @@ func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Prin
 		old += ", imported = NULL"
 	}
 	q = `UPDATE ` + table + ` SET ` + old + `, old_until = $4, token_hash = $5, scram = $6, token_version = token_version + 1, token_at = $7, token_until = $8 WHERE ` + where
-	_, err = tx.ExecContext(ctx, q, append(args, iam.Expiry(oldUntil), tokens.HashToken(r.core.Ring, owner, f.Token), f.Scram, iam.Micros(now), iam.Expiry(until))...)
+	_, err = tx.ExecContext(ctx, q, append(args, store.MicrosOrZero(oldUntil),
+		tokens.HashToken(r.core.Ring, owner, f.Token), f.Scram, now.UnixMicro(), store.MicrosOrZero(until))...)
 	return errs.While("update token", err)
 }
 
@@ -212,7 +212,7 @@ func (r *Service) SetTokenExpiry(ctx context.Context, a iam.Actor, p auth.Princi
 		}
 		e.Detail = map[string]any{"expires": records.Ending(end), "before": records.Ending(was.until)}
 		table, where, args := records.TokenRow(owner)
-		_, err = tx.ExecContext(ctx, `UPDATE `+table+` SET token_until = $4 WHERE `+where, append(args, iam.Expiry(end))...)
+		_, err = tx.ExecContext(ctx, `UPDATE `+table+` SET token_until = $4 WHERE `+where, append(args, store.MicrosOrZero(end))...)
 		return errs.While("update token", err)
 	})
 }

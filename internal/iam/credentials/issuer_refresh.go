@@ -139,11 +139,7 @@ func (i *Issuer) row() issuerRow { return issuerRow{i.Org, i.Name, i.uid} }
 func (r *Service) RefreshDueKeys(ctx context.Context) error {
 	const q = `SELECT i.org, i.name, i.uid FROM issuer i JOIN org o ON o.id = i.org
 		WHERE (i.jwks_url <> '' OR i.discover) AND NOT i.disabled AND NOT o.disabled`
-	var rows []issuerRow
-	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		rows, err = store.Collect(ctx, tx, func(x *issuerRow) []any { return []any{&x.org, &x.name, &x.uid} }, q)
-		return err
-	})
+	rows, err := store.Collect(store.ForAll(ctx), r.core, func(x *issuerRow) []any { return []any{&x.org, &x.name, &x.uid} }, q)
 	if err != nil {
 		return err
 	}
@@ -282,6 +278,6 @@ func (r *Service) replaceKeys(ctx context.Context, a iam.Actor, i *Issuer, keys 
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		const q = `UPDATE issuer SET keys = $4 WHERE org = $1 AND uid = $2 AND version = $3`
 		res, err := tx.ExecContext(ctx, q, i.Org, i.uid, i.Version, string(after))
-		return e, iam.Found(res, err, errIssuerChanged)
+		return e, store.Found(res, err, errIssuerChanged)
 	})
 }

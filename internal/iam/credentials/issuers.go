@@ -44,15 +44,14 @@ const IssuerColumns = requiredColumns + `, ` + optionColumns
 const requiredColumns = `org, name, uid, version, issuer, audience, claim, algorithms, keys, created_at, changed_at`
 
 // ScanRow reads the value from a database row.
-func (i *Issuer) ScanRow(row iam.Scanner) error {
-	var created, changed int64
+func (i *Issuer) ScanRow(row store.Scanner) error {
 	var algorithms, keys string
-	required := []any{&i.Org, &i.Name, &i.uid, &i.Version, &i.Issuer, &i.Audience, &i.Claim, &algorithms, &keys, &created, &changed}
+	required := []any{&i.Org, &i.Name, &i.uid, &i.Version, &i.Issuer, &i.Audience, &i.Claim,
+		&algorithms, &keys, store.UnixTime(&i.Created), store.UnixTime(&i.Changed)}
 	err := row.Scan(append(required, i.columns()...)...)
 	if err != nil {
 		return err
 	}
-	i.Created, i.Changed = iam.FromMicros(created), iam.FromMicros(changed)
 	if err := json.Unmarshal([]byte(algorithms), &i.Algorithms); err != nil {
 		return fmt.Errorf("decode algorithms: %w", err)
 	}
@@ -168,7 +167,7 @@ func insertIssuer(ctx context.Context, tx *store.Tx, i *Issuer) error {
 	}
 	const q = `INSERT INTO issuer (` + requiredColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
 	_, err = tx.ExecContext(ctx, q, i.Org, i.Name, i.uid, i.Version, i.Issuer, i.Audience, i.Claim, algorithms, keys,
-		iam.Micros(i.Created), iam.Micros(i.Changed))
+		i.Created.UnixMicro(), i.Changed.UnixMicro())
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "issuer %q exists, or another one has the same iss", i.Name)
 	}
@@ -211,15 +210,12 @@ func (r *Service) Issuer(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 }
 
 func (r *Service) storedIssuer(ctx context.Context, org auth.OrgID, name string) (Issuer, error) {
-	var i Issuer
-	err := r.core.View(ctx, func(tx *store.Tx) (err error) {
+	return store.Read(ctx, r.core, func(tx *store.Tx) (Issuer, error) {
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
-			return err
+			return Issuer{}, err
 		}
-		i, err = readIssuer(ctx, tx, org, name)
-		return err
+		return readIssuer(ctx, tx, org, name)
 	})
-	return i, err
 }
 
 func readIssuer(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (Issuer, error) {
@@ -319,7 +315,7 @@ func updateIssuer(ctx context.Context, tx *store.Tx, i *Issuer) error {
 	}
 	const q = `UPDATE issuer SET version = $3, issuer = $4, audience = $5, claim = $6, algorithms = $7, keys = $8, changed_at = $9
 		WHERE org = $1 AND name = $2`
-	_, err = tx.ExecContext(ctx, q, i.Org, i.Name, i.Version, i.Issuer, i.Audience, i.Claim, algorithms, keys, iam.Micros(i.Changed))
+	_, err = tx.ExecContext(ctx, q, i.Org, i.Name, i.Version, i.Issuer, i.Audience, i.Claim, algorithms, keys, i.Changed.UnixMicro())
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "another issuer has the same iss")
 	}
@@ -360,6 +356,6 @@ func (r *Service) DeleteIssuer(ctx context.Context, a iam.Actor, org auth.OrgID,
 			return e, err
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM issuer WHERE org = $1 AND name = $2`, org, name)
-		return e, iam.Found(res, err, noIssuer(name))
+		return e, store.Found(res, err, noIssuer(name))
 	})
 }

@@ -120,7 +120,7 @@ func (r *Service) ImportExpiry(ctx context.Context, a iam.Actor, org auth.OrgID,
 		e.Detail = map[string]any{"expires": records.Ending(end)}
 		table, where, args := records.TokenRow(owner)
 		q := `UPDATE ` + table + ` SET token_at = $4, token_until = $5 WHERE ` + where + ` AND (token_until = 0 OR token_until > $5)`
-		_, err := tx.ExecContext(ctx, q, append(args, iam.Micros(made), iam.Micros(end))...)
+		_, err := tx.ExecContext(ctx, q, append(args, made.UnixMicro(), end.UnixMicro())...)
 		return errs.While("update token", err)
 	})
 }

@@ -77,11 +77,7 @@ func (r *Service) ExportSecrets(ctx context.Context, a iam.Actor, org auth.OrgID
 func (r *Service) exportSource(ctx context.Context, org auth.OrgID, source credentialSource, fn func(Moved) error) error {
 	var last secretRow
 	for {
-		var page []secretRow
-		err := r.core.View(ctx, func(tx *store.Tx) (err error) {
-			page, err = store.Collect(ctx, tx, (*secretRow).fields, source.query, org, last.first, last.second, secretsPerPage)
-			return err
-		})
+		page, err := store.Collect(ctx, r.core, (*secretRow).fields, source.query, org, last.first, last.second, secretsPerPage)
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -112,7 +108,7 @@ func (r *Service) exportRow(holder auth.Principal, row secretRow) (m Moved, err 
 	if err != nil {
 		return m, err
 	}
-	if len(row.oldHash) > 0 && row.oldUntil > iam.Micros(r.core.Now()) {
+	if len(row.oldHash) > 0 && row.oldUntil > r.core.Now().UnixMicro() {
 		m.PreviousUntil = row.oldUntil
 		m.Previous, err = r.tokens.Export(holder, row.oldHash, row.oldScram)
 	}

@@ -72,6 +72,5 @@ func (x rehash) store(ctx context.Context, tx *store.Tx) error {
 	table, where, args := records.TokenRow(x.holder)
 	q := `UPDATE ` + table + ` SET token_hash = CASE WHEN token_hash = $4 THEN $5 ELSE token_hash END,
 		old_hash = CASE WHEN old_hash = $4 THEN $5 ELSE old_hash END WHERE ` + where
-	_, err := tx.ExecContext(ctx, q, append(args, x.from, x.to)...)
-	return err
+	return store.Exec(ctx, tx, q, append(args, x.from, x.to)...)
 }

@@ -130,7 +130,7 @@ func (r *Service) storeUses(ctx context.Context, batch map[useKey]use) error {
 			q := `INSERT INTO credential_use (org, uid, version, used_at, address)
 				SELECT org, uid, $4, $5, $6 FROM ` + table + ` WHERE ` + where + ` AND uid = $7
 				ON CONFLICT (org, uid, version) DO UPDATE SET used_at = excluded.used_at, address = excluded.address`
-			if _, err := tx.ExecContext(ctx, q, append(args, k.version, iam.Micros(x.at), x.address, k.uid)...); err != nil {
+			if _, err := tx.ExecContext(ctx, q, append(args, k.version, x.at.UnixMicro(), x.address, k.uid)...); err != nil {
 				return fmt.Errorf("store use of token: %w", err)
 			}
 		}

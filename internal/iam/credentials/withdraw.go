@@ -56,7 +56,7 @@ func (r *Service) RestoreToken(ctx context.Context, a iam.Actor, p auth.Principa
 			RETURNING token_hash, scram, imported, token_until`
 		err := tx.QueryRowContext(ctx, q, append(args, incident)...).Scan(&hash, &scram, &imported, &until)
 		if err != nil {
-			return iam.NoRow(err, errs.E(errs.NotFound, "%s has no revoked token to restore", owner.ID))
+			return store.NoRow(err, errs.E(errs.NotFound, "%s has no revoked token to restore", owner.ID))
 		}
 		set := `token_hash = $4, scram = $5, token_until = $6, token_version = token_version + 1, old_hash = NULL, old_scram = NULL, old_until = 0`
 		args = append(args, append([]byte{}, hash...), iam.OrNull(scram), until)

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // Reasons of RFC 5280, section 5.3.1.
@@ -31,11 +32,10 @@ type Certificate struct {
 }
 
 // ScanRow reads the value from a database row.
-func (c *Certificate) ScanRow(row iam.Scanner) error {
-	var issued, notAfter, used int64
+func (c *Certificate) ScanRow(row store.Scanner) error {
 	var key []byte
-	err := row.Scan(&c.Serial, &issued, &notAfter, &c.Generation, &key, &used)
-	c.Issued, c.NotAfter, c.Key, c.Used = iam.FromMicros(issued), iam.FromMicros(notAfter), hex.EncodeToString(key), iam.OrZero(used)
+	err := row.Scan(&c.Serial, store.UnixTime(&c.Issued), store.UnixTime(&c.NotAfter), &c.Generation, &key, store.Time(&c.Used))
+	c.Key = hex.EncodeToString(key)
 	return err
 }
 
@@ -43,7 +43,7 @@ func (c *Certificate) ScanRow(row iam.Scanner) error {
 func LiveCertificates(ctx context.Context, r *Service, org auth.OrgID, typ, id string) ([]Certificate, error) {
 	const q = `SELECT serial, issued_at, not_after, generation, key_hash, used_at FROM device_certificate
 		WHERE org = $1 AND type = $2 AND device = $3 AND not_after > $4 ORDER BY issued_at, serial`
-	return iam.List[Certificate](iam.ForOrg(ctx, org), r.core, q, org, typ, id, iam.Micros(r.core.Now()))
+	return iam.List[Certificate](iam.ForOrg(ctx, org), r.core, q, org, typ, id, r.core.Now().UnixMicro())
 }
 
 // RevokeLive revokes those certificates of a device that match chooses; missing

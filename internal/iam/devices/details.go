@@ -38,7 +38,7 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 		changed, e.Affected, e.Detail = d, nil, map[string]any{"changed": names}
 		const q = `UPDATE device SET info = $4, metadata = $5, extensions = $6, alert = $7, alert_at = $8, updated_at = $9
 			WHERE org = $1 AND type = $2 AND id = $3`
-		_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, d.Extensions, d.Alert, iam.Expiry(d.Alerted), iam.Micros(now))
+		_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, d.Extensions, d.Alert, store.MicrosOrZero(d.Alerted), now.UnixMicro())
 		return errs.While("update device", err)
 	})
 	if err != nil {
@@ -73,7 +73,7 @@ func (r *Service) DescribeDeviceType(ctx context.Context, a iam.Actor, org auth.
 		t.Updated = now
 		slices.Sort(names)
 		const q = `UPDATE device_type SET description = $3, info = $4, metadata = $5, updated_at = $6 WHERE org = $1 AND id = $2`
-		if _, err := tx.ExecContext(ctx, q, org, id, t.Description, t.Info.Text(), t.Metadata, iam.Micros(now)); err != nil {
+		if _, err := tx.ExecContext(ctx, q, org, id, t.Description, t.Info.Text(), t.Metadata, now.UnixMicro()); err != nil {
 			return iam.Effect{}, fmt.Errorf("update device type: %w", err)
 		}
 		return iam.Effect{Org: org, Action: "type.describe", Target: id, Detail: map[string]any{"changed": names}}, nil

@@ -51,12 +51,9 @@ func (r *Service) Group(ctx context.Context, a iam.Actor, org auth.OrgID, id str
 	if err != nil {
 		return records.Group{}, err
 	}
-	var g records.Group
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		g, err = records.ReadGroup(ctx, tx, org, id)
-		return err
+	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Group, error) {
+		return records.ReadGroup(ctx, tx, org, id)
 	})
-	return g, err
 }
 
 // CreateGroup makes a resource group without devices.
@@ -81,7 +78,7 @@ func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group)
 			return e, err
 		}
 		const q = `INSERT INTO resource_group (org, id, description, created_at, name, tags) VALUES ($1, $2, $3, $4, $5, $6)`
-		_, err := tx.ExecContext(ctx, q, g.Org, g.ID, g.Description, iam.Micros(g.Created), g.Name, strings.Join(g.Tags, "\n"))
+		_, err := tx.ExecContext(ctx, q, g.Org, g.ID, g.Description, g.Created.UnixMicro(), g.Name, strings.Join(g.Tags, "\n"))
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "resource group %q exists", g.ID)
 		}
@@ -129,16 +126,9 @@ func (r *Service) GroupsOf(ctx context.Context, a iam.Actor, d records.Device) (
 		case d.Gateway != "":
 			all = append(all, gatewayGroup(d.Org, d.Gateway))
 		}
-		rows, err := tx.QueryContext(ctx, q, d.Org, d.Type, d.ID)
-		if err != nil {
-			return fmt.Errorf("list groups of device: %w", err)
-		}
-		return iam.Each(rows, func() error {
-			var g string
-			err := rows.Scan(&g)
-			all = append(all, g)
-			return errs.While("read group of device", err)
-		})
+		groups, err := store.Column[string](ctx, tx, q, d.Org, d.Type, d.ID)
+		all = append(all, groups...)
+		return errs.While("list groups of device", err)
 	})
 	if h.Limited {
 		all = slices.DeleteFunc(all, func(g string) bool { return !slices.Contains(h.Groups, g) })

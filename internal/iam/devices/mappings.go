@@ -76,16 +76,14 @@ func withMapping(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, 
 
 // TryMapping returns the organisation's table as it would be if a type, which need not exist,
 // had the mapping m. It refuses what SetMapping would, and changes nothing.
-func (r *Service) TryMapping(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, m mapping.Mapping) (table *mapping.Table, err error) {
+func (r *Service) TryMapping(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, m mapping.Mapping) (*mapping.Table, error) {
 	whole, _, err := r.prepareMapping(ctx, a, org, &m)
 	if err != nil {
 		return nil, err
 	}
-	err = r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
-		table, err = withMapping(ctx, tx, org, typ, whole)
-		return err
+	return store.Read(iam.ForOrg(ctx, org), r.core, func(tx *store.Tx) (*mapping.Table, error) {
+		return withMapping(ctx, tx, org, typ, whole)
 	})
-	return table, err
 }
 
 // noteMapping checks a type's new mapping against the other types, and adds it to an effect.

@@ -2,6 +2,7 @@ package devices
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
@@ -115,19 +116,15 @@ func (x Reach) Devices(ctx context.Context, tx *store.Tx, all []records.DeviceNa
 			q += fmt.Sprintf("($%d, $%d)", len(args)+1, len(args)+2)
 			args = append(args, d.Type, d.ID)
 		}
-		rows, err := tx.QueryContext(ctx, q+")", args...)
-		if err != nil {
-			return fmt.Errorf("find devices: %w", err)
-		}
 		there := map[records.DeviceName]bool{}
-		err = iam.Each(rows, func() error {
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var d records.DeviceName
 			err := d.ScanRow(rows)
 			there[d] = true
-			return errs.While("read device", err)
-		})
-		if err != nil {
 			return err
+		}, q+")", args...)
+		if err != nil {
+			return errs.While("find devices", err)
 		}
 		for _, d := range some {
 			if !there[d] {
@@ -147,7 +144,7 @@ func (r *Service) Describe(ctx context.Context, tx *store.Tx, org auth.OrgID, ty
 	}
 	r.watchers.DeviceChanged(tx, org, typ, id)
 	const q = `UPDATE device SET info = $4, metadata = $5, updated_at = $6 WHERE org = $1 AND type = $2 AND id = $3`
-	_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, iam.Micros(r.core.Now()))
+	_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, r.core.Now().UnixMicro())
 	return errs.While("update device", err)
 }
 

@@ -148,8 +148,7 @@ func (r *Service) Backfill(ctx context.Context, org auth.OrgID, sources []string
 		}
 	}
 	return r.core.DB.Update(ctx, func(tx *store.Tx) error {
-		_, err := tx.ExecContext(ctx, `DELETE FROM tombstone_backfill WHERE org = $1`, org)
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM tombstone_backfill WHERE org = $1`, org)
 	})
 }
 

@@ -60,7 +60,7 @@ func InsertType(ctx context.Context, tx *store.Tx, t records.DeviceType) error {
 	}
 	const q = `INSERT INTO device_type (org, id, class, description, created_at, certificate_hours, info, metadata, mapping)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
-	_, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Class, t.Description, iam.Micros(t.Created), t.CertificateHours, t.Info.Text(), t.Metadata,
+	_, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Class, t.Description, t.Created.UnixMicro(), t.CertificateHours, t.Info.Text(), t.Metadata,
 		records.MappingText(t.Mapping))
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "device type %q exists", t.ID)
@@ -118,12 +118,9 @@ func (r *Service) DeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, i
 	if err != nil {
 		return records.DeviceType{}, err
 	}
-	var t records.DeviceType
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		t, err = records.ReadType(ctx, tx, org, id)
-		return err
+	return store.Read(ctx, r.core, func(tx *store.Tx) (records.DeviceType, error) {
+		return records.ReadType(ctx, tx, org, id)
 	})
-	return t, err
 }
 
 // SetCertificateHours sets how long certificates are good that devices of a type
@@ -178,8 +175,7 @@ func (r *Service) DeleteDeviceType(ctx context.Context, a iam.Actor, org auth.Or
 		if _, ok := schemas[id]; ok {
 			e.Affected = []auth.Principal{{Org: org}}
 		}
-		var device string
-		err = tx.QueryRowContext(ctx, `SELECT id FROM device WHERE org = $1 AND type = $2 LIMIT 1`, org, id).Scan(&device)
+		device, err := store.Value[string](ctx, tx, `SELECT id FROM device WHERE org = $1 AND type = $2 LIMIT 1`, org, id)
 		if err == nil {
 			return e, errs.E(errs.Conflict, "device type %q has devices, for example %q; delete them first", id, device)
 		}
@@ -187,7 +183,7 @@ func (r *Service) DeleteDeviceType(ctx context.Context, a iam.Actor, org auth.Or
 			return e, fmt.Errorf("look for devices: %w", err)
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM device_type WHERE org = $1 AND id = $2`, org, id)
-		return e, iam.Found(res, err, errs.E(errs.NotFound, "device type %q not found", id))
+		return e, store.Found(res, err, errs.E(errs.NotFound, "device type %q not found", id))
 	})
 	if err != nil {
 		return err

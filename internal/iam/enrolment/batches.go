@@ -49,11 +49,12 @@ type Batch struct {
 const batchColumns = `org, id, description, types, names, most, used, maker_kind, maker, created_at, expires_at, ended_at`
 
 // ScanRow reads the value from a database row.
-func (b *Batch) ScanRow(row iam.Scanner) error {
+func (b *Batch) ScanRow(row store.Scanner) error {
 	var types string
-	var kind, created, expires, ended int64
-	err := row.Scan(&b.Org, &b.ID, &b.Description, &types, &b.Names, &b.Most, &b.Used, &kind, &b.Maker.ID, &created, &expires, &ended)
-	b.Types, b.Created, b.Expires, b.Ended = strings.Fields(types), iam.FromMicros(created), iam.FromMicros(expires), iam.OrZero(ended)
+	var kind int64
+	err := row.Scan(&b.Org, &b.ID, &b.Description, &types, &b.Names, &b.Most, &b.Used, &kind,
+		&b.Maker.ID, store.UnixTime(&b.Created), store.UnixTime(&b.Expires), store.Time(&b.Ended))
+	b.Types = strings.Fields(types)
 	if b.Maker.Kind = auth.Kind(kind); b.Maker.Kind != auth.Person {
 		b.Maker.Org = b.Org
 	}
@@ -149,7 +150,7 @@ func (r *Service) CreateBatch(ctx context.Context, a iam.Actor, b Batch, life ti
 			}
 		}
 		const prune = `DELETE FROM enrolment_batch WHERE org = $1 AND expires_at < $2`
-		if _, err := tx.ExecContext(ctx, prune, b.Org, iam.Micros(b.Created.Add(-keepBatch))); err != nil {
+		if _, err := tx.ExecContext(ctx, prune, b.Org, b.Created.Add(-keepBatch).UnixMicro()); err != nil {
 			return e, fmt.Errorf("delete old batches: %w", err)
 		}
 		if err := iam.CheckRoom(ctx, tx, b.Org, "enrolment_batch", maxBatches); err != nil {
@@ -158,7 +159,7 @@ func (r *Service) CreateBatch(ctx context.Context, a iam.Actor, b Batch, life ti
 		const q = `INSERT INTO enrolment_batch (org, id, description, types, names, most, token_hash, maker_kind, maker, created_at, expires_at)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
 		_, err := tx.ExecContext(ctx, q, b.Org, b.ID, b.Description, strings.Join(b.Types, " "), b.Names, b.Most,
-			tokens.FindHash(r.core.Ring, "enrolment", token), int64(b.Maker.Kind), b.Maker.ID, iam.Micros(b.Created), iam.Micros(b.Expires))
+			tokens.FindHash(r.core.Ring, "enrolment", token), int64(b.Maker.Kind), b.Maker.ID, b.Created.UnixMicro(), b.Expires.UnixMicro())
 		return e, errs.While("insert batch", err)
 	})
 	if err != nil {
@@ -187,8 +188,8 @@ func (r *Service) EndBatch(ctx context.Context, a iam.Actor, org auth.OrgID, id 
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: org, Action: "batch.end", Target: id, Renew: []auth.Principal{{Org: org}}}
 		const q = `UPDATE enrolment_batch SET ended_at = $3 WHERE org = $1 AND id = $2 AND ended_at = 0`
-		res, err := tx.ExecContext(ctx, q, org, id, iam.Micros(r.core.Now()))
-		return e, iam.Found(res, err, noBatch(id))
+		res, err := tx.ExecContext(ctx, q, org, id, r.core.Now().UnixMicro())
+		return e, store.Found(res, err, noBatch(id))
 	})
 }
 
@@ -200,11 +201,8 @@ type BatchUse struct {
 }
 
 // ScanRow reads the value from a database row.
-func (u *BatchUse) ScanRow(row iam.Scanner) error {
-	var at int64
-	err := row.Scan(&u.Device.Type, &u.Device.ID, &at, &u.Address)
-	u.At = iam.FromMicros(at)
-	return err
+func (u *BatchUse) ScanRow(row store.Scanner) error {
+	return row.Scan(&u.Device.Type, &u.Device.ID, store.UnixTime(&u.At), &u.Address)
 }
 
 // BatchUses lists the devices that enrolled with a batch.

@@ -52,12 +52,12 @@ func (r *Service) CreateEnrolment(ctx context.Context, a iam.Actor, org auth.Org
 		e.Detail = map[string]any{"enrolment": uid, "expires": now.Add(ttl).Format(time.RFC3339)}
 		// Tokens that ran out stay for a day, so that their owner learns why.
 		const prune = `DELETE FROM enrolment WHERE expires_at < $1`
-		if _, err := tx.ExecContext(ctx, prune, iam.Micros(now.Add(-24*time.Hour))); err != nil {
+		if _, err := tx.ExecContext(ctx, prune, now.Add(-24*time.Hour).UnixMicro()); err != nil {
 			return fmt.Errorf("delete old enrolments: %w", err)
 		}
 		const q = `INSERT INTO enrolment (id, org, type, device, token_hash, created_at, expires_at)
 			VALUES ($1, $2, $3, $4, $5, $6, $7)`
-		_, err = tx.ExecContext(ctx, q, uid, org, typ, id, tokens.FindHash(r.core.Ring, "enrolment", token), iam.Micros(now), iam.Micros(now.Add(ttl)))
+		_, err = tx.ExecContext(ctx, q, uid, org, typ, id, tokens.FindHash(r.core.Ring, "enrolment", token), now.UnixMicro(), now.Add(ttl).UnixMicro())
 		return errs.While("insert enrolment", err)
 	})
 	if err != nil {
@@ -103,7 +103,7 @@ func (r *Service) readVoucher(ctx context.Context, tx *store.Tx, k VoucherKey) (
 	const q = `SELECT id, org, type, device, expires_at, key_hash FROM enrolment`
 	err := tx.QueryRowContext(ctx, q+where, args...).Scan(&v.ID, &v.Org, &v.device.Type, &v.device.ID, &expires, &v.bound)
 	if !errors.Is(err, sql.ErrNoRows) {
-		v.Expires = iam.FromMicros(expires)
+		v.Expires = store.FromMicros(expires)
 		return v, errs.While("read enrolment", err)
 	}
 	b, err := iam.One[Batch](tx.QueryRowContext(ctx, `SELECT `+batchColumns+` FROM enrolment_batch`+where, args...), errNoVoucher)
@@ -272,7 +272,8 @@ func (r *Service) makeClaimed(ctx context.Context, tx *store.Tx, b Batch, name r
 	}
 	const take = `UPDATE enrolment_batch SET used = used + 1 WHERE org = $1 AND id = $2 AND used < most AND ended_at = 0`
 	res, err := tx.ExecContext(ctx, take, b.Org, b.ID)
-	if err := iam.Found(res, err, errs.E(errs.Exhausted, "this enrolment token was for %d devices, which have enrolled; ask for a new one", b.Most)); err != nil {
+	if err := store.Found(res, err,
+		errs.E(errs.Exhausted, "this enrolment token was for %d devices, which have enrolled; ask for a new one", b.Most)); err != nil {
 		return records.Device{}, err
 	}
 	d, err := devices.Insert(ctx, r.devices, tx, records.Device{Org: b.Org, Type: name.Type, ID: name.ID, Maker: b.Maker}, f)
@@ -286,6 +287,6 @@ func (r *Service) makeClaimed(ctx context.Context, tx *store.Tx, b Batch, name r
 	}
 	const q = `INSERT INTO enrolment_batch_device (org, batch, type, device, uid, key_hash, used_at, address)
 		SELECT org, $4, type, id, uid, $5, $6, $7 FROM device WHERE org = $1 AND type = $2 AND id = $3`
-	_, err = tx.ExecContext(ctx, q, b.Org, d.Type, d.ID, b.ID, key, iam.Micros(r.core.Now()), iam.Clip(address))
+	_, err = tx.ExecContext(ctx, q, b.Org, d.Type, d.ID, b.ID, key, r.core.Now().UnixMicro(), iam.Clip(address))
 	return d, errs.While("insert use of batch", err)
 }

@@ -160,6 +160,6 @@ func (r *Service) SetDefaultOrg(ctx context.Context, a iam.Actor, org auth.OrgID
 		}
 		e := iam.Effect{Action: "server.default-org", Target: string(org), Names: true, Detail: map[string]any{"before": string(before)}}
 		res, err := tx.ExecContext(ctx, `UPDATE installation SET default_org = $1`, org)
-		return e, iam.Found(res, err, errs.E(errs.Conflict, "the installation is not set up yet"))
+		return e, store.Found(res, err, errs.E(errs.Conflict, "the installation is not set up yet"))
 	})
 }

@@ -51,12 +51,11 @@ type ServerCertificate struct {
 const serverCertificateColumns = `org, id, sealed_key, request, chain, created_at, changed_at`
 
 // ScanRow reads the value from a database row.
-func (c *ServerCertificate) ScanRow(row iam.Scanner) error {
-	var created, changed int64
-	if err := row.Scan(&c.Org, &c.ID, &c.sealed, &c.Request, &c.der, &created, &changed); err != nil {
+func (c *ServerCertificate) ScanRow(row store.Scanner) error {
+	if err := row.Scan(&c.Org, &c.ID, &c.sealed, &c.Request, &c.der,
+		store.UnixTime(&c.Created), store.UnixTime(&c.Changed)); err != nil {
 		return err
 	}
-	c.Created, c.Changed = iam.FromMicros(created), iam.FromMicros(changed)
 	if len(c.Request) == 0 {
 		c.Request = nil
 	}
@@ -150,7 +149,7 @@ func (r *Service) insertServerCertificate(ctx context.Context, a iam.Actor, c *S
 		}
 		e.Detail = c.detail()
 		const q = `INSERT INTO org_server_certificate (` + serverCertificateColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7)`
-		_, err = tx.ExecContext(ctx, q, c.Org, c.ID, c.sealed, orEmpty(c.Request), orEmpty(c.der), iam.Micros(c.Created), iam.Micros(c.Changed))
+		_, err = tx.ExecContext(ctx, q, c.Org, c.ID, c.sealed, orEmpty(c.Request), orEmpty(c.der), c.Created.UnixMicro(), c.Changed.UnixMicro())
 		return e, errs.While("insert server certificate", err)
 	})
 	return err
@@ -241,7 +240,8 @@ func (r *Service) CompleteServerCertificate(ctx context.Context, a iam.Actor, or
 		}
 		c.Changed = r.core.Now()
 		e.Detail = c.detail()
-		_, err = tx.ExecContext(ctx, `UPDATE org_server_certificate SET chain = $3, changed_at = $4 WHERE org = $1 AND id = $2`, org, id, c.der, iam.Micros(c.Changed))
+		_, err = tx.ExecContext(ctx, `UPDATE org_server_certificate SET chain = $3, changed_at = $4 WHERE org = $1 AND id = $2`,
+			org, id, c.der, c.Changed.UnixMicro())
 		return e, errs.While("update server certificate", err)
 	})
 	return c, err
@@ -259,9 +259,8 @@ func (r *Service) ServerCertificates(ctx context.Context, a iam.Actor, org auth.
 	if err != nil {
 		return nil, nil, err
 	}
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		names, err = r.serverNames(ctx, tx, org)
-		return err
+	names, err = store.Read(ctx, r.core, func(tx *store.Tx) ([]string, error) {
+		return r.serverNames(ctx, tx, org)
 	})
 	if err != nil {
 		return nil, nil, err
@@ -285,7 +284,7 @@ func (r *Service) DeleteServerCertificate(ctx context.Context, a iam.Actor, org 
 	}
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		res, err := tx.ExecContext(ctx, `DELETE FROM org_server_certificate WHERE org = $1 AND id = $2`, org, id)
-		return iam.Effect{Org: org, Action: "server-certificate.delete", Target: id, Certificates: true}, iam.Found(res, err, noServerCertificate(id))
+		return iam.Effect{Org: org, Action: "server-certificate.delete", Target: id, Certificates: true}, store.Found(res, err, noServerCertificate(id))
 	})
 }
 
@@ -304,10 +303,8 @@ func (r *Service) ShownCertificates(ctx context.Context) ([]servercert.OfOrg, er
 		if len(c.Chain) == 0 || r.core.Now().After(c.Chain[0].NotAfter) {
 			continue
 		}
-		var names []string
-		err := r.core.View(ctx, func(tx *store.Tx) (err error) {
-			names, err = r.serverNames(ctx, tx, c.Org)
-			return err
+		names, err := store.Read(ctx, r.core, func(tx *store.Tx) ([]string, error) {
+			return r.serverNames(ctx, tx, c.Org)
 		})
 		if err != nil {
 			return nil, err
@@ -342,14 +339,9 @@ func (r *Service) serverNames(ctx context.Context, tx *store.Tx, org auth.OrgID)
 		return nil, err
 	}
 	names := []string{string(org) + ".messaging." + r.domain}
-	rows, err := tx.QueryContext(ctx, `SELECT name FROM org_server_name WHERE org = $1 ORDER BY name`, org)
-	if err != nil {
-		return nil, fmt.Errorf("list names: %w", err)
-	}
-	return names, iam.Each(rows, func() error {
-		names = append(names, "")
-		return errs.While("read name", rows.Scan(&names[len(names)-1]))
-	})
+	const q = `SELECT name FROM org_server_name WHERE org = $1 ORDER BY name`
+	given, err := store.Column[string](ctx, tx, q, org)
+	return append(names, given...), errs.While("list names", err)
 }
 
 // ownName reports whether a name is one of the installation's own, or below one

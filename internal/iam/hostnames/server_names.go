@@ -39,7 +39,7 @@ func (r *Service) GiveServerName(ctx context.Context, a iam.Actor, org auth.OrgI
 		if err := iam.CheckRoom(ctx, tx, org, "org_server_name", maxServerNames); err != nil {
 			return e, err
 		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO org_server_name (name, org, created_at) VALUES ($1, $2, $3)`, name, org, iam.Micros(r.core.Now()))
+		_, err := tx.ExecContext(ctx, `INSERT INTO org_server_name (name, org, created_at) VALUES ($1, $2, $3)`, name, org, r.core.Now().UnixMicro())
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "name: %q is given already", name)
 		}
@@ -54,7 +54,7 @@ func (r *Service) TakeServerName(ctx context.Context, a iam.Actor, org auth.OrgI
 	}
 	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		res, err := tx.ExecContext(ctx, `DELETE FROM org_server_name WHERE org = $1 AND name = $2`, org, strings.ToLower(name))
-		return iam.Effect{Org: org, Action: "server-name.take", Target: name, Certificates: true, Names: true}, iam.Found(res, err, noServerName(name))
+		return iam.Effect{Org: org, Action: "server-name.take", Target: name, Certificates: true, Names: true}, store.Found(res, err, noServerName(name))
 	})
 }
 

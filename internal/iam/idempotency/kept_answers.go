@@ -76,7 +76,7 @@ func (r *Service) BeginRepeatable(ctx context.Context, a iam.Actor, q Repeatable
 		tx.Raise(store.Urgent) // the request may be a lock or a revocation
 		sealed = nil
 		now := r.core.Now()
-		if _, err := tx.ExecContext(ctx, `DELETE FROM kept_answer WHERE begun_at < $1`, iam.Micros(now.Add(-KeepAnswers))); err != nil {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM kept_answer WHERE begun_at < $1`, now.Add(-KeepAnswers).UnixMicro()); err != nil {
 			return fmt.Errorf("forget answers: %w", err)
 		}
 		var before, stored []byte
@@ -86,7 +86,7 @@ func (r *Service) BeginRepeatable(ctx context.Context, a iam.Actor, q Repeatable
 		switch {
 		case errors.Is(err, sql.ErrNoRows):
 			const begin = `INSERT INTO kept_answer (id, org, asked, request, begun_at) VALUES ($1, $2, $3, $4, $5)`
-			_, err = tx.ExecContext(ctx, begin, id, sql.NullString{String: string(q.Org), Valid: q.Org != ""}, asked, a.RequestID, iam.Micros(now))
+			_, err = tx.ExecContext(ctx, begin, id, sql.NullString{String: string(q.Org), Valid: q.Org != ""}, asked, a.RequestID, now.UnixMicro())
 			if store.IsUnique(err) { // somebody was faster
 				return errAtWork
 			}
@@ -98,7 +98,7 @@ func (r *Service) BeginRepeatable(ctx context.Context, a iam.Actor, q Repeatable
 		case stored != nil:
 			sealed = stored
 			return nil
-		case now.Sub(iam.FromMicros(begun)) < AtWork:
+		case now.Sub(store.FromMicros(begun)) < AtWork:
 			return errAtWork
 		}
 		done, err := audit.Done(ctx, tx, request)
@@ -108,7 +108,7 @@ func (r *Service) BeginRepeatable(ctx context.Context, a iam.Actor, q Repeatable
 		if done {
 			return errs.E(errs.Conflict, "the request succeeded, but its answer was lost when the server stopped; what it created exists, and can get a new token or password")
 		}
-		_, err = tx.ExecContext(ctx, `UPDATE kept_answer SET request = $2, begun_at = $3 WHERE id = $1`, id, a.RequestID, iam.Micros(now))
+		_, err = tx.ExecContext(ctx, `UPDATE kept_answer SET request = $2, begun_at = $3 WHERE id = $1`, id, a.RequestID, now.UnixMicro())
 		return errs.While("keep request", err)
 	})
 	if err != nil || sealed == nil {

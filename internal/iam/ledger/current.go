@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -64,18 +63,15 @@ var namesOf = map[string]string{
 
 // facts runs a query for name, parent and value.
 func facts(ctx context.Context, tx *store.Tx, q string, args ...any) (map[key]string, error) {
-	rows, err := tx.QueryContext(ctx, q, args...)
-	if err != nil {
-		return nil, err
-	}
 	all := map[key]string{}
-	return all, iam.Each(rows, func() error {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var k key
 		var v string
 		err := rows.Scan(&k.name, &k.parent, &v)
 		all[k] = v
 		return err
-	})
+	}, q, args...)
+	return all, err
 }
 
 // current returns the facts of a scope as the registry's tables have them.
@@ -143,7 +139,7 @@ func (w writer) holder(ctx context.Context, s scope) (v value, err error) {
 		if m, err = w.access.Membership(ctx, w.tx, s.org, s.name); err == nil && !m.Holds {
 			err = sql.ErrNoRows
 		}
-		held, v.Until = access.RightsIn(m.Parts), iam.Expiry(m.Until)
+		held, v.Until = access.RightsIn(m.Parts), store.MicrosOrZero(m.Until)
 	case serviceFact:
 		var account records.Service
 		if account, err = records.ReadService(ctx, w.tx, s.org, s.name); err == nil {

@@ -85,14 +85,10 @@ func (r *Service) FindCredential(ctx context.Context, org auth.OrgID, text strin
 
 // PastOrgs returns the organisations in which a person has had rights since a time. It
 // checks no permission.
-func (r *Service) PastOrgs(ctx context.Context, person string, since time.Time) (orgs []string, err error) {
+func (r *Service) PastOrgs(ctx context.Context, person string, since time.Time) ([]string, error) {
 	const q = `SELECT id FROM org o WHERE EXISTS (SELECT 1 FROM rights_fact f
 		WHERE f.org = o.id AND kind = 'person' AND f.name = $1 AND (ended_at = 0 OR ended_at > $2)) ORDER BY id`
-	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		orgs, err = store.Column[string](ctx, tx, q, person, iam.Micros(since))
-		return err
-	})
-	return orgs, err
+	return store.Column[string](store.ForAll(ctx), r.core, q, person, since.UnixMicro())
 }
 
 // RightsKnownSince returns from when on the ledger is complete for an organisation, or the
@@ -102,9 +98,9 @@ func (r *Service) RightsKnownSince(ctx context.Context, org auth.OrgID) (time.Ti
 	var created, began int64
 	now := r.core.Now()
 	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
-		return iam.NoRow(tx.QueryRowContext(ctx, q, org, iam.Micros(now)).Scan(&created, &began), iam.NoOrg(org))
+		return store.NoRow(tx.QueryRowContext(ctx, q, org, now.UnixMicro()).Scan(&created, &began), iam.NoOrg(org))
 	})
-	if since := timeset.Later(iam.FromMicros(began), now.Add(-Keep)); since.Sub(iam.FromMicros(created)) > time.Minute {
+	if since := timeset.Later(store.FromMicros(began), now.Add(-Keep)); since.Sub(store.FromMicros(created)) > time.Minute {
 		return since, err
 	}
 	return time.Time{}, err

@@ -142,7 +142,7 @@ func (r *Service) RecordRights(ctx context.Context) error {
 	var orgs []string
 	err := r.core.DB.Update(ctx, func(tx *store.Tx) (err error) {
 		now := r.core.Now()
-		if _, err := tx.ExecContext(ctx, `DELETE FROM rights_fact WHERE ended_at <> 0 AND ended_at < $1`, iam.Micros(now.Add(-Keep))); err != nil {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM rights_fact WHERE ended_at <> 0 AND ended_at < $1`, now.Add(-Keep).UnixMicro()); err != nil {
 			return err
 		}
 		if orgs, err = store.Column[string](ctx, tx, `SELECT id FROM org`); err != nil {

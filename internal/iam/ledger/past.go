@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/timeset"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -75,26 +74,20 @@ func (x *replay) facts(s scope) []fact {
 		return all
 	}
 	q := s.where()
-	q.And("(ended_at = 0 OR ended_at > %s)", iam.Micros(x.during.From))
-	rows, err := x.tx.QueryContext(x.ctx, `SELECT name, began_at, ended_at, value FROM rights_fact WHERE `+strings.Join(q.Where, " AND "), q.Args...)
-	x.err = err
-	if err != nil {
-		return nil
-	}
-	x.err = iam.Each(rows, func() error {
-		var f fact
+	q.And("(ended_at = 0 OR ended_at > %s)", x.during.From.UnixMicro())
+	query := `SELECT name, began_at, ended_at, value FROM rights_fact WHERE ` + strings.Join(q.Where, " AND ")
+	all, x.err = store.List(x.ctx, x.tx, func(f *fact, row store.Scanner) error {
 		var began, ended int64
 		var text []byte
-		if err := rows.Scan(&f.name, &began, &ended, &text); err != nil {
+		if err := row.Scan(&f.name, &began, &ended, &text); err != nil {
 			return err
 		}
 		err := json.Unmarshal(text, &f.value)
-		until := iam.Micros(x.during.Until)
+		until := x.during.Until.UnixMicro()
 		until = min(until, cmp.Or(ended, until), cmp.Or(f.Until, until))
-		f.when = timeset.Between(timeset.Later(iam.FromMicros(began), x.during.From), iam.FromMicros(until))
-		all = append(all, f)
+		f.when = timeset.Between(timeset.Later(store.FromMicros(began), x.during.From), store.FromMicros(until))
 		return err
-	})
+	}, query, q.Args...)
 	x.cache[s] = all
 	return all
 }

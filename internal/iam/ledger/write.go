@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -48,12 +47,12 @@ func (w writer) sync(ctx context.Context, scopes ...scope) error {
 		for k, old := range was {
 			if v, ok := is[k]; ok && v == old {
 				delete(is, k)
-			} else if _, err := w.tx.ExecContext(ctx, end, s.org, s.kind, k.name, k.parent, iam.Micros(w.now)); err != nil {
+			} else if _, err := w.tx.ExecContext(ctx, end, s.org, s.kind, k.name, k.parent, w.now.UnixMicro()); err != nil {
 				return err
 			}
 		}
 		for k, v := range is {
-			if _, err := w.tx.ExecContext(ctx, begin, s.org, s.kind, k.name, k.parent, iam.Micros(w.now), v); err != nil {
+			if _, err := w.tx.ExecContext(ctx, begin, s.org, s.kind, k.name, k.parent, w.now.UnixMicro(), v); err != nil {
 				return err
 			}
 		}
@@ -79,7 +78,7 @@ func (w writer) all(ctx context.Context, org auth.OrgID) error {
 		// There may be a million devices, so the database copies them itself.
 		for kind, rows := range map[string]string{deviceFact: deviceRows, groupFact: groupRows, startFact: `'', '', '' FROM org WHERE id = $1`} {
 			q := `INSERT INTO rights_fact (org, kind, began_at, name, parent, value) SELECT CAST($1 AS TEXT), $2, $3, ` + rows
-			if _, err := w.tx.ExecContext(ctx, q, org, kind, iam.Micros(w.now)); err != nil {
+			if _, err := w.tx.ExecContext(ctx, q, org, kind, w.now.UnixMicro()); err != nil {
 				return err
 			}
 		}

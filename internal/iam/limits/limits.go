@@ -77,10 +77,8 @@ func (r *Service) shownLimits(ctx context.Context, a iam.Actor, k iam.LimitKey) 
 	if err != nil {
 		return Limits{}, err
 	}
-	var l Limits
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		l, err = readBoth(ctx, tx, k)
-		return err
+	l, err := store.Read(ctx, r.core, func(tx *store.Tx) (Limits, error) {
+		return readBoth(ctx, tx, k)
 	})
 	l.HideUsage = h.Limited
 	return l, err
@@ -235,10 +233,9 @@ func changeLimits(ctx context.Context, tx *store.Tx, k iam.LimitKey, change map[
 
 // readKinds reads what is set for the kinds of clients of an organisation.
 func readKinds(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[string]quota.Limits, error) {
-	var text string
-	err := tx.QueryRowContext(ctx, `SELECT kind_limits FROM org WHERE id = $1`, org).Scan(&text)
+	text, err := store.Value[string](ctx, tx, `SELECT kind_limits FROM org WHERE id = $1`, org)
 	if err != nil {
-		return nil, iam.NoRow(err, iam.NoOrg(org))
+		return nil, store.NoRow(err, iam.NoOrg(org))
 	}
 	kinds := map[string]quota.Limits{}
 	if text == "" {

@@ -55,7 +55,7 @@ func (r *Service) CreateLock(ctx context.Context, a iam.Actor, l records.Lock) (
 			return e, err
 		}
 		const prune = `DELETE FROM lockout WHERE org = $1 AND expires_at <> 0 AND expires_at < $2`
-		if _, err := tx.ExecContext(ctx, prune, l.Org, iam.Micros(l.Created.Add(-6*endLocksEvery))); err != nil {
+		if _, err := tx.ExecContext(ctx, prune, l.Org, l.Created.Add(-6*endLocksEvery).UnixMicro()); err != nil {
 			return e, fmt.Errorf("delete old locks: %w", err)
 		}
 		if err := iam.CheckRoom(ctx, tx, l.Org, "lockout", records.MaxLocks); err != nil {
@@ -77,7 +77,7 @@ func Insert(ctx context.Context, tx *store.Tx, l *records.Lock) (err error) {
 		return err
 	}
 	const q = `INSERT INTO lockout (org, id, kind, target, reason, maker, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-	_, err = tx.ExecContext(ctx, q, l.Org, l.ID, l.Kind, l.Target, l.Reason, l.Maker, iam.Micros(l.Created), iam.Expiry(l.Expires))
+	_, err = tx.ExecContext(ctx, q, l.Org, l.ID, l.Kind, l.Target, l.Reason, l.Maker, l.Created.UnixMicro(), store.MicrosOrZero(l.Expires))
 	return errs.While("insert lock", err)
 }
 
@@ -167,16 +167,10 @@ func affected(ctx context.Context, tx *store.Tx, l records.Lock) ([]auth.Princip
 // at most depth keys further on.
 func keysOf(ctx context.Context, tx *store.Tx, maker auth.Principal, depth int, all *[]auth.Principal) error {
 	const q = `SELECT key FROM application WHERE org = $1 AND maker_kind = $2 AND maker = $3 ORDER BY key`
-	rows, err := tx.QueryContext(ctx, q, maker.Org, int64(maker.Kind), maker.ID)
-	if err != nil {
-		return fmt.Errorf("list API keys: %w", err)
-	}
-	var keys []auth.Principal
-	err = iam.Each(rows, func() error {
-		p := auth.Principal{Org: maker.Org, Kind: auth.Application}
-		keys = append(keys, p)
-		return errs.While("read API key", rows.Scan(&keys[len(keys)-1].ID))
-	})
+	keys, err := store.List(ctx, tx, func(p *auth.Principal, row store.Scanner) error {
+		p.Org, p.Kind = maker.Org, auth.Application
+		return row.Scan(&p.ID)
+	}, q, maker.Org, int64(maker.Kind), maker.ID)
 	*all = append(*all, keys...)
 	for i := 0; err == nil && depth > 0 && i < len(keys); i++ {
 		err = keysOf(ctx, tx, keys[i], depth-1, all)
@@ -192,7 +186,7 @@ func (r *Service) Locks(ctx context.Context, a iam.Actor, org auth.OrgID) ([]rec
 		return nil, err
 	}
 	const q = `SELECT ` + records.LockColumns + ` FROM lockout WHERE org = $1 AND (expires_at = 0 OR expires_at > $2) ORDER BY id LIMIT $3`
-	return iam.List[records.Lock](ctx, r.core, q, org, iam.Micros(r.core.Now()), records.MaxLocks)
+	return iam.List[records.Lock](ctx, r.core, q, org, r.core.Now().UnixMicro(), records.MaxLocks)
 }
 
 // DeleteLock lets in again what a lock locked out.
@@ -249,20 +243,10 @@ func (r *Service) EndLocks(ctx context.Context) {
 // TellEndedLocks has everybody asked for again in the organisations where a lock
 // of devices ended after since and not after now.
 func TellEndedLocks(ctx context.Context, r *Service, since, now time.Time) error {
-	var ended []auth.Principal
-	err := r.core.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		const q = `SELECT DISTINCT org FROM lockout WHERE org <> '' AND expires_at > $1 AND expires_at <= $2
+	const q = `SELECT DISTINCT org FROM lockout WHERE org <> '' AND expires_at > $1 AND expires_at <= $2
 			AND (kind = 'type' OR kind = 'principal' AND target LIKE 'device:%')`
-		rows, err := tx.QueryContext(ctx, q, iam.Micros(since), iam.Micros(now))
-		if err != nil {
-			return fmt.Errorf("list ended locks: %w", err)
-		}
-		ended = nil
-		return iam.Each(rows, func() error {
-			ended = append(ended, auth.Principal{})
-			return errs.While("read ended lock", rows.Scan(&ended[len(ended)-1].Org))
-		})
-	})
+	scan := func(p *auth.Principal, row store.Scanner) error { return row.Scan(&p.Org) }
+	ended, err := store.List(store.ForAll(ctx), r.core.DB, scan, q, since.UnixMicro(), now.UnixMicro())
 	r.core.Feed.Tell(ended)
-	return err
+	return errs.While("list ended locks", err)
 }

@@ -51,30 +51,14 @@ type Sent struct {
 const sentColumns = `id, COALESCE(org, ''), person, kind, address, body, state, attempts, next_at, until_at, last_error, created_at, ended_at`
 
 func list(ctx context.Context, tx *store.Tx, where string, args ...any) ([]Sent, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT `+sentColumns+` FROM letter `+where, args...)
-	if err != nil {
-		return nil, fmt.Errorf("list letters: %w", err)
-	}
-	defer rows.Close()
-	var all []Sent
-	for rows.Next() {
-		var l Sent
-		var next, until, created, ended int64
-		err := sealed.Opening(ctx, tx, rows).Scan(&l.ID, &l.Org, &l.Person, &l.Kind, sealed.LetterAddress.Into(&l.To, &l.ID), &l.body,
-			&l.State, &l.Attempts, &next, &until, sealed.LetterError.Into(&l.Error, &l.ID), &created, &ended)
-		if err != nil {
-			return nil, fmt.Errorf("read letter: %w", err)
-		}
-		l.Next, l.Until, l.Created = stored(next), stored(until), stored(created)
-		if ended != 0 {
-			l.Ended = stored(ended)
-		}
-		all = append(all, l)
-	}
-	return all, rows.Err()
+	q := `SELECT ` + sentColumns + ` FROM letter ` + where
+	all, err := sealed.List(ctx, tx, func(l *Sent, row store.Scanner) error {
+		return row.Scan(&l.ID, &l.Org, &l.Person, &l.Kind, sealed.LetterAddress.Into(&l.To, &l.ID), &l.body,
+			&l.State, &l.Attempts, store.UnixTime(&l.Next), store.UnixTime(&l.Until), sealed.LetterError.Into(&l.Error, &l.ID),
+			store.UnixTime(&l.Created), store.Time(&l.Ended))
+	}, q, args...)
+	return all, errs.While("list letters", err)
 }
-
-func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }
 
 // All lists letters, the latest first; with a state, those that are in it. before is
 // the id of the last of the page before, or "".
@@ -82,9 +66,8 @@ func All(ctx context.Context, db store.DB, state, before string, limit int) (all
 	if before == "" {
 		before = "~" // after every id
 	}
-	err = db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		all, err = list(ctx, tx, `WHERE ($1 = '' OR state = $1) AND id < $2 ORDER BY id DESC LIMIT $3`, state, before, limit)
-		return err
+	all, err = store.Read(store.ForAll(ctx), db, func(tx *store.Tx) ([]Sent, error) {
+		return list(ctx, tx, `WHERE ($1 = '' OR state = $1) AND id < $2 ORDER BY id DESC LIMIT $3`, state, before, limit)
 	})
 	return all, outage.Wrap(err)
 }
@@ -117,18 +100,15 @@ func (p *Post) Run(ctx context.Context) { p.outbox.Run(ctx) }
 // tidy deletes what is old.
 func (p *Post) tidy(ctx context.Context, now time.Time) error {
 	return p.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		_, err := tx.ExecContext(ctx, `DELETE FROM letter WHERE ended_at <> 0 AND ended_at < $1`, now.Add(-keep).UnixMicro())
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM letter WHERE ended_at <> 0 AND ended_at < $1`, now.Add(-keep).UnixMicro())
 	})
 }
 
 // due returns what is to be sent next. People's own accounts go before what organisations send.
 func (p *Post) due(ctx context.Context, now time.Time) ([]outbox.Row, error) {
-	var due []Sent
-	err := p.DB.View(ctx, func(tx *store.Tx) (err error) {
+	due, err := store.Read(ctx, p.DB, func(tx *store.Tx) ([]Sent, error) {
 		const where = `WHERE ` + outbox.IsDue + ` ORDER BY CASE WHEN org IS NULL THEN 0 ELSE 1 END, next_at, id LIMIT $2`
-		due, err = list(ctx, tx, where, now.UnixMicro(), together)
-		return err
+		return list(ctx, tx, where, now.UnixMicro(), together)
 	})
 	var rows []outbox.Row
 	for _, l := range due {
@@ -144,8 +124,7 @@ func (p *Post) attempt(ctx context.Context, l Sent, last bool) outbox.Result {
 		if state == Waiting {
 			return nil
 		}
-		_, err := tx.ExecContext(ctx, `UPDATE letter SET body = $2 WHERE id = $1`, l.ID, []byte{})
-		return err
+		return store.Exec(ctx, tx, `UPDATE letter SET body = $2 WHERE id = $1`, l.ID, []byte{})
 	}}
 	err := errs.E(errs.NotFound, "it could not be sent in time")
 	if p.Now().Before(l.Until) {

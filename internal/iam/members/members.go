@@ -17,7 +17,7 @@ import (
 // Insert stores a new member.
 func Insert(ctx context.Context, tx *store.Tx, m records.Member) error {
 	const q = `INSERT INTO member (org, person, role, limited, disabled, expires_at, created_at) VALUES ($1, $2, $3, $4, $5, $6, $7)`
-	_, err := tx.ExecContext(ctx, q, m.Org, m.Person, m.Role, m.Limited, m.Disabled, iam.Expiry(m.Expires), iam.Micros(m.Created))
+	_, err := tx.ExecContext(ctx, q, m.Org, m.Person, m.Role, m.Limited, m.Disabled, store.MicrosOrZero(m.Expires), m.Created.UnixMicro())
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "this person is a member already")
 	}
@@ -62,12 +62,9 @@ func (r *Service) Member(ctx context.Context, a iam.Actor, org auth.OrgID, perso
 	if err != nil {
 		return records.Member{}, err
 	}
-	var m records.Member
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		m, err = records.ReadMember(ctx, tx, org, person)
-		return err
+	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Member, error) {
+		return records.ReadMember(ctx, tx, org, person)
 	})
-	return m, err
 }
 
 // mayMember is may, which a member does not need for what concerns nobody else.
@@ -152,7 +149,7 @@ func (r *Service) SetMember(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 		e.Detail = changed.Detail()
 		e.Detail["before"] = old.Detail()
 		const q = `UPDATE member SET role = $3, limited = $4, disabled = $5, expires_at = $6 WHERE org = $1 AND person = $2`
-		if _, err := tx.ExecContext(ctx, q, org, person, changed.Role, changed.Limited, changed.Disabled, iam.Expiry(changed.Expires)); err != nil {
+		if _, err := tx.ExecContext(ctx, q, org, person, changed.Role, changed.Limited, changed.Disabled, store.MicrosOrZero(changed.Expires)); err != nil {
 			return e, fmt.Errorf("update member: %w", err)
 		}
 		if err := records.ReplaceGroupsOf(ctx, tx, changed.Principal(), changed.Groups); err != nil {

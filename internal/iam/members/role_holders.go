@@ -36,7 +36,7 @@ type RoleCount struct {
 }
 
 // ScanRow reads the value from a database row.
-func (x *RoleCount) ScanRow(row iam.Scanner) error { return row.Scan(&x.Role, &x.Kind, &x.Count) }
+func (x *RoleCount) ScanRow(row store.Scanner) error { return row.Scan(&x.Role, &x.Kind, &x.Count) }
 
 // RoleHolders lists who has a role in an organisation, as far as a may see them. Of very
 // many it returns the first.

@@ -87,7 +87,7 @@ func (r *Service) PutRole(ctx context.Context, a iam.Actor, x records.Role) (rec
 		}
 		const q = `INSERT INTO role (org, name, description, permissions, created_at) VALUES ($1, $2, $3, $4, $5)
 			ON CONFLICT (org, name) DO UPDATE SET description = excluded.description, permissions = excluded.permissions`
-		if _, err := tx.ExecContext(ctx, q, x.Org, x.Name, x.Description, x.Set.String(), iam.Micros(x.Created)); err != nil {
+		if _, err := tx.ExecContext(ctx, q, x.Org, x.Name, x.Description, x.Set.String(), x.Created.UnixMicro()); err != nil {
 			return e, fmt.Errorf("write role: %w", err)
 		}
 		return e, access.AffectHolders(ctx, tx, x.Org, &e)
@@ -144,7 +144,7 @@ func (r *Service) DeleteRole(ctx context.Context, a iam.Actor, org auth.OrgID, n
 			return e, errs.E(errs.Conflict, "role %q is used by %d members, teams, service accounts, API keys or invitations; give them another first", iam.Clip(name), n)
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM role WHERE org = $1 AND name = $2`, org, name)
-		return e, iam.Found(res, err, records.NoRole(name))
+		return e, store.Found(res, err, records.NoRole(name))
 	})
 }
 

@@ -40,12 +40,9 @@ func (r *Service) Service(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 	if err != nil {
 		return records.Service{}, err
 	}
-	var s records.Service
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		s, err = records.ReadService(ctx, tx, org, id)
-		return err
+	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Service, error) {
+		return records.ReadService(ctx, tx, org, id)
 	})
-	return s, err
 }
 
 // PutService makes a service account without API keys, or changes what those of
@@ -95,7 +92,7 @@ func (r *Service) PutService(ctx context.Context, a iam.Actor, s records.Service
 		}
 		const q = `INSERT INTO service_account (org, id, description, role, limited, created_at) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (org, id) DO UPDATE SET description = excluded.description, role = excluded.role, limited = excluded.limited`
-		if _, err := tx.ExecContext(ctx, q, s.Org, s.ID, s.Description, s.Role, s.Limited, iam.Micros(s.Created)); err != nil {
+		if _, err := tx.ExecContext(ctx, q, s.Org, s.ID, s.Description, s.Role, s.Limited, s.Created.UnixMicro()); err != nil {
 			return e, fmt.Errorf("write service account: %w", err)
 		}
 		if err := records.ReplaceGroupsOf(ctx, tx, s.Principal(), s.Groups); err != nil {

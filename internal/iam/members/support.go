@@ -44,17 +44,9 @@ type Support struct {
 const supportColumns = `s.org, s.id, s.person, p.name, s.reason, s.messages, s.asked_at, s.granted_at, s.grantor, s.ended_at, s.expires_at`
 
 // ScanRow reads the value from a database row.
-func (s *Support) ScanRow(row iam.Scanner) error {
-	var asked, granted, ended, expires int64
-	err := row.Scan(&s.Org, &s.ID, &s.Person, sealed.PersonName.Into(&s.Name, &s.Person), &s.Reason, &s.Messages, &asked, &granted, &s.Grantor, &ended, &expires)
-	s.Asked, s.Expires = iam.FromMicros(asked), iam.FromMicros(expires)
-	if granted != 0 {
-		s.Granted = iam.FromMicros(granted)
-	}
-	if ended != 0 {
-		s.Ended = iam.FromMicros(ended)
-	}
-	return err
+func (s *Support) ScanRow(row store.Scanner) error {
+	return row.Scan(&s.Org, &s.ID, &s.Person, sealed.PersonName.Into(&s.Name, &s.Person), &s.Reason, &s.Messages,
+		store.UnixTime(&s.Asked), store.Time(&s.Granted), &s.Grantor, store.Time(&s.Ended), store.UnixTime(&s.Expires))
 }
 
 // State says how far it is: "asked", "open" or "over".
@@ -110,14 +102,14 @@ func (r *Service) AskSupport(ctx context.Context, a iam.Actor, org auth.OrgID, r
 		s.Name = p.Name
 		var n int
 		const count = `SELECT COUNT(*) FROM support_access WHERE org = $1 AND ended_at = 0 AND expires_at > $2`
-		if err := tx.QueryRowContext(ctx, count, org, iam.Micros(r.core.Now())).Scan(&n); err != nil {
+		if err := tx.QueryRowContext(ctx, count, org, r.core.Now().UnixMicro()).Scan(&n); err != nil {
 			return e, fmt.Errorf("count support: %w", err)
 		}
 		if n >= maxSupport {
 			return e, errs.E(errs.Exhausted, "%d support requests are already pending or open; end some first", n)
 		}
 		const q = `INSERT INTO support_access (org, id, person, reason, messages, asked_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7)`
-		_, err = tx.ExecContext(ctx, q, org, s.ID, s.Person, reason, messages, iam.Micros(s.Asked), iam.Micros(s.Expires))
+		_, err = tx.ExecContext(ctx, q, org, s.ID, s.Person, reason, messages, s.Asked.UnixMicro(), s.Expires.UnixMicro())
 		return e, errs.While("insert support", err)
 	})
 	if err != nil {
@@ -152,7 +144,7 @@ func (r *Service) OpenSupport(ctx context.Context, a iam.Actor, org auth.OrgID) 
 	}
 	const q = `SELECT ` + supportColumns + ` FROM support_access s JOIN person p ON p.id = s.person
 		WHERE s.org = $1 AND s.granted_at > 0 AND s.ended_at = 0 AND s.expires_at > $2 ORDER BY s.id LIMIT $3`
-	return iam.List[Support](ctx, r.core, q, org, iam.Micros(r.core.Now()), maxSupport)
+	return iam.List[Support](ctx, r.core, q, org, r.core.Now().UnixMicro(), maxSupport)
 }
 
 // GrantSupport lets who has asked look in, until the time they asked for. messages
@@ -181,7 +173,7 @@ func (r *Service) GrantSupport(ctx context.Context, a iam.Actor, org auth.OrgID,
 		e.Affected = []auth.Principal{{Org: org, Kind: auth.Person, ID: s.Person}}
 		e.Detail = map[string]any{"person": s.Person, "reason": s.Reason, "messages": messages, "expires": s.Expires.Format(time.RFC3339)}
 		const q = `UPDATE support_access SET granted_at = $3, grantor = $4, messages = $5 WHERE org = $1 AND id = $2`
-		_, err := tx.ExecContext(ctx, q, org, id, iam.Micros(s.Granted), s.Grantor, messages)
+		_, err := tx.ExecContext(ctx, q, org, id, s.Granted.UnixMicro(), s.Grantor, messages)
 		return e, errs.While("update support", err)
 	})
 	if err != nil {
@@ -212,7 +204,7 @@ func (r *Service) EndSupport(ctx context.Context, a iam.Actor, org auth.OrgID, i
 		}
 		e.Affected = []auth.Principal{{Org: org, Kind: auth.Person, ID: s.Person}}
 		e.Detail = map[string]any{"person": s.Person}
-		_, err = tx.ExecContext(ctx, `UPDATE support_access SET ended_at = $3 WHERE org = $1 AND id = $2`, org, id, iam.Micros(r.core.Now()))
+		_, err = tx.ExecContext(ctx, `UPDATE support_access SET ended_at = $3 WHERE org = $1 AND id = $2`, org, id, r.core.Now().UnixMicro())
 		return e, errs.While("update support", err)
 	})
 }

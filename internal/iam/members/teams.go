@@ -39,12 +39,9 @@ func (r *Service) Team(ctx context.Context, a iam.Actor, org auth.OrgID, id stri
 	if err != nil {
 		return records.Team{}, err
 	}
-	var t records.Team
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		t, err = records.ReadTeam(ctx, tx, org, id)
-		return err
+	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Team, error) {
+		return records.ReadTeam(ctx, tx, org, id)
 	})
-	return t, err
 }
 
 // TeamMembers lists who is of a team.
@@ -101,7 +98,7 @@ func (r *Service) PutTeam(ctx context.Context, a iam.Actor, t records.Team) (rec
 		}
 		const q = `INSERT INTO team (org, id, description, role, limited, created_at) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (org, id) DO UPDATE SET description = excluded.description, role = excluded.role, limited = excluded.limited`
-		if _, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Description, t.Role, t.Limited, iam.Micros(t.Created)); err != nil {
+		if _, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Description, t.Role, t.Limited, t.Created.UnixMicro()); err != nil {
 			return e, fmt.Errorf("write team: %w", err)
 		}
 		if err := records.ReplaceGroupsOf(ctx, tx, t.Holder(), t.Groups); err != nil {

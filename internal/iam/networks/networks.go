@@ -86,12 +86,9 @@ func (r *Service) Network(ctx context.Context, a iam.Actor, org auth.OrgID) (Net
 	if err != nil {
 		return Network{}, err
 	}
-	var n Network
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		n, err = readNetwork(ctx, tx, org)
-		return err
+	return store.Read(ctx, r.core, func(tx *store.Tx) (Network, error) {
+		return readNetwork(ctx, tx, org)
 	})
-	return n, err
 }
 
 func readNetwork(ctx context.Context, tx *store.Tx, org auth.OrgID) (Network, error) {

@@ -2,6 +2,7 @@ package networks
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -74,18 +75,16 @@ func (g *gate) readPolicies(ctx context.Context, tx *store.Tx, org auth.OrgID) e
 	if err := tx.QueryRowContext(ctx, `SELECT connection_policy FROM org WHERE id = $1`, org).Scan(&g.policy); err != nil {
 		return fmt.Errorf("read policy: %w", err)
 	}
-	rows, err := tx.QueryContext(ctx, `SELECT id, connection_policy FROM device_type WHERE org = $1 AND connection_policy <> ''`, org)
-	if err != nil {
-		return fmt.Errorf("list policies: %w", err)
-	}
-	return iam.Each(rows, func() error {
+	const q = `SELECT id, connection_policy FROM device_type WHERE org = $1 AND connection_policy <> ''`
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var typ, policy string
 		if err := rows.Scan(&typ, &policy); err != nil {
-			return fmt.Errorf("read policy: %w", err)
+			return err
 		}
 		g.policies[typ] = policy
 		return nil
-	})
+	}, q, org)
+	return errs.While("list policies", err)
 }
 
 func readPolicies(ctx context.Context, tx *store.Tx, org auth.OrgID) (Policies, error) {
@@ -103,12 +102,9 @@ func (r *Service) Policies(ctx context.Context, a iam.Actor, org auth.OrgID) (Po
 	if err != nil {
 		return Policies{}, err
 	}
-	var p Policies
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		p, err = readPolicies(ctx, tx, org)
-		return err
+	return store.Read(ctx, r.core, func(tx *store.Tx) (Policies, error) {
+		return readPolicies(ctx, tx, org)
 	})
-	return p, err
 }
 
 // check checks a change of policies: an empty default stays, and a type with an
@@ -153,7 +149,7 @@ func (r *Service) SetPolicies(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		}
 		for _, typ := range slices.Sorted(maps.Keys(p.Types)) {
 			res, err := tx.ExecContext(ctx, `UPDATE device_type SET connection_policy = $3 WHERE org = $1 AND id = $2`, org, typ, p.Types[typ])
-			if err := iam.Found(res, err, records.NoType(iam.Clip(typ))); err != nil {
+			if err := store.Found(res, err, records.NoType(iam.Clip(typ))); err != nil {
 				return e, err
 			}
 		}
@@ -204,23 +200,17 @@ func (r *Service) Compliance(ctx context.Context, a iam.Actor, org auth.OrgID, p
 		const q = `SELECT t.id, (SELECT COUNT(*) FROM device d WHERE d.org = t.org AND d.type = t.id),
 			(SELECT COUNT(*) FROM device d WHERE d.org = t.org AND d.type = t.id AND ` + hasCertificate + `)
 			FROM device_type t WHERE t.org = $1 ORDER BY t.id`
-		rows, err := tx.QueryContext(ctx, q, org, iam.Micros(r.core.Now()))
-		if err != nil {
-			return fmt.Errorf("count devices: %w", err)
-		}
-		all = nil
-		return iam.Each(rows, func() error {
-			var c Compliance
+		all, err = store.List(ctx, tx, func(c *Compliance, row store.Scanner) error {
 			var with int64
-			if err := rows.Scan(&c.Type, &c.Devices, &with); err != nil {
-				return fmt.Errorf("read count: %w", err)
+			if err := row.Scan(&c.Type, &c.Devices, &with); err != nil {
+				return err
 			}
 			if c.Policy = now.after(p, c.Type); asksForCertificate(c.Policy) {
 				c.Without = c.Devices - with
 			}
-			all = append(all, c)
 			return nil
-		})
+		}, q, org, r.core.Now().UnixMicro())
+		return errs.While("count devices", err)
 	})
 	return all, err
 }
@@ -269,7 +259,7 @@ func (r *Service) NonCompliant(ctx context.Context, a iam.Actor, org auth.OrgID,
 			AND (t.connection_policy IN ('certificate', 'both') OR t.connection_policy = '' AND o.connection_policy IN ('certificate', 'both')))
 		AND NOT ` + hasCertificate + `
 		ORDER BY d.type, d.id LIMIT $5`
-	all, err := iam.List[records.DeviceName](ctx, r.core, q, org, iam.Micros(r.core.Now()), key[0], key[1], size+1)
+	all, err := iam.List[records.DeviceName](ctx, r.core, q, org, r.core.Now().UnixMicro(), key[0], key[1], size+1)
 	if err != nil {
 		return nil, "", err
 	}

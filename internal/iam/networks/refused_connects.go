@@ -2,7 +2,7 @@ package networks
 
 import (
 	"context"
-	"fmt"
+	"database/sql"
 	"maps"
 	"slices"
 	"time"
@@ -40,15 +40,11 @@ func (r *Service) RefusedConnects(ctx context.Context, a iam.Actor, org auth.Org
 	err = r.core.View(ctx, func(tx *store.Tx) error {
 		clear(found)
 		const q = `SELECT type, cause, CAST(SUM(count) AS BIGINT) FROM refused_connect WHERE org = $1 AND hour >= $2 AND hour <= $3 GROUP BY type, cause`
-		rows, err := tx.QueryContext(ctx, q, org, refusals.HourOf(from), refusals.HourOf(until.Add(-1)))
-		if err != nil {
-			return fmt.Errorf("count refused connects: %w", err)
-		}
-		return iam.Each(rows, func() error {
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var typ, cause string
 			var n int64
 			if err := rows.Scan(&typ, &cause, &n); err != nil {
-				return fmt.Errorf("read refused connects: %w", err)
+				return err
 			}
 			if found[typ] == nil {
 				found[typ] = &RefusedConnects{Type: typ}
@@ -59,7 +55,8 @@ func (r *Service) RefusedConnects(ctx context.Context, a iam.Actor, org auth.Org
 				found[typ].Network = n
 			}
 			return nil
-		})
+		}, q, org, refusals.HourOf(from), refusals.HourOf(until.Add(-1)))
+		return errs.While("count refused connects", err)
 	})
 	var all []RefusedConnects
 	for _, typ := range slices.Sorted(maps.Keys(found)) {

@@ -188,10 +188,8 @@ func BehindSession(ctx context.Context, r *Service, tx *store.Tx, x jwt.Access) 
 
 // NotRevoked checks that an access token of an API key was not revoked by itself.
 func NotRevoked(ctx context.Context, r *Service, org auth.OrgID, id string) error {
-	var n int
-	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM revoked_token WHERE org = $1 AND id = $2`, org, id).Scan(&n)
-	})
+	n, err := store.Value[int](iam.ForOrg(ctx, org), r.core,
+		`SELECT COUNT(*) FROM revoked_token WHERE org = $1 AND id = $2`, org, id)
 	if err == nil && n > 0 {
 		err = refusals.ErrNoSession
 	}

@@ -218,8 +218,7 @@ func (r *Service) readRefresh(ctx context.Context, tx *store.Tx, app SignInApp, 
 	if s, err = iam.One[people.Session](tx.QueryRowContext(ctx, q, hash, app.Org, app.ID), errGrant); err != nil {
 		return s, false, err
 	}
-	var is []byte
-	err = tx.QueryRowContext(ctx, `SELECT turn FROM person_session WHERE id = $1`, s.ID).Scan(&is)
+	is, err := store.Value[[]byte](ctx, tx, `SELECT turn FROM person_session WHERE id = $1`, s.ID)
 	return s, same(string(is), string(tokens.FindHash(r.core.Ring, "turn", secret.New(turn)))), errs.While("read refresh token", err)
 }
 
@@ -248,7 +247,7 @@ func (r *Service) Refresh(ctx context.Context, clientID string, token secret.Str
 		}
 		s.Expires = r.core.Now().Add(people.AccessLife)
 		const q = `UPDATE person_session SET turn = $2, expires_at = $3, used_at = $4, used_from = $5 WHERE id = $1`
-		_, err = tx.ExecContext(ctx, q, s.ID, tokens.FindHash(r.core.Ring, "turn", turn), iam.Micros(s.Expires), iam.Micros(r.core.Now()), iam.Clip(address))
+		_, err = tx.ExecContext(ctx, q, s.ID, tokens.FindHash(r.core.Ring, "turn", turn), s.Expires.UnixMicro(), r.core.Now().UnixMicro(), iam.Clip(address))
 		return errs.While("turn refresh token", err)
 	})
 	if err == nil && !newest {

@@ -79,11 +79,11 @@ func (r *Service) revokeAccess(ctx context.Context, a iam.Actor, x jwt.Access) e
 	org := a.Principal.Org
 	return r.core.Change(iam.ForOrg(ctx, org), a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: org, Action: "token.revoke", Target: x.ID, Affected: []auth.Principal{a.Principal}}
-		if _, err := tx.ExecContext(ctx, `DELETE FROM revoked_token WHERE org = $1 AND until < $2`, org, iam.Micros(r.core.Now())); err != nil {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM revoked_token WHERE org = $1 AND until < $2`, org, r.core.Now().UnixMicro()); err != nil {
 			return e, fmt.Errorf("forget revoked tokens: %w", err)
 		}
 		const q = `INSERT INTO revoked_token (org, id, until) VALUES ($1, $2, $3) ON CONFLICT (org, id) DO NOTHING`
-		_, err := tx.ExecContext(ctx, q, org, x.ID, iam.Micros(x.Expires))
+		_, err := tx.ExecContext(ctx, q, org, x.ID, x.Expires.UnixMicro())
 		return e, errs.While("revoke token", err)
 	})
 }

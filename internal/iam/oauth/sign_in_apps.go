@@ -39,11 +39,10 @@ type SignInApp struct {
 const signInAppColumns = `org, id, name, redirects, permissions, disabled, created_at`
 
 // ScanRow reads the value from a database row.
-func (x *SignInApp) ScanRow(row iam.Scanner) error {
-	var created int64
+func (x *SignInApp) ScanRow(row store.Scanner) error {
 	var redirects, permissions string
-	err := row.Scan(&x.Org, &x.ID, &x.Name, &redirects, &permissions, &x.Disabled, &created)
-	x.Redirects, x.Permissions, x.Created = strings.Fields(redirects), strings.Fields(permissions), iam.FromMicros(created)
+	err := row.Scan(&x.Org, &x.ID, &x.Name, &redirects, &permissions, &x.Disabled, store.UnixTime(&x.Created))
+	x.Redirects, x.Permissions = strings.Fields(redirects), strings.Fields(permissions)
 	return err
 }
 
@@ -155,7 +154,8 @@ func (r *Service) PutSignInApp(ctx context.Context, a iam.Actor, x SignInApp) (S
 		}
 		const q = `INSERT INTO sign_in_app (` + signInAppColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7)
 			ON CONFLICT (org, id) DO UPDATE SET name = excluded.name, redirects = excluded.redirects, permissions = excluded.permissions, disabled = excluded.disabled`
-		_, err = tx.ExecContext(ctx, q, x.Org, x.ID, x.Name, strings.Join(x.Redirects, " "), strings.Join(x.Permissions, " "), x.Disabled, iam.Micros(x.Created))
+		_, err = tx.ExecContext(ctx, q, x.Org, x.ID, x.Name, strings.Join(x.Redirects, " "),
+			strings.Join(x.Permissions, " "), x.Disabled, x.Created.UnixMicro())
 		return e, errs.While("write sign-in application", err)
 	})
 	if err != nil {

@@ -40,15 +40,13 @@ func (r *Service) MayReadAudit(ctx context.Context, a iam.Actor, org auth.OrgID)
 
 // AuditDays returns for how many days the texts of audit records are kept, as it
 // was set; 0: for ever; nil: as it is configured.
-func (r *Service) AuditDays(ctx context.Context, a iam.Actor) (days *int, err error) {
+func (r *Service) AuditDays(ctx context.Context, a iam.Actor) (*int, error) {
 	if err := a.MayAdminister(); err != nil {
 		return nil, err
 	}
-	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		days, err = audit.Days(ctx, tx)
-		return err
+	return store.Read(store.ForAll(ctx), r.core, func(tx *store.Tx) (*int, error) {
+		return audit.Days(ctx, tx)
 	})
-	return days, err
 }
 
 // SetAuditDays sets for how many days the texts of audit records are kept.

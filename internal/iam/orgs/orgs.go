@@ -88,8 +88,7 @@ func CompleteOrg(r *Service, o records.Org) records.Org {
 
 // Insert stores a new organisation.
 func Insert(ctx context.Context, r *Service, tx *store.Tx, o records.Org) error {
-	var one int
-	err := tx.QueryRowContext(ctx, `SELECT 1 FROM retired_org WHERE id = $1`, o.ID).Scan(&one)
+	_, err := store.Value[int](ctx, tx, `SELECT 1 FROM retired_org WHERE id = $1`, o.ID)
 	if err == nil {
 		return errs.E(errs.Conflict, "organisation id %q belonged to a deleted organisation; choose another", string(o.ID))
 	}
@@ -98,7 +97,7 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, o records.Org) error 
 	}
 	const q = `INSERT INTO org (id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-	if _, err := tx.ExecContext(ctx, q, o.ID, o.Name, o.Profile, o.Disabled, iam.Micros(o.Created),
+	if _, err := tx.ExecContext(ctx, q, o.ID, o.Name, o.Profile, o.Disabled, o.Created.UnixMicro(),
 		o.Home.Anonymous, o.Home.Prefix, o.Home.V0); err != nil {
 		if store.IsUnique(err) {
 			return errs.E(errs.Conflict, "organisation %q exists; choose another id", string(o.ID))
@@ -137,7 +136,7 @@ func (r *Service) Orgs(ctx context.Context, a iam.Actor, p iam.Page) ([]records.
 		const q = `SELECT ` + records.OrgColumns + ` FROM org WHERE id > $1
 			AND EXISTS (SELECT 1 FROM member m WHERE m.org = org.id AND m.person = $3 AND NOT m.disabled AND (m.expires_at = 0 OR m.expires_at > $4))
 			ORDER BY id LIMIT $2`
-		all, err = iam.List[records.Org](store.ForAll(ctx), r.core, q, key[0], size+1, a.Principal.ID, iam.Micros(r.core.Now()))
+		all, err = iam.List[records.Org](store.ForAll(ctx), r.core, q, key[0], size+1, a.Principal.ID, r.core.Now().UnixMicro())
 	default:
 		org := a.Principal.Org
 		if a.Scoped && org == "" {
@@ -162,42 +161,20 @@ func (r *Service) Org(ctx context.Context, a iam.Actor, id auth.OrgID) (records.
 	if err != nil {
 		return records.Org{}, err
 	}
-	var o records.Org
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		o, err = records.ReadOrg(ctx, tx, id)
-		return err
+	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Org, error) {
+		return records.ReadOrg(ctx, tx, id)
 	})
-	return o, err
 }
 
 // OrgsWith returns the organisations with a profile.
 func (r *Service) OrgsWith(ctx context.Context, profile string) ([]auth.OrgID, error) {
-	var all []auth.OrgID
-	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		all = nil
-		rows, err := tx.QueryContext(ctx, `SELECT id FROM org WHERE profile = $1 ORDER BY id`, profile)
-		if err != nil {
-			return fmt.Errorf("list organisations: %w", err)
-		}
-		defer rows.Close()
-		for rows.Next() {
-			var id auth.OrgID
-			if err := rows.Scan(&id); err != nil {
-				return fmt.Errorf("read organisation: %w", err)
-			}
-			all = append(all, id)
-		}
-		return errs.While("list organisations", rows.Err())
-	})
-	return all, err
+	return store.Column[auth.OrgID](store.ForAll(ctx), r.core, `SELECT id FROM org WHERE profile = $1 ORDER BY id`, profile)
 }
 
 // ProfileOf returns the profile of an organisation.
 func (r *Service) ProfileOf(ctx context.Context, org auth.OrgID) (string, error) {
-	var o records.Org
-	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
-		o, err = records.ReadOrg(ctx, tx, org)
-		return err
+	o, err := store.Read(iam.ForOrg(ctx, org), r.core, func(tx *store.Tx) (records.Org, error) {
+		return records.ReadOrg(ctx, tx, org)
 	})
 	return o.Profile, err
 }
@@ -244,7 +221,7 @@ func (r *Service) SetOrgDisabled(ctx context.Context, a iam.Actor, id auth.OrgID
 	return r.core.Change(iam.ForOrg(ctx, id), a, func(tx *store.Tx) (iam.Effect, error) {
 		res, err := tx.ExecContext(ctx, `UPDATE org SET disabled = $2 WHERE id = $1`, id, disabled)
 		return iam.Effect{Org: id, Action: iam.EnableAction("org", disabled), Target: string(id), Certificates: true,
-			Affected: []auth.Principal{{Org: id}}}, iam.Found(res, err, iam.NoOrg(id))
+			Affected: []auth.Principal{{Org: id}}}, store.Found(res, err, iam.NoOrg(id))
 	})
 }
 
@@ -288,7 +265,7 @@ func (r *Service) DeleteOrg(ctx context.Context, a iam.Actor, id auth.OrgID) err
 			return e, fmt.Errorf("delete devices: %w", err)
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM org WHERE id = $1`, id)
-		if err := iam.Found(res, err, iam.NoOrg(id)); err != nil {
+		if err := store.Found(res, err, iam.NoOrg(id)); err != nil {
 			return e, err
 		}
 		if r.core.DeleteOrgRows != nil {

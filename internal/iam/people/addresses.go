@@ -213,13 +213,13 @@ type PendingAddress struct {
 func (r *Service) Pending(ctx context.Context, a iam.Actor) (*PendingAddress, error) {
 	var p PendingAddress
 	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		var created, expires int64
+		var created int64
 		const q = `SELECT address, created_at, expires_at FROM mailed_code WHERE person = $1 AND purpose = $2 AND expires_at > $3`
-		row := sealed.QueryRow(ctx, tx, q, a.Principal.ID, mailedAddress, iam.Micros(r.core.Now()))
-		if err := row.Scan(sealed.MailedCodeAddress.Into(&p.Email, a.Principal.ID, &created), &created, &expires); err != nil {
+		row := sealed.QueryRow(ctx, tx, q, a.Principal.ID, mailedAddress, r.core.Now().UnixMicro())
+		if err := row.Scan(sealed.MailedCodeAddress.Into(&p.Email, a.Principal.ID, &created),
+			&created, store.UnixTime(&p.Expires)); err != nil {
 			return err
 		}
-		p.Expires = iam.FromMicros(expires)
 		l, _, err := mailqueue.Latest(ctx, tx, a.Principal.ID, LetterAddress, p.Email)
 		p.Problem = l.Error
 		return err

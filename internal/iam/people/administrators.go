@@ -27,15 +27,13 @@ type Administrator struct {
 }
 
 // Administrators lists the server's administrators, oldest account first.
-func (r *Service) Administrators(ctx context.Context, a iam.Actor) (all []Administrator, err error) {
+func (r *Service) Administrators(ctx context.Context, a iam.Actor) ([]Administrator, error) {
 	if err := a.MayAdminister(); err != nil {
 		return nil, err
 	}
-	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		all, err = readAdministrators(ctx, tx)
-		return err
+	return store.Read(store.ForAll(ctx), r.core, func(tx *store.Tx) ([]Administrator, error) {
+		return readAdministrators(ctx, tx)
 	})
-	return all, err
 }
 
 func readAdministrators(ctx context.Context, tx *store.Tx) ([]Administrator, error) {
@@ -119,8 +117,7 @@ func (r *Service) insertAdministrator(ctx context.Context, tx *store.Tx, email, 
 
 // promote makes an administrator of an existing account, which was named as who.
 func promote(ctx context.Context, tx *store.Tx, p records.Person, who string) (Administrator, error) {
-	var provided bool
-	err := tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM sign_in_subject WHERE person = $1)`, p.ID).Scan(&provided)
+	provided, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM sign_in_subject WHERE person = $1)`, p.ID)
 	switch {
 	case err != nil:
 		err = fmt.Errorf("look for a sign-in provider: %w", err)

@@ -182,6 +182,6 @@ func (r *Service) Delete(ctx context.Context, a iam.Actor, p records.Person, pre
 			return nil, err
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM person WHERE id = $1`, p.ID)
-		return append(did, e), iam.Found(res, err, records.NoPerson(p.ID))
+		return append(did, e), store.Found(res, err, records.NoPerson(p.ID))
 	})
 }

@@ -178,13 +178,13 @@ func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, p
 	case disabled:
 		return errs.E(errs.Denied, "your membership is disabled"), nil
 	case role == "" && there:
-		_, err = tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND person = $2`, p.Org, person.ID, iam.Micros(r.core.Now()))
+		_, err = tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND person = $2`, p.Org, person.ID, r.core.Now().UnixMicro())
 	case role == "":
 	case there:
-		_, err = tx.ExecContext(ctx, `UPDATE member SET role = $3, expires_at = $4 WHERE org = $1 AND person = $2`, p.Org, person.ID, role, iam.Micros(until))
+		_, err = tx.ExecContext(ctx, `UPDATE member SET role = $3, expires_at = $4 WHERE org = $1 AND person = $2`, p.Org, person.ID, role, until.UnixMicro())
 	default:
 		const q = `INSERT INTO member (org, person, role, limited, disabled, expires_at, created_at, provider) VALUES ($1, $2, $3, FALSE, FALSE, $4, $5, $6)`
-		_, err = tx.ExecContext(ctx, q, p.Org, person.ID, role, iam.Micros(until), iam.Micros(r.core.Now()), p.uid)
+		_, err = tx.ExecContext(ctx, q, p.Org, person.ID, role, until.UnixMicro(), r.core.Now().UnixMicro(), p.uid)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("bring membership in line: %w", err)

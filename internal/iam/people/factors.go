@@ -44,14 +44,8 @@ type Factor struct {
 }
 
 // ScanRow reads the value from a database row.
-func (f *Factor) ScanRow(row iam.Scanner) error {
-	var created, used int64
-	err := row.Scan(&f.ID, &f.Kind, &f.Name, &f.Confirmed, &created, &used)
-	f.Created = iam.FromMicros(created)
-	if used != 0 {
-		f.Used = iam.FromMicros(used)
-	}
-	return err
+func (f *Factor) ScanRow(row store.Scanner) error {
+	return row.Scan(&f.ID, &f.Kind, &f.Name, &f.Confirmed, store.UnixTime(&f.Created), store.Time(&f.Used))
 }
 
 func onlyPerson(a iam.Actor) error {
@@ -149,7 +143,7 @@ func (r *Service) AddFactor(ctx context.Context, a iam.Actor, name string) (Fact
 			return e, errs.E(errs.Exhausted, "you have %d authenticators; delete one first", n)
 		}
 		const q = `INSERT INTO person_totp (person, id, name, secret, created_at) VALUES ($1, $2, $3, $4, $5)`
-		_, err = tx.ExecContext(ctx, q, a.Principal.ID, f.ID, f.Name, sealed, iam.Micros(f.Created))
+		_, err = tx.ExecContext(ctx, q, a.Principal.ID, f.ID, f.Name, sealed, f.Created.UnixMicro())
 		return e, errs.While("insert factor", err)
 	})
 	if err != nil {
@@ -256,20 +250,10 @@ func (r *Service) takeFactor(ctx context.Context, tx *store.Tx, person string, c
 	s := plainCode(code)
 	if len(s) == recoveryLength {
 		res, err := tx.ExecContext(ctx, `DELETE FROM person_recovery WHERE person = $1 AND code_hash = $2`, person, r.recoveryHash(person, s))
-		return byRecovery, iam.Found(res, err, bad)
+		return byRecovery, store.Found(res, err, bad)
 	}
 	const q = `SELECT id FROM person_totp WHERE person = $1 AND confirmed ORDER BY id`
-	rows, err := tx.QueryContext(ctx, q, person)
-	if err != nil {
-		return "", fmt.Errorf("list factors: %w", err)
-	}
-	var ids []string
-	err = iam.Each(rows, func() error {
-		var id string
-		err := rows.Scan(&id)
-		ids = append(ids, id)
-		return errs.While("read factor", err)
-	})
+	ids, err := store.Column[string](ctx, tx, q, person)
 	if err != nil {
 		return "", err
 	}
@@ -292,7 +276,7 @@ func (r *Service) takeTOTP(ctx context.Context, tx *store.Tx, person, id string,
 	var last int64
 	const q = `SELECT secret, step FROM person_totp WHERE person = $1 AND id = $2 AND confirmed = $3`
 	row := tx.QueryRowContext(ctx, q, person, id, confirmed)
-	if err := iam.NoRow(row.Scan(&sealed, &last), errs.E(errs.NotFound, "second factor %q not found", iam.Clip(id))); err != nil {
+	if err := store.NoRow(row.Scan(&sealed, &last), errs.E(errs.NotFound, "second factor %q not found", iam.Clip(id))); err != nil {
 		return err
 	}
 	raw, err := r.core.Ring.Open(totpPurpose+person+id, sealed)
@@ -312,7 +296,7 @@ func (r *Service) takeTOTP(ctx context.Context, tx *store.Tx, person, id string,
 		}
 		const use = `UPDATE person_totp SET step = $3, confirmed = TRUE WHERE person = $1 AND id = $2 AND step = $4`
 		res, err := tx.ExecContext(ctx, use, person, id, step, last)
-		return iam.Found(res, err, errBadFactor)
+		return store.Found(res, err, errBadFactor)
 	}
 	return errBadFactor
 }
@@ -344,9 +328,9 @@ func (r *Service) DeleteFactor(ctx context.Context, a iam.Actor, id string) erro
 func (r *Service) dropFactor(ctx context.Context, tx *store.Tx, person, id string, e *iam.Effect) error {
 	none := errs.E(errs.NotFound, "second factor %q not found", iam.Clip(id))
 	res, err := tx.ExecContext(ctx, `DELETE FROM person_totp WHERE person = $1 AND id = $2`, person, id)
-	if err = iam.Found(res, err, none); errs.CodeOf(err) == errs.NotFound && err != nil {
+	if err = store.Found(res, err, none); errs.CodeOf(err) == errs.NotFound && err != nil {
 		res, err = tx.ExecContext(ctx, `DELETE FROM person_passkey WHERE person = $1 AND id = $2`, person, id)
-		err = iam.Found(res, err, none)
+		err = store.Found(res, err, none)
 	}
 	if err != nil {
 		return err

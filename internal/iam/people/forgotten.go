@@ -62,7 +62,7 @@ func (r *Service) ForgotPassword(ctx context.Context, email, address string) err
 			return errs.E(errs.Exhausted, "too many password resets are in progress; try again later")
 		}
 		const q = `INSERT INTO password_ask (id, email, address, created_at) VALUES ($1, $2, $3, $4)`
-		if err := sealed.Exec(ctx, tx, q, id, sealed.PasswordAskEmail.Arg(email, id), iam.Clip(address), iam.Micros(r.core.Now())); err != nil {
+		if err := sealed.Exec(ctx, tx, q, id, sealed.PasswordAskEmail.Arg(email, id), iam.Clip(address), r.core.Now().UnixMicro()); err != nil {
 			return fmt.Errorf("insert question: %w", err)
 		}
 		return nil
@@ -83,7 +83,7 @@ func (r *Service) AnswerForgotten(ctx context.Context) {
 type ask struct{ id, email, address string }
 
 // ScanRow reads the value from a database row.
-func (a *ask) ScanRow(row iam.Scanner) error {
+func (a *ask) ScanRow(row store.Scanner) error {
 	return row.Scan(&a.id, sealed.PasswordAskEmail.Into(&a.email, &a.id), &a.address)
 }
 
@@ -137,7 +137,7 @@ func deleteAsk(ctx context.Context, tx *store.Tx, a ask) error {
 func (r *Service) sendReset(ctx context.Context, tx *store.Tx, person, email, address string) error {
 	var lately int
 	const q = `SELECT COUNT(*) FROM letter WHERE person = $1 AND kind = $2 AND created_at > $3`
-	if err := tx.QueryRowContext(ctx, q, person, LetterPassword, iam.Micros(r.core.Now().Add(-24*time.Hour))).Scan(&lately); err != nil {
+	if err := tx.QueryRowContext(ctx, q, person, LetterPassword, r.core.Now().Add(-24*time.Hour).UnixMicro()).Scan(&lately); err != nil {
 		return fmt.Errorf("count links: %w", err)
 	}
 	life := ResetLife
@@ -241,7 +241,8 @@ func (r *Service) ResetPassword(ctx context.Context, x Reset, address, userAgent
 func (r *Service) readReset(ctx context.Context, link secret.String) (k knownLogin, orgs []string, err error) {
 	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `SELECT ` + mailedColumns + ` FROM mailed_code WHERE hash = $1 AND purpose = $2 AND expires_at > $3`
-		c, err := iam.One[mailedCode](sealed.QueryRow(ctx, tx, q, r.mailedHash(mailedPassword, "", link), mailedPassword, iam.Micros(r.core.Now())), errBadReset)
+		c, err := iam.One[mailedCode](sealed.QueryRow(ctx, tx, q, r.mailedHash(mailedPassword, "", link),
+			mailedPassword, r.core.Now().UnixMicro()), errBadReset)
 		if err != nil {
 			return err
 		}

@@ -62,13 +62,12 @@ const (
 const invitationColumns = `org, id, email, role, limited, group_ids, teams, maker, created_at, expires_at, letter`
 
 // ScanRow reads the value from a database row.
-func (i *Invitation) ScanRow(row iam.Scanner) error {
-	var created, expires int64
+func (i *Invitation) ScanRow(row store.Scanner) error {
 	var groups, teams string
 	err := row.Scan(&i.Org, &i.ID, sealed.InvitationEmail.Into(&i.Email, &i.Org, &i.ID),
-		&i.Role, &i.Limited, &groups, &teams, &i.Maker, &created, &expires, &i.letter)
+		&i.Role, &i.Limited, &groups, &teams, &i.Maker, store.UnixTime(&i.Created), store.UnixTime(&i.Expires), &i.letter)
 	i.Mailed = i.letter != ""
-	i.Groups, i.Teams, i.Created, i.Expires = strings.Fields(groups), strings.Fields(teams), iam.FromMicros(created), iam.FromMicros(expires)
+	i.Groups, i.Teams = strings.Fields(groups), strings.Fields(teams)
 	return err
 }
 
@@ -128,7 +127,7 @@ func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life ti
 				return e, err
 			}
 		}
-		if _, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND expires_at < $2`, i.Org, iam.Micros(r.core.Now())); err != nil {
+		if _, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND expires_at < $2`, i.Org, r.core.Now().UnixMicro()); err != nil {
 			return e, fmt.Errorf("delete old invitations: %w", err)
 		}
 		if err := iam.CheckRoom(ctx, tx, i.Org, "invitation", maxInvitations); err != nil {
@@ -142,7 +141,7 @@ func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life ti
 		const q = `INSERT INTO invitation (org, id, email, role, limited, group_ids, maker, code_hash, created_at, expires_at, teams, letter)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
 		err = sealed.Exec(ctx, tx, q, i.Org, i.ID, sealed.InvitationEmail.Arg(i.Email, i.Org, i.ID), i.Role, i.Limited, strings.Join(i.Groups, " "), i.Maker,
-			tokens.FindHash(r.core.Ring, "invitation", code), iam.Micros(i.Created), iam.Micros(i.Expires), strings.Join(i.Teams, " "), i.letter)
+			tokens.FindHash(r.core.Ring, "invitation", code), i.Created.UnixMicro(), i.Expires.UnixMicro(), strings.Join(i.Teams, " "), i.letter)
 		return e, errs.While("insert invitation", err)
 	})
 	if err != nil {
@@ -200,7 +199,8 @@ type Invited struct {
 func (r *Service) Invited(ctx context.Context, code secret.String) (x Invited, err error) {
 	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE code_hash = $1 AND expires_at > $2`
-		if x.Invitation, err = iam.One[Invitation](sealed.QueryRow(ctx, tx, q, tokens.FindHash(r.core.Ring, "invitation", code), iam.Micros(r.core.Now())), errBadInvitation); err != nil {
+		if x.Invitation, err = iam.One[Invitation](sealed.QueryRow(ctx, tx, q, tokens.FindHash(r.core.Ring, "invitation", code), r.core.Now().UnixMicro()),
+			errBadInvitation); err != nil {
 			return err
 		}
 		o, err := records.ReadOrg(ctx, tx, x.Org)
@@ -246,14 +246,12 @@ func (r *Service) Invitations(ctx context.Context, a iam.Actor, org auth.OrgID) 
 		return nil, err
 	}
 	const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE org = $1 AND expires_at > $2 ORDER BY id LIMIT $3`
-	all, err := iam.List[Invitation](ctx, r.core, q, org, iam.Micros(r.core.Now()), maxInvitations)
+	all, err := iam.List[Invitation](ctx, r.core, q, org, r.core.Now().UnixMicro(), maxInvitations)
 	if err != nil {
 		return nil, err
 	}
-	var letters map[string]mailqueue.Sent
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		letters, err = mailqueue.Of(ctx, tx, string(org), LetterInvitation)
-		return err
+	letters, err := store.Read(ctx, r.core, func(tx *store.Tx) (map[string]mailqueue.Sent, error) {
+		return mailqueue.Of(ctx, tx, string(org), LetterInvitation)
 	})
 	for n := range all {
 		l := letters[all[n].letter]
@@ -274,7 +272,7 @@ func (r *Service) Uninvite(ctx context.Context, a iam.Actor, org auth.OrgID, id 
 			return e, err
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND id = $2`, org, id)
-		return e, iam.Found(res, err, noInvitation(id))
+		return e, store.Found(res, err, noInvitation(id))
 	})
 }
 
@@ -386,7 +384,7 @@ func (r *Service) enterAddress(ctx context.Context, tx *store.Tx, person string,
 // whoever invited has now.
 func (r *Service) join(ctx context.Context, tx *store.Tx, person string, code secret.String) (records.Member, iam.Effect, error) {
 	const q = `DELETE FROM invitation WHERE code_hash = $1 AND expires_at > $2 RETURNING ` + invitationColumns
-	i, err := iam.One[Invitation](sealed.QueryRow(ctx, tx, q, tokens.FindHash(r.core.Ring, "invitation", code), iam.Micros(r.core.Now())), errBadInvitation)
+	i, err := iam.One[Invitation](sealed.QueryRow(ctx, tx, q, tokens.FindHash(r.core.Ring, "invitation", code), r.core.Now().UnixMicro()), errBadInvitation)
 	if err != nil {
 		return records.Member{}, iam.Effect{}, err
 	}
@@ -430,7 +428,7 @@ func (r *Service) SetPersonDisabled(ctx context.Context, a iam.Actor, person str
 			}
 		}
 		res, err := tx.ExecContext(ctx, `UPDATE person SET disabled = $2 WHERE id = $1`, person, disabled)
-		if err := iam.Found(res, err, records.NoPerson(person)); err != nil {
+		if err := store.Found(res, err, records.NoPerson(person)); err != nil {
 			return e, err
 		}
 		if disabled {
@@ -444,21 +442,10 @@ func (r *Service) SetPersonDisabled(ctx context.Context, a iam.Actor, person str
 
 // affectOrgsOf is AffectHolders for every organisation of a person.
 func affectOrgsOf(ctx context.Context, tx *store.Tx, person string, e *iam.Effect) error {
-	rows, err := tx.QueryContext(ctx, `SELECT org FROM member WHERE person = $1 ORDER BY org`, person)
+	const q = `SELECT org FROM member WHERE person = $1 ORDER BY org`
+	orgs, err := store.Column[auth.OrgID](ctx, tx, q, person)
 	if err != nil {
-		return fmt.Errorf("list organisations: %w", err)
-	}
-	var orgs []auth.OrgID
-	err = iam.Each(rows, func() error {
-		var org auth.OrgID
-		if err := rows.Scan(&org); err != nil {
-			return fmt.Errorf("read organisation: %w", err)
-		}
-		orgs = append(orgs, org)
-		return nil
-	})
-	if err != nil {
-		return err
+		return errs.While("list organisations", err)
 	}
 	for _, org := range orgs {
 		if err := access.AffectHolders(ctx, tx, org, e); err != nil {

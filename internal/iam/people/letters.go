@@ -73,7 +73,7 @@ type mailedCode struct {
 }
 
 // ScanRow reads the value from a database row.
-func (c *mailedCode) ScanRow(row iam.Scanner) error {
+func (c *mailedCode) ScanRow(row store.Scanner) error {
 	return row.Scan(&c.person, sealed.MailedCodeAddress.Into(&c.address, &c.person, &c.created), &c.factor, &c.restores, &c.created)
 }
 
@@ -84,7 +84,7 @@ const mailedColumns = `person, address, factor, restores, created_at`
 func (r *Service) newMailed(ctx context.Context, tx *store.Tx, purpose string, c mailedCode, life time.Duration) (secret.String, error) {
 	now := r.core.Now()
 	const old = `DELETE FROM mailed_code WHERE expires_at < $1 OR ($4 AND person = $2 AND purpose = $3)`
-	if _, err := tx.ExecContext(ctx, old, iam.Micros(now), c.person, purpose, typed(purpose)); err != nil {
+	if _, err := tx.ExecContext(ctx, old, now.UnixMicro(), c.person, purpose, typed(purpose)); err != nil {
 		return secret.String{}, fmt.Errorf("delete old codes: %w", err)
 	}
 	code := tokens.NewToken()
@@ -93,8 +93,9 @@ func (r *Service) newMailed(ctx context.Context, tx *store.Tx, purpose string, c
 		code = secret.New(s[:4] + "-" + s[4:])
 	}
 	const q = `INSERT INTO mailed_code (hash, person, purpose, address, factor, restores, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-	address := sealed.MailedCodeAddress.Arg(c.address, c.person, iam.Micros(now))
-	err := sealed.Exec(ctx, tx, q, r.mailedHash(purpose, c.person, code), c.person, purpose, address, c.factor, c.restores, iam.Micros(now), iam.Micros(now.Add(life)))
+	address := sealed.MailedCodeAddress.Arg(c.address, c.person, now.UnixMicro())
+	err := sealed.Exec(ctx, tx, q, r.mailedHash(purpose, c.person, code), c.person, purpose,
+		address, c.factor, c.restores, now.UnixMicro(), now.Add(life).UnixMicro())
 	return code, errs.While("insert code", err)
 }
 
@@ -102,7 +103,7 @@ func (r *Service) newMailed(ctx context.Context, tx *store.Tx, purpose string, c
 // answer to one that is not good.
 func (r *Service) takeMailed(ctx context.Context, tx *store.Tx, purpose, person string, code secret.String, bad error) (mailedCode, error) {
 	const q = `DELETE FROM mailed_code WHERE hash = $1 AND purpose = $2 AND expires_at > $3 RETURNING ` + mailedColumns
-	return iam.One[mailedCode](sealed.QueryRow(ctx, tx, q, r.mailedHash(purpose, person, code), purpose, iam.Micros(r.core.Now())), bad)
+	return iam.One[mailedCode](sealed.QueryRow(ctx, tx, q, r.mailedHash(purpose, person, code), purpose, r.core.Now().UnixMicro()), bad)
 }
 
 // A Notice is what happened to somebody's account.

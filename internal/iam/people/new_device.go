@@ -71,9 +71,8 @@ func (r *Service) sendDeviceCode(ctx context.Context, tx *store.Tx, p records.Pe
 
 // hasMailed reports whether person was sent a code that is good for that long.
 func (r *Service) hasMailed(ctx context.Context, tx *store.Tx, purpose, person string, left time.Duration) (bool, error) {
-	var n int
 	const q = `SELECT COUNT(*) FROM mailed_code WHERE person = $1 AND purpose = $2 AND expires_at > $3`
-	err := tx.QueryRowContext(ctx, q, person, purpose, iam.Micros(r.core.Now())+left.Microseconds()).Scan(&n)
+	n, err := store.Value[int](ctx, tx, q, person, purpose, r.core.Now().UnixMicro()+left.Microseconds())
 	return n > 0, errs.While("look for code", err)
 }
 

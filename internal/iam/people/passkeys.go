@@ -31,7 +31,7 @@ type Passkey struct {
 }
 
 // ScanRow reads the value from a database row.
-func (k *Passkey) ScanRow(row iam.Scanner) error {
+func (k *Passkey) ScanRow(row store.Scanner) error {
 	return row.Scan(&k.ID, &k.Person, &k.Credential, &k.Record)
 }
 
@@ -93,7 +93,7 @@ func (r *Service) AddPasskey(ctx context.Context, a iam.Actor, name string, cred
 			return e, errs.E(errs.Exhausted, "you have %d passkeys; remove one first", n)
 		}
 		const q = `INSERT INTO person_passkey (person, id, name, credential, record, created_at, used_at) VALUES ($1, $2, $3, $4, $5, $6, 0)`
-		_, err = tx.ExecContext(ctx, q, a.Principal.ID, id, name, credential, record, iam.Micros(r.core.Now()))
+		_, err = tx.ExecContext(ctx, q, a.Principal.ID, id, name, credential, record, r.core.Now().UnixMicro())
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "this passkey is already registered")
 		}
@@ -119,13 +119,10 @@ func (r *Service) AddPasskey(ctx context.Context, a iam.Actor, name string, cred
 // FindPasskey returns a passkey by its credential id, for somebody who signs in
 // with it.
 func (r *Service) FindPasskey(ctx context.Context, credential []byte) (Passkey, error) {
-	var k Passkey
-	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+	return store.Read(store.ForAll(ctx), r.core, func(tx *store.Tx) (Passkey, error) {
 		const q = `SELECT id, person, credential, record FROM person_passkey WHERE credential = $1`
-		k, err = iam.One[Passkey](tx.QueryRowContext(ctx, q, credential), errNoPasskey)
-		return err
+		return iam.One[Passkey](tx.QueryRowContext(ctx, q, credential), errNoPasskey)
 	})
-	return k, err
 }
 
 // SignInPasskey signs in whose passkey k has answered, as the caller has checked
@@ -154,8 +151,8 @@ func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, c
 		}
 		// Of two answers at once one wins.
 		const use = `UPDATE person_passkey SET record = $3, used_at = $4 WHERE person = $1 AND id = $2 AND record = $5`
-		res, err := tx.ExecContext(ctx, use, k.Person, k.ID, record, iam.Micros(r.core.Now()), k.Record)
-		if err := iam.Found(res, err, errNoPasskey); err != nil {
+		res, err := tx.ExecContext(ctx, use, k.Person, k.ID, record, r.core.Now().UnixMicro(), k.Record)
+		if err := store.Found(res, err, errNoPasskey); err != nil {
 			return e, err
 		}
 		if err = NoteDevice(ctx, r, tx, person, a, userAgent); err != nil {

@@ -158,8 +158,7 @@ func (r *Service) knownHash(what, value string) []byte {
 }
 
 func isKnown(ctx context.Context, tx *store.Tx, person string, hash []byte) (bool, error) {
-	var n int
-	err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM person_known WHERE person = $1 AND hash = $2`, person, hash).Scan(&n)
+	n, err := store.Value[int](ctx, tx, `SELECT COUNT(*) FROM person_known WHERE person = $1 AND hash = $2`, person, hash)
 	return n > 0, errs.While("look for known address", err)
 }
 
@@ -217,7 +216,7 @@ func (r *Service) noteKnown(ctx context.Context, tx *store.Tx, person, address, 
 	for _, h := range r.knownHashes(address, userAgent) {
 		const q = `INSERT INTO person_known (person, hash, seen_at) VALUES ($1, $2, $3)
 			ON CONFLICT (person, hash) DO UPDATE SET seen_at = excluded.seen_at`
-		if _, err := tx.ExecContext(ctx, q, person, h, iam.Micros(r.core.Now())); err != nil {
+		if _, err := tx.ExecContext(ctx, q, person, h, r.core.Now().UnixMicro()); err != nil {
 			return fmt.Errorf("note address: %w", err)
 		}
 	}
@@ -319,10 +318,8 @@ func (r *Service) setPassword(ctx context.Context, a iam.Actor, old, fresh secre
 			return err
 		}
 	}
-	var orgs []string
-	err = r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		orgs, err = orgNames(ctx, tx, p.ID)
-		return err
+	orgs, err := store.Read(store.ForAll(ctx), r.core, func(tx *store.Tx) ([]string, error) {
+		return orgNames(ctx, tx, p.ID)
 	})
 	if err != nil {
 		return err
@@ -338,7 +335,7 @@ func (r *Service) setPassword(ctx context.Context, a iam.Actor, old, fresh secre
 		e := iam.Effect{Action: "password.set", Target: p.ID}
 		const q = `UPDATE person SET password = $2 WHERE id = $1 AND password = $3`
 		res, err := tx.ExecContext(ctx, q, p.ID, hash, stored)
-		if err := iam.Found(res, err, errs.E(errs.Conflict, "the password was changed meanwhile")); err != nil {
+		if err := store.Found(res, err, errs.E(errs.Conflict, "the password was changed meanwhile")); err != nil {
 			return e, err
 		}
 		if stored == "" && firstKeepsSessions {
@@ -354,16 +351,12 @@ func (r *Service) setPassword(ctx context.Context, a iam.Actor, old, fresh secre
 // orgNames returns what the organisations of a person are called.
 func orgNames(ctx context.Context, tx *store.Tx, person string) ([]string, error) {
 	const q = `SELECT o.id, o.name FROM member m JOIN org o ON o.id = m.org WHERE m.person = $1 ORDER BY o.id`
-	rows, err := tx.QueryContext(ctx, q, person)
-	if err != nil {
-		return nil, fmt.Errorf("list organisations: %w", err)
-	}
 	var all []string
-	err = iam.Each(rows, func() error {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var id, name string
 		err := rows.Scan(&id, &name)
 		all = append(all, id, name)
-		return errs.While("read organisation", err)
-	})
-	return all, err
+		return err
+	}, q, person)
+	return all, errs.While("list organisations", err)
 }

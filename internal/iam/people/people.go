@@ -36,12 +36,9 @@ func (r *Service) Person(ctx context.Context, a iam.Actor, id string) (records.P
 	if !a.Admin && (a.Principal.Kind != auth.Person || a.Principal.ID != id) {
 		return records.Person{}, records.NoPerson(id)
 	}
-	var p records.Person
-	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		p, err = records.ReadPerson(ctx, tx, id)
-		return err
+	return store.Read(store.ForAll(ctx), r.core, func(tx *store.Tx) (records.Person, error) {
+		return records.ReadPerson(ctx, tx, id)
 	})
-	return p, err
 }
 
 // NewSignInCode returns a code with which a signs in to the console once. For a
@@ -92,7 +89,7 @@ func CodeOwner(ctx context.Context, tx *store.Tx, a iam.Actor) (records.Person, 
 // InsertCode makes a code. Codes that ran out go at the same time.
 func InsertCode(ctx context.Context, r *Service, tx *store.Tx, person, purpose string) (secret.String, error) {
 	now := r.core.Now()
-	if _, err := tx.ExecContext(ctx, `DELETE FROM sign_in_code WHERE expires_at < $1`, iam.Micros(now)); err != nil {
+	if _, err := tx.ExecContext(ctx, `DELETE FROM sign_in_code WHERE expires_at < $1`, now.UnixMicro()); err != nil {
 		return secret.String{}, fmt.Errorf("delete old sign-in codes: %w", err)
 	}
 	id, err := tokens.NewUID()
@@ -101,7 +98,7 @@ func InsertCode(ctx context.Context, r *Service, tx *store.Tx, person, purpose s
 	}
 	code := tokens.NewToken()
 	const q = `INSERT INTO sign_in_code (id, person, purpose, code_hash, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6)`
-	_, err = tx.ExecContext(ctx, q, id, person, purpose, tokens.FindHash(r.core.Ring, "code", code), iam.Micros(now), iam.Micros(now.Add(CodeLife)))
+	_, err = tx.ExecContext(ctx, q, id, person, purpose, tokens.FindHash(r.core.Ring, "code", code), now.UnixMicro(), now.Add(CodeLife).UnixMicro())
 	return code, errs.While("insert sign-in code", err)
 }
 
@@ -131,7 +128,7 @@ func (r *Service) SignIn(ctx context.Context, code secret.String, address, userA
 			return iam.Effect{}, err
 		}
 		const q = `UPDATE installation SET first_sign_in_at = $1 WHERE first_sign_in_at IS NULL`
-		_, err = tx.ExecContext(ctx, q, iam.Micros(r.core.Now()))
+		_, err = tx.ExecContext(ctx, q, r.core.Now().UnixMicro())
 		return iam.Effect{By: a.Principal, Action: "signin", Target: person.ID,
 			Detail: map[string]any{"purpose": purpose, "session": a.Session}}, errs.While("note first sign-in", err)
 	})
@@ -145,7 +142,7 @@ func (r *Service) SignIn(ctx context.Context, code secret.String, address, userA
 func (r *Service) takeCode(ctx context.Context, tx *store.Tx, code secret.String) (p records.Person, purpose string, err error) {
 	const q = `DELETE FROM sign_in_code WHERE code_hash = $1 AND expires_at > $2 RETURNING person, purpose`
 	var id string
-	err = tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "code", code), iam.Micros(r.core.Now())).Scan(&id, &purpose)
+	err = tx.QueryRowContext(ctx, q, tokens.FindHash(r.core.Ring, "code", code), r.core.Now().UnixMicro()).Scan(&id, &purpose)
 	if errors.Is(err, sql.ErrNoRows) {
 		return p, "", errBadCode
 	}

@@ -2,6 +2,7 @@ package people
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"time"
@@ -41,14 +42,14 @@ type Session struct {
 const SessionColumns = `id, person, purpose, created_at, expires_at, address, user_agent, verified, used_at, used_from, provider, within, app, scope`
 
 // ScanRow reads the value from a database row.
-func (s *Session) ScanRow(row iam.Scanner) error {
-	var created, expires, used int64
+func (s *Session) ScanRow(row store.Scanner) error {
+	var used int64
 	var scope string
-	err := row.Scan(&s.ID, &s.Person, &s.Purpose, &created, &expires, &s.Address, &s.UserAgent, &s.Verified, &used, &s.UsedFrom, &s.Provider, &s.Within, &s.App, &scope)
+	err := row.Scan(&s.ID, &s.Person, &s.Purpose, store.UnixTime(&s.Created), store.UnixTime(&s.Expires),
+		&s.Address, &s.UserAgent, &s.Verified, &used, &s.UsedFrom, &s.Provider, &s.Within, &s.App, &scope)
 	s.Scope = rbac.Stored(scope)
-	s.Created, s.Expires = iam.FromMicros(created), iam.FromMicros(expires)
 	if s.Used = s.Created; used != 0 {
-		s.Used = iam.FromMicros(used)
+		s.Used = store.FromMicros(used)
 	}
 	return err
 }
@@ -58,7 +59,7 @@ func (s *Session) ScanRow(row iam.Scanner) error {
 func InsertSession(ctx context.Context, r *Service, tx *store.Tx, person, purpose string, token secret.String,
 	address, userAgent string) (string, error) {
 	now := r.core.Now()
-	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE expires_at < $1`, iam.Micros(now)); err != nil {
+	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE expires_at < $1`, now.UnixMicro()); err != nil {
 		return "", fmt.Errorf("delete old sessions: %w", err)
 	}
 	id, err := tokens.NewUID()
@@ -75,7 +76,7 @@ func InsertSession(ctx context.Context, r *Service, tx *store.Tx, person, purpos
 	const q = `INSERT INTO person_session (id, person, purpose, token_hash, created_at, expires_at, address, user_agent)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
 	_, err = tx.ExecContext(ctx, q, id, person, purpose, tokens.FindHash(r.core.Ring, "session", token),
-		iam.Micros(now), iam.Micros(now.Add(life)), iam.Clip(address), iam.Clip(userAgent))
+		now.UnixMicro(), now.Add(life).UnixMicro(), iam.Clip(address), iam.Clip(userAgent))
 	return id, errs.While("insert session", err)
 }
 
@@ -84,19 +85,8 @@ func (r *Service) tellSignedIn(ctx context.Context, tx *store.Tx, s Session) err
 	if r.signedIn == nil {
 		return nil
 	}
-	rows, err := tx.QueryContext(ctx, `SELECT `+SessionColumns+` FROM person_session WHERE person = $1 ORDER BY id DESC LIMIT $2`, s.Person, iam.MaxLimit)
-	if err != nil {
-		return fmt.Errorf("list sessions: %w", err)
-	}
-	var before []Session
-	err = iam.Each(rows, func() error {
-		var one Session
-		if err := one.ScanRow(rows); err != nil {
-			return fmt.Errorf("read session: %w", err)
-		}
-		before = append(before, one)
-		return nil
-	})
+	const q = `SELECT ` + SessionColumns + ` FROM person_session WHERE person = $1 ORDER BY id DESC LIMIT $2`
+	before, err := store.List(ctx, tx, (*Session).ScanRow, q, s.Person, iam.MaxLimit)
 	if err == nil {
 		tx.OnCommit(func() { r.signedIn(s, before) })
 	}
@@ -140,8 +130,7 @@ func NoteUse(ctx context.Context, r *Service, s Session, address string) {
 		return
 	}
 	err := r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		_, err := tx.ExecContext(ctx, `UPDATE person_session SET used_at = $2, used_from = $3 WHERE id = $1`, s.ID, iam.Micros(r.core.Now()), iam.Clip(address))
-		return err
+		return store.Exec(ctx, tx, `UPDATE person_session SET used_at = $2, used_from = $3 WHERE id = $1`, s.ID, r.core.Now().UnixMicro(), iam.Clip(address))
 	})
 	if err != nil {
 		r.core.Log.WarnContext(ctx, "cannot record the use of a session", "err", err)
@@ -190,7 +179,7 @@ func (r *Service) Sessions(ctx context.Context, a iam.Actor) ([]Session, error) 
 		return nil, errs.E(errs.Denied, "only a person has sessions")
 	}
 	const q = `SELECT ` + SessionColumns + ` FROM person_session WHERE person = $1 AND expires_at > $2 ORDER BY id`
-	return iam.List[Session](store.ForAll(ctx), r.core, q, a.Principal.ID, iam.Micros(r.core.Now()))
+	return iam.List[Session](store.ForAll(ctx), r.core, q, a.Principal.ID, r.core.Now().UnixMicro())
 }
 
 // RevokeSession ends one of a's sessions, and the connections made with it.
@@ -236,7 +225,7 @@ func EndOthers(ctx context.Context, r *Service, tx *store.Tx, a iam.Actor, e *ia
 // EndSession ends one session of a person, and adds that to e.
 func EndSession(ctx context.Context, r *Service, tx *store.Tx, person, id string, e *iam.Effect) error {
 	res, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE person = $1 AND id = $2`, person, id)
-	if err := iam.Found(res, err, errs.E(errs.NotFound, "session %q not found", id)); err != nil {
+	if err := store.Found(res, err, errs.E(errs.NotFound, "session %q not found", id)); err != nil {
 		return err
 	}
 	return affectPerson(ctx, tx, person, e)
@@ -245,20 +234,17 @@ func EndSession(ctx context.Context, r *Service, tx *store.Tx, person, id string
 // affectPerson adds a person to e in every organisation, because a person may
 // be connected in each.
 func affectPerson(ctx context.Context, tx *store.Tx, person string, e *iam.Effect) error {
-	rows, err := tx.QueryContext(ctx, `SELECT id FROM org ORDER BY id LIMIT $1`, iam.MaxLimit+1)
-	if err != nil {
-		return fmt.Errorf("list organisations: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
+	const q = `SELECT id FROM org ORDER BY id LIMIT $1`
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var org auth.OrgID
 		if err := rows.Scan(&org); err != nil {
-			return fmt.Errorf("read organisation: %w", err)
+			return err
 		}
 		e.Affected = append(e.Affected, auth.Principal{Org: org, Kind: auth.Person, ID: person})
-	}
+		return nil
+	}, q, iam.MaxLimit+1)
 	e.Everyone = len(e.Affected) > iam.MaxLimit
-	return errs.While("list organisations", rows.Err())
+	return errs.While("list organisations", err)
 }
 
 // appLets checks that the application behind a session is still in use.

@@ -60,14 +60,13 @@ type GroupRole struct {
 const providerColumns = `org, name, uid, issuer, client_id, sealed_secret, scopes, groups_claim, roles, second_factor, days, disabled, created_at, changed_at`
 
 // ScanRow reads the value from a database row.
-func (p *SignInProvider) ScanRow(row iam.Scanner) error {
-	var created, changed int64
+func (p *SignInProvider) ScanRow(row store.Scanner) error {
 	var scopes, roles, factors string
-	err := row.Scan(&p.Org, &p.Name, &p.uid, &p.Issuer, &p.ClientID, &p.sealed, &scopes, &p.GroupsClaim, &roles, &factors, &p.Days, &p.Disabled, &created, &changed)
+	err := row.Scan(&p.Org, &p.Name, &p.uid, &p.Issuer, &p.ClientID, &p.sealed, &scopes, &p.GroupsClaim,
+		&roles, &factors, &p.Days, &p.Disabled, store.UnixTime(&p.Created), store.UnixTime(&p.Changed))
 	if err != nil {
 		return err
 	}
-	p.Created, p.Changed = iam.FromMicros(created), iam.FromMicros(changed)
 	p.Scopes, p.SecondFactor = strings.Fields(scopes), strings.Fields(factors)
 	return errs.While("decode roles", json.Unmarshal([]byte(roles), &p.Roles))
 }
@@ -226,7 +225,7 @@ func insertProvider(ctx context.Context, tx *store.Tx, p SignInProvider) error {
 		scopes = excluded.scopes, groups_claim = excluded.groups_claim, roles = excluded.roles, second_factor = excluded.second_factor,
 		days = excluded.days, disabled = excluded.disabled, changed_at = excluded.changed_at`
 	_, err = tx.ExecContext(ctx, q, p.Org, p.Name, p.uid, p.Issuer, p.ClientID, p.sealed, strings.Join(p.Scopes, " "), p.GroupsClaim, string(roles),
-		strings.Join(p.SecondFactor, " "), p.Days, p.Disabled, iam.Micros(p.Created), iam.Micros(p.Changed))
+		strings.Join(p.SecondFactor, " "), p.Days, p.Disabled, p.Created.UnixMicro(), p.Changed.UnixMicro())
 	return errs.While("write sign-in provider", err)
 }
 
@@ -240,7 +239,7 @@ func (r *Service) endProvided(ctx context.Context, tx *store.Tx, p SignInProvide
 	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE provider = $1`, p.uid); err != nil {
 		return fmt.Errorf("end sessions: %w", err)
 	}
-	_, err := tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND provider = $2`, p.Org, p.uid, iam.Micros(r.core.Now()))
+	_, err := tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND provider = $2`, p.Org, p.uid, r.core.Now().UnixMicro())
 	return errs.While("end memberships", err)
 }
 

@@ -43,11 +43,12 @@ func (p Application) Principal() auth.Principal {
 const ApplicationColumns = `org, key, name, disabled, created_at, role, permissions, limited, maker_kind, maker`
 
 // ScanRow reads the value from a database row.
-func (p *Application) ScanRow(row iam.Scanner) error {
-	var created, makerKind int64
+func (p *Application) ScanRow(row store.Scanner) error {
+	var makerKind int64
 	var permissions string
-	err := row.Scan(&p.Org, &p.Key, &p.Name, &p.Disabled, &created, &p.Role, &permissions, &p.Limited, &makerKind, &p.Maker.ID)
-	p.Created, p.Permissions = iam.FromMicros(created), strings.Fields(permissions)
+	err := row.Scan(&p.Org, &p.Key, &p.Name, &p.Disabled, store.UnixTime(&p.Created),
+		&p.Role, &permissions, &p.Limited, &makerKind, &p.Maker.ID)
+	p.Permissions = strings.Fields(permissions)
 	p.Maker.Kind = auth.Kind(makerKind)
 	if p.Maker.Kind != auth.Person {
 		p.Maker.Org = p.Org

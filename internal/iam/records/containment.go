@@ -35,6 +35,5 @@ func LockedFor(ctx context.Context, tx *store.Tx, org auth.OrgID, reason, target
 
 // DropWithdrawnTokens deletes the tokens that an incident revoked, so that they cannot be restored.
 func DropWithdrawnTokens(ctx context.Context, tx *store.Tx, org auth.OrgID, incident string) error {
-	_, err := tx.ExecContext(ctx, `DELETE FROM withdrawn_token WHERE org = $1 AND incident = $2`, org, incident)
-	return err
+	return store.Exec(ctx, tx, `DELETE FROM withdrawn_token WHERE org = $1 AND incident = $2`, org, incident)
 }

@@ -42,8 +42,7 @@ func Ending(t time.Time) string {
 // DropUses forgets when the tokens of somebody who is deleted were used.
 func DropUses(ctx context.Context, tx *store.Tx, p auth.Principal) error {
 	table, where, args := TokenRow(p)
-	var uid string
-	err := tx.QueryRowContext(ctx, `SELECT uid FROM `+table+` WHERE `+where, args...).Scan(&uid)
+	uid, err := store.Value[string](ctx, tx, `SELECT uid FROM `+table+` WHERE `+where, args...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}

@@ -58,18 +58,18 @@ const DeviceColumns = `org, type, id, class, gateway_type, gateway_id, registers
 	info, metadata, extensions, alert, alert_at, updated_at, maker_kind, maker`
 
 // ScanRow reads the value from a database row.
-func (d *Device) ScanRow(row iam.Scanner) error {
-	var created, alerted, updated, kind int64
+func (d *Device) ScanRow(row store.Scanner) error {
+	var kind int64
 	var gatewayType, gatewayID, info string
-	err := row.Scan(&d.Org, &d.Type, &d.ID, &d.Class, &gatewayType, &gatewayID, &d.Registers, &d.Disabled, &d.TokenVersion, &created,
-		&info, &d.Metadata, &d.Extensions, &d.Alert, &alerted, &updated, &kind, &d.Maker.ID)
+	err := row.Scan(&d.Org, &d.Type, &d.ID, &d.Class, &gatewayType, &gatewayID,
+		&d.Registers, &d.Disabled, &d.TokenVersion, store.UnixTime(&d.Created),
+		&info, &d.Metadata, &d.Extensions, &d.Alert, store.Time(&d.Alerted), store.Time(&d.Updated), &kind, &d.Maker.ID)
 	if err != nil {
 		return err
 	}
 	if gatewayID != "" {
 		d.Gateway = gatewayType + ":" + gatewayID
 	}
-	d.Created, d.Alerted, d.Updated = iam.FromMicros(created), iam.OrZero(alerted), iam.OrZero(updated)
 	if d.Maker.Kind = auth.Kind(kind); kind != 0 && d.Maker.Kind != auth.Person {
 		d.Maker.Org = d.Org
 	}

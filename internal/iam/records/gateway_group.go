@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -44,8 +43,7 @@ func InGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group, typ, id s
 		q = `SELECT COUNT(*) FROM device WHERE org = $1 AND type = $2 AND id = $3 AND gateway_type = $4 AND gateway_id = $5 AND gateway_id <> ''`
 		args = []any{org, typ, id, gt, gid}
 	}
-	var n int
-	err := tx.QueryRowContext(ctx, q, args...).Scan(&n)
+	n, err := store.Value[int](ctx, tx, q, args...)
 	return n > 0, errs.While("look into resource group", err)
 }
 
@@ -70,6 +68,6 @@ func keepGatewayGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group s
 		return err
 	}
 	const q = `INSERT INTO resource_group (org, id, description, created_at) VALUES ($1, $2, $3, $4) ON CONFLICT (org, id) DO NOTHING`
-	_, err = tx.ExecContext(ctx, q, org, group, g.Description, iam.Micros(g.Created))
+	_, err = tx.ExecContext(ctx, q, org, group, g.Description, g.Created.UnixMicro())
 	return errs.While("insert group", err)
 }

@@ -34,11 +34,9 @@ type Group struct {
 const GroupColumns = `org, id, description, created_at, name, tags`
 
 // ScanRow reads the value from a database row.
-func (g *Group) ScanRow(row iam.Scanner) error {
-	var created int64
+func (g *Group) ScanRow(row store.Scanner) error {
 	var tags string
-	err := row.Scan(&g.Org, &g.ID, &g.Description, &created, &g.Name, &tags)
-	g.Created = iam.FromMicros(created)
+	err := row.Scan(&g.Org, &g.ID, &g.Description, store.UnixTime(&g.Created), &g.Name, &tags)
 	if tags != "" {
 		g.Tags = strings.Split(tags, "\n")
 	}
@@ -78,19 +76,8 @@ func ReadGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Gr
 // readGroupsOf returns the resource groups of a member or an API key.
 func readGroupsOf(ctx context.Context, tx *store.Tx, p auth.Principal) ([]string, error) {
 	const q = `SELECT group_id FROM resource_group_holder WHERE org = $1 AND kind = $2 AND holder = $3 ORDER BY group_id`
-	rows, err := tx.QueryContext(ctx, q, p.Org, int64(p.Kind), p.ID)
-	if err != nil {
-		return nil, fmt.Errorf("list groups: %w", err)
-	}
-	var all []string
-	return all, iam.Each(rows, func() error {
-		var g string
-		if err := rows.Scan(&g); err != nil {
-			return fmt.Errorf("read group: %w", err)
-		}
-		all = append(all, g)
-		return nil
-	})
+	all, err := store.Column[string](ctx, tx, q, p.Org, int64(p.Kind), p.ID)
+	return all, errs.While("list groups", err)
 }
 
 // ReplaceGroupsOf replaces the resource groups of a member or an API key.
@@ -115,4 +102,4 @@ func ReplaceGroupsOf(ctx context.Context, tx *store.Tx, p auth.Principal, groups
 type DeviceName struct{ Type, ID string }
 
 // ScanRow reads the value from a database row.
-func (d *DeviceName) ScanRow(row iam.Scanner) error { return row.Scan(&d.Type, &d.ID) }
+func (d *DeviceName) ScanRow(row store.Scanner) error { return row.Scan(&d.Type, &d.ID) }

@@ -37,6 +37,5 @@ func WriteHistorySettings(ctx context.Context, tx *store.Tx, h HistorySettings) 
 	const q = `INSERT INTO history_setting (org, enabled, topics, raw_days, minute_days, hour_days, day_days, mapped_only)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)
 		ON CONFLICT (org) DO UPDATE SET enabled = $2, topics = $3, raw_days = $4, minute_days = $5, hour_days = $6, day_days = $7, mapped_only = $8`
-	_, err := tx.ExecContext(ctx, q, h.Org, h.Enabled, h.Topics, h.RawDays, h.MinuteDays, h.HourDays, h.DayDays, h.MappedOnly)
-	return err
+	return store.Exec(ctx, tx, q, h.Org, h.Enabled, h.Topics, h.RawDays, h.MinuteDays, h.HourDays, h.DayDays, h.MappedOnly)
 }

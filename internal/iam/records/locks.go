@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // What a lock may be of.
@@ -47,14 +48,8 @@ type Lock struct {
 const LockColumns = `org, id, kind, target, reason, maker, created_at, expires_at`
 
 // ScanRow reads the value from a database row.
-func (l *Lock) ScanRow(row iam.Scanner) error {
-	var created, expires int64
-	err := row.Scan(&l.Org, &l.ID, &l.Kind, &l.Target, &l.Reason, &l.Maker, &created, &expires)
-	l.Created = iam.FromMicros(created)
-	if expires != 0 {
-		l.Expires = iam.FromMicros(expires)
-	}
-	return err
+func (l *Lock) ScanRow(row store.Scanner) error {
+	return row.Scan(&l.Org, &l.ID, &l.Kind, &l.Target, &l.Reason, &l.Maker, store.UnixTime(&l.Created), store.Time(&l.Expires))
 }
 
 // Check checks a new lock, and writes its target in the one way that is compared.

@@ -12,9 +12,7 @@ import (
 // These answer the questions of other areas inside their own transactions.
 
 func exists(ctx context.Context, tx *store.Tx, query string, args ...any) (bool, error) {
-	var found bool
-	err := tx.QueryRowContext(ctx, `SELECT EXISTS (`+query+`)`, args...).Scan(&found)
-	return found, err
+	return store.Value[bool](ctx, tx, `SELECT EXISTS (`+query+`)`, args...)
 }
 
 // OrgIDs returns the ids of all organisations.
@@ -29,16 +27,12 @@ func OrgExists(ctx context.Context, tx *store.Tx, org auth.OrgID) (bool, error) 
 
 // OrgName returns an organisation's name, or sql.ErrNoRows.
 func OrgName(ctx context.Context, tx *store.Tx, org auth.OrgID) (string, error) {
-	var name string
-	err := tx.QueryRowContext(ctx, `SELECT name`+FromOrg, org).Scan(&name)
-	return name, err
+	return store.Value[string](ctx, tx, `SELECT name`+FromOrg, org)
 }
 
 // FirstOrg returns the organisation that the installation began with, or sql.ErrNoRows.
 func FirstOrg(ctx context.Context, tx *store.Tx) (auth.OrgID, error) {
-	var org auth.OrgID
-	err := tx.QueryRowContext(ctx, `SELECT org FROM installation`).Scan(&org)
-	return org, err
+	return store.Value[auth.OrgID](ctx, tx, `SELECT org FROM installation`)
 }
 
 // RetiredOrgs returns the ids of the organisations that were deleted, sorted.
@@ -53,8 +47,7 @@ func OrgRetired(ctx context.Context, tx *store.Tx, org auth.OrgID) (bool, error)
 
 // RetireOrg records that an organisation was deleted, so that its id is never used again.
 func RetireOrg(ctx context.Context, tx *store.Tx, org auth.OrgID, at time.Time) error {
-	_, err := tx.ExecContext(ctx, `INSERT INTO retired_org (id, deleted_at) VALUES ($1, $2)`, org, at.UnixMicro())
-	return err
+	return store.Exec(ctx, tx, `INSERT INTO retired_org (id, deleted_at) VALUES ($1, $2)`, org, at.UnixMicro())
 }
 
 // TypeExists reports whether the organisation has this device type.
@@ -75,9 +68,7 @@ func GroupExists(ctx context.Context, tx *store.Tx, org auth.OrgID, group string
 // GroupCreated returns when a group was created, in microseconds, or 0 if there is none.
 func GroupCreated(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) (int64, error) {
 	const q = `SELECT COALESCE(MAX(created_at), 0) FROM resource_group WHERE org = $1 AND id = $2`
-	var created int64
-	err := tx.QueryRowContext(ctx, q, org, group).Scan(&created)
-	return created, err
+	return store.Value[int64](ctx, tx, q, org, group)
 }
 
 // GroupLists reports whether a device was put into a group. Unlike InGroup, it does not

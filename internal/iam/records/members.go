@@ -46,15 +46,10 @@ const MemberColumns = `m.org, m.person, p.name, CASE WHEN p.confirmed THEN COALE
 	(EXISTS (SELECT 1 FROM person_totp f WHERE f.person = p.id AND f.confirmed) OR EXISTS (SELECT 1 FROM person_passkey k WHERE k.person = p.id))`
 
 // ScanRow reads the value from a database row.
-func (m *Member) ScanRow(row iam.Scanner) error {
-	var expires, created int64
+func (m *Member) ScanRow(row store.Scanner) error {
 	err := row.Scan(&m.Org, &m.Person, sealed.PersonName.Into(&m.Name, &m.Person), sealed.PersonEmail.Into(&m.Email, &m.Person),
-		&m.Role, &m.Limited, &m.Disabled, &expires, &created, &m.Provider, &m.SecondFactor)
+		&m.Role, &m.Limited, &m.Disabled, store.Time(&m.Expires), store.UnixTime(&m.Created), &m.Provider, &m.SecondFactor)
 	m.Provided = m.Provider != ""
-	if expires != 0 {
-		m.Expires = iam.FromMicros(expires)
-	}
-	m.Created = iam.FromMicros(created)
 	return err
 }
 

@@ -34,11 +34,9 @@ type Org struct {
 const OrgColumns = `id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, second_factor, any_client`
 
 // ScanRow reads the value from a database row.
-func (o *Org) ScanRow(row iam.Scanner) error {
-	var created int64
-	err := row.Scan(&o.ID, &o.Name, &o.Profile, &o.Disabled, &created, &o.Home.Anonymous, &o.Home.Prefix, &o.Home.V0, &o.SecondFactor, &o.AnyClient)
-	o.Created = iam.FromMicros(created)
-	return err
+func (o *Org) ScanRow(row store.Scanner) error {
+	return row.Scan(&o.ID, &o.Name, &o.Profile, &o.Disabled, store.UnixTime(&o.Created),
+		&o.Home.Anonymous, &o.Home.Prefix, &o.Home.V0, &o.SecondFactor, &o.AnyClient)
 }
 
 // Check reports what is wrong with the value.

@@ -30,12 +30,9 @@ type Person struct {
 const PersonColumns = `id, name, COALESCE(NULLIF(sealed_email, ''), email), confirmed, password <> '', admin, disabled, created_at`
 
 // ScanRow reads the value from a database row.
-func (p *Person) ScanRow(row iam.Scanner) error {
-	var created int64
-	err := row.Scan(&p.ID, sealed.PersonName.Into(&p.Name, &p.ID), sealed.PersonEmail.Into(&p.Email, &p.ID),
-		&p.Confirmed, &p.Password, &p.Admin, &p.Disabled, &created)
-	p.Created = iam.FromMicros(created)
-	return err
+func (p *Person) ScanRow(row store.Scanner) error {
+	return row.Scan(&p.ID, sealed.PersonName.Into(&p.Name, &p.ID), sealed.PersonEmail.Into(&p.Email, &p.ID),
+		&p.Confirmed, &p.Password, &p.Admin, &p.Disabled, store.UnixTime(&p.Created))
 }
 
 // NoPerson returns the error for an unknown person.
@@ -49,16 +46,15 @@ func ReadPerson(ctx context.Context, tx *store.Tx, id string) (Person, error) {
 
 // HasFactor reports whether a person has a second factor that counts.
 func HasFactor(ctx context.Context, tx *store.Tx, person string) (bool, error) {
-	var n int
 	const q = `SELECT (SELECT COUNT(*) FROM person_totp WHERE person = $1 AND confirmed) + (SELECT COUNT(*) FROM person_passkey WHERE person = $1)`
-	err := tx.QueryRowContext(ctx, q, person).Scan(&n)
+	n, err := store.Value[int](ctx, tx, q, person)
 	return n > 0, errs.While("look for second factor", err)
 }
 
 // InsertPerson stores a new person, who has no e-mail address yet.
 func InsertPerson(ctx context.Context, tx *store.Tx, p Person) error {
 	const q = `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $2, $3, $4)`
-	return errs.While("insert person", sealed.Exec(ctx, tx, q, p.ID, sealed.PersonName.Arg(p.Name, p.ID), p.Admin, iam.Micros(p.Created)))
+	return errs.While("insert person", sealed.Exec(ctx, tx, q, p.ID, sealed.PersonName.Arg(p.Name, p.ID), p.Admin, p.Created.UnixMicro()))
 }
 
 // PersonByEmail returns the person with an address, which is in lower case. It reports whether there is one.

@@ -26,11 +26,10 @@ type Role struct {
 const RoleColumns = `org, name, description, permissions, created_at`
 
 // ScanRow reads the value from a database row.
-func (x *Role) ScanRow(row iam.Scanner) error {
-	var created int64
+func (x *Role) ScanRow(row store.Scanner) error {
 	var permissions string
-	err := row.Scan(&x.Org, &x.Name, &x.Description, &permissions, &created)
-	x.Set, x.Created = rbac.Stored(permissions), iam.FromMicros(created)
+	err := row.Scan(&x.Org, &x.Name, &x.Description, &permissions, store.UnixTime(&x.Created))
+	x.Set = rbac.Stored(permissions)
 	return err
 }
 

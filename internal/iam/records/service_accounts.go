@@ -29,11 +29,8 @@ type Service struct {
 const ServiceColumns = `org, id, description, role, limited, disabled, created_at`
 
 // ScanRow reads the value from a database row.
-func (s *Service) ScanRow(row iam.Scanner) error {
-	var created int64
-	err := row.Scan(&s.Org, &s.ID, &s.Description, &s.Role, &s.Limited, &s.Disabled, &created)
-	s.Created = iam.FromMicros(created)
-	return err
+func (s *Service) ScanRow(row store.Scanner) error {
+	return row.Scan(&s.Org, &s.ID, &s.Description, &s.Role, &s.Limited, &s.Disabled, store.UnixTime(&s.Created))
 }
 
 // Principal returns the identity of the service account.

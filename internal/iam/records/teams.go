@@ -34,11 +34,8 @@ type Team struct {
 const TeamColumns = `org, id, description, role, limited, created_at`
 
 // ScanRow reads the value from a database row.
-func (t *Team) ScanRow(row iam.Scanner) error {
-	var created int64
-	err := row.Scan(&t.Org, &t.ID, &t.Description, &t.Role, &t.Limited, &created, &t.Members)
-	t.Created = iam.FromMicros(created)
-	return err
+func (t *Team) ScanRow(row store.Scanner) error {
+	return row.Scan(&t.Org, &t.ID, &t.Description, &t.Role, &t.Limited, store.UnixTime(&t.Created), &t.Members)
 }
 
 // Holder returns under what the team's resource groups are stored.
@@ -67,26 +64,10 @@ func ReadTeam(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Tea
 	return t, err
 }
 
-// names reads a column of names.
-func names(ctx context.Context, tx *store.Tx, what, query string, args ...any) ([]string, error) {
-	rows, err := tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", what, err)
-	}
-	var all []string
-	return all, iam.Each(rows, func() error {
-		var s string
-		if err := rows.Scan(&s); err != nil {
-			return fmt.Errorf("read %s: %w", what, err)
-		}
-		all = append(all, s)
-		return nil
-	})
-}
-
 // teamsOf returns the teams of a member.
 func teamsOf(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) ([]string, error) {
-	return names(ctx, tx, "teams", `SELECT team FROM team_member WHERE org = $1 AND person = $2 ORDER BY team`, org, person)
+	all, err := store.Column[string](ctx, tx, `SELECT team FROM team_member WHERE org = $1 AND person = $2 ORDER BY team`, org, person)
+	return all, errs.While("list teams", err)
 }
 
 // MemberParts returns what a member may do: by their own role, and as one of their

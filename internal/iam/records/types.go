@@ -36,14 +36,13 @@ type DeviceType struct {
 const TypeColumns = `org, id, class, description, created_at, certificate_hours, info, metadata, updated_at, mapping`
 
 // ScanRow reads the value from a database row.
-func (t *DeviceType) ScanRow(row iam.Scanner) error {
-	var created, updated int64
+func (t *DeviceType) ScanRow(row store.Scanner) error {
 	var info, mapped string
-	err := row.Scan(&t.Org, &t.ID, &t.Class, &t.Description, &created, &t.CertificateHours, &info, &t.Metadata, &updated, &mapped)
+	err := row.Scan(&t.Org, &t.ID, &t.Class, &t.Description, store.UnixTime(&t.Created),
+		&t.CertificateHours, &info, &t.Metadata, store.Time(&t.Updated), &mapped)
 	if err != nil {
 		return err
 	}
-	t.Created, t.Updated = iam.FromMicros(created), iam.OrZero(updated)
 	t.Mapping, err = parseMapping(mapped)
 	if err != nil {
 		return err

@@ -108,13 +108,12 @@ func (u User) Principal() auth.Principal {
 const UserColumns = `org, name, disabled, role, rules, created_at, imported IS NOT NULL, require_certificate`
 
 // ScanRow reads the value from a database row.
-func (u *User) ScanRow(row iam.Scanner) error {
-	var created int64
+func (u *User) ScanRow(row store.Scanner) error {
 	var rules string
-	if err := row.Scan(&u.Org, &u.Name, &u.Disabled, &u.Role, &rules, &created, &u.Imported, &u.RequireCertificate); err != nil {
+	if err := row.Scan(&u.Org, &u.Name, &u.Disabled, &u.Role, &rules,
+		store.UnixTime(&u.Created), &u.Imported, &u.RequireCertificate); err != nil {
 		return err
 	}
-	u.Created = iam.FromMicros(created)
 	return DecodeRules(rules, &u.Rules)
 }
 
@@ -211,18 +210,7 @@ func ReadOrgRules(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]Rule, er
 
 // ReadClients returns the client identifiers of a user.
 func ReadClients(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) ([]string, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT client FROM mqtt_client WHERE org = $1 AND name = $2 ORDER BY client`, org, name)
-	if err != nil {
-		return nil, fmt.Errorf("list client ids: %w", err)
-	}
-	defer rows.Close()
-	var all []string
-	for rows.Next() {
-		var c string
-		if err := rows.Scan(&c); err != nil {
-			return nil, fmt.Errorf("read client id: %w", err)
-		}
-		all = append(all, c)
-	}
-	return all, errs.While("list client ids", rows.Err())
+	const q = `SELECT client FROM mqtt_client WHERE org = $1 AND name = $2 ORDER BY client`
+	all, err := store.Column[string](ctx, tx, q, org, name)
+	return all, errs.While("list client ids", err)
 }

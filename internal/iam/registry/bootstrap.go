@@ -132,7 +132,7 @@ func (r *Registry) bootstrap(ctx context.Context, tx *store.Tx) (b BootstrapResu
 	}
 	const q = `INSERT INTO installation (id, created_at, person, org, device_type, device, application)
 		VALUES (1, $1, $2, $3, $4, $5, $6)`
-	_, err = tx.ExecContext(ctx, q, iam.Micros(r.core.Now()), b.Administrator.ID, b.Org.ID, t.ID, b.Device.ID, b.Application.Key)
+	_, err = tx.ExecContext(ctx, q, r.core.Now().UnixMicro(), b.Administrator.ID, b.Org.ID, t.ID, b.Device.ID, b.Application.Key)
 	return b, []iam.Effect{
 		{Org: b.Org.ID, Action: "org.create", Target: string(b.Org.ID)},
 		{Action: "person.create", Target: b.Administrator.ID},

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -38,17 +39,14 @@ func (w *world) refused(t *testing.T) (all []recordedRefusal) {
 		t.Fatal(err)
 	}
 	check(t, w.db.DB.View(store.ForAll(t.Context()), func(tx *store.Tx) error {
-		rows, err := tx.QueryContext(t.Context(), `SELECT e.record FROM audit_search s JOIN audit_event e ON e.seq = s.seq WHERE s.noun = 'refuse' ORDER BY e.seq`)
-		if err != nil {
-			return err
-		}
-		return iam.Each(rows, func() error {
+		const q = `SELECT e.record FROM audit_search s JOIN audit_event e ON e.seq = s.seq WHERE s.noun = 'refuse' ORDER BY e.seq`
+		return store.Each(t.Context(), tx, func(rows *sql.Rows) error {
 			var text string
 			var r recordedRefusal
 			err := rows.Scan(&text)
 			all = append(all, r)
 			return errors.Join(err, json.Unmarshal([]byte(text), &all[len(all)-1]))
-		})
+		}, q)
 	}))
 	return all
 }

@@ -70,7 +70,7 @@ func (r *Service) replaceImported(ctx context.Context, cl records.Claim, keys []
 		const q = `UPDATE mqtt_user SET token_hash = $3, scram = $4, imported = NULL
 			WHERE org = $1 AND name = $2 AND imported IS NOT NULL AND NOT disabled`
 		res, err := tx.ExecContext(ctx, q, p.Org, p.ID, tokens.HashToken(r.core.Ring, p, cl.Token), iam.OrNull(keys))
-		return iam.Effect{Org: p.Org, Action: "user.upgrade", Target: p.ID, Affected: []auth.Principal{p}}, iam.Found(res, err, errGone)
+		return iam.Effect{Org: p.Org, Action: "user.upgrade", Target: p.ID, Affected: []auth.Principal{p}}, store.Found(res, err, errGone)
 	})
 	if errors.Is(err, errGone) {
 		return nil // a second connection at the same time, or a new password: the hash of ours tells

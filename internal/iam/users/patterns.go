@@ -28,12 +28,9 @@ func (r *Service) OrgRules(ctx context.Context, a iam.Actor, org auth.OrgID) ([]
 	if err != nil {
 		return nil, err
 	}
-	var rules []records.Rule
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		rules, err = records.ReadOrgRules(ctx, tx, org)
-		return err
+	return store.Read(ctx, r.core, func(tx *store.Tx) ([]records.Rule, error) {
+		return records.ReadOrgRules(ctx, tx, org)
 	})
-	return rules, err
 }
 
 // SetOrgRules replaces the rules that hold for every user of an organisation.
@@ -149,10 +146,8 @@ func (r *Service) AnyClient(ctx context.Context, a iam.Actor, org auth.OrgID) (b
 	if err != nil {
 		return false, err
 	}
-	var o records.Org
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		o, err = records.ReadOrg(ctx, tx, org)
-		return err
+	o, err := store.Read(ctx, r.core, func(tx *store.Tx) (records.Org, error) {
+		return records.ReadOrg(ctx, tx, org)
 	})
 	return o.AnyClient, err
 }

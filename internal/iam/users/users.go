@@ -85,7 +85,8 @@ func (r *Service) storeUser(ctx context.Context, tx *store.Tx, u *records.User, 
 	}
 	const q = `INSERT INTO mqtt_user (org, name, uid, token_hash, token_version, rules, created_at, token_at, scram, role, imported, require_certificate)
 		VALUES ($1, $2, $3, $4, 1, $5, $6, $6, $7, $8, $9, $10)`
-	_, err = tx.ExecContext(ctx, q, u.Org, u.Name, uid, tokens.HashToken(r.core.Ring, u.Principal(), f.Token), string(rules), iam.Micros(u.Created), iam.OrNull(f.Scram), u.Role, iam.OrNull(f.Imported), u.RequireCertificate)
+	_, err = tx.ExecContext(ctx, q, u.Org, u.Name, uid, tokens.HashToken(r.core.Ring, u.Principal(), f.Token),
+		string(rules), u.Created.UnixMicro(), iam.OrNull(f.Scram), u.Role, iam.OrNull(f.Imported), u.RequireCertificate)
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "user %q exists", u.Name)
 	}
@@ -146,12 +147,9 @@ func (r *Service) User(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 	if err != nil {
 		return records.User{}, err
 	}
-	var u records.User
-	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
-		u, err = records.ReadUser(ctx, tx, org, name)
-		return err
+	return store.Read(ctx, r.core, func(tx *store.Tx) (records.User, error) {
+		return records.ReadUser(ctx, tx, org, name)
 	})
-	return u, err
 }
 
 // changeUser makes one change to one user: query with args behind org and name.
@@ -167,7 +165,7 @@ func (r *Service) changeUser(ctx context.Context, a iam.Actor, org auth.OrgID, n
 			return e, err
 		}
 		res, err := tx.ExecContext(ctx, query, append([]any{org, name}, args...)...)
-		return e, iam.Found(res, err, records.NoUser(name))
+		return e, store.Found(res, err, records.NoUser(name))
 	})
 }
 
@@ -254,6 +252,6 @@ func (r *Service) DeleteUser(ctx context.Context, a iam.Actor, org auth.OrgID, n
 			return e, err
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM mqtt_user WHERE org = $1 AND name = $2`, org, name)
-		return e, iam.Found(res, err, records.NoUser(name))
+		return e, store.Found(res, err, records.NoUser(name))
 	})
 }

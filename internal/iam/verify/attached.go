@@ -13,11 +13,7 @@ import (
 func (r *Service) AttachedTo(ctx context.Context, device auth.Principal) (auth.Principal, error) {
 	const q = `SELECT gateway_type || ':' || gateway_id FROM device WHERE org = $1 AND type = $2 AND id = $3 AND gateway_id <> ''`
 	typ, id := device.TypeAndID()
-	var names []string
-	err := r.core.View(iam.ForOrg(ctx, device.Org), func(tx *store.Tx) (err error) {
-		names, err = store.Column[string](ctx, tx, q, device.Org, typ, id)
-		return err
-	})
+	names, err := store.Column[string](iam.ForOrg(ctx, device.Org), r.core, q, device.Org, typ, id)
 	if len(names) == 0 {
 		return auth.Principal{}, err
 	}

@@ -2,6 +2,7 @@ package verify
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"slices"
 	"strings"
@@ -246,18 +247,14 @@ func (r *Service) candidates(ctx context.Context, org auth.OrgID, name, kind, id
 			if place == kind {
 				after = id
 			}
-			rows, err := tx.QueryContext(ctx, of.query, org, after, ReadersPerPage+1)
-			if err != nil {
-				return errs.While("list readers", err)
-			}
-			err = iam.Each(rows, func() error {
+			err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 				p := auth.Principal{Org: org, Kind: of.kind}
 				err := rows.Scan(&p.ID)
 				all = append(all, p)
-				return errs.While("read reader", err)
-			})
-			if err != nil {
 				return err
+			}, of.query, org, after, ReadersPerPage+1)
+			if err != nil {
+				return errs.While("list readers", err)
 			}
 		}
 		if kind != "" {

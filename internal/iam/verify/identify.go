@@ -33,10 +33,8 @@ func (r *Service) identify(ctx context.Context, cl records.Claim) (records.Claim
 	if by == nil && !d.HasUsers(org) {
 		return cl, nil // with a token, a device of an iot-2 organisation needs its client id
 	}
-	var found []auth.Principal
-	err = r.core.DB.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
-		found, err = records.Named(ctx, tx, org, cl.Name)
-		return err
+	found, err := store.Read(iam.ForOrg(ctx, org), r.core.DB, func(tx *store.Tx) ([]auth.Principal, error) {
+		return records.Named(ctx, tx, org, cl.Name)
 	})
 	switch {
 	case err != nil:

@@ -125,7 +125,7 @@ func (r *Service) bridgeRuns(ctx context.Context, p auth.Principal, name string)
 	const q = `SELECT disabled FROM bridge WHERE org = $1 AND name = $2 AND key = $3`
 	var disabled bool
 	err := r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
-		return iam.NoRow(tx.QueryRowContext(ctx, q, p.Org, name, p.ID).Scan(&disabled), refusals.ErrCredentialChanged)
+		return store.NoRow(tx.QueryRowContext(ctx, q, p.Org, name, p.ID).Scan(&disabled), refusals.ErrCredentialChanged)
 	})
 	if err == nil && disabled {
 		err = refusals.ErrDisabled

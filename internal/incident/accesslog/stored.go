@@ -100,8 +100,7 @@ func (l *Log) prune(ctx context.Context, most int64) error {
 				return err
 			}
 			const q = `INSERT INTO activity_segment (org, began_at, ended_at, run, size, events) SELECT id, 0, $2, 0, 0, $3` + records.FromOrg
-			_, err := tx.ExecContext(ctx, q, org, cut, []byte{format})
-			return err
+			return store.Exec(ctx, tx, q, org, cut, []byte{format})
 		}))
 	}
 	return err
@@ -128,34 +127,32 @@ func (l *Log) Read(ctx context.Context, org auth.OrgID, since time.Time, visit f
 	const q = `SELECT began_at, ended_at, run, events FROM activity_segment WHERE org = $1 AND began_at > $2 AND ended_at >= $3 ORDER BY began_at LIMIT 256`
 	for after, more := int64(-1), true; more && err == nil; {
 		more = false
-		err = l.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-			return store.Each(ctx, tx, func(rows *sql.Rows) error {
-				var ended, writer int64
-				var sealed []byte
-				if err := rows.Scan(&after, &ended, &writer, &sealed); err != nil {
-					return err
-				}
-				more = true
-				switch {
-				case after == 0:
-					pruned = time.UnixMicro(ended).UTC()
-					return nil
-				case writer == l.run && len(fresh) > 0 && after >= fresh[0].began:
-					return nil // read from memory below
-				case len(sealed) == 0 || sealed[0] != format:
-					return errDamaged
-				}
-				b, err := sealer.Open(nil, sealed[1:], label(after))
-				if err == nil {
-					b, err = s2.Decode(nil, b)
-				}
-				if err != nil {
-					return errors.Join(errDamaged, err)
-				}
-				enter(writer)
-				return decode(org, b, visit)
-			}, q, org, after, since.Add(-Repeat-time.Hour).UnixMicro())
-		})
+		err = store.Each(store.ForOrg(ctx, string(org)), l.DB, func(rows *sql.Rows) error {
+			var ended, writer int64
+			var sealed []byte
+			if err := rows.Scan(&after, &ended, &writer, &sealed); err != nil {
+				return err
+			}
+			more = true
+			switch {
+			case after == 0:
+				pruned = store.FromMicros(ended)
+				return nil
+			case writer == l.run && len(fresh) > 0 && after >= fresh[0].began:
+				return nil // read from memory below
+			case len(sealed) == 0 || sealed[0] != format:
+				return errDamaged
+			}
+			b, err := sealer.Open(nil, sealed[1:], label(after))
+			if err == nil {
+				b, err = s2.Decode(nil, b)
+			}
+			if err != nil {
+				return errors.Join(errDamaged, err)
+			}
+			enter(writer)
+			return decode(org, b, visit)
+		}, q, org, after, since.Add(-Repeat-time.Hour).UnixMicro())
 	}
 	enter(l.run)
 	for _, s := range fresh {

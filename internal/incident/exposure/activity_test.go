@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/timeset"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 var stolen = auth.Principal{Kind: auth.Application, ID: "stolen"}
@@ -107,7 +108,7 @@ func TestConnectionsFromOneAddressAddUp(t *testing.T) {
 	second := event(accesslog.Disconnect, 1300, 1400, "")
 	second.Sent, second.Received = 4, 2
 	got := tallied(first, second, event(accesslog.Connect, 1500, 1500, "")).Credentials[0].Sources
-	want := Origin{Address: "192.0.2.66", Connections: 3, Open: 1, Sent: 7, Received: 42, First: timeOf(1100e6), Last: timeOf(2000e6)}
+	want := Origin{Address: "192.0.2.66", Connections: 3, Open: 1, Sent: 7, Received: 42, First: store.FromMicros(1100e6), Last: store.FromMicros(2000e6)}
 	if !slices.Equal(got, []Origin{want}) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/timeset"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // A tally adds the events of the activity log to a lineage. It holds a connection until it
@@ -42,18 +43,17 @@ func newTally(l *Lineage, during timeset.Period) *tally {
 	return &tally{Lineage: l, from: during.From.UnixMicro(), until: during.Until.UnixMicro(), open: map[connKey]*connection{}}
 }
 
-func timeOf(us int64) time.Time { return time.UnixMicro(us).UTC() }
-
 func (t *tally) add(e *accesslog.Event) {
 	switch {
 	case e.Kind == accesslog.Restart:
 		if len(t.open) > 0 && e.At >= t.from {
-			t.gap("The server crashed some time before %s. Its last seconds and the message counts of its open connections are missing.", timeOf(e.At).Format(time.RFC3339))
+			t.gap("The server crashed some time before %s. Its last seconds and the message counts of its open connections are missing.",
+				store.FromMicros(e.At).Format(time.RFC3339))
 		}
 		t.endAll(e.At, false)
 		return
 	case e.Kind == accesslog.Lost && e.At >= t.from:
-		t.gap("Events up to %s could not be stored.", timeOf(e.At).Truncate(time.Hour).Add(time.Hour).Format(time.RFC3339))
+		t.gap("Events up to %s could not be stored.", store.FromMicros(e.At).Truncate(time.Hour).Add(time.Hour).Format(time.RFC3339))
 		return
 	case !t.targets[e.Who.ID]:
 		return
@@ -112,7 +112,7 @@ func (t *tally) end(k connKey, at int64, open bool) {
 	c := t.open[k]
 	delete(t.open, k)
 	t.held -= len(c.used)
-	first, last, latest := timeOf(cmp.Or(k.since, at)), timeOf(at), timeOf(at)
+	first, last, latest := store.FromMicros(cmp.Or(k.since, at)), store.FromMicros(at), store.FromMicros(at)
 	if k.since == 0 { // it stands for all equal requests of its minute
 		latest = last.Truncate(time.Minute).Add(time.Minute - time.Microsecond)
 	}
@@ -140,7 +140,7 @@ func (t *tally) end(k connKey, at int64, open bool) {
 		if u.what == "" {
 			t.gap("%s used more topics on one connection than are recorded.", t.Credentials[k.credential].Credential)
 		} else {
-			t.did(deedKey{k.credential, u.action, u.what, c.address}, timeOf(c.first[u]), last)
+			t.did(deedKey{k.credential, u.action, u.what, c.address}, store.FromMicros(c.first[u]), last)
 		}
 	}
 }

@@ -266,24 +266,21 @@ func (s *Service) see(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(
 func list[T record](ctx context.Context, s *Service, a iam.Actor, org auth.OrgID, each func() T) (all []T, err error) {
 	err = s.see(ctx, a, org, func(ctx context.Context, tx work) error {
 		all = nil
-		rows, err := tx.QueryContext(ctx, `SELECT id, body, secrets FROM outlet WHERE org = $1 AND kind = $2 ORDER BY id`, org, each().kind())
-		if err != nil {
-			return fmt.Errorf("list: %w", err)
-		}
-		defer rows.Close()
-		for rows.Next() {
+		const q = `SELECT id, body, secrets FROM outlet WHERE org = $1 AND kind = $2 ORDER BY id`
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var id, body string
 			var sealed []byte
 			if err := rows.Scan(&id, &body, &sealed); err != nil {
-				return fmt.Errorf("list: %w", err)
+				return err
 			}
 			r := each()
 			if err := decode(tx.sealer, id, body, sealed, r); err != nil {
 				return err
 			}
 			all = append(all, r)
-		}
-		return errs.While("list", rows.Err())
+			return nil
+		}, q, org, each().kind())
+		return errs.While("list", err)
 	})
 	return all, err
 }

@@ -53,11 +53,8 @@ func (c catalog) Versions(ctx context.Context) (map[delivery.Key]string, error) 
 	}
 	var rows []row
 	ctx = store.ForAll(ctx)
-	err := c.DB.View(ctx, func(tx *store.Tx) (err error) {
-		fields := func(r *row) []any { return []any{&r.key.Org, &r.key.ID, &r.kind, &r.body, &r.updated} }
-		rows, err = store.Collect(ctx, tx, fields, `SELECT org, id, kind, body, updated_at FROM outlet WHERE enabled`)
-		return err
-	})
+	fields := func(r *row) []any { return []any{&r.key.Org, &r.key.ID, &r.kind, &r.body, &r.updated} }
+	rows, err := store.Collect(ctx, c.DB, fields, `SELECT org, id, kind, body, updated_at FROM outlet WHERE enabled`)
 	if err != nil {
 		return nil, fmt.Errorf("list actions and connectors: %w", err)
 	}

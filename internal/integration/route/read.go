@@ -160,9 +160,8 @@ func (s *Service) nameOf(ctx context.Context, org auth.OrgID, owner auth.Princip
 		return "", nil
 	}
 	ctx = store.ForOrg(ctx, string(org))
-	err = s.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-		name, err = records.PersonName(ctx, tx, owner.ID)
-		return err
+	name, err = store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (string, error) {
+		return records.PersonName(ctx, tx, owner.ID)
 	})
 	if errors.Is(err, sql.ErrNoRows) {
 		return "", nil

@@ -109,9 +109,8 @@ func readRecords(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]*record, 
 
 func (s *Service) records(ctx context.Context, org auth.OrgID) (all []*record, err error) {
 	ctx = store.ForOrg(ctx, string(org))
-	err = s.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-		all, err = readRecords(ctx, tx, org)
-		return err
+	all, err = store.Read(ctx, s.cfg.DB, func(tx *store.Tx) ([]*record, error) {
+		return readRecords(ctx, tx, org)
 	})
 	return all, outage.Wrap(err)
 }
@@ -124,11 +123,8 @@ func (s *Service) versions(ctx context.Context) (map[delivery.Key]string, error)
 	}
 	var rows []row
 	ctx = store.ForAll(ctx)
-	err := s.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-		fields := func(r *row) []any { return []any{&r.key.Org, &r.key.ID, &r.version} }
-		rows, err = store.Collect(ctx, tx, fields, `SELECT org, id, version FROM route`)
-		return err
-	})
+	fields := func(r *row) []any { return []any{&r.key.Org, &r.key.ID, &r.version} }
+	rows, err := store.Collect(ctx, s.cfg.DB, fields, `SELECT org, id, version FROM route`)
 	all := make(map[delivery.Key]string, len(rows))
 	for _, r := range rows {
 		all[r.key] = r.version

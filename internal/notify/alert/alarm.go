@@ -83,8 +83,7 @@ func (s *Service) AlarmRaised(ctx context.Context, tx *store.Tx, org auth.OrgID,
 // AlarmAcknowledged acknowledges the alert of an alarm, within the caller's transaction.
 func (s *Service) AlarmAcknowledged(ctx context.Context, tx *store.Tx, org auth.OrgID, alarm string, by auth.Principal) error {
 	const q = `UPDATE alert SET state = 'acknowledged', changed_at = $3, changed_by = $4 WHERE org = $1 AND alarm = $2 AND state = 'open'`
-	_, err := tx.ExecContext(ctx, q, org, alarm, s.Now().UnixMicro(), by.String())
-	return err
+	return store.Exec(ctx, tx, q, org, alarm, s.Now().UnixMicro(), by.String())
 }
 
 // AlarmCleared resolves the alert of an alarm, within the caller's transaction. If the alarm

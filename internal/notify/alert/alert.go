@@ -119,20 +119,11 @@ type Alert struct {
 
 const alertColumns = `org, id, rule, COALESCE(NULLIF(sealed_subject, ''), subject), summary, state, count, first_at, last_at, changed_at, changed_by, alarm`
 
-type scanner interface{ Scan(...any) error }
-
-func (a *Alert) scan(row scanner) error {
-	var first, last, changed int64
-	err := row.Scan(&a.Org, &a.ID, &a.Rule, sealed.AlertSubject.Into(&a.Subject, &a.Org, &a.ID), sealed.AlertSummary.Into(&a.Summary, &a.Org, &a.ID),
-		&a.State, &a.Count, &first, &last, &changed, &a.ChangedBy, &a.Alarm)
-	a.First, a.Last = stored(first), stored(last)
-	if changed != 0 {
-		a.Changed = stored(changed)
-	}
-	return err
+func (a *Alert) scan(row store.Scanner) error {
+	return row.Scan(&a.Org, &a.ID, &a.Rule, sealed.AlertSubject.Into(&a.Subject, &a.Org, &a.ID),
+		sealed.AlertSummary.Into(&a.Summary, &a.Org, &a.ID),
+		&a.State, &a.Count, store.UnixTime(&a.First), store.UnixTime(&a.Last), store.Time(&a.Changed), &a.ChangedBy, &a.Alarm)
 }
-
-func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }
 
 func newID() (string, error) {
 	id, err := uuid.NewV7()
@@ -255,7 +246,8 @@ func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, news strin
 		return err
 	}
 	d := Delivery{Org: a.Org, Alert: a.ID, Created: now, body: string(body), followUp: news == typeResolved}
-	hooks, err := collect[Webhook](ctx, tx, `SELECT `+webhookColumns+` FROM webhook WHERE org = $1 AND disabled = FALSE ORDER BY id`, a.Org)
+	hooks, err := sealed.List(ctx, tx, (*Webhook).scan,
+		`SELECT `+webhookColumns+` FROM webhook WHERE org = $1 AND disabled = FALSE ORDER BY id`, a.Org)
 	if err != nil {
 		return err
 	}
@@ -291,27 +283,6 @@ func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, news strin
 	return nil
 }
 
-// collect reads all rows that query finds.
-func collect[T any, P interface {
-	*T
-	scan(scanner) error
-}](ctx context.Context, tx *store.Tx, query string, args ...any) ([]T, error) {
-	rows, err := tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, fmt.Errorf("list: %w", err)
-	}
-	defer rows.Close()
-	var all []T
-	for rows.Next() {
-		var t T
-		if err := P(&t).scan(sealed.Opening(ctx, tx, rows)); err != nil {
-			return nil, fmt.Errorf("read row: %w", err)
-		}
-		all = append(all, t)
-	}
-	return all, rows.Err()
-}
-
 // Alerts lists the alerts of an organisation, the latest first; with a state,
 // those that are in it. before is the id of the last of the page before, or "".
 func (s *Service) Alerts(ctx context.Context, a iam.Actor, org auth.OrgID, state, before string, limit int) ([]Alert, error) {
@@ -338,13 +309,9 @@ func (s *Service) Alerts(ctx context.Context, a iam.Actor, org auth.OrgID, state
 
 func view[T any, P interface {
 	*T
-	scan(scanner) error
+	scan(store.Scanner) error
 }](ctx context.Context, db store.DB, query string, args ...any) ([]T, error) {
-	var all []T
-	err := db.View(ctx, func(tx *store.Tx) (err error) {
-		all, err = collect[T, P](ctx, tx, query, args...)
-		return err
-	})
+	all, err := sealed.List(ctx, db, func(x *T, row store.Scanner) error { return P(x).scan(row) }, query, args...)
 	return all, outage.Wrap(err)
 }
 
@@ -367,7 +334,7 @@ func (s *Service) SetState(ctx context.Context, a iam.Actor, org auth.OrgID, id,
 	var now Alert
 	err = s.change(ctx, a, org, "alert."+state, id, nil, func(tx *store.Tx) error {
 		const q = `UPDATE alert SET state = $3, changed_at = $4, changed_by = $5 WHERE org = $1 AND id = $2 RETURNING ` + alertColumns
-		all, err := collect[Alert](ctx, tx, q, org, id, state, s.Now().UnixMicro(), a.Principal.String())
+		all, err := sealed.List(ctx, tx, (*Alert).scan, q, org, id, state, s.Now().UnixMicro(), a.Principal.String())
 		if err != nil {
 			return err
 		}

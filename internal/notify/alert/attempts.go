@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -26,10 +27,10 @@ type Attempt struct {
 	Error  string // empty: the receiver took it
 }
 
-func (x *Attempt) scan(row scanner) error {
-	var made, took int64
-	err := row.Scan(&x.Number, &made, &took, &x.Status, &x.Error)
-	x.Made, x.Took = stored(made), time.Duration(took)*time.Microsecond
+func (x *Attempt) scan(row store.Scanner) error {
+	var took int64
+	err := row.Scan(&x.Number, store.UnixTime(&x.Made), &took, &x.Status, &x.Error)
+	x.Took = time.Duration(took) * time.Microsecond
 	return err
 }
 
@@ -59,7 +60,8 @@ type Sent struct {
 
 // readDelivery returns a delivery to the webhook hook.
 func readDelivery(ctx context.Context, tx *store.Tx, org auth.OrgID, hook, id string) (Delivery, error) {
-	all, err := collect[Delivery](ctx, tx, `SELECT `+deliveryColumns+` FROM alert_delivery WHERE org = $1 AND id = $2 AND target = $3 AND kind = 'webhook'`, org, id, hook)
+	all, err := sealed.List(ctx, tx, (*Delivery).scan,
+		`SELECT `+deliveryColumns+` FROM alert_delivery WHERE org = $1 AND id = $2 AND target = $3 AND kind = 'webhook'`, org, id, hook)
 	if err == nil && len(all) == 0 {
 		err = errs.E(errs.NotFound, "delivery %q not found", safetext.Printable(id, maxText))
 	}
@@ -93,7 +95,8 @@ func (s *Service) OneDelivery(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		if x.Body, err = s.shownBody(x.Delivery, h, name, allowed); err != nil {
 			return err
 		}
-		x.Attempts, err = collect[Attempt](ctx, tx, `SELECT number, made_at, took, status, error FROM webhook_attempt WHERE org = $1 AND delivery = $2 ORDER BY number DESC`, org, id)
+		x.Attempts, err = sealed.List(ctx, tx, (*Attempt).scan,
+			`SELECT number, made_at, took, status, error FROM webhook_attempt WHERE org = $1 AND delivery = $2 ORDER BY number DESC`, org, id)
 		return err
 	})
 	return x, outage.Wrap(err)
@@ -132,8 +135,7 @@ func (s *Service) Resend(ctx context.Context, a iam.Actor, org auth.OrgID, hook,
 		}
 		d.State, d.Attempts, d.Next, d.Error, d.Ended = Waiting, 0, s.Now().UTC(), "", time.Time{}
 		const q = `UPDATE alert_delivery SET state = $3, attempts = 0, next_at = $4, last_error = '', ended_at = 0 WHERE org = $1 AND id = $2`
-		_, err = tx.ExecContext(ctx, q, org, id, d.State, d.Next.UnixMicro())
-		return err
+		return store.Exec(ctx, tx, q, org, id, d.State, d.Next.UnixMicro())
 	})
 	if err == nil {
 		s.outbox.Wake()

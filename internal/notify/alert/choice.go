@@ -50,7 +50,7 @@ type Choice struct {
 
 const choiceColumns = `org, person, severity, often, told_at`
 
-func (c *Choice) scan(row scanner) error {
+func (c *Choice) scan(row store.Scanner) error {
 	return row.Scan(&c.Org, &c.Person, &c.Severity, &c.Often, &c.told)
 }
 
@@ -134,13 +134,11 @@ func (s *Service) Choose(ctx context.Context, a iam.Actor, c Choice) error {
 
 func (s *Service) store(ctx context.Context, tx *store.Tx, c Choice) error {
 	if c.Often == Never {
-		_, err := tx.ExecContext(ctx, `DELETE FROM alert_choice WHERE org = $1 AND person = $2`, c.Org, c.Person)
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM alert_choice WHERE org = $1 AND person = $2`, c.Org, c.Person)
 	}
 	const q = `INSERT INTO alert_choice (org, person, severity, often, told_at) VALUES ($1, $2, $3, $4, $5)
 		ON CONFLICT (org, person) DO UPDATE SET severity = excluded.severity, often = excluded.often, told_at = excluded.told_at`
-	_, err := tx.ExecContext(ctx, q, c.Org, c.Person, string(c.Severity), c.Often, s.Now().UnixMicro())
-	return err
+	return store.Exec(ctx, tx, q, c.Org, c.Person, string(c.Severity), c.Often, s.Now().UnixMicro())
 }
 
 // unsubscribe is the end of the link that ends such e-mails. It needs no sign-in, and
@@ -156,11 +154,8 @@ func (s *Service) Unsubscribe(ctx context.Context, org auth.OrgID, person, proof
 		return errs.E(errs.Denied, "the link is incomplete; copy all of it, or change the setting under Your account")
 	}
 	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		res, err := tx.ExecContext(ctx, `DELETE FROM alert_choice WHERE org = $1 AND person = $2`, org, person)
-		if err != nil {
-			return err
-		}
-		if n, err := res.RowsAffected(); n == 0 || err != nil {
+		n, err := store.Affected(ctx, tx, `DELETE FROM alert_choice WHERE org = $1 AND person = $2`, org, person)
+		if n == 0 || err != nil {
 			return err // it is so already
 		}
 		return audit.Append(ctx, tx, audit.Event{Org: org, Actor: auth.Principal{Kind: auth.Person, ID: person}, Action: "alert.choose", Target: person,
@@ -171,7 +166,8 @@ func (s *Service) Unsubscribe(ctx context.Context, org auth.OrgID, person, proof
 // enqueuePeople stores d for the people who chose alerts of its severity. Whether they
 // may still read alerts is looked at when it is sent.
 func enqueuePeople(ctx context.Context, tx *store.Tx, severity Severity, d Delivery) error {
-	all, err := collect[Choice](ctx, tx, `SELECT `+choiceColumns+` FROM alert_choice WHERE org = $1 AND often = 'now' ORDER BY person`, d.Org)
+	all, err := sealed.List(ctx, tx, (*Choice).scan,
+		`SELECT `+choiceColumns+` FROM alert_choice WHERE org = $1 AND often = 'now' ORDER BY person`, d.Org)
 	if err != nil {
 		return err
 	}
@@ -206,15 +202,13 @@ func (s *Service) digests(ctx context.Context) (int, error) {
 
 // digest stores what c's person is to be told of since the last time.
 func (s *Service) digest(ctx context.Context, tx *store.Tx, c Choice, now time.Time) error {
-	res, err := tx.ExecContext(ctx, `UPDATE alert_choice SET told_at = $3 WHERE org = $1 AND person = $2 AND told_at = $4 AND often = 'daily'`, c.Org, c.Person, now.UnixMicro(), c.told)
-	if err != nil {
-		return err
-	}
-	if n, err := res.RowsAffected(); n == 0 || err != nil {
+	n, err := store.Affected(ctx, tx, `UPDATE alert_choice SET told_at = $3 WHERE org = $1 AND person = $2 AND told_at = $4 AND often = 'daily'`,
+		c.Org, c.Person, now.UnixMicro(), c.told)
+	if n == 0 || err != nil {
 		return err // they chose otherwise meanwhile
 	}
 	const q = `SELECT ` + alertColumns + ` FROM alert WHERE org = $1 AND first_at > $2 AND first_at <= $3 ORDER BY first_at DESC LIMIT 2000`
-	all, err := collect[Alert](ctx, tx, q, c.Org, c.told, now.UnixMicro())
+	all, err := sealed.List(ctx, tx, (*Alert).scan, q, c.Org, c.told, now.UnixMicro())
 	if err != nil {
 		return err
 	}
@@ -310,7 +304,7 @@ type Told struct {
 	Confirmed bool // their address; they get nothing until it is
 }
 
-func (x *Told) scan(row scanner) error {
+func (x *Told) scan(row store.Scanner) error {
 	return row.Scan(&x.Org, &x.Person, &x.Severity, &x.Often, sealed.PersonName.Into(&x.Name, &x.Person), &x.Confirmed)
 }
 

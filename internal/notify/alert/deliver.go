@@ -67,17 +67,13 @@ func (d Delivery) to(kind, target string) Delivery {
 
 const deliveryColumns = `org, id, kind, target, sealed_target, alert, body, state, attempts, next_at, last_error, created_at, ended_at`
 
-func (d *Delivery) scan(row scanner) error {
-	var next, created, ended int64
+func (d *Delivery) scan(row store.Scanner) error {
 	var address string
 	err := row.Scan(&d.Org, &d.ID, &d.Kind, &d.Target, sealed.DeliveryTarget.Into(&address, &d.Org, &d.ID), &d.Alert,
-		sealed.DeliveryBody.Into(&d.body, &d.Org, &d.ID), &d.State, &d.Attempts, &next, sealed.DeliveryError.Into(&d.Error, &d.Org, &d.ID), &created, &ended)
+		sealed.DeliveryBody.Into(&d.body, &d.Org, &d.ID), &d.State, &d.Attempts,
+		store.UnixTime(&d.Next), sealed.DeliveryError.Into(&d.Error, &d.Org, &d.ID), store.UnixTime(&d.Created), store.Time(&d.Ended))
 	if address != "" {
 		d.Target = address
-	}
-	d.Next, d.Created = stored(next), stored(created)
-	if ended != 0 {
-		d.Ended = stored(ended)
 	}
 	return err
 }
@@ -113,14 +109,12 @@ func (s *Service) Deliveries(ctx context.Context, a iam.Actor, org auth.OrgID, h
 	if before == "" {
 		before = "~" // after every id
 	}
-	var all []Delivery
-	err := s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
+	all, err := store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) ([]Delivery, error) {
 		if _, err := readWebhook(ctx, tx, org, hook); err != nil {
-			return err
+			return nil, err
 		}
 		const q = `SELECT ` + deliveryColumns + ` FROM alert_delivery WHERE org = $1 AND target = $2 AND id < $3 ORDER BY id DESC LIMIT $4`
-		all, err = collect[Delivery](ctx, tx, q, org, hook, before, limit)
-		return err
+		return sealed.List(ctx, tx, (*Delivery).scan, q, org, hook, before, limit)
 	})
 	return all, outage.Wrap(err)
 }
@@ -151,8 +145,7 @@ func (s *Service) tidy(ctx context.Context, now time.Time) error {
 		if _, err := tx.ExecContext(ctx, `DELETE FROM alert_delivery WHERE ended_at <> 0 AND ended_at < $1`, old); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, `DELETE FROM alert WHERE last_at < $1`, old)
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM alert WHERE last_at < $1`, old)
 	})
 }
 
@@ -254,10 +247,8 @@ func (s *Service) send(ctx context.Context, d Delivery) (_ webhook.Answer, err e
 
 // sendListed e-mails an address of the organisation's list, or of the server's configuration.
 func (s *Service) sendListed(ctx context.Context, d Delivery) error {
-	var list EmailList
-	err := s.DB.View(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) (err error) {
-		list, err = readEmails(ctx, tx, d.Org)
-		return err
+	list, err := store.Read(store.ForOrg(ctx, string(d.Org)), s.DB, func(tx *store.Tx) (EmailList, error) {
+		return readEmails(ctx, tx, d.Org)
 	})
 	if err != nil {
 		return err
@@ -279,10 +270,8 @@ func (s *Service) sendMail(ctx context.Context, d Delivery, withheld rbac.Set) e
 	if err != nil {
 		return err
 	}
-	var name string
-	err = s.DB.View(store.ForOrg(ctx, string(d.Org)), func(tx *store.Tx) (err error) {
-		name, err = orgName(ctx, tx, d.Org)
-		return err
+	name, err := store.Read(store.ForOrg(ctx, string(d.Org)), s.DB, func(tx *store.Tx) (string, error) {
+		return orgName(ctx, tx, d.Org)
 	})
 	if err != nil {
 		return err

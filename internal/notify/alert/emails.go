@@ -35,9 +35,8 @@ func (s *Service) Emails(ctx context.Context, a iam.Actor, org auth.OrgID) (list
 	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return EmailList{}, err
 	}
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
-		list, err = readEmails(ctx, tx, org)
-		return err
+	list, err = store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (EmailList, error) {
+		return readEmails(ctx, tx, org)
 	})
 	if err != nil {
 		return EmailList{}, outage.Wrap(err)

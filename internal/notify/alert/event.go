@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -92,7 +93,8 @@ func withoutData(body string, reason error) (string, error) {
 // Announce queues an event, within the caller's transaction, for the webhooks that
 // asked for it. It raises no alert and sends no e-mail.
 func (s *Service) Announce(ctx context.Context, tx *store.Tx, org auth.OrgID, event string, data any) error {
-	hooks, err := collect[Webhook](ctx, tx, `SELECT `+webhookColumns+` FROM webhook WHERE org = $1 AND disabled = FALSE AND events <> ''`, org)
+	hooks, err := sealed.List(ctx, tx, (*Webhook).scan,
+		`SELECT `+webhookColumns+` FROM webhook WHERE org = $1 AND disabled = FALSE AND events <> ''`, org)
 	now := s.Now().UTC()
 	for _, h := range hooks {
 		if !wants(h.Events, event) {

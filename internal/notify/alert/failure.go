@@ -72,19 +72,17 @@ func (s *Service) disableGone(ctx context.Context, tx *store.Tx, h Webhook) erro
 // pauseWebhook holds back all deliveries to h, those made later too.
 func pauseWebhook(ctx context.Context, tx *store.Tx, h Webhook, until time.Time) error {
 	const q = `UPDATE webhook SET paused_until = $3 WHERE org = $1 AND id = $2 AND paused_until < $3`
-	_, err := tx.ExecContext(ctx, q, h.Org, h.ID, until.UnixMicro())
-	return err
+	return store.Exec(ctx, tx, q, h.Org, h.ID, until.UnixMicro())
 }
 
 // resumeWebhook ends a pause, for somebody who asks to send at once.
 func resumeWebhook(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) error {
-	_, err := tx.ExecContext(ctx, `UPDATE webhook SET paused_until = 0 WHERE org = $1 AND id = $2`, org, id)
-	return err
+	return store.Exec(ctx, tx, `UPDATE webhook SET paused_until = 0 WHERE org = $1 AND id = $2`, org, id)
 }
 
 type personID string
 
-func (p *personID) scan(row scanner) error { return row.Scan((*string)(p)) }
+func (p *personID) scan(row store.Scanner) error { return row.Scan((*string)(p)) }
 
 // incidentUpdate is the rule whose alerts always reach the owners in full.
 const incidentUpdate = "incident.update"
@@ -103,7 +101,8 @@ func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now 
 	const q = records.MembersWithRole + `AND person NOT IN (
 		SELECT d.target FROM alert_delivery d JOIN alert a ON a.org = d.org AND a.id = d.alert
 		WHERE d.org = $1 AND a.rule = $3 AND a.subject IN ($4, $6) AND d.created_at > $5)`
-	owners, err := collect[personID](ctx, tx, q, a.Org, rbac.Owner, a.Rule, a.Subject, since.UnixMicro(), sealed.AlertSubject.Hash(tx, a.Subject))
+	owners, err := sealed.List(ctx, tx, (*personID).scan, q, a.Org, rbac.Owner, a.Rule,
+		a.Subject, since.UnixMicro(), sealed.AlertSubject.Hash(tx, a.Subject))
 	if err != nil {
 		return err
 	}

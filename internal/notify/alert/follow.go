@@ -16,7 +16,6 @@ func (s *Service) Follow(ctx context.Context, tx *store.Tx, a Alert, state strin
 		return s.raiseIn(ctx, tx, a)
 	}
 	subject := safetext.Printable(a.Subject, maxText)
-	_, err := tx.ExecContext(ctx, `UPDATE alert SET state = $4, changed_at = $5 WHERE org = $1 AND rule = $2 AND subject IN ($3, $6) AND state <> 'resolved'`,
+	return store.Exec(ctx, tx, `UPDATE alert SET state = $4, changed_at = $5 WHERE org = $1 AND rule = $2 AND subject IN ($3, $6) AND state <> 'resolved'`,
 		a.Org, a.Rule, subject, state, s.Now().UnixMicro(), sealed.AlertSubject.Hash(tx, subject))
-	return err
 }

@@ -196,10 +196,8 @@ func (s *Service) signedIn(ctx context.Context, in signedIn) {
 	if len(all) == 0 {
 		return
 	}
-	var orgs []auth.OrgID
-	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		orgs, err = records.OrgsOfPerson(ctx, tx, in.now.Person, maxOrgs)
-		return err
+	orgs, err := store.Read(store.ForAll(ctx), s.DB, func(tx *store.Tx) ([]auth.OrgID, error) {
+		return records.OrgsOfPerson(ctx, tx, in.now.Person, maxOrgs)
 	})
 	if err != nil && ctx.Err() == nil {
 		s.Log.Error("cannot check a sign-in for unusual activity", "err", err)
@@ -214,4 +212,4 @@ func (s *Service) signedIn(ctx context.Context, in signedIn) {
 
 type member struct{ org auth.OrgID }
 
-func (m *member) scan(row scanner) error { return row.Scan(&m.org) }
+func (m *member) scan(row store.Scanner) error { return row.Scan(&m.org) }

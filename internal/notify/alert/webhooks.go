@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/chat"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -50,12 +51,11 @@ type Webhook struct {
 
 const webhookColumns = `org, id, name, url, secret, former, former_until, disabled, created_at, severity, events, withheld, format, sealed_url, skip_cleared`
 
-func (h *Webhook) scan(row scanner) error {
-	var created, until int64
+func (h *Webhook) scan(row store.Scanner) error {
 	var withheld string
-	err := row.Scan(&h.Org, &h.ID, &h.Name, &h.URL, &h.sealed, &h.former, &until, &h.Disabled, &created, &h.Severity, &h.Events, &withheld,
+	err := row.Scan(&h.Org, &h.ID, &h.Name, &h.URL, &h.sealed, &h.former, store.UnixTime(&h.formerUntil),
+		&h.Disabled, store.UnixTime(&h.Created), &h.Severity, &h.Events, &withheld,
 		&h.Format, &h.sealedURL, &h.SkipCleared)
-	h.Created, h.formerUntil = stored(created), stored(until)
 	h.Withheld = rbac.Stored(withheld)
 	if h.sealedURL == "" {
 		h.URL, h.clearURL = webhook.ShownURL(h.URL), h.URL
@@ -159,9 +159,9 @@ func (s *Service) CreateWebhook(ctx context.Context, a iam.Actor, h Webhook) (We
 		}
 		const q = `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at, severity, events, withheld, format, sealed_url, skip_cleared)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`
-		_, err := tx.ExecContext(ctx, q, h.Org, h.ID, h.Name, h.URL, h.sealed, h.Disabled, h.Created.UnixMicro(), string(h.Severity), h.Events, h.Withheld.String(),
+		return store.Exec(ctx, tx, q, h.Org, h.ID, h.Name, h.URL, h.sealed, h.Disabled,
+			h.Created.UnixMicro(), string(h.Severity), h.Events, h.Withheld.String(),
 			h.Format, h.sealedURL, h.SkipCleared)
-		return err
 	})
 	if err != nil {
 		return Webhook{}, none, err
@@ -174,9 +174,8 @@ func (s *Service) OneWebhook(ctx context.Context, a iam.Actor, org auth.OrgID, i
 	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return Webhook{}, err
 	}
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
-		h, err = readWebhook(ctx, tx, org, id)
-		return err
+	h, err = store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (Webhook, error) {
+		return readWebhook(ctx, tx, org, id)
 	})
 	return h, outage.Wrap(err)
 }
@@ -190,7 +189,7 @@ func (s *Service) AllWebhooks(ctx context.Context, a iam.Actor, org auth.OrgID) 
 }
 
 func readWebhook(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Webhook, error) {
-	all, err := collect[Webhook](ctx, tx, `SELECT `+webhookColumns+` FROM webhook WHERE org = $1 AND id = $2`, org, id)
+	all, err := sealed.List(ctx, tx, (*Webhook).scan, `SELECT `+webhookColumns+` FROM webhook WHERE org = $1 AND id = $2`, org, id)
 	if err == nil && len(all) == 0 {
 		err = noWebhook(id)
 	}
@@ -266,8 +265,8 @@ func (s *Service) UpdateWebhook(ctx context.Context, a iam.Actor, org auth.OrgID
 		detail["format"], detail["skip_cleared"] = h.Format, h.SkipCleared
 		const q = `UPDATE webhook SET name = $3, url = $4, disabled = $5, severity = $6, events = $7, withheld = $8, paused_until = 0,
 			format = $9, sealed_url = $10, skip_cleared = $11 WHERE org = $1 AND id = $2`
-		_, err = tx.ExecContext(ctx, q, org, id, h.Name, h.URL, h.Disabled, string(h.Severity), h.Events, h.Withheld.String(), h.Format, h.sealedURL, h.SkipCleared)
-		return err
+		return store.Exec(ctx, tx, q, org, id, h.Name, h.URL, h.Disabled, string(h.Severity),
+			h.Events, h.Withheld.String(), h.Format, h.sealedURL, h.SkipCleared)
 	})
 	return h, err
 }
@@ -284,8 +283,7 @@ func (s *Service) DeleteWebhook(ctx context.Context, a iam.Actor, org auth.OrgID
 		if _, err := tx.ExecContext(ctx, `DELETE FROM alert_delivery WHERE org = $1 AND target = $2`, org, id); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, `DELETE FROM webhook WHERE org = $1 AND id = $2`, org, id)
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM webhook WHERE org = $1 AND id = $2`, org, id)
 	})
 }
 
@@ -306,8 +304,7 @@ func (s *Service) RotateSecret(ctx context.Context, a iam.Actor, org auth.OrgID,
 			return err
 		}
 		const q = `UPDATE webhook SET former = secret, former_until = $3, secret = $4 WHERE org = $1 AND id = $2`
-		_, err := tx.ExecContext(ctx, q, org, id, s.Now().Add(formerLife).UnixMicro(), sealed)
-		return err
+		return store.Exec(ctx, tx, q, org, id, s.Now().Add(formerLife).UnixMicro(), sealed)
 	})
 	if err != nil {
 		return none, err

@@ -105,8 +105,7 @@ func (s *Service) begin(ctx context.Context, x Artifact, d Download, request Req
 
 func (s *Service) refund(ctx context.Context, org auth.OrgID, id string, unsent int64) error {
 	return s.writeLog(ctx, org, func(tx *store.Tx) error {
-		_, err := tx.ExecContext(ctx, `UPDATE artifact_download SET bytes = bytes - $3 WHERE org = $1 AND id = $2`, org, id, unsent)
-		return err
+		return store.Exec(ctx, tx, `UPDATE artifact_download SET bytes = bytes - $3 WHERE org = $1 AND id = $2`, org, id, unsent)
 	})
 }
 

@@ -2,6 +2,7 @@ package artifact
 
 import (
 	"context"
+	"database/sql"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -13,20 +14,16 @@ import (
 // versions that use each as NAME@VERSION. It leaves out what the server knew to be damaged.
 func Files(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[blob.Ref][]string, error) {
 	const q = `SELECT name, version, sha256, size FROM artifact WHERE org = $1 AND state <> 'deleted' AND reason <> $2 ORDER BY name, version`
-	rows, err := tx.QueryContext(ctx, q, org, damaged)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
 	files := map[blob.Ref][]string{}
-	for rows.Next() {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		x := Artifact{Org: org}
 		if err := rows.Scan(&x.Name, &x.Version, &x.SHA256, &x.Size); err != nil {
-			return nil, err
+			return err
 		}
 		files[x.ref()] = append(files[x.ref()], x.String())
-	}
-	return files, rows.Err()
+		return nil
+	}, q, org, damaged)
+	return files, err
 }
 
 // QuarantineLost withdraws the versions whose file a restore could not bring back, until

@@ -139,11 +139,7 @@ func (s *Service) watchDeletions(ctx context.Context) {
 }
 
 func (s *Service) tidy(ctx context.Context) (err error) {
-	var orgs []auth.OrgID
-	err = s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		orgs, err = store.Column[auth.OrgID](ctx, tx, `SELECT DISTINCT org FROM artifact`)
-		return err
-	})
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, `SELECT DISTINCT org FROM artifact`)
 	for _, org := range orgs {
 		err = errors.Join(err, s.update(ctx, org, func(tx *store.Tx) error { return s.expire(ctx, tx, org) }), s.pruneLog(ctx, org))
 	}

@@ -148,11 +148,7 @@ func (s *Service) rootChanged(ctx context.Context, tx *store.Tx, org auth.OrgID)
 
 // warnOfExpiry raises a new alert for each root that has passed one of warnBefore.
 func (s *Service) warnOfExpiry(ctx context.Context) (err error) {
-	var orgs []auth.OrgID
-	err = s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		orgs, err = store.Column[auth.OrgID](ctx, tx, `SELECT DISTINCT org FROM artifact_root`)
-		return err
-	})
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, `SELECT DISTINCT org FROM artifact_root`)
 	for _, org := range orgs {
 		err = errors.Join(err, s.update(ctx, org, func(tx *store.Tx) error { return s.warn(ctx, tx, org) }))
 	}

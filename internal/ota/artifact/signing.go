@@ -38,8 +38,7 @@ type signed struct {
 // So after a restore it starts restoreLead ahead.
 func (s *Service) outdate(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 	least := max(s.Now().Unix(), s.Restored(org).Add(restoreLead).Unix())
-	_, err := tx.ExecContext(ctx, `UPDATE artifact_signer SET version = CASE WHEN version < $2 THEN $2 ELSE version + 1 END WHERE org = $1`, org, least)
-	return err
+	return store.Exec(ctx, tx, `UPDATE artifact_signer SET version = CASE WHEN version < $2 THEN $2 ELSE version + 1 END WHERE org = $1`, org, least)
 }
 
 // Reload forgets the signatures of an organisation that was restored.

@@ -101,8 +101,7 @@ func (s *Service) CreateToken(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	}
 	token := secret.New("kmqdl_" + rand.Text()) // 32 characters, the most that Zephyr stores
 	return t, token, s.change(ctx, a, org, func(tx *store.Tx) error {
-		var n int
-		err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM artifact_token WHERE org = $1`, org).Scan(&n)
+		n, err := store.Value[int](ctx, tx, `SELECT COUNT(*) FROM artifact_token WHERE org = $1`, org)
 		if err != nil {
 			return err
 		}

@@ -204,11 +204,8 @@ func (s *Service) CancelUpload(ctx context.Context, a iam.Actor, org auth.OrgID,
 
 // tidyUploads discards the uploads that have expired, and deletes the parts of all that have ended.
 func (s *Service) tidyUploads(ctx context.Context) error {
-	var orgs []auth.OrgID
-	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		orgs, err = store.Column[auth.OrgID](ctx, tx, `SELECT DISTINCT org FROM artifact_upload WHERE expires_at <= $1`, s.Now().UnixMicro())
-		return err
-	})
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB,
+		`SELECT DISTINCT org FROM artifact_upload WHERE expires_at <= $1`, s.Now().UnixMicro())
 	if err != nil {
 		return err
 	}

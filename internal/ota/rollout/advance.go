@@ -45,11 +45,9 @@ func (s *Service) Run(ctx context.Context) {
 
 // round takes one step with each rollout that has work, and returns how many have.
 func (s *Service) round(ctx context.Context) (int, error) {
-	var all []Rollout
-	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		all, err = selectRollouts(ctx, tx, `(`+isOpen+` OR EXISTS (SELECT 1 FROM rollout_device t
+	all, err := store.Read(store.ForAll(ctx), s.DB, func(tx *store.Tx) ([]Rollout, error) {
+		return selectRollouts(ctx, tx, `(`+isOpen+` OR EXISTS (SELECT 1 FROM rollout_device t
 			WHERE t.org = r.org AND t.rollout = r.id AND t.state IN ('updating', 'watching', 'reverting'))) AND r.org IN (`+records.EnabledOrgs+`)`)
-		return err
 	})
 	if err == nil && len(all) > 0 {
 		err = s.Presence.Write(ctx)
@@ -136,8 +134,7 @@ func (s *Service) advance(ctx context.Context, which Rollout) error {
 			return enter(Running, ""), nil
 		case r.slots != r.free():
 			return func() error {
-				_, err := tx.ExecContext(ctx, `UPDATE rollout SET slots = $3 WHERE org = $1 AND id = $2`, r.org, r.ID, r.free())
-				return err
+				return store.Exec(ctx, tx, `UPDATE rollout SET slots = $3 WHERE org = $1 AND id = $2`, r.org, r.ID, r.free())
 			}, nil
 		}
 		return nil, err

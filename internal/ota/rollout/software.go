@@ -115,8 +115,7 @@ func (s *Service) saveSoftware(ctx context.Context, tx *store.Tx, org auth.OrgID
 	}
 	const q = `INSERT INTO device_software (org, type, device, name, version, changed_at) VALUES ($1, $2, $3, $4, $5, $6)
 		ON CONFLICT (org, type, device, name) DO UPDATE SET version = excluded.version, changed_at = excluded.changed_at`
-	_, err = tx.ExecContext(ctx, q, org, d.Type, d.ID, x.Name, x.Version, s.Now().UnixMicro())
-	return err
+	return store.Exec(ctx, tx, q, org, d.Type, d.ID, x.Name, x.Version, s.Now().UnixMicro())
 }
 
 // updateFirmwareVersion keeps the firmware version in a device's description up to date,

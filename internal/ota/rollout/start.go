@@ -175,11 +175,8 @@ func (r *Rollout) choose(ctx context.Context, tx *store.Tx) error {
 			q += ` AND ` + fmt.Sprintf(f.narrows, strings.Join(marks, ", "))
 		}
 	}
-	res, err := tx.ExecContext(ctx, q+` LIMIT $3`, args...)
-	if err != nil {
-		return err
-	}
-	switch n, err := res.RowsAffected(); {
+	n, err := store.Affected(ctx, tx, q+` LIMIT $3`, args...)
+	switch {
 	case err != nil:
 		return err
 	case n == 0:

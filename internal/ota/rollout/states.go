@@ -119,8 +119,7 @@ func (s *Service) applyAll(ctx context.Context, tx *store.Tx, r Rollout, e event
 	next, listed := nextState(e)
 	q := `UPDATE rollout_device SET revision = revision + 1, state = ` + next + `, changed_at = $3
 		WHERE org = $1 AND rollout = $2 AND ` + listed + ` AND ` + where
-	_, err := tx.ExecContext(ctx, q, r.org, r.ID, s.Now().UnixMicro())
-	return err
+	return store.Exec(ctx, tx, q, r.org, r.ID, s.Now().UnixMicro())
 }
 
 func (t Target) queued() bool { return t.State == Waiting || t.State == ToRevert }

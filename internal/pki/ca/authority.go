@@ -6,6 +6,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"database/sql"
 	"errors"
 	"fmt"
 	"math/big"
@@ -116,20 +117,17 @@ func (c *CA) read(ctx context.Context, tx *store.Tx) (*state, error) {
 const notRevoked = `NOT EXISTS (SELECT 1 FROM ca_certificate r WHERE r.serial = ca_org_authority.serial AND r.revoked_at IS NOT NULL)`
 
 func (c *CA) revoked(ctx context.Context, tx *store.Tx) (map[string]bool, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT a.serial FROM ca_authority a JOIN ca_certificate r ON r.serial = a.serial WHERE r.revoked_at IS NOT NULL`)
-	if err != nil {
-		return nil, fmt.Errorf("read revoked authorities: %w", err)
-	}
-	defer rows.Close()
+	const q = `SELECT a.serial FROM ca_authority a JOIN ca_certificate r ON r.serial = a.serial WHERE r.revoked_at IS NOT NULL`
 	all := map[string]bool{}
-	for rows.Next() {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var serial string
 		if err := rows.Scan(&serial); err != nil {
-			return nil, fmt.Errorf("read revoked authorities: %w", err)
+			return err
 		}
 		all[serial] = true
-	}
-	return all, rows.Err()
+		return nil
+	}, q)
+	return all, errs.While("read revoked authorities", err)
 }
 
 // issuer returns the authority that signs now.
@@ -170,29 +168,25 @@ func (c *CA) rootEnding(s *state) bool {
 // authorities returns those of a role, the newest first.
 func (c *CA) authorities(ctx context.Context, tx *store.Tx, role string) ([]authority, error) {
 	const q = `SELECT serial, certificate, sealed_key FROM ca_authority WHERE role = $1 ORDER BY not_before DESC, serial`
-	rows, err := tx.QueryContext(ctx, q, role)
-	if err != nil {
-		return nil, fmt.Errorf("read authorities: %w", err)
-	}
-	defer rows.Close()
 	var all []authority
-	for rows.Next() {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var serial string
 		var der, where []byte
 		if err := rows.Scan(&serial, &der, &where); err != nil {
-			return nil, fmt.Errorf("read authority: %w", err)
+			return err
 		}
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
-			return nil, fmt.Errorf("read authority %s: %w", serial, err)
+			return fmt.Errorf("read authority %s: %w", serial, err)
 		}
 		key, err := c.findKey(ctx, serial, where, cert.PublicKey)
 		if err != nil {
-			return nil, fmt.Errorf("read authority %s: %w", serial, err)
+			return fmt.Errorf("read authority %s: %w", serial, err)
 		}
 		all = append(all, authority{cert, key})
-	}
-	return all, rows.Err()
+		return nil
+	}, q, role)
+	return all, errs.While("read authorities", err)
 }
 
 // create makes a root, or an issuing authority that parent signs.
@@ -207,8 +201,7 @@ func (c *CA) create(ctx context.Context, tx *store.Tx, role string, parent *auth
 	return c.establish(ctx, tx, entry{profile: role, principal: who, tbs: tbs}, parent, func(cert *x509.Certificate, where []byte) error {
 		const q = `INSERT INTO ca_authority (serial, role, certificate, sealed_key, not_before) VALUES ($1, $2, $3, $4, $5)`
 		// Not the certificate's time, which is in whole seconds: the newest one signs.
-		_, err := tx.ExecContext(ctx, q, hexSerial(cert.SerialNumber), role, cert.Raw, where, c.clock().UnixMicro())
-		return err
+		return store.Exec(ctx, tx, q, hexSerial(cert.SerialNumber), role, cert.Raw, where, c.clock().UnixMicro())
 	})
 }
 

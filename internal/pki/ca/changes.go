@@ -64,24 +64,16 @@ func (c *CA) KeepChanges(ctx context.Context) error {
 // number of the newest change of all. A row that changed often is there once, as
 // it is now.
 func (c *CA) Changes(ctx context.Context, after int64, limit int) (list []Change, newest int64, err error) {
-	err = c.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
+	err = c.db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
 		list = nil
 		if err := tx.QueryRowContext(ctx, `SELECT COALESCE(MAX(seq), 0) FROM ca_change`).Scan(&newest); err != nil {
 			return err
 		}
-		rows, err := tx.QueryContext(ctx, `SELECT seq, name, row FROM ca_change WHERE seq > $1 ORDER BY seq LIMIT $2`, after, limit)
+		const q = `SELECT seq, name, row FROM ca_change WHERE seq > $1 ORDER BY seq LIMIT $2`
+		list, err = store.List(ctx, tx, func(x *Change, row store.Scanner) error {
+			return row.Scan(&x.Seq, &x.Table, &x.Key)
+		}, q, after, limit)
 		if err != nil {
-			return err
-		}
-		defer rows.Close()
-		for rows.Next() {
-			var x Change
-			if err := rows.Scan(&x.Seq, &x.Table, &x.Key); err != nil {
-				return err
-			}
-			list = append(list, x)
-		}
-		if err := rows.Err(); err != nil {
 			return err
 		}
 		for i := range list {

@@ -190,9 +190,8 @@ func (c *CA) findAnchor(ctx context.Context, id string) (anchor, error) {
 	}
 	var org string
 	var der []byte
-	err := c.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT org, certificate FROM ca_org_authority WHERE key_id = $1 AND `+notRevoked, id).Scan(&org, &der)
-	})
+	err := store.Row(store.ForAll(ctx), c.db,
+		`SELECT org, certificate FROM ca_org_authority WHERE key_id = $1 AND `+notRevoked, id).Scan(&org, &der)
 	if errors.Is(err, sql.ErrNoRows) {
 		return anchor{}, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/rand"
 	"crypto/x509"
+	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -142,8 +143,7 @@ func apply(ctx context.Context, tx *store.Tx, x Change) error {
 		return err
 	}
 	if x.Row == nil {
-		_, err := tx.ExecContext(ctx, fmt.Sprintf(`DELETE FROM %s WHERE %s = $1`, t.table, t.key), x.Key)
-		return err
+		return store.Exec(ctx, tx, fmt.Sprintf(`DELETE FROM %s WHERE %s = $1`, t.table, t.key), x.Key)
 	}
 	if x.Row[t.key].V != x.Key {
 		return errors.New("the row has another name than its change")
@@ -167,31 +167,23 @@ func apply(ctx context.Context, tx *store.Tx, x Change) error {
 	}
 	q := fmt.Sprintf(`INSERT INTO %s (%s) VALUES (%s) ON CONFLICT (%s) DO UPDATE SET %s`,
 		t.table, strings.Join(names, ", "), strings.Join(places, ", "), t.key, strings.Join(sets, ", "))
-	_, err = tx.ExecContext(ctx, q, values...)
-	return err
+	return store.Exec(ctx, tx, q, values...)
 }
 
 // Untold returns up to limit certificates that were revoked in a copy, with the
 // reason, and of which the authority was not told yet.
 func (c *CA) Untold(ctx context.Context, limit int) (map[string]int, error) {
 	list := map[string]int{}
-	err := c.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		clear(list)
-		rows, err := tx.QueryContext(ctx, `SELECT serial, reason FROM ca_untold ORDER BY serial LIMIT $1`, limit)
-		if err != nil {
+	const q = `SELECT serial, reason FROM ca_untold ORDER BY serial LIMIT $1`
+	err := store.Each(store.ForAll(ctx), c.db, func(rows *sql.Rows) error {
+		var serial string
+		var reason int
+		if err := rows.Scan(&serial, &reason); err != nil {
 			return err
 		}
-		defer rows.Close()
-		for rows.Next() {
-			var serial string
-			var reason int
-			if err := rows.Scan(&serial, &reason); err != nil {
-				return err
-			}
-			list[serial] = reason
-		}
-		return rows.Err()
-	})
+		list[serial] = reason
+		return nil
+	}, q, limit)
 	if err != nil {
 		return nil, fmt.Errorf("read revocations to tell: %w", err)
 	}

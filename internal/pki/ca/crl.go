@@ -248,23 +248,19 @@ func sameEntry(a, b x509.RevocationListEntry) bool {
 func revokedBy(ctx context.Context, tx *store.Tx, issuer string, since time.Time) ([]x509.RevocationListEntry, error) {
 	const q = `SELECT serial, revoked_at, reason FROM ca_certificate
 		WHERE issuer = $1 AND revoked_at IS NOT NULL AND state = 'issued' AND not_after > $2 ORDER BY serial`
-	rows, err := tx.QueryContext(ctx, q, issuer, since.UnixMicro())
-	if err != nil {
-		return nil, fmt.Errorf("list revoked certificates: %w", err)
-	}
-	defer rows.Close()
 	var all []x509.RevocationListEntry
-	for rows.Next() {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var serial string
 		var at, reason int64
 		if err := rows.Scan(&serial, &at, &reason); err != nil {
-			return nil, fmt.Errorf("read revoked certificate: %w", err)
+			return err
 		}
 		n, ok := new(big.Int).SetString(serial, 16)
 		if !ok {
-			return nil, fmt.Errorf("serial number %q is not hexadecimal", serial)
+			return fmt.Errorf("serial number %q is not hexadecimal", serial)
 		}
-		all = append(all, x509.RevocationListEntry{SerialNumber: n, RevocationTime: time.UnixMicro(at).UTC().Truncate(time.Second), ReasonCode: int(reason)})
-	}
-	return all, rows.Err()
+		all = append(all, x509.RevocationListEntry{SerialNumber: n, RevocationTime: store.FromMicros(at).Truncate(time.Second), ReasonCode: int(reason)})
+		return nil
+	}, q, issuer, since.UnixMicro())
+	return all, errs.While("list revoked certificates", err)
 }

@@ -41,22 +41,19 @@ const fallenAuthorities = `(SELECT serial FROM ca_certificate WHERE serial = $2 
 
 // Falls returns what RevokeAuthority would revoke.
 func (c *CA) Falls(ctx context.Context, serial string) (Fall, error) {
-	var f Fall
-	err := c.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
+	f, err := store.Read(store.ForAll(ctx), c.db, func(tx *store.Tx) (Fall, error) {
 		s, err := c.read(ctx, tx)
 		if err != nil {
-			return err
+			return Fall{}, err
 		}
-		f, err = c.falls(ctx, tx, s, serial)
-		return err
+		return c.falls(ctx, tx, s, serial)
 	})
-	return f, wrapped("look what falls with the authority", err)
+	return f, errs.While("look what falls with the authority", err)
 }
 
 func (c *CA) falls(ctx context.Context, tx *store.Tx, s *state, serial string) (f Fall, err error) {
 	if serial != "" {
-		var profile string
-		err := tx.QueryRowContext(ctx, `SELECT profile FROM ca_certificate WHERE serial = $1`, serial).Scan(&profile)
+		profile, err := store.Value[string](ctx, tx, `SELECT profile FROM ca_certificate WHERE serial = $1`, serial)
 		switch {
 		case errors.Is(err, sql.ErrNoRows), err == nil && profile != roleRoot && profile != roleIssuing && profile != profileOrg:
 			return f, errs.E(errs.NotFound, "there is no authority %q", serial)
@@ -73,21 +70,13 @@ func (c *CA) falls(ctx context.Context, tx *store.Tx, s *state, serial string) (
 	if err := tx.QueryRowContext(ctx, `SELECT COUNT(*)`+good+`profile IN ('issuing', 'organisation') AND `+falling, now, serial).Scan(&f.Authorities); err != nil {
 		return f, err
 	}
-	rows, err := tx.QueryContext(ctx, `SELECT org, COUNT(CASE WHEN `+falling+` THEN 1 END),
-		COUNT(DISTINCT name) - COUNT(DISTINCT CASE WHEN NOT `+falling+` THEN name END)`+good+`profile = 'device'
-		GROUP BY org HAVING COUNT(CASE WHEN `+falling+` THEN 1 END) > 0 ORDER BY org`, now, serial)
-	if err != nil {
-		return f, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var o OrgFall
-		if err := rows.Scan(&o.Org, &o.Certificates, &o.Devices); err != nil {
-			return f, err
-		}
-		f.Orgs = append(f.Orgs, o)
-	}
-	return f, rows.Err()
+	q := `SELECT org, COUNT(CASE WHEN ` + falling + ` THEN 1 END),
+		COUNT(DISTINCT name) - COUNT(DISTINCT CASE WHEN NOT ` + falling + ` THEN name END)` + good + `profile = 'device'
+		GROUP BY org HAVING COUNT(CASE WHEN ` + falling + ` THEN 1 END) > 0 ORDER BY org`
+	f.Orgs, err = store.List(ctx, tx, func(o *OrgFall, row store.Scanner) error {
+		return row.Scan(&o.Org, &o.Certificates, &o.Devices)
+	}, q, now, serial)
+	return f, err
 }
 
 // RevokeAuthority revokes an issuing authority or one of an organisation, by its
@@ -106,7 +95,7 @@ func (c *CA) RevokeAuthority(ctx context.Context, by audit.Event, serial string,
 	}
 	c.known.clear() // whatever err is: the commit may have happened
 	c.public.changes.Add(1)
-	return f, wrapped("revoke authority", err)
+	return f, errs.While("revoke authority", err)
 }
 
 func (c *CA) revokeAuthority(ctx context.Context, by audit.Event, serial string, reason int) (f Fall, err error) {

@@ -88,11 +88,7 @@ func (c *CA) complete(ctx context.Context, tx *store.Tx, res reserved, event aud
 }
 
 func changeOne(ctx context.Context, tx *store.Tx, query string, args ...any) error {
-	res, err := tx.ExecContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	n, err := res.RowsAffected()
+	n, err := store.Affected(ctx, tx, query, args...)
 	if err == nil && n != 1 {
 		err = errs.E(errs.Conflict, "the certificate has been removed from the ledger")
 	}
@@ -181,10 +177,8 @@ func (c *CA) Revoked(ctx context.Context, serial *big.Int) (bool, error) {
 		return false, nil
 	}
 	good := 0
-	err := c.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		const q = `SELECT COUNT(*) FROM ca_certificate WHERE serial = $1 AND state = 'issued' AND revoked_at IS NULL`
-		return tx.QueryRowContext(ctx, q, hexSerial(serial)).Scan(&good)
-	})
+	const q = `SELECT COUNT(*) FROM ca_certificate WHERE serial = $1 AND state = 'issued' AND revoked_at IS NULL`
+	err := store.Row(store.ForAll(ctx), c.db, q, hexSerial(serial)).Scan(&good)
 	if err != nil {
 		return true, fmt.Errorf("look for revocation: %w", err)
 	}
@@ -207,30 +201,19 @@ type Certificate struct {
 
 // Certificates returns the newest hundred certificates of p, the newest first.
 func (c *CA) Certificates(ctx context.Context, p auth.Principal) ([]Certificate, error) {
-	var all []Certificate
-	err := c.db.View(store.ForOrg(ctx, string(p.Org)), func(tx *store.Tx) error {
-		const q = `SELECT serial, state = 'issued', not_before, not_after, revoked_at, reason FROM ca_certificate
+	const q = `SELECT serial, state = 'issued', not_before, not_after, revoked_at, reason FROM ca_certificate
 			WHERE org = $1 AND kind = $2 AND name = $3 ORDER BY reserved_at DESC, serial LIMIT $4`
-		rows, err := tx.QueryContext(ctx, q, string(p.Org), int64(p.Kind), p.ID, listLimit)
-		if err != nil {
+	all, err := store.List(store.ForOrg(ctx, string(p.Org)), c.db, func(e *Certificate, row store.Scanner) error {
+		var revoked, reason sql.NullInt64
+		if err := row.Scan(&e.Serial, &e.Issued, store.UnixTime(&e.NotBefore),
+			store.UnixTime(&e.NotAfter), &revoked, &reason); err != nil {
 			return err
 		}
-		defer rows.Close()
-		for rows.Next() {
-			var e Certificate
-			var from, to int64
-			var revoked, reason sql.NullInt64
-			if err := rows.Scan(&e.Serial, &e.Issued, &from, &to, &revoked, &reason); err != nil {
-				return err
-			}
-			e.NotBefore, e.NotAfter = time.UnixMicro(from).UTC(), time.UnixMicro(to).UTC()
-			if revoked.Valid {
-				e.Revoked, e.Reason = time.UnixMicro(revoked.Int64).UTC(), int(reason.Int64)
-			}
-			all = append(all, e)
+		if revoked.Valid {
+			e.Revoked, e.Reason = store.FromMicros(revoked.Int64), int(reason.Int64)
 		}
-		return rows.Err()
-	})
+		return nil
+	}, q, string(p.Org), int64(p.Kind), p.ID, listLimit)
 	if err != nil {
 		return nil, fmt.Errorf("list certificates: %w", err)
 	}
@@ -244,11 +227,8 @@ func (c *CA) Prune(ctx context.Context) (int64, error) {
 	err := c.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `DELETE FROM ca_certificate WHERE serial IN (SELECT serial FROM ca_certificate
 			WHERE not_after < $1 AND profile IN ('device', 'server', 'ocsp') ORDER BY not_after LIMIT $2)`
-		res, err := tx.ExecContext(ctx, q, c.clock().Add(-pruneAfter).UnixMicro(), pruneBatch)
-		if err != nil {
-			return err
-		}
-		n, err = res.RowsAffected()
+		var err error
+		n, err = store.Affected(ctx, tx, q, c.clock().Add(-pruneAfter).UnixMicro(), pruneBatch)
 		return err
 	})
 	if err != nil {

@@ -34,16 +34,12 @@ func (p Place) MoveTo(ctx context.Context, to Place) error {
 			return to.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { return m.copy(ctx, from, tx) })
 		})
 	}
-	return wrapped("move the certificate authority", err)
+	return errs.While("move the certificate authority", err)
 }
 
 // organisations makes room for those that have an authority.
 func (m move) organisations(ctx context.Context) error {
-	var orgs []string
-	err := m.from.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		orgs = nil
-		return eachKey(ctx, tx, `SELECT DISTINCT org FROM ca_org_authority ORDER BY org`, func(org string) error { orgs = append(orgs, org); return nil })
-	})
+	orgs, err := store.Column[string](store.ForAll(ctx), m.from.DB, `SELECT DISTINCT org FROM ca_org_authority ORDER BY org`)
 	if err != nil {
 		return err
 	}
@@ -110,14 +106,13 @@ func (m move) copy(ctx context.Context, from, tx *store.Tx) error {
 		if err := from.QueryRowContext(ctx, read, issuer).Scan(&l.number, &l.complete, &l.delta, &l.base); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO ca_crl (issuer, number, complete, delta, base) VALUES ($1, $2, $3, $4, $5)`, issuer, l.number, l.complete, l.delta, l.base)
-		return err
+		return store.Exec(ctx, tx,
+			`INSERT INTO ca_crl (issuer, number, complete, delta, base) VALUES ($1, $2, $3, $4, $5)`, issuer, l.number, l.complete, l.delta, l.base)
 	})
 	if err != nil {
 		return fmt.Errorf("copy revocation lists: %w", err)
 	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO ca_mark (id, mark) VALUES (1, $1)`, markOf(m.from.Ring))
-	return err
+	return store.Exec(ctx, tx, `INSERT INTO ca_mark (id, mark) VALUES (1, $1)`, markOf(m.from.Ring))
 }
 
 // reseal returns where the key of an authority is in the new place. One that is in a
@@ -155,23 +150,10 @@ func (m move) reseal(ctx context.Context, from *store.Tx, table, serial string, 
 
 // eachKey calls fn with the text in every row, which are all read before.
 func eachKey(ctx context.Context, tx *store.Tx, query string, fn func(string) error) error {
-	rows, err := tx.QueryContext(ctx, query)
+	all, err := store.Column[string](ctx, tx, query)
 	if err != nil {
 		return err
 	}
-	defer rows.Close()
-	var all []string
-	for rows.Next() {
-		var s string
-		if err := rows.Scan(&s); err != nil {
-			return err
-		}
-		all = append(all, s)
-	}
-	if err := rows.Err(); err != nil {
-		return err
-	}
-	rows.Close()
 	for _, s := range all {
 		if err := fn(s); err != nil {
 			return err

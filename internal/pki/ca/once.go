@@ -39,8 +39,7 @@ func (c *CA) IssueOnce(ctx context.Context, id string, r Request) ([]*x509.Certi
 			return fmt.Errorf("delete old answers: %w", err)
 		}
 		const q = `INSERT INTO ca_answer (request, asked, certificate, answered_at) VALUES ($1, $2, $3, $4)`
-		_, err := tx.ExecContext(ctx, q, id, asked, cert.Raw, c.clock().UnixMicro())
-		return err
+		return store.Exec(ctx, tx, q, id, asked, cert.Raw, c.clock().UnixMicro())
 	}
 	chain, err := c.Issue(ctx, r)
 	if err != nil && store.IsUnique(err) { // the same request came twice at one time
@@ -65,9 +64,8 @@ func digest(r Request) ([]byte, error) {
 // answered returns the chain that a request got before, or nil.
 func (c *CA) answered(ctx context.Context, id string, asked []byte) ([]*x509.Certificate, error) {
 	var before, der []byte
-	err := c.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT asked, certificate FROM ca_answer WHERE request = $1`, id).Scan(&before, &der)
-	})
+	err := store.Row(store.ForAll(ctx), c.db,
+		`SELECT asked, certificate FROM ca_answer WHERE request = $1`, id).Scan(&before, &der)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return nil, nil

@@ -40,10 +40,8 @@ func (c *CA) orgIssuer(ctx context.Context, org auth.OrgID) (authority, error) {
 		return authority{}, err
 	}
 	ctx = store.ForOrg(ctx, string(org))
-	var a authority
-	err = c.db.View(ctx, func(tx *store.Tx) (err error) {
-		a, err = c.readOrgAuthority(ctx, tx, sealer, org, "")
-		return err
+	a, err := store.Read(ctx, c.db, func(tx *store.Tx) (authority, error) {
+		return c.readOrgAuthority(ctx, tx, sealer, org, "")
 	})
 	if err == nil && c.orgDue(a.cert, parent) {
 		err = c.db.Update(ctx, func(tx *store.Tx) (err error) {
@@ -74,10 +72,7 @@ func (c *CA) orgDue(cert, parent *x509.Certificate) bool {
 
 // orgSigner returns the authority of an organisation with that serial number.
 func (c *CA) orgSigner(ctx context.Context, serial string) (authority, error) {
-	var org string
-	err := c.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT org FROM ca_org_authority WHERE serial = $1`, serial).Scan(&org)
-	})
+	org, err := store.Value[string](store.ForAll(ctx), c.db, `SELECT org FROM ca_org_authority WHERE serial = $1`, serial)
 	missing := errs.E(errs.NotFound, "there is no such authority")
 	if errors.Is(err, sql.ErrNoRows) {
 		return authority{}, missing
@@ -89,10 +84,8 @@ func (c *CA) orgSigner(ctx context.Context, serial string) (authority, error) {
 	if err != nil {
 		return authority{}, err
 	}
-	var a authority
-	err = c.db.View(store.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
-		a, err = c.readOrgAuthority(ctx, tx, sealer, auth.OrgID(org), serial)
-		return err
+	a, err := store.Read(store.ForOrg(ctx, org), c.db, func(tx *store.Tx) (authority, error) {
+		return c.readOrgAuthority(ctx, tx, sealer, auth.OrgID(org), serial)
 	})
 	if err == nil && a.cert == nil {
 		err = missing // it was deleted just now
@@ -148,8 +141,7 @@ func (c *CA) createForOrg(ctx context.Context, tx *store.Tx, s *keyring.Sealer, 
 		serial := hexSerial(cert.SerialNumber)
 		sealed := s.Seal(nil, where, []byte(keyPurpose(serial)))
 		const q = `INSERT INTO ca_org_authority (serial, org, key_id, certificate, sealed_key, not_after) VALUES ($1, $2, $3, $4, $5, $6)`
-		_, err := tx.ExecContext(ctx, q, serial, string(org), hex.EncodeToString(cert.SubjectKeyId), cert.Raw, sealed, cert.NotAfter.UnixMicro())
-		return err
+		return store.Exec(ctx, tx, q, serial, string(org), hex.EncodeToString(cert.SubjectKeyId), cert.Raw, sealed, cert.NotAfter.UnixMicro())
 	})
 }
 
@@ -165,24 +157,19 @@ func (c *CA) Forget(ctx context.Context, org auth.OrgID) (func(), error) {
 		return func() {}, nil
 	}
 	keys := map[string][]byte{}
-	err = c.db.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		rows, err := tx.QueryContext(ctx, `SELECT serial, sealed_key FROM ca_org_authority WHERE org = $1`, string(org))
+	const q = `SELECT serial, sealed_key FROM ca_org_authority WHERE org = $1`
+	err = store.Each(store.ForOrg(ctx, string(org)), c.db, func(rows *sql.Rows) error {
+		var serial string
+		var sealed []byte
+		err := rows.Scan(&serial, &sealed)
 		if err != nil {
 			return err
 		}
-		defer rows.Close()
-		for rows.Next() {
-			var serial string
-			var sealed []byte
-			if err := rows.Scan(&serial, &sealed); err != nil {
-				return err
-			}
-			if keys[serial], err = sealer.Open(nil, sealed, []byte(keyPurpose(serial))); err != nil {
-				return err
-			}
+		if keys[serial], err = sealer.Open(nil, sealed, []byte(keyPurpose(serial))); err != nil {
+			return err
 		}
-		return rows.Err()
-	})
+		return nil
+	}, q, string(org))
 	if err != nil {
 		return nil, fmt.Errorf("read keys of organisation %s: %w", org, err)
 	}

@@ -3,7 +3,7 @@ package ca
 import (
 	"context"
 	"crypto/x509"
-	"errors"
+	"database/sql"
 	"fmt"
 	"slices"
 	"time"
@@ -153,24 +153,20 @@ const ofRoot = `(SELECT serial FROM ca_certificate WHERE serial = $1 OR issuer =
 // drop deletes authorities that condition, which has one parameter, chooses. When
 // that is committed, their keys are destroyed.
 func (c *CA) drop(ctx context.Context, tx *store.Tx, condition, value string) error {
-	rows, err := tx.QueryContext(ctx, `SELECT serial, sealed_key FROM ca_authority WHERE `+condition, value)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
+	q := `SELECT serial, sealed_key FROM ca_authority WHERE ` + condition
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var serial string
 		var where []byte
 		if err := rows.Scan(&serial, &where); err != nil {
 			return err
 		}
 		tx.OnCommit(func() { c.destroyKey(context.WithoutCancel(ctx), serial, where) })
-	}
-	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
+		return nil
+	}, q, value)
+	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `DELETE FROM ca_authority WHERE `+condition, value)
-	return err
+	return store.Exec(ctx, tx, `DELETE FROM ca_authority WHERE `+condition, value)
 }
 
 // destroyKey destroys a key wherever it is. If it cannot, a key stays that no

@@ -92,10 +92,9 @@ func (c *CA) Count(ctx context.Context, s Scope) (certificates, clients int64, e
 	if err != nil {
 		return 0, 0, err
 	}
-	err = c.db.View(store.ForOrg(ctx, string(s.Org)), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT COUNT(*), COUNT(DISTINCT name) FROM ca_certificate WHERE state = 'issued' AND `+q, args...).Scan(&certificates, &clients)
-	})
-	return certificates, clients, wrapped("count certificates", err)
+	err = store.Row(store.ForOrg(ctx, string(s.Org)), c.db,
+		`SELECT COUNT(*), COUNT(DISTINCT name) FROM ca_certificate WHERE state = 'issued' AND `+q, args...).Scan(&certificates, &clients)
+	return certificates, clients, errs.While("count certificates", err)
 }
 
 // RevokeScope revokes all that a scope has, at once or not at all, and returns how
@@ -114,11 +113,8 @@ func (c *CA) RevokeScope(ctx context.Context, s Scope, reason int) (int64, error
 	now := c.clock().UnixMicro()
 	err = c.db.Update(store.ForOrg(ctx, string(s.Org)), func(tx *store.Tx) error {
 		set := fmt.Sprintf(`UPDATE ca_certificate SET revoked_at = $%d, reason = $%d WHERE `, len(args)+1, len(args)+2)
-		res, err := tx.ExecContext(ctx, set+q, append(args[:len(args):len(args)], now, reason)...)
+		n, err = store.Affected(ctx, tx, set+q, append(args[:len(args):len(args)], now, reason)...)
 		if err != nil {
-			return err
-		}
-		if n, err = res.RowsAffected(); err != nil {
 			return err
 		}
 		if s == (Scope{Org: s.Org, Authority: s.Authority}) && s.Authority != "" {
@@ -149,12 +145,5 @@ func (c *CA) RevokeScope(ctx context.Context, s Scope, reason int) (int64, error
 	if s.Authority != "" {
 		c.known.clear()
 	}
-	return n, wrapped("revoke certificates", err)
-}
-
-func wrapped(what string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", what, err)
+	return n, errs.While("revoke certificates", err)
 }

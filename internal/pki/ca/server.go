@@ -73,10 +73,8 @@ func (c *CA) fresh(leaf *x509.Certificate) bool {
 func (c *CA) readServer(ctx context.Context) (tls.Certificate, error) {
 	var serial string
 	var chain, sealed []byte
-	err := c.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		const q = `SELECT serial, chain, sealed_key FROM ca_server WHERE id = 1`
-		return tx.QueryRowContext(ctx, q).Scan(&serial, &chain, &sealed)
-	})
+	const q = `SELECT serial, chain, sealed_key FROM ca_server WHERE id = 1`
+	err := store.Row(store.ForAll(ctx), c.db, q).Scan(&serial, &chain, &sealed)
 	if errors.Is(err, sql.ErrNoRows) {
 		return tls.Certificate{}, nil
 	}
@@ -162,8 +160,7 @@ func (c *CA) keepServer(ctx context.Context, tx *store.Tx, chain []*x509.Certifi
 	}
 	const q = `INSERT INTO ca_server (id, serial, chain, sealed_key) VALUES (1, $1, $2, $3)
 		ON CONFLICT (id) DO UPDATE SET serial = excluded.serial, chain = excluded.chain, sealed_key = excluded.sealed_key`
-	_, err = tx.ExecContext(ctx, q, serial, raw, sealed)
-	return err
+	return store.Exec(ctx, tx, q, serial, raw, sealed)
 }
 
 // cleanNames checks names and addresses and brings them into one form and order.

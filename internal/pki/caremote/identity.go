@@ -33,8 +33,7 @@ type Identity struct {
 func OpenIdentity(ctx context.Context, db store.DB, ring *keyring.Ring) (*Identity, error) {
 	var seed []byte
 	err := db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		var sealed []byte
-		err := tx.QueryRowContext(ctx, `SELECT sealed_key FROM ca_identity WHERE id = 1`).Scan(&sealed)
+		sealed, err := store.Value[[]byte](ctx, tx, `SELECT sealed_key FROM ca_identity WHERE id = 1`)
 		if err == nil {
 			seed, err = ring.Open(identityPurpose, sealed)
 			return err
@@ -47,8 +46,7 @@ func OpenIdentity(ctx context.Context, db store.DB, ring *keyring.Ring) (*Identi
 		if sealed, err = ring.Seal(identityPurpose, seed); err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, `INSERT INTO ca_identity (id, sealed_key) VALUES (1, $1)`, sealed)
-		return err
+		return store.Exec(ctx, tx, `INSERT INTO ca_identity (id, sealed_key) VALUES (1, $1)`, sealed)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open identity: %w", err)

@@ -99,10 +99,8 @@ func Open(ctx context.Context, db store.DB, ring *keyring.Ring, log *slog.Logger
 	var address string
 	var peer []byte
 	var checked int64
-	err := db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		const q = `SELECT address, peer, mark, changes, events, checked_at FROM ca_link WHERE id = 1`
-		return tx.QueryRowContext(ctx, q).Scan(&address, &peer, &l.mark, &l.changes, &l.events, &checked)
-	})
+	const q = `SELECT address, peer, mark, changes, events, checked_at FROM ca_link WHERE id = 1`
+	err := store.Row(store.ForAll(ctx), db, q).Scan(&address, &peer, &l.mark, &l.changes, &l.events, &checked)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil, errs.E(errs.NotFound, "not paired with a certificate authority")
 	}
@@ -310,8 +308,7 @@ func (l *Link) bringChanges(ctx context.Context) error {
 				if whole {
 					checked = asked.UnixMicro()
 				}
-				_, err := tx.ExecContext(ctx, `UPDATE ca_link SET changes = $1, checked_at = $2 WHERE id = 1`, to, checked)
-				return err
+				return store.Exec(ctx, tx, `UPDATE ca_link SET changes = $1, checked_at = $2 WHERE id = 1`, to, checked)
 			})
 			if err != nil {
 				return fmt.Errorf("keep changes of the authority: %w", err)
@@ -340,8 +337,7 @@ func (l *Link) bringEvents(ctx context.Context) error {
 					return err
 				}
 			}
-			_, err := tx.ExecContext(ctx, `UPDATE ca_link SET events = $1 WHERE id = 1`, to)
-			return err
+			return store.Exec(ctx, tx, `UPDATE ca_link SET events = $1 WHERE id = 1`, to)
 		})
 		if err != nil {
 			return fmt.Errorf("keep the authority's audit record: %w", err)

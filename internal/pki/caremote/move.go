@@ -74,10 +74,8 @@ func Move(ctx context.Context, from, to ca.Place, address string) error {
 // authorityOf reports whether a store has the certificates of an authority, and whether
 // that is a process of its own.
 func authorityOf(ctx context.Context, db store.DB) (has, linked bool, err error) {
-	err = db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		const q = `SELECT ` + ca.HasAuthority + `, (SELECT COUNT(*) FROM ca_link) > 0`
-		return tx.QueryRowContext(ctx, q).Scan(&has, &linked)
-	})
+	const q = `SELECT ` + ca.HasAuthority + `, (SELECT COUNT(*) FROM ca_link) > 0`
+	err = store.Row(store.ForAll(ctx), db, q).Scan(&has, &linked)
 	if err != nil {
 		return false, false, fmt.Errorf("look for an authority: %w", err)
 	}

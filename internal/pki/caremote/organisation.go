@@ -64,11 +64,8 @@ func (s *Server) forget(ctx context.Context, r forgetRequest) (struct{}, error) 
 			if _, err := tx.ExecContext(ctx, retire, string(org), time.Now().UnixMicro()); err != nil {
 				return err
 			}
-			res, err := tx.ExecContext(ctx, `DELETE FROM org WHERE id = $1`, string(org))
-			if err != nil {
-				return err
-			}
-			if n, err := res.RowsAffected(); err != nil || n == 0 {
+			n, err := store.Affected(ctx, tx, `DELETE FROM org WHERE id = $1`, string(org))
+			if err != nil || n == 0 {
 				return err // it never had a certificate, or this was asked before
 			}
 			if err := s.ring.Delete(ctx, tx, org); err != nil {
@@ -86,12 +83,8 @@ func (s *Server) forget(ctx context.Context, r forgetRequest) (struct{}, error) 
 // tellDeleted has the authority forget the organisations that were deleted here.
 func (l *Link) tellDeleted(ctx context.Context) error {
 	for {
-		var orgs []auth.OrgID
-		err := l.db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-			const q = `SELECT id FROM retired_org WHERE id NOT IN (SELECT id FROM ca_forgotten) ORDER BY id LIMIT $1`
-			orgs, err = store.Column[auth.OrgID](ctx, tx, q, changesMost)
-			return err
-		})
+		const q = `SELECT id FROM retired_org WHERE id NOT IN (SELECT id FROM ca_forgotten) ORDER BY id LIMIT $1`
+		orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), l.db, q, changesMost)
 		if err != nil {
 			return fmt.Errorf("read deleted organisations: %w", err)
 		}

@@ -86,15 +86,12 @@ func (s *Server) pair(ctx context.Context, key ed25519.PublicKey, r pairRequest)
 	}
 	hash, now := sha256.Sum256(r.Pass), time.Now().UnixMicro()
 	err := s.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		res, err := tx.ExecContext(ctx, `DELETE FROM ca_invitation WHERE hash = $1 AND ends_at > $2`, hash[:], now)
+		n, err := store.Affected(ctx, tx, `DELETE FROM ca_invitation WHERE hash = $1 AND ends_at > $2`, hash[:], now)
 		if err != nil {
 			return err
 		}
-		if n, err := res.RowsAffected(); err != nil || n != 1 {
-			if err == nil {
-				err = errs.E(errs.Denied, "the code was used or has expired; make another one with: keepmq ca invite")
-			}
-			return err
+		if n != 1 {
+			return errs.E(errs.Denied, "the code was used or has expired; make another one with: keepmq ca invite")
 		}
 		const q = `INSERT INTO ca_peer (key, paired_at) VALUES ($1, $2) ON CONFLICT (key) DO NOTHING`
 		if _, err := tx.ExecContext(ctx, q, []byte(key), now); err != nil {

@@ -20,25 +20,15 @@ type Peer struct {
 
 // Peers lists who may ask the authority in db.
 func Peers(ctx context.Context, db store.DB) ([]Peer, error) {
-	var all []Peer
-	err := db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		all = nil
-		rows, err := tx.QueryContext(ctx, `SELECT key, paired_at FROM ca_peer ORDER BY paired_at`)
-		if err != nil {
+	const q = `SELECT key, paired_at FROM ca_peer ORDER BY paired_at`
+	all, err := store.List(store.ForAll(ctx), db, func(p *Peer, row store.Scanner) error {
+		var at int64
+		if err := row.Scan(&p.key, &at); err != nil {
 			return err
 		}
-		defer rows.Close()
-		for rows.Next() {
-			var p Peer
-			var at int64
-			if err := rows.Scan(&p.key, &at); err != nil {
-				return err
-			}
-			p.Name, p.Paired = nameOf(p.key), time.UnixMicro(at)
-			all = append(all, p)
-		}
-		return rows.Err()
-	})
+		p.Name, p.Paired = nameOf(p.key), time.UnixMicro(at)
+		return nil
+	}, q)
 	if err != nil {
 		return nil, fmt.Errorf("read who may ask: %w", err)
 	}

@@ -200,10 +200,7 @@ func cachePurpose(name string) string { return "servercert/acme/" + name }
 // Get implements autocert.Cache. An entry that cannot be opened is not there: it
 // is asked for again.
 func (c *cache) Get(ctx context.Context, name string) ([]byte, error) {
-	var sealed []byte
-	err := c.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT sealed FROM acme_cache WHERE name = $1`, name).Scan(&sealed)
-	})
+	sealed, err := store.Value[[]byte](store.ForAll(ctx), c.db, `SELECT sealed FROM acme_cache WHERE name = $1`, name)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, autocert.ErrCacheMiss
 	}
@@ -224,8 +221,7 @@ func (c *cache) Put(ctx context.Context, name string, data []byte) error {
 	}
 	err = c.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		const q = `INSERT INTO acme_cache (name, sealed) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET sealed = excluded.sealed`
-		_, err := tx.ExecContext(ctx, q, name, sealed)
-		return err
+		return store.Exec(ctx, tx, q, name, sealed)
 	})
 	if err != nil {
 		return fmt.Errorf("keep ACME state: %w", err)
@@ -236,8 +232,7 @@ func (c *cache) Put(ctx context.Context, name string, data []byte) error {
 // Delete implements autocert.Cache.
 func (c *cache) Delete(ctx context.Context, name string) error {
 	err := c.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		_, err := tx.ExecContext(ctx, `DELETE FROM acme_cache WHERE name = $1`, name)
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM acme_cache WHERE name = $1`, name)
 	})
 	if err != nil {
 		return fmt.Errorf("delete ACME state: %w", err)

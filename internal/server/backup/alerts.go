@@ -32,10 +32,8 @@ func (s *Service) warn(ctx context.Context, address string, a alert.Alert) {
 		return // the server is stopping, which is the cause
 	}
 	s.Log.Error("backup: "+a.Summary, "place", address)
-	var org auth.OrgID
-	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		org, err = records.FirstOrg(ctx, tx)
-		return err
+	org, err := store.Read(store.ForAll(ctx), s.DB, func(tx *store.Tx) (auth.OrgID, error) {
+		return records.FirstOrg(ctx, tx)
 	})
 	if err == nil {
 		a.Org = org

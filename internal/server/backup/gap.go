@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"database/sql"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/desired"
@@ -32,22 +33,16 @@ func (g Gap) record(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.Org
 }
 
 func (s *Service) loadGaps(ctx context.Context) error {
-	return s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		rows, err := tx.QueryContext(ctx, `SELECT org, backup_at, restored_at FROM restore_gap`)
-		if err != nil {
+	const q = `SELECT org, backup_at, restored_at FROM restore_gap`
+	return store.Each(store.ForAll(ctx), s.DB, func(rows *sql.Rows) error {
+		var org auth.OrgID
+		var from, to int64
+		if err := rows.Scan(&org, &from, &to); err != nil {
 			return err
 		}
-		defer rows.Close()
-		for rows.Next() {
-			var org auth.OrgID
-			var from, to int64
-			if err := rows.Scan(&org, &from, &to); err != nil {
-				return err
-			}
-			s.gaps.Store(org, Gap{time.UnixMicro(from), time.UnixMicro(to)})
-		}
-		return rows.Err()
-	})
+		s.gaps.Store(org, Gap{time.UnixMicro(from), time.UnixMicro(to)})
+		return nil
+	}, q)
 }
 
 // Gap returns the gap of an organisation's last restore, if it had one.

@@ -30,10 +30,8 @@ type fileRestore struct {
 // against its digest. It leaves intact files alone. A file never changes, so one that is
 // lost in this backup may come from any other.
 func (src *Source) restoreArtifacts(ctx context.Context, org auth.OrgID, state store.DB, sealer *keyring.Sealer, blobs *blob.Store) error {
-	var files map[blob.Ref][]string
-	err := state.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		files, err = artifact.Files(ctx, tx, org)
-		return err
+	files, err := store.Read(store.ForAll(ctx), state, func(tx *store.Tx) (map[blob.Ref][]string, error) {
+		return artifact.Files(ctx, tx, org)
 	})
 	if err != nil {
 		return err

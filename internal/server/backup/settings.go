@@ -114,12 +114,10 @@ func (s Stores) read(ctx context.Context, tx *store.Tx) (*settings, error) {
 	return set, err
 }
 
-func (s Stores) settings(ctx context.Context) (set *settings, err error) {
-	err = s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		set, err = s.read(ctx, tx)
-		return err
+func (s Stores) settings(ctx context.Context) (*settings, error) {
+	return store.Read(store.ForAll(ctx), s.DB, func(tx *store.Tx) (*settings, error) {
+		return s.read(ctx, tx)
 	})
-	return set, err
 }
 
 // change edits the settings in a transaction. edit may run more than once.

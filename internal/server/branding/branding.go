@@ -47,23 +47,16 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID) (Brand, 
 }
 
 // Of is Get for a caller who has already been admitted to a page of the organisation.
-func (s *Service) Of(ctx context.Context, org auth.OrgID) (b Brand, err error) {
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		b, err = read(ctx, tx, org)
-		return err
+func (s *Service) Of(ctx context.Context, org auth.OrgID) (Brand, error) {
+	return store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (Brand, error) {
+		return read(ctx, tx, org)
 	})
-	return b, err
 }
 
 // Digest returns a text that changes with the brand, or "" if the organisation has none. It checks no permission.
 func (s *Service) Digest(ctx context.Context, org auth.OrgID) (digest string, err error) {
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT digest FROM org_brand WHERE org = $1`, org).Scan(&digest)
-	})
-	if errors.Is(err, sql.ErrNoRows) {
-		return "", nil
-	}
-	return digest, errs.While("read brand", err)
+	err = store.Row(store.ForOrg(ctx, string(org)), s.DB, `SELECT digest FROM org_brand WHERE org = $1`, org).Scan(&digest)
+	return digest, store.NoRow(err, nil)
 }
 
 func read(ctx context.Context, tx *store.Tx, org auth.OrgID) (b Brand, err error) {

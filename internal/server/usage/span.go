@@ -2,6 +2,7 @@ package usage
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"time"
 
@@ -65,26 +66,22 @@ func (s *Service) read(ctx context.Context, org auth.OrgID, w span) ([]Point, er
 		first := w.begin(s.Now()) - (w.parts-1)*w.width
 		all = make([]Point, w.parts)
 		const q = `SELECT at, connections, received, sent, bytes, stored, kept_in FROM history WHERE org = $1 AND width = $2 AND at >= $3`
-		rows, err := tx.QueryContext(ctx, q, org, w.width, first)
-		if err != nil {
-			return fmt.Errorf("list history: %w", err)
-		}
-		defer rows.Close()
-		for rows.Next() {
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var at, keptIn int64
 			var p Point
 			if err := rows.Scan(&at, &p.Connections, &p.In, &p.Out, &p.Bytes, &p.Stored, &keptIn); err != nil {
-				return fmt.Errorf("read history: %w", err)
+				return err
 			}
 			p.KeptIn = time.Duration(keptIn) * time.Microsecond
 			if i := (at - first) / w.width; i < w.parts { // else the clock was set back
 				all[i] = p
 			}
-		}
+			return nil
+		}, q, org, w.width, first)
 		for i := range all {
 			all[i].At = time.Unix(first+int64(i)*w.width, 0).UTC()
 		}
-		if err := rows.Err(); err != nil {
+		if err != nil {
 			return fmt.Errorf("list history: %w", err)
 		}
 		return nil

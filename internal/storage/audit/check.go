@@ -22,10 +22,8 @@ type Check struct {
 func (l *Log) Check(ctx context.Context) Check {
 	l.checking.Lock()
 	defer l.checking.Unlock()
-	var tree tlog.Tree
-	err := l.db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		tree, err = readTree(ctx, tx)
-		return err
+	tree, err := store.Read(store.ForAll(ctx), l.db, func(tx *store.Tx) (tlog.Tree, error) {
+		return readTree(ctx, tx)
 	})
 	var now string
 	if err == nil {

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,15 +19,12 @@ func (l *Log) After(ctx context.Context, seq int64, limit int) ([]Record, error)
 	var list []Record
 	err := l.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		list = nil
-		rows, err := tx.QueryContext(ctx, `SELECT seq, record FROM audit_event WHERE seq > $1 ORDER BY seq LIMIT $2`, seq, limit)
-		if err != nil {
-			return err
-		}
-		defer rows.Close()
-		for rows.Next() {
+		const q = `SELECT seq, record FROM audit_event WHERE seq > $1 ORDER BY seq LIMIT $2`
+		return store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var n int64
 			var text []byte
-			if err := rows.Scan(&n, &text); err != nil {
+			err := rows.Scan(&n, &text)
+			if err != nil {
 				return err
 			}
 			if text, err = openText(ctx, tx, n, text); err != nil {
@@ -37,8 +35,8 @@ func (l *Log) After(ctx context.Context, seq int64, limit int) ([]Record, error)
 				return err
 			}
 			list = append(list, r)
-		}
-		return rows.Err()
+			return nil
+		}, q, seq, limit)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("follow audit record: %w", err)

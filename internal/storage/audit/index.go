@@ -84,6 +84,5 @@ func indexPage(ctx context.Context, tx *store.Tx, first, end int64) error {
 			return err
 		}
 	}
-	_, err = tx.ExecContext(ctx, `UPDATE audit_head SET indexed = $1 WHERE id = 1`, end)
-	return err
+	return store.Exec(ctx, tx, `UPDATE audit_head SET indexed = $1 WHERE id = 1`, end)
 }

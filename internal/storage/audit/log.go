@@ -97,10 +97,8 @@ func (l *Log) VerifierKey() string { return l.verifier }
 // Checkpoint returns the signed hash of the whole record as it is now, as a C2SP
 // checkpoint: text that can be stored or printed anywhere.
 func (l *Log) Checkpoint(ctx context.Context) (string, error) {
-	var tree tlog.Tree
-	err := l.db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		tree, err = readTree(ctx, tx)
-		return err
+	tree, err := store.Read(store.ForAll(ctx), l.db, func(tx *store.Tx) (tlog.Tree, error) {
+		return readTree(ctx, tx)
 	})
 	if err != nil {
 		return "", fmt.Errorf("make checkpoint: %w", err)

@@ -31,21 +31,18 @@ func CheckDays(days int) error {
 // SetDays sets for how many days texts are kept; nil: as it is configured.
 func SetDays(ctx context.Context, tx *store.Tx, days *int) error {
 	if days == nil {
-		_, err := tx.ExecContext(ctx, `DELETE FROM audit_retention WHERE id = 1`)
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM audit_retention WHERE id = 1`)
 	}
 	if err := CheckDays(*days); err != nil {
 		return err
 	}
 	const q = `INSERT INTO audit_retention (id, days) VALUES (1, $1) ON CONFLICT (id) DO UPDATE SET days = excluded.days`
-	_, err := tx.ExecContext(ctx, q, *days)
-	return err
+	return store.Exec(ctx, tx, q, *days)
 }
 
 // Days returns what SetDays has set; nil: nothing.
 func Days(ctx context.Context, tx *store.Tx) (*int, error) {
-	var days int
-	err := tx.QueryRowContext(ctx, `SELECT days FROM audit_retention WHERE id = 1`).Scan(&days)
+	days, err := store.Value[int](ctx, tx, `SELECT days FROM audit_retention WHERE id = 1`)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -70,17 +67,15 @@ func (l *Log) Prune(ctx context.Context, configured int) (removed int64, err err
 func (l *Log) prune(ctx context.Context, days int, now time.Time) (removed int64, err error) {
 	l.pruning.Lock()
 	defer l.pruning.Unlock()
-	var orgs map[auth.OrgID]stored
-	err = l.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
+	orgs, err := store.Read(store.ForAll(ctx), l.db, func(tx *store.Tx) (map[auth.OrgID]stored, error) {
 		set, err := Days(ctx, tx)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if set != nil {
 			days = *set
 		}
-		orgs, err = readOrgs(ctx, tx)
-		return err
+		return readOrgs(ctx, tx)
 	})
 	for org, o := range orgs {
 		if err == nil {
@@ -107,11 +102,11 @@ func (l *Log) pruneOrg(ctx context.Context, org auth.OrgID, o stored, days int, 
 	}
 	kept := o.kept + old
 	err = l.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		res, err := tx.ExecContext(ctx, `UPDATE audit_org SET kept = $2 WHERE org = $1 AND kept = $3`, string(org), kept, o.kept)
+		n, err := store.Affected(ctx, tx, `UPDATE audit_org SET kept = $2 WHERE org = $1 AND kept = $3`, string(org), kept, o.kept)
 		if err != nil {
 			return err
 		}
-		if n, err := res.RowsAffected(); err != nil || n != 1 {
+		if err != nil || n != 1 {
 			return fmt.Errorf("organisation %q has changed: %w", string(org), err)
 		}
 		return appendEvent(ctx, tx, Event{

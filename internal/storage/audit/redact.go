@@ -150,8 +150,7 @@ func replace(ctx context.Context, tx *store.Tx, old row, r Record) ([]byte, erro
 	}
 	c := terms(r)
 	const q = `UPDATE audit_search SET target = $3, address = $4 WHERE org = $1 AND seq = $2`
-	_, err = tx.ExecContext(ctx, q, string(old.org), r.Seq, targetTerm(tx, c[3]), c[4])
-	return text, err
+	return text, store.Exec(ctx, tx, q, string(old.org), r.Seq, targetTerm(tx, c[3]), c[4])
 }
 
 // checkRedactable keeps a redaction from vouching for a record that somebody has tampered with.
@@ -209,22 +208,18 @@ func (l *Log) About(ctx context.Context, person string, visit func(Record) error
 	ctx = store.ForAll(ctx)
 	l.reading.RLock()
 	defer l.reading.RUnlock()
-	var seqs []int64
-	err := l.db.View(ctx, func(tx *store.Tx) (err error) {
+	seqs, err := store.Read(ctx, l.db, func(tx *store.Tx) ([]int64, error) {
 		const in = `SELECT s.seq FROM audit_org o CROSS JOIN audit_search s WHERE s.org = o.org AND `
 		const q = in + `s.actor IN ('person::' || $1, 'person:' || o.org || ':' || $1) UNION ` +
 			in + `s.target IN ($1, 'person:' || $1, 'person::' || $1, 'person:' || o.org || ':' || $1) ORDER BY 1`
-		seqs, err = store.Column[int64](ctx, tx, q, person)
-		return err
+		return store.Column[int64](ctx, tx, q, person)
 	})
 	if err != nil {
 		return fmt.Errorf("find a person's audit records: %w", err)
 	}
 	for page := range slices.Chunk(seqs, verifyPage) {
-		var records []Record
-		err := l.db.View(ctx, func(tx *store.Tx) (err error) {
-			records, err = readRecords(ctx, tx, page)
-			return err
+		records, err := store.Read(ctx, l.db, func(tx *store.Tx) ([]Record, error) {
+			return readRecords(ctx, tx, page)
 		})
 		if err != nil {
 			return fmt.Errorf("read a person's audit records: %w", err)

@@ -2,8 +2,6 @@ package audit
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -33,10 +31,7 @@ func (l *Log) Unchanged(ctx context.Context, org auth.OrgID) (context.Context, *
 	u := &Unchanged{org: org}
 	err := l.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		err := tx.QueryRowContext(ctx, `SELECT size FROM audit_org WHERE org = $1`, string(org)).Scan(&u.size)
-		if errors.Is(err, sql.ErrNoRows) {
-			err = nil
-		}
-		return err
+		return store.NoRow(err, nil)
 	})
 	if err != nil {
 		return ctx, nil, errs.Wrap(errs.Unavailable, fmt.Errorf("read length of record: %w", err), "the audit log cannot be read now; try again")

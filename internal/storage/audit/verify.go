@@ -77,21 +77,18 @@ func verifyCounts(ctx context.Context, tx *store.Tx) (size int64, err error) {
 type stored struct{ size, kept int64 }
 
 func readOrgs(ctx context.Context, tx *store.Tx) (map[auth.OrgID]stored, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT org, size, kept FROM audit_org`)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
+	const q = `SELECT org, size, kept FROM audit_org`
 	all := map[auth.OrgID]stored{}
-	for rows.Next() {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var org string
 		var s stored
 		if err := rows.Scan(&org, &s.size, &s.kept); err != nil {
-			return nil, err
+			return err
 		}
 		all[auth.OrgID(org)] = s
-	}
-	return all, rows.Err()
+		return nil
+	}, q)
+	return all, err
 }
 
 // verifyOrgs compares what is said of organisations with their records.
@@ -186,16 +183,12 @@ func eachRecord(ctx context.Context, tx *store.Tx, first, end int64, fn rowFunc)
 type rowFunc func(seq int64, org auth.OrgID, number int64, text []byte) error
 
 func eachRow(ctx context.Context, tx *store.Tx, fn rowFunc, query string, args ...any) error {
-	rows, err := tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
+	return store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var seq, number int64
 		var org string
 		var text []byte
-		if err := rows.Scan(&seq, &org, &number, &text); err != nil {
+		err := rows.Scan(&seq, &org, &number, &text)
+		if err != nil {
 			return err
 		}
 		if text, err = openText(ctx, tx, seq, text); err != nil {
@@ -204,8 +197,8 @@ func eachRow(ctx context.Context, tx *store.Tx, fn rowFunc, query string, args .
 		if err := fn(seq, auth.OrgID(org), number, text); err != nil {
 			return err
 		}
-	}
-	return rows.Err()
+		return nil
+	}, query, args...)
 }
 
 // A row is what is stored of a record. One whose text is not there, or not to be

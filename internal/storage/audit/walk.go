@@ -31,7 +31,7 @@ func (l *Log) Walk(ctx context.Context, s Scope, from, until time.Time, visit fu
 			var at int64
 			err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 				err := rows.Scan(&at, &r.Seq, (*string)(&r.Org), &r.Actor, &r.Action, &r.Target, &r.Address)
-				r.Time = time.UnixMicro(at).UTC()
+				r.Time = store.FromMicros(at)
 				page = append(page, r)
 				return err
 			}, q, args...)
@@ -73,13 +73,10 @@ func (l *Log) Get(ctx context.Context, r *Record) (whole Record, err error) {
 // PrunedBefore returns the time of an organisation's oldest record if retention has removed
 // earlier ones, and else the zero time.
 func (l *Log) PrunedBefore(ctx context.Context, org auth.OrgID) (time.Time, error) {
-	var at sql.NullInt64
-	err := l.db.View(scoped(ctx, Scope{Org: org}), func(tx *store.Tx) error {
-		const q = `SELECT (SELECT (SELECT MIN(at) FROM audit_search WHERE org = $1) FROM audit_org WHERE org = $1 AND kept > 0)`
-		return tx.QueryRowContext(ctx, q, string(org)).Scan(&at)
-	})
+	const q = `SELECT (SELECT (SELECT MIN(at) FROM audit_search WHERE org = $1) FROM audit_org WHERE org = $1 AND kept > 0)`
+	at, err := store.Value[sql.NullInt64](scoped(ctx, Scope{Org: org}), l.db, q, string(org))
 	if !at.Valid {
 		return time.Time{}, err
 	}
-	return time.UnixMicro(at.Int64).UTC(), err
+	return store.FromMicros(at.Int64), err
 }

@@ -2,6 +2,7 @@ package keyring
 
 import (
 	"context"
+	"database/sql"
 	"path/filepath"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -23,26 +24,19 @@ func ReadProtection(dir string) (Protection, error) {
 // Unreadable returns the organisations whose data key is missing or does not open.
 // selectOrgs is SQL that selects the column id of those to check.
 func (r *Ring) Unreadable(ctx context.Context, selectOrgs string) (orgs []auth.OrgID, err error) {
-	err = r.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		orgs = nil
-		rows, err := tx.QueryContext(ctx, `SELECT o.id, k.wrapped FROM (`+selectOrgs+`) o LEFT JOIN data_key k ON k.name = 'org:' || o.id ORDER BY o.id`)
-		if err != nil {
+	q := `SELECT o.id, k.wrapped FROM (` + selectOrgs + `) o LEFT JOIN data_key k ON k.name = 'org:' || o.id ORDER BY o.id`
+	err = store.Each(store.ForAll(ctx), r.db, func(rows *sql.Rows) error {
+		var org auth.OrgID
+		var wrapped []byte
+		if err := rows.Scan(&org, &wrapped); err != nil {
 			return err
 		}
-		defer rows.Close()
-		for rows.Next() {
-			var org auth.OrgID
-			var wrapped []byte
-			if err := rows.Scan(&org, &wrapped); err != nil {
-				return err
-			}
-			key, err := r.decrypt(orgKey(org), wrapped)
-			if clear(key); err != nil {
-				orgs = append(orgs, org)
-			}
+		key, err := r.decrypt(orgKey(org), wrapped)
+		if clear(key); err != nil {
+			orgs = append(orgs, org)
 		}
-		return rows.Err()
-	})
+		return nil
+	}, q)
 	return orgs, err
 }
 

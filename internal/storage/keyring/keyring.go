@@ -92,10 +92,7 @@ func (r *Ring) ownKey() generations {
 }
 
 func anyWrapped(ctx context.Context, db store.DB) (bool, error) {
-	var n int
-	err := db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM data_key`).Scan(&n)
-	})
+	n, err := store.Value[int](store.ForAll(ctx), db, `SELECT COUNT(*) FROM data_key`)
 	return n > 0, err
 }
 
@@ -126,8 +123,7 @@ func (r *Ring) create(ctx context.Context, tx *store.Tx, name string) error {
 // installation's. The file may have a newer one that has not reached every node yet.
 // Reading the row also orders tx before or after a rotation.
 func currentMaster(ctx context.Context, tx *store.Tx) (KeyID, error) {
-	var wrapped []byte
-	err := tx.QueryRowContext(ctx, `SELECT wrapped FROM data_key WHERE name = $1`, installation).Scan(&wrapped)
+	wrapped, err := store.Value[[]byte](ctx, tx, `SELECT wrapped FROM data_key WHERE name = $1`, installation)
 	if err != nil {
 		return 0, fmt.Errorf("read the installation's key: %w", err)
 	}
@@ -140,8 +136,7 @@ func (r *Ring) insert(ctx context.Context, tx *store.Tx, id KeyID, name string, 
 		return fmt.Errorf("wrap key: %w", err)
 	}
 	const q = `INSERT INTO data_key (name, wrapped, created_at) VALUES ($1, $2, $3)`
-	_, err = tx.ExecContext(ctx, q, name, wrapped, time.Now().UnixMicro())
-	return err
+	return store.Exec(ctx, tx, q, name, wrapped, time.Now().UnixMicro())
 }
 
 // wrapContext binds a wrapped key to its name, so that one row cannot be put in
@@ -150,8 +145,7 @@ func wrapContext(name string) []byte { return []byte("keepmq data key 1\x00" + n
 
 // unwrap returns the data key with that name, or sql.ErrNoRows.
 func (r *Ring) unwrap(ctx context.Context, tx *store.Tx, name string) (generations, error) {
-	var wrapped []byte
-	err := tx.QueryRowContext(ctx, `SELECT wrapped FROM data_key WHERE name = $1`, name).Scan(&wrapped)
+	wrapped, err := store.Value[[]byte](ctx, tx, `SELECT wrapped FROM data_key WHERE name = $1`, name)
 	if err != nil {
 		return nil, err
 	}
@@ -175,11 +169,7 @@ func (r *Ring) decrypt(name string, wrapped []byte) (generations, error) {
 // Delete shreds the data key of org in the caller's transaction. From the commit
 // on nothing that was sealed for org can be opened, by Sealers in use neither.
 func (r *Ring) Delete(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
-	res, err := tx.ExecContext(ctx, `DELETE FROM data_key WHERE name = $1`, orgKey(org))
-	if err != nil {
-		return fmt.Errorf("delete data key: %w", err)
-	}
-	n, err := res.RowsAffected()
+	n, err := store.Affected(ctx, tx, `DELETE FROM data_key WHERE name = $1`, orgKey(org))
 	if err != nil {
 		return fmt.Errorf("delete data key: %w", err)
 	}
@@ -211,10 +201,8 @@ func (r *Ring) Sealer(ctx context.Context, org auth.OrgID) (*Sealer, error) {
 		if s != nil {
 			return s, nil
 		}
-		var key []byte
-		err := r.db.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
-			key, err = r.unwrap(ctx, tx, orgKey(org))
-			return err
+		key, err := store.Read(store.ForOrg(ctx, string(org)), r.db, func(tx *store.Tx) ([]byte, error) {
+			return r.unwrap(ctx, tx, orgKey(org))
 		})
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil, errs.E(errs.NotFound, "organisation %q has no data key", org)

@@ -113,7 +113,7 @@ func (r *Ring) merge(ctx context.Context, tx *store.Tx, name string, other gener
 func readRow(ctx context.Context, tx *store.Tx, name string) (wrapped []byte, since time.Time, err error) {
 	var micros int64
 	err = tx.QueryRowContext(ctx, `SELECT wrapped, created_at FROM data_key WHERE name = $1`, name).Scan(&wrapped, &micros)
-	return wrapped, time.UnixMicro(micros).UTC(), err
+	return wrapped, store.FromMicros(micros), err
 }
 
 func orgOf(name string) (auth.OrgID, bool) {

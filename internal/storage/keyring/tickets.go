@@ -103,13 +103,9 @@ func (r *Ring) series(ctx context.Context, s series, info string, now time.Time)
 
 // forget deletes the keys of s that are not of this time.
 func forget(ctx context.Context, tx *store.Tx, s series, current int64) error {
-	rows, err := tx.QueryContext(ctx, `SELECT name FROM data_key WHERE name LIKE $1`, s.prefix+"%")
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
+	const q = `SELECT name FROM data_key WHERE name LIKE $1`
 	var old []string
-	for rows.Next() {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var name string
 		if err := rows.Scan(&name); err != nil {
 			return err
@@ -118,8 +114,9 @@ func forget(ctx context.Context, tx *store.Tx, s series, current int64) error {
 		if err != nil || period < current-s.after || period > current+1 {
 			old = append(old, name)
 		}
-	}
-	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
+		return nil
+	}, q, s.prefix+"%")
+	if err != nil {
 		return err
 	}
 	for _, name := range old {

@@ -120,8 +120,7 @@ func Exec(ctx context.Context, tx *store.Tx, query string, args ...any) error {
 	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, query, args...)
-	return err
+	return store.Exec(ctx, tx, query, args...)
 }
 
 type destination struct {
@@ -134,12 +133,9 @@ type destination struct {
 // destinations of the same call. The database refuses it anywhere else.
 func (c *Column) Into(value *string, row ...any) any { return destination{c, value, row} }
 
-// A Scanner is a row of a result.
-type Scanner interface{ Scan(dest ...any) error }
-
 // Opening returns row with a Scan that accepts destinations from Column.Into.
-func Opening(ctx context.Context, tx *store.Tx, row Scanner) Scanner {
-	return scanFunc(func(dest ...any) error {
+func Opening(ctx context.Context, tx *store.Tx, row store.Scanner) store.Scanner {
+	return store.ScanFunc(func(dest ...any) error {
 		var closed []destination
 		for i, d := range dest {
 			if d, ok := d.(destination); ok {
@@ -165,10 +161,14 @@ func Opening(ctx context.Context, tx *store.Tx, row Scanner) Scanner {
 }
 
 // QueryRow is Opening for a query with at most one row.
-func QueryRow(ctx context.Context, tx *store.Tx, query string, args ...any) Scanner {
+func QueryRow(ctx context.Context, tx *store.Tx, query string, args ...any) store.Scanner {
 	return Opening(ctx, tx, tx.QueryRowContext(ctx, query, args...))
 }
 
-type scanFunc func(dest ...any) error
-
-func (f scanFunc) Scan(dest ...any) error { return f(dest...) }
+// List is store.List with rows that accept destinations from Column.Into.
+func List[T any](ctx context.Context, from store.Viewer, scan func(*T, store.Scanner) error, query string, args ...any) ([]T, error) {
+	return store.Read(ctx, from, func(tx *store.Tx) ([]T, error) {
+		open := func(x *T, row store.Scanner) error { return scan(x, Opening(ctx, tx, row)) }
+		return store.List(ctx, tx, open, query, args...)
+	})
+}

@@ -42,8 +42,7 @@ func (x Cell) Set(ctx context.Context, tx *store.Tx, value string) error {
 
 // Delete deletes the row.
 func (x Cell) Delete(ctx context.Context, tx *store.Tx) error {
-	_, err := tx.ExecContext(ctx, `DELETE FROM `+x.column.Table+` WHERE `+x.column.compareKey("=", 0), x.key...)
-	return err
+	return store.Exec(ctx, tx, `DELETE FROM `+x.column.Table+` WHERE `+x.column.compareKey("=", 0), x.key...)
 }
 
 func (c *Column) key() []string {

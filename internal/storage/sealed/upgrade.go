@@ -102,8 +102,7 @@ func (c *Column) sealOld(ctx context.Context, db store.DB) error {
 }
 
 func record(ctx context.Context, tx *store.Tx, step string) error {
-	_, err := tx.ExecContext(ctx, `INSERT INTO sealing_step (name) VALUES ($1) ON CONFLICT (name) DO NOTHING`, step)
-	return err
+	return store.Exec(ctx, tx, `INSERT INTO sealing_step (name) VALUES ($1) ON CONFLICT (name) DO NOTHING`, step)
 }
 
 // Unseal stores all sealed values in the clear, as earlier releases did. It is for tests that
@@ -116,8 +115,7 @@ func Unseal(ctx context.Context, db store.DB) error {
 		}
 		query := `UPDATE ` + c.Table + ` SET ` + set + ` WHERE ` + c.compareKey("=", 1)
 		err := c.visit(ctx, db.Update, "substr("+c.Name+", 1, 1) = '"+mark+"'", func(tx *store.Tx, x Cell) error {
-			_, err := tx.ExecContext(ctx, query, append([]any{x.Value}, x.key...)...)
-			return err
+			return store.Exec(ctx, tx, query, append([]any{x.Value}, x.key...)...)
 		})
 		if err != nil {
 			return err

@@ -97,38 +97,17 @@ func queryAlarms(ctx context.Context, tx *store.Tx, query string, args ...any) (
 	if args, err = sealed.Args(ctx, tx, args...); err != nil {
 		return nil, err
 	}
-	rows, err := tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var a Alarm
-		var raised, cleared, acked int64
-		err := sealed.Opening(ctx, tx, rows).Scan(&a.org, &a.ID, &a.Rule, &a.Source, &a.Severity, sealed.AlarmSummary.Into(&a.Summary, &a.org, &a.ID),
-			&a.State, &a.published, &raised, &cleared, &a.notified, &acked, &a.AcknowledgedBy, sealed.AlarmComment.Into(&a.Comment, &a.org, &a.ID), &a.Reason)
-		if err != nil {
-			return nil, err
-		}
-		a.Raised, a.Cleared, a.Acknowledged = timeOf(raised), timeOf(cleared), timeOf(acked)
-		all = append(all, a)
-	}
-	return all, rows.Err()
+	return sealed.List(ctx, tx, func(a *Alarm, row store.Scanner) error {
+		return row.Scan(&a.org, &a.ID, &a.Rule, &a.Source, &a.Severity, sealed.AlarmSummary.Into(&a.Summary, &a.org, &a.ID),
+			&a.State, &a.published, store.Time(&a.Raised), store.Time(&a.Cleared), &a.notified,
+			store.Time(&a.Acknowledged), &a.AcknowledgedBy, sealed.AlarmComment.Into(&a.Comment, &a.org, &a.ID), &a.Reason)
+	}, query, args...)
 }
 
-func timeOf(micros int64) time.Time {
-	if micros == 0 {
-		return time.Time{}
-	}
-	return time.UnixMicro(micros).UTC()
-}
-
-func (s *Service) selectAlarms(ctx context.Context, where string, args ...any) (all []Alarm, err error) {
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		all, err = queryAlarms(ctx, tx, `SELECT `+columns+` FROM alarm WHERE `+where, args...)
-		return err
+func (s *Service) selectAlarms(ctx context.Context, where string, args ...any) ([]Alarm, error) {
+	return store.Read(ctx, s.DB, func(tx *store.Tx) ([]Alarm, error) {
+		return queryAlarms(ctx, tx, `SELECT `+columns+` FROM alarm WHERE `+where, args...)
 	})
-	return all, err
 }
 
 // Acknowledge notes that somebody has seen an alarm. It stands until its condition ends.

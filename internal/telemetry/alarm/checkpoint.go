@@ -48,10 +48,8 @@ func (b *board) checkpointEvery() (every time.Duration) {
 func (s *Service) readCheckpoint(ctx context.Context, b *board) (map[pendingKey]int64, error) {
 	b.coverage = coverage{}
 	var gaps, pending []byte
-	err := s.DB.View(ctx, func(tx *store.Tx) error {
-		const q = `SELECT since_ms, until_ms, gaps, pending FROM alarm_checkpoint WHERE org = $1`
-		return tx.QueryRowContext(ctx, q, b.org).Scan(&b.coverage.since, &b.coverage.until, &gaps, &pending)
-	})
+	const q = `SELECT since_ms, until_ms, gaps, pending FROM alarm_checkpoint WHERE org = $1`
+	err := store.Row(ctx, s.DB, q, b.org).Scan(&b.coverage.since, &b.coverage.until, &gaps, &pending)
 	if errors.Is(err, sql.ErrNoRows) {
 		return map[pendingKey]int64{}, nil
 	}
@@ -94,11 +92,10 @@ func (s *Service) writeCheckpoint(ctx context.Context, b *board) error {
 	const q = `INSERT INTO alarm_checkpoint (org, since_ms, until_ms, gaps, pending) SELECT id, $2, $3, $4, $5 ` + records.FromOrg + `
 		ON CONFLICT (org) DO UPDATE SET since_ms = $2, until_ms = $3, gaps = $4, pending = $5 WHERE alarm_checkpoint.since_ms <= $2`
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
-		res, err := tx.ExecContext(ctx, q, b.org, b.coverage.since, b.coverage.until, string(gaps), string(pending))
+		n, err := store.Affected(ctx, tx, q, b.org, b.coverage.since, b.coverage.until, string(gaps), string(pending))
 		if err != nil {
 			return err
 		}
-		n, err := res.RowsAffected()
 		if n == 0 {
 			b.stale.Store(true) // that has happened, or the organisation is gone
 		}
@@ -112,6 +109,5 @@ func (s *Service) Reconfigured(ctx context.Context, tx *store.Tx, org auth.OrgID
 	const q = `INSERT INTO alarm_checkpoint (org, since_ms, until_ms) VALUES ($1, $2, $2)
 		ON CONFLICT (org) DO UPDATE SET since_ms = $2, until_ms = $2, gaps = '[]', pending = '[]'`
 	tx.OnCommit(func() { s.Reload(org) })
-	_, err := tx.ExecContext(ctx, q, org, s.now().UnixMilli())
-	return err
+	return store.Exec(ctx, tx, q, org, s.now().UnixMilli())
 }

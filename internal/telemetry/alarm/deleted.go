@@ -24,11 +24,9 @@ func (s *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, na
 	// The board's lock is taken before a transaction, never within one.
 	tx.OnCommit(func() { s.board(org).setAside.Store(name, true) })
 	if t.Erased {
-		_, err = tx.ExecContext(ctx, `DELETE FROM alarm WHERE org = $1 AND source = $2`, org, name)
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM alarm WHERE org = $1 AND source = $2`, org, name)
 	}
-	_, err = tx.ExecContext(ctx, `UPDATE alarm SET source = $3 WHERE org = $1 AND source = $2`, org, name, t.FormerName())
-	return err
+	return store.Exec(ctx, tx, `UPDATE alarm SET source = $3 WHERE org = $1 AND source = $2`, org, name, t.FormerName())
 }
 
 // dropSetAside ends the watches of devices that were erased, or whose ids were reused.

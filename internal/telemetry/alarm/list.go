@@ -145,11 +145,8 @@ func (s *Service) Standing(ctx context.Context, a iam.Actor, org auth.OrgID) (ma
 		return nil, err
 	}
 	within, args := withinReach(reach, org)
-	var sources []string
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		sources, err = store.Column[string](ctx, tx, `SELECT source FROM alarm WHERE org = $1 AND cleared_at = 0 AND `+within, args...)
-		return err
-	})
+	sources, err := store.Column[string](ctx, s.DB,
+		`SELECT source FROM alarm WHERE org = $1 AND cleared_at = 0 AND `+within, args...)
 	if err != nil {
 		return nil, err
 	}

@@ -38,9 +38,8 @@ func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) e
 					return err
 				}
 			}
-			_, err = tx.ExecContext(ctx, `DELETE FROM alarm WHERE org = $1 AND cleared_at > 0 AND cleared_at <
+			return store.Exec(ctx, tx, `DELETE FROM alarm WHERE org = $1 AND cleared_at > 0 AND cleared_at <
 				(SELECT cleared_at FROM alarm WHERE org = $1 ORDER BY cleared_at DESC LIMIT 1 OFFSET $2)`, org, keepCleared)
-			return err
 		})
 		if err != nil {
 			return err

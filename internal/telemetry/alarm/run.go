@@ -73,11 +73,7 @@ func (s *Service) noteSuspension(waitingSince int64) {
 }
 
 func (s *Service) eachOrg(ctx context.Context, query string, fn func(context.Context, auth.OrgID) error) error {
-	var orgs []auth.OrgID
-	err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		orgs, err = store.Column[auth.OrgID](ctx, tx, query)
-		return err
-	})
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, query)
 	for _, org := range orgs {
 		err = errors.Join(err, fn(store.ForOrg(ctx, string(org)), org))
 	}
@@ -106,8 +102,7 @@ func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
 			return err
 		}
 		err := s.DB.Update(ctx, func(tx *store.Tx) error {
-			_, err := tx.ExecContext(ctx, `UPDATE alarm SET published = $3 WHERE org = $1 AND id = $2`, org, a.ID, a.State)
-			return err
+			return store.Exec(ctx, tx, `UPDATE alarm SET published = $3 WHERE org = $1 AND id = $2`, org, a.ID, a.State)
 		})
 		if err != nil {
 			return err

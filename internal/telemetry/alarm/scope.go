@@ -163,8 +163,7 @@ func (s *Service) retire(ctx context.Context, org auth.OrgID, rules []*running) 
 			return err
 		}
 		err = s.DB.Update(ctx, func(tx *store.Tx) error {
-			_, err := tx.ExecContext(ctx, `UPDATE alarm_rule SET definition = $3 WHERE org = $1 AND name = $2`, org, r.Name, string(text))
-			return err
+			return store.Exec(ctx, tx, `UPDATE alarm_rule SET definition = $3 WHERE org = $1 AND name = $2`, org, r.Name, string(text))
 		})
 		if err != nil {
 			return err

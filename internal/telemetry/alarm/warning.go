@@ -130,7 +130,7 @@ func mismatch(ctx context.Context, r Rule, channels []history.Channel, selected 
 }
 
 // missingScope says so if the rule's type or group does not exist.
-func (s *Service) missingScope(ctx context.Context, org auth.OrgID, r Rule) (problem string, err error) {
+func (s *Service) missingScope(ctx context.Context, org auth.OrgID, r Rule) (string, error) {
 	exists, noun, name := records.TypeExists, "type", r.Type
 	if r.Group != "" {
 		exists, noun, name = records.GroupExists, "group", r.Group
@@ -138,10 +138,8 @@ func (s *Service) missingScope(ctx context.Context, org auth.OrgID, r Rule) (pro
 	if name == "" {
 		return "", nil
 	}
-	var found bool
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
-		found, err = exists(ctx, tx, org, name)
-		return err
+	found, err := store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (bool, error) {
+		return exists(ctx, tx, org, name)
 	})
 	if err != nil || found {
 		return "", err

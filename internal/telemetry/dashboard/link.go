@@ -68,21 +68,14 @@ func hashOf(token secret.String) string {
 func (s *Service) readLinks(ctx context.Context, tx *store.Tx, org auth.OrgID, condition, value string) ([]Link, error) {
 	const query = `SELECT id, name, dashboard, device, group_id, maker_kind, maker, verified, provider, created_at, expires_at
 		FROM dashboard_link WHERE org = $1 AND expires_at > $2 AND %s ORDER BY created_at, id`
-	rows, err := tx.QueryContext(ctx, fmt.Sprintf(query, condition), org, iam.Micros(s.Now()), value)
-	if err != nil {
-		return nil, fmt.Errorf("read dashboard links: %w", err)
-	}
-	var all []Link
-	err = iam.Each(rows, func() error {
-		var l Link
-		err := rows.Scan(&l.ID, &l.Name, &l.Dashboard, &l.Device, &l.Group, &l.Maker.Kind, &l.Maker.ID, &l.verified, &l.provider,
+	all, err := store.List(ctx, tx, func(l *Link, row store.Scanner) error {
+		err := row.Scan(&l.ID, &l.Name, &l.Dashboard, &l.Device, &l.Group, &l.Maker.Kind, &l.Maker.ID, &l.verified, &l.provider,
 			store.Time(&l.Created), store.Time(&l.Expires))
 		if l.Maker.Kind != auth.Person {
 			l.Maker.Org = org
 		}
-		all = append(all, l)
 		return err
-	})
+	}, fmt.Sprintf(query, condition), org, s.Now().UnixMicro(), value)
 	return all, errs.While("read dashboard links", err)
 }
 
@@ -109,9 +102,8 @@ func (s *Service) Links(ctx context.Context, a iam.Actor, org auth.OrgID, id str
 	if err != nil {
 		return nil, err
 	}
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		all, err = s.readLinks(ctx, tx, org, `dashboard = $3`, id)
-		return err
+	all, err = store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) ([]Link, error) {
+		return s.readLinks(ctx, tx, org, `dashboard = $3`, id)
 	})
 	return slices.DeleteFunc(all, func(l Link) bool { return !c.manages(l) }), err
 }
@@ -177,7 +169,7 @@ func (c *caller) checkTerms(ctx context.Context, d Dashboard, terms LinkTerms) (
 }
 
 func (s *Service) insertLink(ctx context.Context, tx *store.Tx, org auth.OrgID, l Link, token secret.String) error {
-	if _, err := tx.ExecContext(ctx, `DELETE FROM dashboard_link WHERE org = $1 AND expires_at <= $2`, org, iam.Micros(l.Created)); err != nil {
+	if _, err := tx.ExecContext(ctx, `DELETE FROM dashboard_link WHERE org = $1 AND expires_at <= $2`, org, l.Created.UnixMicro()); err != nil {
 		return fmt.Errorf("delete expired dashboard links: %w", err)
 	}
 	others, err := s.readLinks(ctx, tx, org, `dashboard = $3`, l.Dashboard)
@@ -195,7 +187,7 @@ func (s *Service) insertLink(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 	const insert = `INSERT INTO dashboard_link (org, id, dashboard, name, hash, device, group_id, maker_kind, maker, verified, provider, created_at, expires_at)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`
 	_, err = tx.ExecContext(ctx, insert, org, l.ID, l.Dashboard, l.Name, hashOf(token), l.Device, l.Group,
-		int64(l.Maker.Kind), l.Maker.ID, l.verified, l.provider, iam.Micros(l.Created), iam.Micros(l.Expires))
+		int64(l.Maker.Kind), l.Maker.ID, l.verified, l.provider, l.Created.UnixMicro(), l.Expires.UnixMicro())
 	return errs.While("write dashboard link", err)
 }
 
@@ -226,7 +218,7 @@ func noLink(id string) error {
 func (s *Service) deleteLink(ctx context.Context, a iam.Actor, org auth.OrgID, link string) error {
 	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM dashboard_link WHERE org = $1 AND id = $2`, org, link)
-		if err := iam.Found(res, err, noLink(link)); err != nil {
+		if err := store.Found(res, err, noLink(link)); err != nil {
 			return err
 		}
 		return a.Record(ctx, tx, org, "dashboard_link.revoke", link, nil)

@@ -30,9 +30,8 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Dash
 
 // find returns the dashboards that a condition selects, as far as the caller sees them, oldest first.
 func (s *Service) find(ctx context.Context, c *caller, condition string, args ...any) (all []Dashboard, err error) {
-	err = s.DB.View(store.ForOrg(ctx, string(c.org)), func(tx *store.Tx) error {
-		all, err = readDashboards(ctx, tx, c.org, condition, args...)
-		return err
+	all, err = store.Read(store.ForOrg(ctx, string(c.org)), s.DB, func(tx *store.Tx) ([]Dashboard, error) {
+		return readDashboards(ctx, tx, c.org, condition, args...)
 	})
 	if err != nil {
 		return nil, err
@@ -61,9 +60,8 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 
 // stored returns the whole of a dashboard in whose audience the caller is.
 func (s *Service) stored(ctx context.Context, c *caller, id string) (d Dashboard, err error) {
-	err = s.DB.View(store.ForOrg(ctx, string(c.org)), func(tx *store.Tx) error {
-		d, err = readDashboard(ctx, tx, c.org, id)
-		return err
+	d, err = store.Read(store.ForOrg(ctx, string(c.org)), s.DB, func(tx *store.Tx) (Dashboard, error) {
+		return readDashboard(ctx, tx, c.org, id)
 	})
 	if err == nil && !c.sees(d) {
 		return Dashboard{}, noDashboard(id)
@@ -196,7 +194,7 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 	}
 	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		res, err := tx.ExecContext(ctx, `DELETE FROM dashboard WHERE org = $1 AND id = $2 AND version = $3`, org, id, d.Version)
-		if err := iam.Found(res, err, errChanged); err != nil {
+		if err := store.Found(res, err, errChanged); err != nil {
 			return err
 		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM dashboard_link WHERE org = $1 AND dashboard = $2`, org, id); err != nil {

@@ -2,13 +2,13 @@ package dashboard
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -54,15 +54,12 @@ func readDashboards(ctx context.Context, tx *store.Tx, org auth.OrgID, condition
 	const query = `SELECT d.id, d.name, d.audience, COALESCE(d.person, ''), d.content, d.version, COALESCE(g.group_id, '')
 		FROM dashboard d LEFT JOIN dashboard_group g ON g.org = d.org AND g.dashboard = d.id
 		WHERE d.org = $1 AND (%s) ORDER BY d.created_at, d.id, g.group_id`
-	rows, err := tx.QueryContext(ctx, fmt.Sprintf(query, condition), append([]any{org}, args...)...)
-	if err != nil {
-		return nil, fmt.Errorf("read dashboards: %w", err)
-	}
 	var all []Dashboard
-	err = iam.Each(rows, func() error {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var d Dashboard
 		var name, content, group string
-		if err := rows.Scan(&d.ID, &name, &d.Sharing.Audience, &d.person, &content, &d.Version, &group); err != nil {
+		err := rows.Scan(&d.ID, &name, &d.Sharing.Audience, &d.person, &content, &d.Version, &group)
+		if err != nil {
 			return err
 		}
 		if len(all) == 0 || all[len(all)-1].ID != d.ID {
@@ -76,7 +73,7 @@ func readDashboards(ctx context.Context, tx *store.Tx, org auth.OrgID, condition
 			sharing.Groups = append(sharing.Groups, group)
 		}
 		return nil
-	})
+	}, fmt.Sprintf(query, condition), append([]any{org}, args...)...)
 	return all, errs.While("read dashboards", err)
 }
 
@@ -130,7 +127,7 @@ func (s *Service) write(ctx context.Context, tx *store.Tx, org auth.OrgID, d Das
 		ON CONFLICT (org, id) DO UPDATE SET name = excluded.name, type = excluded.type, audience = excluded.audience,
 			person = excluded.person, content = excluded.content, version = excluded.version`
 	_, err = tx.ExecContext(ctx, upsert, org, d.ID, d.Definition.Name, d.Definition.Type, d.Sharing.Audience, d.person,
-		string(content), d.Version, iam.Micros(s.Now()))
+		string(content), d.Version, s.Now().UnixMicro())
 	if err != nil {
 		return fmt.Errorf("write dashboard: %w", err)
 	}

@@ -72,10 +72,7 @@ func (r *Reader) devices(ctx context.Context, id string) (all []string, err erro
 		query, args = query+`d.id = $2 AND `, append(args, id)
 	}
 	where, args := r.reach.Where("d", args)
-	err = r.s.DB.View(store.ForOrg(ctx, string(r.org)), func(tx *store.Tx) error {
-		all, err = store.Column[string](ctx, tx, query+where, args...)
-		return err
-	})
+	all, err = store.Column[string](store.ForOrg(ctx, string(r.org)), r.s.DB, query+where, args...)
 	slices.Sort(all)
 	return all, err
 }

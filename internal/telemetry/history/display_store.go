@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -21,18 +22,16 @@ import (
 )
 
 // TypeDisplays returns what a device type sets for its channels, by channel.
-func (s *Service) TypeDisplays(ctx context.Context, a iam.Actor, org auth.OrgID, typ string) (all map[string]Display, err error) {
+func (s *Service) TypeDisplays(ctx context.Context, a iam.Actor, org auth.OrgID, typ string) (map[string]Display, error) {
 	if err := s.Access.May(ctx, a, org, rbac.TypeRead, rbac.Shared); err != nil {
 		return nil, err
 	}
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+	return store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (map[string]Display, error) {
 		if _, err := records.ReadType(ctx, tx, org, typ); err != nil {
-			return err
+			return nil, err
 		}
-		all, err = readDisplays(ctx, tx, org, typ)
-		return err
+		return readDisplays(ctx, tx, org, typ)
 	})
-	return all, err
 }
 
 // SetTypeDisplays replaces the displays of the named channels of a type. A zero Display
@@ -86,24 +85,21 @@ func writeDisplay(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, channe
 }
 
 func readDisplays(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (map[string]Display, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT channel, display FROM channel_display WHERE org = $1 AND type = $2`, org, typ)
-	if err != nil {
-		return nil, fmt.Errorf("read channel displays: %w", err)
-	}
-	defer rows.Close()
+	const q = `SELECT channel, display FROM channel_display WHERE org = $1 AND type = $2`
 	all := map[string]Display{}
-	for rows.Next() {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var channel, text string
 		if err := rows.Scan(&channel, &text); err != nil {
-			return nil, fmt.Errorf("read channel display: %w", err)
+			return err
 		}
 		var d Display
 		if err := json.Unmarshal([]byte(text), &d); err != nil {
-			return nil, fmt.Errorf("decode channel display: %w", err)
+			return fmt.Errorf("decode channel display: %w", err)
 		}
 		all[channel] = d
-	}
-	return all, rows.Err()
+		return nil
+	}, q, org, typ)
+	return all, errs.While("read channel displays", err)
 }
 
 // declared returns what the types of the channels' devices set, with the unit that events

@@ -17,11 +17,9 @@ import (
 // setAsideUnits is a devices.SetAside.
 func setAsideUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, t records.Tombstone) error {
 	if t.Erased {
-		_, err := tx.ExecContext(ctx, `DELETE FROM channel_unit WHERE org = $1 AND source = $2`, org, name)
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM channel_unit WHERE org = $1 AND source = $2`, org, name)
 	}
-	_, err := tx.ExecContext(ctx, `UPDATE channel_unit SET source = $3 WHERE org = $1 AND source = $2`, org, name, t.FormerName())
-	return err
+	return store.Exec(ctx, tx, `UPDATE channel_unit SET source = $3 WHERE org = $1 AND source = $2`, org, name, t.FormerName())
 }
 
 // Erase removes the readings of devices whose tombstones are marked as erased. It checks no permission.

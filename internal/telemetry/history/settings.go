@@ -97,12 +97,10 @@ func (s Settings) check() error {
 }
 
 // readSettings returns the settings of one organisation or, with "", of all.
-func (s *Service) readSettings(ctx context.Context, only auth.OrgID) (all map[auth.OrgID]Settings, err error) {
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		all, err = settingsIn(ctx, tx, only)
-		return err
+func (s *Service) readSettings(ctx context.Context, only auth.OrgID) (map[auth.OrgID]Settings, error) {
+	return store.Read(ctx, s.DB, func(tx *store.Tx) (map[auth.OrgID]Settings, error) {
+		return settingsIn(ctx, tx, only)
 	})
-	return all, err
 }
 
 func settingsIn(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.OrgID]Settings, error) {

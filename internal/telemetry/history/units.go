@@ -2,9 +2,10 @@ package history
 
 import (
 	"context"
-	"fmt"
+	"database/sql"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -86,27 +87,23 @@ func (r *Reader) Units(ctx context.Context, channels ...Channel) (map[tsdb.Name]
 
 // readUnits returns the units that the events of a source have named, by channel.
 func readUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, source string) (map[string]string, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT channel, unit FROM channel_unit WHERE org = $1 AND source = $2`, org, source)
-	if err != nil {
-		return nil, fmt.Errorf("read units: %w", err)
-	}
-	defer rows.Close()
+	const q = `SELECT channel, unit FROM channel_unit WHERE org = $1 AND source = $2`
 	units := map[string]string{}
-	for rows.Next() {
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var channel, unit string
 		if err := rows.Scan(&channel, &unit); err != nil {
-			return nil, fmt.Errorf("read unit: %w", err)
+			return err
 		}
 		units[channel] = unit
-	}
-	return units, rows.Err()
+		return nil
+	}, q, org, source)
+	return units, errs.While("read units", err)
 }
 
 // deleteUnits forgets the unit of a channel or, if its name is empty, those of a source.
 func (s *Service) deleteUnits(ctx context.Context, org auth.OrgID, name tsdb.Name) error {
 	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		const query = `DELETE FROM channel_unit WHERE org = $1 AND source = $2 AND (channel = $3 OR $3 = '')`
-		_, err := tx.ExecContext(ctx, query, org, name.Source, name.Channel)
-		return err
+		return store.Exec(ctx, tx, query, org, name.Source, name.Channel)
 	})
 }

@@ -110,10 +110,8 @@ func writeCounts(ctx context.Context, tx *store.Tx, key Key, c Counts) error {
 
 func (r *Runner) loadCounts(ctx context.Context, key Key) (c Counts, err error) {
 	ctx = key.context(ctx)
-	var text string
-	err = r.cfg.DB.View(ctx, func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT counts FROM route_count WHERE org = $1 AND route = $2`, key.Org, key.ID).Scan(&text)
-	})
+	text, err := store.Value[string](ctx, r.cfg.DB,
+		`SELECT counts FROM route_count WHERE org = $1 AND route = $2`, key.Org, key.ID)
 	if errors.Is(err, sql.ErrNoRows) {
 		return c, nil
 	}
@@ -126,11 +124,8 @@ func (r *Runner) loadCounts(ctx context.Context, key Key) (c Counts, err error) 
 // storedKeys returns the jobs that have counts or failed messages.
 func (r *Runner) storedKeys(ctx context.Context) (all []Key, err error) {
 	ctx = store.ForAll(ctx)
-	err = r.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-		const q = `SELECT org, route FROM route_count UNION SELECT org, route FROM route_failure`
-		all, err = store.Collect(ctx, tx, func(k *Key) []any { return []any{&k.Org, &k.ID} }, q)
-		return err
-	})
+	const q = `SELECT org, route FROM route_count UNION SELECT org, route FROM route_failure`
+	all, err = store.Collect(ctx, r.cfg.DB, func(k *Key) []any { return []any{&k.Org, &k.ID} }, q)
 	return all, errs.While("list counts", err)
 }
 
@@ -141,8 +136,7 @@ func (r *Runner) deleteRows(ctx context.Context, key Key) error {
 		if _, err := r.Discard(ctx, tx, key, ""); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, `DELETE FROM route_count WHERE org = $1 AND route = $2`, key.Org, key.ID)
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM route_count WHERE org = $1 AND route = $2`, key.Org, key.ID)
 	})
 	return errs.While("delete counts and failed messages", err)
 }

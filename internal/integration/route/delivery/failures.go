@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -109,11 +110,8 @@ func trimFailures(ctx context.Context, tx *store.Tx, key Key) (int64, error) {
 			SELECT seq, ROW_NUMBER() OVER newest AS place, SUM(size) OVER newest AS total
 			FROM route_failure WHERE org = $1 AND route = $2 WINDOW newest AS (ORDER BY seq DESC)
 		) AS ranked WHERE place > $3 OR total > $4)`
-	result, err := tx.ExecContext(ctx, q, key.Org, key.ID, MaxFailed, maxFailedBytes)
-	if err != nil {
-		return 0, fmt.Errorf("trim failed messages: %w", err)
-	}
-	return result.RowsAffected()
+	n, err := store.Affected(ctx, tx, q, key.Org, key.ID, MaxFailed, maxFailedBytes)
+	return n, errs.While("trim failed messages", err)
 }
 
 // tagListed notes that the write with this number has the listed messages with these IDs.
@@ -135,8 +133,7 @@ func (w *worker) tagListed(ctx context.Context, ids []string, number uint64) err
 // deleteTagged removes the messages that a committed write has delivered.
 func (w *worker) deleteTagged(ctx context.Context, number uint64) error {
 	return w.update(ctx, func(ctx context.Context, tx *store.Tx) error {
-		_, err := tx.ExecContext(ctx, `DELETE FROM route_failure WHERE org = $1 AND route = $2 AND batch = $3`, w.key.Org, w.key.ID, int64(number))
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM route_failure WHERE org = $1 AND route = $2 AND batch = $3`, w.key.Org, w.key.ID, int64(number))
 	})
 }
 
@@ -150,11 +147,9 @@ func (w *worker) loadListed(ctx context.Context) error {
 	}
 	var rows []row
 	ctx = w.key.context(ctx)
-	err := w.runner.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-		const q = `SELECT id, retry, batch FROM route_failure WHERE org = $1 AND route = $2`
-		rows, err = store.Collect(ctx, tx, func(r *row) []any { return []any{&r.id, &r.retry, &r.batch} }, q, w.key.Org, w.key.ID)
-		return err
-	})
+	const q = `SELECT id, retry, batch FROM route_failure WHERE org = $1 AND route = $2`
+	rows, err := store.Collect(ctx, w.runner.cfg.DB,
+		func(r *row) []any { return []any{&r.id, &r.retry, &r.batch} }, q, w.key.Org, w.key.ID)
 	if err != nil {
 		return outage.Wrap(err)
 	}
@@ -210,12 +205,9 @@ func (r *Runner) readFailures(ctx context.Context, key Key, where string, after 
 	}
 	var rows []row
 	ctx = key.context(ctx)
-	err = r.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-		q := `SELECT id, seq, failed_at, retry, sealed FROM route_failure WHERE org = $1 AND route = $2 AND ` + where + ` ORDER BY seq LIMIT $4`
-		fields := func(x *row) []any { return []any{&x.id, &x.seq, &x.at, &x.retry, &x.sealed} }
-		rows, err = store.Collect(ctx, tx, fields, q, key.Org, key.ID, after, limit)
-		return err
-	})
+	q := `SELECT id, seq, failed_at, retry, sealed FROM route_failure WHERE org = $1 AND route = $2 AND ` + where + ` ORDER BY seq LIMIT $4`
+	fields := func(x *row) []any { return []any{&x.id, &x.seq, &x.at, &x.retry, &x.sealed} }
+	rows, err = store.Collect(ctx, r.cfg.DB, fields, q, key.Org, key.ID, after, limit)
 	if err != nil {
 		return nil, outage.Wrap(err)
 	}
@@ -229,7 +221,7 @@ func (r *Runner) readFailures(ctx context.Context, key Key, where string, after 
 		if err := json.Unmarshal(plain, &stored); err != nil {
 			return nil, outage.Wrap(fmt.Errorf("decode failed message: %w", err))
 		}
-		all[i] = Failure{Input: stored.Input, Number: x.seq, Reason: stored.Reason, Failed: time.UnixMicro(x.at).UTC(), Retry: x.retry}
+		all[i] = Failure{Input: stored.Input, Number: x.seq, Reason: stored.Reason, Failed: store.FromMicros(x.at), Retry: x.retry}
 	}
 	return all, nil
 }
@@ -251,9 +243,6 @@ func (r *Runner) Discard(ctx context.Context, tx *store.Tx, key Key, id string) 
 }
 
 func changeFailures(ctx context.Context, tx *store.Tx, statement string, key Key, id string) (int64, error) {
-	result, err := tx.ExecContext(ctx, statement+` WHERE org = $1 AND route = $2 AND (id = $3 OR $3 = '')`, key.Org, key.ID, id)
-	if err != nil {
-		return 0, fmt.Errorf("change failed messages: %w", err)
-	}
-	return result.RowsAffected()
+	n, err := store.Affected(ctx, tx, statement+` WHERE org = $1 AND route = $2 AND (id = $3 OR $3 = '')`, key.Org, key.ID, id)
+	return n, errs.While("change failed messages", err)
 }

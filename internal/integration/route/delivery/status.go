@@ -150,9 +150,8 @@ func (r *Runner) Status(ctx context.Context, key Key) (Status, error) {
 
 func (r *Runner) countFailed(ctx context.Context, key Key, s *Status) error {
 	ctx = key.context(ctx)
-	err := r.cfg.DB.View(ctx, func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM route_failure WHERE org = $1 AND route = $2`, key.Org, key.ID).Scan(&s.Failed)
-	})
+	err := store.Row(ctx, r.cfg.DB,
+		`SELECT COUNT(*) FROM route_failure WHERE org = $1 AND route = $2`, key.Org, key.ID).Scan(&s.Failed)
 	return outage.Wrap(err)
 }
 
