@@ -71,10 +71,7 @@ func (s *server) listBatchDevices(ctx context.Context, actor iam.Actor, in *stru
 	InPage
 }) (*body[list[BatchDevice]], error) {
 	all, next, err := s.registry.Enrolment.BatchUses(ctx, actor, in.org(), in.ID, in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, func(u enrolment.BatchUse) BatchDevice {
+	return replyPage(all, next, err, func(u enrolment.BatchUse) BatchDevice {
 		return BatchDevice{Type: u.Device.Type, ID: u.Device.ID, Time: utc(u.At), Address: u.Address}
-	}), nil
+	})
 }

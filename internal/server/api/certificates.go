@@ -65,13 +65,10 @@ func (s *server) listEnding(ctx context.Context, actor iam.Actor, in *struct {
 	Late   bool  `query:"late" doc:"Only those that should have been renewed by now."`
 }) (*body[list[EndingCertificate]], error) {
 	all, next, err := s.registry.Certificates.EndingCertificates(ctx, actor, in.org(), certificates.EndingFilter{Within: time.Duration(in.Within) * time.Second, Late: in.Late}, in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, func(e certificates.Ending) EndingCertificate {
+	return replyPage(all, next, err, func(e certificates.Ending) EndingCertificate {
 		return EndingCertificate{Type: e.Device.Type, ID: e.Device.ID, Serial: e.Serial, Issued: utc(e.Issued), Expires: utc(e.NotAfter),
 			Generation: e.Generation, Refused: e.Refused, Asked: optional(e.Asked)}
-	}), nil
+	})
 }
 
 // CertificateStanding is how the devices of one type stand.

@@ -107,13 +107,10 @@ func (s *server) sendCommand(ctx context.Context, actor iam.Actor, in *inOrgBody
 		r.Devices = append(r.Devices, d)
 	}
 	all, err := s.Commands.Send(ctx, actor, in.org(), r)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", func(c command.Command) Command {
+	return replyPage(all, "", err, func(c command.Command) Command {
 		c.Payload = nil // it would be repeated for each device
 		return commandOf(c)
-	}), nil
+	})
 }
 
 func (s *server) listCommands(ctx context.Context, actor iam.Actor, in *struct {

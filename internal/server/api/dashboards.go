@@ -71,10 +71,7 @@ func (s *server) savedDashboard(ctx context.Context, actor iam.Actor, in InOrg, 
 
 func (s *server) listDashboards(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[Dashboard]], error) {
 	all, err := s.Dashboards.List(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", func(d dashboard.Dashboard) Dashboard { return s.dashboardOf(*in, d) }), nil
+	return replyPage(all, "", err, func(d dashboard.Dashboard) Dashboard { return s.dashboardOf(*in, d) })
 }
 
 func (s *server) createDashboard(ctx context.Context, actor iam.Actor, in *inOrgBody[NewDashboard]) (*created[Dashboard], error) {

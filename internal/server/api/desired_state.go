@@ -165,12 +165,9 @@ func (s *server) listLaggingDevices(ctx context.Context, actor iam.Actor, in *st
 	Group string `query:"group" maxLength:"100" doc:"Only devices in this resource group."`
 }) (*body[list[LaggingDevice]], error) {
 	all, next, err := s.Desired.Lagging(ctx, actor, in.org(), desired.Filter{Type: in.Type, Group: in.Group}, in.page())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, func(l desired.Lagging) LaggingDevice {
+	return replyPage(all, next, err, func(l desired.Lagging) LaggingDevice {
 		return LaggingDevice{
 			Device: l.Device.Type + ":" + l.Device.ID, Version: l.Version, Differs: l.Differs, Keys: l.Keys, ReportedAt: optional(l.ReportedAt),
 		}
-	}), nil
+	})
 }

@@ -64,12 +64,9 @@ func (s *server) listReaders(ctx context.Context, actor iam.Actor, in *struct {
 	After string `query:"after" maxLength:"1024" doc:"The next value of the previous page. Each page checks 1000 candidates, so a short or empty page may not be the last."`
 }) (*body[list[Reader]], error) {
 	all, next, err := s.registry.Verifier.Readers(ctx, actor, in.org(), in.Topic, iam.Page{After: in.After})
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, next, func(r verify.Reader) Reader {
+	return replyPage(all, next, err, func(r verify.Reader) Reader {
 		return Reader{Who: r.Who.Kind.String() + ":" + r.Who.ID, Client: r.Client, Source: r.Source}
-	}), nil
+	})
 }
 
 // Refusal is that somebody was refused something, once or many times.

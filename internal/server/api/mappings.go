@@ -115,14 +115,11 @@ type MappingSuggestion struct {
 
 func (s *server) suggestMappings(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[MappingSuggestion]], error) {
 	all, err := s.history.Mapper.Suggest(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", func(x mapper.Suggestion) MappingSuggestion {
+	return replyPage(all, "", err, func(x mapper.Suggestion) MappingSuggestion {
 		m := mappingOf(&x.Mapping)
 		m.KnownOnly = false
 		return MappingSuggestion{Type: x.Type, Mapping: *m, Devices: x.Devices, Examples: x.Examples}
-	}), nil
+	})
 }
 
 // MappingTrial asks what a mapping would make of the organisation's messages.

@@ -142,14 +142,11 @@ type Session struct {
 
 func (s *server) listSessions(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[Session]], error) {
 	all, err := s.registry.People.Sessions(ctx, actor)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", func(x people.Session) Session {
+	return replyPage(all, "", err, func(x people.Session) Session {
 		return Session{ID: x.ID, Purpose: x.Purpose, App: x.App, Scope: x.Scope.Names(), Created: utc(x.Created), Expires: utc(x.Expires),
 			Address: x.Address, UserAgent: x.UserAgent, Current: x.ID == actor.Session,
 			Verified: x.Verified, Used: utc(x.Used), UsedFrom: x.UsedFrom}
-	}), nil
+	})
 }
 
 func (s *server) deleteSession(ctx context.Context, actor iam.Actor, in *struct {

@@ -76,8 +76,5 @@ func (s *server) compliance(ctx context.Context, actor iam.Actor, in *struct {
 	Body Policies `doc:"What would be changed; empty: nothing, as it is now."`
 }) (*body[list[Compliance]], error) {
 	all, err := s.registry.Networks.Compliance(ctx, actor, in.org(), networks.Policies(in.Body))
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", func(c networks.Compliance) Compliance { return Compliance(c) }), nil
+	return replyPage(all, "", err, func(c networks.Compliance) Compliance { return Compliance(c) })
 }

@@ -60,12 +60,9 @@ func (s *server) listOwnAuthorities(ctx context.Context, actor iam.Actor, _ *str
 		return nil, err
 	}
 	all, err := s.authorities.Standings(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return newList(all, "", func(a ca.Standing) OwnAuthority {
+	return replyPage(all, "", err, func(a ca.Standing) OwnAuthority {
 		return OwnAuthority{Serial: a.Serial, Role: a.Role, Begins: utc(a.Begins), Ends: utc(a.Ends), Signs: a.Signs, Shown: a.Shown, HasKey: a.HasKey, Due: a.Due, Devices: a.Devices}
-	}), nil
+	})
 }
 
 // Succession says which authority is replaced.

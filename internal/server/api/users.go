@@ -108,10 +108,7 @@ func (s *server) listUsers(ctx context.Context, actor iam.Actor, in *inOrgPage) 
 		return nil, err
 	}
 	d, err := s.registry.Hostnames.Directory(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return newList(users, next, func(u records.User) User { return user(u, d) }), nil
+	return replyPage(users, next, err, func(u records.User) User { return user(u, d) })
 }
 
 // NewUser is what a plain MQTT user is created from.
