@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -70,9 +69,6 @@ func One[T any, P Row[T]](row store.Scanner, missing error) (T, error) {
 func List[T any, P Row[T]](ctx context.Context, r *Core, query string, args ...any) ([]T, error) {
 	return sealed.List(ctx, r, func(t *T, row store.Scanner) error { return P(t).ScanRow(row) }, query, args...)
 }
-
-// FromMicros is store.FromMicros.
-func FromMicros(us int64) time.Time { return store.FromMicros(us) }
 
 // CheckRoom checks that an organisation may have one more of the rows of a table.
 func CheckRoom(ctx context.Context, tx *store.Tx, org auth.OrgID, table string, most int) error {

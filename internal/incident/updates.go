@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -91,18 +92,7 @@ func reminder(x Incident) alert.Alert {
 
 // Run sends reminders until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	tick := time.NewTicker(20 * time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		if err := s.remind(ctx); err != nil && ctx.Err() == nil {
-			s.Log.Error("cannot send incident reminders; retrying", "err", err)
-		}
-	}
+	background.Run(ctx, s.Log, background.Job{Do: s.remind, Every: 20 * time.Second, Failure: "cannot send incident reminders; retrying"})
 }
 
 // remind tells the lead of each incident whose update is due, by e-mail and by an alert.

@@ -22,11 +22,7 @@ func (s *Service) withUsers(ctx context.Context, org auth.OrgID, exposed []expos
 		if s.ways[kind].Users == "" {
 			continue
 		}
-		var users []string
-		err := s.DB.View(scoped(ctx, org), func(tx *store.Tx) (err error) {
-			users, err = store.Column[string](ctx, tx, s.ways[kind].Users, org, id)
-			return err
-		})
+		users, err := store.Column[string](scoped(ctx, org), s.DB, s.ways[kind].Users, org, id)
 		if err != nil {
 			return nil, outage.Wrap(err)
 		}

@@ -8,9 +8,10 @@ import (
 	"testing"
 )
 
-// Every route of the API is declared in routes.go, or in a file named after it.
+// A route that is added to the mux directly is not in the OpenAPI document, and must authenticate
+// its callers itself. All of those stand in routes.go, where they can be reviewed together.
 func TestRoutesInOnePlace(t *testing.T) {
-	route := regexp.MustCompile(`\b(get|single|create|update|replace|act|end|remove|open)\(s, a, |mux\.Handle(Func)?\(`)
+	route := regexp.MustCompile(`mux\.Handle(Func)?\(`)
 	files, err := filepath.Glob("../../server/api/*.go")
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)

@@ -30,6 +30,5 @@ func eraseState(ctx context.Context, tx *store.Tx, d resource.ErasedDevice) erro
 	const q = `DELETE FROM client_state WHERE org = $1 AND client IN ($4, $5)
 		AND uid NOT IN (SELECT uid` + records.FromDevice + `)`
 	inOrg := ":" + string(d.Org) + ":" + d.Name()
-	_, err := tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, "d"+inOrg, "g"+inOrg)
-	return err
+	return store.Exec(ctx, tx, q, d.Org, d.Type, d.ID, "d"+inOrg, "g"+inOrg)
 }

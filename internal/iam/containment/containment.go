@@ -29,9 +29,8 @@ type Way struct {
 
 // Query returns a Way's Open for SQL that takes the organisation and the id.
 func Query(q string) func(context.Context, *store.Tx, auth.OrgID, string) (bool, error) {
-	return func(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (open bool, err error) {
-		err = tx.QueryRowContext(ctx, q, org, id).Scan(&open)
-		return open, err
+	return func(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (bool, error) {
+		return store.Value[bool](ctx, tx, q, org, id)
 	}
 }
 

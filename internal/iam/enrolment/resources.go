@@ -36,8 +36,7 @@ func eraseBatchUse(ctx context.Context, tx *store.Tx, d resource.ErasedDevice) e
 	const q = `UPDATE enrolment_batch_device SET address = '', key_hash = substr(key_hash, 1, 1)
 		WHERE org = $1 AND batch IN (SELECT id FROM enrolment_batch WHERE org = $1) AND type = $2 AND device = $3
 		AND uid NOT IN (SELECT uid` + records.FromDevice + `)`
-	_, err := tx.ExecContext(ctx, q, d.Org, d.Type, d.ID)
-	return err
+	return store.Exec(ctx, tx, q, d.Org, d.Type, d.ID)
 }
 
 // Ways returns how containment stops batches.

@@ -69,8 +69,7 @@ var Resources = []resource.Resource{{
 
 func eraseDownloads(ctx context.Context, tx *store.Tx, d resource.ErasedDevice) error {
 	const q = `DELETE FROM artifact_download WHERE org = $1 AND who IN ($2, $3) AND started_at < $4`
-	_, err := tx.ExecContext(ctx, q, d.Org, "device:"+d.Name(), "gateway:"+d.Name(), d.Until)
-	return err
+	return store.Exec(ctx, tx, q, d.Org, "device:"+d.Name(), "gateway:"+d.Name(), d.Until)
 }
 
 // Ways returns how containment stops artifacts and download tokens.

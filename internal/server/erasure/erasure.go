@@ -135,9 +135,6 @@ func (s *Service) begin(ctx context.Context, a iam.Actor, org auth.OrgID, d reco
 }
 
 func (s *Service) column(ctx context.Context, query string, args ...any) (all []string, err error) {
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		all, err = store.Column[string](ctx, tx, query, args...)
-		return err
-	})
+	all, err = store.Column[string](ctx, s.DB, query, args...)
 	return all, iam.Outage.Wrap(err)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -20,19 +21,14 @@ const atOnce = 200
 
 // Run finishes what requests, crashes and earlier releases have left, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	for {
-		var retry <-chan time.Time
-		if err := s.finishAll(ctx); err != nil && ctx.Err() == nil {
-			s.Log.Warn("cannot remove what deleted devices have left; will retry", "err", err)
-			retry = time.After(5 * time.Second)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.Devices.TombstonesPending():
-		case <-retry:
-		}
-	}
+	background.Run(ctx, s.Log, background.Job{
+		Do:      s.finishAll,
+		AtStart: true,
+		Wake:    s.Devices.TombstonesPending(),
+		Retry:   background.RetryAfter(5 * time.Second),
+		Failure: "cannot remove what deleted devices have left; will retry",
+		Warn:    true,
+	})
 }
 
 func (s *Service) finishAll(ctx context.Context) error {

@@ -145,7 +145,7 @@ func readable(column string, value any) any {
 	case micros == 0:
 		return nil
 	}
-	return iam.FromMicros(micros)
+	return store.FromMicros(micros)
 }
 
 // mentions returns where organisations hold the person's confirmed address, and the alerts about them.

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -42,12 +43,12 @@ type Config struct {
 // A Service exports and erases personal data. It is safe for concurrent use.
 type Service struct {
 	Config
-	wake    chan struct{}
+	wake    background.Signal
 	erasing sync.Mutex // held by whoever works off the table erasure
 }
 
 // New returns a Service, which needs Run.
-func New(c Config) *Service { return &Service{Config: c, wake: make(chan struct{}, 1)} }
+func New(c Config) *Service { return &Service{Config: c, wake: background.NewSignal()} }
 
 // A Deletion says what became of an account.
 type Deletion struct {
@@ -80,10 +81,7 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, who string, present s
 		s.erasing.Unlock()
 	}
 	if !d.Erased {
-		select {
-		case s.wake <- struct{}{}:
-		default:
-		}
+		s.wake.Notify()
 	}
 	return d, nil
 }
@@ -118,20 +116,18 @@ func begin(ctx context.Context, tx *store.Tx, known *identifiers) error {
 
 // Run finishes the erasures that a request or a crash left, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	tick := time.NewTicker(retryEvery)
-	defer tick.Stop()
-	for {
-		err := s.Finish(ctx)
-		if err != nil && ctx.Err() == nil && !errors.Is(err, audit.ErrReading) {
-			s.Log.Error("cannot erase the traces of a deleted person; retrying", "err", err)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.wake:
-		case <-tick.C:
-		}
-	}
+	background.Run(ctx, s.Log, background.Job{
+		Do: func(ctx context.Context) error {
+			if err := s.Finish(ctx); !errors.Is(err, audit.ErrReading) {
+				return err
+			}
+			return nil
+		},
+		AtStart: true,
+		Every:   retryEvery,
+		Wake:    s.wake,
+		Failure: "cannot erase the traces of a deleted person; retrying",
+	})
 }
 
 // Finish erases the traces of everybody whose account was deleted.

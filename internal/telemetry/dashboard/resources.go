@@ -43,8 +43,7 @@ var Resources = []resource.Resource{{
 
 func eraseLinks(ctx context.Context, tx *store.Tx, d resource.ErasedDevice) error {
 	const q = `DELETE FROM dashboard_link WHERE org = $1 AND device = $2 AND created_at < $3`
-	_, err := tx.ExecContext(ctx, q, d.Org, d.Name(), d.Until)
-	return err
+	return store.Exec(ctx, tx, q, d.Org, d.Name(), d.Until)
 }
 
 // Ways returns how containment stops links.
