@@ -81,8 +81,7 @@ func (s *server) showAccount(w http.ResponseWriter, r *http.Request, actor iam.A
 	if p.Wrong != "" {
 		status = http.StatusUnprocessableEntity
 	}
-	s.render(w, r, status, "account.html", p)
-	return nil
+	return s.render(w, r, status, "account.html", p)
 }
 
 // changeAccount makes one change and shows what came of it.

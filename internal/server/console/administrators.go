@@ -27,11 +27,7 @@ func (p administratorsPage) Codes() []shown {
 	}
 }
 
-func (s *server) showAdministrators(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) error {
-	return s.renderAdministrators(w, r, actor, administratorsPage{said: what})
-}
-
-func (s *server) renderAdministrators(w http.ResponseWriter, r *http.Request, actor iam.Actor, p administratorsPage) (err error) {
+func (s *server) showAdministrators(w http.ResponseWriter, r *http.Request, actor iam.Actor, p administratorsPage) (err error) {
 	if p.All, err = s.registry.People.Administrators(r.Context(), actor); err != nil {
 		return err
 	}
@@ -46,8 +42,7 @@ func (s *server) renderAdministrators(w http.ResponseWriter, r *http.Request, ac
 	if p.Added.ID == "" {
 		p.Form = refill(r, p.Form...)
 	}
-	s.render(w, r, p.status(), "administrators.html", p)
-	return nil
+	return s.render(w, r, p.status(), "administrators.html", p)
 }
 
 func (s *server) changeAdministrators(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
@@ -64,11 +59,9 @@ func (s *server) changeAdministrators(w http.ResponseWriter, r *http.Request, ac
 			return err
 		}
 	case leaving == actor.Principal.ID:
-		http.Redirect(w, r, "/account", http.StatusSeeOther)
-		return nil
+		return redirect(w, r, "/account")
 	case p.Added.ConsoleCode.Reveal() == "":
-		http.Redirect(w, r, administratorsPath+"?done=saved", http.StatusSeeOther)
-		return nil
+		return redirect(w, r, administratorsPath+"?done=saved")
 	}
-	return s.renderAdministrators(w, r, actor, p)
+	return s.showAdministrators(w, r, actor, p)
 }

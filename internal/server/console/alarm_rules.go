@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -146,29 +147,19 @@ func (s *server) showRule(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	if p.ruleForm, err = s.ruleForm(r, actor, p.frame, p.Rule); err != nil {
 		return err
 	}
-	s.render(w, r, p.status(), "alarm_rule.html", p)
-	return nil
+	return s.render(w, r, p.status(), "alarm_rule.html", p)
 }
 
-func (s *server) changeRule(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) changeRule(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	typed, err := postedRule(r)
 	var saved alarm.Rule
 	if err == nil {
 		saved, err = s.alarms.Update(r.Context(), actor, org.ID, r.PostFormValue("name"), func(rule *alarm.Rule) { *rule = typed })
 	}
 	if err != nil {
-		var what said
-		if err := what.refused(err); err != nil {
-			return err
-		}
-		return s.showRule(w, r, actor, what)
+		return showRefusal(w, r, actor, err, s.showRule, said{})
 	}
-	http.Redirect(w, r, afterSaving(org.ID, saved), http.StatusSeeOther)
-	return nil
+	return redirect(w, r, afterSaving(org.ID, saved))
 }
 
 func postedRule(r *http.Request) (alarm.Rule, error) {

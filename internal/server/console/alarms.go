@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
@@ -31,10 +32,6 @@ type alarmsPage struct {
 	Rules  []alarm.Rule
 }
 
-func (s *server) alarmsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showAlarms(w, r, actor, alarmsPage{said: newSaid(r)})
-}
-
 func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor, p alarmsPage) (err error) {
 	ctx, after := r.Context(), r.URL.Query().Get("after")
 	if p.frame, err = s.frame(r, actor); err != nil {
@@ -46,12 +43,7 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	}
 	p.Alarms = s.alarmDetails(ctx, actor, p.Org.ID, alarms)
 	p.Self, p.After = pageOf("/alarms", p.Org.ID, "after", after), after
-	if next != "" {
-		p.Pages.Next = pageOf("/alarms", p.Org.ID, "after", next)
-	}
-	if after != "" {
-		p.Pages.First = pageOf("/alarms", p.Org.ID)
-	}
+	p.Pages = pagerOf(after, next, "/alarms", p.Org.ID)
 	if r.Header.Get("HX-Request") == "" { // a refresh uses only the alarms
 		if p.Rules, err = s.alarms.Rules(ctx, actor, p.Org.ID); err != nil {
 			return err
@@ -60,31 +52,22 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Ac
 			return err
 		}
 	}
-	s.render(w, r, p.status(), "alarms.html", p)
-	return nil
+	return s.render(w, r, p.status(), "alarms.html", p)
 }
 
-func (s *server) oneAlarm(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	p := alarmsPage{said: newSaid(r), One: true}
-	if p.frame, err = s.frame(r, actor); err != nil {
-		return err
-	}
+func (s *server) oneAlarm(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := alarmsPage{frame: f, said: newSaid(r), One: true}
 	a, err := s.alarms.Get(r.Context(), actor, p.Org.ID, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
 	p.Alarms = s.alarmDetails(r.Context(), actor, p.Org.ID, []alarm.Alarm{a})
 	p.Self = pageOf(alarmPages+a.ID, p.Org.ID)
-	s.render(w, r, p.status(), "alarms.html", p)
-	return nil
+	return s.render(w, r, p.status(), "alarms.html", p)
 }
 
-func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	ctx := r.Context()
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
 	back := pageOf("/alarms", org.ID, "done", "saved")
 	switch r.PostFormValue("do") {
 	case "acknowledge":
@@ -108,14 +91,9 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 		back = afterSaving(org.ID, rule)
 	}
 	if err != nil {
-		var p alarmsPage
-		if err := p.refused(err); err != nil {
-			return err
-		}
-		return s.showAlarms(w, r, actor, p)
+		return showRefusal(w, r, actor, err, s.showAlarms, alarmsPage{})
 	}
-	http.Redirect(w, r, back, http.StatusSeeOther)
-	return nil
+	return redirect(w, r, back)
 }
 
 // alarmDetails explains alarms. They are shown even if the history cannot be read.

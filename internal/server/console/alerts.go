@@ -16,8 +16,7 @@ func (s *server) chooseAlerts(ctx context.Context, r *http.Request, actor iam.Ac
 }
 
 func (s *server) unsubscribeAsk(w http.ResponseWriter, r *http.Request) error {
-	s.render(w, r, http.StatusOK, "unsubscribe.html", letterPage{})
-	return nil
+	return s.render(w, r, http.StatusOK, "unsubscribe.html", letterPage{})
 }
 
 // unsubscribe ends e-mails about alerts. Mail programs press the button by themselves
@@ -30,6 +29,5 @@ func (s *server) unsubscribe(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	s.render(w, r, status, "unsubscribe.html", p)
-	return nil
+	return s.render(w, r, status, "unsubscribe.html", p)
 }

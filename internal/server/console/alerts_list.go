@@ -47,10 +47,6 @@ func alertTabs(org auth.OrgID, here string) []tab {
 	return all
 }
 
-func (s *server) alertsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showAlerts(w, r, actor, newSaid(r))
-}
-
 func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx, q := r.Context(), r.URL.Query()
 	p := alertsPage{said: what, State: cmp.Or(q.Get("show"), alert.Open)}
@@ -72,8 +68,7 @@ func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if q.Get("after") != "" {
 		p.Pages.First = pageOf("/alerts", p.Org.ID, "show", p.State)
 	}
-	s.render(w, r, p.status(), "alerts.html", p)
-	return nil
+	return s.render(w, r, p.status(), "alerts.html", p)
 }
 
 // watched is the frame of a page about alerts.
@@ -101,21 +96,12 @@ func (s *server) whom(ctx context.Context, actor iam.Actor, org auth.OrgID, subj
 }
 
 // changeAlert says how far somebody is with an alert.
-func (s *server) changeAlert(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.watched(r, actor)
+func (s *server) changeAlert(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
+	_, err := s.alerts.SetState(r.Context(), actor, f.Org.ID, r.PostFormValue("id"), r.PostFormValue("state"))
 	if err != nil {
-		return err
+		return showRefusal(w, r, actor, err, s.showAlerts, said{})
 	}
-	_, err = s.alerts.SetState(r.Context(), actor, f.Org.ID, r.PostFormValue("id"), r.PostFormValue("state"))
-	if err == nil {
-		http.Redirect(w, r, pageOf("/alerts", f.Org.ID, "show", r.PostFormValue("show")), http.StatusSeeOther)
-		return nil
-	}
-	var what said
-	if err := what.refused(err); err != nil {
-		return err
-	}
-	return s.showAlerts(w, r, actor, what)
+	return redirect(w, r, pageOf("/alerts", f.Org.ID, "show", r.PostFormValue("show")))
 }
 
 // A toldPage shows what is noticed, and who is told of it how.
@@ -199,16 +185,11 @@ func (s *server) showTold(w http.ResponseWriter, r *http.Request, actor iam.Acto
 			p.Severity = input{Name: "severity", Label: "Of", Value: string(c.Severity), Choices: severityChoices}
 		}
 	}
-	s.render(w, r, p.status(), "told.html", p)
-	return nil
+	return s.render(w, r, p.status(), "told.html", p)
 }
 
 // tell has the person, or addresses of the organisation, told as the form says.
-func (s *server) tell(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.watched(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) tell(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	var typed *string
 	switch r.PostFormValue("do") {
 	case "me":
@@ -221,8 +202,7 @@ func (s *server) tell(w http.ResponseWriter, r *http.Request, actor iam.Actor) e
 		return s.notFound(w, r)
 	}
 	if err == nil {
-		leadTo(w, r, "/alerts/told", f.Org.ID, "saved")
-		return nil
+		return leadTo(w, r, "/alerts/told", f.Org.ID, "saved")
 	}
 	var what said
 	if err := what.refused(err); err != nil {

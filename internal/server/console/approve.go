@@ -25,7 +25,7 @@ const (
 // asked makes a handler of a page to which others send people. The browser does not
 // send the session's cookie on a way that another site began, so whoever seems not to
 // be signed in goes on by way of the first page: that asks again, and has them sign in.
-func (s *server) asked(f func(http.ResponseWriter, *http.Request, iam.Actor) error) http.Handler {
+func (s *server) asked(f handler) http.Handler {
 	known := s.person(f)
 	return s.page(func(w http.ResponseWriter, r *http.Request) error {
 		if _, err := s.session(r); err == nil || errs.CodeOf(err) != errs.Unauthenticated {
@@ -38,8 +38,7 @@ func (s *server) asked(f func(http.ResponseWriter, *http.Request, iam.Actor) err
 		}
 		http.SetCookie(w, &http.Cookie{Name: nextCookie, Value: base64.RawURLEncoding.EncodeToString([]byte(next)), Path: "/", MaxAge: int(nextLife / time.Second),
 			Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode})
-		s.lead(w, r, leadPage{Title: "One moment", To: "/"})
-		return nil
+		return s.lead(w, r, leadPage{Title: "One moment", To: "/"})
 	})
 }
 
@@ -66,9 +65,9 @@ func (s *server) goOn(w http.ResponseWriter, r *http.Request) bool {
 // A leadPage leads on by itself: a form must not lead to another site, and a page may.
 type leadPage struct{ Title, Text, To string }
 
-func (s *server) lead(w http.ResponseWriter, r *http.Request, p leadPage) {
+func (s *server) lead(w http.ResponseWriter, r *http.Request, p leadPage) error {
 	w.Header().Set("Refresh", "0; url="+p.To)
-	s.render(w, r, http.StatusOK, "lead.html", p)
+	return s.render(w, r, http.StatusOK, "lead.html", p)
 }
 
 // An authorizePage asks whether an application may work in somebody's name.
@@ -93,8 +92,8 @@ func (s *server) readAuthorization(w http.ResponseWriter, r *http.Request, q url
 	x, err = s.registry.OAuth.ReadAuthorization(r.Context(), oauth.AuthorizationRequest{Type: q.Get("response_type"), ClientID: q.Get("client_id"),
 		Redirect: q.Get("redirect_uri"), Scope: q.Get("scope"), Challenge: q.Get("code_challenge"), Method: q.Get("code_challenge_method")})
 	if code := oauth.OAuthCode(err); code != "" && x.Redirect != "" {
-		s.answerApp(w, r, x, url.Values{"error": {code}, "error_description": {errs.Message(err)}}, q.Get("state"))
-		return x, true, nil
+		err = s.answerApp(w, r, x, url.Values{"error": {code}, "error_description": {errs.Message(err)}}, q.Get("state"))
+		return x, true, err
 	}
 	if err != nil && errs.CodeOf(err) == errs.Unauthenticated {
 		err = errs.E(errs.NotFound, "There is no such application.")
@@ -103,7 +102,7 @@ func (s *server) readAuthorization(w http.ResponseWriter, r *http.Request, q url
 }
 
 // answerApp sends the browser back to an application.
-func (s *server) answerApp(w http.ResponseWriter, r *http.Request, x oauth.Authorization, answer url.Values, state string) {
+func (s *server) answerApp(w http.ResponseWriter, r *http.Request, x oauth.Authorization, answer url.Values, state string) error {
 	if state != "" {
 		answer.Set("state", state)
 	}
@@ -112,7 +111,7 @@ func (s *server) answerApp(w http.ResponseWriter, r *http.Request, x oauth.Autho
 	if strings.Contains(x.Redirect, "?") {
 		to = x.Redirect + "&" + answer.Encode()
 	}
-	s.lead(w, r, leadPage{Title: "Back to " + x.App.Name, Text: "You can close this page if nothing happens.", To: to})
+	return s.lead(w, r, leadPage{Title: "Back to " + x.App.Name, Text: "You can close this page if nothing happens.", To: to})
 }
 
 // authorize asks somebody who is signed in.
@@ -134,8 +133,7 @@ func (s *server) authorize(w http.ResponseWriter, r *http.Request, actor iam.Act
 	for _, name := range authorizeFields {
 		p.Fields = append(p.Fields, auditField{Name: name, Value: q.Get(name)})
 	}
-	s.render(w, r, http.StatusOK, "authorize.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "authorize.html", p)
 }
 
 // authorized takes the answer.
@@ -149,15 +147,13 @@ func (s *server) authorized(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	}
 	state := r.PostForm.Get("state")
 	if r.PostForm.Get("answer") != "yes" {
-		s.answerApp(w, r, x, url.Values{"error": {"access_denied"}}, state)
-		return nil
+		return s.answerApp(w, r, x, url.Values{"error": {"access_denied"}}, state)
 	}
 	code, err := s.registry.OAuth.Approve(r.Context(), actor, x)
 	if err != nil {
 		return err
 	}
-	s.answerApp(w, r, x, url.Values{"code": {code.Reveal()}}, state)
-	return nil
+	return s.answerApp(w, r, x, url.Values{"code": {code.Reveal()}}, state)
 }
 
 // A devicePage signs a command line in.
@@ -181,8 +177,7 @@ func (s *server) device(w http.ResponseWriter, r *http.Request, actor iam.Actor)
 			p.Wrong, status = errs.Message(err), http.StatusNotFound
 		}
 	}
-	s.render(w, r, status, "device.html", p)
-	return nil
+	return s.render(w, r, status, "device.html", p)
 }
 
 // deviceDecided takes the answer.
@@ -199,6 +194,5 @@ func (s *server) deviceDecided(w http.ResponseWriter, r *http.Request, actor iam
 	if err := s.registry.OAuth.DecideSignIn(actor, r.PostFormValue("code"), yes); err != nil {
 		p.Done, p.Wrong, status = "", errs.Message(err), http.StatusNotFound
 	}
-	s.render(w, r, status, "device.html", p)
-	return nil
+	return s.render(w, r, status, "device.html", p)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 )
 
@@ -15,12 +16,8 @@ import (
 const uploadPath = "/artifacts/upload"
 
 // startUpload tells assets/upload.js at which byte the upload of a file continues.
-func (s *server) startUpload(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) startUpload(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	q := r.URL.Query()
-	org, err := s.org(r, actor, q.Get("org"))
-	if err != nil {
-		return err
-	}
 	size, _ := strconv.ParseInt(q.Get("size"), 10, 64) // StartUpload refuses 0
 	file := artifact.UploadFile{Name: q.Get("name"), Version: q.Get("version"), Size: size, SHA256: q.Get("sha256")}
 	u, err := s.Artifacts.StartUpload(r.Context(), actor, org.ID, file)
@@ -33,12 +30,8 @@ func (s *server) startUpload(w http.ResponseWriter, r *http.Request, actor iam.A
 }
 
 // continueUpload takes the rest of a file from assets/upload.js.
-func (s *server) continueUpload(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) continueUpload(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	q := r.URL.Query()
-	org, err := s.org(r, actor, q.Get("org"))
-	if err != nil {
-		return err
-	}
 	offset, err := strconv.ParseInt(q.Get("offset"), 10, 64)
 	if err != nil {
 		return refuseUpload(w, errs.E(errs.Invalid, "the upload has no offset; reload the page"), 0)

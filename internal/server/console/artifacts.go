@@ -63,8 +63,7 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor i
 		input{Name: "group", Label: "Only for this group", Max: 100, Optional: true},
 		input{Name: "type", Label: "Only for this device type", Max: 100, Optional: true},
 		input{Name: "gateway_until", Label: "Valid until", Type: "date", Optional: true})
-	s.render(w, r, p.status(), "artifacts.html", p)
-	return nil
+	return s.render(w, r, p.status(), "artifacts.html", p)
 }
 
 func (s *server) changeArtifacts(r *http.Request, actor iam.Actor, org auth.OrgID) (err error) {
@@ -110,11 +109,7 @@ func postedTerms(r *http.Request) (t artifact.TokenTerms, err error) {
 	return t, nil
 }
 
-func (s *server) createDownloadToken(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) createDownloadToken(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	var p artifactsPage
 	terms, err := postedTerms(r)
 	if err == nil {
@@ -126,8 +121,5 @@ func (s *server) createDownloadToken(w http.ResponseWriter, r *http.Request, act
 			p.Link = shown{"The link is shown only this once", "https://" + r.Host + "/ota/" + string(f.Org.ID) + "/files/NAME/VERSION?token=" + token.Reveal()}
 		}
 	}
-	if err := p.refused(err); err != nil {
-		return err
-	}
-	return s.renderArtifacts(w, r, actor, p)
+	return showRefusal(w, r, actor, err, s.renderArtifacts, p)
 }

@@ -70,8 +70,7 @@ func (s *server) audit(w http.ResponseWriter, r *http.Request, actor iam.Actor) 
 		return err
 	}
 	s.nameRecords(ctx, actor, p.frame, p.Records)
-	s.render(w, r, http.StatusOK, "audit.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "audit.html", p)
 }
 
 func auditFields(q url.Values) []auditField {

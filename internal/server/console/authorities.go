@@ -32,10 +32,6 @@ var identities = []choice{
 	{"email", "an e-mail alternative name"}, {"uri", "a URI alternative name"}, {"subject", "the whole subject"}, {"none", "nowhere: a password is needed too"},
 }
 
-func (s *server) showAuthorities(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.authorities(w, r, actor, newSaid(r))
-}
-
 func (s *server) authorities(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := authoritiesPage{said: what, Now: time.Now(), Admin: actor.Admin}
 	if p.frame, err = s.frame(r, actor); err != nil {
@@ -57,17 +53,12 @@ func (s *server) authorities(w http.ResponseWriter, r *http.Request, actor iam.A
 		{Name: "unchecked", Label: "If the revocation status is unknown", Choices: []choice{{"", "refuse the device"}, {"yes", "accept the device"}}, Value: r.PostFormValue("unchecked")},
 	}
 	p.Proof = input{Name: "proof", Label: "The certificate that it signed", Type: "area", Max: 10_000, Hint: file}
-	s.render(w, r, p.status(), "authorities.html", p)
-	return nil
+	return s.render(w, r, p.status(), "authorities.html", p)
 }
 
 // changeAuthorities makes one change to the authorities that an organisation has brought.
-func (s *server) changeAuthorities(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) changeAuthorities(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	ctx, id := r.Context(), r.PostFormValue("id")
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
 	done := "saved"
 	switch r.PostFormValue("do") {
 	case "add":
@@ -95,15 +86,10 @@ func (s *server) changeAuthorities(w http.ResponseWriter, r *http.Request, actor
 	default:
 		return s.notFound(w, r)
 	}
-	if err == nil {
-		leadTo(w, r, "/certificates/authorities", org.ID, done)
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.authorities, said{})
 	}
-	var what said
-	if err := what.refused(err); err != nil {
-		return err
-	}
-	return s.authorities(w, r, actor, what)
+	return leadTo(w, r, "/certificates/authorities", org.ID, done)
 }
 
 // Settings returns the form that changes an authority.

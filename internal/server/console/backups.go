@@ -18,10 +18,6 @@ type backupsPage struct {
 	At time.Time
 }
 
-func (s *server) backupsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showBackups(w, r, actor, newSaid(r))
-}
-
 func (s *server) showBackups(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := backupsPage{said: what, At: time.Now()}
 	if p.Status, err = s.backups.Status(r.Context(), actor); err != nil {
@@ -30,8 +26,7 @@ func (s *server) showBackups(w http.ResponseWriter, r *http.Request, actor iam.A
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	s.render(w, r, what.status(), "backups.html", p)
-	return nil
+	return s.render(w, r, what.status(), "backups.html", p)
 }
 
 func (s *server) setBackupRetention(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
@@ -39,15 +34,10 @@ func (s *server) setBackupRetention(w http.ResponseWriter, r *http.Request, acto
 	if err == nil {
 		err = s.backups.SetRetention(r.Context(), actor, keep)
 	}
-	if err == nil {
-		http.Redirect(w, r, "/backups?done=saved", http.StatusSeeOther)
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showBackups, said{})
 	}
-	var what said
-	if err := what.refused(err); err != nil {
-		return err
-	}
-	return s.showBackups(w, r, actor, what)
+	return redirect(w, r, "/backups?done=saved")
 }
 
 func postedRetention(r *http.Request) (backup.Retention, error) {

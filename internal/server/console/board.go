@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 )
@@ -170,18 +171,13 @@ func (s *server) boardOf(r *http.Request, actor iam.Actor, org auth.OrgID, q url
 }
 
 // panels answers with the part "board" alone.
-func (s *server) panels(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) panels(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	q := r.URL.Query()
-	org, err := s.org(r, actor, q.Get("org"))
-	if err != nil {
-		return err
-	}
 	_, b, _, err := s.boardOf(r, actor, org.ID, q)
 	if err != nil {
 		return err
 	}
-	s.render(w, r, http.StatusOK, "panels.html", b)
-	return nil
+	return s.render(w, r, http.StatusOK, "panels.html", b)
 }
 
 // charts are a board within another page: part "charts".

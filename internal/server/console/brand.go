@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/branding"
 )
@@ -12,11 +13,7 @@ import (
 const brandPath = "/settings/brand"
 
 // brandStyle answers with the style sheet of an organisation's logo and colour.
-func (s *server) brandStyle(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.URL.Query().Get("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) brandStyle(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	return s.writeBrand(w, r, org.ID)
 }
 
@@ -42,8 +39,7 @@ func (s *server) changeBrand(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	err = s.setBrand(r, actor, f.Org.ID)
 	if err == nil {
-		leadTo(w, r, "/settings", f.Org.ID, "saved")
-		return nil
+		return leadTo(w, r, "/settings", f.Org.ID, "saved")
 	}
 	var what said
 	if err := what.refused(err); err != nil {

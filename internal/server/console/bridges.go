@@ -45,8 +45,7 @@ func (s *server) bridgesPage(w http.ResponseWriter, r *http.Request, actor iam.A
 		p.Bridges = append(p.Bridges, row)
 	}
 	p.Form = bridgeForm(r)
-	s.render(w, r, p.status(), "bridges.html", p)
-	return nil
+	return s.render(w, r, p.status(), "bridges.html", p)
 }
 
 func bridgeForm(r *http.Request) []input {

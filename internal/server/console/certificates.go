@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A certificatesPage shows how long certificates of devices are good, and which were
@@ -49,16 +50,11 @@ func (s *server) showCertificates(w http.ResponseWriter, r *http.Request, actor 
 	if p.Wrong != "" {
 		status = http.StatusUnprocessableEntity
 	}
-	s.render(w, r, status, "certificates.html", p)
-	return nil
+	return s.render(w, r, status, "certificates.html", p)
 }
 
 // setCertificateHours sets how long certificates of a device type are good.
-func (s *server) setCertificateHours(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) setCertificateHours(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	hours, err := strconv.Atoi(r.PostFormValue("hours"))
 	if err != nil {
 		err = errs.E(errs.Invalid, "hours must be a number")
@@ -72,6 +68,5 @@ func (s *server) setCertificateHours(w http.ResponseWriter, r *http.Request, act
 	if err != nil {
 		return err
 	}
-	http.Redirect(w, r, "/certificates?org="+string(org.ID), http.StatusSeeOther)
-	return nil
+	return redirect(w, r, "/certificates?org="+string(org.ID))
 }

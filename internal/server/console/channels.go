@@ -35,12 +35,9 @@ type channelRow struct {
 	At                     moment
 }
 
-func (s *server) channels(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
+func (s *server) channels(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	ctx := r.Context()
-	p := channelsPage{said: newSaid(r), Search: r.URL.Query().Get("q")}
-	if p.frame, err = s.ofOrg(r, actor); err != nil {
-		return err
-	}
+	p := channelsPage{frame: f, said: newSaid(r), Search: r.URL.Query().Get("q")}
 	reader, err := s.history.Reader(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
@@ -75,8 +72,7 @@ func (s *server) channels(w http.ResponseWriter, r *http.Request, actor iam.Acto
 		}
 		p.Rows = append(p.Rows, row)
 	}
-	s.render(w, r, http.StatusOK, "channels.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "channels.html", p)
 }
 
 // matchingChannels keeps the channels that have each word of a search in their device, name or label.
@@ -150,8 +146,7 @@ func (s *server) typeChannels(w http.ResponseWriter, r *http.Request, actor iam.
 	for _, channel := range slices.Sorted(maps.Keys(rows)) {
 		p.Rows = append(p.Rows, rows[channel])
 	}
-	s.render(w, r, p.status(), "type_channels.html", p)
-	return nil
+	return s.render(w, r, p.status(), "type_channels.html", p)
 }
 
 func (s *server) recordedChannels(r *http.Request, actor iam.Actor, f frame, typ string) ([]dashboard.ChannelChoice, error) {
@@ -182,21 +177,12 @@ func (row displayRow) display() (d history.Display, err error) {
 	return d, err
 }
 
-func (s *server) changeTypeChannels(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
+func (s *server) changeTypeChannels(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
+	err := s.setDisplays(r, actor, f)
 	if err != nil {
-		return err
+		return showRefusal(w, r, actor, err, s.typeChannels, said{})
 	}
-	err = s.setDisplays(r, actor, f)
-	if err == nil {
-		http.Redirect(w, r, pageOf(typeChannelsPath, f.Org.ID, "type", r.PostFormValue("type"), "done", "saved"), http.StatusSeeOther)
-		return nil
-	}
-	var what said
-	if err := what.refused(err); err != nil {
-		return err
-	}
-	return s.typeChannels(w, r, actor, what)
+	return leadTo(w, r, typeChannelsPath, f.Org.ID, "saved", "type", r.PostFormValue("type"))
 }
 
 func (s *server) setDisplays(r *http.Request, actor iam.Actor, f frame) error {

@@ -62,37 +62,22 @@ func (s *server) clients(w http.ResponseWriter, r *http.Request, actor iam.Actor
 		}
 		p.Clients = append(p.Clients, row)
 	}
-	if after != "" {
-		p.Pages.First = pageOf("/clients", f.Org.ID, "search", search, "show", show)
-	}
-	if next != "" {
-		p.Pages.Next = pageOf("/clients", f.Org.ID, "search", search, "show", show, "after", next)
-	}
-	s.render(w, r, p.status(), "clients.html", p)
-	return nil
+	p.Pages = pagerOf(after, next, "/clients", f.Org.ID, "search", search, "show", show)
+	return s.render(w, r, p.status(), "clients.html", p)
 }
 
-func (s *server) disconnectClient(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) disconnectClient(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	which := brokeradmin.Disconnection{ID: posted(r, "id"), DropSession: posted(r, "do") == "drop"}
 	result, err := s.Broker.Disconnect(r.Context(), actor, f.Org.ID, which)
 	if err != nil {
-		var what said
-		if err := what.refused(err); err != nil {
-			return err
-		}
-		return s.clients(w, r, actor, what)
+		return showRefusal(w, r, actor, err, s.clients, said{})
 	}
 	outcome := "client-disconnected"
 	if result.SessionDropped {
 		outcome = "session-dropped"
 	}
 	back := pageOf("/clients", f.Org.ID, "search", posted(r, "search"), "show", posted(r, "show"), "done", outcome)
-	http.Redirect(w, r, back, http.StatusSeeOther)
-	return nil
+	return redirect(w, r, back)
 }
 
 // A statsPage shows the statistics that MQTT clients get below $SYS.
@@ -102,11 +87,7 @@ type statsPage struct {
 	Now   *usage.Moment // nil: the server records no usage
 }
 
-func (s *server) brokerStats(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) brokerStats(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	stats, err := s.Broker.Stats(r.Context(), actor, f.Org.ID)
 	if err != nil {
 		return err
@@ -119,6 +100,5 @@ func (s *server) brokerStats(w http.ResponseWriter, r *http.Request, actor iam.A
 		}
 		p.Now = &now
 	}
-	s.render(w, r, http.StatusOK, "stats.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "stats.html", p)
 }

@@ -24,6 +24,5 @@ func (s *server) clusterPage(w http.ResponseWriter, r *http.Request, actor iam.A
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	s.render(w, r, http.StatusOK, "cluster.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "cluster.html", p)
 }

@@ -64,6 +64,5 @@ func (s *server) compliance(w http.ResponseWriter, r *http.Request, actor iam.Ac
 			p.Rows = append(p.Rows, complianceRow{networks.Compliance{Type: x.Type}, x})
 		}
 	}
-	s.render(w, r, http.StatusOK, "compliance.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "compliance.html", p)
 }

@@ -38,11 +38,8 @@ type filledIn struct {
 
 // connect shows how a device or an MQTT user connects: the one that the request names,
 // or the first. It knows no secret.
-func (s *server) connect(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	p := connectPage{Server: s.reached()}
-	if p.frame, err = s.frame(r, actor); err != nil {
-		return err
-	}
+func (s *server) connect(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := connectPage{frame: f, Server: s.reached()}
 	if p.Org.ID == "" {
 		return errs.E(errs.NotFound, "There is no organisation to connect to yet.")
 	}
@@ -80,8 +77,7 @@ func (s *server) connect(w http.ResponseWriter, r *http.Request, actor iam.Actor
 	if p.howTo, err = newHowTo(c); err != nil {
 		return err
 	}
-	s.render(w, r, http.StatusOK, "connect.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "connect.html", p)
 }
 
 // mappedTopicsOfUser returns the topics on which an MQTT user's messages count as a device's:

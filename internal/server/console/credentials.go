@@ -46,8 +46,7 @@ func (s *server) credentials(w http.ResponseWriter, r *http.Request, actor iam.A
 	if next != "" {
 		p.Next = "/credentials?" + url.Values{"org": {string(p.Org.ID)}, "show": {p.Show}, "after": {next}}.Encode()
 	}
-	s.render(w, r, http.StatusOK, "credentials.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "credentials.html", p)
 }
 
 // PageOf returns the page on which a holder's token is replaced.

@@ -46,8 +46,7 @@ func (s *server) sharedDashboard(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if part == "panels" {
-		s.render(w, r, http.StatusOK, "panels.html", b)
-		return nil
+		return s.render(w, r, http.StatusOK, "panels.html", b)
 	}
 	p := sharedPage{OrgName: v.OrgName}
 	if p.dashboardHead, err = newDashboardHead(r, v, b); err != nil {
@@ -60,6 +59,5 @@ func (s *server) sharedDashboard(w http.ResponseWriter, r *http.Request) error {
 	if digest != "" {
 		p.Brand = r.URL.Path + "?part=brand&v=" + digest
 	}
-	s.render(w, r, http.StatusOK, "shared.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "shared.html", p)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 )
@@ -49,10 +50,6 @@ func (s *server) ownGroups(r *http.Request, actor iam.Actor, org auth.OrgID) (al
 	return all, optional(err)
 }
 
-func (s *server) dashboardSettings(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showDashboardSettings(w, r, actor, dashboardSettingsPage{said: newSaid(r)})
-}
-
 func (s *server) showDashboardSettings(w http.ResponseWriter, r *http.Request, actor iam.Actor, p dashboardSettingsPage) (err error) {
 	ctx := r.Context()
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
@@ -81,8 +78,7 @@ func (s *server) showDashboardSettings(w http.ResponseWriter, r *http.Request, a
 	if p.LinkForm, err = linkForm(r, v, p.Groups); err != nil {
 		return err
 	}
-	s.render(w, r, p.status(), "dashboard_settings.html", p)
-	return nil
+	return s.render(w, r, p.status(), "dashboard_settings.html", p)
 }
 
 func linkForm(r *http.Request, v *dashboard.View, groups []string) ([]input, error) {
@@ -127,11 +123,7 @@ func (s *server) updateDashboard(r *http.Request, actor iam.Actor, org auth.OrgI
 	return s.Dashboards.Update(r.Context(), actor, org, r.PostFormValue("id"), version, edit)
 }
 
-func (s *server) changeDashboardSettings(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) changeDashboardSettings(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	ctx, org, id := r.Context(), f.Org.ID, r.PostFormValue("id")
 	next := pageOf("/dashboards/settings", org, "id", id, "done", "saved")
 	var p dashboardSettingsPage
@@ -158,13 +150,9 @@ func (s *server) changeDashboardSettings(w http.ResponseWriter, r *http.Request,
 		})
 	}
 	if err == nil && p.NewLink == nil {
-		http.Redirect(w, r, next, http.StatusSeeOther)
-		return nil
+		return redirect(w, r, next)
 	}
-	if err := p.refused(err); err != nil {
-		return err
-	}
-	return s.showDashboardSettings(w, r, actor, p)
+	return showRefusal(w, r, actor, err, s.showDashboardSettings, p)
 }
 
 func (s *server) createLink(r *http.Request, actor iam.Actor, org auth.OrgID, id string) (*shown, error) {
@@ -182,11 +170,7 @@ func (s *server) createLink(r *http.Request, actor iam.Actor, org auth.OrgID, id
 
 // arrangePanels stores the order and the sizes of a dashboard's panels, and answers with its new version.
 // Each field panel has a panel's index, columns and rows, with spaces between them.
-func (s *server) arrangePanels(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) arrangePanels(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	d, err := s.updateDashboard(r, actor, org.ID, func(d *dashboard.Dashboard) error {
 		old, places := d.Definition.Panels, r.PostForm["panel"]
 		wrong := errs.E(errs.Invalid, "the layout must name each panel once; load the page again")

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
@@ -62,8 +63,7 @@ func (s *server) dashboards(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		return err
 	}
 	if search := r.URL.Query().Get("q"); search != "" { // the channels had this address
-		http.Redirect(w, r, pageOf("/dashboards/channels", p.Org.ID, "q", search), http.StatusSeeOther)
-		return nil
+		return redirect(w, r, pageOf("/dashboards/channels", p.Org.ID, "q", search))
 	}
 	reader, err := s.history.Reader(ctx, actor, p.Org.ID)
 	if err != nil {
@@ -88,8 +88,7 @@ func (s *server) dashboards(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		}
 	}
 	p.Form = refill(r, input{Name: "name", Label: "Name", Max: dashboard.MaxName}, input{Name: "type", Label: "It shows", Choices: subjects})
-	s.render(w, r, p.status(), "dashboards.html", p)
-	return nil
+	return s.render(w, r, p.status(), "dashboards.html", p)
 }
 
 // typesInUse returns the device types of which the reader reaches a device.
@@ -156,14 +155,9 @@ func (s *server) createDashboard(w http.ResponseWriter, r *http.Request, actor i
 		next = pageOf("/dashboards/one", f.Org.ID, "id", d.ID, "device", r.PostFormValue("device"))
 	}
 	if err != nil {
-		var what said
-		if err := what.refused(err); err != nil {
-			return err
-		}
-		return s.dashboards(w, r, actor, what)
+		return showRefusal(w, r, actor, err, s.dashboards, said{})
 	}
-	http.Redirect(w, r, next, http.StatusSeeOther)
-	return nil
+	return redirect(w, r, next)
 }
 
 func (s *server) postedDashboard(r *http.Request, actor iam.Actor, f frame) (dashboard.Dashboard, error) {
@@ -225,11 +219,8 @@ type dashboardPage struct {
 	Recording bool
 }
 
-func (s *server) oneDashboard(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	p := dashboardPage{said: newSaid(r)}
-	if p.frame, err = s.ofOrg(r, actor); err != nil {
-		return err
-	}
+func (s *server) oneDashboard(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := dashboardPage{frame: f, said: newSaid(r)}
 	v, b, _, err := s.boardOf(r, actor, p.Org.ID, only(r.URL.Query(), "id", "type", "device"))
 	if err != nil {
 		return err
@@ -238,17 +229,12 @@ func (s *server) oneDashboard(w http.ResponseWriter, r *http.Request, actor iam.
 	if p.dashboardHead, err = newDashboardHead(r, v, b); err != nil {
 		return err
 	}
-	s.render(w, r, http.StatusOK, "dashboard.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "dashboard.html", p)
 }
 
 // exportDashboard answers with a dashboard's file.
-func (s *server) exportDashboard(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) exportDashboard(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	q := r.URL.Query()
-	org, err := s.org(r, actor, q.Get("org"))
-	if err != nil {
-		return err
-	}
 	v, _, err := s.openBoard(r, actor, org.ID, only(q, "id", "type", "device"))
 	if err != nil {
 		return err

@@ -108,8 +108,7 @@ func (s *server) showRoutes(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if err := s.previewRoute(r, actor, p.Org.ID, &p.Form); err != nil {
 		return err
 	}
-	s.render(w, r, p.status(), "routes.html", p)
-	return nil
+	return s.render(w, r, p.status(), "routes.html", p)
 }
 
 // A routePage shows one route and its failed messages.
@@ -149,8 +148,7 @@ func (s *server) showRoute(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if err := s.previewRoute(r, actor, p.Org.ID, &p.Form); err != nil {
 		return err
 	}
-	s.render(w, r, p.status(), "route.html", p)
-	return nil
+	return s.render(w, r, p.status(), "route.html", p)
 }
 
 // previewRoute tries the posted form on live messages, if its button for that was pressed.
@@ -173,26 +171,18 @@ func (s *server) previewRoute(r *http.Request, actor iam.Actor, org auth.OrgID, 
 }
 
 // submitRoute handles every form of the page that view shows.
-func (s *server) submitRoute(view view) func(http.ResponseWriter, *http.Request, iam.Actor) error {
-	return func(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-		f, err := s.ofOrg(r, actor)
-		if err != nil {
-			return err
-		}
+func (s *server) submitRoute(view view) handler {
+	return with(s.ofOrg, func(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 		var what said
 		if posted(r, "do") == "preview" {
 			return view(w, r, actor, what)
 		}
 		next, err := s.changeRoute(r, actor, f.Org.ID)
-		if err == nil {
-			http.Redirect(w, r, next, http.StatusSeeOther)
-			return nil
+		if err != nil {
+			return showRefusal(w, r, actor, err, view, what)
 		}
-		if err := what.refused(err); err != nil {
-			return err
-		}
-		return view(w, r, actor, what)
-	}
+		return redirect(w, r, next)
+	})
 }
 
 // changeRoute does what a form asks for, and returns the page that follows.

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/desired/document"
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 const (
@@ -95,29 +96,19 @@ type laggingPage struct {
 	Defaults []desired.Summary
 }
 
-func (s *server) laggingDevices(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	p := laggingPage{Filter: desired.Filter{Type: r.FormValue("type"), Group: r.FormValue("group")}}
-	p.frame, err = s.frame(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) laggingDevices(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := laggingPage{frame: f, Filter: desired.Filter{Type: r.FormValue("type"), Group: r.FormValue("group")}}
 	after, next := r.FormValue("after"), ""
 	p.Devices, next, err = s.Desired.Lagging(r.Context(), actor, p.Org.ID, p.Filter, iam.Page{After: after})
 	if err != nil {
 		return err
 	}
-	if after != "" {
-		p.Pages.First = pageOf(laggingPath, p.Org.ID, "type", p.Filter.Type, "group", p.Filter.Group)
-	}
-	if next != "" {
-		p.Pages.Next = pageOf(laggingPath, p.Org.ID, "type", p.Filter.Type, "group", p.Filter.Group, "after", next)
-	}
+	p.Pages = pagerOf(after, next, laggingPath, p.Org.ID, "type", p.Filter.Type, "group", p.Filter.Group)
 	p.Defaults, err = s.Desired.ListDefaults(r.Context(), actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
-	s.render(w, r, http.StatusOK, "lagging.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "lagging.html", p)
 }
 
 // A defaultsPage edits the defaults of a type or a group.
@@ -126,10 +117,6 @@ type defaultsPage struct {
 	said
 	Target desired.Target
 	Form   stateForm
-}
-
-func (s *server) stateDefaults(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showDefaults(w, r, actor, newSaid(r))
 }
 
 func postedTarget(r *http.Request) desired.Target {
@@ -143,35 +130,24 @@ func (s *server) showDefaults(w http.ResponseWriter, r *http.Request, actor iam.
 		return err
 	}
 	if p.Target == (desired.Target{}) {
-		http.Redirect(w, r, pageOf(laggingPath, p.Org.ID), http.StatusSeeOther)
-		return nil
+		return redirect(w, r, pageOf(laggingPath, p.Org.ID))
 	}
 	stored, err := s.Desired.Defaults(r.Context(), actor, p.Org.ID, p.Target)
 	if err != nil {
 		return err
 	}
 	p.Form = newStateForm(r, "Defaults", stored.Values, stored.Version)
-	s.render(w, r, p.status(), "state_defaults.html", p)
-	return nil
+	return s.render(w, r, p.status(), "state_defaults.html", p)
 }
 
-func (s *server) changeStateDefaults(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) changeStateDefaults(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	target := postedTarget(r)
 	change, err := postedState(r)
 	if err == nil {
 		_, err = s.Desired.SetDefaults(r.Context(), actor, org.ID, target, change)
 	}
-	if err == nil {
-		http.Redirect(w, r, pageOf(defaultsPath, org.ID, "type", target.Type, "group", target.Group, "done", "saved"), http.StatusSeeOther)
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, explainConflict(err), s.showDefaults, said{})
 	}
-	var outcome said
-	if err := outcome.refused(explainConflict(err)); err != nil {
-		return err
-	}
-	return s.showDefaults(w, r, actor, outcome)
+	return leadTo(w, r, defaultsPath, org.ID, "saved", "type", target.Type, "group", target.Group)
 }

@@ -47,12 +47,8 @@ var deviceChanges = map[string]func(*server, *http.Request, iam.Actor, *devicePa
 }
 
 // changeDevice does one thing with a device.
-func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	ctx := r.Context()
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
 	var p devicePage
 	p.Org = org
 	if p.Device, err = s.registry.Devices.Device(ctx, actor, org.ID, r.PostFormValue("type"), r.PostFormValue("id")); err != nil {
@@ -61,10 +57,9 @@ func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor iam.
 	what := r.PathValue("what")
 	if what == "delete" {
 		if err := s.registry.Devices.DeleteDevice(ctx, actor, org.ID, p.Device.Type, p.Device.ID); err != nil {
-			return s.deviceRefused(w, r, actor, p, err)
+			return showRefusal(w, r, actor, err, s.showDevice, p)
 		}
-		leadTo(w, r, "/devices", org.ID, "deleted")
-		return nil
+		return leadTo(w, r, "/devices", org.ID, "deleted")
 	}
 	change, ok := deviceChanges[what]
 	if !ok {
@@ -74,20 +69,11 @@ func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor iam.
 	p.Show = show
 	switch {
 	case err != nil:
-		return s.deviceRefused(w, r, actor, p, err)
+		return showRefusal(w, r, actor, err, s.showDevice, p)
 	case len(p.New) > 0: // what was made is shown in this answer only
 		return s.showDevice(w, r, actor, p)
 	}
-	http.Redirect(w, r, pageOf("/devices/one", org.ID, "type", p.Device.Type, "id", p.Device.ID, "show", show, "done", done), http.StatusSeeOther)
-	return nil
-}
-
-// deviceRefused shows the page again, with the reason why something was not done.
-func (s *server) deviceRefused(w http.ResponseWriter, r *http.Request, actor iam.Actor, p devicePage, err error) error {
-	if err := p.refused(err); err != nil {
-		return err
-	}
-	return s.showDevice(w, r, actor, p)
+	return leadTo(w, r, "/devices/one", org.ID, done, "type", p.Device.Type, "id", p.Device.ID, "show", show)
 }
 
 // lockTimes are for how long somebody is locked out.

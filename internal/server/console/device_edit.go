@@ -91,25 +91,15 @@ func (s *server) showEditDevice(w http.ResponseWriter, r *http.Request, actor ia
 		p.Before = append(p.Before, [2]string{name, before})
 	}
 	p.Form = refill(r, p.Form...)
-	s.render(w, r, p.status(), "device_edit.html", p)
-	return nil
+	return s.render(w, r, p.status(), "device_edit.html", p)
 }
 
-func (s *server) editDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) editDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	d := mgmt.Name{Org: org.ID, Type: r.PostFormValue("type"), ID: r.PostFormValue("id")}
 	if err := s.saveDevice(r, actor, d); err != nil {
-		var what said
-		if err := what.refused(err); err != nil {
-			return err
-		}
-		return s.showEditDevice(w, r, actor, what)
+		return showRefusal(w, r, actor, err, s.showEditDevice, said{})
 	}
-	http.Redirect(w, r, pageOf("/devices/one", org.ID, "type", d.Type, "id", d.ID, "done", "saved"), http.StatusSeeOther)
-	return nil
+	return leadTo(w, r, "/devices/one", org.ID, "saved", "type", d.Type, "id", d.ID)
 }
 
 // saveDevice saves the edited fields. A mistake in any of them saves none.

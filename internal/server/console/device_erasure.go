@@ -21,11 +21,8 @@ type erasurePage struct {
 	Report erasure.DeviceErasure
 }
 
-func (s *server) eraseDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	var p erasurePage
-	if p.frame, err = s.ofOrg(r, actor); err != nil {
-		return err
-	}
+func (s *server) eraseDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := erasurePage{frame: f}
 	if err := s.registry.Devices.MayErase(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
@@ -38,8 +35,7 @@ func (s *server) eraseDevice(w http.ResponseWriter, r *http.Request, actor iam.A
 			return err
 		}
 	}
-	s.render(w, r, p.status(), "erase_device.html", p)
-	return nil
+	return s.render(w, r, p.status(), "erase_device.html", p)
 }
 
 // erasePosted erases the device of a form. The form for deleted devices must not hit a successor.

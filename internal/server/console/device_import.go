@@ -91,8 +91,7 @@ func (s *server) importDevices(w http.ResponseWriter, r *http.Request, actor iam
 			return err
 		}
 	}
-	s.render(w, r, p.status(), "device_import.html", p)
-	return nil
+	return s.render(w, r, p.status(), "device_import.html", p)
 }
 
 var errDeviceFileSize = errs.E(errs.Invalid, "the file has more than %d MiB; split it, or use keepmq device import", maxDeviceFile>>20)

@@ -39,11 +39,7 @@ type deviceRow struct {
 }
 
 // devices lists the devices that the request asks for.
-func (s *server) devices(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.frame(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) devices(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	q := r.URL.Query()
 	p := devicesPage{frame: f, said: newSaid(r), query: q, Filter: filterOf(q), Sort: cmp.Or(q.Get("sort"), inventory.ByName)}
 	p.Columns.Chosen, err = chosenColumns(w, r, f.Org.ID)
@@ -71,8 +67,7 @@ func (s *server) devices(w http.ResponseWriter, r *http.Request, actor iam.Actor
 			return err
 		}
 	}
-	s.render(w, r, http.StatusOK, "devices.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "devices.html", p)
 }
 
 // findDevices fills in the page's devices and their values.

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 const edgePerPage = 50
@@ -53,8 +54,7 @@ func (s *server) edgePage(w http.ResponseWriter, r *http.Request, actor iam.Acto
 		return err
 	}
 	p.Pages = pageAfter(r, next)
-	s.render(w, r, p.status(), "edge.html", p)
-	return nil
+	return s.render(w, r, p.status(), "edge.html", p)
 }
 
 func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, p edgePage) (err error) {
@@ -110,15 +110,10 @@ func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor ia
 		p.Import.Result.Text = ""
 	}
 	p.Form = []input{editor, {Name: "comment", Label: "Comment", Max: 200, Optional: true, Value: r.PostFormValue("comment")}}
-	s.render(w, r, p.status(), "edge.html", p)
-	return nil
+	return s.render(w, r, p.status(), "edge.html", p)
 }
 
-func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	name := r.PostFormValue("device")
 	var p edgePage
 	switch posted(r, "do") {
@@ -138,8 +133,7 @@ func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor iam
 	case "write":
 		err = s.writeToMachine(r, actor, org.ID, name)
 		if err == nil {
-			http.Redirect(w, r, pageOf("/edge", org.ID, "device", name)+"#writing", http.StatusSeeOther)
-			return nil
+			return redirect(w, r, pageOf("/edge", org.ID, "device", name)+"#writing")
 		}
 	case "adopt":
 		_, err = s.Edge.Adopt(r.Context(), actor, org.ID, name)
@@ -147,11 +141,7 @@ func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor iam
 		_, err = s.Edge.Configure(r.Context(), actor, org.ID, name, r.PostFormValue("text"), r.PostFormValue("comment"))
 	}
 	if err != nil {
-		if err := p.refused(err); err != nil {
-			return err
-		}
-		return s.showEdgeDevice(w, r, actor, p)
+		return showRefusal(w, r, actor, err, s.showEdgeDevice, p)
 	}
-	http.Redirect(w, r, pageOf("/edge", org.ID, "device", name, "done", "saved"), http.StatusSeeOther)
-	return nil
+	return leadTo(w, r, "/edge", org.ID, "saved", "device", name)
 }

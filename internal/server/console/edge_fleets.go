@@ -65,10 +65,6 @@ func (fleetsPage) Updated(f hub.EdgeFleet) int {
 	return f.Devices[hub.Healthy] + f.Devices[hub.Current] + f.Devices[hub.Watching]
 }
 
-func (s *server) edgeFleetsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showEdgeFleets(w, r, actor, fleetsPage{said: newSaid(r)})
-}
-
 func (s *server) showEdgeFleets(w http.ResponseWriter, r *http.Request, actor iam.Actor, p fleetsPage) (err error) {
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
@@ -95,8 +91,7 @@ func (s *server) showEdgeFleets(w http.ResponseWriter, r *http.Request, actor ia
 	p.Settings = refill(r, append(p.Settings, fleetInputs(settings)...)...)
 	p.Sheet = refill(r, input{Name: "sheet", Label: "Rows from a spreadsheet, or CSV", Type: "area",
 		Hint: "A column called device, and one for each variable. An empty cell removes the variable."})[0]
-	s.render(w, r, p.status(), "edge_fleets.html", p)
-	return nil
+	return s.render(w, r, p.status(), "edge_fleets.html", p)
 }
 
 func fleetInputs(x hub.EdgeFleetSettings) []input {
@@ -148,11 +143,7 @@ func (s *server) readEdgeFleet(r *http.Request, actor iam.Actor, name string, p 
 }
 
 // changeEdgeFleets serves all forms of the page.
-func (s *server) changeEdgeFleets(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) changeEdgeFleets(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	var p fleetsPage
 	ctx, org := r.Context(), f.Org.ID
 	name := cmp.Or(posted(r, "fleet"), posted(r, "name"))
@@ -179,14 +170,10 @@ func (s *server) changeEdgeFleets(w http.ResponseWriter, r *http.Request, actor 
 		order, skip := strings.CutSuffix(do, "-skip")
 		_, err = s.Edge.ControlFleet(ctx, actor, org, name, hub.EdgeFleetControl{Do: order, SkipFailed: skip})
 	}
-	if err == nil {
-		http.Redirect(w, r, next, http.StatusSeeOther)
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showEdgeFleets, p)
 	}
-	if err := p.refused(err); err != nil {
-		return err
-	}
-	return s.showEdgeFleets(w, r, actor, p)
+	return redirect(w, r, next)
 }
 
 func (s *server) applyEdgeFleet(r *http.Request, actor iam.Actor, org auth.OrgID, name string, dryRun bool) (hub.EdgeFleetResult, error) {

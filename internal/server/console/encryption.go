@@ -37,8 +37,7 @@ func (s *server) showServerKeys(w http.ResponseWriter, r *http.Request, actor ia
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	s.render(w, r, what.status(), "server_keys.html", p)
-	return nil
+	return s.render(w, r, what.status(), "server_keys.html", p)
 }
 
 // postedProtection ignores the fields that the chosen kind does not have.
@@ -62,15 +61,10 @@ func (s *server) changeServerKeys(w http.ResponseWriter, r *http.Request, actor 
 	default:
 		err = errs.E(errs.Invalid, "do must be protect or rotate")
 	}
-	if err == nil {
-		http.Redirect(w, r, serverKeysPath+"?done=rotated", http.StatusSeeOther)
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showServerKeys, said{})
 	}
-	var what said
-	if err := what.refused(err); err != nil {
-		return err
-	}
-	return s.showServerKeys(w, r, actor, what)
+	return redirect(w, r, serverKeysPath+"?done=rotated")
 }
 
 // An orgKeyPage shows the key of an organisation.
@@ -88,8 +82,7 @@ func (s *server) showOrgKey(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if p.Key, err = s.Keys.OrgStatus(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
-	s.render(w, r, what.status(), "encryption.html", p)
-	return nil
+	return s.render(w, r, what.status(), "encryption.html", p)
 }
 
 func (s *server) rotateOrgKey(r *http.Request, actor iam.Actor, org auth.OrgID) error {

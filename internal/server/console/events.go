@@ -42,7 +42,7 @@ func (s *server) events(w http.ResponseWriter, r *http.Request, actor iam.Actor)
 	if err != nil {
 		return err
 	}
-	org, err := s.org(r, actor, r.URL.Query().Get("org"))
+	org, err := s.queryOrg(r, actor)
 	if err != nil {
 		return err
 	}

@@ -6,17 +6,14 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // exportOrg answers with all data of an organisation. It takes a POST, because it is audited and may take long.
-func (s *server) exportOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) exportOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	moveKey := strings.TrimSpace(r.PostFormValue("move_key"))
 	file := &download{w: w, name: "keepmq-" + string(org.ID) + "-" + time.Now().UTC().Format(time.DateOnly) + ".zip"}
-	err = s.Exports.ExportFor(r.Context(), org.ID, moveKey, file, func() (iam.Actor, error) { return s.session(r) })
+	err := s.Exports.ExportFor(r.Context(), org.ID, moveKey, file, func() (iam.Actor, error) { return s.session(r) })
 	if err != nil && file.begun {
 		s.log.ErrorContext(r.Context(), "download cut", "route", r.Pattern, "err", err)
 		return http.ErrAbortHandler

@@ -91,8 +91,7 @@ func (s *server) signInOrganisation(w http.ResponseWriter, r *http.Request) erro
 		}
 	}
 	p.None = p.Org != "" && len(p.Names) == 0
-	s.render(w, r, http.StatusOK, "organisation.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "organisation.html", p)
 }
 
 // through returns a provider, and what package oidc has to know of it.
@@ -127,8 +126,7 @@ func (s *server) signInWith(w http.ResponseWriter, r *http.Request) error {
 	}
 	http.SetCookie(w, &http.Cookie{Name: attemptCookie, Value: base64.RawURLEncoding.EncodeToString(sealed), Path: "/", MaxAge: int(attemptLife / time.Second),
 		Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode})
-	http.Redirect(w, r, to, http.StatusSeeOther)
-	return nil
+	return redirect(w, r, to)
 }
 
 // attemptOf returns what the browser kept of its attempt.
@@ -168,13 +166,11 @@ func (s *server) signInCallback(w http.ResponseWriter, r *http.Request) error {
 			status = http.StatusServiceUnavailable
 		}
 		s.registry.Refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedSession, Address: address(r)})
-		s.render(w, r, status, "organisation.html", organisationPage{Org: string(x.Org), Wrong: errs.Message(err)})
-		return nil
+		return s.render(w, r, status, "organisation.html", organisationPage{Org: string(x.Org), Wrong: errs.Message(err)})
 	}
 	setCookie(w, token)
 	w.Header().Set("Refresh", "0; url=/")
-	s.render(w, r, http.StatusOK, "signedin.html", nil)
-	return nil
+	return s.render(w, r, http.StatusOK, "signedin.html", nil)
 }
 
 func (s *server) finish(r *http.Request, x attempt) (secret.String, error) {

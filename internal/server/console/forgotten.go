@@ -31,8 +31,7 @@ func (p *letterPage) refused(err error) (int, error) {
 }
 
 func (s *server) forgotten(w http.ResponseWriter, r *http.Request) error {
-	s.render(w, r, http.StatusOK, "forgotten.html", letterPage{Mail: s.registry.People.SendsMail()})
-	return nil
+	return s.render(w, r, http.StatusOK, "forgotten.html", letterPage{Mail: s.registry.People.SendsMail()})
 }
 
 // askReset has a link sent. What it answers is the same for everybody.
@@ -44,8 +43,7 @@ func (s *server) askReset(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	s.render(w, r, status, "forgotten.html", p)
-	return nil
+	return s.render(w, r, status, "forgotten.html", p)
 }
 
 // resetAsk shows the form for a new password. It uses nothing up.
@@ -57,12 +55,10 @@ func (s *server) resetAsk(w http.ResponseWriter, r *http.Request) error {
 		if status, err = p.refused(err); err != nil {
 			return err
 		}
-		s.render(w, r, status, "forgotten.html", letterPage{Mail: s.registry.People.SendsMail(), Wrong: p.Wrong})
-		return nil
+		return s.render(w, r, status, "forgotten.html", letterPage{Mail: s.registry.People.SendsMail(), Wrong: p.Wrong})
 	}
 	p.Code = factor
-	s.render(w, r, status, "reset.html", p)
-	return nil
+	return s.render(w, r, status, "reset.html", p)
 }
 
 func (s *server) reset(w http.ResponseWriter, r *http.Request) error {
@@ -77,14 +73,12 @@ func (s *server) reset(w http.ResponseWriter, r *http.Request) error {
 	} else {
 		dropCookie(w) // the session of this browser has ended, too
 	}
-	s.render(w, r, status, "reset.html", p)
-	return nil
+	return s.render(w, r, status, "reset.html", p)
 }
 
 // disownAsk shows a button: programs follow links before people do.
 func (s *server) disownAsk(w http.ResponseWriter, r *http.Request) error {
-	s.render(w, r, http.StatusOK, "disown.html", letterPage{})
-	return nil
+	return s.render(w, r, http.StatusOK, "disown.html", letterPage{})
 }
 
 func (s *server) disown(w http.ResponseWriter, r *http.Request) error {
@@ -95,8 +89,7 @@ func (s *server) disown(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	s.render(w, r, status, "disown.html", p)
-	return nil
+	return s.render(w, r, status, "disown.html", p)
 }
 
 // A joinPage shows an invitation to whoever has its code.
@@ -114,8 +107,7 @@ func (s *server) showInvited(w http.ResponseWriter, r *http.Request, status int,
 	if err != nil {
 		return badLink(err)
 	}
-	s.render(w, r, status, "join.html", joinPage{x, wrong})
-	return nil
+	return s.render(w, r, status, "join.html", joinPage{x, wrong})
 }
 
 // join accepts an invitation: as who is signed in in this browser, or as somebody new.
@@ -143,8 +135,7 @@ func (s *server) join(w http.ResponseWriter, r *http.Request) error {
 		}
 		return badLink(err)
 	}
-	http.Redirect(w, r, to, http.StatusSeeOther)
-	return nil
+	return redirect(w, r, to)
 }
 
 // badLink says that a link is good no more: it has nothing to do with who is signed in.

@@ -74,9 +74,16 @@ func (s said) status() int {
 	return http.StatusOK
 }
 
-// leadTo sends a browser to a page of org, which says what was done.
-func leadTo(w http.ResponseWriter, r *http.Request, path string, org auth.OrgID, done string) {
-	http.Redirect(w, r, pageOf(path, org, "done", done), http.StatusSeeOther)
+// redirect sends a browser to an address. It returns nil, so that a handler can end with it.
+func redirect(w http.ResponseWriter, r *http.Request, to string) error {
+	http.Redirect(w, r, to, http.StatusSeeOther)
+	return nil
+}
+
+// leadTo sends a browser to a page of org, which says what was done. It takes more parameters as pageOf does.
+func leadTo(w http.ResponseWriter, r *http.Request, path string, org auth.OrgID, done string, more ...string) error {
+	params := append([]string{"done", done}, more...)
+	return redirect(w, r, pageOf(path, org, params...))
 }
 
 // pageOf returns the address of a page of org, with more parameters.
@@ -90,39 +97,66 @@ func pageOf(path string, org auth.OrgID, more ...string) string {
 	return path + "?" + q.Encode()
 }
 
-// A view shows a page together with the outcome of its form.
-type view func(http.ResponseWriter, *http.Request, iam.Actor, said) error
-
-// shows returns the handler that displays a view.
-func shows(v view) func(http.ResponseWriter, *http.Request, iam.Actor) error {
-	return func(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-		return v(w, r, actor, newSaid(r))
+// pagerOf returns the links to the first and the next page of a list of org. The cursor of this page is after.
+func pagerOf(after, next, path string, org auth.OrgID, more ...string) pager {
+	var p pager
+	if after != "" {
+		p.First = pageOf(path, org, more...)
 	}
+	if next != "" {
+		params := append([]string{"after", next}, more...)
+		p.Next = pageOf(path, org, params...)
+	}
+	return p
+}
+
+// A view shows a page together with the outcome of its form.
+type view = handlerWith[said]
+
+// A formPage is a pointer to a said, or to the data of a page that embeds one.
+type formPage[P any] interface {
+	*P
+	outcome() *said
+}
+
+func (s *said) outcome() *said { return s }
+
+// shows returns the handler that displays a page, with the outcome that the address names.
+func shows[P any, Ptr formPage[P]](show handlerWith[P]) handler {
+	return func(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+		var page P
+		outcome := Ptr(&page).outcome()
+		*outcome = newSaid(r)
+		return show(w, r, actor, page)
+	}
+}
+
+// showRefusal displays page again, with the reason why its form was refused, unless that is nil.
+// An error that the person cannot correct is returned instead.
+func showRefusal[P any, Ptr formPage[P]](
+	w http.ResponseWriter, r *http.Request, actor iam.Actor, reason error, show handlerWith[P], page P,
+) error {
+	outcome := Ptr(&page).outcome()
+	if err := outcome.refused(reason); err != nil {
+		return err
+	}
+	return show(w, r, actor, page)
 }
 
 // submits returns the handler for a view's form. It redirects after a change, and shows
 // the view again with the reason after a refusal.
-func (s *server) submits(v view, change func(*http.Request, iam.Actor, auth.OrgID) error) func(http.ResponseWriter, *http.Request, iam.Actor) error {
+func (s *server) submits(v view, change func(*http.Request, iam.Actor, auth.OrgID) error) handler {
 	return s.submitsSaying("saved", v, change)
 }
 
 // submitsSaying is submits with another of the outcomes in done.
-func (s *server) submitsSaying(outcome string, v view, change func(*http.Request, iam.Actor, auth.OrgID) error) func(http.ResponseWriter, *http.Request, iam.Actor) error {
-	return func(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-		f, err := s.ofOrg(r, actor)
-		if err != nil {
-			return err
+func (s *server) submitsSaying(outcome string, v view, change func(*http.Request, iam.Actor, auth.OrgID) error) handler {
+	return with(s.ofOrg, func(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
+		if err := change(r, actor, f.Org.ID); err != nil {
+			return showRefusal(w, r, actor, err, v, said{})
 		}
-		if err = change(r, actor, f.Org.ID); err == nil {
-			leadTo(w, r, r.URL.Path, f.Org.ID, outcome)
-			return nil
-		}
-		var what said
-		if err := what.refused(err); err != nil {
-			return err
-		}
-		return v(w, r, actor, what)
-	}
+		return leadTo(w, r, r.URL.Path, f.Org.ID, outcome)
+	})
 }
 
 // posted returns a form field without surrounding space.

@@ -36,8 +36,7 @@ func (s *server) showGroups(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	}
 	p.Pages = pageAfter(r, next)
 	p.Form = append([]input{{Name: "group", Label: "Short name", Value: typed.ID, Hint: "Letters, digits, dots, underscores and hyphens. You cannot change it later.", Max: 36}}, aboutGroup(typed)...)
-	s.render(w, r, p.status(), "groups.html", p)
-	return nil
+	return s.render(w, r, p.status(), "groups.html", p)
 }
 
 // aboutGroup is the fields of what is said about a group.
@@ -48,11 +47,7 @@ func aboutGroup(g records.Group) []input {
 	}
 }
 
-func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	g := records.Group{Org: org.ID, ID: r.PostFormValue("group"), Name: r.PostFormValue("name"), Description: r.PostFormValue("description")}
 	if _, err := s.registry.Devices.CreateGroup(r.Context(), actor, g); err != nil {
 		var p groupsPage
@@ -61,8 +56,7 @@ func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor iam.Act
 		}
 		return s.showGroups(w, r, actor, p, g)
 	}
-	http.Redirect(w, r, pageOf("/groups/one", org.ID, "group", g.ID, "done", "saved"), http.StatusSeeOther)
-	return nil
+	return leadTo(w, r, "/groups/one", org.ID, "saved", "group", g.ID)
 }
 
 // A groupPage shows one resource group with its devices.
@@ -77,11 +71,7 @@ type groupPage struct {
 	Gateway bool // it is that of a gateway, and follows from what is attached to it
 }
 
-func (s *server) group(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.URL.Query().Get("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) group(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	return s.showGroup(w, r, actor, groupPage{said: newSaid(r)}, org.ID, r.URL.Query().Get("group"))
 }
 
@@ -102,17 +92,12 @@ func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor iam.Act
 	p.Devices, p.Pages, p.Form = found.Rows, pageAfter(r, found.Next), aboutGroup(p.Group)
 	p.Gateway = auth.CheckName("group", id) != nil // nobody can make one of such a name
 	p.Add = input{Name: "devices", Label: "Add devices", Value: r.PostFormValue("devices"), Type: "area", Max: 12000, Hint: "As type:name, one per line."}
-	s.render(w, r, p.status(), "group.html", p)
-	return nil
+	return s.render(w, r, p.status(), "group.html", p)
 }
 
 // changeGroup does one thing with a resource group.
-func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	ctx := r.Context()
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
 	id := r.PostFormValue("group")
 	names, err := deviceNames(r.PostFormValue("devices"))
 	if err == nil {
@@ -129,8 +114,7 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 			err = s.registry.Devices.ChangeGroupDevices(ctx, actor, org.ID, id, nil, names)
 		case "delete":
 			if err = s.registry.Devices.DeleteGroup(ctx, actor, org.ID, id); err == nil {
-				leadTo(w, r, "/groups", org.ID, "deleted")
-				return nil
+				return leadTo(w, r, "/groups", org.ID, "deleted")
 			}
 		default:
 			return s.notFound(w, r)
@@ -143,8 +127,7 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 		}
 		return s.showGroup(w, r, actor, p, org.ID, id)
 	}
-	http.Redirect(w, r, pageOf("/groups/one", org.ID, "group", id, "done", "saved"), http.StatusSeeOther)
-	return nil
+	return leadTo(w, r, "/groups/one", org.ID, "saved", "group", id)
 }
 
 // deviceNames reads devices as type:name.

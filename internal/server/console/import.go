@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
 )
@@ -30,12 +31,8 @@ type importAnswer struct {
 }
 
 // importReadings imports the file in the request's body.
-func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	q := r.URL.Query()
-	org, err := s.org(r, actor, q.Get("org"))
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(r.Context(), importTime)
 	defer cancel()
 	control := http.NewResponseController(w)

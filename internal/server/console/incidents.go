@@ -82,8 +82,7 @@ func (s *server) incidentsPage(w http.ResponseWriter, r *http.Request, actor iam
 	case r.Method == http.MethodPost:
 		var x incident.Incident
 		if x, err = s.Incidents.Open(ctx, actor, p.Of, posted(r, "title"), credential, since); err == nil {
-			leadTo(w, r, "/incidents/"+x.ID, p.Of, "")
-			return nil
+			return leadTo(w, r, "/incidents/"+x.ID, p.Of, "")
 		}
 	case credential != "":
 		var found exposure.Reach
@@ -102,8 +101,7 @@ func (s *server) incidentsPage(w http.ResponseWriter, r *http.Request, actor iam
 		{Name: "since", Label: "Exposed since", Type: "datetime-local", Value: since.UTC().Format(localTime), At: newMoment(since)},
 		{Name: "title", Label: "Title", Value: r.FormValue("title"), Max: 120, Hint: "Appears on the status page"},
 	}
-	s.render(w, r, p.status(), "incidents.html", p)
-	return nil
+	return s.render(w, r, p.status(), "incidents.html", p)
 }
 
 // An incidentPage leads through one incident.
@@ -135,8 +133,7 @@ func (s *server) incidentPage(w http.ResponseWriter, r *http.Request, actor iam.
 				return err
 			}
 		} else if !slices.ContainsFunc(p.Result, func(s incident.Step) bool { return s.Secret != "" || s.Error != "" }) {
-			leadTo(w, r, r.URL.Path, org, "saved")
-			return nil
+			return leadTo(w, r, r.URL.Path, org, "saved")
 		}
 	}
 	if p.Dossier, err = s.Incidents.Show(ctx, actor, org, id); err != nil {
@@ -157,8 +154,7 @@ func (s *server) incidentPage(w http.ResponseWriter, r *http.Request, actor iam.
 			}
 		}
 	}
-	s.render(w, r, p.status(), "incident.html", p)
-	return nil
+	return s.render(w, r, p.status(), "incident.html", p)
 }
 
 func (s *server) changeIncident(r *http.Request, actor iam.Actor, org auth.OrgID, m incident.Measures) (_ []incident.Step, err error) {
@@ -205,11 +201,11 @@ func (s *server) incidentReport(w http.ResponseWriter, r *http.Request, actor ia
 // incidentStatus shows the updates of an incident to anyone who has the link.
 func (s *server) incidentStatus(w http.ResponseWriter, r *http.Request) error {
 	status, err := s.Incidents.Status(r.Context(), r.PathValue("id"), r.PathValue("proof"))
-	if err == nil {
-		s.render(w, r, http.StatusOK, "incident_status.html", struct {
-			letterPage
-			Status incident.Status
-		}{Status: status})
+	if err != nil {
+		return err
 	}
-	return err
+	return s.render(w, r, http.StatusOK, "incident_status.html", struct {
+		letterPage
+		Status incident.Status
+	}{Status: status})
 }

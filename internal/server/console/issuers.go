@@ -45,8 +45,7 @@ func (s *server) issuers(w http.ResponseWriter, r *http.Request, actor iam.Actor
 		}
 	}
 	p.Form = refill(r, issuerForm(inForm, p.Org.Profile)...)
-	s.render(w, r, p.status(), "issuers.html", p)
-	return nil
+	return s.render(w, r, p.status(), "issuers.html", p)
 }
 
 // issuerForm returns the form that changes i, or creates an issuer if i has no name.

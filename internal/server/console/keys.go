@@ -56,12 +56,9 @@ type keysPage struct {
 	Empty empty
 }
 
-func (s *server) keys(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
+func (s *server) keys(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	ctx := r.Context()
-	p := keysPage{said: newSaid(r)}
-	if p.frame, err = s.frame(r, actor); err != nil {
-		return err
-	}
+	p := keysPage{frame: f, said: newSaid(r)}
 	all, next, err := s.registry.Applications.Applications(ctx, actor, p.Org.ID, iam.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")})
 	if err != nil {
 		return err
@@ -74,8 +71,7 @@ func (s *server) keys(w http.ResponseWriter, r *http.Request, actor iam.Actor) (
 	if p.May("application:write") {
 		p.Empty.Action, p.Empty.Address = "Create an API key", pageOf("/keys/new", p.Org.ID)
 	}
-	s.render(w, r, p.status(), "keys.html", p)
-	return nil
+	return s.render(w, r, p.status(), "keys.html", p)
 }
 
 // keyRows adds to API keys what is known of their tokens.
@@ -138,15 +134,10 @@ func (s *server) showNewKey(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if p.Rights, err = s.rightsFor(r.Context(), actor, p.frame, a.Role, a.Limited, a.Groups); err != nil {
 		return err
 	}
-	s.render(w, r, p.status(), "new_key.html", p)
-	return nil
+	return s.render(w, r, p.status(), "new_key.html", p)
 }
 
-func (s *server) makeKey(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) makeKey(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	a := records.Application{Org: org.ID, Name: r.PostFormValue("name")}
 	a.Role, a.Limited, a.Groups = given(r)
 	days, err := strconv.Atoi(r.PostFormValue("days"))
@@ -170,11 +161,7 @@ func (s *server) makeKey(w http.ResponseWriter, r *http.Request, actor iam.Actor
 	return s.showNewKey(w, r, actor, p, a)
 }
 
-func (s *server) key(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.URL.Query().Get("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) key(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	return s.showKey(w, r, actor, keyPage{said: newSaid(r)}, org.ID, r.URL.Query().Get("key"))
 }
 
@@ -201,8 +188,7 @@ func (s *server) showKey(w http.ResponseWriter, r *http.Request, actor iam.Actor
 			return err
 		}
 	}
-	s.render(w, r, p.status(), "key.html", p)
-	return nil
+	return s.render(w, r, p.status(), "key.html", p)
 }
 
 // Changes are what can be done with the key, each of which asks first.
@@ -222,12 +208,8 @@ func (p keyPage) Changes() (all []confirm) {
 }
 
 // changeKey does one thing with an API key.
-func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	ctx := r.Context()
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
 	var p keyPage
 	key, done := r.PostFormValue("key"), "saved"
 	switch r.PathValue("what") {
@@ -242,8 +224,7 @@ func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor iam.Act
 		err = s.registry.Applications.SetApplicationDisabled(ctx, actor, org.ID, key, r.PathValue("what") == "disable")
 	case "delete":
 		if err = s.registry.Applications.DeleteApplication(ctx, actor, org.ID, key); err == nil {
-			leadTo(w, r, "/keys", org.ID, "deleted")
-			return nil
+			return leadTo(w, r, "/keys", org.ID, "deleted")
 		}
 	default:
 		return s.notFound(w, r)
@@ -256,8 +237,7 @@ func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if err != nil || len(p.New) > 0 {
 		return s.showKey(w, r, actor, p, org.ID, key)
 	}
-	http.Redirect(w, r, pageOf("/keys/one", org.ID, "key", key, "done", done), http.StatusSeeOther)
-	return nil
+	return leadTo(w, r, "/keys/one", org.ID, done, "key", key)
 }
 
 // overlapInput asks for how long the token before is good beside a new one.

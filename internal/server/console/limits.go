@@ -61,8 +61,7 @@ func (s *server) limits(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 	}
 	p.Events = p.Events[:min(len(p.Events), maxEvents)]
 	p.Form = limitForm(r)
-	s.render(w, r, p.status(), "limits.html", p)
-	return nil
+	return s.render(w, r, p.status(), "limits.html", p)
 }
 
 // limitRows returns those limits that which is true for, first those of which is known

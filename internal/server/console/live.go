@@ -21,11 +21,8 @@ type livePage struct {
 	Publishes bool
 }
 
-func (s *server) live(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	p := livePage{}
-	if p.frame, err = s.frame(r, actor); err != nil {
-		return err
-	}
+func (s *server) live(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := livePage{frame: f}
 	if !p.May("event:receive") && !p.May("command:receive") && !p.May("monitor:receive") {
 		return errs.E(errs.Denied, "You need a role that may receive messages.")
 	}
@@ -35,8 +32,7 @@ func (s *server) live(w http.ResponseWriter, r *http.Request, actor iam.Actor) (
 	if p.Org.Profile == records.ProfileIoT2 {
 		p.Topic = "iot-2/type/TYPE/id/DEVICE/cmd/hello/fmt/json"
 	}
-	s.render(w, r, http.StatusOK, "live.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "live.html", p)
 }
 
 // liveSocket is where the script of the live page speaks MQTT: at the console's own
@@ -51,11 +47,7 @@ func (s *server) liveSocket(w http.ResponseWriter, r *http.Request, _ iam.Actor)
 
 // livePass gives the script of the live page what it connects with, once. The browser
 // keeps the session from scripts, and so it has nothing of its own.
-func (s *server) livePass(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) livePass(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	pass, err := s.registry.Verifier.LivePass(r.Context(), actor, org.ID)
 	if err != nil {
 		return err

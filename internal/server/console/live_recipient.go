@@ -24,11 +24,7 @@ type recipient struct {
 const useCommands = "One that you send from the Commands tab of its page waits for it."
 
 // liveRecipient tells the live page what became of the message that it has published.
-func (s *server) liveRecipient(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) liveRecipient(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	var answer recipient
 	name := r.PostFormValue("topic")
 	typ, id, ok := profile.DeviceIn(name)

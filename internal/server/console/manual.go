@@ -65,8 +65,7 @@ func (s *server) showManual(w http.ResponseWriter, r *http.Request, p *manualPag
 		return err
 	}
 	p.Chapters = index.Chapters
-	s.render(w, r, http.StatusOK, manualTemplate, p)
-	return nil
+	return s.render(w, r, http.StatusOK, manualTemplate, p)
 }
 
 // pictureTypes are the formats that the manual's pictures may have.

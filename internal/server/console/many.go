@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -138,16 +139,11 @@ func (s *server) showMany(w http.ResponseWriter, r *http.Request, actor iam.Acto
 		}
 		p.Inputs = []input{in}
 	}
-	s.render(w, r, p.status(), "many.html", p)
-	return nil
+	return s.render(w, r, p.status(), "many.html", p)
 }
 
 // doMany begins the job that was asked for.
-func (s *server) doMany(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) doMany(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	n, err := wanted(r.PostForm)
 	if err != nil {
 		return err
@@ -160,8 +156,7 @@ func (s *server) doMany(w http.ResponseWriter, r *http.Request, actor iam.Actor)
 		}
 		return s.showMany(w, r, actor, p, r.PostForm)
 	}
-	http.Redirect(w, r, pageOf("/devices/jobs/one", org.ID, "job", j.ID), http.StatusSeeOther)
-	return nil
+	return redirect(w, r, pageOf("/devices/jobs/one", org.ID, "job", j.ID))
 }
 
 // A jobRow is a job in words.
@@ -214,11 +209,8 @@ type jobsPage struct {
 	Pages pager
 }
 
-func (s *server) jobs(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	var p jobsPage
-	if p.frame, err = s.frame(r, actor); err != nil {
-		return err
-	}
+func (s *server) jobs(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := jobsPage{frame: f}
 	all, err := s.fleet.Jobs(r.Context(), actor, p.Org.ID, r.URL.Query().Get("after"), devicesPerPage+1)
 	if err != nil {
 		return err
@@ -232,8 +224,7 @@ func (s *server) jobs(w http.ResponseWriter, r *http.Request, actor iam.Actor) (
 		p.Jobs = append(p.Jobs, jobRow{j})
 	}
 	p.Pages = pageAfter(r, next)
-	s.render(w, r, http.StatusOK, "jobs.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "jobs.html", p)
 }
 
 // A jobPage shows how far a job has come, and with which devices it could not do it.
@@ -248,27 +239,18 @@ type jobPage struct {
 // Needs is the permission that it takes to cancel the job.
 func (p jobPage) Needs() string { return bulk.Actions[p.Job.Action.Do].String() }
 
-func (s *server) job(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	p := jobPage{said: newSaid(r)}
-	if p.frame, err = s.frame(r, actor); err != nil {
-		return err
-	}
+func (s *server) job(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := jobPage{frame: f, said: newSaid(r)}
 	if p.Job.Job, p.Failures, err = s.fleet.Job(r.Context(), actor, p.Org.ID, r.URL.Query().Get("job")); err != nil {
 		return err
 	}
 	p.Address = pageOf("/devices/jobs/one", p.Org.ID, "job", p.Job.ID)
-	s.render(w, r, p.status(), "job.html", p)
-	return nil
+	return s.render(w, r, p.status(), "job.html", p)
 }
 
-func (s *server) cancelJob(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) cancelJob(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	if err := s.fleet.Cancel(r.Context(), actor, org.ID, r.PostFormValue("job")); err != nil {
 		return err
 	}
-	http.Redirect(w, r, pageOf("/devices/jobs/one", org.ID, "job", r.PostFormValue("job")), http.StatusSeeOther)
-	return nil
+	return redirect(w, r, pageOf("/devices/jobs/one", org.ID, "job", r.PostFormValue("job")))
 }

@@ -28,10 +28,6 @@ func (p memberPage) Ended() bool {
 	return !p.Member.Expires.IsZero() && !p.Member.Expires.After(p.Now)
 }
 
-func (s *server) member(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showMember(w, r, actor, newSaid(r))
-}
-
 func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx := r.Context()
 	p := memberPage{said: what, Now: time.Now(), Me: actor.Principal.ID == r.PathValue("person")}
@@ -63,16 +59,11 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		last := m.Expires.Add(-time.Microsecond)
 		p.Until.Value, p.Until.At = last.UTC().Format(time.DateOnly), newMoment(last)
 	}
-	s.render(w, r, p.status(), "member.html", p)
-	return nil
+	return s.render(w, r, p.status(), "member.html", p)
 }
 
 // changeMember makes one change to one member.
-func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	person, back, done := r.PathValue("person"), "/members/"+r.PathValue("person"), "saved"
 	yes, no := true, false
 	set := func(c members.MemberChange) error {
@@ -90,21 +81,15 @@ func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.
 		err = s.registry.Members.RemoveMember(r.Context(), actor, org.ID, person)
 		back, done = "/members", "removed"
 		if actor.Principal == (auth.Principal{Kind: auth.Person, ID: person}) && err == nil { // who leaves sees it no more
-			http.Redirect(w, r, "/", http.StatusSeeOther)
-			return nil
+			return redirect(w, r, "/")
 		}
 	default:
 		return s.notFound(w, r)
 	}
-	if err == nil {
-		leadTo(w, r, back, org.ID, done)
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showMember, said{})
 	}
-	var what said
-	if err := what.refused(err); err != nil {
-		return err
-	}
-	return s.showMember(w, r, actor, what)
+	return leadTo(w, r, back, org.ID, done)
 }
 
 // saveMember changes what a member may do, and until when.

@@ -28,10 +28,6 @@ type membersPage struct {
 	Me          string
 }
 
-func (s *server) members(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showMembers(w, r, actor, newSaid(r))
-}
-
 func (s *server) showMembers(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx := r.Context()
 	p := membersPage{said: what, Now: time.Now(), Me: actor.Principal.ID}
@@ -46,18 +42,12 @@ func (s *server) showMembers(w http.ResponseWriter, r *http.Request, actor iam.A
 	if p.Members, next, err = s.registry.Members.Members(ctx, actor, p.Org.ID, iam.Page{After: after}); err != nil {
 		return err
 	}
-	if after != "" {
-		p.Pages.First = pageOf("/members", p.Org.ID)
-	}
-	if next != "" {
-		p.Pages.Next = pageOf("/members", p.Org.ID, "after", next)
-	}
+	p.Pages = pagerOf(after, next, "/members", p.Org.ID)
 	if p.Invitations, err = s.registry.People.Invitations(ctx, actor, p.Org.ID); err != nil {
 		return err
 	}
 	slices.Reverse(p.Invitations) // the latest first
-	s.render(w, r, p.status(), "members.html", p)
-	return nil
+	return s.render(w, r, p.status(), "members.html", p)
 }
 
 // An invitePage is the form with which somebody is invited or, once they are, the link
@@ -104,16 +94,11 @@ func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		words := fmt.Sprintf("%s: adds the role %s, with %s", t.ID, rbac.Title(t.Role), devices)
 		p.Teams = append(p.Teams, tick{"team", t.ID, words, slices.Contains(i.Teams, t.ID)})
 	}
-	s.render(w, r, p.status(), "invite.html", p)
-	return nil
+	return s.render(w, r, p.status(), "invite.html", p)
 }
 
 // invite invites somebody. Where the server sends no e-mail, the link is shown this once.
-func (s *server) invite(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) invite(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	i := people.Invitation{Org: org.ID, Email: r.PostFormValue("email"), Mailed: s.registry.People.SendsMail()}
 	i.Role, i.Limited, i.Groups = given(r)
 	i.Teams = r.PostForm["team"]
@@ -136,8 +121,7 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request, actor iam.Actor)
 		return s.showInvite(w, r, actor, p, i)
 	}
 	if i.Mailed {
-		leadTo(w, r, "/members", org.ID, "invited")
-		return nil
+		return leadTo(w, r, "/members", org.ID, "invited")
 	}
 	p.Link = &shown{"Give this link to " + i.Email, s.reached().URL + "/join/" + code.Reveal()}
 	return s.showInvite(w, r, actor, p, people.Invitation{Role: i.Role, Limited: i.Limited, Groups: i.Groups})
@@ -157,12 +141,8 @@ func (s *server) checkTeamsKeepLimit(ctx context.Context, actor iam.Actor, i peo
 }
 
 // changeMembers makes one change that concerns no single member.
-func (s *server) changeMembers(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) changeMembers(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	ctx := r.Context()
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
 	var done string
 	switch r.PostFormValue("do") {
 	case "withdraw":
@@ -174,13 +154,8 @@ func (s *server) changeMembers(w http.ResponseWriter, r *http.Request, actor iam
 	default:
 		return s.notFound(w, r)
 	}
-	if err == nil {
-		leadTo(w, r, "/members", org.ID, done)
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showMembers, said{})
 	}
-	var what said
-	if err := what.refused(err); err != nil {
-		return err
-	}
-	return s.showMembers(w, r, actor, what)
+	return leadTo(w, r, "/members", org.ID, done)
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/inflight"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 )
 
@@ -71,12 +70,11 @@ func (s *server) page(f func(http.ResponseWriter, *http.Request) error) http.Han
 
 // person makes a handler of a function for somebody who is signed in. Whoever
 // is not is shown how to.
-func (s *server) person(f func(http.ResponseWriter, *http.Request, iam.Actor) error) http.Handler {
+func (s *server) person(f handler) http.Handler {
 	return s.page(func(w http.ResponseWriter, r *http.Request) error {
 		actor, err := s.session(r)
 		if errs.CodeOf(err) == errs.Unauthenticated && err != nil && r.URL.Path == "/" {
-			http.Redirect(w, r, "/sign-in", http.StatusSeeOther)
-			return nil
+			return redirect(w, r, "/sign-in")
 		}
 		if err != nil {
 			return err
@@ -129,7 +127,7 @@ func (s *server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if status >= 500 && waits && !errors.Is(err, inflight.ErrBusy) {
 		s.log.ErrorContext(r.Context(), "page failed", "route", r.Pattern, "err", err)
 	}
-	s.render(w, r, status, "problem.html", p)
+	_ = s.render(w, r, status, "problem.html", p) // it answers its own failures
 }
 
 type problem struct{ Title, Message string }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -18,11 +19,7 @@ func (s *server) username(ctx context.Context, org auth.OrgID, name string) stri
 }
 
 // setDefaultOrg makes an organisation the default one, or unsets the default.
-func (s *server) setDefaultOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) setDefaultOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	chosen := org.ID
 	if r.PostFormValue("do") == "unset" {
 		chosen = ""
@@ -30,19 +27,13 @@ func (s *server) setDefaultOrg(w http.ResponseWriter, r *http.Request, actor iam
 	if err := s.registry.Hostnames.SetDefaultOrg(r.Context(), actor, chosen); err != nil {
 		return err
 	}
-	leadTo(w, r, "/users", org.ID, "saved")
-	return nil
+	return leadTo(w, r, "/users", org.ID, "saved")
 }
 
 // setClientIDRule sets which client identifiers %c stands for.
-func (s *server) setClientIDRule(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) setClientIDRule(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	if err := s.registry.Users.SetAnyClient(r.Context(), actor, org.ID, r.PostFormValue("do") == "any"); err != nil {
 		return err
 	}
-	leadTo(w, r, "/users", org.ID, "saved")
-	return nil
+	return leadTo(w, r, "/users", org.ID, "saved")
 }

@@ -30,13 +30,9 @@ func (s *server) newDevice(w http.ResponseWriter, r *http.Request, actor iam.Act
 }
 
 // makeDevice makes a device, and its type if there is none of that name yet.
-func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	p := newDevicePage{Device: records.Device{Org: org.ID, Class: r.PostFormValue("class"), Type: r.PostFormValue("type"), ID: r.PostFormValue("id"), Gateway: r.PostFormValue("gateway")}}
-	err = s.typeFor(r.Context(), actor, p.Device)
+	err := s.typeFor(r.Context(), actor, p.Device)
 	var made records.Device
 	var token secret.String
 	create := s.registry.Devices.CreateDeviceWith
@@ -47,10 +43,7 @@ func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		made, token, err = create(r.Context(), actor, p.Device, secret.String{})
 	}
 	if err != nil {
-		if err := p.refused(err); err != nil {
-			return err
-		}
-		return s.showNewDevice(w, r, actor, p)
+		return showRefusal(w, r, actor, err, s.showNewDevice, p)
 	}
 	p.Device = made
 	client, user := presence.ClientOf(made), "use-token-auth"
@@ -98,8 +91,7 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor iam
 		{Name: "history", Label: "If a deleted device had this name", Value: r.PostFormValue("history"),
 			Choices: []choice{{"fresh", "Start without its history"}, {"keep", "Take over its history and alarms"}}},
 	}
-	s.render(w, r, p.status(), "new_device.html", p)
-	return nil
+	return s.render(w, r, p.status(), "new_device.html", p)
 }
 
 // A typesPage shows the device types, and makes them.
@@ -136,16 +128,11 @@ func (s *server) showTypes(w http.ResponseWriter, r *http.Request, actor iam.Act
 		{Name: "class", Label: "It is for", Value: typed.Class, Choices: []choice{{records.ClassDevice, "Devices"}, {records.ClassGateway, "Gateways"}}},
 		{Name: "description", Label: "Description", Value: typed.Description, Max: 500, Optional: true},
 	}
-	s.render(w, r, p.status(), "types.html", p)
-	return nil
+	return s.render(w, r, p.status(), "types.html", p)
 }
 
 // changeTypes makes a device type, or deletes one that has no devices.
-func (s *server) changeTypes(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) changeTypes(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	t := records.DeviceType{Org: org.ID, ID: r.PostFormValue("type"), Class: r.PostFormValue("class"), Description: r.PostFormValue("description")}
 	switch r.PathValue("what") {
 	case "make":
@@ -163,6 +150,5 @@ func (s *server) changeTypes(w http.ResponseWriter, r *http.Request, actor iam.A
 		}
 		return s.showTypes(w, r, actor, p, t)
 	}
-	leadTo(w, r, "/devices/types", org.ID, "saved")
-	return nil
+	return leadTo(w, r, "/devices/types", org.ID, "saved")
 }

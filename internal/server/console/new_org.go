@@ -31,8 +31,7 @@ func (s *server) newOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 			{records.ProfileHome, "home: Hemtjänst"},
 		}},
 	)
-	s.render(w, r, p.status(), "new_org.html", p)
-	return nil
+	return s.render(w, r, p.status(), "new_org.html", p)
 }
 
 func (s *server) createOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
@@ -41,13 +40,8 @@ func (s *server) createOrg(w http.ResponseWriter, r *http.Request, actor iam.Act
 		return s.newOrg(w, r, actor, said{Wrong: "the name must have 1 to 100 characters"})
 	}
 	org, err := s.registry.Orgs.CreateOrg(r.Context(), actor, org)
-	if err == nil {
-		leadTo(w, r, "/", org.ID, "")
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.newOrg, said{})
 	}
-	var what said
-	if err := what.refused(err); err != nil {
-		return err
-	}
-	return s.newOrg(w, r, actor, what)
+	return leadTo(w, r, "/", org.ID, "")
 }

@@ -80,7 +80,7 @@ func (s *server) numbers(w http.ResponseWriter, r *http.Request, actor iam.Actor
 	if s.usageLog == nil {
 		return errs.E(errs.NotFound, "This server does not record usage.")
 	}
-	org, err := s.org(r, actor, r.URL.Query().Get("org"))
+	org, err := s.queryOrg(r, actor)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor iam.A
 	if err != nil {
 		return err
 	}
-	org, err := s.org(r, actor, r.URL.Query().Get("org"))
+	org, err := s.queryOrg(r, actor)
 	if err != nil {
 		return err
 	}

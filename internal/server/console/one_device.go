@@ -126,8 +126,7 @@ func (s *server) showDevice(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if !known {
 		return errs.E(errs.NotFound, "This section does not exist, or you may not see it.")
 	}
-	s.render(w, r, p.status(), "one_device.html", p)
-	return nil
+	return s.render(w, r, p.status(), "one_device.html", p)
 }
 
 // deviceStatus is what every part of the page starts with: its state, and what is wrong.

@@ -69,8 +69,7 @@ func (s *server) overview(w http.ResponseWriter, r *http.Request, actor iam.Acto
 			return err
 		}
 	}
-	s.render(w, r, http.StatusOK, "overview.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "overview.html", p)
 }
 
 // completeOverview adds the parts that a refresh leaves alone.

@@ -84,11 +84,8 @@ func panelIndex(text string, d dashboard.Definition) (int, error) {
 }
 
 // editPanel shows the editor, and on a POST also previews, saves or removes the panel.
-func (s *server) editPanel(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	p := panelPage{Kinds: panelKinds, Action: panelPath + "?" + only(r.URL.Query(), "range", "from", "to").Encode()}
-	if p.frame, err = s.ofOrg(r, actor); err != nil {
-		return err
-	}
+func (s *server) editPanel(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := panelPage{frame: f, Kinds: panelKinds, Action: panelPath + "?" + only(r.URL.Query(), "range", "from", "to").Encode()}
 	p.Index, p.Device = r.FormValue("panel"), r.FormValue("device")
 	if id := r.FormValue("id"); id != "" {
 		if p.Dashboard, err = s.Dashboards.Get(r.Context(), actor, p.Org.ID, id); err != nil {
@@ -102,8 +99,7 @@ func (s *server) editPanel(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if do := r.PostFormValue("do"); do == "save" || do == "remove" {
 		d, err := s.savePanel(r, actor, p)
 		if err == nil {
-			http.Redirect(w, r, pageOf("/dashboards/one", p.Org.ID, "id", d.ID, "device", p.Device), http.StatusSeeOther)
-			return nil
+			return redirect(w, r, pageOf("/dashboards/one", p.Org.ID, "id", d.ID, "device", p.Device))
 		}
 		if err := p.refused(err); err != nil {
 			return err
@@ -112,8 +108,7 @@ func (s *server) editPanel(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if err := s.fillEditor(r, actor, &p); err != nil {
 		return err
 	}
-	s.render(w, r, p.status(), "panel.html", p)
-	return nil
+	return s.render(w, r, p.status(), "panel.html", p)
 }
 
 // firstForm returns what was posted, or the stored panel, or a new one with the channels that the address picks.

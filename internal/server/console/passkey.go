@@ -89,7 +89,7 @@ func (s *server) said(f func(http.ResponseWriter, *http.Request) error) func(htt
 }
 
 // saidTo is said for somebody who is signed in.
-func (s *server) saidTo(f func(http.ResponseWriter, *http.Request, iam.Actor) error) func(http.ResponseWriter, *http.Request, iam.Actor) error {
+func (s *server) saidTo(f handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 		return s.said(func(w http.ResponseWriter, r *http.Request) error { return f(w, r, actor) })(w, r)
 	}

@@ -21,10 +21,6 @@ type peoplePage struct {
 	Chosen string // in a form that was refused
 }
 
-func (s *server) peoplePage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showPeople(w, r, actor, newSaid(r))
-}
-
 func (s *server) showPeople(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := peoplePage{said: what, Chosen: r.PostFormValue("person")}
 	var next string
@@ -40,8 +36,7 @@ func (s *server) showPeople(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	s.render(w, r, what.status(), "people.html", p)
-	return nil
+	return s.render(w, r, what.status(), "people.html", p)
 }
 
 // exportPerson downloads the data of the person in the form, or else of the caller. It is a POST
@@ -83,8 +78,7 @@ func (s *server) deleteMe(w http.ResponseWriter, r *http.Request, actor iam.Acto
 		return s.showAccount(w, r, actor, accountPage{Wrong: what.Wrong})
 	}
 	dropCookie(w)
-	http.Redirect(w, r, "/sign-in", http.StatusSeeOther)
-	return nil
+	return redirect(w, r, "/sign-in")
 }
 
 func (s *server) deletePerson(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
@@ -92,12 +86,7 @@ func (s *server) deletePerson(w http.ResponseWriter, r *http.Request, actor iam.
 		return err
 	}
 	if err := s.deleteAccount(r, actor, posted(r, "person")); err != nil {
-		var what said
-		if err := what.refused(err); err != nil {
-			return err
-		}
-		return s.showPeople(w, r, actor, what)
+		return showRefusal(w, r, actor, err, s.showPeople, said{})
 	}
-	http.Redirect(w, r, "/people?done=deleted", http.StatusSeeOther)
-	return nil
+	return redirect(w, r, "/people?done=deleted")
 }

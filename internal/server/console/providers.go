@@ -39,8 +39,7 @@ func (s *server) providers(w http.ResponseWriter, r *http.Request, actor iam.Act
 		input{Name: "scopes", Label: "Scopes besides openid", Value: "profile email", Optional: true},
 		input{Name: "factors", Label: "Values of amr or acr that count as a second factor", Optional: true},
 	)
-	s.render(w, r, p.status(), "providers.html", p)
-	return nil
+	return s.render(w, r, p.status(), "providers.html", p)
 }
 
 // changeProvider adds or deletes a provider.

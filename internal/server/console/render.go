@@ -52,8 +52,9 @@ func parsePages() (pages, error) {
 	return out, nil
 }
 
-// render sends a page only when it is whole.
-func (s *server) render(w http.ResponseWriter, r *http.Request, status int, name string, data any) {
+// render sends a page only when it is whole. It answers a failed template itself, since the page that shows
+// errors may fail too. It returns nil, so that a handler can end with it.
+func (s *server) render(w http.ResponseWriter, r *http.Request, status int, name string, data any) error {
 	around := plainPage
 	if _, ok := data.(framed); ok {
 		around = framedPage
@@ -72,11 +73,12 @@ func (s *server) render(w http.ResponseWriter, r *http.Request, status int, name
 	if err != nil {
 		s.log.ErrorContext(r.Context(), "page failed", "route", r.Pattern, "err", err)
 		http.Error(w, "The server could not make this page; its log says why.", http.StatusInternalServerError)
-		return
+		return nil
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
 	_, _ = w.Write(b.Bytes())
+	return nil
 }
 
 // sentence makes a message of ours one.

@@ -67,12 +67,7 @@ func (s *server) retained(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	for _, info := range page {
 		p.Messages = append(p.Messages, newRetainedRow(f, info))
 	}
-	if after != "" {
-		p.Pages.First = pageOf("/retained", f.Org.ID, "filter", filter)
-	}
-	if next != "" {
-		p.Pages.Next = pageOf("/retained", f.Org.ID, "filter", filter, "after", next)
-	}
+	p.Pages = pagerOf(after, next, "/retained", f.Org.ID, "filter", filter)
 	if len(page) > 0 && r.FormValue("ask") == "delete" {
 		p.Count, err = s.Broker.DeleteRetained(r.Context(), actor, f.Org.ID, filter, true)
 		p.Asking = err == nil
@@ -80,26 +75,18 @@ func (s *server) retained(w http.ResponseWriter, r *http.Request, actor iam.Acto
 			return err
 		}
 	}
-	s.render(w, r, p.status(), "retained.html", p)
-	return nil
+	return s.render(w, r, p.status(), "retained.html", p)
 }
 
 // deleteRetained shows the result without a redirect, because that cannot carry the count.
-func (s *server) deleteRetained(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) deleteRetained(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	var what said
 	n, err := s.Broker.DeleteRetained(r.Context(), actor, f.Org.ID, r.PostFormValue("filter"), false)
 	if err == nil {
 		what.Done = "Retained messages deleted: " + grouped(n)
 		r.Form.Del("filter")
 	}
-	if err := what.refused(err); err != nil {
-		return err
-	}
-	return s.retained(w, r, actor, what)
+	return showRefusal(w, r, actor, err, s.retained, what)
 }
 
 // A retainedMessagePage shows one retained message.
@@ -110,14 +97,9 @@ type retainedMessagePage struct {
 	Binary, Clipped bool
 }
 
-func (s *server) retainedMessage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) retainedMessage(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	if r.FormValue("topic") == "" {
-		leadTo(w, r, "/retained", f.Org.ID, "")
-		return nil
+		return leadTo(w, r, "/retained", f.Org.ID, "")
 	}
 	m, err := s.Broker.Retained(r.Context(), actor, f.Org.ID, r.FormValue("topic"))
 	if err != nil {
@@ -131,8 +113,7 @@ func (s *server) retainedMessage(w http.ResponseWriter, r *http.Request, actor i
 	} else {
 		p.Payload, p.Clipped = strings.ToValidUTF8(text[:min(len(text), maxShownText)], ""), len(text) > maxShownText
 	}
-	s.render(w, r, http.StatusOK, "retained_message.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "retained_message.html", p)
 }
 
 // ShortName returns as much of the topic as fits a row of the list.

@@ -68,12 +68,9 @@ type roleRow struct {
 func (x roleRow) Words() string { return rbac.Title(x.Name) }
 func (x roleRow) About() string { return sentence(roleAbout(x.Role)) }
 
-func (s *server) roles(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
+func (s *server) roles(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	ctx := r.Context()
-	p := rolesPage{said: newSaid(r)}
-	if p.frame, err = s.frame(r, actor); err != nil {
-		return err
-	}
+	p := rolesPage{frame: f, said: newSaid(r)}
 	all, err := s.registry.Members.Roles(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
@@ -93,8 +90,7 @@ func (s *server) roles(w http.ResponseWriter, r *http.Request, actor iam.Actor) 
 			p.Builtin = append(p.Builtin, row)
 		}
 	}
-	s.render(w, r, http.StatusOK, "roles.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "roles.html", p)
 }
 
 // holdersOf says how many have a role.
@@ -179,16 +175,11 @@ func (s *server) showRole(w http.ResponseWriter, r *http.Request, actor iam.Acto
 		offered |= p.may // nobody gives more than they have
 	}
 	p.Abilities = abilities(p.Role.Set, offered)
-	s.render(w, r, p.status(), "role.html", p)
-	return nil
+	return s.render(w, r, p.status(), "role.html", p)
 }
 
 // putRole makes a role, or changes one.
-func (s *server) putRole(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) putRole(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	x := records.Role{Org: org.ID, Name: r.PathValue("role"), Description: r.PostFormValue("description")}
 	p := rolePage{New: x.Name == ""}
 	done := "saved"
@@ -204,8 +195,7 @@ func (s *server) putRole(w http.ResponseWriter, r *http.Request, actor iam.Actor
 		}
 	}
 	if err == nil {
-		leadTo(w, r, "/roles", org.ID, done)
-		return nil
+		return leadTo(w, r, "/roles", org.ID, done)
 	}
 	if err := p.refused(err); err != nil {
 		return err

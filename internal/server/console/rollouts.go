@@ -90,16 +90,11 @@ func (s *server) renderRollouts(w http.ResponseWriter, r *http.Request, actor ia
 			input{Name: "force", Label: "Devices that had this version before", Choices: []choice{{"no", "Leave them"}, {"yes", "Update them again"}}},
 			input{Name: "confirm", Label: "Consent", Choices: []choice{{"no", "Not needed"}, {"yes", "Each hawkBit device must confirm"}}})
 	}
-	s.render(w, r, p.status(), "rollouts.html", p)
-	return nil
+	return s.render(w, r, p.status(), "rollouts.html", p)
 }
 
 // changeRollouts starts a rollout, or gives one an order.
-func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	var x rollout.Rollout
 	again := s.showRollouts
 	if id := posted(r, "id"); id != "" {
@@ -115,15 +110,10 @@ func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor ia
 	} else {
 		x, err = s.Rollouts.Start(r.Context(), actor, f.Org.ID, postedPlan(r))
 	}
-	if err == nil {
-		http.Redirect(w, r, pageOf("/rollouts/one", f.Org.ID, "id", x.ID), http.StatusSeeOther)
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, err, again, said{})
 	}
-	var what said
-	if err := what.refused(err); err != nil {
-		return err
-	}
-	return again(w, r, actor, what)
+	return redirect(w, r, pageOf("/rollouts/one", f.Org.ID, "id", x.ID))
 }
 
 func postedPlan(r *http.Request) rollout.Plan {
@@ -167,8 +157,7 @@ func (s *server) showRollout(w http.ResponseWriter, r *http.Request, actor iam.A
 			p.Filters = append(p.Filters, tab{stateWords(state) + " " + grouped(n), at(state, ""), state == only})
 		}
 	}
-	s.render(w, r, p.status(), "rollout.html", p)
-	return nil
+	return s.render(w, r, p.status(), "rollout.html", p)
 }
 
 // pagerAfter leads through the list at first with the parameter "after".

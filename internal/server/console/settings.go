@@ -71,16 +71,11 @@ func (s *server) showSettings(w http.ResponseWriter, r *http.Request, actor iam.
 			}
 		}
 	}
-	s.render(w, r, p.status(), "settings.html", p)
-	return nil
+	return s.render(w, r, p.status(), "settings.html", p)
 }
 
 // changeSettings gives an organisation another name, or sends an administrator a test.
-func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	done, name := "saved", strings.TrimSpace(r.PostFormValue("name"))
 	switch {
 	case r.PostFormValue("do") == "mail":
@@ -92,8 +87,7 @@ func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor ia
 		_, err = s.registry.Orgs.UpdateOrg(r.Context(), actor, records.Org{ID: f.Org.ID, Name: name})
 	}
 	if err == nil {
-		leadTo(w, r, "/settings", f.Org.ID, done)
-		return nil
+		return leadTo(w, r, "/settings", f.Org.ID, done)
 	}
 	var what said
 	if err := what.refused(err); err != nil {
@@ -115,10 +109,6 @@ type networksPage struct {
 
 var networkModes = []choice{{networks.NetworkOff, "from everywhere"}, {networks.NetworkAllow, "only from the listed networks"}, {networks.NetworkDeny, "from everywhere except the listed networks"}}
 
-func (s *server) networks(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showNetworks(w, r, actor, networksPage{said: newSaid(r)})
-}
-
 // showNetworks completes p and shows it. A Network in it is what somebody typed.
 func (s *server) showNetworks(w http.ResponseWriter, r *http.Request, actor iam.Actor, p networksPage) (err error) {
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
@@ -134,22 +124,16 @@ func (s *server) showNetworks(w http.ResponseWriter, r *http.Request, actor iam.
 	p.Mode = input{Name: "mode", Label: "Clients may connect", Value: p.Network.Mode, Choices: networkModes}
 	p.Ranges = input{Name: "ranges", Label: "Addresses and ranges", Type: "area", Value: strings.Join(p.Network.Ranges, "\n"), Optional: true, Hint: "One per line, such as 192.0.2.7, 192.0.2.0/24 or 2001:db8::/32"}
 	p.Countries = input{Name: "countries", Label: "Countries", Value: strings.Join(p.Network.Countries, " "), Optional: true, Max: 1000, Hint: "Two capital letters each, such as SE NO"}
-	s.render(w, r, p.status(), "networks.html", p)
-	return nil
+	return s.render(w, r, p.status(), "networks.html", p)
 }
 
 // changeNetworks shows what network rules would do, and sets them when it is asked to.
-func (s *server) changeNetworks(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) changeNetworks(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	p := networksPage{Network: networks.Network{Mode: r.PostFormValue("mode"), Ranges: strings.Fields(r.PostFormValue("ranges")), Countries: strings.Fields(r.PostFormValue("countries"))}}
-	err = s.checkListsApply(r.Context(), actor, f.Org.ID, p.Network)
+	err := s.checkListsApply(r.Context(), actor, f.Org.ID, p.Network)
 	if err == nil && r.PostFormValue("do") == "set" {
 		if _, err = s.registry.Networks.SetNetwork(r.Context(), actor, f.Org.ID, p.Network); err == nil {
-			leadTo(w, r, "/settings/networks", f.Org.ID, "saved")
-			return nil
+			return leadTo(w, r, "/settings/networks", f.Org.ID, "saved")
 		}
 	} else if err == nil {
 		var cut presence.Cut
@@ -232,16 +216,11 @@ func (s *server) showPolicies(w http.ResponseWriter, r *http.Request, actor iam.
 		p.Without += c.Without
 		p.Types = append(p.Types, policyRow{c, input{Name: "type." + c.Type, Label: c.Type, Value: own, Choices: append([]choice{{"", "as above"}}, policyChoices...)}})
 	}
-	s.render(w, r, p.status(), "policies.html", p)
-	return nil
+	return s.render(w, r, p.status(), "policies.html", p)
 }
 
 // changePolicies shows what policies would do, and sets them when it is asked to.
-func (s *server) changePolicies(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) changePolicies(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	change := networks.Policies{Default: r.PostFormValue("default"), Types: map[string]string{}}
 	for name := range r.PostForm {
 		if typ, ok := strings.CutPrefix(name, "type."); ok {
@@ -262,8 +241,7 @@ func (s *server) changePolicies(w http.ResponseWriter, r *http.Request, actor ia
 		return s.showPolicies(w, r, actor, p, networks.Policies{})
 	}
 	if r.PostFormValue("do") == "set" {
-		leadTo(w, r, "/settings/policies", f.Org.ID, "saved")
-		return nil
+		return leadTo(w, r, "/settings/policies", f.Org.ID, "saved")
 	}
 	return s.showPolicies(w, r, actor, p, change)
 }

@@ -12,8 +12,7 @@ import (
 
 // signInHelp tells how to get a link.
 func (s *server) signInHelp(w http.ResponseWriter, r *http.Request) error {
-	s.render(w, r, http.StatusOK, "signin.html", signInPage{})
-	return nil
+	return s.render(w, r, http.StatusOK, "signin.html", signInPage{})
 }
 
 // A signInPage asks for the button, or says why the link does not work.
@@ -29,8 +28,7 @@ type signInPage struct {
 // signInAsk shows a button and uses nothing up: programs that look at links
 // before people do, for a preview or a check, follow them with GET.
 func (s *server) signInAsk(w http.ResponseWriter, r *http.Request) error {
-	s.render(w, r, http.StatusOK, "signin.html", signInPage{Ask: true})
-	return nil
+	return s.render(w, r, http.StatusOK, "signin.html", signInPage{Ask: true})
 }
 
 // signIn uses the link up.
@@ -46,8 +44,7 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) error {
 		default:
 			return err
 		}
-		s.render(w, r, status, "signin.html", signInPage{Failed: message})
-		return nil
+		return s.render(w, r, status, "signin.html", signInPage{Failed: message})
 	}
 	setCookie(w, token)
 	next := "/"
@@ -56,8 +53,7 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) error {
 			next = startPath
 		}
 	}
-	http.Redirect(w, r, next, http.StatusSeeOther)
-	return nil
+	return redirect(w, r, next)
 }
 
 // logIn signs in with a password and, if there is one, a second factor. The
@@ -70,24 +66,22 @@ func (s *server) logIn(w http.ResponseWriter, r *http.Request) error {
 	switch code := errs.CodeOf(err); {
 	case err == nil:
 	case errors.Is(err, people.ErrSecondFactor):
-		s.render(w, r, http.StatusUnauthorized, "signin.html", signInPage{Email: l.Email, Code: true, Wrong: "This account has a second factor. Type the password again, and its code"})
-		return nil
+		p := signInPage{Email: l.Email, Code: true, Wrong: "This account has a second factor. Type the password again, and its code"}
+		return s.render(w, r, http.StatusUnauthorized, "signin.html", p)
 	case errors.Is(err, people.ErrMailedCode):
-		s.render(w, r, http.StatusUnauthorized, "signin.html", signInPage{Email: l.Email, Mailed: true})
-		return nil
+		return s.render(w, r, http.StatusUnauthorized, "signin.html", signInPage{Email: l.Email, Mailed: true})
 	case code == errs.Unauthenticated, code == errs.Invalid, code == errs.Exhausted, code == errs.Denied:
 		status := http.StatusUnauthorized
 		if code == errs.Exhausted {
 			status = http.StatusTooManyRequests
 		}
-		s.render(w, r, status, "signin.html", signInPage{Email: l.Email, Code: l.Code.Reveal() != "" && !mailed, Mailed: mailed, Wrong: errs.Message(err)})
-		return nil
+		p := signInPage{Email: l.Email, Code: l.Code.Reveal() != "" && !mailed, Mailed: mailed, Wrong: errs.Message(err)}
+		return s.render(w, r, status, "signin.html", p)
 	default:
 		return err
 	}
 	setCookie(w, token)
-	http.Redirect(w, r, "/", http.StatusSeeOther)
-	return nil
+	return redirect(w, r, "/")
 }
 
 // signOut ends the session at the server too, not only in this browser.
@@ -100,6 +94,5 @@ func (s *server) signOut(w http.ResponseWriter, r *http.Request, _ iam.Actor) er
 		return err
 	}
 	dropCookie(w)
-	http.Redirect(w, r, "/sign-in", http.StatusSeeOther)
-	return nil
+	return redirect(w, r, "/sign-in")
 }

@@ -72,8 +72,7 @@ func (s *server) start(w http.ResponseWriter, r *http.Request, actor iam.Actor) 
 	if fresh {
 		next = startPath + "/you"
 	}
-	http.Redirect(w, r, next, http.StatusSeeOther)
-	return nil
+	return redirect(w, r, next)
 }
 
 // startStep shows a step.
@@ -100,8 +99,7 @@ func (s *server) showStart(w http.ResponseWriter, r *http.Request, actor iam.Act
 	}
 	pointless := p.Wrong == "" && !p.MayForAll(needs) // after a refusal, the page gives the reason
 	if p.Step == "device" && (p.Org.ID == "" || pointless) {
-		http.Redirect(w, r, "/", http.StatusSeeOther) // which says what they can do
-		return nil
+		return redirect(w, r, "/") // which says what they can do
 	}
 	typed := p.Me
 	if p.Me, err = s.registry.People.Person(ctx, actor, actor.Principal.ID); err != nil {
@@ -116,8 +114,7 @@ func (s *server) showStart(w http.ResponseWriter, r *http.Request, actor iam.Act
 		p.Me.Name, p.Me.Email = cmp.Or(typed.Name, p.Me.Name), cmp.Or(typed.Email, p.Me.Email)
 	}
 	p.Type, p.ID = cmp.Or(p.Type, "sensor"), cmp.Or(p.ID, "my-first-device")
-	s.render(w, r, status, "start.html", p)
-	return nil
+	return s.render(w, r, status, "start.html", p)
 }
 
 // startDo does what a step asks for, and leads to the next.
@@ -147,8 +144,7 @@ func (s *server) startYou(w http.ResponseWriter, r *http.Request, actor iam.Acto
 		if _, err := s.registry.People.ConfirmAddress(ctx, actor, secret.New(code)); err != nil {
 			return err
 		}
-		http.Redirect(w, r, startPath+"/factor", http.StatusSeeOther)
-		return nil
+		return redirect(w, r, startPath+"/factor")
 	}
 	p.Me = records.Person{Name: r.PostFormValue("name"), Email: r.PostFormValue("email")}
 	if _, err := s.registry.People.SetMe(ctx, actor, people.PersonChange{Name: &p.Me.Name, Email: &p.Me.Email, Present: secret.New(r.PostFormValue("present"))}); err != nil {
@@ -161,8 +157,7 @@ func (s *server) startYou(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	if waits, err := s.registry.People.Pending(ctx, actor); err != nil || waits != nil {
 		next = startPath + "/you" // which asks for the code
 	}
-	http.Redirect(w, r, next, http.StatusSeeOther)
-	return nil
+	return redirect(w, r, next)
 }
 
 // startFactor adds an authenticator, and then confirms it.
@@ -186,7 +181,7 @@ func (s *server) startFactor(w http.ResponseWriter, r *http.Request, actor iam.A
 // startDevice creates a device or an MQTT user.
 func (s *server) startDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, p *startPage) error {
 	ctx := r.Context()
-	org, err := s.org(r, actor, r.PostFormValue("org"))
+	org, err := s.formOrg(r, actor)
 	if err != nil {
 		return err
 	}
@@ -219,7 +214,7 @@ func (s *server) startDevice(w http.ResponseWriter, r *http.Request, actor iam.A
 // startToken gives the device another token, for whoever has lost the first.
 func (s *server) startToken(w http.ResponseWriter, r *http.Request, actor iam.Actor, p *startPage) error {
 	p.Step = "device"
-	org, err := s.org(r, actor, r.PostFormValue("org"))
+	org, err := s.formOrg(r, actor)
 	if err != nil {
 		return err
 	}
@@ -266,8 +261,7 @@ func (s *server) showReady(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if p.howTo, err = newHowTo(c); err != nil {
 		return err
 	}
-	s.render(w, r, http.StatusOK, "start.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "start.html", p)
 }
 
 // Address is that of the page without what was made for it.

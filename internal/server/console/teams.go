@@ -17,16 +17,12 @@ type teamsPage struct {
 	Teams []records.Team
 }
 
-func (s *server) teams(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	p := teamsPage{said: newSaid(r)}
-	if p.frame, err = s.frame(r, actor); err != nil {
-		return err
-	}
+func (s *server) teams(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := teamsPage{frame: f, said: newSaid(r)}
 	if p.Teams, err = s.registry.Members.Teams(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
-	s.render(w, r, http.StatusOK, "teams.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "teams.html", p)
 }
 
 // A teamPage shows one team and who is of it, or the form for a new one.
@@ -44,10 +40,6 @@ type teamPage struct {
 
 func (s *server) newTeam(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showTeam(w, r, actor, teamPage{New: true, Team: records.Team{Role: "member"}})
-}
-
-func (s *server) team(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showTeam(w, r, actor, teamPage{said: newSaid(r)})
 }
 
 // showTeam completes p and shows it. A Team in it is what somebody typed, and wants.
@@ -77,8 +69,7 @@ func (s *server) showTeam(w http.ResponseWriter, r *http.Request, actor iam.Acto
 			return err
 		}
 	}
-	s.render(w, r, p.status(), "team.html", p)
-	return nil
+	return s.render(w, r, p.status(), "team.html", p)
 }
 
 // whoIsOf fills in who is of the team of p, and who could be.
@@ -100,12 +91,8 @@ func (s *server) whoIsOf(ctx context.Context, actor iam.Actor, p *teamPage) (err
 }
 
 // changeTeam makes a team, or one change to one.
-func (s *server) changeTeam(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) changeTeam(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	ctx := r.Context()
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
 	p := teamPage{New: r.PathValue("team") == ""}
 	t := records.Team{Org: org.ID, ID: r.PathValue("team"), Description: r.PostFormValue("description")}
 	if p.New {
@@ -130,14 +117,10 @@ func (s *server) changeTeam(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	default:
 		return s.notFound(w, r)
 	}
-	if err == nil {
-		leadTo(w, r, back, org.ID, done)
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showTeam, p)
 	}
-	if err := p.refused(err); err != nil {
-		return err
-	}
-	return s.showTeam(w, r, actor, p)
+	return leadTo(w, r, back, org.ID, done)
 }
 
 // noTeam refuses a new team that is called as one that there is: it would change that.

@@ -49,11 +49,7 @@ func (f frame) receivableFilters() []string {
 	return filters
 }
 
-func (s *server) topicTree(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.ofOrg(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) topicTree(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	p := topicTreePage{frame: f, Filter: strings.TrimSpace(r.FormValue("filter")), Filters: f.receivableFilters()}
 	if len(p.Filters) == 0 {
 		return errs.E(errs.Denied, "You need a role that may receive this organisation's messages.")
@@ -64,6 +60,5 @@ func (s *server) topicTree(w http.ResponseWriter, r *http.Request, actor iam.Act
 		}
 		p.Filters = []string{p.Filter}
 	}
-	s.render(w, r, http.StatusOK, "topics.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "topics.html", p)
 }

@@ -67,8 +67,7 @@ func (s *server) showTraces(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		}
 		p.Traces = append(p.Traces, row)
 	}
-	s.render(w, r, what.status(), "traces.html", p)
-	return nil
+	return s.render(w, r, what.status(), "traces.html", p)
 }
 
 // rowOf describes a trace, with the name of who started it.
@@ -122,34 +121,20 @@ func choiceOf(r *http.Request) packettrace.Choice {
 	return c
 }
 
-func (s *server) startTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) startTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	t, err := s.traces.Start(r.Context(), actor, org.ID, choiceOf(r))
 	if err != nil {
-		var what said
-		if err := what.refused(err); err != nil {
-			return err
-		}
-		return s.showTraces(w, r, actor, what)
+		return showRefusal(w, r, actor, err, s.showTraces, said{})
 	}
-	http.Redirect(w, r, pageOf("/trace/"+t.ID, org.ID), http.StatusSeeOther)
-	return nil
+	return redirect(w, r, pageOf("/trace/"+t.ID, org.ID))
 }
 
-func (s *server) endTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) endTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	id := r.PathValue("id")
 	if err := s.traces.Stop(r.Context(), actor, org.ID, id); err != nil {
 		return err
 	}
-	http.Redirect(w, r, pageOf("/trace/"+id, org.ID), http.StatusSeeOther)
-	return nil
+	return redirect(w, r, pageOf("/trace/"+id, org.ID))
 }
 
 // A tracePage shows what a trace has seen; its script adds what comes.
@@ -162,11 +147,8 @@ type tracePage struct {
 	Blank  sight // what the script makes lines of
 }
 
-func (s *server) oneTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	p := tracePage{}
-	if p.frame, err = s.frame(r, actor); err != nil {
-		return err
-	}
+func (s *server) oneTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := tracePage{frame: f}
 	reading, err := s.traces.Read(r.Context(), actor, p.Org.ID, r.PathValue("id"), 0)
 	if err != nil {
 		return err
@@ -183,8 +165,7 @@ func (s *server) oneTrace(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	for i := range all {
 		p.Sights, p.Last = append(p.Sights, sightOf(&all[i])), all[i].Number
 	}
-	s.render(w, r, http.StatusOK, "trace.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "trace.html", p)
 }
 
 // traceEvents streams what a trace sees as server-sent events.
@@ -193,7 +174,7 @@ func (s *server) traceEvents(w http.ResponseWriter, r *http.Request, actor iam.A
 	if err != nil {
 		return err
 	}
-	org, err := s.org(r, actor, r.URL.Query().Get("org"))
+	org, err := s.queryOrg(r, actor)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A tunnelsPage lists tunnels, takes the owner's consent, and sets the policy.
@@ -16,10 +17,6 @@ type tunnelsPage struct {
 	said
 	Tunnels []hub.Tunnel
 	Form    []input
-}
-
-func (s *server) tunnelsPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showTunnels(w, r, actor, tunnelsPage{said: newSaid(r)})
 }
 
 func (s *server) showTunnels(w http.ResponseWriter, r *http.Request, actor iam.Actor, p tunnelsPage) (err error) {
@@ -42,15 +39,10 @@ func (s *server) showTunnels(w http.ResponseWriter, r *http.Request, actor iam.A
 		},
 		{Name: "max", Label: "Time limit", Hint: "Such as 30m, up to 12h", Value: hub.Tunnel{Seconds: policy.MaxSeconds}.Duration()},
 	}
-	s.render(w, r, p.status(), "tunnels.html", p)
-	return nil
+	return s.render(w, r, p.status(), "tunnels.html", p)
 }
 
-func (s *server) changeTunnels(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) changeTunnels(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	switch r.PostFormValue("do") {
 	case "approve":
 		_, err = s.Edge.Approve(r.Context(), actor, org.ID, r.PostFormValue("id"))
@@ -61,12 +53,7 @@ func (s *server) changeTunnels(w http.ResponseWriter, r *http.Request, actor iam
 		err = s.Edge.SetPolicy(r.Context(), actor, org.ID, hub.TunnelPolicy{Consent: r.PostFormValue("consent") != "false", MaxSeconds: int64(most.Seconds())})
 	}
 	if err != nil {
-		var p tunnelsPage
-		if err := p.refused(err); err != nil {
-			return err
-		}
-		return s.showTunnels(w, r, actor, p)
+		return showRefusal(w, r, actor, err, s.showTunnels, tunnelsPage{})
 	}
-	leadTo(w, r, "/tunnels", org.ID, "saved")
-	return nil
+	return leadTo(w, r, "/tunnels", org.ID, "saved")
 }

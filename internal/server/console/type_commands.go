@@ -19,13 +19,8 @@ type typeCommandsPage struct {
 	Form   input
 }
 
-func (s *server) typeCommands(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	p, err := s.typeCommandsPage(r, actor)
-	if err != nil {
-		return err
-	}
-	s.render(w, r, p.status(), "type_commands.html", p)
-	return nil
+func (s *server) typeCommands(w http.ResponseWriter, r *http.Request, actor iam.Actor, p typeCommandsPage) error {
+	return s.render(w, r, p.status(), "type_commands.html", p)
 }
 
 func (s *server) typeCommandsPage(r *http.Request, actor iam.Actor) (p typeCommandsPage, err error) {
@@ -41,11 +36,7 @@ func (s *server) typeCommandsPage(r *http.Request, actor iam.Actor) (p typeComma
 }
 
 // changeTypeCommands saves or removes a declaration.
-func (s *server) changeTypeCommands(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	p, err := s.typeCommandsPage(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) changeTypeCommands(w http.ResponseWriter, r *http.Request, actor iam.Actor, p typeCommandsPage) (err error) {
 	done := "saved"
 	if posted(r, "do") == "remove" {
 		done = "deleted"
@@ -55,12 +46,10 @@ func (s *server) changeTypeCommands(w http.ResponseWriter, r *http.Request, acto
 		_, err = s.Commands.Declare(r.Context(), actor, p.Org.ID, p.Type, p.Form.Value)
 	}
 	if err == nil {
-		http.Redirect(w, r, pageOf(typeCommandsPath, p.Org.ID, "type", p.Type, "done", done), http.StatusSeeOther)
-		return nil
+		return leadTo(w, r, typeCommandsPath, p.Org.ID, done, "type", p.Type)
 	}
 	if err := p.refused(err); err != nil {
 		return err
 	}
-	s.render(w, r, p.status(), "type_commands.html", p)
-	return nil
+	return s.render(w, r, p.status(), "type_commands.html", p)
 }

@@ -27,17 +27,12 @@ type schemaPage struct {
 	Invalid []refusal.Refusal // the latest, for those who may see refusals
 }
 
-func (s *server) typeSchema(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	p, err := s.schemaPage(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) typeSchema(w http.ResponseWriter, r *http.Request, actor iam.Actor, p schemaPage) error {
 	var shown eventschema.Definition
 	if p.Stored != nil {
 		shown = *p.Stored
 	}
-	s.showSchema(w, r, p, shown)
-	return nil
+	return s.showSchema(w, r, p, shown)
 }
 
 func (s *server) schemaPage(r *http.Request, actor iam.Actor) (p schemaPage, err error) {
@@ -60,11 +55,7 @@ func (s *server) schemaPage(r *http.Request, actor iam.Actor) (p schemaPage, err
 }
 
 // changeTypeSchema saves or removes a schema.
-func (s *server) changeTypeSchema(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	p, err := s.schemaPage(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) changeTypeSchema(w http.ResponseWriter, r *http.Request, actor iam.Actor, p schemaPage) error {
 	entered := eventschema.Definition{
 		Text:   strings.ReplaceAll(r.PostFormValue("schema"), "\r\n", "\n"),
 		Refuse: posted(r, "on_invalid") == eventschema.Refuse,
@@ -74,19 +65,17 @@ func (s *server) changeTypeSchema(w http.ResponseWriter, r *http.Request, actor 
 	if posted(r, "do") == "remove" {
 		wanted, done = nil, "deleted"
 	}
-	err = s.registry.Devices.SetEventSchema(r.Context(), actor, p.Org.ID, p.Type, wanted)
+	err := s.registry.Devices.SetEventSchema(r.Context(), actor, p.Org.ID, p.Type, wanted)
 	if err == nil {
-		http.Redirect(w, r, pageOf(schemaPath, p.Org.ID, "type", p.Type, "done", done), http.StatusSeeOther)
-		return nil
+		return leadTo(w, r, schemaPath, p.Org.ID, done, "type", p.Type)
 	}
 	if err := p.refused(err); err != nil {
 		return err
 	}
-	s.showSchema(w, r, p, entered)
-	return nil
+	return s.showSchema(w, r, p, entered)
 }
 
-func (s *server) showSchema(w http.ResponseWriter, r *http.Request, p schemaPage, d eventschema.Definition) {
+func (s *server) showSchema(w http.ResponseWriter, r *http.Request, p schemaPage, d eventschema.Definition) error {
 	p.Form = []input{
 		{Name: "schema", Label: "JSON Schema", Type: "area", Rows: 14, Max: eventschema.MaxText, Value: d.Text,
 			Hint: `Such as {"required": ["celsius"], "properties": {"celsius": {"type": "number"}}}.`},
@@ -96,5 +85,5 @@ func (s *server) showSchema(w http.ResponseWriter, r *http.Request, p schemaPage
 		{Name: "events", Label: "Only events with these names", Type: "area", Rows: 2, Max: 2100, Optional: true,
 			Value: strings.Join(d.Events, "\n"), Hint: "One a line."},
 	}
-	s.render(w, r, p.status(), "type_schema.html", p)
+	return s.render(w, r, p.status(), "type_schema.html", p)
 }

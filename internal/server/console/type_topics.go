@@ -30,17 +30,12 @@ type topicsPage struct {
 }
 
 // typeTopics shows a type's mapping. For a new type, the address may carry a suggestion.
-func (s *server) typeTopics(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	p, err := s.topicsPage(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) typeTopics(w http.ResponseWriter, r *http.Request, actor iam.Actor, p topicsPage) error {
 	values := r.URL.Query()
 	if p.Type.Mapping != nil {
 		values = mappingValues(*p.Type.Mapping)
 	}
-	s.showTopics(w, r, p, values)
-	return nil
+	return s.showTopics(w, r, p, values)
 }
 
 func (s *server) topicsPage(r *http.Request, actor iam.Actor) (p topicsPage, err error) {
@@ -65,27 +60,21 @@ func (f frame) MayMap() bool {
 }
 
 // changeTypeTopics previews, saves or removes a mapping.
-func (s *server) changeTypeTopics(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	p, err := s.topicsPage(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) changeTypeTopics(w http.ResponseWriter, r *http.Request, actor iam.Actor, p topicsPage) error {
 	id := p.Type.ID
 	if id == "" {
 		id = posted(r, "name")
 	}
-	err = s.applyTopics(r, actor, &p, id)
+	err := s.applyTopics(r, actor, &p, id)
 	if err == nil && p.Preview == nil {
-		http.Redirect(w, r, pageOf(topicsPath, p.Org.ID, "type", id, "done", "saved"), http.StatusSeeOther)
-		return nil
+		return leadTo(w, r, topicsPath, p.Org.ID, "saved", "type", id)
 	}
 	if err != nil {
 		if err := p.refused(err); err != nil {
 			return err
 		}
 	}
-	s.showTopics(w, r, p, r.PostForm)
-	return nil
+	return s.showTopics(w, r, p, r.PostForm)
 }
 
 func (s *server) applyTopics(r *http.Request, actor iam.Actor, p *topicsPage, id string) error {
@@ -177,7 +166,7 @@ func mappingValues(m mapping.Mapping) url.Values {
 	return v
 }
 
-func (s *server) showTopics(w http.ResponseWriter, r *http.Request, p topicsPage, values url.Values) {
+func (s *server) showTopics(w http.ResponseWriter, r *http.Request, p topicsPage, values url.Values) error {
 	presets := []choice{{"", "None: the templates below"}}
 	for _, preset := range mapping.Presets {
 		presets = append(presets, choice{preset.Name, preset.Title})
@@ -217,7 +206,7 @@ func (s *server) showTopics(w http.ResponseWriter, r *http.Request, p topicsPage
 			form[i].Value = values.Get(form[i].Name)
 		}
 	}
-	s.render(w, r, p.status(), "type_topics.html", p)
+	return s.render(w, r, p.status(), "type_topics.html", p)
 }
 
 // A suggested is a suggestion with the address of the page that previews and saves it.

@@ -98,6 +98,5 @@ func (s *server) usagePage(w http.ResponseWriter, r *http.Request, actor iam.Act
 	}
 	p.Data = newBars(p.Days, func(d presence.Day) int64 { return d.Bytes }, sizeWords)
 	p.Devices = newBars(p.Days, func(d presence.Day) int64 { return d.Devices }, func(n int64) string { return plural(int(n), "device") })
-	s.render(w, r, http.StatusOK, "usage.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "usage.html", p)
 }

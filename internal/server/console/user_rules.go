@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/users"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -44,16 +45,11 @@ func (s *server) showUserRules(w http.ResponseWriter, r *http.Request, actor iam
 		}
 		p.Tester = append([]input{{Name: "user", Label: "User", Value: name, Max: 64}}, askForm(p.Asked)...)
 	}
-	s.render(w, r, p.status(), "user_rules.html", p)
-	return nil
+	return s.render(w, r, p.status(), "user_rules.html", p)
 }
 
 // setUserRules replaces the rules that hold for every MQTT user.
-func (s *server) setUserRules(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) setUserRules(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	rules, err := users.ParseRules(r.PostFormValue("rules"))
 	if err == nil {
 		err = s.registry.Users.SetOrgRules(r.Context(), actor, org.ID, rules)
@@ -65,6 +61,5 @@ func (s *server) setUserRules(w http.ResponseWriter, r *http.Request, actor iam.
 		}
 		return s.showUserRules(w, r, actor, p, r.PostFormValue("rules"))
 	}
-	leadTo(w, r, "/users/rules", org.ID, "saved")
-	return nil
+	return leadTo(w, r, "/users/rules", org.ID, "saved")
 }

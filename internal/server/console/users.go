@@ -39,12 +39,10 @@ type usersPage struct {
 	MayChoose bool // the person may make it the default organisation
 }
 
-func (s *server) users(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
+func (s *server) users(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	ctx, prefix := r.Context(), strings.TrimSpace(r.URL.Query().Get("name"))
-	p := usersPage{said: newSaid(r), Find: input{Name: "name", Label: "Name begins with", Value: prefix, Type: "search", Max: iam.MaxUserName, Optional: true}}
-	if p.frame, err = s.frame(r, actor); err != nil {
-		return err
-	}
+	p := usersPage{frame: f, said: newSaid(r)}
+	p.Find = input{Name: "name", Label: "Name begins with", Value: prefix, Type: "search", Max: iam.MaxUserName, Optional: true}
 	var all []records.User
 	if prefix == "" {
 		var next string
@@ -70,8 +68,7 @@ func (s *server) users(w http.ResponseWriter, r *http.Request, actor iam.Actor) 
 	}
 	p.Default, p.MayChoose = names.Default == p.Org.ID, actor.Admin && names.HasUsers(p.Org.ID)
 	p.Empty = p.nothing(prefix != "")
-	s.render(w, r, p.status(), "users.html", p)
-	return nil
+	return s.render(w, r, p.status(), "users.html", p)
 }
 
 // nothing says why no user is listed.
@@ -150,15 +147,10 @@ func (s *server) showNewUser(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	p.typed(u, rules)
 	p.Typed = append([]input{{Name: "name", Label: "Name", Value: u.Name, Max: iam.MaxUserName}}, p.Typed...)
-	s.render(w, r, p.status(), "new_user.html", p)
-	return nil
+	return s.render(w, r, p.status(), "new_user.html", p)
 }
 
-func (s *server) makeUser(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) makeUser(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	u, text := records.User{Org: org.ID, Name: r.PostFormValue("name"), Role: r.PostFormValue("role")}, r.PostFormValue("rules")
 	u.Rules, err = users.ParseRules(text)
 	var p userPage
@@ -175,11 +167,7 @@ func (s *server) makeUser(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	return s.showNewUser(w, r, actor, p, u, text)
 }
 
-func (s *server) user(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org, err := s.org(r, actor, r.URL.Query().Get("org"))
-	if err != nil {
-		return err
-	}
+func (s *server) user(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	return s.showUser(w, r, actor, userPage{said: newSaid(r)}, org.ID, r.URL.Query().Get("name"), "")
 }
 
@@ -205,8 +193,7 @@ func (s *server) showUser(w http.ResponseWriter, r *http.Request, actor iam.Acto
 		}
 		p.Tester = askForm(p.Asked)
 	}
-	s.render(w, r, p.status(), "user.html", p)
-	return nil
+	return s.render(w, r, p.status(), "user.html", p)
 }
 
 // Changes are what can be done with the user, each of which asks first.
@@ -231,12 +218,8 @@ func (p userPage) Changes() (all []confirm) {
 }
 
 // changeUser does one thing with an MQTT user.
-func (s *server) changeUser(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+func (s *server) changeUser(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	ctx := r.Context()
-	org, err := s.org(r, actor, r.PostFormValue("org"))
-	if err != nil {
-		return err
-	}
 	var p userPage
 	name, done := r.PostFormValue("name"), "saved"
 	switch what := r.PathValue("what"); what {
@@ -258,8 +241,7 @@ func (s *server) changeUser(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		err = s.registry.Users.SetUserDisabled(ctx, actor, org.ID, name, what == "disable")
 	case "delete":
 		if err = s.registry.Users.DeleteUser(ctx, actor, org.ID, name); err == nil {
-			leadTo(w, r, "/users", org.ID, "deleted")
-			return nil
+			return leadTo(w, r, "/users", org.ID, "deleted")
 		}
 	default:
 		return s.notFound(w, r)
@@ -272,6 +254,5 @@ func (s *server) changeUser(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if err != nil || len(p.New) > 0 {
 		return s.showUser(w, r, actor, p, org.ID, name, r.PostFormValue("rules"))
 	}
-	http.Redirect(w, r, pageOf("/users/one", org.ID, "name", name, "done", done), http.StatusSeeOther)
-	return nil
+	return leadTo(w, r, "/users/one", org.ID, done, "name", name)
 }

@@ -23,16 +23,12 @@ type webhooksPage struct {
 // Gets says which alerts are sent to a webhook.
 func (webhooksPage) Gets(h alert.Webhook) string { return severityWords(h.Severity) }
 
-func (s *server) webhooks(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
-	p := webhooksPage{said: newSaid(r)}
-	if p.frame, err = s.watched(r, actor); err != nil {
-		return err
-	}
+func (s *server) webhooks(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	p := webhooksPage{frame: f, said: newSaid(r)}
 	if p.Webhooks, err = s.alerts.AllWebhooks(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
-	s.render(w, r, http.StatusOK, "webhooks.html", p)
-	return nil
+	return s.render(w, r, http.StatusOK, "webhooks.html", p)
 }
 
 // A webhookPage shows one webhook and what was sent to it, or the form for a new one.
@@ -120,16 +116,11 @@ func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor iam.A
 	if p.Webhook.URLHidden() {
 		p.URL.Value, p.URL.Optional, p.URL.Hint = "", true, "The URL is a secret and is not shown again. Leave this empty to keep it."
 	}
-	s.render(w, r, p.status(), "webhook.html", p)
-	return nil
+	return s.render(w, r, p.status(), "webhook.html", p)
 }
 
 // makeWebhook makes a webhook, and shows its secret this once.
-func (s *server) makeWebhook(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.watched(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) makeWebhook(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	h := typedWebhook(r, f.Org.ID)
 	if h.Format == alert.Standard {
 		h.Format = "" // the form's default, which a URL of Slack or Discord overrides
@@ -137,14 +128,10 @@ func (s *server) makeWebhook(w http.ResponseWriter, r *http.Request, actor iam.A
 	made, plain, err := s.alerts.CreateWebhook(r.Context(), actor, h)
 	p := webhookPage{New: err != nil, Webhook: h}
 	if err != nil {
-		if err := p.refused(err); err != nil {
-			return err
-		}
-		return s.showWebhook(w, r, actor, p)
+		return showRefusal(w, r, actor, err, s.showWebhook, p)
 	}
 	if made.Format != alert.Standard {
-		leadTo(w, r, "/webhooks/"+made.ID, f.Org.ID, "saved")
-		return nil
+		return leadTo(w, r, "/webhooks/"+made.ID, f.Org.ID, "saved")
 	}
 	p.Webhook, p.Secret = made, newSecret(plain)
 	return s.showWebhook(w, r, actor, p)
@@ -160,11 +147,7 @@ func typedWebhook(r *http.Request, org auth.OrgID) alert.Webhook {
 }
 
 // changeWebhook makes one change to a webhook, or has a test sent to it.
-func (s *server) changeWebhook(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.watched(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) changeWebhook(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	ctx, org, id := r.Context(), f.Org.ID, r.PathValue("id")
 	p := webhookPage{Webhook: alert.Webhook{ID: id}}
 	back, done := "/webhooks/"+id, "saved"
@@ -203,14 +186,10 @@ func (s *server) changeWebhook(w http.ResponseWriter, r *http.Request, actor iam
 	default:
 		return s.notFound(w, r)
 	}
-	if err == nil {
-		leadTo(w, r, back, org, done)
-		return nil
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showWebhook, p)
 	}
-	if err := p.refused(err); err != nil {
-		return err
-	}
-	return s.showWebhook(w, r, actor, p)
+	return leadTo(w, r, back, org, done)
 }
 
 // A deliveryPage shows what was sent to a webhook, and what it answered.
@@ -230,10 +209,6 @@ func (p deliveryPage) Due() bool { return !p.Hook.Disabled && due(p.Sent.Deliver
 // Millis is how long an attempt took.
 func (deliveryPage) Millis(d time.Duration) int64 { return d.Milliseconds() }
 
-func (s *server) delivery(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showDelivery(w, r, actor, newSaid(r))
-}
-
 func (s *server) showDelivery(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := deliveryPage{said: what}
 	if p.frame, err = s.watched(r, actor); err != nil {
@@ -245,24 +220,14 @@ func (s *server) showDelivery(w http.ResponseWriter, r *http.Request, actor iam.
 	if p.Sent, err = s.alerts.OneDelivery(r.Context(), actor, p.Org.ID, p.Hook.ID, r.PathValue("delivery")); err != nil {
 		return err
 	}
-	s.render(w, r, p.status(), "delivery.html", p)
-	return nil
+	return s.render(w, r, p.status(), "delivery.html", p)
 }
 
 // resend has something sent to a webhook again.
-func (s *server) resend(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	f, err := s.watched(r, actor)
-	if err != nil {
-		return err
-	}
+func (s *server) resend(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	id, delivery := r.PathValue("id"), r.PathValue("delivery")
 	if _, err := s.alerts.Resend(r.Context(), actor, f.Org.ID, id, delivery); err != nil {
-		var what said
-		if err := what.refused(err); err != nil {
-			return err
-		}
-		return s.showDelivery(w, r, actor, what)
+		return showRefusal(w, r, actor, err, s.showDelivery, said{})
 	}
-	leadTo(w, r, "/webhooks/"+id+"/"+delivery, f.Org.ID, "tried")
-	return nil
+	return leadTo(w, r, "/webhooks/"+id+"/"+delivery, f.Org.ID, "tried")
 }
