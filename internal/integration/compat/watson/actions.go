@@ -21,14 +21,14 @@ func (s *server) actionRoutes() []compat.Route {
 	)
 	return []compat.Route{
 		{Method: "GET", Path: all, Needs: rbac.BridgeRead, Status: 200, Do: s.listActions},
-		{Method: "POST", Path: all, Needs: rbac.BridgeWrite, Status: 201, Do: s.createAction},
+		{Method: "POST", Path: all, Needs: rbac.BridgeWrite, Status: 201, Do: withBody(s.createAction)},
 		{Method: "GET", Path: one, Needs: rbac.BridgeRead, Status: 200, Do: s.getAction},
-		{Method: "PUT", Path: one, Needs: rbac.BridgeWrite, Status: 200, Do: s.updateAction},
-		{Method: "DELETE", Path: one, Needs: rbac.BridgeWrite, Status: 204, Do: s.deleteAction},
+		{Method: "PUT", Path: one, Needs: rbac.BridgeWrite, Status: 200, Do: withBody(s.updateAction)},
+		{Method: "DELETE", Path: one, Needs: rbac.BridgeWrite, Status: 204, Do: doByID("id", s.Outlet.DeleteAction)},
 		{Method: "GET", Path: triggers, Needs: rbac.BridgeRead, Status: 200, Do: s.listTriggers},
-		{Method: "POST", Path: triggers, Needs: rbac.BridgeWrite, Status: 201, Do: s.createTrigger},
+		{Method: "POST", Path: triggers, Needs: rbac.BridgeWrite, Status: 201, Do: withBody(s.createTrigger)},
 		{Method: "GET", Path: trigger, Needs: rbac.BridgeRead, Status: 200, Do: s.getTrigger},
-		{Method: "PUT", Path: trigger, Needs: rbac.BridgeWrite, Status: 200, Do: s.updateTrigger},
+		{Method: "PUT", Path: trigger, Needs: rbac.BridgeWrite, Status: 200, Do: withBody(s.updateTrigger)},
 		{Method: "DELETE", Path: trigger, Needs: rbac.BridgeWrite, Status: 204, Do: s.deleteTrigger},
 	}
 }
@@ -196,11 +196,7 @@ func chosenBool(c *compat.Call, filter string, value bool) bool {
 	return c.Query(filter) == "" || (c.Query(filter) == "true") == value
 }
 
-func (s *server) createAction(ctx context.Context, c *compat.Call) (any, error) {
-	var in actionChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) createAction(ctx context.Context, c *compat.Call, in actionChange) (any, error) {
 	a := forwarding.Action{Enabled: true}
 	if err := in.apply(&a); err != nil {
 		return nil, err
@@ -220,20 +216,12 @@ func (s *server) getAction(ctx context.Context, c *compat.Call) (any, error) {
 	return s.actionOf(ctx, c, &a), nil
 }
 
-func (s *server) updateAction(ctx context.Context, c *compat.Call) (any, error) {
-	var in actionChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) updateAction(ctx context.Context, c *compat.Call, in actionChange) (any, error) {
 	a, err := s.Outlet.UpdateAction(ctx, c.Actor, c.Org, c.Path("id"), in.apply)
 	if err != nil {
 		return nil, err
 	}
 	return s.actionOf(ctx, c, &a), nil
-}
-
-func (s *server) deleteAction(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Outlet.DeleteAction(ctx, c.Actor, c.Org, c.Path("id"))
 }
 
 // ruleTrigger is what a trigger follows.
@@ -311,11 +299,7 @@ func (s *server) listTriggers(ctx context.Context, c *compat.Call) (any, error) 
 	return sortedPage(c, p, all, triggerOf, nil)
 }
 
-func (s *server) createTrigger(ctx context.Context, c *compat.Call) (any, error) {
-	var in triggerChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) createTrigger(ctx context.Context, c *compat.Call, in triggerChange) (any, error) {
 	t := forwarding.Trigger{Enabled: true}
 	if err := in.apply(&t); err != nil {
 		return nil, err
@@ -343,11 +327,7 @@ func (s *server) getTrigger(ctx context.Context, c *compat.Call) (any, error) {
 	return triggerOf(*t), nil
 }
 
-func (s *server) updateTrigger(ctx context.Context, c *compat.Call) (any, error) {
-	var in triggerChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) updateTrigger(ctx context.Context, c *compat.Call, in triggerChange) (any, error) {
 	a, err := s.Outlet.UpdateAction(ctx, c.Actor, c.Org, c.Path("id"), func(a *forwarding.Action) error {
 		t, err := triggerAt(a, c.Path("trigger"))
 		if err != nil {

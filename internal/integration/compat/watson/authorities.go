@@ -7,9 +7,24 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
+
+// authorityRoutes are those of CA certificates.
+func (s *server) authorityRoutes() []compat.Route {
+	const (
+		all = "/authentication/cacertificates"
+		one = all + "/{id}"
+	)
+	return []compat.Route{
+		{Method: "GET", Path: all, Needs: rbac.IssuerRead, Status: 200, Do: s.listAuthorities},
+		{Method: "POST", Path: all, Needs: rbac.IssuerWrite, Status: 201, Do: s.createAuthority},
+		{Method: "GET", Path: one, Needs: rbac.IssuerRead, Status: 200, Do: s.getAuthority},
+		{Method: "DELETE", Path: one, Needs: rbac.IssuerWrite, Status: 204, Do: doByID("id", s.Registry.Authorities.DeleteAuthority)},
+	}
+}
 
 // An authority is a certificate authority that the organisation has brought.
 type authority struct {
@@ -56,10 +71,7 @@ func (s *server) createAuthority(ctx context.Context, c *compat.Call) (any, erro
 		return nil, err
 	}
 	x, err := s.Registry.Authorities.CreateAuthority(ctx, c.Actor, authorities.ClientAuthority{Org: c.Org, Name: in.Comments, Certificate: cert, Active: true})
-	if err != nil {
-		return nil, err
-	}
-	return authorityOf(x), nil
+	return reply(x, err, authorityOf)
 }
 
 func (s *server) getAuthority(ctx context.Context, c *compat.Call) (any, error) {
@@ -73,8 +85,4 @@ func (s *server) getAuthority(ctx context.Context, c *compat.Call) (any, error) 
 		}
 	}
 	return nil, errs.E(errs.NotFound, "there is no such certificate authority")
-}
-
-func (s *server) deleteAuthority(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.Authorities.DeleteAuthority(ctx, c.Actor, c.Org, c.Path("id"))
 }

@@ -57,11 +57,7 @@ func partial(c *compat.Call, all []bulkResult) (any, error) {
 	return all, nil
 }
 
-func (s *server) addDevices(ctx context.Context, c *compat.Call) (any, error) {
-	var in bulk[newDevice]
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) addDevices(ctx context.Context, c *compat.Call, in bulk[newDevice]) (any, error) {
 	out, want, place, at := make([]bulkResult, len(in)), []devices.NewDevice{}, []int{}, make([]*location, len(in))
 	for i, x := range in {
 		out[i].deviceName = deviceName{x.Type, x.ID}
@@ -111,11 +107,7 @@ func each[T any](ctx context.Context, c *compat.Call, in []T, name func(T) devic
 
 // removeDevices deletes devices. One that is not there, or not for this caller, counts
 // as deleted.
-func (s *server) removeDevices(ctx context.Context, c *compat.Call) (any, error) {
-	var in bulk[deviceName]
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) removeDevices(ctx context.Context, c *compat.Call, in bulk[deviceName]) (any, error) {
 	return each(ctx, c, in, func(d deviceName) deviceName { return d }, func(d deviceName) error {
 		err := s.Registry.Devices.DeleteDevice(ctx, c.Actor, c.Org, d.Type, d.ID)
 		if errs.CodeOf(err) == errs.NotFound {

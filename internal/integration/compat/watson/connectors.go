@@ -34,10 +34,10 @@ func (s *server) connectorRoutes() []compat.Route {
 		{Method: "DELETE", Path: services + "/{id}", Needs: rbac.BridgeWrite, Status: 204, Do: s.deleteService},
 
 		{Method: "GET", Path: all, Needs: rbac.BridgeRead, Status: 200, Do: s.listConnectors},
-		{Method: "POST", Path: all, Needs: rbac.BridgeWrite, Status: 201, Do: s.createConnector},
+		{Method: "POST", Path: all, Needs: rbac.BridgeWrite, Status: 201, Do: withBody(s.createConnector)},
 		{Method: "GET", Path: one, Needs: rbac.BridgeRead, Status: 200, Do: s.getConnector},
-		{Method: "PUT", Path: one, Needs: rbac.BridgeWrite, Status: 200, Do: s.updateConnector},
-		{Method: "DELETE", Path: one, Needs: rbac.BridgeWrite, Status: 204, Do: s.deleteConnector},
+		{Method: "PUT", Path: one, Needs: rbac.BridgeWrite, Status: 200, Do: withBody(s.updateConnector)},
+		{Method: "DELETE", Path: one, Needs: rbac.BridgeWrite, Status: 204, Do: doByID("id", s.Outlet.DeleteConnector)},
 
 		{Method: "GET", Path: destinations, Needs: rbac.BridgeRead, Status: 200, Do: s.listDestinations},
 		{Method: "POST", Path: destinations, Needs: rbac.BridgeWrite, Status: 201, Do: s.createDestination},
@@ -45,9 +45,9 @@ func (s *server) connectorRoutes() []compat.Route {
 		{Method: "DELETE", Path: destinations + "/{name}", Needs: rbac.BridgeWrite, Status: 204, Do: s.deleteDestination},
 
 		{Method: "GET", Path: rules, Needs: rbac.BridgeRead, Status: 200, Do: s.listForwardingRules},
-		{Method: "POST", Path: rules, Needs: rbac.BridgeWrite, Status: 201, Do: s.createForwardingRule},
+		{Method: "POST", Path: rules, Needs: rbac.BridgeWrite, Status: 201, Do: withBody(s.createForwardingRule)},
 		{Method: "GET", Path: rules + "/{rule}", Needs: rbac.BridgeRead, Status: 200, Do: s.getForwardingRule},
-		{Method: "PUT", Path: rules + "/{rule}", Needs: rbac.BridgeWrite, Status: 200, Do: s.updateForwardingRule},
+		{Method: "PUT", Path: rules + "/{rule}", Needs: rbac.BridgeWrite, Status: 200, Do: withBody(s.updateForwardingRule)},
 		{Method: "DELETE", Path: rules + "/{rule}", Needs: rbac.BridgeWrite, Status: 204, Do: s.deleteForwardingRule},
 	}
 }
@@ -260,11 +260,7 @@ func (s *server) listConnectors(ctx context.Context, c *compat.Call) (any, error
 	return sortedPage(c, p, all, func(x *forwarding.Connector) connector { return s.connectorOf(ctx, c, x) }, nil)
 }
 
-func (s *server) createConnector(ctx context.Context, c *compat.Call) (any, error) {
-	var in connectorChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) createConnector(ctx context.Context, c *compat.Call, in connectorChange) (any, error) {
 	x := forwarding.Connector{Enabled: true, Timezone: "UTC"}
 	if err := in.apply(&x); err != nil {
 		return nil, err
@@ -284,18 +280,10 @@ func (s *server) getConnector(ctx context.Context, c *compat.Call) (any, error) 
 	return s.connectorOf(ctx, c, &x), nil
 }
 
-func (s *server) updateConnector(ctx context.Context, c *compat.Call) (any, error) {
-	var in connectorChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) updateConnector(ctx context.Context, c *compat.Call, in connectorChange) (any, error) {
 	x, err := s.Outlet.UpdateConnector(ctx, c.Actor, c.Org, c.Path("id"), in.apply)
 	if err != nil {
 		return nil, err
 	}
 	return s.connectorOf(ctx, c, &x), nil
-}
-
-func (s *server) deleteConnector(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Outlet.DeleteConnector(ctx, c.Actor, c.Org, c.Path("id"))
 }

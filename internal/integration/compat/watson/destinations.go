@@ -195,11 +195,7 @@ func (s *server) listForwardingRules(ctx context.Context, c *compat.Call) (any, 
 	return sortedPage(c, p, all, forwardingRuleOf, nil)
 }
 
-func (s *server) createForwardingRule(ctx context.Context, c *compat.Call) (any, error) {
-	var in forwardingRuleChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) createForwardingRule(ctx context.Context, c *compat.Call, in forwardingRuleChange) (any, error) {
 	r := forwarding.Rule{Enabled: true}
 	if err := in.apply(&r); err != nil {
 		return nil, err
@@ -228,11 +224,7 @@ func (s *server) getForwardingRule(ctx context.Context, c *compat.Call) (any, er
 	return forwardingRuleOf(*r), nil
 }
 
-func (s *server) updateForwardingRule(ctx context.Context, c *compat.Call) (any, error) {
-	var in forwardingRuleChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) updateForwardingRule(ctx context.Context, c *compat.Call, in forwardingRuleChange) (any, error) {
 	x, err := s.Outlet.UpdateConnector(ctx, c.Actor, c.Org, c.Path("id"), func(x *forwarding.Connector) error {
 		r, err := ruleAt(x, c.Path("rule"))
 		if err != nil {

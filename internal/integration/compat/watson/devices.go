@@ -157,11 +157,7 @@ func (n newDevice) device(org auth.OrgID) (records.Device, secret.String, error)
 	return d, secret.New(n.Token), readInfo(n.Info, &d.Info)
 }
 
-func (s *server) createDevice(ctx context.Context, c *compat.Call) (any, error) {
-	var in newDevice
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) createDevice(ctx context.Context, c *compat.Call, in newDevice) (any, error) {
 	in.Type = c.Path("type")
 	d, token, err := in.device(c.Org)
 	if err != nil {
@@ -196,10 +192,7 @@ func (s *server) locate(ctx context.Context, c *compat.Call, d records.Device, a
 
 func (s *server) getDevice(ctx context.Context, c *compat.Call) (any, error) {
 	d, err := s.Registry.Devices.Device(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"))
-	if err != nil {
-		return nil, err
-	}
-	return deviceOf(d), nil
+	return reply(d, err, deviceOf)
 }
 
 // A deviceChange changes what is neither absent nor null.
@@ -218,16 +211,9 @@ func (x deviceChange) details() records.DetailsChange {
 	return records.DetailsChange{Info: given(x.Info), Metadata: given(x.Metadata), Extensions: given(x.Extensions), Alert: x.Status.Alert.Enabled}
 }
 
-func (s *server) updateDevice(ctx context.Context, c *compat.Call) (any, error) {
-	var in deviceChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) updateDevice(ctx context.Context, c *compat.Call, in deviceChange) (any, error) {
 	d, err := s.Registry.Devices.DescribeDevice(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"), in.details())
-	if err != nil {
-		return nil, err
-	}
-	return deviceOf(d), nil
+	return reply(d, err, deviceOf)
 }
 
 func (s *server) deleteDevice(ctx context.Context, c *compat.Call) (any, error) {

@@ -89,11 +89,7 @@ func (s *server) listErrorCodes(ctx context.Context, c *compat.Call) (any, error
 	return out, nil
 }
 
-func (s *server) addErrorCode(ctx context.Context, c *compat.Call) (any, error) {
-	var in errorCode
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) addErrorCode(ctx context.Context, c *compat.Call, in errorCode) (any, error) {
 	e, err := s.Manage.AddErrorCode(ctx, c.Actor, nameOf(c), mgmt.ErrorCode{Code: in.Code, Logged: in.Time.Time})
 	if err != nil {
 		return nil, err

@@ -72,18 +72,8 @@ func (s *server) createGroup(ctx context.Context, c *compat.Call) (any, error) {
 	if g.ID = g.Name; auth.CheckName("group id", g.ID) != nil {
 		g.ID = strings.ToLower(rand.Text())
 	}
-	if g, err = s.Registry.Devices.CreateGroup(ctx, c.Actor, g); err != nil {
-		return nil, err
-	}
-	return groupOf(g), nil
-}
-
-func (s *server) getGroup(ctx context.Context, c *compat.Call) (any, error) {
-	g, err := s.Registry.Devices.Group(ctx, c.Actor, c.Org, c.Path("group"))
-	if err != nil {
-		return nil, err
-	}
-	return groupOf(g), nil
+	g, err = s.Registry.Devices.CreateGroup(ctx, c.Actor, g)
+	return reply(g, err, groupOf)
 }
 
 func (s *server) updateGroup(ctx context.Context, c *compat.Call) (any, error) {
@@ -92,14 +82,8 @@ func (s *server) updateGroup(ctx context.Context, c *compat.Call) (any, error) {
 		return nil, err
 	}
 	g.ID = c.Path("group")
-	if g, err = s.Registry.Devices.DescribeGroup(ctx, c.Actor, g); err != nil {
-		return nil, err
-	}
-	return groupOf(g), nil
-}
-
-func (s *server) deleteGroup(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.Devices.DeleteGroup(ctx, c.Actor, c.Org, c.Path("group"))
+	g, err = s.Registry.Devices.DescribeGroup(ctx, c.Actor, g)
+	return reply(g, err, groupOf)
 }
 
 // groupDevices lists the devices of a group: on one page, unless it is that of a gateway

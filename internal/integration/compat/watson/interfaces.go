@@ -240,11 +240,7 @@ func (x itemChange) apply(k twin.Kind, i *twin.Item) {
 }
 
 func (s *server) createItem(k twin.Kind) func(context.Context, *compat.Call) (any, error) {
-	return func(ctx context.Context, c *compat.Call) (any, error) {
-		var in itemChange
-		if err := c.Read(&in); err != nil {
-			return nil, err
-		}
+	return withBody(func(ctx context.Context, c *compat.Call, in itemChange) (any, error) {
 		i := twin.Item{Interface: c.Path("parent")}
 		in.apply(k, &i)
 		i, err := s.Twin.Create(ctx, c.Actor, c.Org, k, i)
@@ -252,15 +248,11 @@ func (s *server) createItem(k twin.Kind) func(context.Context, *compat.Call) (an
 			return nil, err
 		}
 		return itemOf(k, i, false), nil
-	}
+	})
 }
 
 func (s *server) updateItem(k twin.Kind) func(context.Context, *compat.Call) (any, error) {
-	return func(ctx context.Context, c *compat.Call) (any, error) {
-		var in itemChange
-		if err := c.Read(&in); err != nil {
-			return nil, err
-		}
+	return withBody(func(ctx context.Context, c *compat.Call, in itemChange) (any, error) {
 		if _, err := s.find(ctx, c, k, false); err != nil {
 			return nil, err
 		}
@@ -272,7 +264,7 @@ func (s *server) updateItem(k twin.Kind) func(context.Context, *compat.Call) (an
 			return nil, err
 		}
 		return itemOf(k, i, false), nil
-	}
+	})
 }
 
 func (s *server) deleteItem(k twin.Kind) func(context.Context, *compat.Call) (any, error) {

@@ -64,10 +64,7 @@ func (s *server) createKey(ctx context.Context, c *compat.Call) (any, error) {
 
 func (s *server) getKey(ctx context.Context, c *compat.Call) (any, error) {
 	a, err := s.Registry.Applications.Application(ctx, c.Actor, c.Org, c.Path("key"))
-	if err != nil {
-		return nil, err
-	}
-	return keyOf(a), nil
+	return reply(a, err, keyOf)
 }
 
 // updateKey blocks an API key, or lets it in again.
@@ -90,10 +87,6 @@ func (s *server) updateKey(ctx context.Context, c *compat.Call) (any, error) {
 	return s.getKey(ctx, c)
 }
 
-func (s *server) deleteKey(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.Applications.DeleteApplication(ctx, c.Actor, c.Org, c.Path("key"))
-}
-
 func (s *server) getKeyRoles(ctx context.Context, c *compat.Call) (any, error) {
 	a, err := s.Registry.Applications.Application(ctx, c.Actor, c.Org, c.Path("key"))
 	if err != nil {
@@ -102,11 +95,7 @@ func (s *server) getKeyRoles(ctx context.Context, c *compat.Call) (any, error) {
 	return rightsOf(a.Role, a.Limited, a.Groups), nil
 }
 
-func (s *server) updateKeyRoles(ctx context.Context, c *compat.Call) (any, error) {
-	var in rights
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) updateKeyRoles(ctx context.Context, c *compat.Call, in rights) (any, error) {
 	a, err := s.Registry.Applications.Application(ctx, c.Actor, c.Org, c.Path("key"))
 	if err != nil {
 		return nil, err

@@ -54,10 +54,7 @@ func nameOf(c *compat.Call) mgmt.Name {
 
 func (s *server) getLocation(ctx context.Context, c *compat.Call) (any, error) {
 	l, err := s.Manage.Location(ctx, c.Actor, nameOf(c))
-	if err != nil {
-		return nil, err
-	}
-	return locationOf(l), nil
+	return reply(l, err, locationOf)
 }
 
 func (s *server) updateLocation(ctx context.Context, c *compat.Call) (any, error) {
@@ -66,10 +63,7 @@ func (s *server) updateLocation(ctx context.Context, c *compat.Call) (any, error
 		return nil, err
 	}
 	l, err := s.Manage.SetLocation(ctx, c.Actor, nameOf(c), in.domain())
-	if err != nil {
-		return nil, err
-	}
-	return locationOf(l), nil
+	return reply(l, err, locationOf)
 }
 
 // readPlace reads a location, which has to say both coordinates: nothing is at 0, 0 by

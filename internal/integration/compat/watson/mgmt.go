@@ -28,15 +28,15 @@ func (s *server) managementRoutes() []compat.Route {
 		{Method: "GET", Path: requests, Needs: rbac.DeviceRead, Status: 200, Do: s.listRequests},
 		{Method: "POST", Path: requests, Needs: rbac.DeviceManage, Status: 202, Do: s.initiate, Body: 1 << 20}, // 5000 devices
 		{Method: "GET", Path: request, Needs: rbac.DeviceRead, Status: 200, Do: s.getRequest},
-		{Method: "DELETE", Path: request, Needs: rbac.DeviceManage, Status: 204, Do: s.deleteRequest},
+		{Method: "DELETE", Path: request, Needs: rbac.DeviceManage, Status: 204, Do: doByID("id", s.Manage.Delete)},
 		{Method: "POST", Path: request + "/cancel", Needs: rbac.DeviceManage, Status: 200, Do: s.cancelRequest},
 		{Method: "GET", Path: status, Needs: rbac.DeviceRead, Status: 200, Do: s.listStatus},
 		{Method: "GET", Path: status + "/{type}/{device}", Needs: rbac.DeviceRead, Status: 200, Do: s.getStatus},
 		{Method: "GET", Path: bundles, Needs: rbac.DeviceRead, Status: 200, Do: s.listBundles},
-		{Method: "POST", Path: bundles, Needs: rbac.TypeWrite, Status: 201, Do: s.createBundle},
+		{Method: "POST", Path: bundles, Needs: rbac.TypeWrite, Status: 201, Do: withBody(s.createBundle)},
 		{Method: "GET", Path: bundle, Needs: rbac.DeviceRead, Status: 200, Do: s.getBundle},
-		{Method: "PUT", Path: bundle, Needs: rbac.TypeWrite, Status: 200, Do: s.updateBundle},
-		{Method: "DELETE", Path: bundle, Needs: rbac.TypeWrite, Status: 204, Do: s.deleteBundle},
+		{Method: "PUT", Path: bundle, Needs: rbac.TypeWrite, Status: 200, Do: withBody(s.updateBundle)},
+		{Method: "DELETE", Path: bundle, Needs: rbac.TypeWrite, Status: 204, Do: doByID("bundle", s.Manage.DeleteBundle)},
 	}
 }
 
@@ -142,14 +142,7 @@ func (s *server) initiate(ctx context.Context, c *compat.Call) (any, error) {
 
 func (s *server) getRequest(ctx context.Context, c *compat.Call) (any, error) {
 	r, err := s.Manage.Request(ctx, c.Actor, c.Org, c.Path("id"))
-	if err != nil {
-		return nil, err
-	}
-	return requestOf(r), nil
-}
-
-func (s *server) deleteRequest(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Manage.Delete(ctx, c.Actor, c.Org, c.Path("id"))
+	return reply(r, err, requestOf)
 }
 
 func (s *server) cancelRequest(ctx context.Context, c *compat.Call) (any, error) {
@@ -200,10 +193,7 @@ func (s *server) listStatus(ctx context.Context, c *compat.Call) (any, error) {
 
 func (s *server) getStatus(ctx context.Context, c *compat.Call) (any, error) {
 	p, err := s.Manage.ProgressOf(ctx, c.Actor, nameOf(c), c.Path("id"))
-	if err != nil {
-		return nil, err
-	}
-	return statusOf(p), nil
+	return reply(p, err, statusOf)
 }
 
 func (s *server) listBundles(ctx context.Context, c *compat.Call) (any, error) {
@@ -215,26 +205,14 @@ func (s *server) getBundle(ctx context.Context, c *compat.Call) (any, error) {
 	return s.Manage.Bundle(ctx, c.Actor, c.Org, c.Path("bundle"))
 }
 
-func (s *server) createBundle(ctx context.Context, c *compat.Call) (any, error) {
-	var b mgmt.Bundle
-	if err := c.Read(&b); err != nil {
-		return nil, err
-	}
+func (s *server) createBundle(ctx context.Context, c *compat.Call, b mgmt.Bundle) (any, error) {
 	return s.Manage.PutBundle(ctx, c.Actor, c.Org, b, false)
 }
 
-func (s *server) updateBundle(ctx context.Context, c *compat.Call) (any, error) {
-	var b mgmt.Bundle
-	if err := c.Read(&b); err != nil {
-		return nil, err
-	}
+func (s *server) updateBundle(ctx context.Context, c *compat.Call, b mgmt.Bundle) (any, error) {
 	if b.ID != "" && b.ID != c.Path("bundle") {
 		return nil, errs.E(errs.Invalid, "bundleId does not match the path")
 	}
 	b.ID = c.Path("bundle")
 	return s.Manage.PutBundle(ctx, c.Actor, c.Org, b, true)
-}
-
-func (s *server) deleteBundle(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Manage.DeleteBundle(ctx, c.Actor, c.Org, c.Path("bundle"))
 }

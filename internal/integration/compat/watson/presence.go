@@ -69,14 +69,6 @@ func (s *server) listClientStates(ctx context.Context, c *compat.Call) (any, err
 	return newList(p, all, next, clientStateOf, func() (int64, error) { return s.Presence.Count(ctx, c.Actor, c.Org, f) })
 }
 
-func (s *server) getClientState(ctx context.Context, c *compat.Call) (any, error) {
-	x, err := s.Presence.State(ctx, c.Actor, c.Org, c.Path("client"))
-	if err != nil {
-		return nil, err
-	}
-	return clientStateOf(x), nil
-}
-
 type logLine struct {
 	Message string    `json:"message"`
 	Time    time.Time `json:"timestamp"`

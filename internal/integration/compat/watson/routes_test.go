@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/registry"
 )
 
 var placeholder = regexp.MustCompile(`\{[^}]*\}`)
@@ -24,7 +25,7 @@ func TestEveryRouteRefusesStrangers(t *testing.T) {
 	stranger, disabled := f.key(t, f.theirs, rbac.All), f.key(t, f.ours, rbac.All)
 	must(t, f.registry.Applications.SetApplicationDisabled(ctx, root, f.ours, disabled.key, true))
 	without := map[rbac.Permission]key{}
-	routes := (&server{}).routes()
+	routes := Face(Config{Registry: new(registry.Registry)}).Routes
 	for _, r := range routes {
 		path, where := placeholder.ReplaceAllString(r.Path, "secretive"), r.Method+" "+r.Path
 		if _, ok := without[r.Needs]; !ok {

@@ -21,19 +21,19 @@ func (s *server) thingRoutes() []compat.Route {
 	)
 	return []compat.Route{
 		{Method: "GET", Path: "/draft" + types, Needs: rbac.TypeRead, Status: 200, Do: s.listThingTypes(false)},
-		{Method: "POST", Path: "/draft" + types, Needs: rbac.TypeWrite, Status: 201, Do: s.createThingType},
+		{Method: "POST", Path: "/draft" + types, Needs: rbac.TypeWrite, Status: 201, Do: withBody(s.createThingType)},
 		{Method: "GET", Path: "/draft" + typ, Needs: rbac.TypeRead, Status: 200, Do: s.getThingType(false)},
-		{Method: "PUT", Path: "/draft" + typ, Needs: rbac.TypeWrite, Status: 200, Do: s.updateThingType},
-		{Method: "DELETE", Path: "/draft" + typ, Needs: rbac.TypeWrite, Status: 204, Do: s.deleteThingType},
+		{Method: "PUT", Path: "/draft" + typ, Needs: rbac.TypeWrite, Status: 200, Do: withBody(s.updateThingType)},
+		{Method: "DELETE", Path: "/draft" + typ, Needs: rbac.TypeWrite, Status: 204, Do: doByID("thing", s.Twin.DeleteThingType)},
 		{Method: "PATCH", Path: "/draft" + typ, Needs: rbac.TypeWrite, Status: 200, Do: s.patchDraft},
 		{Method: "GET", Path: types, Needs: rbac.TypeRead, Status: 200, Do: s.listThingTypes(true)},
 		{Method: "GET", Path: typ, Needs: rbac.TypeRead, Status: 200, Do: s.getThingType(true)},
 		{Method: "PATCH", Path: typ, Needs: rbac.TypeWrite, Status: 202, Do: s.patchActive},
 
 		{Method: "GET", Path: all, Needs: rbac.DeviceRead, Status: 200, Do: s.listThings},
-		{Method: "POST", Path: all, Needs: rbac.DeviceWrite, Status: 201, Do: s.createThing},
+		{Method: "POST", Path: all, Needs: rbac.DeviceWrite, Status: 201, Do: withBody(s.createThing)},
 		{Method: "GET", Path: one, Needs: rbac.DeviceRead, Status: 200, Do: s.getThing},
-		{Method: "PUT", Path: one, Needs: rbac.DeviceWrite, Status: 200, Do: s.updateThing},
+		{Method: "PUT", Path: one, Needs: rbac.DeviceWrite, Status: 200, Do: withBody(s.updateThing)},
 		{Method: "DELETE", Path: one, Needs: rbac.DeviceWrite, Status: 204, Do: s.deleteThing},
 		{Method: "GET", Path: state, Needs: rbac.EventReceive, Status: 200, Do: s.getState},
 		{Method: "PATCH", Path: state, Needs: rbac.DeviceWrite, Status: 200, Do: s.resetState},
@@ -107,11 +107,7 @@ func set(to, from *string) {
 	}
 }
 
-func (s *server) createThingType(ctx context.Context, c *compat.Call) (any, error) {
-	var in thingTypeChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) createThingType(ctx context.Context, c *compat.Call, in thingTypeChange) (any, error) {
 	t := twin.ThingType{Name: in.ID}
 	in.apply(&t)
 	made, err := s.Twin.CreateThingType(ctx, c.Actor, c.Org, in.ID, t)
@@ -131,20 +127,12 @@ func (s *server) getThingType(active bool) func(context.Context, *compat.Call) (
 	}
 }
 
-func (s *server) updateThingType(ctx context.Context, c *compat.Call) (any, error) {
-	var in thingTypeChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) updateThingType(ctx context.Context, c *compat.Call, in thingTypeChange) (any, error) {
 	t, err := s.Twin.UpdateThingType(ctx, c.Actor, c.Org, c.Path("thing"), in.apply)
 	if err != nil {
 		return nil, err
 	}
 	return thingTypeOf(t, false), nil
-}
-
-func (s *server) deleteThingType(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Twin.DeleteThingType(ctx, c.Actor, c.Org, c.Path("thing"))
 }
 
 type thing struct {
@@ -199,38 +187,21 @@ func (x thingChange) apply(t *twin.Thing) {
 	}
 }
 
-func (s *server) createThing(ctx context.Context, c *compat.Call) (any, error) {
-	var in thingChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) createThing(ctx context.Context, c *compat.Call, in thingChange) (any, error) {
 	t := twin.Thing{Type: c.Path("thing"), ID: in.ID, Parts: map[string]twin.Part{}}
 	in.apply(&t)
 	t, err := s.Twin.CreateThing(ctx, c.Actor, c.Org, t)
-	if err != nil {
-		return nil, err
-	}
-	return thingOf(t), nil
+	return reply(t, err, thingOf)
 }
 
 func (s *server) getThing(ctx context.Context, c *compat.Call) (any, error) {
 	t, err := s.Twin.Thing(ctx, c.Actor, c.Org, c.Path("thing"), c.Path("id"))
-	if err != nil {
-		return nil, err
-	}
-	return thingOf(t), nil
+	return reply(t, err, thingOf)
 }
 
-func (s *server) updateThing(ctx context.Context, c *compat.Call) (any, error) {
-	var in thingChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) updateThing(ctx context.Context, c *compat.Call, in thingChange) (any, error) {
 	t, err := s.Twin.UpdateThing(ctx, c.Actor, c.Org, c.Path("thing"), c.Path("id"), in.apply)
-	if err != nil {
-		return nil, err
-	}
-	return thingOf(t), nil
+	return reply(t, err, thingOf)
 }
 
 func (s *server) deleteThing(ctx context.Context, c *compat.Call) (any, error) {

@@ -33,7 +33,7 @@ func (s *server) twinRoutes() []compat.Route {
 	)
 	all := []compat.Route{
 		{Method: "GET", Path: "/draft/device/types", Needs: rbac.TypeRead, Status: 200, Do: s.typesWith},
-		{Method: "GET", Path: draft, Needs: rbac.TypeRead, Status: 200, Do: s.getType},
+		{Method: "GET", Path: draft, Needs: rbac.TypeRead, Status: 200, Do: byID("type", s.Registry.Devices.DeviceType, typeOf)},
 		{Method: "PATCH", Path: draft, Needs: rbac.TypeWrite, Status: 200, Do: s.patchDraft},
 		{Method: "PATCH", Path: typ, Needs: rbac.TypeWrite, Status: 202, Do: s.patchActive},
 		{Method: "POST", Path: draft + physical, Needs: rbac.TypeWrite, Status: 201, Do: s.setPhysical},

@@ -75,11 +75,7 @@ func given(v json.RawMessage) json.RawMessage {
 	return v
 }
 
-func (s *server) createType(ctx context.Context, c *compat.Call) (any, error) {
-	var in typeChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) createType(ctx context.Context, c *compat.Call, in typeChange) (any, error) {
 	t := records.DeviceType{Org: c.Org, ID: in.ID, Class: in.Class, Details: records.Details{Metadata: string(given(in.Metadata))}}
 	if in.Description != nil {
 		t.Description = *in.Description
@@ -115,19 +111,7 @@ func readInfo(from json.RawMessage, to *records.DeviceInfo) error {
 	return nil
 }
 
-func (s *server) getType(ctx context.Context, c *compat.Call) (any, error) {
-	t, err := s.Registry.Devices.DeviceType(ctx, c.Actor, c.Org, c.Path("type"))
-	if err != nil {
-		return nil, err
-	}
-	return typeOf(t), nil
-}
-
-func (s *server) updateType(ctx context.Context, c *compat.Call) (any, error) {
-	var in typeChange
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) updateType(ctx context.Context, c *compat.Call, in typeChange) (any, error) {
 	t, err := s.Registry.Devices.DescribeDeviceType(ctx, c.Actor, c.Org, c.Path("type"),
 		records.DetailsChange{Description: in.Description, Info: given(in.Info), Metadata: given(in.Metadata)})
 	if err != nil {
@@ -139,8 +123,4 @@ func (s *server) updateType(ctx context.Context, c *compat.Call) (any, error) {
 		}
 	}
 	return typeOf(t), nil
-}
-
-func (s *server) deleteType(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.Devices.DeleteDeviceType(ctx, c.Actor, c.Org, c.Path("type"))
 }

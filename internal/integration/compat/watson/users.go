@@ -87,14 +87,6 @@ func (s *server) inviteUsers(ctx context.Context, c *compat.Call) (any, error) {
 	return out, nil
 }
 
-func (s *server) getUser(ctx context.Context, c *compat.Call) (any, error) {
-	m, err := s.Registry.Members.Member(ctx, c.Actor, c.Org, c.Path("user"))
-	if err != nil {
-		return nil, err
-	}
-	return userOf(m), nil
-}
-
 func (s *server) updateUser(ctx context.Context, c *compat.Call) (any, error) {
 	var in struct {
 		Status  *int       `json:"status"`
@@ -112,14 +104,7 @@ func (s *server) updateUser(ctx context.Context, c *compat.Call) (any, error) {
 		change.Disabled = &off
 	}
 	m, err := s.Registry.Members.SetMember(ctx, c.Actor, c.Org, c.Path("user"), change)
-	if err != nil {
-		return nil, err
-	}
-	return userOf(m), nil
-}
-
-func (s *server) removeUser(ctx context.Context, c *compat.Call) (any, error) {
-	return nil, s.Registry.Members.RemoveMember(ctx, c.Actor, c.Org, c.Path("user"))
+	return reply(m, err, userOf)
 }
 
 func (s *server) getUserRoles(ctx context.Context, c *compat.Call) (any, error) {
@@ -130,11 +115,7 @@ func (s *server) getUserRoles(ctx context.Context, c *compat.Call) (any, error) 
 	return rightsOf(m.Role, m.Limited, m.Groups), nil
 }
 
-func (s *server) updateUserRoles(ctx context.Context, c *compat.Call) (any, error) {
-	var in rights
-	if err := c.Read(&in); err != nil {
-		return nil, err
-	}
+func (s *server) updateUserRoles(ctx context.Context, c *compat.Call, in rights) (any, error) {
 	m, err := s.Registry.Members.Member(ctx, c.Actor, c.Org, c.Path("user"))
 	if err != nil {
 		return nil, err
