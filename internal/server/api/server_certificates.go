@@ -7,9 +7,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/hostnames"
+	"github.com/keepmq/keepmq/internal/pki/servercert"
 )
 
-func (s *server) orgServerCertificateRoutes(r router) {
+func (s *server) serverCertificateRoutes(r router) {
 	get(r, "/orgs/{org}/server-certificates", "list-org-server-certificates", "List the organisation's server certificates", s.listOrgServerCertificates)
 	create(r, "/orgs/{org}/server-certificates", "create-org-server-certificate", "Upload a server certificate, or make a request for one to be signed",
 		s.createOrgServerCertificate)
@@ -21,6 +22,7 @@ func (s *server) orgServerCertificateRoutes(r router) {
 		doByID[InServerName](s.registry.Hostnames.GiveServerName))
 	remove(r, "/orgs/{org}/server-names/{name}", "take-server-name", "Remove a host name from an organisation",
 		doByID[InServerName](s.registry.Hostnames.TakeServerName))
+	get(r, "/server/certificates", "list-server-certificates", "List the server's certificates, including missing ones", s.listServerCertificates)
 }
 
 // OrgServerCertificate is what the server shows to clients that ask for a name of
@@ -112,3 +114,33 @@ type InServerName struct {
 }
 
 func (in InServerName) id() string { return in.Name }
+
+// ServerCertificate is a certificate that the server shows, or should.
+type ServerCertificate struct {
+	From    string     `json:"from" enum:"own,file,acme,organisation" doc:"own: issued by KeepMQ's own authority."`
+	Org     string     `json:"org,omitempty"`
+	Names   []string   `json:"names,omitempty" doc:"The host names that it is served for; none: it is the default."`
+	Serial  string     `json:"serial,omitempty" doc:"Hexadecimal; absent until one is issued."`
+	Issuer  string     `json:"issuer,omitempty"`
+	Ends    *time.Time `json:"ends,omitempty"`
+	Stapled bool       `json:"stapled" doc:"It is served with a stapled OCSP response."`
+	Problem string     `json:"problem,omitempty" doc:"Why a newer one is not in use."`
+}
+
+func (s *server) listServerCertificates(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[ServerCertificate]], error) {
+	if err := actor.MayAdminister(); err != nil {
+		return nil, err
+	}
+	var all []servercert.Source
+	if s.certificates != nil {
+		all = s.certificates()
+	}
+	return newList(all, "", func(c servercert.Source) ServerCertificate {
+		x := ServerCertificate{From: c.From, Org: c.Org, Names: c.Names, Serial: c.Serial, Issuer: c.Issuer, Stapled: c.Stapled, Problem: c.Problem}
+		if !c.Ends.IsZero() {
+			at := utc(c.Ends)
+			x.Ends = &at
+		}
+		return x
+	}), nil
+}
